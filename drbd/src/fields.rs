@@ -32,6 +32,7 @@ pub(crate) fn resource(resource: &mut Resource, key: &str, value: &str) {
     match key {
         "role" => resource.role = Role::read(value),
         "suspended" => resource.suspended = reasons(value),
+        "force-io-failures" => resource.fails_io = value == "yes",
         _ => {}
     }
 }
@@ -73,7 +74,8 @@ pub(crate) fn peer_volume(volume: &mut PeerVolume, key: &str, value: &str) {
         }
         "peer-disk" => volume.disk = Disk::read(value),
         "resync-suspended" => volume.resync_suspended = reasons(value),
-        "done" => {
+        // An online verify tells how far it is too.
+        "done" if !matches!(volume.replication, Replication::VerifyS | Replication::VerifyT) => {
             volume.resync =
                 Some(Resync { done: Percent::read(value), ..volume.resync.unwrap_or_default() });
         }

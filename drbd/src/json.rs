@@ -32,6 +32,7 @@ fn resource(value: &Value) -> Option<Resource> {
         name: value.get("name")?.as_str().filter(|name| !name.is_empty())?.to_owned(),
         role: Role::read(word(value, "role")),
         suspended: suspended(value),
+        fails_io: flag(value, "force-io-failures") == Some(true),
         ..Resource::default()
     };
     for value in list(value, "devices")? {

@@ -8,6 +8,7 @@
 //! - [`eligibility`] says whether a node may become Primary, and why not.
 //! - [`refusal`] turns exit codes and messages of the tools into reasons and hints.
 //! - [`generation`] and [`split_brain`] recognise histories that have parted.
+//! - [`names`] knows a machine by each form of its host name.
 //! - [`conf`] reads `drbd.conf` and `.res` files, finds what breaks promises in them, and writes them.
 //!
 //! A word that is not known stays a word that is not known ([`state::Disk::Unknown`] and its
@@ -22,6 +23,7 @@ pub mod eligibility;
 pub mod events;
 pub mod generation;
 pub mod json;
+pub mod names;
 pub mod proc_drbd;
 pub mod refusal;
 pub mod resync;

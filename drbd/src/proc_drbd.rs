@@ -156,41 +156,55 @@ fn counters(device: &mut Device, line: &str) {
 }
 
 /// `[==>....] sync'ed: 18.8% (54232/65496)K` and `finish: 0:00:09 speed: 5,632 (5,632) K/sec`, on
-/// two lines or on one.
+/// two lines or on one. An online verify says `verified:` and is no resync.
 fn progress(device: &mut Device, line: &str) {
-    let bar = after(line, "sync'ed:").or_else(|| after(line, "verified:"));
-    if let Some(rest) = bar {
+    if let Some(rest) = after(line, "sync'ed:") {
         let resync = device.resync.get_or_insert_default();
         resync.done = rest.split('%').next().and_then(|percent| Percent::read(percent.trim()));
-        if let Some((left, total)) = left_and_total(rest) {
-            (resync.left_kib, resync.total_kib) = (Some(left), Some(total));
+        if let Some(amount) = amount(rest, device.statistics.out_of_sync_kib) {
+            (resync.left_kib, resync.total_kib) = (Some(amount.left), Some(amount.total));
+            if amount.exact {
+                // DRBD's own figure is wrong for small resyncs: 100.0 % with most of it left.
+                resync.done = Percent::of(amount.total.saturating_sub(amount.left), amount.total);
+            }
         }
     }
+    let Some(resync) = &mut device.resync else { return };
     if let Some(rest) = after(line, "finish:") {
-        let resync = device.resync.get_or_insert_default();
         resync.finish = rest.split_whitespace().next().and_then(clock);
         let speed = after(rest, "speed:").and_then(|rest| rest.split_whitespace().next());
         resync.speed_kib = speed.and_then(|speed| number(&speed.replace(',', "")));
-        resync.stalled = rest.contains("stalled");
     }
+    // 8.4 says it behind the speed, 0.7 on a line of its own.
+    resync.stalled |= line.contains("stalled");
 }
 
 fn after<'a>(line: &'a str, mark: &str) -> Option<&'a str> {
     line.split_once(mark).map(|(_, rest)| rest)
 }
 
-/// `(16891/17696)M`, in KiB.
-fn left_and_total(text: &str) -> Option<(u64, u64)> {
+/// What a resync has to copy, KiB.
+struct Amount {
+    left: u64,
+    total: u64,
+    /// Counted in KiB, and not rounded to more.
+    exact: bool,
+}
+
+/// `(16891/17696)M`. 8.3 may say M where it counts KiB: what is out of sync tells.
+fn amount(text: &str, out_of_sync: Option<u64>) -> Option<Amount> {
     let (inside, unit) = after(text, "(")?.split_once(')')?;
+    let (left, total) = inside.split_once('/')?;
+    let (left, total): (u64, u64) = (number(left)?, number(total)?);
     let factor = match unit.trim_start().chars().next()? {
         'K' => 1,
+        _ if out_of_sync == Some(left) && left > 0 => 1,
         'M' => 1024,
         'G' => 1024 * 1024,
         _ => return None,
     };
-    let (left, total) = inside.split_once('/')?;
-    let kib = |text: &str| number::<u64>(text)?.checked_mul(factor);
-    Some((kib(left)?, kib(total)?))
+    let (left, total) = (left.checked_mul(factor)?, total.checked_mul(factor)?);
+    Some(Amount { left, total, exact: factor == 1 })
 }
 
 /// `11:03:10`; the hours may have any number of digits.

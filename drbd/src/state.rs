@@ -20,6 +20,9 @@ pub struct Resource {
     pub role: Role,
     /// Why I/O is held back: `user`, `no-data`, `fencing`, `quorum`; empty if it is not.
     pub suspended: BTreeSet<String>,
+    /// All I/O gets errors, since somebody took the role away by force while it was in use (9).
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub fails_io: bool,
     /// The local copies, by volume number.
     pub volumes: BTreeMap<u32, Volume>,
     /// The peers, by the name of the connection.

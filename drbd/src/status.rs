@@ -8,7 +8,7 @@ use crate::state::{Connection, Picture, Replication, Resource, Role};
 use crate::{Unreadable, clip};
 
 /// Where the following words belong.
-enum Place {
+enum Scope {
     Nowhere,
     Resource(String),
     Volume(String, u32),
@@ -22,7 +22,7 @@ enum Place {
 /// A line that is none of the tool's, such as an error message.
 pub fn read(text: &str) -> Result<Picture, Unreadable> {
     let mut picture = Picture::new();
-    let mut place = Place::Nowhere;
+    let mut place = Scope::Nowhere;
     for line in text.lines().take(MOST_LINES) {
         // `# No currently configured DRBD found.`
         if line.trim().is_empty() || line.starts_with('#') {
@@ -35,7 +35,7 @@ pub fn read(text: &str) -> Result<Picture, Unreadable> {
     Ok(picture)
 }
 
-fn line(picture: &mut Picture, place: Place, line: &str) -> Option<Place> {
+fn line(picture: &mut Picture, place: Scope, line: &str) -> Option<Scope> {
     let indent = line.len() - line.trim_start_matches(' ').len();
     let mut words: Vec<&str> = line.split_whitespace().collect();
     let name = words.first().copied().filter(|word| !word.contains(':'));
@@ -55,27 +55,27 @@ fn line(picture: &mut Picture, place: Place, line: &str) -> Option<Place> {
             if picture.insert(name.to_owned(), fresh).is_some() {
                 return None;
             }
-            Place::Resource(name.to_owned())
+            Scope::Resource(name.to_owned())
         }
         (2, Some(peer), place) if !pairs.is_empty() => {
             let resource = place.resource()?;
             let peers = &mut picture.get_mut(&resource)?.peers;
             peers.insert(peer.to_owned(), Default::default()).is_none().then_some(())?;
-            Place::Peer(resource, peer.to_owned())
+            Scope::Peer(resource, peer.to_owned())
         }
         (2, None, place) if matches!(first, "volume" | "disk") => {
             let (resource, volume) = (place.resource()?, number()?);
             let volumes = &mut picture.get_mut(&resource)?.volumes;
             volumes.insert(volume, Default::default()).is_none().then_some(())?;
-            Place::Volume(resource, volume)
+            Scope::Volume(resource, volume)
         }
-        (4, None, Place::Peer(resource, peer) | Place::PeerVolume(resource, peer, _))
+        (4, None, Scope::Peer(resource, peer) | Scope::PeerVolume(resource, peer, _))
             if matches!(first, "volume" | "replication" | "peer-disk") =>
         {
             let volume = number()?;
             let volumes = &mut picture.get_mut(&resource)?.peers.get_mut(&peer)?.volumes;
             volumes.insert(volume, Default::default()).is_none().then_some(())?;
-            Place::PeerVolume(resource, peer, volume)
+            Scope::PeerVolume(resource, peer, volume)
         }
         // What did not fit on the line before.
         (4.., None, place) => place,
@@ -87,16 +87,16 @@ fn line(picture: &mut Picture, place: Place, line: &str) -> Option<Place> {
     Some(place)
 }
 
-fn set(picture: &mut Picture, place: &Place, key: &str, value: &str) -> Option<()> {
+fn set(picture: &mut Picture, place: &Scope, key: &str, value: &str) -> Option<()> {
     let resource = picture.get_mut(&place.resource()?)?;
     match place {
-        Place::Nowhere => return None,
-        Place::Resource(_) => fields::resource(resource, key, value),
-        Place::Volume(_, volume) => {
+        Scope::Nowhere => return None,
+        Scope::Resource(_) => fields::resource(resource, key, value),
+        Scope::Volume(_, volume) => {
             fields::volume(resource.volumes.get_mut(volume)?, key, value);
         }
-        Place::Peer(_, peer) => fields::peer(resource.peers.get_mut(peer)?, key, value),
-        Place::PeerVolume(_, peer, volume) => {
+        Scope::Peer(_, peer) => fields::peer(resource.peers.get_mut(peer)?, key, value),
+        Scope::PeerVolume(_, peer, volume) => {
             let volume = resource.peers.get_mut(peer)?.volumes.get_mut(volume)?;
             fields::peer_volume(volume, key, value);
         }
@@ -122,14 +122,14 @@ fn complete(resource: &mut Resource) {
     }
 }
 
-impl Place {
+impl Scope {
     fn resource(&self) -> Option<String> {
         match self {
-            Place::Nowhere => None,
-            Place::Resource(resource)
-            | Place::Volume(resource, _)
-            | Place::Peer(resource, _)
-            | Place::PeerVolume(resource, _, _) => Some(resource.clone()),
+            Scope::Nowhere => None,
+            Scope::Resource(resource)
+            | Scope::Volume(resource, _)
+            | Scope::Peer(resource, _)
+            | Scope::PeerVolume(resource, _, _) => Some(resource.clone()),
         }
     }
 }

@@ -9,12 +9,12 @@ use crm_drbd::conf::{
 };
 
 fn configuration(text: &str) -> Configuration {
-    read("test.conf", text, &mut ()).unwrap_or_else(|error| panic!("{error}"))
+    read("test.conf", text.as_bytes(), &mut ()).unwrap_or_else(|error| panic!("{error}"))
 }
 
 fn context(nodes: &[&str], databases: &[&str]) -> Context {
     let owned = |words: &[&str]| words.iter().map(|word| (*word).to_owned()).collect();
-    Context { nodes: owned(nodes), databases: owned(databases) }
+    Context { nodes: owned(nodes), databases: owned(databases), loaded: None }
 }
 
 #[test]
@@ -25,10 +25,10 @@ fn hb14_the_pair_of_2004_is_read() {
     for (resource, minor, port, disk) in
         [(&pair.resources[0], 0, 7788, "/dev/sda7"), (&pair.resources[1], 1, 7799, "/dev/sda8")]
     {
-        assert_eq!(resource.protocol().map(|one| one.value.as_str()), Some("C"));
         let value = |section, name| {
             resource.settings.find(section, name).map(|setting| setting.value.as_str())
         };
+        assert_eq!(value("net", "protocol"), Some("C"));
         assert_eq!(value("disk", "resync-rate"), Some("10M"));
         assert_eq!(value("disk", "al-extents"), Some("257"));
         assert_eq!(value("disk", "on-io-error"), Some("detach"));
@@ -36,7 +36,7 @@ fn hb14_the_pair_of_2004_is_read() {
         let handler = value("handlers", "pri-on-incon-degr").expect("HB26");
         assert_eq!(handler, "echo '!DRBD! pri on incon-degr' | wall ; sleep 60 ; halt -f");
         for (host, ip) in resource.hosts.iter().zip(["192.168.123.165", "192.168.123.166"]) {
-            let address = host.address.expect("an address");
+            let address = host.address.as_ref().expect("an address");
             assert_eq!((address.ip.to_string().as_str(), address.port), (ip, port));
             assert_eq!(host.volumes[&0].minor, Some(minor));
             assert_eq!(host.volumes[&0].disk.as_deref(), Some(disk));
@@ -45,7 +45,12 @@ fn hb14_the_pair_of_2004_is_read() {
         assert_eq!(resource.minors("test02").get(&0), Some(&minor));
         assert!(resource.minors("test03").is_empty());
     }
-    assert!(pair.unknown.is_empty(), "{:?}", pair.unknown);
+    let dated: Vec<&str> = pair.faults.iter().map(|fault| fault.what.as_str()).collect();
+    assert_eq!(dated.len(), 4, "{dated:#?}");
+    assert!(
+        dated.iter().all(|what| what.ends_with("is a word of DRBD 8.3 and before")),
+        "{dated:#?}"
+    );
 }
 
 #[test]
@@ -55,7 +60,9 @@ fn the_words_of_9_are_read() {
     let hosts: Vec<String> = data
         .hosts
         .iter()
-        .map(|host| format!("{} {}", host.names.join(" "), host.address.expect("an address")))
+        .map(|host| {
+            format!("{} {}", host.names.join(" "), host.address.as_ref().expect("an address"))
+        })
         .collect();
     assert_eq!(
         hosts,
@@ -63,8 +70,11 @@ fn the_words_of_9_are_read() {
     );
     assert_eq!(data.minors("beta"), [(0, 10), (1, 11)].into());
     assert_eq!(data.hosts[2].volumes[&1].disk.as_deref(), Some("none"));
-    // The last word on the protocol is the connection's.
-    assert_eq!(data.protocol().map(|one| one.value.as_str()), Some("A"));
+    let protocols: Vec<&str> = data
+        .between_nodes()
+        .map(|settings| settings.find("net", "protocol").expect("said").value.as_str())
+        .collect();
+    assert_eq!(protocols, ["C", "A"], "the mesh has the common one, the connection its own");
 }
 
 #[test]
@@ -80,10 +90,10 @@ fn what_drbdadm_dumps_is_read() {
 struct Files<'a>(&'a [(&'a str, &'a str)]);
 
 impl Source for Files<'_> {
-    fn include(&mut self, pattern: &str, from: &str) -> Result<Vec<(String, String)>, String> {
+    fn include(&mut self, pattern: &str, from: &str) -> Result<Vec<(String, Vec<u8>)>, String> {
         let stem = pattern.split('*').next().unwrap_or_default();
         let fits = self.0.iter().filter(|(name, _)| name.starts_with(stem) && *name != from);
-        Ok(fits.map(|(name, text)| ((*name).to_owned(), (*text).to_owned())).collect())
+        Ok(fits.map(|(name, text)| ((*name).to_owned(), text.as_bytes().to_owned())).collect())
     }
 }
 
@@ -94,43 +104,72 @@ fn included_files_are_read_with_their_own_places() {
         ("drbd.d/r0.res", "resource r0 {\n  net { allow-two-primaries; }\n}"),
     ]);
     let text = "include \"drbd.d/global_common.conf\";\ninclude \"drbd.d/*.res\";\n";
-    let whole = read("drbd.conf", text, &mut files).expect("read");
+    let whole = read("drbd.conf", text.as_bytes(), &mut files).expect("read");
     let r0 = &whole.resources[0];
-    assert_eq!(r0.protocol().map(|one| one.value.as_str()), Some("B"), "from common");
+    let protocol = r0.settings.find("net", "protocol").expect("from common");
+    assert_eq!((protocol.value.as_str(), protocol.place.line), ("B", 1));
     let allowed = r0.settings.find("net", "allow-two-primaries").expect("said");
-    assert_eq!(allowed.place.to_string(), "drbd.d/r0.res:2");
-    // A file that includes itself ends in an error.
-    struct Ever;
+    assert_eq!(allowed.place.to_string(), "drbd.d/r0.res:2:9");
+    // What was read already is not read again, and nobody includes for ever.
+    struct Ever(u32);
     impl Source for Ever {
-        fn include(&mut self, _: &str, _: &str) -> Result<Vec<(String, String)>, String> {
-            Ok(vec![("again".to_owned(), "include again; include again;".to_owned())])
+        fn include(&mut self, _: &str, _: &str) -> Result<Vec<(String, Vec<u8>)>, String> {
+            self.0 += 1;
+            Ok(vec![(format!("again{}", self.0), b"include again; include again;".to_vec())])
         }
     }
-    let error = read("drbd.conf", "include again;", &mut Ever).expect_err("refused");
+    let error = read("drbd.conf", b"include again;", &mut Ever(0)).expect_err("refused");
     assert!(error.what.contains("too deep"), "{error}");
+    let mut itself = Files(&[("drbd.conf", "resource r0 { }")]);
+    let whole = read("/etc/drbd.conf", b"include drbd.conf; include drbd.conf;", &mut itself);
+    assert_eq!(whole.expect("read").resources.len(), 1);
 }
 
 #[test]
 fn errors_say_where_and_what() {
     for (text, expected) in [
-        ("resource r0 {\n net {\n", "t:3: expected `}`, found the end of the file"),
-        ("}", "t:1: this `}` closes nothing"),
-        ("\n\n{", "t:3: expected a word before `{`"),
-        ("resource r0 {\n a b\n}", "t:2: expected `;` or `{` after `a`"),
-        ("net {\n a \"b\n c\";\n}", "t:2: expected a closing `\"` on the same line"),
-        ("skip all of {\n { } \n", "t:1: this `skip` does not end"),
-        ("include a;", "t:1: cannot include a: no other file can be read here"),
-        ("include a b;", "t:1: expected one file after `include`"),
-        ("resource { }", "t:1: expected one name after `resource`"),
-        ("resource a {}\nresource a {}", "t:2: a is defined at t:1 already"),
+        ("resource r0 {\n net {\n", "t:2:2: `net` is not closed: expected `}`"),
+        ("}", "t:1:1: this `}` closes nothing"),
+        ("\n\n{", "t:3:1: expected a word before `{`"),
+        ("resource r0 {\n a b\n}", "t:2:2: expected `;` or `{` after `a`"),
+        ("net {\n a \"b\n c\";\n}", "t:2:4: expected a closing `\"` on the same line"),
+        ("skip all of {\n { } \n", "t:1:1: this `skip` does not end"),
+        ("include a;", "t:1:1: cannot include a: no other file can be read here"),
+        ("include a b;", "t:1:1: expected one file after `include`"),
+        ("resource r0 { a b,c; }", "t:1:18: `,` is understood only in quotes"),
+        (
+            "resource r0 { a b\u{200b}; }",
+            "t:1:18: expected a word, found an invisible character (U+200B); type the word again",
+        ),
     ] {
-        let error = read("t", text, &mut ()).expect_err(text);
+        let error = read("t", text.as_bytes(), &mut ()).expect_err(text);
         assert_eq!(error.to_string(), expected, "{text:?}");
     }
     let deep = "a {".repeat(100_000);
-    assert!(parse("t", &deep, &mut ()).expect_err("refused").what.contains("too deep"));
+    assert!(parse("t", deep.as_bytes(), &mut ()).expect_err("refused").what.contains("too deep"));
     let long = "a ".repeat(100_000);
-    assert!(parse("t", &long, &mut ()).is_err());
+    assert!(parse("t", long.as_bytes(), &mut ()).is_err());
+}
+
+#[test]
+fn a_file_is_read_however_it_was_saved_and_told_what_drbdadm_makes_of_it() {
+    let text = "# caf\u{e9}\n".to_owned() + &write(&pair("data", 0, 7788)).expect("written");
+    let utf16 = |text: &str| text.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<u8>>();
+    let latin1: Vec<u8> = text.chars().map(|letter| u32::from(letter) as u8).collect();
+    for (bytes, expected) in [
+        (text.clone().into_bytes(), None),
+        (text.replace('\n', "\r\n").into_bytes(), None),
+        (latin1, None),
+        (format!("\u{feff}{text}").into_bytes(), Some("begins with a byte-order mark")),
+        (utf16(&format!("\u{feff}{text}")), Some("is UTF-16")),
+        (text.replace('\n', "\r").into_bytes(), Some("end in carriage returns")),
+    ] {
+        let found = read("t", &bytes, &mut ()).expect("read");
+        assert_eq!(found.resources.len(), 1, "{expected:?}");
+        let faults: Vec<String> = found.faults.iter().map(ToString::to_string).collect();
+        assert_eq!(faults.len(), usize::from(expected.is_some()), "{faults:?}");
+        assert!(expected.is_none_or(|what| faults[0].contains(what)), "{faults:?}");
+    }
 }
 
 /// What the check says of a good pair in which one line was changed.
@@ -154,12 +193,25 @@ fn each_broken_promise_is_found_alone() {
     for (from, to, expected) in [
         ("fencing resource-and-stonith;", "", "error there is no fencing policy"),
         ("fencing resource-and-stonith;", "fencing dont-care;", "error there is no fencing policy"),
-        ("fence-peer \"", "outdated \"", "error the fencing policy has no handler"),
+        ("fence-peer \"", "outdated \"", "error `handlers` takes no `outdated`"),
         ("/usr/lib/crm/crm-fence-peer", "/usr/lib/drbd/crm.sh", "warning the handler `fence-peer`"),
+        (
+            "/usr/lib/crm/crm-fence-peer",
+            "/x/crm-fence-peer.9.sh",
+            "warning the handler `fence-peer`",
+        ),
+        (
+            "crm/crm-unfence-peer",
+            "drbd/crm-unfence-peer.9.sh",
+            "warning the handler that is called",
+        ),
         ("after-resync-target", "split-brain", "warning nothing tells the cluster when"),
+        ("on-io-error detach", "disk-flushes no", "warning without `disk-flushes`"),
+        ("on-io-error detach", "no-md-flushes", "warning without `md-flushes`"),
+        ("stonith;", "stonith; resync-rate;", "error expected an amount"),
         ("protocol C;", "protocol A;", "error protocol A under a database"),
         ("protocol C;", "protocol B;", "warning protocol B"),
-        ("protocol C;", "protocol D;", "error the protocol is none of"),
+        ("protocol C;", "protocol D;", "error expected one of A, B, C"),
         ("protocol C;", "protocol C; allow-two-primaries;", "error two nodes may be Primary"),
         ("protocol C;", "protocol C; allow-two-primaries yes;", "error two nodes may be Primary"),
         (
@@ -172,11 +224,11 @@ fn each_broken_promise_is_found_alone() {
         ("on-io-error detach", "on-io-error pass_on", "warning a disk error is passed on"),
         ("wfc-timeout 30;\n", "become-primary-on both;\n", "error init makes a node Primary"),
         ("    wfc-timeout 30;", "    wfc-timeout 0;", "warning a node that boots alone waits"),
-        ("on test01 {", "on test01.example.org {", "error `on test01.example.org` names no node"),
+        ("on test01 {", "on other.example.org {", "error `on other.example.org` names no node"),
         ("meta-disk internal;", "", "error test01 does not say `meta-disk` for volume 0"),
         ("disk /dev/sda7;", "", "error test01 does not say `disk` for volume 0"),
         ("192.168.123.165:7788", "192.168.123.165", "error test01 has no address"),
-        ("  handlers {", "  handlerz {", "error the fencing policy has no handler"),
+        ("  handlers {", "  handlerz {", "error `resource` takes no `handlerz`"),
     ] {
         let found = findings(|good| good.replacen(from, to, 1), &nodes);
         let first = found.first().unwrap_or_else(|| panic!("{from} -> {to}: nothing was found"));
@@ -241,11 +293,20 @@ fn hb14_both_ha_is_written_read_and_found_good() {
         for (pair, resource) in pairs.iter().zip(&written.resources) {
             assert_eq!(resource.name, pair.name);
             assert_eq!(resource.minors("test01"), [(0, pair.minor)].into());
-            assert!(
-                resource.hosts.iter().all(|host| host.address.map(|a| a.port) == Some(pair.port))
-            );
+            let ports = resource.hosts.iter().map(|host| host.address.as_ref().map(|one| one.port));
+            assert!(ports.eq([Some(pair.port), Some(pair.port)]));
         }
     }
+}
+
+#[test]
+fn a_disk_by_its_path_is_written_so_that_it_is_read_back() {
+    let mut by_path = pair("data", 0, 7788);
+    let disk = "/dev/disk/by-path/pci-0000:00:1f.2-ata-1";
+    by_path.sides[0].disk = disk.to_owned();
+    let written = configuration(&write(&by_path).expect("written"));
+    assert_eq!(written.resources[0].hosts[0].volumes[&0].disk.as_deref(), Some(disk));
+    assert!(check(&written, &Context::default()).is_empty());
 }
 
 #[test]
@@ -293,11 +354,22 @@ fn damaged_configurations_do_no_harm() {
                 }
             }
             let damaged: String = chars.into_iter().collect();
-            if let Ok(configuration) = read("t", &damaged, &mut ()) {
+            if let Ok(configuration) = read("t", damaged.as_bytes(), &mut ()) {
                 for finding in check(&configuration, &context(&["test01"], &["data"])) {
                     assert!(!finding.to_string().is_empty());
                 }
             }
         }
     }
+}
+
+/// Else a file with two faults in one place would have none.
+#[test]
+fn every_fault_of_reading_is_told() {
+    let configuration =
+        configuration("resource r0 {\n  options {\n    handlers { }\n    handlers { }\n  }\n}\n");
+    let faults = &configuration.faults;
+    assert!(faults.iter().filter(|fault| fault.place.line == 4).count() > 1, "{faults:#?}");
+    let findings = check(&configuration, &Context::default());
+    assert!(faults.iter().all(|fault| findings.contains(fault)), "{findings:#?}");
 }

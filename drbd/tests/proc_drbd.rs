@@ -128,12 +128,52 @@ fn hb28_8_4() {
     assert_eq!(summary(&device), "Secondary/Secondary Connected SyncTarget Inconsistent");
     assert_eq!(
         device.resync.map(|resync| resync.to_string()).as_deref(),
-        Some("18.8 % done, about 9 s left at 5.5 MiB/s")
+        Some("17.1 % done, about 9 s left at 5.5 MiB/s")
     );
     assert_eq!(device.statistics.out_of_sync_kib, Some(54_232));
     let suspended = common::text("8.4/30-fencing-io-suspended.a.proc_drbd.txt");
     let suspended = read(&suspended).expect("readable").devices.remove(&0).expect("device 0");
     assert!(suspended.suspended);
+}
+
+/// The first device of a text of this version, with a line of counters and these after it.
+fn with(version: &str, device: &str, oos: u64, lines: &str) -> Device {
+    let text =
+        format!("version: {version} (api:1)\n 0: {device}\n    ns:1 nr:0 oos:{oos}\n{lines}\n");
+    read(&text).expect("readable").devices.remove(&0).expect("device 0")
+}
+
+#[test]
+fn hb28_what_a_resync_has_done_is_counted_and_not_believed() {
+    const SOURCE: &str = "cs:SyncSource ro:Primary/Secondary ds:UpToDate/Inconsistent C r-----";
+    let of = |oos, lines: &str| with("8.4.11", SOURCE, oos, lines).resync.expect("a resync");
+    let small =
+        of(580, "\t[====>] sync'ed:100.0% (580/600)K\n\tfinish: 0:00:29 speed: 20 (20) K/sec");
+    assert_eq!(small.to_string(), "3.3 % done, about 29 s left at 20 KiB/s");
+    // KiB that are called MiB, and true MiB.
+    let called = of(346_112, "\t[=>..] sync'ed: 34.0% (346112/524288)M");
+    assert_eq!((called.left_kib, called.total_kib), (Some(346_112), Some(524_288)));
+    let large = of(354_418_700, "\t[=>..] sync'ed: 34.0% (346112/524288)M");
+    assert_eq!((large.left_kib, large.done), (Some(346_112 * 1024), Percent::read("34.0")));
+}
+
+#[test]
+fn hb28_a_resync_that_stands_still_is_told_in_the_words_of_0_7_too() {
+    let lines = "\t[=====>....] sync'ed: 30.0% (700/1000)K\n\tstalled";
+    let device = with("0.7.19", "cs:SyncSource st:Primary/Secondary ld:Consistent", 0, lines);
+    assert_eq!(device.resync.expect("a resync").to_string(), "30.0 % done, stalled");
+}
+
+#[test]
+fn an_online_verify_is_no_resync() {
+    let lines = "\t[=>..] verified: 12.3% (580/600)K\n\tfinish: 0:00:29 speed: 20 (20) K/sec";
+    let device =
+        with("8.4.11", "cs:VerifyS ro:Primary/Secondary ds:UpToDate/UpToDate C r-----", 0, lines);
+    assert_eq!(device.resync, None);
+    let text = "r0 role:Primary\n  disk:UpToDate\n  beta role:Secondary\n    \
+                replication:VerifyS peer-disk:UpToDate done:12.34\n";
+    let picture = crm_drbd::status::read(text).expect("readable");
+    assert_eq!(picture["r0"].peers["beta"].volumes[&0].resync, None);
 }
 
 #[test]

@@ -127,7 +127,7 @@ impl Story {
         let mut seeds = BTreeMap::new();
         for (place, stored) in self.written.iter().enumerate() {
             seeds.insert(format!("file-{place}"), crm_daemon::fuzzing::encode_state(stored));
-            if let Ok(bytes) = postcard::to_stdvec(stored) {
+            if let Ok((_, bytes)) = crm_core::encoding::write_stored(stored) {
                 seeds.insert(format!("inside-{place}"), bytes);
             }
         }

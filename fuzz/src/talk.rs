@@ -1,5 +1,6 @@
 //! What several targets share: a node that is talked to, and the ends of a wire.
 
+use crm_core::encoding::write_packet;
 use crm_core::id::{Incarnation, LinkId, NodeId, RequestId, StoreId};
 use crm_core::operator::Command;
 use crm_core::packet::{Message, Packet};
@@ -94,6 +95,7 @@ impl Talk {
             parse: crm_config::parse_for_core,
             watchdog_left_armed: false,
             first_since_boot: true,
+            maintenance_seen: None,
         };
         let now = Time(1_000_000);
         let mut talk = Talk {
@@ -195,9 +197,9 @@ impl Talk {
                     self.wrote = Some(*stored);
                     self.node.handle(self.now, Input::Written { write });
                 }
-                Output::Send { packet, .. } => {
+                Output::Send { packet, minor, to: _ } => {
                     self.sent.insert(packet.to.clone(), packet.number);
-                    let sealed = postcard::to_stdvec(&packet).expect("a packet can be written");
+                    let sealed = write_packet(&packet, minor).expect("a packet can be written");
                     assert!(sealed.len() <= crm_wire::MAX_MESSAGE, "{} bytes", sealed.len());
                     if let Some(said) = &mut self.said {
                         said.push(*packet);

@@ -197,7 +197,8 @@ pub(crate) fn find_tool(name: impl AsRef<OsStr>) -> Option<std::path::PathBuf> {
 }
 
 /// A regular file that somebody may execute.
-pub(crate) fn is_executable(path: &std::path::Path) -> bool {
+#[must_use]
+pub fn is_executable(path: &std::path::Path) -> bool {
     use std::os::unix::fs::PermissionsExt;
     path.metadata().is_ok_and(|meta| meta.is_file() && meta.permissions().mode() & 0o111 != 0)
 }

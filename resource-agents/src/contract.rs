@@ -11,6 +11,7 @@ use crate::channel::Channel;
 use crate::deadline::Deadline;
 use crate::metadata::check::{parse_address, parse_boolean};
 use crate::metadata::{MetaData, Problem};
+use crate::roles::Roles;
 
 /// What an agent is asked to do.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -91,11 +92,13 @@ pub struct Failure {
     pub exit: Exit,
     /// What was expected, what was found, what to do.
     pub reason: String,
+    /// The cause lies outside of the resource and of this node: it does not count as a failure.
+    pub outside: bool,
 }
 
 impl Failure {
     pub(crate) fn new(exit: Exit, reason: impl Into<String>) -> Failure {
-        Failure { exit, reason: reason.into() }
+        Failure { exit, reason: reason.into(), outside: false }
     }
 
     pub(crate) fn generic(reason: impl Into<String>) -> Failure {
@@ -112,6 +115,11 @@ impl Failure {
 
     pub(crate) fn not_running(reason: impl Into<String>) -> Failure {
         Failure::new(Exit::NotRunning, reason)
+    }
+
+    /// The same, for a cause outside: no carrier, a server elsewhere that is away.
+    pub(crate) fn outside(self) -> Failure {
+        Failure { outside: true, ..self }
     }
 
     /// The error of the operating system, told apart where OCF has a code for it.
@@ -150,7 +158,7 @@ impl Call {
         Call {
             action: self.action,
             parameters: self.parameters.clone(),
-            context: Context { instance, ..self.context.clone() },
+            context: Context { instance, is_part: true, ..self.context.clone() },
             channel: self.channel.duplicate(),
         }
     }
@@ -161,6 +169,8 @@ impl Call {
 pub(crate) struct Context {
     /// A name for files of this resource: letters, digits, `_`, `-`, `.`, `%`.
     pub(crate) instance: String,
+    /// It is one of several programs that make up the resource: see [`Call::part`].
+    pub(crate) is_part: bool,
     /// Cluster-wide name of the group and of the resource, for messages and for the children.
     pub(crate) group: String,
     pub(crate) resource: String,
@@ -171,6 +181,7 @@ pub(crate) struct Context {
     pub(crate) freshest: bool,
     /// Nodes that the cluster has proved dead.
     pub(crate) peers_dead: BTreeSet<String>,
+    pub(crate) roles: Roles,
 }
 
 impl Context {
@@ -196,10 +207,11 @@ impl Context {
         let instance = if resource.is_empty() {
             format!("{agent}.{:016x}", fingerprint(seed))
         } else {
-            format!("{}.{}", file_name(&group), file_name(&resource))
+            instance_of(&group, &resource)
         };
         Ok(Context {
             instance,
+            is_part: false,
             group,
             resource,
             node: variable("CRM_NODE").unwrap_or_default(),
@@ -213,8 +225,19 @@ impl Context {
                 .filter(|name| !name.is_empty())
                 .map(str::to_owned)
                 .collect(),
+            roles: Roles::read(variable),
         })
     }
+
+    /// The same surroundings for another resource.
+    pub(crate) fn of_resource(&self, group: &str, resource: &str) -> Context {
+        let instance = instance_of(group, resource);
+        Context { instance, group: group.to_owned(), resource: resource.to_owned(), ..self.clone() }
+    }
+}
+
+fn instance_of(group: &str, resource: &str) -> String {
+    format!("{}.{}", file_name(group), file_name(resource))
 }
 
 /// The parameters of a call, already checked against the meta-data.
@@ -263,6 +286,11 @@ impl Parameters {
     /// The value given, or the default of the meta-data.
     pub(crate) fn text(&self, name: &str) -> Option<&str> {
         self.given.get(name).or_else(|| self.defaults.get(name)).map(String::as_str)
+    }
+
+    /// Whether somebody has set it.
+    pub(crate) fn is_given(&self, name: &str) -> bool {
+        self.given.contains_key(name)
     }
 
     /// The value of a parameter that the check has made sure of.

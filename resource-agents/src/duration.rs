@@ -1,5 +1,6 @@
 //! Durations as people write them.
 
+use crm_text::{Spelling, microseconds};
 use std::time::Duration;
 
 /// Reads `200ms`, `5s`, `1.5s`, `2m` (`min`), `1h` (`hr`), `1d`; a bare number counts seconds, as in OCF.
@@ -8,20 +9,8 @@ use std::time::Duration;
 /// The text is not such a duration; the message says what was expected.
 pub fn parse_duration(text: &str) -> Result<Duration, String> {
     let complain = || format!("expected a duration such as 200ms, 5s or 2m, found {text:?}");
-    let trimmed = text.trim();
-    let split = trimmed.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(trimmed.len());
-    let (number, unit) = trimmed.split_at(split);
-    let scale: f64 = match unit.trim() {
-        "us" | "usec" => 0.000_001,
-        "ms" | "msec" => 0.001,
-        "" | "s" | "sec" => 1.0,
-        "m" | "min" => 60.0,
-        "h" | "hr" => 3600.0,
-        "d" => 86_400.0,
-        _ => return Err(complain()),
-    };
-    let number: f64 = number.parse().map_err(|_| complain())?;
-    Duration::try_from_secs_f64(number * scale)
+    microseconds(text, Spelling::Ocf)
+        .map(Duration::from_micros)
         .ok()
         .filter(|duration| *duration <= LONGEST)
         .ok_or_else(complain)

@@ -1,9 +1,12 @@
 //! Does a web server answer at a URL? Plain HTTP to one address, one question, one answer.
 
+use std::net::SocketAddr;
+
 use crate::contract::{Failure, Parameters};
 use crate::deadline::{Deadline, QUESTION};
 use crate::metadata::{Kind, Parameter};
 use crate::running::Readiness;
+use crate::running::asked::Asked;
 use crate::tcp;
 
 /// A page and what must be on it.
@@ -11,6 +14,8 @@ use crate::tcp;
 pub(crate) struct Page {
     /// `HOST:PORT` to connect to.
     address: String,
+    /// Nobody has said where it is: the server is asked where it listens.
+    is_usual: bool,
     host: String,
     path: String,
     expect: Option<String>,
@@ -36,11 +41,12 @@ pub(crate) fn parameters(url: &str) -> [Parameter; 2] {
 impl Page {
     pub(crate) fn new(parameters: &Parameters) -> Result<Page, Failure> {
         let url = parameters.required("url")?;
-        Page::parse(url, parameters.text("expect")).ok_or_else(|| {
+        let page = Page::parse(url, parameters.text("expect")).ok_or_else(|| {
             Failure::configured(format!(
                 "`url` must be http://HOST[:PORT]/PATH without spaces, found {url:?}"
             ))
-        })
+        })?;
+        Ok(Page { is_usual: !parameters.is_given("url"), ..page })
     }
 
     fn parse(url: &str, expect: Option<&str>) -> Option<Page> {
@@ -58,18 +64,28 @@ impl Page {
         };
         fits.then(|| Page {
             address,
+            is_usual: false,
             host: host.to_owned(),
             path: path.to_owned(),
             expect: expect.map(str::to_owned),
         })
     }
 
-    /// Asks once; the error says what was found.
-    pub(crate) fn ask(&self, deadline: Deadline) -> Result<(), String> {
+    /// Asks this server once; the error says what was found.
+    pub(crate) fn ask(&self, server: &Asked<'_>, deadline: Deadline) -> Result<(), String> {
+        let usual = self.address.parse().ok().filter(|_| self.is_usual);
+        let address = usual.map(|usual| server.address(usual).to_string());
+        let answered = self.fetch(address.as_deref().unwrap_or(&self.address), deadline)?;
+        server.answers_at(answered)
+    }
+
+    /// Who has answered well.
+    fn fetch(&self, address: &str, deadline: Deadline) -> Result<SocketAddr, String> {
         let deadline = deadline.for_a_question();
-        let url = format!("http://{}{}", self.host, self.path);
+        let url = format!("http://{address}{}", self.path);
         let explain = |error: std::io::Error| format!("{url}: {error}");
-        let stream = tcp::connect(&self.address, deadline)?;
+        let stream = tcp::connect(address, deadline)?;
+        let peer = stream.peer_addr().map_err(explain)?;
         let request = format!(
             "GET {} HTTP/1.1\r\nHost: {}\r\nUser-Agent: crm\r\nConnection: close\r\n\r\n",
             self.path, self.host
@@ -78,7 +94,8 @@ impl Page {
         let enough = |answer: &[u8]| self.expect.is_none() && answer.contains(&b'\n');
         let answer = tcp::exchange(stream, request.as_bytes(), deadline, MOST_READ, enough)
             .map_err(explain)?;
-        self.judge(&String::from_utf8_lossy(&answer)).map_err(|found| format!("{url}: {found}"))
+        let judged = self.judge(&String::from_utf8_lossy(&answer));
+        judged.map(|()| peer).map_err(|found| format!("{url}: {found}"))
     }
 
     fn judge(&self, answer: &str) -> Result<(), String> {
@@ -98,8 +115,12 @@ impl Page {
 }
 
 impl Readiness for Page {
-    fn look(&self, _: i32, deadline: Deadline) -> Result<(), String> {
-        self.ask(deadline.at_most(QUESTION))
+    fn address(&self) -> Option<&str> {
+        Some(self.address.as_str()).filter(|_| !self.is_usual)
+    }
+
+    fn look(&self, server: &Asked<'_>, deadline: Deadline) -> Result<(), String> {
+        self.ask(server, deadline.at_most(QUESTION))
     }
 }
 
@@ -134,7 +155,8 @@ mod tests {
     fn a_slow_page_is_well_where_status_has_time_for_it_and_no_start_waits_for_one() {
         use std::io::{Read, Write};
         let server = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
-        let url = format!("http://{}/", server.local_addr().expect("its address"));
+        let address = server.local_addr().expect("its address");
+        let url = format!("http://{address}/");
         let slow = std::thread::spawn(move || {
             let (mut stream, _) = server.accept().expect("a client");
             let _ = stream.read(&mut [0; 1024]);
@@ -143,7 +165,7 @@ mod tests {
         });
         let page = Page::parse(&url, None).expect("url");
         let minutes = Deadline::after(QUESTION * 24);
-        assert_eq!(page.ask(minutes), Ok(()));
+        assert_eq!(page.fetch(&page.address, minutes), Ok(address));
         slow.join().expect("it answered");
         assert!(minutes.at_most(QUESTION).for_a_question().remaining() <= QUESTION);
     }

@@ -6,6 +6,7 @@
 //! - [`contract`] is what every agent obeys: actions, exit codes, parameters, descriptor 3.
 //! - [`conformance`] runs an agent (ours, OCF, anybody's) through that contract.
 //! - [`drbd`] asks DRBD's tools on this machine.
+//! - [`init_script`] tells by its text what an init script knows, and who answers for it.
 //! - [`systemd`] speaks to systemd.
 //! - [`ocf`] reads the meta-data of OCF agents into the same type.
 
@@ -15,6 +16,8 @@
 pub mod conformance;
 pub mod contract;
 pub mod drbd;
+pub mod hook;
+pub mod init_script;
 pub mod metadata;
 pub mod ocf;
 pub mod systemd;
@@ -29,19 +32,26 @@ mod http;
 mod line;
 mod mysql;
 mod nfs;
+mod observe;
 mod oracle;
+mod pgsql;
 mod process;
 mod procfs;
 mod program;
+mod roles;
 mod running;
 mod samba;
 mod seen;
+mod spoken;
+mod start_note;
 mod state;
 mod syscall;
 mod tcp;
 mod tomcat;
 mod vip;
 
+pub use child::is_executable;
 pub use duration::parse_duration;
 pub use metadata::MetaData;
+pub use process::survey;
 pub use program::{BUILTIN, is_builtin, main_from_args, meta_data};

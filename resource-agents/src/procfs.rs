@@ -6,7 +6,8 @@
 use nix::libc;
 use std::ffi::OsString;
 use std::fs;
-use std::io;
+use std::io::{self, Read};
+use std::os::unix::fs::DirEntryExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -87,7 +88,12 @@ pub(crate) fn read(file: impl AsRef<Path>) -> io::Result<String> {
 /// # Errors
 /// As [`read`].
 pub(crate) fn read_bytes(file: impl AsRef<Path>) -> io::Result<Vec<u8>> {
-    patiently(|| fs::read(&file))
+    patiently(|| {
+        // These files tell no size, so `fs::read` would take them in many small pieces.
+        let mut bytes = Vec::with_capacity(4096);
+        fs::File::open(&file)?.take(u64::MAX).read_to_end(&mut bytes)?;
+        Ok(bytes)
+    })
 }
 
 /// Looks again as long as there is no room to look.
@@ -121,13 +127,32 @@ pub(crate) fn works_as(pid: i32) -> Option<u32> {
 /// # Errors
 /// They cannot be seen; that does not mean that there are none.
 pub(crate) fn pids() -> Result<Vec<i32>, Failure> {
-    pids_in(Path::new("/proc"))
+    Ok(pids_in(Path::new("/proc"))?.into_iter().map(|(pid, _)| pid).collect())
 }
 
-fn pids_in(proc: &Path) -> Result<Vec<i32>, Failure> {
-    let names = names(proc)
+/// Everything that lives: see [`Stat::is_dead`].
+///
+/// # Errors
+/// As [`pids`].
+pub(crate) fn living() -> Result<Vec<Stat>, Failure> {
+    living_except(|_, _| false)
+}
+
+/// The same without those that `skip` knows by their pid and the inode of `/proc/PID`.
+///
+/// # Errors
+/// As [`pids`].
+pub(crate) fn living_except(skip: impl Fn(i32, u64) -> bool) -> Result<Vec<Stat>, Failure> {
+    let wanted =
+        pids_in(Path::new("/proc"))?.into_iter().filter(|(pid, inode)| !skip(*pid, *inode));
+    Ok(wanted.filter_map(|(pid, _)| Stat::of(pid)).filter(|stat| !stat.is_dead()).collect())
+}
+
+fn pids_in(proc: &Path) -> Result<Vec<(i32, u64)>, Failure> {
+    let names = directories(proc)
         .map_err(|error| Failure::system(format!("cannot read {}", proc.display()), &error))?;
-    let pids: Vec<i32> = names.into_iter().filter_map(|name| name.to_str()?.parse().ok()).collect();
+    let number = |(name, inode): (OsString, u64)| Some((name.to_str()?.parse().ok()?, inode));
+    let pids: Vec<(i32, u64)> = names.into_iter().filter_map(number).collect();
     match pids.is_empty() {
         // Whoever looks is a process too.
         true => Err(Failure::generic(format!(
@@ -152,6 +177,30 @@ pub(crate) fn link(path: impl AsRef<Path>) -> io::Result<PathBuf> {
 /// As [`read`].
 pub(crate) fn names(directory: impl AsRef<Path>) -> io::Result<Vec<OsString>> {
     patiently(|| fs::read_dir(&directory)?.map(|entry| Ok(entry?.file_name())).collect())
+}
+
+/// The entries that are directories or may be, with their inodes.
+///
+/// # Errors
+/// As [`read`].
+pub(crate) fn directories(directory: &Path) -> io::Result<Vec<(OsString, u64)>> {
+    patiently(|| {
+        let mut found = Vec::new();
+        for entry in fs::read_dir(directory)? {
+            let entry = entry?;
+            if entry.file_type().ok().is_none_or(|kind| kind.is_dir()) {
+                found.push((entry.file_name(), entry.ino()));
+            }
+        }
+        Ok(found)
+    })
+}
+
+/// The children of a process that has one thread. `None`: it has more, or this kernel does not tell.
+pub(crate) fn children(pid: i32) -> Option<Vec<i32>> {
+    Stat::of(pid).filter(|stat| stat.threads == 1)?;
+    let text = read(format!("/proc/{pid}/task/{pid}/children")).ok()?;
+    text.split_ascii_whitespace().map(|word| word.parse().ok()).collect()
 }
 
 /// The process that called this one, its parent, and so on.

@@ -6,13 +6,16 @@ use std::path::Path;
 
 use crate::channel::Channel;
 use crate::contract::{Action, Call, Context, Exit, Failure, Outcome, Parameters};
-use crate::metadata::MetaData;
+use crate::metadata::{CAN_STOP, MetaData};
+use crate::observe::EVENTS;
+use crate::ocf::{TOOLS, promotable, tools};
 use crate::{
-    apache, drbd, filesystem, mysql, nfs, oracle, process, samba, syscall, systemd, tomcat, vip,
+    apache, drbd, filesystem, hook, mysql, nfs, observe, oracle, pgsql, process, samba, survey,
+    syscall, systemd, tomcat, vip,
 };
 
-/// The names of the built-in agents. The one for the class `systemd:` is not among them: it is no
-/// name for `cluster.yaml`.
+/// The names of the built-in agents. Those behind `systemd:`, `observe` and the hooks of a group are not among them: they are
+/// no names for `cluster.yaml`.
 pub const BUILTIN: &[&str] = &[
     "apache",
     "drbd",
@@ -20,6 +23,9 @@ pub const BUILTIN: &[&str] = &[
     "mysql",
     "nfs",
     "oracle",
+    observe::oracle::NAME,
+    "pgsql",
+    observe::pgsql::NAME,
     "process",
     "samba",
     "tomcat",
@@ -29,6 +35,7 @@ pub const BUILTIN: &[&str] = &[
 /// Is there a built-in agent of this name?
 pub fn is_builtin(name: &str) -> bool {
     BUILTIN.contains(&name)
+        || [hook::NAME, observe::command::NAME, promotable::NAME, survey::NAME].contains(&name)
 }
 
 /// What a built-in agent says about itself.
@@ -40,8 +47,15 @@ pub fn meta_data(name: &str) -> Option<MetaData> {
         "mysql" => Some(mysql::meta_data()),
         "nfs" => Some(nfs::meta_data()),
         "oracle" => Some(oracle::meta_data()),
+        "pgsql" => Some(pgsql::meta_data()),
+        hook::NAME => Some(hook::meta_data()),
+        observe::command::NAME => Some(observe::command::meta_data()),
+        observe::oracle::NAME => Some(observe::oracle::meta_data()),
+        observe::pgsql::NAME => Some(observe::pgsql::meta_data()),
         "process" => Some(process::meta_data()),
+        promotable::NAME => Some(promotable::meta_data()),
         "samba" => Some(samba::meta_data()),
+        survey::NAME => Some(survey::meta_data()),
         systemd::NAME => Some(systemd::meta_data()),
         "tomcat" => Some(tomcat::meta_data()),
         "vip" => Some(vip::meta_data()),
@@ -57,8 +71,15 @@ fn run(name: &str, call: &Call) -> Outcome {
         "mysql" => mysql::run(call),
         "nfs" => nfs::run(call),
         "oracle" => oracle::run(call),
+        "pgsql" => pgsql::run(call),
+        hook::NAME => hook::run(call),
+        observe::command::NAME => observe::command::run(call),
+        observe::oracle::NAME => observe::oracle::run(call),
+        observe::pgsql::NAME => observe::pgsql::run(call),
         "process" => process::run(call),
+        promotable::NAME => promotable::run(call),
         "samba" => samba::run(call),
+        survey::NAME => survey::run(call),
         systemd::NAME => systemd::run(call),
         "tomcat" => tomcat::run(call),
         "vip" => vip::run(call),
@@ -74,10 +95,18 @@ pub fn main_from_args(args: Vec<OsString>) -> i32 {
     let channel = Channel::new(syscall::inherited_channel());
     let args: Vec<String> =
         args.into_iter().map(|arg| arg.to_string_lossy().into_owned()).collect();
+    if let Some((own, rest)) = args.split_first()
+        && let Some(tool) = TOOLS.iter().find(|tool| Path::new(own).ends_with(tool))
+    {
+        return tools::main(tool, rest);
+    }
     match answer(&args, channel) {
         Ok(()) => Exit::Ok.code(),
         Err((failure, channel)) => {
             channel.reason(&failure.reason);
+            if failure.outside {
+                channel.attribute("outside", &failure.reason);
+            }
             let _ = writeln!(std::io::stderr(), "{}", failure.reason);
             failure.exit.code()
         }
@@ -96,12 +125,40 @@ fn answer(args: &[String], channel: Channel) -> Result<(), (Failure, Channel)> {
             let call = Call { action, parameters, context, channel };
             run(&name, &call).map_err(|failure| (failure, call.channel))
         }
+        Ok(Prepared::Special { name, word, parameters, context }) => {
+            let call = Call { action: Action::Status, parameters, context, channel };
+            special(&name, &word, &call).map_err(|failure| (failure, call.channel))
+        }
+    }
+}
+
+/// Actions that only one agent has, by its meta-data.
+fn special(name: &str, word: &str, call: &Call) -> Outcome {
+    match word {
+        CAN_STOP => filesystem::can_stop(call),
+        _ if name == "pgsql" => pgsql::run_for_service(word, call),
+        EVENTS if name == observe::command::NAME => observe::command::events(call),
+        EVENTS if name == observe::oracle::NAME => observe::oracle::events(call),
+        EVENTS if name == observe::pgsql::NAME => observe::pgsql::events(call),
+        _ => Err(Failure::new(Exit::Unimplemented, format!("there is no action `{word}`"))),
     }
 }
 
 enum Prepared {
+    /// An action that few agents have.
+    Special {
+        name: String,
+        word: String,
+        parameters: Parameters,
+        context: Context,
+    },
     Print(String),
-    Run { name: String, action: Action, parameters: Parameters, context: Context },
+    Run {
+        name: String,
+        action: Action,
+        parameters: Parameters,
+        context: Context,
+    },
 }
 
 fn prepare(args: &[String]) -> Result<Prepared, Failure> {
@@ -115,7 +172,9 @@ fn prepare(args: &[String]) -> Result<Prepared, Failure> {
     let (word, options) = rest.split_first().ok_or_else(|| {
         Failure::new(Exit::Arguments, format!("usage: crm-agent {name} ({ACTIONS})"))
     })?;
-    let action = Action::parse(word).ok_or_else(|| {
+    let special = SPECIAL.iter().chain(&pgsql::OF_A_SERVICE).any(|known| known == word)
+        && meta.action(word).is_some();
+    let action = Action::parse(word).or(special.then_some(Action::Status)).ok_or_else(|| {
         Failure::new(
             Exit::Unimplemented,
             format!("`{name}` has no action `{word}`; it has {ACTIONS}"),
@@ -138,6 +197,9 @@ fn prepare(args: &[String]) -> Result<Prepared, Failure> {
     let given = Parameters::read(&meta, variable);
     let context = Context::read(&name, variable, &given)?;
     let parameters = Parameters::checked(&meta, given)?;
+    if special {
+        return Ok(Prepared::Special { name, word: word.clone(), parameters, context });
+    }
     Ok(Prepared::Run { name, action, parameters, context })
 }
 
@@ -161,6 +223,7 @@ fn split(args: &[String]) -> Result<(String, &[String]), Failure> {
     }
 }
 
+const SPECIAL: [&str; 2] = [EVENTS, CAN_STOP];
 const ACTIONS: &str = "start|stop|status|validate|meta-data";
 
 #[cfg(test)]

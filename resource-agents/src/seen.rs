@@ -63,7 +63,7 @@ pub(crate) fn pids(processes: &[Process]) -> Vec<i32> {
     processes.iter().map(|process| process.pid).collect()
 }
 
-const LOOKS: usize = 2;
+pub(crate) const LOOKS: usize = 2;
 
 #[cfg(test)]
 mod tests {

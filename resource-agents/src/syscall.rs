@@ -113,6 +113,33 @@ pub(crate) struct Credentials {
     pub(crate) groups: Vec<Gid>,
 }
 
+/// Does `work` with the rights of this user to files, in this thread alone.
+///
+/// # Errors
+/// Nothing was done: the rights could not be taken.
+pub(crate) fn with_rights_of<T>(user: &Credentials, work: impl FnOnce() -> T) -> io::Result<T> {
+    use nix::unistd::{getegid, geteuid, getgroups, setfsgid, setfsuid};
+    let before = getgroups()?;
+    set_own_groups(&user.groups)?;
+    setfsgid(user.gid);
+    setfsuid(user.uid);
+    // A change that is refused is not told; the next one tells what was before it.
+    let is_user = setfsuid(user.uid) == user.uid && setfsgid(user.gid) == user.gid;
+    let done = is_user.then(work);
+    setfsuid(geteuid());
+    setfsgid(getegid());
+    set_own_groups(&before)?;
+    done.ok_or_else(|| io::Error::from(io::ErrorKind::PermissionDenied))
+}
+
+/// The library's call changes all threads.
+fn set_own_groups(groups: &[Gid]) -> io::Result<()> {
+    let groups: Vec<libc::gid_t> = groups.iter().map(|group| group.as_raw()).collect();
+    // SAFETY: the pointer and the length describe `groups`, which outlives the call.
+    let result = unsafe { libc::syscall(libc::SYS_setgroups, groups.len(), groups.as_ptr()) };
+    if result == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
+}
+
 /// Makes `command` start in its own session, with no descriptor of ours but its standard
 /// streams, with no signal blocked, as `credentials`.
 pub(crate) fn set_apart(command: &mut Command, credentials: Option<Credentials>) {
@@ -120,15 +147,25 @@ pub(crate) fn set_apart(command: &mut Command, credentials: Option<Credentials>)
         nix::unistd::setsid().map_err(io::Error::from)?;
         nix::sys::signal::SigSet::empty().thread_set_mask().map_err(io::Error::from)?;
         if let Some(credentials) = &credentials {
-            nix::unistd::setgroups(&credentials.groups).map_err(io::Error::from)?;
-            nix::unistd::setgid(credentials.gid).map_err(io::Error::from)?;
-            nix::unistd::setuid(credentials.uid).map_err(io::Error::from)?;
+            take_credentials(credentials)?;
         }
         // On exec only: until then the standard library needs its own pipe for errors.
         close_all_on_exec()
     };
     // SAFETY: the closure makes system calls only; it neither allocates nor takes a lock.
     unsafe { command.pre_exec(before_exec) };
+}
+
+/// Makes `command` run as this user.
+pub(crate) fn become_user(command: &mut Command, credentials: Credentials) {
+    // SAFETY: the closure makes system calls only; it neither allocates nor takes a lock.
+    unsafe { command.pre_exec(move || take_credentials(&credentials)) };
+}
+
+fn take_credentials(credentials: &Credentials) -> io::Result<()> {
+    nix::unistd::setgroups(&credentials.groups).map_err(io::Error::from)?;
+    nix::unistd::setgid(credentials.gid).map_err(io::Error::from)?;
+    nix::unistd::setuid(credentials.uid).map_err(io::Error::from)
 }
 
 /// Makes `command` see another host name than this machine's, alone.
@@ -148,6 +185,40 @@ fn close_all_on_exec() -> io::Result<()> {
         libc::syscall(libc::SYS_close_range, CHANNEL, libc::c_uint::MAX, libc::CLOSE_RANGE_CLOEXEC)
     };
     if result == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
+}
+
+/// Makes `command` enter a cgroup, by the file that takes its new processes, before it becomes another user. It runs all
+/// the same if that is refused.
+pub(crate) fn enter_cgroup(command: &mut Command, entrance: File) {
+    let before_exec = move || {
+        let _ = nix::unistd::write(&entrance, b"0");
+        Ok(())
+    };
+    // SAFETY: the closure makes one system call; it neither allocates nor takes a lock.
+    unsafe { command.pre_exec(before_exec) };
+}
+
+/// Writes our attribute of a file or directory; only root can.
+pub(crate) fn set_attribute(path: &Path, value: &str) -> io::Result<()> {
+    let path = CString::new(path.as_os_str().as_bytes())?;
+    let value = value.as_bytes();
+    // SAFETY: both names end in NUL, the value has the length that is said; all outlive the call.
+    let result = unsafe {
+        libc::setxattr(path.as_ptr(), ATTRIBUTE.as_ptr(), value.as_ptr().cast(), value.len(), 0)
+    };
+    if result == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
+}
+
+/// What [`set_attribute`] has written.
+pub(crate) fn attribute(path: &Path) -> io::Result<String> {
+    let path = CString::new(path.as_os_str().as_bytes())?;
+    let mut value = [0_u8; 4096];
+    // SAFETY: both names end in NUL, the buffer is writable and has the length that is said; all outlive the call.
+    let length = unsafe {
+        libc::getxattr(path.as_ptr(), ATTRIBUTE.as_ptr(), value.as_mut_ptr().cast(), value.len())
+    };
+    let length = usize::try_from(length).map_err(|_| io::Error::last_os_error())?;
+    Ok(String::from_utf8_lossy(value.get(..length).unwrap_or_default()).into_owned())
 }
 
 /// Binds a packet socket to one interface and one protocol (`ETH_P_ARP`, `ETH_P_IPV6`).
@@ -207,3 +278,4 @@ pub(crate) fn locate(path: &Path) -> io::Result<Location> {
 }
 
 const CHANNEL: i32 = 3;
+const ATTRIBUTE: &std::ffi::CStr = c"trusted.crm";

@@ -170,6 +170,83 @@ fn each_flaw_is_caught_by_name() {
     });
 }
 
+/// An agent that keeps a process running, and does so rightly but for one thing. `NAME` is its parameter.
+fn keeper(directory: &Path, from: &str, to: &str) -> PathBuf {
+    let text = r#"#!/bin/sh
+pids() { pgrep -f "^sleep 61[0-9]*$NAME\$"; }
+case "$1" in
+meta-data) echo '{"name":"t","parameters":[{"name":"name","required":true,"unique":true}],
+  "actions":[{"name":"start"},{"name":"stop"},{"name":"status"},{"name":"meta-data"}]}' ;;
+start) [ -n "$NAME" ] || exit 6
+  pids >/dev/null && exit 0
+  setsid sleep 611$NAME </dev/null >/dev/null 2>&1 3>&- &
+  setsid sleep 612$NAME </dev/null >/dev/null 2>&1 3>&- &
+  touch "$CRM_STATE_DIR/note"; sleep 0.1 ;;
+stop) kill $(pids) 2>/dev/null; while pids >/dev/null; do sleep 0.01; done
+  rm -f "$CRM_STATE_DIR/note" ;;
+status) pids >/dev/null || exit 7 ;;
+*) exit 3 ;;
+esac
+exit 0
+"#;
+    let text =
+        text.replace("NAME", "CRM_NUMBER").replace("\"name\":\"name\"", "\"name\":\"number\"");
+    assert!(text.contains(from), "{from}");
+    let path = directory.join("keeper");
+    let _ = fs::remove_file(&path);
+    fs::write(&path, text.replace(from, to)).expect("script");
+    fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).expect("executable");
+    path
+}
+
+#[test]
+fn each_untruth_is_caught_by_name() {
+    isolated("each_untruth_is_caught_by_name", |directory| {
+        let options = options(directory, &[("number", "7")]);
+        fs::create_dir_all(&options.state_dir).expect("directory");
+        let report = run(&Agent::Executable(keeper(directory, "sleep 611", "sleep 611")), &options);
+        passes(&report);
+        let skipped = report.checks.iter().filter(|one| matches!(one.verdict, Verdict::Skipped(_)));
+        assert_eq!(skipped.count(), 1, "only `validate`, which it does not know:\n{report}");
+        for (from, to, check, why) in [
+            // It knows one of two processes.
+            ("sleep 61[0-9]*", "sleep 611", "nothing of it is left after its stop", "(sleep)"),
+            // A file says that it runs.
+            (
+                "status) pids >/dev/null",
+                "status) [ -e $CRM_STATE_DIR/note ]",
+                "status notices that its processes have died",
+                "no process of it lives",
+            ),
+            (
+                "status) pids",
+                "status) [ -e $CRM_STATE_DIR/note ] || exit 7; pids",
+                "without its state directory it is still known to run",
+                "exit code 7",
+            ),
+            // Any process answers for it.
+            (
+                "status) pids >/dev/null",
+                "status) pgrep -f '^sleep 61' >/dev/null",
+                "status of another one does not take its answer",
+                "number: 7-another",
+            ),
+        ] {
+            let path = keeper(directory, from, to);
+            let report = run(&Agent::Executable(path), &options);
+            let found = report.failures().any(|failed| {
+                failed.name == check
+                    && matches!(&failed.verdict, Verdict::Failed(text) if text.contains(why))
+            });
+            assert!(found, "{to}: expected {check:?} to fail with {why:?}:\n{report}");
+            let sound = keeper(directory, "sleep 611", "sleep 611");
+            let mut stop = std::process::Command::new(sound);
+            stop.arg("stop").env("CRM_NUMBER", "7").env("CRM_STATE_DIR", &options.state_dir);
+            assert!(stop.status().expect("stop").success());
+        }
+    });
+}
+
 #[test]
 fn an_agent_that_is_not_there_fails_once() {
     let state_dir = std::env::temp_dir();

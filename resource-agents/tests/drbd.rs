@@ -351,6 +351,31 @@ fn hb26_a_primary_without_any_good_copy_has_failed() {
     }
 }
 
+/// With `on-no-quorum io-error` nothing is held back: every read and write fails.
+#[test]
+fn a_primary_without_quorum_or_with_errors_for_all_is_not_well() {
+    let told = |role: &str, failures: &str, quorum: &str| {
+        format!(
+            "exists resource name:r0 role:{role} suspended:no force-io-failures:{failures}\n\
+            exists connection name:r0 peer-node-id:1 conn-name:beta connection:Connecting \
+            role:Unknown\nexists device name:r0 volume:0 minor:0 disk:UpToDate client:no \
+            quorum:{quorum}\nexists peer-device name:r0 peer-node-id:1 conn-name:beta volume:0 \
+            replication:Off peer-disk:DUnknown\nexists -\n"
+        )
+    };
+    for (failures, quorum, reason, outside) in [
+        ("no", "no", "has lost DRBD's quorum", true),
+        ("yes", "yes", "answers errors to all that use it", false),
+    ] {
+        let stand_in = StandIn::new("no-quorum").says(&told("Primary", failures, quorum));
+        let answer = r0(&stand_in).run("status").code(1).because(reason);
+        let named = answer.lines.iter().any(|line| line.starts_with("attribute outside "));
+        assert_eq!(named, outside, "{answer:#?}");
+    }
+    r0(&StandIn::new("quorum").says(&told("Primary", "no", "yes"))).run("status").ok();
+    r0(&StandIn::new("secondary").says(&told("Secondary", "no", "no"))).run("status").code(7);
+}
+
 #[test]
 fn status_brings_the_resource_up_once_after_a_boot() {
     let stand_in = StandIn::new("boot").says("exists -\n");

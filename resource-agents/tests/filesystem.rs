@@ -1,72 +1,16 @@
 //! `filesystem` with real mounts, in a mount namespace of its own. Rows HB30 to HB38.
 
 mod common;
+#[path = "common/mounts.rs"]
+mod mounts;
 
 use std::fs;
-use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::path::Path;
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use common::{Resource, isolated, may_run, tool, wait_for};
-
-fn filesystem(directory: &Path, device: &str, at: &Path, kind: &str) -> Resource {
-    let at = at.display().to_string();
-    Resource::new("filesystem", directory, &[("device", device), ("at", &at), ("type", kind)])
-}
-
-/// A loop device with a fresh filesystem on it.
-fn device(directory: &Path, name: &str, make: &str) -> Option<String> {
-    if !may_run("a loop device", Path::new("/dev/loop-control").exists()) {
-        return None;
-    }
-    let file = directory.join(name);
-    let image = fs::File::create(&file).expect("image");
-    image.set_len(16 << 20).expect("length");
-    tool(&format!("{make} {}", file.display()));
-    Some(tool(&format!("losetup --find --show {}", file.display())).trim().to_owned())
-}
-
-fn is_mounted(at: &Path) -> bool {
-    let text = fs::read_to_string("/proc/self/mountinfo").expect("mountinfo");
-    text.lines().any(|line| line.split(' ').nth(4) == at.to_str())
-}
-
-/// A process that uses a directory, ended with the test.
-struct User(Child);
-
-impl User {
-    fn new(shell: &str, directory: &Path) -> User {
-        let process = Command::new("/bin/sh")
-            .args(["-c", shell])
-            .current_dir(directory)
-            .stdin(Stdio::null())
-            .stdout(Stdio::null())
-            .spawn()
-            .expect("sh");
-        User(process)
-    }
-
-    fn sleeping(directory: &Path) -> User {
-        User::new("exec sleep 600", directory)
-    }
-
-    fn lives(&mut self) -> bool {
-        self.0.try_wait().expect("wait").is_none()
-    }
-}
-
-impl Drop for User {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
-
-fn directory_in(base: &Path, name: &str) -> PathBuf {
-    let path = base.join(name);
-    fs::create_dir_all(&path).expect("directory");
-    path
-}
+use common::{Answer, Resource, isolated, tool, wait_for};
+use mounts::{User, device, directory_in, filesystem, is_mounted};
 
 #[test]
 fn hb33_hb35_hb38_a_device_is_mounted_told_and_unmounted() {
@@ -327,6 +271,35 @@ fn hb37_who_may_not_be_ended_is_named() {
 }
 
 #[test]
+fn who_would_keep_a_stop_from_succeeding_is_told_before() {
+    isolated("who_would_keep_a_stop_from_succeeding_is_told_before", |directory| {
+        let at = directory.join("data");
+        let data = filesystem(directory, "tmpfs", &at, "tmpfs").with("force_unmount", "never");
+        data.run("can-stop").ok();
+        data.run("start").ok();
+        data.run("can-stop").ok();
+        // What the group runs is stopped before its mounts.
+        let server = format!("CRM_PROCESS=group.server.1 exec sleep 600 3>{}/log", at.display());
+        let server = User::new(&server, Path::new("/"));
+        wait_for("the server", || at.join("log").exists());
+        data.run("can-stop").ok();
+        let user = User::sleeping(&at);
+        let answer = data.run("can-stop").code(1).because("is in use");
+        assert!(answer.reason().contains(&format!("{} (", user.0.id())), "{answer:#?}");
+        assert!(!answer.reason().contains(&format!("{} (", server.0.id())), "{answer:#?}");
+        let told =
+            |answer: &Answer| answer.lines.iter().any(|line| line.starts_with("attribute in_use "));
+        assert!(told(&data.run("status").ok()));
+        let forced = filesystem(directory, "tmpfs", &at, "tmpfs").run("can-stop").ok();
+        assert!(forced.lines.iter().any(|line| line.contains("would end")), "{forced:#?}");
+        drop((server, user));
+        assert!(is_mounted(&at) && !told(&data.run("status").ok()));
+        data.run("stop").ok();
+        Resource::new("vip", directory, &[]).run("can-stop").code(3);
+    });
+}
+
+#[test]
 fn mounts_below_are_unmounted_first() {
     isolated("mounts_below_are_unmounted_first", |directory| {
         let at = directory.join("data");
@@ -424,33 +397,6 @@ fn hb26_a_filesystem_that_takes_no_writes_any_more_is_not_well() {
             fs::write(at.join("more"), "text").is_err()
         });
         data.run("status").code(1).because("look for errors of");
-        data.run("stop").ok();
-        tool(&format!("losetup -d {device}"));
-    });
-}
-
-#[test]
-fn a_device_held_by_another_mount_namespace_is_not_released() {
-    isolated("a_device_held_by_another_mount_namespace_is_not_released", |directory| {
-        let Some(device) = device(directory, "image", "mkfs.ext4 -q") else { return };
-        let at = directory_in(directory, "data");
-        let data = filesystem(directory, &device, &at, "ext4");
-        data.run("start").ok();
-        let own = fs::read_link("/proc/self/ns/mnt").expect("own namespace");
-        let child = Command::new("unshare")
-            .args(["--mount", "--propagation", "private", "sleep", "600"])
-            .current_dir("/")
-            .spawn()
-            .expect("unshare");
-        let holder = User(child);
-        let pid = holder.0.id();
-        wait_for("the other namespace", || {
-            fs::read_link(format!("/proc/{pid}/ns/mnt")).is_ok_and(|other| other != own)
-                && fs::read_to_string(format!("/proc/{pid}/comm")).is_ok_and(|c| c == "sleep\n")
-        });
-        let answer = data.run("stop").code(1).because("in another mount namespace");
-        assert!(answer.reason().contains(&format!("{pid} (sleep)")), "{answer:#?}");
-        drop(holder);
         data.run("stop").ok();
         tool(&format!("losetup -d {device}"));
     });

@@ -113,6 +113,26 @@ fn hb42_to_hb48_only_a_probe_counts_and_two_instances_stay_apart() {
         placed.run("stop").ok();
         common::tool(&format!("umount {}", volume.display()));
 
+        // Another home may have an instance of the same name, and the same user.
+        let program = directory.join("other/bin/oracle");
+        fs::create_dir_all(directory.join("other/bin")).expect("home");
+        fs::copy("/bin/sleep", &program).expect("program");
+        fs::copy("/bin/sleep", bin.join("oracle")).expect("our own");
+        let mut other = std::process::Command::new("setpriv")
+            .args(["--reuid=nobody", "--clear-groups", "bash", "-c"])
+            .arg(format!("exec -a ora_pmon_TEST01 {} 6301", program.display()))
+            .spawn()
+            .expect("a process of it");
+        common::wait_for("it", || {
+            fs::read_to_string(format!("/proc/{}/cmdline", other.id()))
+                .is_ok_and(|line| line.starts_with("ora_pmon"))
+        });
+        one.run("status").code(7);
+        one.run("stop").ok();
+        assert!(other.try_wait().expect("wait").is_none(), "somebody else's was ended");
+        other.kill().expect("kill");
+        other.wait().expect("its end");
+
         // HB45: without its environment nothing is started, and that is a failure; what runs can still be ended.
         two.run("start").ok();
         fs::remove_file(&variables).expect("environment");

@@ -303,3 +303,90 @@ fn a_talkative_service_does_not_fill_the_state_directory() {
         assert!(log.exists(), "the administrator's file stays");
     });
 }
+
+/// It runs the program of the command, as the service's user, and its pid file names it.
+#[test]
+fn i1_a_service_that_was_started_again_by_hand_is_the_one() {
+    isolated("i1_a_service_that_was_started_again_by_hand_is_the_one", |directory| {
+        let file = directory.join("pid").display().to_string();
+        let text = "open F, \">$ARGV[0]\"; print F $$; close F; $0 = 'server 6016'; sleep 99";
+        fs::write(directory.join("server"), text).expect("server");
+        let words =
+            ["perl".to_owned(), directory.join("server").display().to_string(), file.clone()];
+        let service = process(directory, &[("command", &words.join(" ")), ("pid_file", &file)]);
+        kill(pid(&service.run("start").ok()), "KILL");
+        wait_for("the end", || service.run("status").code == 7);
+        // An old number that somebody else has by now, and one of another program.
+        let mut other =
+            std::process::Command::new("perl").args(["-e", "sleep 99"]).spawn().expect("perl");
+        fs::write(&file, other.id().to_string()).expect("pid");
+        common::tool(&format!("touch -d 2001-01-01 {file}"));
+        service.run("status").code(7);
+        service.run("stop").ok();
+        let mut sleep = std::process::Command::new("sleep").arg("99").spawn().expect("sleep");
+        fs::write(&file, sleep.id().to_string()).expect("pid");
+        service.run("status").code(7);
+        service.run("stop").ok();
+        for other in [&mut other, &mut sleep] {
+            assert!(other.try_wait().expect("wait").is_none(), "somebody else's was ended");
+            other.kill().expect("kill");
+            other.wait().expect("its end");
+        }
+
+        let mut by_hand =
+            std::process::Command::new(&words[0]).args(&words[1..]).spawn().expect("perl");
+        wait_for("the server", || living("server 6016") == 1);
+        assert_eq!(pid(&service.run("status").ok()), by_hand.id().cast_signed());
+        assert_eq!(pid(&service.run("start").ok()), by_hand.id().cast_signed(), "no second one");
+        assert_eq!(living("server 6016"), 1);
+        service.run("stop").ok();
+        assert!(by_hand.try_wait().expect("wait").is_some(), "it has ended");
+        service.run("status").code(7);
+    });
+}
+
+/// As `docker run` does: who answers is a child of a service of the machine, which was told to run it.
+#[test]
+fn i1_a_stop_is_not_done_while_somebody_answers_in_its_place() {
+    isolated("i1_a_stop_is_not_done_while_somebody_answers_in_its_place", |directory| {
+        common::tool("ip link set lo up");
+        let engine = "import signal, socket\nheld = []\ndef run(*_):\n s = socket.socket()\n \
+            s.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)\n s.bind(('127.0.0.1', 4713))\n \
+            s.listen()\n held.append(s)\nsignal.signal(signal.SIGUSR1, run)\n\
+            signal.signal(signal.SIGUSR2, lambda *_: held.pop().close())\nopen('ready', 'w')\n\
+            while True: signal.pause()\n";
+        let mut engine = std::process::Command::new("python3")
+            .args(["-c", engine])
+            .current_dir(directory)
+            .spawn()
+            .expect("python3");
+        wait_for("the engine", || directory.join("ready").exists());
+        let command = format!("kill -USR1 {}; exec sleep 6017", engine.id());
+        let client = process(directory, &[("command", &command), ("shell", "true")])
+            .with("ready_tcp", "127.0.0.1:4713")
+            .timeout(Duration::from_secs(2));
+        client.run("start").ok();
+        client.run("status").ok();
+        client.run("stop").code(1).because("still answers at 127.0.0.1:4713 in its place");
+        client.run("start").code(1);
+        kill(engine.id().cast_signed(), "USR2");
+        client.run("stop").ok();
+        assert!(engine.try_wait().expect("wait").is_none(), "the engine is not ours");
+        engine.kill().expect("kill");
+        engine.wait().expect("its end");
+    });
+}
+
+/// Nobody may listen there before, for the start would take another's answer for its own.
+#[test]
+fn i1_a_start_is_refused_where_somebody_else_answers() {
+    isolated("i1_a_start_is_refused_where_somebody_else_answers", |directory| {
+        common::tool("ip link set lo up");
+        let other = std::net::TcpListener::bind("0.0.0.0:4714").expect("a port");
+        let service = process(directory, &[("command", "sleep 6018")]);
+        let service = service.with("ready_tcp", "127.0.0.1:4714");
+        service.run("start").code(1).because("expected nobody at 127.0.0.1:4714");
+        assert_eq!(living("sleep 6018"), 0);
+        drop(other);
+    });
+}

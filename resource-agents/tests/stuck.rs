@@ -101,8 +101,8 @@ fn i1_a_server_that_hangs_without_program_works_in_its_directory() {
         let mut child = spawn(&server, &[], &data, &hang, "sleep 6404; :");
         let datadir = data.display().to_string();
         let mysql = Resource::new("mysql", directory, &[("datadir", &datadir)]).timeout(short(3));
-        mysql.run("stop").code(1).because("expected no server in");
-        mysql.run("stop").code(1).because("expected no server in");
+        mysql.run("stop").code(1).because("cannot be killed");
+        mysql.run("stop").code(1).because("cannot be killed");
         mysql.run("status").code(1);
         hang.end();
         child.wait().expect("wait");
@@ -133,7 +133,7 @@ fn i1_a_server_without_its_first_thread_works_in_its_directory() {
             .with("program", &program)
             .timeout(short(5));
         let answer = mysql.run("stop").ok();
-        assert!(answer.stderr.contains("shutting down what somebody else"), "{answer:#?}");
+        assert!(answer.stderr.contains("ending what somebody else"), "{answer:#?}");
         assert!(child.try_wait().expect("wait").is_some(), "it lives");
     });
 }

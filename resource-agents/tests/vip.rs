@@ -248,3 +248,186 @@ fn a_start_waits_no_longer_than_it_must() {
         assert!(best < Duration::from_millis(500), "{best:?}");
     });
 }
+
+#[test]
+fn a_stop_takes_no_other_address_along() {
+    isolated("a_stop_takes_no_other_address_along", |directory| {
+        let _neighbour = Neighbour::new();
+        tool("ip address flush dev eth0");
+        tool("sysctl -qw net.ipv4.conf.all.promote_secondaries=0");
+        tool("sysctl -qw net.ipv4.conf.eth0.promote_secondaries=0");
+        // The virtual address was there first, so that the kernel hangs the others on it.
+        let first = vip(&directory.join("first"), "10.9.0.170/24").with("interface", "eth0");
+        let second = vip(&directory.join("second"), "10.9.0.171/24").with("interface", "eth0");
+        first.run("start").ok();
+        tool("ip address add 10.9.0.1/24 dev eth0");
+        tool("ip address add 10.9.0.172/24 dev eth0 label eth0:1");
+        second.run("start").ok();
+        first.run("stop").ok();
+        let left = addresses();
+        for address in ["10.9.0.1/24", "10.9.0.171/24", "10.9.0.172/24"] {
+            assert!(left.contains(address), "{left}");
+        }
+        assert!(!left.contains("10.9.0.170"), "{left}");
+        vip(&directory.join("labelled"), "10.9.0.172").run("stop").ok();
+        assert!(!addresses().contains("10.9.0.172"));
+    });
+}
+
+#[test]
+fn a_machine_goes_on_speaking_from_its_own_address() {
+    isolated("a_machine_goes_on_speaking_from_its_own_address", |directory| {
+        let neighbour = Neighbour::new();
+        let source = || tool("ip -6 route get 2001:db8:9::2");
+        assert!(source().contains("src 2001:db8:9::1 "), "{}", source());
+        vip(directory, "2001:db8:9::aa").run("start").ok();
+        assert!(source().contains("src 2001:db8:9::1 "), "{}", source());
+        neighbour.tool("ping -c 1 -W 5 2001:db8:9::aa");
+        // Where it is the only one of its network, there is nothing else to speak from.
+        tool("ip address del 2001:db8:9::1/64 dev eth0");
+        let only = vip(&directory.join("only"), "2001:db8:9::bb/64").with("interface", "eth0");
+        vip(directory, "2001:db8:9::aa").run("stop").ok();
+        only.run("start").ok();
+        assert!(!addresses().contains("deprecated"), "{}", addresses());
+    });
+}
+
+#[test]
+fn an_address_with_a_peer_is_removed_too() {
+    isolated("an_address_with_a_peer_is_removed_too", |directory| {
+        let _neighbour = Neighbour::new();
+        for (address, other) in [("10.9.0.170", "10.9.0.99"), ("2001:db8:9::aa", "2001:db8:9::99")]
+        {
+            tool(&format!("ip address add {address} peer {other} dev eth0"));
+            let vip = vip(directory, address);
+            vip.run("start").ok();
+            vip.run("status").ok();
+            vip.run("stop").ok();
+            assert!(!addresses().contains(address), "{}", addresses());
+        }
+    });
+}
+
+#[test]
+fn an_ipv4_address_in_ipv6_form_is_what_it_means() {
+    isolated("an_ipv4_address_in_ipv6_form_is_what_it_means", |directory| {
+        let neighbour = Neighbour::new();
+        let vip = vip(directory, "::ffff:10.9.0.170");
+        vip.run("start").ok();
+        vip.run("status").ok();
+        neighbour.tool("ping -c 1 -W 5 10.9.0.170");
+        vip.run("stop").ok();
+        assert!(!addresses().contains("10.9.0.170"));
+    });
+}
+
+#[test]
+fn a_renamed_interface_is_still_the_same() {
+    isolated("a_renamed_interface_is_still_the_same", |directory| {
+        let _neighbour = Neighbour::new();
+        let vip = vip(directory, "10.9.0.170").with("interface", "eth0");
+        vip.run("start").ok();
+        tool("ip link set eth0 down");
+        tool("ip link set eth0 name lan0");
+        tool("ip link set lan0 up");
+        // Another one takes the name.
+        tool("ip link add eth0 type veth peer name far");
+        tool("ip link set eth0 up");
+        wait_for("carrier", || tool("ip link show lan0").contains("LOWER_UP"));
+        vip.run("status").ok();
+        vip.run("start").ok();
+        vip.run("stop").ok();
+        assert!(!addresses().contains("10.9.0.170"), "{}", addresses());
+        vip.run("status").code(7);
+    });
+}
+
+#[test]
+fn an_address_on_lo_is_another_one() {
+    isolated("an_address_on_lo_is_another_one", |directory| {
+        let _neighbour = Neighbour::new();
+        // As machines behind a balancer have it: nobody outside gets an answer for it.
+        tool("sysctl -qw net.ipv4.conf.all.arp_ignore=1");
+        for address in ["10.9.0.170", "2001:db8:9::aa"] {
+            let (whole, prefix) = if address.contains(':') { (128, 64) } else { (32, 24) };
+            tool(&format!("ip address add {address}/{whole} dev lo"));
+            let vip = vip(directory, address);
+            vip.run("status").code(7).because("is only on lo");
+            vip.run("stop").ok();
+            vip.run("start").ok();
+            vip.run("status").ok();
+            tool(&format!("ip address del {address}/{prefix} dev eth0"));
+            vip.run("status").code(7).because("is only on lo");
+            vip.run("start").ok();
+            vip.run("stop").ok();
+            let left = addresses();
+            assert!(left.contains(&format!("{address}/{whole}")), "lo keeps it: {left}");
+            assert_eq!(left.matches(&format!(" {address}/")).count(), 1, "{left}");
+        }
+    });
+}
+
+#[test]
+fn a_cause_outside_is_named() {
+    isolated("a_cause_outside_is_named", |directory| {
+        let neighbour = Neighbour::new();
+        let vip = vip(directory, "10.9.0.170");
+        let idle = vip.run("status").code(7);
+        assert!(idle.has_line("attribute eligible yes") && idle.has_line("watch carrier eth0"));
+        vip.run("start").ok();
+        neighbour.tool("ip link set eth0 down");
+        wait_for("no carrier", || tool("ip link show eth0").contains("NO-CARRIER"));
+        let lost = "interface eth0 has lost its carrier";
+        for (action, code) in [("status", 1), ("start", 1)] {
+            let answer = vip.run(action).code(code);
+            assert!(answer.has_line(&format!("attribute outside {lost}")), "{answer:#?}");
+        }
+        vip.run("stop").ok();
+        let idle = vip.run("status").code(7);
+        assert!(idle.has_line(&format!("attribute eligible no {lost}")), "{idle:#?}");
+        neighbour.tool("ip link set eth0 up");
+        wait_for("carrier", || tool("ip link show eth0").contains("LOWER_UP"));
+        // The network service is being restarted, and somebody else has the address.
+        tool("ip address flush dev eth0");
+        let gone = "attribute outside no interface has a network that holds 10.9.0.170";
+        let answer = vip.run("start").code(6);
+        assert!(answer.lines.iter().any(|line| line.starts_with(gone)), "{answer:#?}");
+        tool("ip address add 10.9.0.1/24 dev eth0");
+        neighbour.tool("ip address add 10.9.0.170/24 dev eth0");
+        let answer = vip.with("dad_wait", "2s").run("start").code(1).because("is in use");
+        assert!(
+            answer.lines.iter().any(|line| line.starts_with("attribute outside ")),
+            "{answer:#?}"
+        );
+    });
+}
+
+#[test]
+fn who_routes_says_that_it_is_a_router() {
+    isolated("who_routes_says_that_it_is_a_router", |directory| {
+        let neighbour = Neighbour::new();
+        let known = || neighbour.tool("ip neigh show 2001:db8:9::aa");
+        let vip = vip(directory, "2001:db8:9::aa");
+        for (forwards, router) in [(0, false), (1, true)] {
+            tool(&format!("sysctl -qw net.ipv6.conf.all.forwarding={forwards}"));
+            neighbour.tool(
+                "ip neigh replace 2001:db8:9::aa lladdr 02:00:00:00:00:99 dev eth0 nud reachable",
+            );
+            vip.run("start").ok();
+            wait_for("the burst", || !known().contains("02:00:00:00:00:99"));
+            assert_eq!(known().contains(" router"), router, "{}", known());
+            vip.run("stop").ok();
+        }
+    });
+}
+
+#[test]
+fn the_address_of_a_whole_network_is_refused() {
+    isolated("the_address_of_a_whole_network_is_refused", |directory| {
+        let _neighbour = Neighbour::new();
+        for address in ["10.9.0.0", "10.9.0.255", "10.9.0.255/24"] {
+            vip(directory, address).run("start").code(6).because("stands for a whole network");
+        }
+        assert_eq!(addresses().matches(" 10.9.0.").count(), 1, "{}", addresses());
+    });
+}

@@ -1,8 +1,8 @@
 //! Laboratories that test the product from outside.
 
-#[cfg(test)]
-mod acceptance;
+pub mod chance;
 pub mod machines;
 pub mod namespaces;
+pub mod postgresql;
 #[cfg(test)]
 mod rules;

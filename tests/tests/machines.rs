@@ -25,8 +25,12 @@ mod laboratory;
 mod layout;
 #[path = "machines/light.rs"]
 mod light;
+#[path = "machines/linbit.rs"]
+mod linbit;
 #[path = "machines/pair.rs"]
 mod pair;
+#[path = "machines/postgresql.rs"]
+mod postgresql;
 #[path = "machines/shop.rs"]
 mod shop;
 #[path = "machines/takeover.rs"]
@@ -39,3 +43,5 @@ mod watchdog;
 mod web;
 #[path = "machines/witness.rs"]
 mod witness;
+#[path = "machines/witness_unit.rs"]
+mod witness_unit;

@@ -8,18 +8,28 @@ mod namespaces {
     mod device;
     mod frozen;
     mod full_disk;
+    mod import;
+    mod in_use;
     mod intruder;
+    mod ipmi;
+    mod joins;
+    mod load;
     mod misbehaviour;
     mod oracle;
+    mod outages;
+    mod postgresql;
     mod quorum;
     mod race;
     mod repair;
     mod returns;
+    mod roles;
     mod soak;
     mod steps;
     mod stuck_disk;
     mod support;
     mod takeover;
     mod terminal;
+    mod units;
+    mod upgrade;
     mod witness;
 }

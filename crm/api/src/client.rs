@@ -1,7 +1,8 @@
 //! A blocking client of the control socket.
 
 use crate::message::{Reply, ReplyLine, Request, RequestLine, StampedEvent, decode};
-use crate::{ApiError, REPLY_BYTES_MAX};
+use crate::plain::plain;
+use crate::{ApiError, Background, REPLY_BYTES_MAX};
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
@@ -63,12 +64,32 @@ impl Client {
         }
     }
 
+    /// What the history adds to the status; empty where the daemon is too old to be asked.
+    pub fn background(&mut self) -> Background {
+        match self.request(Request::Background) {
+            Ok(Reply::Background(background)) => background,
+            _ => Background::default(),
+        }
+    }
+
     /// Events after `since`; with `follow` it never ends by itself.
     ///
     /// # Errors
     /// As [`Client::request`].
-    pub fn stream(mut self, since: Option<u64>, follow: bool) -> Result<Stream, ApiError> {
-        self.send(Request::Events { since, follow })?;
+    pub fn stream(self, since: Option<u64>, follow: bool) -> Result<Stream, ApiError> {
+        self.listen(Request::Events { since, follow }, follow)
+    }
+
+    /// The history of the cluster since that moment (microseconds after 1970 began); with `follow` it never ends by itself.
+    ///
+    /// # Errors
+    /// As [`Client::request`].
+    pub fn history(self, since: Option<u64>, follow: bool) -> Result<Stream, ApiError> {
+        self.listen(Request::History { since, follow }, follow)
+    }
+
+    fn listen(mut self, request: Request, follow: bool) -> Result<Stream, ApiError> {
+        self.send(request)?;
         if follow {
             self.patience(None)?;
         }
@@ -98,7 +119,14 @@ impl Client {
                 false => ApiError::Closed,
             });
         }
-        Ok(decode::<ReplyLine>(&line)?.reply)
+        let reply = decode::<ReplyLine>(&line)?.reply;
+        match plain(&line) {
+            // A configuration is told to the letter: its digest says which one it is.
+            Some(plain) if !matches!(reply, Reply::Config(_)) => {
+                Ok(decode::<ReplyLine>(&plain)?.reply)
+            }
+            _ => Ok(reply),
+        }
     }
 
     fn broken(&self, error: io::Error) -> ApiError {
@@ -186,6 +214,19 @@ mod tests {
         drop(theirs);
         let error = client.request(Request::Version).expect_err("refused");
         assert!(matches!(error, ApiError::Problem(_)), "{error:?}");
+    }
+
+    /// Other nodes, agents and operators have a say in what a status says, and the next thing that it meets is a terminal.
+    #[test]
+    fn nothing_that_steers_a_terminal_comes_out() {
+        let (ours, theirs) = UnixStream::pair().expect("pair");
+        let mut client = Client { reader: BufReader::new(ours), timeout: Duration::from_secs(5) };
+        let event = crm_core::event::Event::info("test", "a\u{1b}[2Jb\nc");
+        let event = StampedEvent { number: 1, time: String::new(), event, on: None };
+        let line = crate::encode(&ReplyLine::new(Reply::Event(event))).expect("encoded");
+        (&theirs).write_all(&line).expect("write");
+        let Ok(Reply::Event(event)) = client.request(Request::Version) else { panic!("no event") };
+        assert_eq!(event.event.text, "a [2Jb\nc");
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! Errors of the client, and the exit codes of `crm` that follow from them.
 
+use crate::Hinted;
 use crate::message::{Problem, Refusal};
 use crm_core::operator::Outcome;
 use std::io;
@@ -40,16 +41,10 @@ impl From<&Outcome> for Exit {
 #[non_exhaustive]
 pub enum ApiError {
     /// Nobody listens.
-    #[error(
-        "no daemon answers at {path}: {source}\nhint: is it running? `systemctl status crmd`; \
-         another socket is named by --socket or CRM_SOCKET"
-    )]
+    #[error("no daemon answers at {path}: {source}")]
     NoDaemon { path: PathBuf, source: io::Error },
     /// The user is not in the group of the socket.
-    #[error(
-        "not allowed to open {path}\nhint: root and members of the group `crm` may read; root and \
-         `operators:` may change"
-    )]
+    #[error("not allowed to open {path}")]
     NotAllowed { path: PathBuf },
     /// The daemon went away or did not answer in time.
     #[error("the daemon did not answer within {seconds} s")]
@@ -65,8 +60,24 @@ pub enum ApiError {
     #[error("the line has {bytes} bytes, at most {most} are allowed")]
     TooLong { bytes: usize, most: usize },
     /// The daemon's own words.
-    #[error("{}{}", .0.reason, if .0.hint.is_empty() { String::new() } else { format!("\nhint: {}", .0.hint) })]
+    #[error("{}", .0.reason)]
     Problem(Problem),
+}
+
+impl From<ApiError> for Hinted {
+    fn from(error: ApiError) -> Hinted {
+        let hint = match &error {
+            ApiError::NoDaemon { .. } => {
+                "is it running? `systemctl status crmd`; another socket is named by --socket or CRM_SOCKET"
+            }
+            ApiError::NotAllowed { .. } => {
+                "only root and members of the group `crm` may open it; users under `operators:` and `operate_only:` need that group too"
+            }
+            ApiError::Problem(problem) => &problem.hint,
+            _ => "",
+        };
+        Hinted::new(error.to_string(), hint)
+    }
 }
 
 impl ApiError {

@@ -8,20 +8,37 @@
 // No panic on any input.
 #![cfg_attr(not(test), warn(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 
+mod background;
+mod calendar;
 mod client;
 mod error;
+mod hinted;
 mod message;
+mod picture;
+mod plain;
+mod problems;
+pub mod replication;
 mod report;
+mod story;
+pub mod words;
 
+pub use background::{Background, Order, Remark};
+pub use calendar::{Fields, fields, moment, rfc3339};
 pub use client::{Client, DEFAULT_SOCKET, Stream};
 pub use error::{ApiError, Exit};
+pub use hinted::Hinted;
 pub use message::{
-    Problem, Refusal, Reply, ReplyLine, Request, RequestLine, StampedEvent, decode, encode,
+    Problem, Refusal, Reply, ReplyLine, Request, RequestLine, Right, StampedEvent, decode, encode,
+};
+pub use picture::Picture;
+pub use problems::{
+    ClusterProblem, DownSince, Gravity, Seen, degradations, is_served, problems, progress,
 };
 pub use report::{
-    ConfigReport, DeviceCheck, DevicesReport, LinkCounters, LinksReport, VersionReport,
-    WitnessCluster, WitnessReport,
+    ConfigReport, DeviceCheck, DevicesReport, LinkCounters, LinksReport, RotationReport,
+    VersionReport, WitnessCluster, WitnessReport,
 };
+pub use story::{Interruption, Story, Totals};
 
 /// Version of this protocol. It rises only when an old client would misunderstand.
 pub const PROTOCOL_VERSION: u32 = 1;

@@ -1,11 +1,14 @@
 //! Requests and replies.
 
-use crate::report::{ConfigReport, DevicesReport, LinksReport, VersionReport, WitnessReport};
-use crate::{ApiError, LINE_BYTES_MAX, PROTOCOL_VERSION};
+use crate::report::{
+    ConfigReport, DevicesReport, LinksReport, RotationReport, VersionReport, WitnessReport,
+};
+use crate::{ApiError, Background, DownSince, LINE_BYTES_MAX, PROTOCOL_VERSION};
 use crm_core::event::Event;
-use crm_core::id::NodeId;
+use crm_core::id::{GroupId, NodeId};
 use crm_core::operator::{Command, Outcome};
 use crm_core::status::Status;
+use crm_text::is_printable;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -19,6 +22,15 @@ pub enum Request {
     Command(Box<Command>),
     /// Events after number `since` (all that are kept if none), then, with `follow`, those to come.
     Events { since: Option<u64>, follow: bool },
+    /// The history of the cluster, oldest first: what every node said since `since` (so many microseconds after 1970
+    /// began), then, with `follow`, what is to come.
+    History { since: Option<u64>, follow: bool },
+    /// Since when groups are not served.
+    DownSince,
+    /// What the history adds to the status.
+    Background,
+    /// `crm alerts` notes in the history whom it told what, or could not.
+    Alerted { text: String, failed: bool },
     /// Sockets, counters and refused packets of this node.
     Links,
     /// What the fencing devices of the other nodes answered to this node.
@@ -35,16 +47,108 @@ pub enum Request {
     Keep,
     /// End the daemon after its groups have moved or stopped (R14).
     Leave,
+    /// Take the next step of a change of keys on all nodes, to the key of this number; without one, to a new key.
+    RotateKeys {
+        to: Option<u8>,
+        /// Of the key that the nodes share with the witness alone.
+        #[serde(default)]
+        witness: bool,
+    },
+}
+
+/// What a request takes of whoever asks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Right {
+    Read,
+    /// To start, stop and move what there is.
+    Operate,
+    /// To say what runs, which is to be root on every node.
+    Configure,
 }
 
 impl Request {
-    /// Whether it changes anything, and so is for root and operators only.
+    /// Which right it takes.
+    #[must_use]
+    pub fn right(&self) -> Right {
+        match self {
+            Request::RotateKeys { .. } => Right::Configure,
+            Request::Command(command) if matches!(**command, Command::Apply { .. }) => {
+                Right::Configure
+            }
+            Request::Command(_)
+            | Request::Keep
+            | Request::Leave
+            | Request::FenceDrill { .. }
+            | Request::Alerted { .. } => Right::Operate,
+            Request::Status
+            | Request::Events { .. }
+            | Request::History { .. }
+            | Request::DownSince
+            | Request::Background
+            | Request::Links
+            | Request::Devices
+            | Request::Config
+            | Request::Version
+            | Request::Witness => Right::Read,
+        }
+    }
+
+    /// Whether it changes anything.
     #[must_use]
     pub fn changes(&self) -> bool {
-        matches!(
-            self,
-            Request::Command(_) | Request::Keep | Request::Leave | Request::FenceDrill { .. }
-        )
+        self.right() > Right::Read
+    }
+
+    /// A name in it that nothing can have. Names go into logs, events and the record.
+    #[must_use]
+    pub fn impossible_name(&self) -> Option<&str> {
+        let names = match self {
+            Request::Command(command) => names(command),
+            Request::FenceDrill { node, .. } => vec![node.as_str()],
+            _ => Vec::new(),
+        };
+        let fits = |name: &str| {
+            !name.is_empty()
+                && name.len() <= NAME_BYTES_MAX
+                && name.chars().all(|letter| is_printable(letter) && !letter.is_whitespace())
+        };
+        names.into_iter().find(|name| !fits(name))
+    }
+}
+
+/// Longer than any name that a configuration may have.
+const NAME_BYTES_MAX: usize = 255;
+
+fn names(command: &Command) -> Vec<&str> {
+    match command {
+        Command::Start { group } | Command::Stop { group } | Command::Restart { group } => {
+            vec![group.as_str()]
+        }
+        Command::Migrate { group, to } => {
+            std::iter::once(group.as_str()).chain(to.as_ref().map(NodeId::as_str)).collect()
+        }
+        Command::Standby { node }
+        | Command::Online { node }
+        | Command::Fence { node }
+        | Command::ConfirmDead { node }
+        | Command::Remove { node }
+        | Command::Leave { node } => vec![node.as_str()],
+        Command::Clear { group, node } => {
+            let group = group.as_ref().map(GroupId::as_str);
+            group.into_iter().chain(node.as_ref().map(NodeId::as_str)).collect()
+        }
+        Command::Ban { group, node, by, reason: _ } => {
+            vec![group.as_str(), node.as_str(), by.as_str()]
+        }
+        Command::LiftBan { group, node, ban: _ }
+        | Command::Service { group, node, step: _ }
+        | Command::PromoteStale { group, node, ban: _ } => {
+            vec![group.as_str(), node.as_str()]
+        }
+        Command::Maintenance { .. }
+        | Command::Apply { .. }
+        | Command::StopCluster
+        | Command::StartCluster => Vec::new(),
     }
 }
 
@@ -59,11 +163,14 @@ pub enum Reply {
     Missed(u64),
     /// No more events.
     End,
+    DownSince(DownSince),
+    Background(Background),
     Links(LinksReport),
     Devices(DevicesReport),
     Config(ConfigReport),
     Version(VersionReport),
     Witness(WitnessReport),
+    Rotation(RotationReport),
     /// The daemon has begun to end.
     Ending,
     /// The request was not carried out.
@@ -73,10 +180,14 @@ pub enum Reply {
 /// An event with its place and time.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StampedEvent {
-    /// Counts from 1 in each run of the daemon.
+    /// Of [`Request::Events`]: counts from 1 in each run of the daemon. Of [`Request::History`]: when it happened, in
+    /// microseconds after 1970 began; it grows with each event of a node.
     pub number: u64,
     /// Wall clock, RFC 3339, UTC.
     pub time: String,
+    /// In the history: the node that said it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub on: Option<NodeId>,
     pub event: Event,
 }
 
@@ -183,7 +294,7 @@ impl ReplyLine {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crm_core::id::{Digest, GroupId, Incarnation};
+    use crm_core::id::{Digest, Incarnation};
 
     fn there_and_back(request: Request) {
         let line = RequestLine::new(request);
@@ -219,6 +330,25 @@ mod tests {
     fn another_version_is_named_before_anything_else_is_judged() {
         let error = decode::<RequestLine>(br#"{"v":2,"request":{"fly":{}}}"#).expect_err("refused");
         assert!(matches!(error, ApiError::Version { found: 2, known: 1 }), "{error:?}");
+    }
+
+    #[test]
+    fn who_may_only_operate_changes_no_configuration() {
+        let right = |command| Request::Command(Box::new(command)).right();
+        assert_eq!(right(Command::Apply { text: String::new(), base: None }), Right::Configure);
+        assert_eq!(right(Command::Stop { group: GroupId::new("db") }), Right::Operate);
+        assert_eq!(Request::RotateKeys { to: None, witness: false }.right(), Right::Configure);
+        assert!(Request::Keep.changes() && !Request::Config.changes());
+    }
+
+    #[test]
+    fn a_name_that_steers_a_terminal_is_nobodys() {
+        let stop = |name: &str| Request::Command(Box::new(Command::Stop { group: name.into() }));
+        for name in ["", "a b", "a\nb", "\u{1b}[2J", "a\u{202e}b", &"x".repeat(256)] {
+            assert_eq!(stop(name).impossible_name(), Some(name));
+        }
+        assert_eq!(stop("web-1.example").impossible_name(), None);
+        assert_eq!(Request::Status.impossible_name(), None);
     }
 
     #[test]

@@ -20,6 +20,9 @@ pub struct VersionReport {
     /// beforehand hides how that grows.
     #[serde(default)]
     pub heap_bytes: Option<u64>,
+    /// The longest time, in microseconds, that the event loop of a node was busy without a look at links and timers.
+    #[serde(default)]
+    pub longest_turn_us: Option<u64>,
 }
 
 /// The configuration in force; `text` is `None` while this node knows none.
@@ -28,6 +31,16 @@ pub struct ConfigReport {
     /// Of `text`, in hexadecimal.
     pub digest: Option<String>,
     pub text: Option<String>,
+}
+
+/// How far a change of keys is.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RotationReport {
+    /// The number of the new key.
+    pub key: u8,
+    /// What is done on the nodes that are named; `None`: every node has this key and no other.
+    pub step: Option<String>,
+    pub waits_for: Vec<NodeId>,
 }
 
 /// What the fencing devices of the other nodes answered to this one.
@@ -54,6 +67,12 @@ pub struct DeviceCheck {
     pub on: Option<bool>,
     /// Why it cannot be used now.
     pub problem: Option<String>,
+    /// Within how many milliseconds it ends its machine, as far as is known.
+    #[serde(default)]
+    pub acts_ms: Option<u64>,
+    /// A power-off of it was measured.
+    #[serde(default)]
+    pub tried: bool,
 }
 
 /// The sockets of a node and what it refused.

@@ -1,13 +1,18 @@
 //! The command line.
 
+mod import;
 mod rehearse;
+mod service;
 
-use clap::{ArgGroup, Args as ClapArgs, Parser, Subcommand};
+use clap::{Arg, ArgGroup, Args as ClapArgs, Parser, Subcommand};
+pub(crate) use import::{Import, ImportFrom};
 pub(crate) use rehearse::{Replay, Simulate, Verify};
+pub(crate) use service::{Consent, ServiceCommand};
+use std::net::SocketAddr;
 use std::path::PathBuf;
 
 /// Apart from a command's own options, which are what one looks for in its help.
-const PLACES: &str = "Where this node keeps its things";
+const PLACES: &str = "Paths on this node";
 
 /// After the help of `crm witness`.
 const WITNESS_EXAMPLE: &str = "\
@@ -24,14 +29,14 @@ Then name this machine in the cluster.yaml of the cluster, `witness: 192.0.2.9`,
 #[command(name = "crm", version, about)]
 pub(crate) struct Args {
     #[command(flatten)]
-    pub(crate) place: Place,
+    pub(crate) place: NodePaths,
     #[command(subcommand)]
     pub(crate) command: Command,
 }
 
-/// Where this node keeps its things; the defaults are those of the package.
+/// Paths on this node; the defaults are those of the package.
 #[derive(Clone, Debug, ClapArgs)]
-pub(crate) struct Place {
+pub(crate) struct NodePaths {
     /// Directory of cluster.yaml and authkeys
     #[arg(
         long,
@@ -79,7 +84,7 @@ pub(crate) struct Place {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Found a cluster on this machine
+    /// Create a new cluster on this machine
     Init(Init),
     /// Let this machine join the cluster that NODE belongs to
     Join(Join),
@@ -91,9 +96,13 @@ pub(crate) enum Command {
     Replay(Replay),
     /// Play one story of faults and commands against a configuration
     Simulate(Simulate),
+    /// Make a first cluster.yaml from the files of Heartbeat, keepalived or Pacemaker
+    Import(Import),
     /// Commit a configuration to all nodes or to none, after showing what it changes
     Apply(Apply),
-    /// Make a key file, or rotate its keys
+    /// Show what a configuration, a standby or the loss of a node would do, without doing it
+    Plan(Plan),
+    /// Make a key file, or rotate the keys of all nodes
     Keygen(Keygen),
     /// Print the configuration in force
     Config,
@@ -101,15 +110,24 @@ pub(crate) enum Command {
     Status(Status),
     /// Explain why a group is where it is, or why it is nowhere
     Why(Why),
-    /// Show what happened on this node
+    /// Show what happened in the cluster, on which node and when
     Events(Events),
+    /// The live view: problems, nodes, groups, and the events as they come
+    Top,
+    /// Serve a status page, metrics and health checks, for reading only
+    Web(Web),
+    /// Send alerts to the recipients listed under `alerts:` in cluster.yaml
+    Alerts(Alerts),
     #[command(flatten)]
     Change(Change),
+    /// Set up, show and repair a database whose primary the cluster chooses
+    #[command(subcommand)]
+    Service(ServiceCommand),
     /// List, describe and test agents
     Agents(Agents),
     /// Look at DRBD on this node, check its configuration, write one
     Drbd(Drbd),
-    /// The third vote of many clusters, on a machine that runs nothing of them
+    /// Run or inspect a witness: a third vote for clusters of two nodes
     Witness(Witness),
     /// Show a cluster failing over, here, without root
     Demo(Demo),
@@ -123,7 +141,7 @@ pub(crate) struct Init {
     /// Name of the cluster
     #[arg(long, value_name = "NAME")]
     pub(crate) cluster: Option<String>,
-    /// Name of this node [default: the host name up to its first dot]
+    /// Name of this node [default: the node that has this host name]
     #[arg(long, env = "CRM_NODE", value_name = "NAME", hide_env = true)]
     pub(crate) node: Option<String>,
     /// Address of this node on one link; repeat it for several links
@@ -177,11 +195,57 @@ pub(crate) struct Apply {
 }
 
 #[derive(Debug, ClapArgs)]
+pub(crate) struct Plan {
+    /// The file [default: cluster.yaml in the configuration directory]
+    #[arg(value_name = "FILE", conflicts_with_all = ["standby", "without"])]
+    pub(crate) file: Option<PathBuf>,
+    /// What `crm standby NODE` would move
+    #[arg(long, value_name = "NODE", conflicts_with = "without")]
+    pub(crate) standby: Option<String>,
+    /// What the death of this node would do
+    #[arg(long, value_name = "NODE")]
+    pub(crate) without: Option<String>,
+}
+
+#[derive(Debug, ClapArgs)]
+pub(crate) struct Web {
+    /// Address and port; anyone who reaches them can read the state of the cluster
+    #[arg(
+        long,
+        env = "CRM_WEB_LISTEN",
+        value_name = "ADDRESS:PORT",
+        default_value = "127.0.0.1:7790",
+        hide_env = true
+    )]
+    pub(crate) listen: SocketAddr,
+}
+
+#[derive(Debug, ClapArgs)]
+pub(crate) struct Alerts {
+    #[command(subcommand)]
+    pub(crate) command: AlertsCommand,
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum AlertsCommand {
+    /// Tell every recipient now that this is a test
+    Test,
+    /// Follow the history and tell the recipients, if it is this node's turn; crm-alerts.service runs it
+    Serve,
+}
+
+#[derive(Debug, ClapArgs)]
 pub(crate) struct Keygen {
     /// The file [default: authkeys in the configuration directory]
     #[arg(value_name = "FILE")]
     pub(crate) file: Option<PathBuf>,
-    /// Add a new key that is accepted but not yet used for sending
+    /// Give all nodes of the running cluster a new key, and have them drop the old ones
+    #[arg(long, group = "step", conflicts_with = "file")]
+    pub(crate) rotate: bool,
+    /// Give the nodes and the witness a key of their own, with which it can vote and do nothing else
+    #[arg(long, group = "step", conflicts_with = "file")]
+    pub(crate) witness: bool,
+    /// By hand, first on one node: add a new key that is accepted but not yet used for sending
     #[arg(long, group = "step")]
     pub(crate) add: bool,
     /// Send with this key from now on
@@ -203,11 +267,19 @@ pub(crate) struct Status {
     /// Show the links: loss, round trip, longest gap, and the deadtime these support
     #[arg(long)]
     pub(crate) links: bool,
+    /// List every group, however many there are
+    #[arg(long, short)]
+    pub(crate) all: bool,
+    /// One line for monitoring, with performance data; exits with 0 (ok), 1 (at risk), 2 (something is down), 3 (unknown)
+    #[arg(long, conflicts_with_all = ["json", "watch", "links", "all"])]
+    pub(crate) check: bool,
 }
 
 #[derive(Debug, ClapArgs)]
 pub(crate) struct Why {
     pub(crate) group: String,
+    /// Explain why it is not on this node
+    pub(crate) node: Option<String>,
     /// Print one JSON object
     #[arg(long)]
     pub(crate) json: bool,
@@ -215,10 +287,19 @@ pub(crate) struct Why {
 
 #[derive(Debug, ClapArgs)]
 pub(crate) struct Events {
+    /// Only what concerns this group
+    #[arg(long, short, value_name = "GROUP")]
+    pub(crate) group: Option<String>,
+    /// Only what happened on this node or concerns it
+    #[arg(long, value_name = "NODE")]
+    pub(crate) node: Option<String>,
+    /// Only events of the last TIME, such as 10m, 2h or 3d
+    #[arg(long, value_name = "TIME")]
+    pub(crate) since: Option<String>,
     /// One JSON object a line
     #[arg(long)]
     pub(crate) json: bool,
-    /// Go on with those to come
+    /// Keep printing new events
     #[arg(long, short)]
     pub(crate) follow: bool,
     /// Only the last N
@@ -232,12 +313,17 @@ pub(crate) struct Waiting {
     /// Return as soon as the change is committed, without waiting until it is carried out
     #[arg(long)]
     pub(crate) no_wait: bool,
-    /// How long to wait, in seconds; afterwards the change goes on all the same
+    /// How long to wait, in seconds; the change continues after a timeout
     #[arg(long, value_name = "SECONDS", default_value_t = 120)]
     pub(crate) timeout: u64,
     /// Do not ask
     #[arg(long, short)]
     pub(crate) yes: bool,
+}
+
+/// Hides options that do nothing for a command. Scripts may still pass them.
+fn without_effect(names: &'static [&str]) -> impl FnMut(Arg) -> Arg {
+    |arg| if names.contains(&arg.get_id().as_str()) { arg.hide(true) } else { arg }
 }
 
 /// Shows in the usage, too, that the one stands for the other.
@@ -248,7 +334,7 @@ fn group_or_all() -> ArgGroup {
 #[derive(Debug, Subcommand)]
 pub(crate) enum Change {
     /// Let a group run, or with --all the whole cluster; survives boots
-    #[command(group = group_or_all())]
+    #[command(group = group_or_all(), mut_args = without_effect(&["yes"]))]
     Start {
         group: Option<String>,
         /// The whole cluster
@@ -287,6 +373,7 @@ pub(crate) enum Change {
         waiting: Waiting,
     },
     /// End a standby, so that groups may run on that node again
+    #[command(mut_args = without_effect(&["yes", "no_wait", "timeout"]))]
     Online {
         node: String,
         #[command(flatten)]
@@ -301,7 +388,7 @@ pub(crate) enum Change {
         #[arg(long = "for", value_name = "TIME")]
         lasts: Option<String>,
     },
-    /// Forget failures, so that a group is tried again; a migrate of the group named no longer holds
+    /// Forget failures, so that a group is tried again; with GROUP, also end its last migrate
     Clear {
         /// Only of this group [default: of all]
         group: Option<String>,
@@ -310,6 +397,7 @@ pub(crate) enum Change {
         node: Option<String>,
     },
     /// Power a node off by its fencing device
+    #[command(mut_args = without_effect(&["no_wait", "timeout"]))]
     Fence {
         node: String,
         #[command(flatten)]
@@ -325,7 +413,7 @@ pub(crate) enum Change {
         #[arg(long, short)]
         yes: bool,
     },
-    /// Give your word that a silent node is off; the cluster then takes over what it ran
+    /// Confirm that a silent node is powered off; the cluster then takes over what it ran
     ConfirmDead {
         node: String,
         /// The name again, instead of being asked for it
@@ -333,6 +421,7 @@ pub(crate) enum Change {
         i_am_certain: Option<String>,
     },
     /// Serve the older copy of a group's data that this node has: the newer one will not come back
+    #[command(mut_args = without_effect(&["yes"]))]
     Promote(Promote),
     /// End the daemon of this node after its groups have moved
     Leave,
@@ -342,7 +431,7 @@ pub(crate) enum Change {
 
 #[derive(Debug, ClapArgs)]
 pub(crate) struct Promote {
-    /// Give up what other copies have beyond this one
+    /// Discard the writes that only other copies have
     #[arg(long, required = true)]
     pub(crate) stale: bool,
     /// This node
@@ -402,7 +491,7 @@ pub(crate) enum DrbdCommand {
         #[arg(long)]
         json: bool,
     },
-    /// Find what breaks promises in drbd.conf and the files that it includes
+    /// Find unsafe settings in drbd.conf and the files that it includes
     Check {
         #[arg(value_name = "FILE", default_value = "/etc/drbd.conf")]
         file: PathBuf,
@@ -484,6 +573,6 @@ pub(crate) struct Demo {
 
 #[derive(Debug, ClapArgs)]
 pub(crate) struct Generate {
-    #[arg(value_parser = ["man", "man-witness", "bash", "zsh", "fish"])]
+    #[arg(value_parser = ["man", "man-witness", "bash", "zsh", "fish", "groups", "nodes"])]
     pub(crate) what: String,
 }

@@ -1,10 +1,12 @@
 //! The agents on this machine: our own, those that somebody put beside them, and the OCF agents that
 //! Debian packages bring.
 
+use crate::objections::objections;
+use crm_agents::is_executable;
 use crm_agents::metadata::Parameter;
-use crm_agents::ocf::{OCF_ROOT, agent_path, parse_meta_data};
+use crm_agents::ocf::{OCF_ROOT, agent_path, parse_meta_data, promotable};
 use crm_agents::{BUILTIN, MetaData, meta_data};
-use crm_config::{AgentCatalog, AgentFacts, FenceAgent, FenceParameter};
+use crm_config::{AgentCatalog, AgentFacts, FenceAgent, FenceParameter, Objection};
 use crm_core::model::{AgentClass, AgentRef};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -32,7 +34,9 @@ impl AgentCatalog for Installed {
         };
         let required = description.parameters.iter().filter(|p| p.required && p.default.is_none());
         Some(AgentFacts {
-            parameters: Some(description.parameters.iter().map(|p| p.name.clone()).collect()),
+            // `promotable` passes all others on.
+            parameters: (agent.name != promotable::NAME)
+                .then(|| description.parameters.iter().map(|p| p.name.clone()).collect()),
             required: required.map(|p| p.name.clone()).collect(),
         })
     }
@@ -59,6 +63,10 @@ impl AgentCatalog for Installed {
             Some((parameter.name.clone(), parameter.misfit(params.get(&parameter.name)?)?))
         };
         own.map(|own| own.parameters.iter().filter_map(fits).collect()).unwrap_or_default()
+    }
+
+    fn objections(&self, agent: &AgentRef, params: &BTreeMap<String, String>) -> Vec<Objection> {
+        objections(agent, params)
     }
 
     fn fence_agent(&self, name: &str) -> FenceAgent {
@@ -142,7 +150,8 @@ pub(crate) fn parse_name(text: &str) -> Result<AgentRef, String> {
 
 /// Every agent here, ours first.
 pub(crate) fn all() -> Vec<String> {
-    let mut names: Vec<String> = BUILTIN.iter().map(ToString::to_string).collect();
+    let mut names: Vec<String> =
+        BUILTIN.iter().chain([&promotable::NAME]).map(ToString::to_string).collect();
     let added = entries(&agents_directory());
     let added = added.iter().filter(|path| is_executable(path)).map(|path| file_name(path));
     names.extend(added.filter(|name| !BUILTIN.contains(&name.as_str())));
@@ -176,11 +185,6 @@ fn entries(directory: &Path) -> Vec<PathBuf> {
 
 fn file_name(path: &Path) -> String {
     path.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default()
-}
-
-fn is_executable(path: &Path) -> bool {
-    use std::os::unix::fs::PermissionsExt;
-    path.metadata().is_ok_and(|file| file.is_file() && file.permissions().mode() & 0o111 != 0)
 }
 
 fn ask_meta_data(path: &Path) -> Option<String> {

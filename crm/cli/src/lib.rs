@@ -9,10 +9,13 @@
 
 mod args;
 mod catalog;
+mod clock;
 mod command;
 mod draw;
+mod foreign_words;
 mod handler;
 mod multicall;
+mod objections;
 mod output;
 mod paths;
 mod session;
@@ -21,6 +24,7 @@ mod wait;
 
 use args::{Args, Command};
 use clap::Parser;
+use clap::error::{ContextKind, ContextValue};
 use crm_api::Exit;
 use output::{Failure, Output};
 use std::process::ExitCode;
@@ -33,6 +37,9 @@ pub fn main() -> ExitCode {
     let args = match Args::try_parse() {
         Ok(args) => args,
         Err(error) => {
+            if let Some(failure) = foreign(&error) {
+                return failure.report();
+            }
             let code = if error.use_stderr() { Exit::Usage } else { Exit::Done };
             // A closed pipe is no reason to complain about a help text.
             let _ = error.print();
@@ -46,6 +53,20 @@ pub fn main() -> ExitCode {
     }
 }
 
+/// A command that is not ours and that another tool has.
+fn foreign(error: &clap::Error) -> Option<Failure> {
+    let Some(ContextValue::String(word)) = error.get(ContextKind::InvalidSubcommand) else {
+        return None;
+    };
+    let typed: Vec<String> = std::env::args_os()
+        .skip(1)
+        .map(|argument| argument.to_string_lossy().into_owned())
+        .skip_while(|argument| argument != word)
+        .collect();
+    let (theirs, ours) = foreign_words::ours(&typed)?;
+    Some(Failure::usage(format!("there is no `crm {theirs}`"), format!("here it is {ours}")))
+}
+
 fn run(args: Args, output: &mut Output) -> Result<Exit, Failure> {
     let place = args.place;
     match args.command {
@@ -55,17 +76,23 @@ fn run(args: Args, output: &mut Output) -> Result<Exit, Failure> {
         Command::Verify(verify) => command::rehearse::verify(&place, &verify, output),
         Command::Replay(replay) => command::rehearse::replay(&place, &replay, output),
         Command::Simulate(simulate) => command::rehearse::simulate(&place, &simulate, output),
+        Command::Import(import) => command::import::run(&import, output),
         Command::Apply(apply) => command::apply::run(&place, apply, output),
+        Command::Plan(plan) => command::plan::run(&place, &plan, output),
+        Command::Top => command::top::run(&place, output),
+        Command::Web(web) => command::web::run(&place, &web),
+        Command::Alerts(alerts) => command::alerts::run(&place, &alerts, output),
         Command::Keygen(keygen) => command::keygen::run(&place, keygen, output),
         Command::Config => command::config::run(&place, output),
         Command::Status(status) => command::status::run(&place, status, output),
         Command::Why(why) => command::why::run(&place, &why, output),
         Command::Events(events) => command::events::run(&place, &events, output),
         Command::Change(change) => command::change::run(&place, change, output),
+        Command::Service(service) => command::service::run(&place, service, output),
         Command::Agents(agents) => command::agents::run(agents, output),
         Command::Drbd(drbd) => command::drbd::run(&place, drbd, output),
         Command::Witness(witness) => command::witness::run(&witness, output),
         Command::Demo(demo) => command::demo::run(demo, output),
-        Command::Generate(generate) => command::generate::run(generate, output),
+        Command::Generate(generate) => command::generate::run(&place, &generate, output),
     }
 }

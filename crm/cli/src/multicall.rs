@@ -20,7 +20,8 @@ pub(crate) fn dispatch() -> Option<ExitCode> {
     if let Some(code) = crate::handler::dispatch(name, &args) {
         return Some(code);
     }
-    if name == "crm-agent" || crm_agents::is_builtin(name) {
+    if name == "crm-agent" || crm_agents::is_builtin(name) || crm_agents::ocf::TOOLS.contains(&name)
+    {
         let code = crm_agents::main_from_args(args);
         return Some(ExitCode::from(u8::try_from(code).unwrap_or(1)));
     }

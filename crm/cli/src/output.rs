@@ -3,7 +3,7 @@
 //! A reader that goes away (`crm status | head`) ends the program quietly. Failures are one
 //! message in lower case and, after it, one hint.
 
-use crm_api::{ApiError, Exit};
+use crm_api::{ApiError, Exit, Hinted};
 use std::fmt;
 use std::io::{self, IsTerminal, Write};
 use std::process::ExitCode;
@@ -90,6 +90,15 @@ impl Failure {
         Failure { exit, reason: reason.into(), hint: hint.into(), quiet: false }
     }
 
+    pub(crate) fn of(exit: Exit, error: impl Into<Hinted>) -> Failure {
+        let Hinted { reason, hint } = error.into();
+        Failure::new(exit, reason, hint)
+    }
+
+    pub(crate) fn refusal(error: impl Into<Hinted>) -> Failure {
+        Failure::of(Exit::Refused, error)
+    }
+
     pub(crate) fn failed(reason: impl Into<String>) -> Failure {
         Failure::new(Exit::Failed, reason, "")
     }
@@ -124,9 +133,7 @@ impl From<io::Error> for Failure {
 
 impl From<ApiError> for Failure {
     fn from(error: ApiError) -> Failure {
-        let text = error.to_string();
-        let (reason, hint) = text.split_once("\nhint: ").unwrap_or((&text, ""));
-        Failure::new(error.exit(), reason, hint)
+        Failure::of(error.exit(), error)
     }
 }
 
@@ -135,8 +142,9 @@ pub(crate) fn counted(number: usize, one: &str) -> String {
     if number == 1 { format!("1 {one}") } else { format!("{number} {one}s") }
 }
 
-/// Reads a file, with its name in the error.
+/// Reads a file, however an editor saved it, with its name in the error.
 pub(crate) fn read_file(path: &std::path::Path) -> Result<String, Failure> {
-    std::fs::read_to_string(path)
+    std::fs::read(path)
+        .map(|bytes| crm_text::decode(&bytes))
         .map_err(|error| Failure::failed(format!("{} cannot be read: {error}", path.display())))
 }

@@ -1,9 +1,9 @@
 //! Files of this node.
 
-use crate::args::Place;
+use crate::args::NodePaths;
 use std::path::PathBuf;
 
-impl Place {
+impl NodePaths {
     pub(crate) fn socket(&self) -> PathBuf {
         self.socket.clone().unwrap_or_else(|| self.run.join("crm.sock"))
     }
@@ -12,6 +12,9 @@ impl Place {
     }
     pub(crate) fn previous_cluster_file(&self) -> PathBuf {
         self.config_dir.join("cluster.yaml.old")
+    }
+    pub(crate) fn witness_authkeys(&self) -> PathBuf {
+        self.config_dir.join("witness.authkeys")
     }
     pub(crate) fn authkeys(&self) -> PathBuf {
         self.config_dir.join("authkeys")

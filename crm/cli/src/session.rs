@@ -1,10 +1,12 @@
 //! Talking to the daemon of this node.
 
-use crate::args::Place;
+use crate::args::NodePaths;
 use crate::output::Failure;
-use crm_api::{Client, Exit, Reply, Request};
+use crm_api::{ApiError, Background, Client, Exit, Picture, Reply, Request};
+use crm_core::id::NodeId;
 use crm_core::operator::{Command, Outcome};
 use crm_core::status::Status;
+use crm_drbd::names::called;
 
 /// A connection for several requests.
 pub(crate) struct Session {
@@ -12,7 +14,7 @@ pub(crate) struct Session {
 }
 
 impl Session {
-    pub(crate) fn open(place: &Place) -> Result<Session, Failure> {
+    pub(crate) fn open(place: &NodePaths) -> Result<Session, Failure> {
         Ok(Session { client: Client::connect(place.socket())? })
     }
 
@@ -21,6 +23,22 @@ impl Session {
             Reply::Status(status) => Ok(*status),
             other => Err(unexpected(&other)),
         }
+    }
+
+    /// The status with everything that belongs beside it.
+    pub(crate) fn picture(&mut self) -> Result<Picture, Failure> {
+        Ok(Picture::ask(&mut self.client)?)
+    }
+
+    pub(crate) fn background(&mut self) -> Background {
+        self.client.background()
+    }
+
+    /// The node that an operator means: by its name, or by another form of its host name, such as `uname -n` tells it.
+    pub(crate) fn node(&mut self, said: &str) -> Result<NodeId, Failure> {
+        let status = self.status()?;
+        let names = status.nodes.iter().map(|node| node.id.as_str());
+        Ok(NodeId::new(called(names, said).unwrap_or(said)))
     }
 
     /// The text of the configuration in force, if the node knows one.
@@ -33,6 +51,16 @@ impl Session {
 
     pub(crate) fn ask(&mut self, request: Request) -> Result<Reply, Failure> {
         Ok(self.client.request(request)?)
+    }
+
+    /// Tells the daemon to end. One of an earlier version may be gone before it has answered: then the end of the
+    /// connection is the answer.
+    pub(crate) fn end(&mut self, request: Request) -> Result<(), Failure> {
+        match self.client.request(request) {
+            Ok(Reply::Ending) | Err(ApiError::Closed) => Ok(()),
+            Ok(other) => Err(unexpected(&other)),
+            Err(error) => Err(error.into()),
+        }
     }
 
     /// Asks for a change and returns the sentence that says it is committed.
@@ -58,5 +86,5 @@ impl Session {
 fn unexpected(reply: &Reply) -> Failure {
     let text = format!("{reply:?}");
     let start: String = text.chars().take(60).collect();
-    Failure::failed(format!("the daemon answered something else than was asked: {start}"))
+    Failure::failed(format!("the daemon sent an unexpected reply: {start}"))
 }

@@ -82,9 +82,11 @@ fn script(root: &Path, name: &str) -> Option<String> {
 /// The line of the table of filesystems that mounts this directory at boot.
 fn mount(root: &Path, at: &str) -> Option<String> {
     use std::io::Read;
-    let mut text = String::new();
+    let mut bytes = Vec::new();
     let file = fs::File::open(root.join("etc/fstab")).ok()?;
-    file.take(FSTAB_BYTES_MAX).read_to_string(&mut text).ok()?;
+    file.take(FSTAB_BYTES_MAX).read_to_end(&mut bytes).ok()?;
+    // An old comment may be in an old code page.
+    let text = crm_text::decode(&bytes);
     let mounts = |line: &str| {
         let mut fields = line.split_whitespace();
         let (device, directory) = (fields.next()?, fields.next()?);

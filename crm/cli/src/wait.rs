@@ -2,7 +2,7 @@
 
 use crate::output::{Failure, say};
 use crate::session::Session;
-use crm_api::Exit;
+use crm_api::{Background, Exit, progress};
 use crm_core::packet::GroupPhase;
 use crm_core::status::{GroupStatus, Status};
 use std::collections::BTreeMap;
@@ -34,8 +34,12 @@ pub(crate) fn wait(
     let mut pause = FIRST_LOOK;
     loop {
         let status = session.status()?;
+        // Only a slow change has progress to show.
+        let background =
+            if pause == LAST_LOOK { session.background() } else { Background::default() };
         for group in &status.groups {
-            let line = place_of(group);
+            let step = progress(group, &background).map(|step| format!(", {step}"));
+            let line = place_of(group) + &step.unwrap_or_default();
             let before = known.insert(group.id.to_string(), line.clone());
             if !first && before.as_deref() != Some(&line) {
                 say(format!("  {line}"));

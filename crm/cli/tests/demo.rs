@@ -15,10 +15,10 @@ const NOBODY: &str = "65534";
 const LIMIT: Duration = Duration::from_secs(90);
 
 /// A place of its own for one demo: its program, and all that it makes.
-struct Place(PathBuf);
+struct DemoHome(PathBuf);
 
-impl Place {
-    fn new(name: &str) -> Place {
+impl DemoHome {
+    fn new(name: &str) -> DemoHome {
         let directory = std::env::temp_dir().join(format!("demo-{name}-{}", std::process::id()));
         let temporary = directory.join("tmp");
         std::fs::create_dir_all(&temporary).expect("a directory");
@@ -27,7 +27,7 @@ impl Place {
         }
         // The build directory may be out of an ordinary user's reach.
         std::fs::copy(env!("CARGO_BIN_EXE_crm"), directory.join("crm")).expect("the program");
-        Place(directory)
+        DemoHome(directory)
     }
 
     /// `crm demo` as this user, or as nobody.
@@ -82,7 +82,7 @@ impl Place {
     }
 }
 
-impl Drop for Place {
+impl Drop for DemoHome {
     fn drop(&mut self) {
         let _ = std::fs::remove_dir_all(&self.0);
     }
@@ -112,7 +112,7 @@ fn wait(child: &mut Child) -> ExitStatus {
 }
 
 fn plays_to_its_end(name: &str, as_nobody: bool) {
-    let place = Place::new(name);
+    let place = DemoHome::new(name);
     let mut demo = Running(place.demo(as_nobody, &["--json"]).spawn().expect("the demo"));
     let out = demo.0.stdout.take().expect("piped");
     let status = wait(&mut demo.0);
@@ -158,7 +158,7 @@ fn the_demo_needs_no_root() {
 }
 
 /// Whether processes of the demo that carry this word in their command line block SIGTERM.
-fn blocks_termination(place: &Place, word: &str) -> Vec<bool> {
+fn blocks_termination(place: &DemoHome, word: &str) -> Vec<bool> {
     let of = |pid: i32, file: &str| std::fs::read_to_string(format!("/proc/{pid}/{file}"));
     let named = |pid: &i32| of(*pid, "cmdline").is_ok_and(|words| words.starts_with(word));
     let blocked = |pid: i32| {
@@ -171,7 +171,7 @@ fn blocks_termination(place: &Place, word: &str) -> Vec<bool> {
 }
 
 /// A demo that has come as far as a running service.
-fn half_way(place: &Place) -> Running {
+fn half_way(place: &DemoHome) -> Running {
     let mut demo = Running(place.demo(false, &[]).spawn().expect("the demo"));
     let mut lines = BufReader::new(demo.0.stdout.take().expect("piped")).lines();
     let serves = lines.any(|line| line.is_ok_and(|line| line.contains("group web runs on")));
@@ -188,7 +188,7 @@ fn end(demo: &mut Running, signal: Signal) -> ExitStatus {
 
 #[test]
 fn an_interrupted_demo_leaves_nothing() {
-    let place = Place::new("interrupted");
+    let place = DemoHome::new("interrupted");
     let mut demo = half_way(&place);
     // One or both: it kills the first one soon. A child of theirs has their name, and blocks all for a moment.
     let until = Instant::now() + Duration::from_secs(10);
@@ -207,7 +207,7 @@ fn an_interrupted_demo_leaves_nothing() {
 
 #[test]
 fn a_killed_demo_leaves_no_process_and_the_next_one_sweeps_up() {
-    let place = Place::new("killed");
+    let place = DemoHome::new("killed");
     let mut demo = half_way(&place);
     assert!(!end(&mut demo, Signal::SIGKILL).success());
     place.wait_until_empty();
@@ -224,7 +224,7 @@ fn a_killed_demo_leaves_no_process_and_the_next_one_sweeps_up() {
 
 #[test]
 fn a_kernel_that_permits_no_namespaces_is_named_with_the_setting() {
-    let place = Place::new("refused");
+    let place = DemoHome::new("refused");
     // Inside a user namespace that may hold no further ones, as a user who is not its root.
     let script = "echo 0 >/proc/sys/user/max_user_namespaces && exec setpriv --bounding-set=-all \
                   --inh-caps=-all \"$0\" demo";

@@ -4,7 +4,7 @@
 mod support;
 
 use std::path::Path;
-use support::{Machine, said};
+use support::{Machine, normal, said};
 
 const GROUPS: &str = "  web:\n    resources:\n      - ocf:test:switch\n";
 
@@ -21,49 +21,6 @@ fn compare(name: &str, seen: &str) {
     assert_eq!(wanted, seen, "{}; UPDATE=1 rewrites it", file.display());
 }
 
-/// The words that differ from run to run, by what they are. Columns keep their places only where
-/// no such word stands before them.
-fn normal(machine: &Machine, text: &str) -> String {
-    let text = text
-        .replace(&machine.address(), "ADDRESS")
-        .replace(&machine.home.display().to_string(), "HOME")
-        .replace(&me(), "USER");
-    let lines = text.lines().map(|line| {
-        let words: Vec<String> = line.split(' ').map(normal_word).collect();
-        words.join(" ") + "\n"
-    });
-    lines.collect()
-}
-
-/// As the daemon names who asked.
-fn me() -> String {
-    let uid = nix::unistd::Uid::effective();
-    let user = nix::unistd::User::from_uid(uid).ok().flatten();
-    user.map_or_else(|| format!("uid {uid}"), |user| format!("{} ({uid})", user.name))
-}
-
-fn normal_word(word: &str) -> String {
-    let core = word.trim_end_matches([',', ';', ':', ')', '.']);
-    let tail = word.get(core.len()..).unwrap_or_default();
-    let digits = |text: &str| !text.is_empty() && text.bytes().all(|b| b.is_ascii_digit());
-    let unit = ["us", "ms", "s"].into_iter().find_map(|unit| core.strip_suffix(unit));
-    let name = if core.len() == 24 && core.ends_with('Z') && core.contains('T') {
-        "TIME"
-    } else if core.len() == 8
-        && core.contains(|c: char| c.is_ascii_digit())
-        && core.bytes().all(|b| b.is_ascii_hexdigit())
-    {
-        "INCARNATION"
-    } else if core.split_once('.').is_some_and(|(e, v)| digits(e) && digits(v)) {
-        "RECORD"
-    } else if unit.is_some_and(|n| n.split('.').all(digits)) {
-        "SPAN"
-    } else {
-        core
-    };
-    format!("{name}{tail}")
-}
-
 fn draw(machine: &Machine, arguments: &[&str]) -> String {
     normal(machine, &said(&machine.crm(arguments)))
 }
@@ -78,6 +35,9 @@ fn status_and_why_of_a_group_in_each_of_its_states() {
     compare("status-stopped", &draw(&machine, &["status"]));
     machine.write("broken", "");
     assert_eq!(machine.crm(&["start", "web"]).status.code(), Some(1));
+    machine.wait("the next try has its time", |machine| {
+        said(&machine.crm(&["status"])).contains("tries again")
+    });
     compare("status-failed", &draw(&machine, &["status"]));
     // The resource's last words stay until somebody looks at it again, which may be by now.
     let why = draw(&machine, &["why", "web"]);
@@ -86,20 +46,23 @@ fn status_and_why_of_a_group_in_each_of_its_states() {
     compare("why-unknown", &draw(&machine, &["why", "wob"]));
     let on = machine.crm(&["maintenance", "on", "--for", "1h"]);
     assert!(on.status.success(), "{}", said(&on));
+    machine.wait("the order is in the history", |machine| {
+        said(&machine.crm(&["status"])).contains("has had it on")
+    });
     compare("maintenance", draw(&machine, &["status"]).split("\n\n").next().unwrap_or_default());
 }
 
 #[test]
 fn hb27_what_serves_but_not_as_it_should_says_so_in_status_and_why() {
     let machine = Machine::start(&GROUPS.replace("switch", "switch: {interval: 1s}"));
-    let reason = "volume 0 has lost its disk and is served through the peer";
+    let reason = "volume 0 has lost its disk and is served through the peer beta";
     machine.write("degraded", &format!("attribute degraded {reason}\n"));
     machine.wait_for("web", "running");
     let deadline = std::time::Instant::now() + std::time::Duration::from_secs(30);
-    let told = format!("degraded: web, switch: {reason}\n");
+    let told = format!("degraded: switch: {reason}.");
     loop {
         let status = said(&machine.crm(&["status"]));
-        if status.ends_with(&told) {
+        if status.contains(&told) {
             break;
         }
         assert!(std::time::Instant::now() < deadline, "expected {told}found {status}");

@@ -17,6 +17,13 @@ fn crm(stand_in: &StandIn, args: &[&str]) -> Output {
         .expect("runs")
 }
 
+/// The stand-in cannot read a configuration. Where drbd-utils is installed, the real `drbdadm-84` judges the file too.
+fn without_judgement(test: &str) -> StandIn {
+    let stand_in = StandIn::new(test);
+    stand_in.on("dump", "exit 99");
+    stand_in
+}
+
 fn text(output: &Output) -> String {
     String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr)
 }
@@ -62,7 +69,7 @@ fn a_split_brain_is_proved_by_the_identifiers_of_the_other_side() {
 
 #[test]
 fn what_config_writes_for_both_ha_check_accepts() {
-    let stand_in = StandIn::new("config");
+    let stand_in = without_judgement("config");
     let mut whole = String::new();
     for (name, minor, disk, port) in
         [("drbd0", "0", "sda7", "7788"), ("drbd1", "1", "sda8", "7799")]
@@ -98,14 +105,17 @@ fn what_config_writes_for_both_ha_check_accepts() {
     std::fs::write(&file, "resource r0 {\n").expect("write");
     let broken = crm(&stand_in, &["check", &path, "--json"]);
     assert_eq!(broken.status.code(), Some(1));
-    assert!(text(&broken).contains("pair.res:2: expected `}`"), "{}", text(&broken));
+    let json: serde_json::Value = serde_json::from_slice(&broken.stdout).expect("JSON");
+    assert_eq!((&json["errors"], &json["resources"]), (&1.into(), &serde_json::json!([])));
+    let said = json["findings"][0].as_str().expect("a finding");
+    assert!(said.contains("pair.res:1:1: error: `resource r0` is not closed"), "{said}");
 }
 
 /// The `.res` files of the documentation are what the commands beside them write, and nothing is wrong with them.
 #[test]
 fn hb14_the_volumes_of_the_layouts_are_written_by_their_commands_and_found_good() {
     let layouts = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/layouts");
-    let stand_in = StandIn::new("layouts");
+    let stand_in = without_judgement("layouts");
     let mut written = 0;
     for entry in std::fs::read_dir(&layouts).expect("layouts") {
         let path = entry.expect("an entry").path();
@@ -125,6 +135,9 @@ fn hb14_the_volumes_of_the_layouts_are_written_by_their_commands_and_found_good(
         let Ok(cluster) = std::fs::read_to_string(path.with_extension("yaml")) else { continue };
         std::fs::write(stand_in.directory.join("cluster.yaml"), &cluster).expect("write");
         let volumes: Vec<&str> = cluster.split("- drbd: ").skip(1).collect();
+        if volumes.is_empty() {
+            continue;
+        }
         let mut whole = String::new();
         for volume in &volumes {
             let name = volume.lines().next().expect("a name");

@@ -38,33 +38,12 @@ struct Daemon {
 }
 
 fn status(owner: Option<&str>, bans: &[&str], beta: NodeState) -> Status {
-    let node = |id: &str, state: NodeState| NodeStatus {
-        id: id.into(),
-        state,
-        voter: true,
-        standby: false,
-        leaving: false,
-        silent_for: None,
-        incarnation: None,
-        obeyed: None,
-        armed: None,
-        fencing: None,
-        links: Vec::new(),
-    };
+    let node = |id: &str, state: NodeState| NodeStatus::new(id.into(), state);
     let data = GroupStatus {
-        id: "data".into(),
         owner: owner.map(NodeId::new),
-        ending: false,
         phase: GroupPhase::Unknown,
-        reason: String::new(),
-        verdicts: Vec::new(),
-        stopped_by_operator: false,
-        pinned_to: None,
-        failures: Default::default(),
         bans: bans.iter().map(|node| (NodeId::new(node), "stale".to_owned())).collect(),
-        elsewhere: Default::default(),
-        resources: Vec::new(),
-        decisions: Vec::new(),
+        ..GroupStatus::new("data".into())
     };
     Status {
         node: Some("alpha".into()),
@@ -183,6 +162,34 @@ fn i8_the_owner_records_that_the_peer_is_stale_before_it_goes_on() {
             "{changes:?}"
         );
     }
+}
+
+/// DRBD goes by `uname -n`, the cluster by the name in its configuration.
+#[test]
+fn i8_the_peer_is_known_by_any_form_of_its_host_name() {
+    let call = |host: &str, nodes: &str| {
+        let stand_in = StandIn::new("names");
+        let owned = status(Some("alpha"), &[], NodeState::Dead);
+        let daemon = Daemon::new(&stand_in, owned, vec![done()]);
+        daemon.told.lock().expect("lock").config = CLUSTER.replace("beta", nodes);
+        let status = Command::new(env!("CARGO_BIN_EXE_crm"))
+            .arg0("crm-fence-peer")
+            .env("PATH", stand_in.search_path())
+            .env("CRM_SOCKET", &daemon.socket)
+            .env("CRM_HANDLER_PATIENCE_MS", "1500")
+            .envs([("DRBD_RESOURCE", "r0"), ("DRBD_PEER", host)])
+            .status();
+        let banned = daemon.changes().into_iter().find_map(|change| match change {
+            Change::Ban { node, .. } => Some(node.to_string()),
+            _ => None,
+        });
+        (status.expect("runs").code(), banned)
+    };
+    assert_eq!(call("beta.example.com", "beta"), (Some(7), Some("beta".to_owned())));
+    assert_eq!(call("BETA", "beta"), (Some(7), Some("beta".to_owned())));
+    let full = "beta.example.com".to_owned();
+    assert_eq!(call("beta", "beta.example.com"), (Some(4), Some(full)));
+    assert_eq!(call("betamax", "beta"), (Some(1), None));
 }
 
 /// One lost link of several says nothing of the other copies.

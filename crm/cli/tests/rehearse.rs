@@ -33,7 +33,7 @@ fn h36_verify_fails_for_data_that_moves_on_silence_and_its_token_replays() {
     assert!(story.contains("db IS HELD BY alpha AND beta"), "{story}");
     // Another file is another story, and that is said.
     let (_, errors) = said(&crm(&["replay", &token, &file("pair-none.yaml")]));
-    assert!(errors.contains("not the very file"), "{errors}");
+    assert!(errors.contains("found with a different file"), "{errors}");
 }
 
 #[test]

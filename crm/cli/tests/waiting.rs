@@ -7,6 +7,7 @@ use std::time::Instant;
 use support::{Machine, PATIENCE, said};
 
 const ONE: &str = "  web: {resources: [ocf:test:switch]}\n";
+const REFUSED: i32 = 3;
 const TIMED_OUT: i32 = 4;
 
 fn up() -> Machine {
@@ -130,4 +131,104 @@ fn a_reader_that_goes_away_ends_a_watch_quietly() {
         let output = watch.output();
         assert!(output.stderr.is_empty(), "{arguments:?}: {}", said(&output));
     }
+}
+
+/// Nothing would come of the waiting, and a migrate that is kept would move the group whenever the maintenance ends.
+#[test]
+fn during_maintenance_nothing_is_waited_for() {
+    let machine = up();
+    assert!(machine.crm(&["maintenance", "on", "--for", "1h"]).status.success());
+    let begun = Instant::now();
+    for command in [
+        &["stop", "web"][..],
+        &["restart", "web"],
+        &["migrate", "web"],
+        &["standby", "alpha"],
+        &["stop", "--all"],
+    ] {
+        let output = machine.crm(command);
+        assert_eq!(output.status.code(), Some(REFUSED), "{command:?}: {}", said(&output));
+        let told = said(&output);
+        assert!(told.contains("maintenance is on"), "{command:?}: {told}");
+        assert!(told.contains("`crm maintenance off`"), "{command:?}: {told}");
+    }
+    assert!(begun.elapsed() < PATIENCE, "they wait");
+    // It runs already: there is nothing to wait for.
+    assert!(machine.crm(&["start", "web"]).status.success());
+    let status = said(&machine.crm(&["status"]));
+    assert!(status.contains("it ends in 60 min"), "{status}");
+    assert!(machine.crm(&["stop", "web", "--no-wait"]).status.success());
+    assert!(machine.home.join("up-web").exists());
+    assert!(machine.crm(&["maintenance", "off"]).status.success());
+    machine.wait_for("web", "stopped");
+}
+
+/// Nobody else is there who could remember when it began.
+#[test]
+fn maintenance_does_not_begin_anew_with_the_daemon() {
+    let mut machine = up();
+    let begun = Instant::now();
+    assert!(machine.crm(&["maintenance", "on", "--for", "100s"]).status.success());
+    while begun.elapsed().as_secs() < 3 {
+        std::thread::sleep(std::time::Duration::from_millis(50));
+    }
+    for _ in 0..2 {
+        assert!(machine.crm(&["keep"]).status.success());
+        machine.start_again();
+    }
+    machine.wait("the word of the record", |machine| {
+        said(&machine.crm(&["status"])).contains("it ends in ")
+    });
+    let status = said(&machine.crm(&["status"]));
+    let left = status.split("ends in ").nth(1).and_then(|text| text.split(" s").next());
+    let left: u64 = left.and_then(|text| text.parse().ok()).unwrap_or_else(|| panic!("{status}"));
+    assert!((1..=97).contains(&left), "{status}");
+}
+
+/// The daemon is ended for an upgrade, again and again.
+#[test]
+fn keep_and_leave_say_that_the_daemon_ends() {
+    for command in ["keep", "leave"] {
+        let mut machine = up();
+        for _ in 0..3 {
+            let output = machine.crm(&[command]);
+            assert!(output.status.success(), "{command}: {}", said(&output));
+            assert_eq!(String::from_utf8_lossy(&output.stdout), "the daemon ends\n");
+            machine.start_again();
+        }
+    }
+}
+
+#[test]
+fn the_progress_of_a_slow_start_is_shown_on_the_other_node_without_secrets() {
+    use std::io::{BufRead, BufReader};
+    let web = "  web:\n    resources:\n      - ocf:test:switch: {password: hunter2}\n";
+    let (alpha, beta) = Machine::pair(web, true);
+    alpha.wait_for("web", "running  alpha");
+    beta.write("progress", "progress replaying the log with hunter2\n");
+    beta.write("hold-start", "");
+    let mut moving = alpha.spawn(&["migrate", "--yes", "--timeout", "60", "web", "beta"]);
+    let step = "switch: replaying the log with ***";
+    let mut lines = BufReader::new(moving.child().stderr.take().expect("a pipe")).lines();
+    assert!(lines.any(|line| line.expect("text") == format!("  web: starting on beta, {step}")));
+    alpha.wait_for("web", step);
+    beta.remove("hold-start");
+    assert!(moving.output().status.success());
+    assert!(!said(&alpha.crm(&["status"])).contains(step));
+}
+
+#[test]
+fn options_without_effect_are_accepted_and_not_offered() {
+    let machine = Machine::start("  web: {resources: [ocf:test:switch]}\n");
+    assert!(
+        machine.crm(&["online", "alpha", "-y", "--no-wait", "--timeout", "3"]).status.success()
+    );
+    let offered = ["online", "fence", "start", "promote", "stop"].map(|command| {
+        let help = said(&machine.crm(&[command, "--help"]));
+        (help.contains("--yes"), help.contains("--no-wait"))
+    });
+    assert_eq!(
+        offered,
+        [(false, false), (true, false), (false, true), (false, true), (true, true)]
+    );
 }

@@ -151,8 +151,9 @@ fn a_witness_votes_where_it_can_and_says_what_is_wrong_elsewhere() {
     assert!(text.contains("mail.authkeys cannot be read") && text.contains("644"), "{text}");
     witness.serve(false);
     witness.wait("its vote", Witness::votes);
-    let status = said(&witness.node.crm(&["status"]));
-    assert!(status.contains("witness  online  votes only"), "{status}");
+    witness.node.wait("the witness's vote", |node| {
+        said(&node.crm(&["status"])).contains("witness  online  votes only")
+    });
     let shown = witness.run(&["status"]);
     assert_eq!(shown.status.code(), Some(5), "one cluster has no vote of it");
     let text = said(&shown);
@@ -218,7 +219,7 @@ fn as1_on_a_full_disk_it_casts_no_vote_and_says_so_until_there_is_room() {
     let room = Command::new("prlimit").args(["--pid", &pid, "--fsize=unlimited"]).output();
     assert!(room.expect("prlimit (util-linux)").status.success());
     witness.wait("its vote", Witness::votes);
-    assert_eq!(witness.cluster("shop").problem, None);
+    witness.wait("the end of the failure", |witness| witness.cluster("shop").problem.is_none());
 }
 
 /// W24.
@@ -265,4 +266,45 @@ fn a_wrong_witness_yaml_is_refused_at_its_line_and_column() {
         let place = if words == ["check"] { "witness.yaml:5:3" } else { "witness.yaml:5:3: " };
         assert!(text.contains(place) && text.contains("twice"), "{text}");
     }
+}
+
+/// A set-up of the first release gave it the keys of the nodes.
+#[test]
+fn i9_a_witness_is_changed_over_to_a_key_that_can_only_vote() {
+    let mut witness = shop_with("");
+    witness.serve(false);
+    witness.wait("its vote", Witness::votes);
+    let home = &witness.node.home;
+    let warning = "has the keys of the nodes";
+    let has = |words: &[&str], text: &str| said(&witness.node.crm(words)).contains(text);
+    witness.wait("the warning", |_| has(&["status"], warning));
+    assert!(has(&["check"], warning));
+    // Its keys are changed first, or it would lose its vote.
+    let refused = witness.node.crm(&["keygen", "--rotate"]);
+    assert_eq!(refused.status.code(), Some(3), "{}", said(&refused));
+    assert!(said(&refused).contains("crm keygen --witness"), "{}", said(&refused));
+
+    let made = witness.node.crm(&["keygen", "--witness"]);
+    assert!(made.status.success(), "{}", said(&made));
+    assert!(said(&made).contains("/etc/crm/witness/shop.authkeys"), "{}", said(&made));
+    let own = home.join("etc/witness.authkeys");
+    let mode = fs::metadata(&own).expect("the new file").permissions().mode();
+    assert_eq!(mode & 0o777, 0o600);
+    fs::copy(own, witness.home.join("etc/shop.authkeys")).expect("copied");
+    witness.wait("the end of the warning", |_| !has(&["status"], warning));
+    assert!(!has(&["check"], warning));
+    let rotated = witness.node.crm(&["keygen", "--rotate"]);
+    assert!(rotated.status.success(), "{}", said(&rotated));
+    // What it keeps from now on, the node takes back from it: a new run of the node needs its vote.
+    let changed = witness.node.crm(&["standby", "alpha"]);
+    assert!(changed.status.success(), "{}", said(&changed));
+    assert!(witness.node.crm(&["keep"]).status.success());
+    witness.node.start_again();
+    let is_heard = |line: &str| line.contains("witness") && line.contains("online");
+    witness.wait("a quorum of both", |witness| {
+        witness.votes() && said(&witness.node.crm(&["status"])).lines().any(is_heard)
+    });
+    assert!(said(&witness.node.crm(&["online", "alpha"])).contains("alpha"));
+    let log = fs::read_to_string(witness.node.home.join("log")).expect("log");
+    assert!(!log.contains("witness-record") && !log.contains("was not sealed"), "{log}");
 }

@@ -24,6 +24,9 @@ pub struct OwnAgent {
     pub observe_everywhere: bool,
     /// It can hold a role on each node of a service.
     pub roles: bool,
+    /// It only tells which role something has that others run: it starts and stops nothing. The roles that it tells, if they
+    /// can be known.
+    pub tells: Option<&'static [&'static str]>,
 }
 
 const PLAIN: OwnAgent = OwnAgent {
@@ -34,7 +37,13 @@ const PLAIN: OwnAgent = OwnAgent {
     stateless_is_admins_choice: false,
     observe_everywhere: false,
     roles: false,
+    tells: None,
 };
+
+/// The agent behind `observe: {command: …}`.
+pub(crate) const OBSERVE: &str = "observe";
+/// The agent behind `after_start` and `before_stop` of a group.
+pub(crate) const HOOK: &str = "hook";
 
 /// Every agent of our own, by name.
 pub const OWN_AGENTS: &[OwnAgent] = &[
@@ -47,6 +56,7 @@ pub const OWN_AGENTS: &[OwnAgent] = &[
         ..PLAIN
     },
     OwnAgent { name: "filesystem", required: &["device", "at"], ..PLAIN },
+    OwnAgent { name: HOOK, stateless: true, ..PLAIN },
     OwnAgent { name: "mysql", primary: Some("datadir"), required: &["datadir"], ..PLAIN },
     OwnAgent {
         name: "nfs",
@@ -54,13 +64,35 @@ pub const OWN_AGENTS: &[OwnAgent] = &[
         required: &["directories", "clients", "mount"],
         ..PLAIN
     },
+    OwnAgent { name: OBSERVE, required: &["command"], roles: true, tells: Some(&[]), ..PLAIN },
     OwnAgent { name: "oracle", primary: Some("sid"), required: &["sid"], ..PLAIN },
+    OwnAgent {
+        name: "oracle-role",
+        primary: Some("sid"),
+        roles: true,
+        tells: Some(&[
+            "primary",
+            "standby",
+            "logical-standby",
+            "snapshot-standby",
+            "mounted-primary",
+            "mounted-standby",
+            "far-sync",
+        ]),
+        ..PLAIN
+    },
     OwnAgent {
         name: "pgsql",
         primary: Some("datadir"),
         required: &["datadir"],
-        observe_everywhere: true,
         roles: true,
+        ..PLAIN
+    },
+    OwnAgent {
+        name: "pgsql-role",
+        primary: Some("socket"),
+        roles: true,
+        tells: Some(&["primary", "standby"]),
         ..PLAIN
     },
     OwnAgent {
@@ -83,6 +115,7 @@ pub const OWN_AGENTS: &[OwnAgent] = &[
         primary: Some("address"),
         required: &["address"],
         stateless: true,
+        observe_everywhere: true,
         ..PLAIN
     },
 ];
@@ -101,6 +134,7 @@ impl OwnAgent {
             "vip" => {
                 Timeouts { start: Span::secs(20), stop: Span::secs(20), status: Span::secs(10) }
             }
+            _ if self.tells.is_some() => Timeouts { status: Span::secs(10), ..Timeouts::default() },
             _ => Timeouts::default(),
         }
     }
@@ -113,6 +147,17 @@ pub struct AgentFacts {
     pub parameters: Option<Vec<String>>,
     /// Parameters that it cannot work without.
     pub required: Vec<String>,
+}
+
+/// What speaks against an agent, a unit or a script that is there.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Objection {
+    /// It cannot be managed so; else it is only worth a word.
+    pub refuses: bool,
+    /// What was found.
+    pub what: String,
+    /// What to do or to write instead.
+    pub instead: String,
 }
 
 /// What is known of a fence agent on the machine where `crm check` runs.
@@ -152,6 +197,10 @@ pub trait AgentCatalog {
     fn knows_class(&self, class: &AgentClass) -> bool;
     /// Parameters whose values do not fit, each with what would.
     fn misfits(&self, _: &AgentRef, _: &BTreeMap<String, String>) -> Vec<(String, String)> {
+        Vec::new()
+    }
+    /// What keeps this machine from managing it with these parameters, as far as can be seen without calling it.
+    fn objections(&self, _: &AgentRef, _: &BTreeMap<String, String>) -> Vec<Objection> {
         Vec::new()
     }
     /// What a `fence_…` program says of itself.

@@ -31,14 +31,43 @@ pub struct GroupBudget {
     pub failover: Option<Span>,
     /// What a node that hosts less than the dead one waits first (`fencing_delay`); zero where a third vote decides.
     pub pause: Span,
+    /// What the times amount to where the device takes no longer than usual.
+    pub usual: Option<Usual>,
     /// The same when every delay is met: an election, and the pause of the side that hosts less.
     pub at_worst: Option<Span>,
 }
 
+/// The parts of a failover whose device takes no longer than usual.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Usual {
+    pub deadtime: Span,
+    /// The turn of the side that hosts more.
+    pub wait: Span,
+    pub device: Span,
+}
+
+impl Usual {
+    #[must_use]
+    pub fn sum(self) -> Span {
+        self.deadtime + self.wait + self.device
+    }
+}
+
+/// What a management board takes to prove a machine off, and within what time one that was never tried is taken to act.
+const DEVICE: Span = Span::secs(2);
+const UNTRIED: Span = Span::millis(1_250);
+
 /// The budget of each group, in the order of the file.
 #[must_use]
 pub fn budget(cluster: &Cluster) -> Vec<GroupBudget> {
-    cluster.groups.iter().map(|group| group_budget(cluster, group)).collect()
+    budget_by(cluster, None)
+}
+
+/// The same where the devices were measured to end a machine within `acting`.
+#[must_use]
+pub fn budget_by(cluster: &Cluster, acting: Option<Span>) -> Vec<GroupBudget> {
+    let group = |group| group_budget(cluster, group, acting.unwrap_or(UNTRIED));
+    cluster.groups.iter().map(group).collect()
 }
 
 /// The nodes that may run `group`.
@@ -72,7 +101,7 @@ pub(crate) fn protection_on(cluster: &Cluster, group: &Group, node: &NodeId) -> 
     Protection::Operator
 }
 
-fn group_budget(cluster: &Cluster, group: &Group) -> GroupBudget {
+fn group_budget(cluster: &Cluster, group: &Group, acting: Span) -> GroupBudget {
     let nodes = candidates(cluster, group);
     if nodes.len() < 2 {
         return GroupBudget {
@@ -80,24 +109,26 @@ fn group_budget(cluster: &Cluster, group: &Group) -> GroupBudget {
             protection: Protection::NoOtherNode,
             failover: None,
             pause: Span::ZERO,
+            usual: None,
             at_worst: None,
         };
     }
     // The slowest of its nodes counts, and one that cannot be proved dead is the slowest.
     nodes
         .iter()
-        .map(|node| node_budget(cluster, group, node))
+        .map(|node| node_budget(cluster, group, node, acting))
         .max_by_key(|budget| budget.at_worst.map_or((1, Span::ZERO), |span| (0, span)))
         .unwrap_or(GroupBudget {
             group: group.id.clone(),
             protection: Protection::NoOtherNode,
             failover: None,
             pause: Span::ZERO,
+            usual: None,
             at_worst: None,
         })
 }
 
-fn node_budget(cluster: &Cluster, group: &Group, node: &NodeId) -> GroupBudget {
+fn node_budget(cluster: &Cluster, group: &Group, node: &NodeId, acting: Span) -> GroupBudget {
     let timing = &cluster.timing;
     let protection = protection_on(cluster, group, node);
     let failover = match protection {
@@ -110,12 +141,21 @@ fn node_budget(cluster: &Cluster, group: &Group, node: &NodeId) -> GroupBudget {
         (Fencing::Devices { delay, .. }, Protection::Device) if !keeps_quorum(cluster) => *delay,
         _ => Span::ZERO,
     };
+    let usual = (protection == Protection::Device).then(|| Usual {
+        deadtime: timing.deadtime,
+        wait: match &cluster.fencing {
+            Fencing::Devices { fixed: false, .. } => timing.first_turn(acting).min(pause),
+            _ => pause,
+        },
+        device: device_time(cluster, node).min(DEVICE.max(acting)),
+    });
     let extra = timing.keepalive + timing.election + pause;
     GroupBudget {
         group: group.id.clone(),
         protection,
         failover,
         pause,
+        usual,
         at_worst: failover.map(|span| span + extra),
     }
 }
@@ -127,11 +167,11 @@ pub(crate) fn device_time(cluster: &Cluster, node: &NodeId) -> Span {
 }
 
 impl fmt::Display for GroupBudget {
-    /// `db1: moves within 21s of its node's death (a fencing device proves it), 21.700s at worst`.
+    /// `db1: away for about 3s when its node dies (dead time 1s, the device 2s), 21.700s at worst (the device 20s)`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}: ", self.group)?;
         let how = match self.protection {
-            Protection::Device => "a fencing device proves it",
+            Protection::Device => return self.by_device(f),
             Protection::Watchdog => "a quorum waits until the watchdog has reset it",
             Protection::Silence => {
                 "silence is enough for this group: two nodes may hold it at once"
@@ -145,16 +185,25 @@ impl fmt::Display for GroupBudget {
         };
         let failover = self.failover.unwrap_or_default();
         let at_worst = self.at_worst.unwrap_or_default();
-        write!(f, "moves within {failover} of its node's death ({how})")?;
-        if self.pause > Span::ZERO {
-            // Of a pair whose other node is idle that is the rule, not the exception.
-            write!(
-                f,
-                ", within {} where the node that takes over hosted less (it waits `fencing_delay`, {}, first)",
-                failover + self.pause,
-                self.pause
-            )?;
+        write!(f, "moves within {failover} of its node's death ({how}), {at_worst} at worst")
+    }
+}
+
+impl GroupBudget {
+    fn by_device(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Some(usual) = self.usual else { return Ok(()) };
+        let Usual { deadtime, wait, device } = usual;
+        let about = usual.sum().0.div_ceil(1_000_000);
+        write!(f, "away for about {about}s when its node dies (dead time {deadtime}, ")?;
+        if wait > Span::ZERO {
+            write!(f, "{wait} in which a node that hosts more would fence first, ")?;
         }
-        write!(f, ", {at_worst} at worst")
+        write!(f, "the device {device})")?;
+        let slowest = self.failover.unwrap_or_default().saturating_sub(deadtime);
+        write!(f, ", {} at worst (the device {slowest}", self.at_worst.unwrap_or_default())?;
+        if self.pause > Span::ZERO {
+            write!(f, ", that wait {}", self.pause)?;
+        }
+        f.write_str(")")
     }
 }

@@ -1,6 +1,6 @@
 //! What `crm apply` would change, in lines for the operator who decides.
 
-use crm_core::id::NodeId;
+use crm_core::id::{GroupId, NodeId};
 use crm_core::model::{Cluster, Fencing, Group, Resource, Service};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -23,6 +23,8 @@ pub enum Effect {
 pub struct Change {
     pub effect: Effect,
     pub text: String,
+    /// The group that it is about.
+    pub group: Option<GroupId>,
 }
 
 impl fmt::Display for Change {
@@ -49,7 +51,14 @@ struct Preview(Vec<Change>);
 
 impl Preview {
     fn add(&mut self, effect: Effect, text: String) {
-        self.0.push(Change { effect, text });
+        self.0.push(Change { effect, text, group: None });
+    }
+
+    /// What was added since `from` is about this group.
+    fn about(&mut self, from: usize, group: &GroupId) {
+        for change in self.0.iter_mut().skip(from) {
+            change.group = Some(group.clone());
+        }
     }
 
     fn value<T: PartialEq>(&mut self, what: &str, old: &T, new: &T, show: impl Fn(&T) -> String) {
@@ -72,11 +81,13 @@ impl Preview {
         self.value("tiebreak", &old.tiebreak_ping, &new.tiebreak_ping, |ping| {
             ping.clone().unwrap_or_else(|| "none".to_owned())
         });
-        if old.operators != new.operators {
-            self.add(
-                Effect::Quiet,
-                format!("operators: {} -> {}", words(&old.operators), words(&new.operators)),
-            );
+        for (key, old, new) in [
+            ("operators", &old.operators, &new.operators),
+            ("operate_only", &old.operate_only, &new.operate_only),
+        ] {
+            if old != new {
+                self.add(Effect::Quiet, format!("{key}: {} -> {}", words(old), words(new)));
+            }
         }
     }
 
@@ -155,8 +166,8 @@ impl Preview {
                 self.add(Effect::Behaviour, "fencing: devices -> none; a silent node can no longer be proved dead by a device".to_owned());
             }
             (
-                Fencing::Devices { devices: old_devices, delay: old_delay },
-                Fencing::Devices { devices, delay },
+                Fencing::Devices { devices: old_devices, delay: old_delay, .. },
+                Fencing::Devices { devices, delay, .. },
             ) => {
                 self.value("fencing_delay", old_delay, delay, ToString::to_string);
                 let mut nodes: Vec<&NodeId> = old_devices.keys().chain(devices.keys()).collect();
@@ -182,7 +193,9 @@ impl Preview {
     }
 
     fn groups(&mut self, old: &Cluster, new: &Cluster) {
-        for group in &new.groups {
+        // The group of a managed service changes with that service.
+        for group in new.groups.iter().filter(|group| new.managed_by(&group.id).is_none()) {
+            let from = self.0.len();
             match old.group(&group.id) {
                 None => self.add(
                     Effect::Starts,
@@ -191,12 +204,15 @@ impl Preview {
                 Some(before) if before != group => self.group(before, group),
                 Some(_) => {}
             }
+            self.about(from, &group.id);
         }
         for group in old.groups.iter().filter(|group| new.group(&group.id).is_none()) {
+            let from = self.0.len();
             self.add(
                 Effect::Interrupts,
                 format!("group {}: removed, {} stops", group.id, ids_in_reverse(&group.resources)),
             );
+            self.about(from, &group.id);
         }
     }
 

@@ -1,6 +1,6 @@
 //! What is wrong with a configuration: where, what was expected, what was found, what to do.
 
-use crate::tree::Place;
+use crate::tree::TextRange;
 use annotate_snippets::renderer::DecorStyle;
 use annotate_snippets::{AnnotationKind, Group, Level, Renderer, Snippet};
 use std::fmt;
@@ -32,8 +32,8 @@ pub struct Diagnostic {
     pub line: usize,
     /// Column in characters, from 1.
     pub column: usize,
-    at: Place,
-    also: Vec<(Place, String)>,
+    at: TextRange,
+    also: Vec<(TextRange, String)>,
     source: Arc<Source>,
 }
 
@@ -55,7 +55,7 @@ impl Diagnostic {
         self
     }
     /// Points at a second place.
-    pub(crate) fn also(&mut self, at: Place, label: impl Into<String>) -> &mut Diagnostic {
+    pub(crate) fn also(&mut self, at: TextRange, label: impl Into<String>) -> &mut Diagnostic {
         self.also.push((at, label.into()));
         self
     }
@@ -93,7 +93,7 @@ impl Diagnostic {
             text.get(last..).and_then(|tail| tail.find('\n')).map_or(text.len(), |end| last + end);
         let shown = text.get(from..to).unwrap_or_default();
         let line_start = text.get(..from).unwrap_or_default().matches('\n').count() + 1;
-        let local = |at: &Place| {
+        let local = |at: &TextRange| {
             let start = at.start.saturating_sub(from).min(shown.len());
             start..at.end.saturating_sub(from).clamp(start, shown.len())
         };
@@ -170,20 +170,40 @@ impl std::error::Error for Diagnostics {}
 /// Collects what is wrong while a text is read.
 pub(crate) struct Findings {
     source: Arc<Source>,
+    /// What nobody is shown of it.
+    hidden: Vec<TextRange>,
     list: Vec<Diagnostic>,
     errors: usize,
+    /// The text may be in force already.
+    in_force: bool,
 }
 
 impl Findings {
     pub(crate) fn new(name: &str, text: &str) -> Findings {
         let source = Arc::new(Source { name: name.to_owned(), text: text.to_owned() });
-        Findings { source, list: Vec::new(), errors: 0 }
+        Findings { source, hidden: Vec::new(), list: Vec::new(), errors: 0, in_force: false }
     }
-    pub(crate) fn error(&mut self, at: Place, message: impl Into<String>) -> &mut Diagnostic {
+
+    /// Of a text that may be in force: what an earlier version of this program has accepted still stands.
+    pub(crate) fn in_force(name: &str, text: &str) -> Findings {
+        Findings { in_force: true, ..Findings::new(name, text) }
+    }
+
+    /// An error that the first released version did not know: it refuses a new text, and only warns of one that may be in
+    /// force. A node that refused that one would run nothing after an upgrade.
+    pub(crate) fn new_error(
+        &mut self,
+        at: TextRange,
+        message: impl Into<String>,
+    ) -> &mut Diagnostic {
+        if self.in_force { self.warning(at, message) } else { self.error(at, message) }
+    }
+
+    pub(crate) fn error(&mut self, at: TextRange, message: impl Into<String>) -> &mut Diagnostic {
         self.errors += 1;
         self.add(Severity::Error, at, message.into())
     }
-    pub(crate) fn warning(&mut self, at: Place, message: impl Into<String>) -> &mut Diagnostic {
+    pub(crate) fn warning(&mut self, at: TextRange, message: impl Into<String>) -> &mut Diagnostic {
         self.add(Severity::Warning, at, message.into())
     }
     /// Whether anything forbids the configuration so far.
@@ -192,13 +212,48 @@ impl Findings {
     }
 
     /// Whether something at this very place forbids it: what follows from that need not be told.
-    pub(crate) fn has_error_at(&self, at: &Place) -> bool {
+    pub(crate) fn has_error_at(&self, at: &TextRange) -> bool {
         self.list.iter().any(|found| found.severity == Severity::Error && found.at == *at)
+    }
+
+    /// Shows stars instead of the value that stands here, or behind this key, whatever diagnostic shows the line.
+    pub(crate) fn hide(&mut self, at: &TextRange) {
+        let text = &self.source.text;
+        let behind = text.get(at.end..).unwrap_or_default();
+        let Some(value) = behind.trim_start().strip_prefix(':') else {
+            return self.hidden.push(at.clone());
+        };
+        let start = text.len() - value.trim_start_matches([' ', '\t']).len();
+        let value = text.get(start..).unwrap_or_default();
+        let end = match value.chars().next().filter(|quote| matches!(quote, '"' | '\'')) {
+            Some(quote) => value.get(1..).and_then(|rest| rest.find(quote)).map(|end| end + 2),
+            None => value.find([',', '}', '\n']),
+        };
+        self.hidden.push(start..start + end.unwrap_or(value.len()));
+    }
+
+    /// The source as it may be shown.
+    fn shown(&self) -> Arc<Source> {
+        if self.hidden.is_empty() {
+            return Arc::clone(&self.source);
+        }
+        let hidden = |at: usize| self.hidden.iter().any(|place| place.contains(&at));
+        let mut text = String::with_capacity(self.source.text.len());
+        for (at, letter) in self.source.text.char_indices() {
+            match hidden(at) && !letter.is_whitespace() {
+                // Places are counted in bytes, and stay right.
+                true => text.extend(std::iter::repeat_n('*', letter.len_utf8())),
+                false => text.push(letter),
+            }
+        }
+        Arc::new(Source { name: self.source.name.clone(), text })
     }
 
     /// All diagnostics, in the order of the text, at most [`DIAGNOSTICS_MAX`], errors first to stay.
     pub(crate) fn finish(self) -> Vec<Diagnostic> {
+        let source = self.shown();
         let mut list = self.list;
+        list.iter_mut().for_each(|found| found.source = Arc::clone(&source));
         if list.len() > DIAGNOSTICS_MAX {
             list.sort_by_key(|found| std::cmp::Reverse(found.severity));
             list.truncate(DIAGNOSTICS_MAX);
@@ -207,7 +262,7 @@ impl Findings {
         list
     }
 
-    fn add(&mut self, severity: Severity, at: Place, message: String) -> &mut Diagnostic {
+    fn add(&mut self, severity: Severity, at: TextRange, message: String) -> &mut Diagnostic {
         let head = self.source.text.get(..at.start).unwrap_or_default();
         let line_head = head.rsplit('\n').next().unwrap_or_default();
         let found = Diagnostic {

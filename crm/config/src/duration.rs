@@ -2,60 +2,14 @@
 //! `2`, which counts seconds (HB6).
 
 use crm_core::time::Span;
-
-const UNITS: [(&str, u64); 5] =
-    [("us", 1), ("ms", 1_000), ("s", 1_000_000), ("m", 60_000_000), ("h", 3_600_000_000)];
+use crm_text::{Spelling, microseconds};
 
 /// Reads `text` exactly, to the microsecond.
 ///
 /// # Errors
 /// What is wrong, without a full stop: not a number, an unknown unit, too exact, too long.
 pub fn parse_duration(text: &str) -> Result<Span, String> {
-    let digits_end = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());
-    let (number, unit) = text.split_at(digits_end);
-    let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
-    let is_number = !whole.is_empty()
-        && fraction.bytes().all(|b| b.is_ascii_digit())
-        && (number.contains('.') != fraction.is_empty());
-    if !is_number {
-        return Err("it does not start with a number".to_owned());
-    }
-    let scale = if unit.is_empty() {
-        1_000_000
-    } else {
-        UNITS
-            .iter()
-            .find(|(name, _)| *name == unit)
-            .map(|(_, scale)| *scale)
-            .ok_or_else(|| format!("`{unit}` is not a unit"))?
-    };
-    let too_long = || "it is longer than this program can count".to_owned();
-    let whole: u64 = whole.parse().map_err(|_| too_long())?;
-    let mut micros = whole.checked_mul(scale).ok_or_else(too_long)?;
-    if !fraction.is_empty() {
-        micros = micros.checked_add(fraction_micros(fraction, scale)?).ok_or_else(too_long)?;
-    }
-    Ok(Span::micros(micros))
-}
-
-/// `0.FRACTION` times `scale`, refused unless it is a whole number of microseconds.
-fn fraction_micros(fraction: &str, scale: u64) -> Result<u64, String> {
-    let fraction = fraction.trim_end_matches('0');
-    let too_exact = || "it is more exact than a microsecond".to_owned();
-    if fraction.is_empty() {
-        return Ok(0);
-    }
-    let places = u32::try_from(fraction.len()).map_err(|_| too_exact())?;
-    let divisor = 10u128.checked_pow(places).ok_or_else(too_exact)?;
-    let product = fraction
-        .parse::<u128>()
-        .ok()
-        .and_then(|digits| digits.checked_mul(u128::from(scale)))
-        .ok_or_else(too_exact)?;
-    if product % divisor != 0 {
-        return Err(too_exact());
-    }
-    u64::try_from(product / divisor).map_err(|_| too_exact())
+    microseconds(text, Spelling::Strict).map(Span::micros)
 }
 
 #[cfg(test)]

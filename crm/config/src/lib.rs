@@ -9,11 +9,12 @@
 mod agents;
 mod budget;
 mod change;
+mod characters;
 mod diagnostic;
 mod draft;
 mod duration;
-mod nearest;
 mod places;
+mod power;
 mod read;
 mod rules;
 mod source;
@@ -21,16 +22,17 @@ mod tree;
 mod witness;
 
 pub use agents::{
-    AgentCatalog, AgentFacts, FenceAgent, FenceParameter, NoCatalog, OWN_AGENTS, OwnAgent,
-    own_agent,
+    AgentCatalog, AgentFacts, FenceAgent, FenceParameter, NoCatalog, OWN_AGENTS, Objection,
+    OwnAgent, own_agent,
 };
-pub use budget::{GroupBudget, Protection, budget};
+pub use budget::{GroupBudget, Protection, Usual, budget, budget_by};
 pub use change::{Change, Effect, describe_change};
 pub use diagnostic::{DIAGNOSTICS_MAX, Diagnostic, Diagnostics, Severity};
 pub use draft::{DraftError, DraftProtection, add_node, draft};
 pub use duration::parse_duration;
-pub use read::KEYS;
-pub use rules::{Here, MeasuredGap, StartedAtBoot};
+pub use power::does_instead_of_power_off;
+pub use read::{AlertKind, AlertSpec, AlertTo, KEYS, alerts};
+pub use rules::{Here, MeasuredGap, StartedAtBoot, UnfitWatchdog, holds_secrets, secrets_in};
 pub use source::{DEPTH_MAX, NODES_MAX, SCALAR_BYTES_MAX, TEXT_BYTES_MAX};
 pub use witness::{CLUSTERS_MAX, CheckedWitness, WitnessConfig, WitnessedCluster, check_witness};
 
@@ -49,17 +51,19 @@ pub struct Checked {
     pub diagnostics: Vec<Diagnostic>,
 }
 
-/// Turns a configuration into the model, every default filled in.
+/// Turns a configuration that may be in force into the model, every default filled in. Whatever an earlier version of this
+/// program has accepted is accepted here; a new text is for [`check`].
 ///
 /// # Errors
 /// Everything that forbids it, and the warnings besides.
 pub fn parse(text: &str) -> Result<Cluster, Diagnostics> {
-    let checked = check(FILE_NAME, text, &NoCatalog);
+    let findings = Findings::in_force(FILE_NAME, text);
+    let checked = read_and_judge(text, findings, &NoCatalog, &Here::default());
     checked.cluster.ok_or(Diagnostics(checked.diagnostics))
 }
 
-/// Reads a configuration as [`parse`] does and tells all there is to say about it; `agents` knows
-/// what is installed here. `file_name` is for the messages.
+/// Reads a new configuration and tells all there is to say about it; `agents` knows what is installed here. `file_name` is
+/// for the messages.
 #[must_use]
 pub fn check(file_name: &str, text: &str, agents: &dyn AgentCatalog) -> Checked {
     check_here(file_name, text, agents, &Here::default())
@@ -68,12 +72,22 @@ pub fn check(file_name: &str, text: &str, agents: &dyn AgentCatalog) -> Checked 
 /// [`check`], with what this machine has measured besides.
 #[must_use]
 pub fn check_here(file_name: &str, text: &str, agents: &dyn AgentCatalog, here: &Here) -> Checked {
-    let mut findings = Findings::new(file_name, text);
+    read_and_judge(text, Findings::new(file_name, text), agents, here)
+}
+
+fn read_and_judge(
+    text: &str,
+    mut findings: Findings,
+    agents: &dyn AgentCatalog,
+    here: &Here,
+) -> Checked {
     let read =
         source::read(text, &mut findings).and_then(|tree| read::read_cluster(&tree, &mut findings));
     let cluster = match read {
-        Some((cluster, places)) => {
-            rules::judge(&cluster, &places, agents, here, &mut findings);
+        Some((mut cluster, places)) => {
+            rules::judge(&cluster, &places, agents, &mut findings);
+            read::add_primaries(&mut cluster);
+            rules::judge_protection(&cluster, &places, here, &mut findings);
             Some(cluster).filter(|_| !findings.has_errors())
         }
         None => None,

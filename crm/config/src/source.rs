@@ -3,8 +3,9 @@
 //! Scalars are taken from the text as they stand, so `0644`, `1e3` and `no` stay what the admin
 //! wrote. Anchors, merge keys and custom tags are refused: a configuration says each thing once.
 
+use crate::characters;
 use crate::diagnostic::Findings;
-use crate::tree::{Entry, Place, Tree, Value};
+use crate::tree::{Entry, TextRange, Tree, Value};
 use serde::de::{Deserialize, Deserializer, MapAccess, SeqAccess, Visitor};
 use serde_yaml::options::{DuplicateKeyPolicy, MergeKeyPolicy};
 use serde_yaml::{Error, Location, Options, Spanned};
@@ -30,7 +31,7 @@ pub(crate) fn read(text: &str, findings: &mut Findings) -> Option<Tree> {
         return None;
     }
     match parse(text, DuplicateKeyPolicy::Error) {
-        Ok(tree) => Some(tree),
+        Ok(tree) => characters::judge(text, &tree, findings).then_some(tree),
         Err(error) => {
             report(text, &error, findings);
             if matches!(error.without_snippet(), Error::DuplicateMappingKey { .. }) {
@@ -71,6 +72,11 @@ fn options(duplicates: DuplicateKeyPolicy) -> Options {
 fn report(text: &str, error: &Error, findings: &mut Findings) {
     let error = error.without_snippet();
     let at = error.location().map_or(0..0, |location| place(text, location));
+    if let Some(cause) = characters::cause(text, at.start) {
+        let message = format!("this is not readable as YAML: {}", cause.what);
+        findings.error(cause.at, message).help(cause.help);
+        return;
+    }
     let said = error.to_string();
     let first_line = said.lines().next().unwrap_or_default();
     let (message, help) = match error {
@@ -187,7 +193,7 @@ fn raw_to_tree(text: &str, raw: Spanned<Raw>) -> Tree {
 }
 
 /// The bytes of a location, cut to the text and to whole characters.
-fn place(text: &str, location: Location) -> Place {
+fn place(text: &str, location: Location) -> TextRange {
     let span = location.span();
     let start = span.byte_offset().and_then(|offset| usize::try_from(offset).ok());
     let length = span.byte_len().and_then(|length| usize::try_from(length).ok()).unwrap_or(0);

@@ -3,12 +3,12 @@
 use std::ops::Range;
 
 /// Bytes of the text, from the first to the one after the last.
-pub(crate) type Place = Range<usize>;
+pub(crate) type TextRange = Range<usize>;
 
 /// One value and where it stands.
 #[derive(Clone, Debug)]
 pub(crate) struct Tree {
-    pub(crate) at: Place,
+    pub(crate) at: TextRange,
     pub(crate) value: Value,
 }
 
@@ -27,7 +27,7 @@ pub(crate) enum Value {
 #[derive(Clone, Debug)]
 pub(crate) struct Entry {
     pub(crate) key: String,
-    pub(crate) key_at: Place,
+    pub(crate) key_at: TextRange,
     pub(crate) value: Tree,
 }
 

@@ -2,7 +2,6 @@
 //! their record tells it the rest.
 
 use crate::diagnostic::{Diagnostic, Findings};
-use crate::places::Places;
 use crate::read::{Reader, Section};
 use crate::source;
 use crate::tree::{Tree, Value, shorten};
@@ -54,7 +53,7 @@ pub struct CheckedWitness {
 pub fn check_witness(file_name: &str, text: &str) -> CheckedWitness {
     let mut findings = Findings::new(file_name, text);
     let config = source::read(text, &mut findings).and_then(|tree| {
-        let mut reader = Reader { findings: &mut findings, places: Places::default() };
+        let mut reader = Reader::new(&mut findings);
         reader.witness_file(&tree)
     });
     let config = config.filter(|_| !findings.has_errors());

@@ -24,6 +24,15 @@ fn the_example_is_accepted_without_a_word() {
 }
 
 #[test]
+fn the_cluster_in_the_readme_is_accepted_without_a_word() {
+    let readme = root_file("README.md");
+    let block = readme.split("```yaml\n").nth(1).and_then(|rest| rest.split("```").next());
+    let checked = check("README.md", block.expect("a cluster.yaml"), &BuiltIn);
+    assert!(checked.diagnostics.is_empty(), "{:?}", checked.diagnostics);
+    assert!(checked.cluster.is_some());
+}
+
+#[test]
 fn every_key_stands_in_the_reference() {
     let reference = root_file("docs/configuration.md");
     for (part, keys) in KEYS {
@@ -54,7 +63,7 @@ fn every_yaml_in_the_reference_reads() {
         assert!(checked.cluster.is_some(), "{text}\n{:?}", checked.diagnostics);
         count += 1;
     }
-    assert_eq!(count, 4);
+    assert_eq!(count, 5);
 }
 
 #[test]
@@ -82,6 +91,9 @@ fn the_table_of_our_own_agents_says_what_they_say() {
             ("stop", own.timeouts().stop),
             ("status", own.timeouts().status),
         ] {
+            if own.tells.is_some() && action != "status" {
+                continue;
+            }
             let suggested = meta.action(action).and_then(|action| action.timeout_ms);
             assert_eq!(suggested.map(Span::millis), Some(span), "{name} {action}");
         }
@@ -122,12 +134,12 @@ impl AgentCatalog for BuiltIn {
     }
 }
 
-/// Of each layout the chapter shows the very text of the files beside it, which other tests run.
+/// Each chapter on a layout names the files beside it, which other tests run.
 #[test]
-fn every_layout_is_accepted_without_a_word_and_shown_whole_in_its_chapter() {
+fn every_layout_is_accepted_without_a_word_and_named_in_its_chapter() {
     let directory = format!("{}/../../docs/layouts", env!("CARGO_MANIFEST_DIR"));
     let index = root_file("docs/layouts/README.md");
-    let mut shown = BTreeSet::new();
+    let mut named = BTreeSet::new();
     let mut files = BTreeSet::new();
     for entry in fs::read_dir(&directory).unwrap() {
         let name = entry.unwrap().file_name().into_string().unwrap();
@@ -139,23 +151,19 @@ fn every_layout_is_accepted_without_a_word_and_shown_whole_in_its_chapter() {
         let checked = check(&name, &text, &BuiltIn);
         assert!(checked.diagnostics.is_empty(), "{name}: {:?}", checked.diagnostics);
         let chapter = root_file(&format!("docs/layouts/{layout}.md"));
-        assert!(
-            chapter.contains(&format!("```yaml\n{text}```\n")),
-            "{layout}.md shows another {name}"
-        );
+        assert!(chapter.contains(&format!("]({name})")), "{layout}.md does not name {name}");
         assert!(index.contains(&format!("]({layout}.md)")), "{layout}.md is not in the index");
         let groups = checked.cluster.unwrap().groups;
         assert!(groups.iter().all(|group| !group.resources.is_empty()), "{name}");
         for resource in groups.iter().flat_map(|group| &group.resources) {
             let Some(volume) = resource.params.get("drbd_resource") else { continue };
-            let text = root_file(&format!("docs/layouts/{volume}.res"));
-            let block = format!("```drbd\n{text}```\n");
-            assert!(chapter.contains(&block), "{layout}.md shows another {volume}.res");
-            shown.insert(format!("{volume}.res"));
+            let file = format!("{volume}.res");
+            assert!(chapter.contains(&format!("]({file})")), "{layout}.md does not name {file}");
+            named.insert(file);
         }
     }
-    assert!(shown.len() >= 3, "expected the layouts' volumes, found {shown:?}");
-    assert_eq!(files, shown, "every file is shown by a chapter");
+    assert!(named.len() >= 3, "expected the layouts' volumes, found {named:?}");
+    assert_eq!(files, named, "every file is named by a chapter");
 }
 
 #[test]

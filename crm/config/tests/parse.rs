@@ -18,6 +18,7 @@ fencing:
     - {agent: command, command: "/usr/local/sbin/off beta"}
 tiebreak: {ping: 192.168.123.1}
 operators: [kim, lee]
+operate_only: [pat]
 groups:
   db1:
     prefer: [alpha, beta]
@@ -48,8 +49,9 @@ fn the_example_of_the_design_reads_into_the_model() {
     assert_eq!(cluster.timing, Timing::default());
     assert_eq!(cluster.tiebreak_ping.as_deref(), Some("192.168.123.1"));
     assert_eq!(cluster.operators, ["kim", "lee"]);
+    assert_eq!(cluster.operate_only, ["pat"]);
 
-    let Fencing::Devices { devices, delay } = &cluster.fencing else { panic!("no devices") };
+    let Fencing::Devices { devices, delay, .. } = &cluster.fencing else { panic!("no devices") };
     let beta = &devices[&"beta".into()];
     assert_eq!(beta[0].params["username"], "0123");
     assert_eq!(beta[0].timeout, Span::secs(8));

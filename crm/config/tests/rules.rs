@@ -1,11 +1,12 @@
 //! Relations that a configuration must keep, by the acceptance rows and rules they come from.
 
 use crm_config::{
-    AgentCatalog, AgentFacts, FenceAgent, FenceParameter, NoCatalog, Protection, Severity, budget,
-    check, parse,
+    AgentCatalog, AgentFacts, FenceAgent, FenceParameter, NoCatalog, Objection, Protection,
+    Severity, budget, budget_by, check, parse,
 };
 use crm_core::model::{AgentClass, AgentRef, Fencing};
 use crm_core::time::Span;
+use std::collections::BTreeMap;
 
 const NODES: &str = "nodes: {a: {links: [10.0.0.1, 10.1.0.1]}, b: {links: [10.0.0.2, 10.1.0.2]}}\n";
 const ARMED: &str = "nodes:\n  a: {links: [10.0.0.1, 10.1.0.1], watchdog: /dev/watchdog}\n  \
@@ -37,6 +38,62 @@ fn hb5_heartbeats_own_terms_are_enough() {
     assert_eq!(timing.warntime, Span::millis(3500));
     assert_eq!(timing.deadtime, Span::secs(5));
     assert!(timing.deadtime + timing.election + timing.keepalive < timing.lease);
+}
+
+#[test]
+fn the_times_that_are_not_written_follow_the_one_that_is() {
+    let two = format!("cluster: x\n{NODES}fencing: none\n");
+    // The last word: whether the first release refuses it, so that it has to wait for the last node that is upgraded.
+    for (written, keepalive, warntime, deadtime, newer) in [
+        ("deadtime: 100ms", 20, 60, 100, Some("heartbeat/deadtime")),
+        ("deadtime: 300ms", 60, 180, 300, None),
+        ("deadtime: 40ms", 10, 25, 40, Some("heartbeat/deadtime")),
+        ("deadtime: 600ms", 200, 500, 600, None),
+        ("deadtime: 10s", 200, 500, 10_000, None),
+        ("warntime: 100ms", 40, 100, 1000, Some("heartbeat/warntime")),
+        ("warntime: 5s", 200, 5000, 10_000, Some("heartbeat/warntime")),
+        ("deadtime: 200ms, warntime: 50ms", 20, 50, 200, Some("heartbeat/deadtime")),
+        ("keepalive: 1s", 1000, 2500, 4000, None),
+    ] {
+        let text = format!("{two}heartbeat: {{{written}}}\n");
+        let cluster = parse(&text).unwrap_or_else(|error| panic!("{written}: {error}"));
+        assert_eq!(cluster.newer.as_ref().map(|newer| newer.what.as_str()), newer, "{written}");
+        let timing = cluster.timing;
+        let found = [timing.keepalive, timing.warntime, timing.deadtime];
+        assert_eq!(found, [keepalive, warntime, deadtime].map(Span::millis), "{written}");
+    }
+}
+
+/// A daemon could never bind it, or send to it. A text that is in force with one stays so: a node that refused it after an
+/// upgrade would run nothing.
+#[test]
+fn addresses_that_no_link_can_have_are_refused_in_a_new_text_only() {
+    let with = |address: &str| {
+        format!(
+            "cluster: x\nnodes:\n  a: {{links: [10.0.0.1, \"{address}\"]}}\n  b: {{links: [10.0.0.2, 10.1.0.2]}}\nfencing: none\n"
+        )
+    };
+    for (address, why) in [
+        ("fe80::1", "without its interface"),
+        ("febf::1", "without its interface"),
+        ("::ffff:10.1.0.1", "IPv4"),
+        ("255.255.255.255", "not the address of a machine"),
+        ("0.0.0.7", "not the address of a machine"),
+    ] {
+        let text = with(address);
+        let checked = check("x", &text, &NoCatalog);
+        assert!(checked.cluster.is_none(), "{address}");
+        let found = checked.diagnostics.iter().find(|found| found.severity == Severity::Error);
+        let line = found.expect("an error").one_line();
+        assert!(line.contains(why) && line.contains(address), "{line}");
+        assert!(parse(&text).is_ok(), "{address} is in force");
+    }
+    for address in ["fe80::1%eth0", "10.1.0.1/24"] {
+        let errors = messages(&with(address), Severity::Error);
+        assert_eq!(errors, ["this link is not an IP address"], "{address}");
+        assert!(parse(&with(address)).is_err());
+    }
+    assert!(check("x", &with("fd00::1"), &NoCatalog).cluster.is_some());
 }
 
 #[test]
@@ -212,12 +269,17 @@ fn budgets_follow_the_protection() {
     let cluster = parse(&format!("cluster: x\n{NODES}{devices}{group}")).unwrap();
     assert_eq!(budget(&cluster)[0].at_worst, Some(Span::millis(46_700)));
     let said = budget(&cluster)[0].to_string();
-    assert!(said.contains("within 21s of its node's death"), "{said}");
-    assert!(said.contains("within 46s where the node that takes over hosted less"), "{said}");
-    assert!(said.ends_with("46.700s at worst"), "{said}");
+    assert!(said.contains("about 8s when its node dies (dead time 1s, 5s in which"), "{said}");
+    assert!(said.ends_with("46.700s at worst (the device 20s, that wait 25s)"), "{said}");
+    // Measured devices shorten the wait; what the administrator wrote stands.
+    let quick = budget_by(&cluster, Some(Span::millis(500)));
+    assert_eq!(quick[0].usual.map(|usual| usual.wait), Some(Span::millis(2_500)));
+    let fixed = format!("cluster: x\n{NODES}{devices}fencing_delay: 30s\n{group}");
+    let fixed = budget_by(&parse(&fixed).unwrap(), Some(Span::millis(500)));
+    assert_eq!(fixed[0].usual.map(|usual| usual.wait), Some(Span::secs(30)));
     // A third vote decides without a wait.
     let witness = format!("cluster: x\n{NODES}{devices}witness: 10.0.0.9\n{group}");
-    assert!(!budget(&parse(&witness).unwrap())[0].to_string().contains("hosted less"));
+    assert!(!budget(&parse(&witness).unwrap())[0].to_string().contains("hosts more"));
     let lone = "groups: {data: {resources: [drbd: r0], prefer: a, only_preferred: true}}\n";
     let cluster = parse(&format!("cluster: x\n{NODES}{devices}{lone}")).unwrap();
     assert_eq!(budget(&cluster)[0].protection, Protection::NoOtherNode);
@@ -286,6 +348,15 @@ impl AgentCatalog for Machine {
     fn knows_class(&self, _: &AgentClass) -> bool {
         true
     }
+    fn objections(&self, agent: &AgentRef, _: &BTreeMap<String, String>) -> Vec<Objection> {
+        let refuses = match agent.name.as_str() {
+            "umbrella" => true,
+            "second" => false,
+            _ => return Vec::new(),
+        };
+        let what = format!("{} is not what runs", agent.name);
+        vec![Objection { refuses, what, instead: "write `systemd:first`".to_owned() }]
+    }
     fn fence_agent(&self, name: &str) -> FenceAgent {
         let parameter =
             |name: &str, replaces: Option<&str>, required, values: &[&str]| FenceParameter {
@@ -306,10 +377,14 @@ impl AgentCatalog for Machine {
                     parameter("port", None, false, &[]),
                     parameter("auth", None, false, &["md5", "none"]),
                 ],
-                actions: list(&["on", "off", "status"]),
+                actions: list(&["on", "off", "reboot", "status"]),
             },
-            "fence_kdump" => {
-                FenceAgent::Told { parameters: Vec::new(), actions: list(&["off", "monitor"]) }
+            "fence_serial" => FenceAgent::Told {
+                parameters: Vec::new(),
+                actions: list(&["off", "reboot", "monitor"]),
+            },
+            "fence_door" => {
+                FenceAgent::Told { parameters: Vec::new(), actions: list(&["on", "off", "status"]) }
             }
             _ => FenceAgent::Absent,
         }
@@ -341,7 +416,7 @@ fn as3_a_fence_agent_is_held_against_what_it_says_of_itself() {
     assert_eq!(said(&format!("{good}, plgu: 7")), one("`fence_apc` has no parameter `plgu`"));
     assert_eq!(said(&format!("{good}, auth: md5")), []);
     assert_eq!(said(&format!("{good}, auth: md6")), one("`auth` of `fence_apc` cannot be `md6`"));
-    assert_eq!(said("fence_kdump"), one("`fence_kdump` does not know `status`"));
+    assert_eq!(said("fence_serial"), one("`fence_serial` does not know `status`"));
     assert_eq!(said("fence_none_here"), one("`fence_none_here` is not installed on this machine"));
     // Of several levels, the one that is meant, and in it the word.
     let levels = format!(
@@ -360,6 +435,33 @@ fn as3_a_fence_agent_is_held_against_what_it_says_of_itself() {
             format!("{} `fence_apc` has no parameter `plgu`", line + 2),
         ]
     );
+}
+
+/// `fence_scsi` and its like answer "off" for a machine that runs on without its disk.
+#[test]
+fn as3_an_agent_that_does_not_cut_the_power_is_refused() {
+    for (agent, why) in [
+        ("fence_scsi, devices: /dev/sdb", "the right to write to a disk"),
+        ("fence_ifmib, ip: 192.0.2.1", "a port of a network switch"),
+        ("fence_azure_arm, network-fencing: 1", "when the network is cut"),
+        // Nobody knows its name; it says itself that it cannot switch off and on again.
+        ("fence_door", "knows no `reboot`"),
+    ] {
+        let text = format!(
+            "cluster: x\n{NODES}fencing:\n  a: {{agent: command, command: x}}\n  b: {{agent: {agent}}}\n"
+        );
+        let checked = check("x", &text, &Machine);
+        let found: Vec<_> =
+            checked.diagnostics.iter().filter(|found| found.message.contains("fence_")).collect();
+        let line = text.lines().position(|line| line.starts_with("  b: {agent")).unwrap() + 1;
+        assert!(
+            matches!(&found[..], [only] if only.line == line && only.severity == Severity::Error && only.message.contains(why)),
+            "{agent}: {found:?}"
+        );
+        assert!(checked.cluster.is_none());
+        // An earlier version has accepted it, and a cluster may run with it.
+        assert!(parse(&text).is_ok(), "{agent}");
+    }
 }
 
 #[test]
@@ -405,13 +507,9 @@ fn the_machine_sharpens_the_check_and_never_the_meaning() {
             "`systemd:nginx` is not installed on this machine",
             "cannot run",
         ),
+        ("systemd:umbrella", Severity::Error, "umbrella is not what runs", "`systemd:first`"),
+        ("systemd:second", Severity::Warning, "second is not what runs", "`systemd:first`"),
         ("process: /bin/x", Severity::Warning, "`process` is not installed on this machine", ""),
-        (
-            "pgsql: /data",
-            Severity::Warning,
-            "the agent `pgsql` is not built yet",
-            "`systemd:postgresql`, or `ocf:heartbeat:pgsql` without roles, does its work meanwhile",
-        ),
     ] {
         let text = text(resource);
         let checked = check("x", &text, &Machine);
@@ -461,6 +559,29 @@ fn a_watchdog_that_is_not_armed_is_told_at_its_line() {
 }
 
 #[test]
+fn a_witness_with_the_keys_of_the_nodes_is_told_where_it_is_named() {
+    use crm_config::{Here, check_here};
+    let text = format!("cluster: x\n{ARMED}witness: 10.1.0.9\nfencing: none\n");
+    let told = |witness_has_our_keys| {
+        let here = Here { witness_has_our_keys, ..Here::default() };
+        let found = check_here("x", &text, &NoCatalog, &here).diagnostics;
+        found.iter().any(|found| found.message.contains("has the keys of the nodes"))
+    };
+    assert!(told(true) && !told(false));
+}
+
+#[test]
+fn who_may_change_the_configuration_is_said_to_be_root() {
+    let told = |users: &str| {
+        let text = format!("cluster: x\n{ARMED}{users}\nfencing: none\n");
+        let found = check("x", &text, &NoCatalog).diagnostics;
+        found.iter().filter(|found| found.message.contains("anything as root")).count()
+    };
+    assert_eq!((told("operators: [kim]"), told("operators: [root]")), (1, 0));
+    assert_eq!(told("operate_only: [kim]"), 0);
+}
+
+#[test]
 fn as6_what_init_starts_is_told_at_its_resource() {
     use crm_config::{Here, StartedAtBoot, check_here};
     let text = format!(
@@ -484,6 +605,23 @@ fn as6_what_init_starts_is_told_at_its_resource() {
         assert_eq!((found.line, found.severity), (line, Severity::Warning));
         assert!(found.help.as_deref().unwrap_or_default().contains(help), "{:?}", found.help);
     }
+}
+
+#[test]
+fn as4_a_watchdog_that_resets_nothing_is_told() {
+    use crm_config::{Here, UnfitWatchdog, check_here};
+    let text = format!("cluster: x\n{ARMED}fencing: none\n");
+    let unfit = UnfitWatchdog {
+        device: "/dev/watchdog".to_owned(),
+        reason: "its driver (mei_wdt) raises an alarm only".to_owned(),
+        instead: "load softdog",
+    };
+    let here = Here { node: Some("a".into()), unfit_watchdogs: vec![unfit], ..Here::default() };
+    let checked = check_here("x", &text, &NoCatalog, &here);
+    let told = checked.diagnostics.iter().find(|found| found.message.contains("/dev/watchdog"));
+    let told = told.expect("it is told");
+    assert_eq!((told.line, told.severity), (3, Severity::Warning));
+    assert!(told.render(false).contains("mei_wdt"), "{}", told.render(false));
 }
 
 #[test]
@@ -514,4 +652,16 @@ fn what_was_measured_is_held_against_the_deadtime() {
         matches!(&missing[..], [(3, line)] if line.contains("no /dev/watchdog")),
         "{missing:?}"
     );
+}
+
+#[test]
+fn o12_on_stale_needs_a_group_that_follows_the_primary() {
+    let following = |role: &str| {
+        errors(&format!(
+            "{NODES}fencing: none\nservices: {{db: {{observe: role, on_stale: stop}}}}\n\
+             groups: {{g: {{follow: db {role}, resources: [vip: 10.0.0.9/24]}}}}\n"
+        ))
+    };
+    assert_eq!(following("standby"), ["`on_stale` of service `db` would never run"]);
+    assert!(following("primary").is_empty());
 }

@@ -3,8 +3,10 @@
 
 mod apply;
 mod carry_out;
+mod clear;
 mod copies;
 mod reach;
+mod service;
 mod stale;
 
 use self::carry_out::refused;
@@ -93,6 +95,12 @@ impl<R: Rules> Node<R> {
             self.push(Output::Reply { request, outcome: refusal });
             return;
         }
+        if let Command::Apply { text, .. } = &command
+            && let Some(refusal) = self.is_surely_too_new(text)
+        {
+            self.push(Output::Reply { request, outcome: refusal });
+            return;
+        }
         let waiting = Waiting {
             command,
             until: self.now + WAIT,
@@ -117,7 +125,7 @@ impl<R: Rules> Node<R> {
                 self.commands.words.insert(node.clone(), self.now + WORD_HOLDS);
                 // A candidacy of before the word is given up: it stands in an epoch of its own.
                 self.step_down("an operator gave his word");
-                self.stand_at = Some(self.now);
+                self.standing.stand_at = Some(self.now);
                 None
             }
             Some(_) => Some(refused(
@@ -162,6 +170,10 @@ impl<R: Rules> Node<R> {
             self.queue(Origin::Local(request), command);
         }
         for (leader, request, command) in forward {
+            if let Some(refusal) = self.is_unknown_to(&leader, &command) {
+                self.answer(&Origin::Local(request), refusal);
+                continue;
+            }
             let message = Message::Forward { request: request.0, command: Box::new(command) };
             self.send(&leader, message);
         }
@@ -194,14 +206,14 @@ impl<R: Rules> Node<R> {
     pub(crate) fn why_no_coordinator(&self) -> String {
         let silent: Vec<&str> =
             self.peers.iter().filter(|(_, p)| !p.alive).map(|(name, _)| name.as_str()).collect();
-        if self.stored.record.is_none() {
-            return "this node has not joined a cluster yet".to_owned();
+        if self.store.newest.record.is_none() {
+            return self.why_not_joined();
         }
-        if let Some(fork) = &self.fork {
+        if let Some(fork) = self.authority.fork() {
             return fork.clone();
         }
         if let Some(reason) =
-            self.removal().or_else(|| self.passed_by()).or_else(|| self.misread.clone())
+            self.removal().or_else(|| self.passed_by()).or_else(|| self.authority.misread.clone())
         {
             return reason;
         }
@@ -214,8 +226,54 @@ impl<R: Rules> Node<R> {
         format!("no quorum: not heard: {}", silent.join(", "))
     }
 
+    /// What a node without a record waits for.
+    fn why_not_joined(&self) -> String {
+        let waits = match self
+            .peers
+            .iter()
+            .max_by_key(|(_, peer)| (peer.heartbeat.is_some(), peer.heard))
+        {
+            None => "no node of one has answered".to_owned(),
+            Some((name, peer)) if peer.heartbeat.is_none() => format!(
+                "node {name} has answered, and its heartbeats do not come here: has cluster.yaml there the address of this machine?"
+            ),
+            Some((name, peer)) => {
+                let leader = peer.heartbeat.as_ref().and_then(|beat| beat.coordinator.as_ref());
+                match leader {
+                    Some(leader) => format!("it waits for the record of node {leader}"),
+                    None => format!(
+                        "node {name} answers, and nobody leads there: `crm status` on it says why"
+                    ),
+                }
+            }
+        };
+        format!("this node has not joined a cluster yet: {waits}")
+    }
+
+    /// Whether this coordinator is in standby, runs nothing, and has a successor that could fence it.
+    fn may_give_way(&self) -> bool {
+        self.coordinating().is_some()
+            && self.record().is_some_and(|record| record.intents.standby.contains(&self.id))
+            && self.config.as_ref().is_some_and(|cluster| cluster.has_device(&self.id))
+            && self.local.executor.everything_stopped()
+            && self.another_can_lead(self.stamp())
+    }
+
     fn queue(&mut self, origin: Origin, command: Command) {
-        let Some(coordinator) = self.coordinating_mut() else { return };
+        if matches!(&command, Command::Fence { node } if *node == self.id) && self.may_give_way() {
+            let reason = format!(
+                "node {} cannot fence itself, and now lets another node coordinate",
+                self.id
+            );
+            self.answer(&origin, refused(reason, "ask again in a few seconds"));
+            self.step_down("an operator wants to fence it");
+            self.standing.stand_at = Some(self.now + self.timing.deadtime * 3);
+            return;
+        }
+        let Some(coordinator) = self.coordinating_mut() else {
+            let reason = self.why_no_coordinator();
+            return self.answer(&origin, Outcome::NoQuorum { reason });
+        };
         if coordinator.queue.len() >= crate::coordinator::QUEUE_MAX {
             let outcome =
                 refused("too many commands wait for the coordinator".to_owned(), "try again");

@@ -2,16 +2,18 @@
 
 use crate::commands::Origin;
 use crate::event::Event;
+use crate::hashing::hash_by;
 use crate::id::{Epoch, GroupId, NodeId, Stamp, StoreId};
 use crate::node::Node;
 use crate::operator::{Command, Outcome};
 use crate::packet::Message;
-use crate::persist::After;
 use crate::place::Placement;
+use crate::plan::hindered::Waits;
 use crate::quorum::{Weight, weigh};
 use crate::record::{Armed, ConfigText, Record};
+use crate::retry::Retry;
 use crate::rules::{Rule, Rules};
-use crate::same::hash_by;
+use crate::state::After;
 use crate::time::{Span, Time};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -39,7 +41,10 @@ pub(crate) struct Coordinator {
     pub(crate) placement: Placement,
     /// When each failure was first seen by this coordinator, for its expiry.
     pub(crate) failing_since: BTreeMap<(GroupId, NodeId), Time>,
-    pub(crate) maintenance_since: Option<Time>,
+    /// Groups that wait on their owner for the end of a cause outside.
+    pub(crate) waiting: BTreeMap<GroupId, Waits>,
+    /// Groups that failed wherever they could run, or did so lately.
+    pub(crate) retries: BTreeMap<GroupId, Retry>,
     pub(crate) decisions: BTreeMap<GroupId, VecDeque<String>>,
     /// Next moment at which time alone may change the plan.
     pub(crate) plan_at: Option<Time>,
@@ -55,7 +60,7 @@ pub(crate) struct Proposal {
 }
 
 // Placement follows from the rest, decisions are for people.
-hash_by!(Coordinator: epoch proposal committed armed acknowledged queue dirty maintenance_since plan_at failing_since);
+hash_by!(Coordinator: epoch proposal committed armed acknowledged queue dirty plan_at failing_since waiting retries);
 
 impl Coordinator {
     pub(crate) fn decided(&mut self, group: &GroupId, text: String) {
@@ -91,7 +96,7 @@ impl<R: Rules> Node<R> {
         }
         if record.voters.is_empty() {
             // The only voter was called dead: who inherits from it votes, and nobody else did (R20).
-            record.voters.insert(self.id.clone(), self.stored.store);
+            record.voters.insert(self.id.clone(), self.store.newest.store);
             record.old_voters = record.voters.clone();
         }
         let acknowledged =
@@ -101,7 +106,7 @@ impl<R: Rules> Node<R> {
         } else {
             format!("after {} was proved dead", crate::election::list(excluded))
         };
-        self.role = crate::election::Role::Coordinator(Box::new(Coordinator {
+        self.standing.role = crate::election::Role::Coordinator(Box::new(Coordinator {
             epoch,
             elected: self.now,
             proposal: None,
@@ -112,12 +117,13 @@ impl<R: Rules> Node<R> {
             dirty: true,
             placement: Placement::default(),
             failing_since: BTreeMap::new(),
-            maintenance_since: None,
+            waiting: BTreeMap::new(),
+            retries: BTreeMap::new(),
             decisions: BTreeMap::new(),
             plan_at: None,
         }));
-        self.stand_at = None;
-        self.leader = None;
+        self.standing.stand_at = None;
+        self.standing.leader = None;
         self.event(
             Event::info("elected", format!("this node coordinates epoch {epoch}, {how}"))
                 .node(&self.id.clone()),
@@ -128,19 +134,20 @@ impl<R: Rules> Node<R> {
     /// R8: persists first, then sends, then counts.
     pub(crate) fn propose(&mut self, mut record: Record, replies: Vec<(Origin, String)>) {
         crate::follow::bound_history::<R>(&mut record);
+        record.note_needs();
         let stamp = record.stamp;
         let new_config = self.record().is_none_or(|own| own.config.digest != record.config.digest);
-        self.stored.record = Some(record);
+        self.store.newest.record = Some(record);
         if new_config {
             self.use_newest_config();
         }
-        if self.misread.is_some() {
+        if self.authority.misread.is_some() {
             self.step_down("it does not understand the newest configuration");
         }
         if let Some(coordinator) = self.coordinating_mut() {
             coordinator.proposal = Some(Proposal { stamp, accepted: BTreeSet::new(), replies });
         }
-        self.wants_stale = true;
+        self.local.reconsider();
         self.persist(After::Proposed { stamp });
     }
 
@@ -162,8 +169,8 @@ impl<R: Rules> Node<R> {
     /// Sends the newest durable record; without its text to a node that has that text.
     fn send_record(&mut self, to: &NodeId) {
         let Some(epoch) = self.coordinating().map(|coordinator| coordinator.epoch) else { return };
-        let Some(mut record) = self.stored.record.clone() else { return };
-        if record.stamp != self.durable.stamp {
+        let Some(mut record) = self.store.newest.record.clone() else { return };
+        if record.stamp != self.store.durable().stamp {
             return;
         }
         let Some(peer) = self.peers.get_mut(to) else { return };
@@ -179,8 +186,8 @@ impl<R: Rules> Node<R> {
 
     pub(crate) fn on_config_wanted(&mut self, from: &NodeId, stamp: Stamp) {
         let Some(epoch) = self.coordinating().map(|coordinator| coordinator.epoch) else { return };
-        let Some(record) = self.stored.record.clone() else { return };
-        if record.stamp == stamp && self.durable.stamp == stamp {
+        let Some(record) = self.store.newest.record.clone() else { return };
+        if record.stamp == stamp && self.store.durable().stamp == stamp {
             self.send(from, Message::Propose { epoch, record: Box::new(record) });
         }
     }
@@ -190,8 +197,12 @@ impl<R: Rules> Node<R> {
         if self.coordinating().is_none() {
             return;
         }
-        let (now, keepalive, stamp, epoch) =
-            (self.now, self.timing.keepalive, self.durable.stamp, self.durable.epoch);
+        let (now, keepalive, stamp, epoch) = (
+            self.now,
+            self.timing.keepalive,
+            self.store.durable().stamp,
+            self.store.durable().epoch,
+        );
         let behind: Vec<NodeId> = self
             .peers
             .iter()
@@ -257,7 +268,7 @@ impl<R: Rules> Node<R> {
             return;
         }
         let stamp = proposal.stamp;
-        let own_is_durable = self.durable.stamp == stamp;
+        let own_is_durable = self.store.durable().stamp == stamp;
         if !own_is_durable {
             return;
         }
@@ -340,12 +351,17 @@ impl<R: Rules> Node<R> {
             return;
         }
         if self.coordinator_lease_left() == Span::ZERO {
+            if self.awaits_proof() {
+                // Nothing is started, committed or counted meanwhile.
+                self.local.reconsider();
+                return;
+            }
             self.step_down("its lease has lapsed: no deciding set of voters hears it");
-            self.stand_at = Some(self.now);
+            self.standing.stand_at = Some(self.now);
             return;
         }
         // H26: a voter that is heard is in a higher epoch; stand above it, groups untouched.
-        let epoch = self.stored.epoch;
+        let epoch = self.store.newest.epoch;
         let above = self
             .peers
             .values()
@@ -381,14 +397,14 @@ impl<R: Rules> Node<R> {
     pub(crate) fn step_down(&mut self, why: &str) {
         // What its voters gave it holds to its end: the next coordinator waits for that (H9, H26).
         let lease = self.coordinator_lease_until();
-        let role = std::mem::replace(&mut self.role, crate::election::Role::Follower);
-        self.wants_stale = true;
+        let role = std::mem::replace(&mut self.standing.role, crate::election::Role::Follower);
+        self.local.reconsider();
         if let crate::election::Role::Coordinator(coordinator) = role {
             self.event(Event::warning(
                 "stepped-down",
                 format!("this node no longer coordinates epoch {}: {why}", coordinator.epoch),
             ));
-            self.lease_until = lease;
+            self.authority.replace_lease(lease);
             let in_flight = coordinator.proposal.into_iter().flat_map(|p| p.replies);
             for (origin, _) in in_flight {
                 let reason = format!(
@@ -405,11 +421,13 @@ impl<R: Rules> Node<R> {
 
     pub(crate) fn coordinator_deadline(&self) -> Option<Time> {
         let coordinator = self.coordinating()?;
-        let lease = self.coordinator_lease_until();
+        let lease = self.coordinator_lease_until().filter(|until| *until > self.now);
         let work = (coordinator.committed.is_some()
             && coordinator.proposal.is_none()
+            && lease.is_some()
             && (coordinator.dirty || !coordinator.queue.is_empty()))
         .then_some(self.now);
-        [lease, coordinator.plan_at, work].into_iter().flatten().min()
+        let plan_at = coordinator.plan_at.filter(|_| lease.is_some());
+        [lease, plan_at, work].into_iter().flatten().min()
     }
 }

@@ -2,10 +2,11 @@
 
 use crate::event::Event;
 use crate::id::{LinkId, NodeId};
-use crate::node::{Leader, Node};
+use crate::node::{Node, whole};
 use crate::packet::{Heartbeat, Leading, Message};
 use crate::record::GrantState;
 use crate::rules::{Rule, Rules};
+use crate::state::Leader;
 use crate::{Destination, Output};
 
 impl<R: Rules> Node<R> {
@@ -16,7 +17,7 @@ impl<R: Rules> Node<R> {
         }
         // From the present, not from the last due time: a late node does not send a burst.
         self.next_heartbeat = self.now + self.timing.keepalive;
-        if self.stored.record.is_none() && self.joining {
+        if self.store.newest.record.is_none() && self.joining {
             self.send_to_contact();
         }
         let names: Vec<NodeId> = self.peers.keys().cloned().collect();
@@ -59,18 +60,19 @@ impl<R: Rules> Node<R> {
                 beat,
                 sent: now,
                 heard,
-                epoch: self.durable.epoch,
-                stamp: self.durable.stamp,
-                obeyed: self.obeyed.as_ref().map(|o| o.record.stamp).unwrap_or_default(),
-                store: self.stored.store,
-                writes: self.durable.writes,
-                config: self.durable.config,
+                epoch: self.store.durable().epoch,
+                stamp: self.store.durable().stamp,
+                obeyed: self.authority.obeyed.as_ref().map(|o| o.record.stamp).unwrap_or_default(),
+                store: self.store.newest.store,
+                writes: self.store.durable().writes,
+                config: self.store.durable().config,
                 coordinator: coordinator.clone(),
                 leading: leading.clone(),
-                report: self.report.number,
+                report: self.local.report.number,
                 report_seen,
                 hears: hears.clone(),
                 taken: taken.clone(),
+                keys: Default::default(),
             };
             let link = LinkId(u8::try_from(number).unwrap_or(u8::MAX));
             let destination = Destination::Link { node: to.clone(), link };
@@ -85,7 +87,7 @@ impl<R: Rules> Node<R> {
         let peer = self.peers.get(to)?;
         // R13 in its strict form: only for a node that has persisted the newest record.
         let newest = peer.heartbeat.as_ref().is_some_and(|heartbeat| {
-            heartbeat.epoch == self.durable.epoch && heartbeat.stamp == self.stamp()
+            heartbeat.epoch == self.store.durable().epoch && heartbeat.stamp == self.stamp()
         });
         let may = newest || !R::holds(Rule::LeaseNeedsRecord);
         let renews = if lease_holds && may && !self.armed_by_another_run(to) {
@@ -101,10 +103,11 @@ impl<R: Rules> Node<R> {
     pub(crate) fn on_heartbeat(&mut self, link: LinkId, from: &NodeId, heartbeat: Heartbeat) {
         let now = self.now;
         let deadtime = self.timing.deadtime;
-        self.highest_epoch = self.highest_epoch.max(heartbeat.epoch);
+        self.standing.hear_of(heartbeat.epoch);
+        let settled = self.authority.obeyed.is_some() && heartbeat.obeyed != Default::default();
         let Some(peer) = self.peers.get_mut(from) else { return };
         if let Some(seen_on) = peer.links.get_mut(usize::from(link.0)) {
-            seen_on.beat(now, heartbeat.beat, heartbeat.sent, deadtime);
+            seen_on.beat(now, (heartbeat.beat, heartbeat.sent), deadtime, settled);
             if let Some((sent, held)) = heartbeat.heard {
                 seen_on.round_trip(now.since(sent).saturating_sub(held));
             }
@@ -116,6 +119,13 @@ impl<R: Rules> Node<R> {
                 || last.epoch != heartbeat.epoch
                 || last.taken != heartbeat.taken
         });
+        // The clock of an earlier run of this daemon goes on in this one; what that run sent does not count.
+        if let Some((sent, _)) = heartbeat.heard
+            && sent >= self.started
+            && sent <= now
+        {
+            peer.acknowledged = peer.acknowledged.max(Some(sent));
+        }
         let mut restored = false;
         if newer {
             restored = peer.note_writes(heartbeat.store, heartbeat.writes);
@@ -142,19 +152,18 @@ impl<R: Rules> Node<R> {
             self.on_accepted(from, heartbeat.epoch, heartbeat.stamp, heartbeat.store);
         }
         let Some(leading) = &heartbeat.leading else { return };
-        if heartbeat.epoch < self.stored.epoch {
-            let epoch = self.durable.epoch;
+        if heartbeat.epoch < self.store.newest.epoch {
+            let epoch = self.store.durable().epoch;
             self.send(from, Message::Behind { epoch });
             return;
         }
         if leading.lease_holds {
-            self.leader = Some(Leader {
+            self.standing.follow(Leader {
                 node: from.clone(),
                 epoch: heartbeat.epoch,
                 heard: now,
                 report_seen: heartbeat.report_seen,
             });
-            self.stand_at = None;
             self.drop_asking();
         }
         if let Some(committed) = leading.committed {
@@ -220,26 +229,47 @@ impl<R: Rules> Node<R> {
                 timing.deadtime,
                 if holds { " and holds groups" } else { "" }
             );
-            self.event(Event::warning("peer-lost", text).node(&name));
+            self.event(Event::warning("peer-lost", text).node(&name).lasted(silent));
             self.on_lost(&name);
         }
     }
 
     fn on_lost(&mut self, name: &NodeId) {
-        self.wants_stale = true;
+        self.local.reconsider();
         self.coordinator_dirty();
-        if self.leader.as_ref().is_some_and(|leader| leader.node == *name) {
-            self.leader = None;
+        if self.standing.leader.as_ref().is_some_and(|leader| leader.node == *name) {
+            self.standing.leader = None;
         }
-        let none_leads = self.leader.is_none() && self.coordinating().is_none();
-        if none_leads && self.stand_at.is_none() {
-            self.stand_at = Some(self.now + self.standing_delay());
+        let none_leads = self.standing.leader.is_none() && self.coordinating().is_none();
+        if none_leads && self.standing.stand_at.is_none() {
+            self.standing.stand_at = Some(self.now + self.standing_delay());
         }
+    }
+
+    /// A peer is heard again that was silent for longer than usual, and not long enough to be lost: the operator learns
+    /// how close that was, and which deadtime would have room for it.
+    pub(crate) fn tell_near_miss(&mut self, name: &NodeId) {
+        let (now, timing) = (self.now, self.timing);
+        let Some(peer) = self.peers.get(name).filter(|peer| peer.late && peer.alive) else {
+            return;
+        };
+        let silent = whole(peer.silent_for(now).unwrap_or_default());
+        let on = match peer.links.len() {
+            0 | 1 => String::new(),
+            2 => " on both links".to_owned(),
+            several => format!(" on all {several} links"),
+        };
+        let supports = whole(silent * 2 + timing.keepalive);
+        let text = format!(
+            "node {name} was silent for {silent} of {}{on}, and is heard again; this history supports a deadtime of {supports}",
+            timing.deadtime
+        );
+        self.event(Event::warning("near-miss", text).node(name).lasted(silent));
     }
 
     /// A peer that counted as silent is heard again.
     pub(crate) fn on_alive_again(&mut self, name: &NodeId) {
-        self.wants_stale = true;
+        self.local.reconsider();
         self.commands.forget_word(Some(name));
         self.cancel_fences_of_heard(name);
         self.coordinator_dirty();
@@ -263,8 +293,9 @@ impl<R: Rules> Node<R> {
 
     /// The coordinator last heard with a lease, unless it has been silent for a deadtime.
     pub(crate) fn live_leader(&self) -> Option<&Leader> {
-        self.leader.as_ref().filter(|leader| {
-            leader.epoch >= self.stored.epoch && self.now.since(leader.heard) < self.timing.deadtime
+        self.standing.leader.as_ref().filter(|leader| {
+            leader.epoch >= self.store.newest.epoch
+                && self.now.since(leader.heard) < self.timing.deadtime
         })
     }
 

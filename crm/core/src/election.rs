@@ -8,10 +8,10 @@ use crate::coordinator::Coordinator;
 use crate::id::{Epoch, NodeId, StoreId};
 use crate::node::Node;
 use crate::packet::Message;
-use crate::persist::After;
 use crate::quorum::{Weight, weigh};
 use crate::record::Record;
 use crate::rules::{Rule, Rules};
+use crate::state::After;
 use crate::time::{Span, Time};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,6 +22,16 @@ pub(crate) enum Role {
     Asking(Asking),
     Candidate(Candidate),
     Coordinator(Box<Coordinator>),
+}
+
+impl Role {
+    /// In a tie: when this node will have the others switched off.
+    pub(crate) fn shoots_at(&self) -> Option<Time> {
+        match self {
+            Role::Asking(asking) => asking.shoot_at,
+            _ => None,
+        }
+    }
 }
 
 /// R1: would I be elected? Nothing is changed by asking.
@@ -48,14 +58,14 @@ pub(crate) struct Candidate {
 
 impl<R: Rules> Node<R> {
     pub(crate) fn coordinating(&self) -> Option<&Coordinator> {
-        match &self.role {
+        match &self.standing.role {
             Role::Coordinator(coordinator) => Some(coordinator),
             _ => None,
         }
     }
 
     pub(crate) fn coordinating_mut(&mut self) -> Option<&mut Coordinator> {
-        match &mut self.role {
+        match &mut self.standing.role {
             Role::Coordinator(coordinator) => Some(coordinator),
             _ => None,
         }
@@ -63,16 +73,16 @@ impl<R: Rules> Node<R> {
 
     /// R4: only a voter of its own record stands, or who inherits from the only one; a witness never does.
     fn can_stand(&self) -> bool {
-        let leaving = self.shutdown.is_some() && self.peers.values().any(|peer| peer.alive);
+        let leaving = self.leaving.has_begun() && self.peers.values().any(|peer| peer.alive);
         !leaving
-            && self.fork.is_none()
+            && self.authority.fork().is_none()
             && !self.is_witness()
             // Others went on without this node, or so they say: one of the two is wrong (R16, R20).
             && self.newer_stranger().is_none()
             && self.config.is_some()
-            && self.misread.is_none()
+            && self.authority.misread.is_none()
             && self.record().is_some_and(|record| {
-                record.voters.get(&self.id) == Some(&self.stored.store)
+                record.voters.get(&self.id) == Some(&self.store.newest.store)
                     || self.only_voter_called_dead(record).is_some()
             })
     }
@@ -121,31 +131,32 @@ impl<R: Rules> Node<R> {
 
     /// What a run that resumes the candidacy of an earlier one does: it must not (R4).
     pub(crate) fn resume_candidacy(&mut self) {
-        let own = self.stored.vote.as_ref() == Some(&self.id);
+        let own = self.store.newest.vote.as_ref() == Some(&self.id);
         if own && !R::holds(Rule::CandidacyIsNew) {
-            let (epoch, until) = (self.stored.epoch, self.now + self.timing.election);
+            let (epoch, until) = (self.store.newest.epoch, self.now + self.timing.election);
             let votes = BTreeMap::new();
-            self.role = Role::Candidate(Candidate { epoch, asked: Some(self.now), votes, until });
+            self.standing.role =
+                Role::Candidate(Candidate { epoch, asked: Some(self.now), votes, until });
         }
     }
 
     pub(crate) fn stand_if_due(&mut self) {
-        match &self.role {
+        match &self.standing.role {
             Role::Coordinator(_) => {}
             Role::Follower => {
                 if self.live_leader().is_some() {
-                    self.stand_at = None;
+                    self.standing.stand_at = None;
                     return;
                 }
-                let Some(at) = self.stand_at else {
+                let Some(at) = self.standing.stand_at else {
                     let delay = self.standing_delay();
-                    self.stand_at = Some(self.now + delay);
+                    self.standing.stand_at = Some(self.now + delay);
                     return;
                 };
                 if self.now < at {
                     return;
                 }
-                self.stand_at = None;
+                self.standing.stand_at = None;
                 if self.can_stand() {
                     self.ask();
                 } else {
@@ -160,12 +171,19 @@ impl<R: Rules> Node<R> {
     fn back_off(&mut self) {
         let wait = self.timing.election.as_micros() / 2;
         let spread = self.spread(wait.max(1));
-        self.stand_at = Some(self.now + Span(wait + spread));
+        self.standing.stand_at = Some(self.now + Span(wait + spread));
+    }
+
+    /// Ends a candidacy that can do nothing now. The next one begins with a look at who is there.
+    pub(crate) fn ask_anew(&mut self) {
+        self.standing.role = Role::Follower;
+        self.cancel_all_fences();
+        self.standing.stand_at = Some(self.now);
     }
 
     fn ask(&mut self) {
         let epoch = self.next_epoch();
-        self.role = Role::Asking(Asking {
+        self.standing.role = Role::Asking(Asking {
             epoch,
             yes: [self.id.clone()].into(),
             until: self.now + self.timing.election,
@@ -179,8 +197,8 @@ impl<R: Rules> Node<R> {
     }
 
     pub(crate) fn drop_asking(&mut self) {
-        if matches!(self.role, Role::Asking(_)) {
-            self.role = Role::Follower;
+        if matches!(self.standing.role, Role::Asking(_)) {
+            self.standing.role = Role::Follower;
         }
     }
 
@@ -188,21 +206,21 @@ impl<R: Rules> Node<R> {
     pub(crate) fn on_pre_vote(&mut self, from: &NodeId, epoch: Epoch) {
         let leads = self.coordinating().is_some_and(|c| c.committed.is_some())
             && self.coordinator_lease_left() > Span::ZERO;
-        let granted = epoch > self.stored.epoch
+        let granted = epoch > self.store.newest.epoch
             && !leads
             && !self.keeps_its_vote()
             && self.live_leader().is_none_or(|leader| leader.node == *from)
-            && self.fork.is_none();
-        let stamp = self.durable.stamp;
-        if epoch <= self.stored.epoch {
-            let epoch = self.durable.epoch;
+            && self.authority.fork().is_none();
+        let stamp = self.store.durable().stamp;
+        if epoch <= self.store.newest.epoch {
+            let epoch = self.store.durable().epoch;
             self.send(from, Message::Behind { epoch });
         }
         self.send(from, Message::PreVoteReply { epoch, granted, stamp });
     }
 
     pub(crate) fn on_pre_vote_reply(&mut self, from: &NodeId, epoch: Epoch, granted: bool) {
-        if let Role::Asking(asking) = &mut self.role
+        if let Role::Asking(asking) = &mut self.standing.role
             && asking.epoch == epoch
             && granted
         {
@@ -211,7 +229,7 @@ impl<R: Rules> Node<R> {
     }
 
     fn weigh_answers(&mut self) {
-        let Role::Asking(asking) = &self.role else { return };
+        let Role::Asking(asking) = &self.standing.role else { return };
         let (epoch, until) = (asking.epoch, asking.until);
         let Some(record) = self.record() else { return };
         match weigh::<R>(record, &asking.yes, &BTreeSet::new(), false) {
@@ -223,7 +241,7 @@ impl<R: Rules> Node<R> {
             Weight::Tie(missing) if self.tie_is_possible(&missing) => self.prepare_tie(&missing),
             _ if self.may_inherit(record, &asking.yes).is_some() => self.stand(epoch),
             _ if self.now >= until => {
-                self.role = Role::Follower;
+                self.standing.role = Role::Follower;
                 self.back_off();
             }
             _ => {}
@@ -237,8 +255,8 @@ impl<R: Rules> Node<R> {
     /// R4: a new epoch and the vote for oneself, durable before any request or fence.
     pub(crate) fn stand(&mut self, epoch: Epoch) {
         self.adopt_epoch(epoch);
-        self.stored.vote = Some(self.id.clone());
-        self.role = Role::Candidate(Candidate {
+        self.store.newest.vote = Some(self.id.clone());
+        self.standing.role = Role::Candidate(Candidate {
             epoch,
             asked: None,
             votes: BTreeMap::new(),
@@ -250,9 +268,9 @@ impl<R: Rules> Node<R> {
     /// Moves to a higher epoch: everything that belonged to the old one ends (R2, H5).
     pub(crate) fn adopt_epoch(&mut self, epoch: Epoch) {
         self.step_down("a higher epoch was seen");
-        self.stored.epoch = epoch;
-        self.stored.vote = None;
-        self.highest_epoch = self.highest_epoch.max(epoch);
+        self.store.newest.epoch = epoch;
+        self.store.newest.vote = None;
+        self.standing.hear_of(epoch);
         if R::holds(Rule::ProofDiesWithEpoch) {
             for peer in self.peers.values_mut() {
                 peer.past_proof = peer.proof.take().or(peer.past_proof.take());
@@ -262,12 +280,12 @@ impl<R: Rules> Node<R> {
             peer.authority_to = None;
         }
         self.cancel_all_fences();
-        self.wants_stale = true;
+        self.local.reconsider();
     }
 
     pub(crate) fn ask_for_votes(&mut self, epoch: Epoch) {
         let now = self.now;
-        let Role::Candidate(candidate) = &mut self.role else { return };
+        let Role::Candidate(candidate) = &mut self.standing.role else { return };
         if candidate.epoch != epoch {
             return;
         }
@@ -279,7 +297,7 @@ impl<R: Rules> Node<R> {
     }
 
     pub(crate) fn resend_election(&mut self) {
-        match &self.role {
+        match &self.standing.role {
             Role::Asking(asking) => {
                 let epoch = asking.epoch;
                 for voter in self.other_voters() {
@@ -303,17 +321,17 @@ impl<R: Rules> Node<R> {
 
     /// R2.
     pub(crate) fn on_vote_request(&mut self, from: &NodeId, epoch: Epoch) {
-        if self.fork.is_some() {
+        if self.authority.fork().is_some() {
             return;
         }
-        if epoch == self.stored.epoch && self.stored.vote.as_ref() == Some(from) {
-            if self.durable.epoch == epoch {
+        if epoch == self.store.newest.epoch && self.store.newest.vote.as_ref() == Some(from) {
+            if self.store.durable().epoch == epoch {
                 self.send_vote(from, epoch);
             }
             return;
         }
-        if epoch <= self.stored.epoch {
-            let epoch = self.durable.epoch;
+        if epoch <= self.store.newest.epoch {
+            let epoch = self.store.durable().epoch;
             self.send(from, Message::Behind { epoch });
             return;
         }
@@ -322,18 +340,18 @@ impl<R: Rules> Node<R> {
         }
         self.gives_its_vote_away();
         self.adopt_epoch(epoch);
-        self.stored.vote = Some(from.clone());
-        self.stand_at = Some(self.now + self.timing.election);
+        self.store.newest.vote = Some(from.clone());
+        self.standing.stand_at = Some(self.now + self.timing.election);
         self.persist(After::Vote { to: from.clone(), epoch });
     }
 
     pub(crate) fn send_vote(&mut self, to: &NodeId, epoch: Epoch) {
-        if self.stored.epoch != epoch || self.stored.vote.as_ref() != Some(to) {
+        if self.store.newest.epoch != epoch || self.store.newest.vote.as_ref() != Some(to) {
             return;
         }
-        let store = self.stored.store;
+        let store = self.store.newest.store;
         let record = if R::holds(Rule::VoteCarriesRecord) {
-            self.stored.record.clone().map(Box::new)
+            self.store.newest.record.clone().map(Box::new)
         } else {
             None
         };
@@ -347,7 +365,7 @@ impl<R: Rules> Node<R> {
         store: StoreId,
         record: Option<Box<Record>>,
     ) {
-        if let Role::Candidate(candidate) = &mut self.role
+        if let Role::Candidate(candidate) = &mut self.standing.role
             && candidate.epoch == epoch
         {
             candidate.votes.insert(from.clone(), (store, record.map(|record| *record)));
@@ -356,11 +374,11 @@ impl<R: Rules> Node<R> {
 
     /// Somebody refused because its epoch is higher.
     pub(crate) fn on_behind(&mut self, epoch: Epoch) {
-        self.highest_epoch = self.highest_epoch.max(epoch);
-        if let Role::Candidate(candidate) = &self.role
+        self.standing.hear_of(epoch);
+        if let Role::Candidate(candidate) = &self.standing.role
             && candidate.epoch < epoch
         {
-            self.role = Role::Follower;
+            self.standing.role = Role::Follower;
             self.cancel_all_fences();
             self.back_off();
         }
@@ -369,7 +387,7 @@ impl<R: Rules> Node<R> {
 
     /// R5.
     fn weigh_votes(&mut self) {
-        let Role::Candidate(candidate) = &self.role else { return };
+        let Role::Candidate(candidate) = &self.standing.role else { return };
         let (epoch, Some(asked), until) = (candidate.epoch, candidate.asked, candidate.until)
         else {
             return;
@@ -390,12 +408,12 @@ impl<R: Rules> Node<R> {
         if self.only_voter_called_dead(best).is_some() && self.now < until {
             return;
         }
-        if best.voters.get(&self.id) != Some(&self.stored.store) {
+        if best.voters.get(&self.id) != Some(&self.store.newest.store) {
             // Who gave that record waits for one election: this node must not stand before it does,
             // or neither is ever elected.
-            self.role = Role::Follower;
+            self.standing.role = Role::Follower;
             let wait = self.timing.election * 2;
-            self.stand_at = Some(self.now + wait + Span(self.spread(wait.0.max(1))));
+            self.standing.stand_at = Some(self.now + wait + Span(self.spread(wait.0.max(1))));
             return;
         }
         let known = |voter: &NodeId, store: &StoreId| {
@@ -419,23 +437,27 @@ impl<R: Rules> Node<R> {
                 let best = best.clone();
                 self.commands.forget_word(None);
                 // Nobody who was called dead keeps a grant, whether its vote was needed or not (R7).
-                let excluded = if by_tie || !self.joined { proved } else { BTreeSet::new() };
+                let excluded =
+                    if by_tie || !self.authority.joined { proved } else { BTreeSet::new() };
                 self.become_coordinator(epoch, best, &present, &excluded, asked);
             }
             Weight::Tie(missing) if self.operator_says_dead(&missing) => {
                 // R20: the word gives this candidacy the authority that a boot took away.
-                self.joined = true;
+                self.authority.joined = true;
                 self.commands.forget_word(None);
                 self.prove_by_word(&missing);
                 self.weigh_votes();
             }
             Weight::Tie(missing) if self.tie_is_possible(&missing) => {
-                for node in missing {
-                    self.want_fence(&node, crate::fencing::Why::Tie);
+                for node in &missing {
+                    self.want_fence(node, crate::fencing::Why::Tie);
+                }
+                if self.waits_for_its_turn(&missing) {
+                    self.ask_anew();
                 }
             }
             _ if self.now >= until => {
-                self.role = Role::Follower;
+                self.standing.role = Role::Follower;
                 self.cancel_all_fences();
                 self.back_off();
             }
@@ -444,10 +466,11 @@ impl<R: Rules> Node<R> {
     }
 
     pub(crate) fn election_deadline(&self) -> Option<Time> {
-        match &self.role {
+        match &self.standing.role {
             Role::Follower => {
-                let lost = self.leader.as_ref().map(|leader| leader.heard + self.timing.deadtime);
-                self.stand_at.or(lost)
+                let lost =
+                    self.standing.leader.as_ref().map(|leader| leader.heard + self.timing.deadtime);
+                self.standing.stand_at.or(lost)
             }
             Role::Asking(asking) => {
                 let waits = asking.shoot_at.filter(|at| *at > self.now);

@@ -1,6 +1,7 @@
 //! Things worth one line in the log: each says what changed and why.
 
 use crate::id::{GroupId, NodeId, ResourceId};
+use crate::time::Span;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -15,6 +16,9 @@ pub struct Event {
     pub resource: Option<ResourceId>,
     /// One sentence for people.
     pub text: String,
+    /// How long what it tells had lasted by then: the silence of a node that is lost, the start of a group that runs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lasted: Option<Span>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -35,6 +39,7 @@ impl Event {
             group: None,
             resource: None,
             text: text.into(),
+            lasted: None,
         }
     }
     #[must_use]
@@ -52,6 +57,11 @@ impl Event {
     #[must_use]
     pub fn node(mut self, node: &NodeId) -> Event {
         self.node = Some(node.clone());
+        self
+    }
+    #[must_use]
+    pub fn lasted(mut self, span: Span) -> Event {
+        self.lasted = Some(span);
         self
     }
     #[must_use]

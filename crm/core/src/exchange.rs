@@ -2,9 +2,11 @@
 
 use crate::event::Event;
 use crate::id::{Incarnation, LinkId, NodeId};
+use crate::model::WITNESS;
 use crate::node::Node;
 use crate::packet::{MINOR_HIGHEST, MINOR_LOWEST, Message, Packet};
 use crate::peer::Peer;
+use crate::plausible::is_of_a_witness;
 use crate::rules::{Rule, Rules};
 use crate::session::Verdict;
 use crate::{Destination, Output};
@@ -26,6 +28,9 @@ impl<R: Rules> Node<R> {
         echo: Option<Incarnation>,
         message: Message,
     ) {
+        // Every version knows a Hello, also where the record in force takes a newer one.
+        let minor_lowest =
+            if message == Message::Hello { MINOR_LOWEST } else { self.minor_lowest() };
         let Some(peer) = self.peers.get(to) else { return };
         let number = self.next_number;
         self.next_number += 1;
@@ -37,16 +42,17 @@ impl<R: Rules> Node<R> {
                 number,
                 echo,
                 seen,
-                minor_lowest: MINOR_LOWEST,
+                minor_lowest,
                 minor_highest: MINOR_HIGHEST,
                 message,
             }),
+            minor: self.minor_to(to, echo),
         });
     }
 
     /// A daemon without a record says that it is there; members answer it.
     pub(crate) fn send_to_contact(&mut self) {
-        let store = self.stored.store;
+        let store = self.store.newest.store;
         self.outputs.push_back(Output::Send {
             to: Destination::Contact,
             packet: Box::new(Packet {
@@ -58,6 +64,7 @@ impl<R: Rules> Node<R> {
                 minor_highest: MINOR_HIGHEST,
                 message: Message::Join { store },
             }),
+            minor: MINOR_LOWEST,
         });
     }
 
@@ -79,18 +86,14 @@ impl<R: Rules> Node<R> {
             self.on_stranger(from, incarnation, &packet);
             return;
         }
-        let now = self.now;
+        let (now, minor_lowest) = (self.now, self.minor_lowest());
         let Some(peer) = self.peers.get_mut(from) else { return };
         if to_anybody {
             // Its number is not taken: it changes nothing, it only asks for an answer.
             self.send_to(Destination::Node(from.clone()), from, Some(incarnation), Message::Hello);
             return;
         }
-        if packet.minor_highest < MINOR_LOWEST || packet.minor_lowest > MINOR_HIGHEST {
-            self.refused.no_common_version += 1;
-            self.refuse_version(from, packet.minor_lowest, packet.minor_highest);
-            return;
-        }
+        let foreign = packet.minor_highest < minor_lowest || packet.minor_lowest > MINOR_HIGHEST;
         let verdict = peer.session.judge(
             self.incarnation,
             self.next_number,
@@ -106,7 +109,7 @@ impl<R: Rules> Node<R> {
                 peer.forget_run(now);
                 peer.version_refused = false;
                 self.cancel_fences_of_earlier_run(from);
-                self.wants_stale = true;
+                self.local.reconsider();
                 self.event(
                     Event::info("peer-joined", format!("node {from} is heard in both directions"))
                         .node(from),
@@ -125,25 +128,40 @@ impl<R: Rules> Node<R> {
             Verdict::Misaddressed if !R::holds(Rule::CommitNamesIncarnation) => {}
             Verdict::Misaddressed => {
                 self.refused.misaddressed += 1;
+                if foreign {
+                    // It learns of this run by nothing else.
+                    self.send(from, Message::Hello);
+                }
                 return;
             }
             Verdict::Replay => {
+                // What is sent on every link shows where its sender is on each; a recorded packet is never the newest.
+                let newest = peer.session.seen(incarnation) == packet.number;
+                self.accepted = copy && newest && peer.session.live() == Some(incarnation);
                 let count =
                     if copy { &mut self.refused.copies } else { &mut self.refused.replayed };
                 *count += 1;
                 return;
             }
         }
-        if !self.is_plausible(&packet.message) {
+        let is_witness = from.as_str() == WITNESS;
+        if !self.is_plausible(&packet.message) || is_witness && !is_of_a_witness(&packet.message) {
             self.refused.implausible += 1;
             return;
         }
         // All paths to a peer of one link, such as the witness, are that link.
         let one = self.peers.get(from).is_some_and(|peer| peer.links.len() == 1);
         let link = if one { LinkId(0) } else { link };
+        self.accepted = true;
+        self.show_version(from, packet.minor_highest);
         self.doubt_proof(from, incarnation, packet.seen);
+        self.tell_near_miss(from);
         if self.peers.get_mut(from).is_some_and(|peer| peer.hear(now, link)) {
             self.on_alive_again(from);
+        }
+        if foreign {
+            self.refuse_version(from, &packet);
+            return;
         }
         self.on_message(link, from, packet.message);
     }
@@ -157,7 +175,15 @@ impl<R: Rules> Node<R> {
         true
     }
 
-    fn refuse_version(&mut self, from: &NodeId, lowest: u8, highest: u8) {
+    /// It is there, and nothing of what it says is understood well enough to follow. Both sides hear each other, so neither
+    /// takes the other for dead.
+    fn refuse_version(&mut self, from: &NodeId, packet: &Packet) {
+        self.refused.no_common_version += 1;
+        if matches!(packet.message, Message::Heartbeat(_)) {
+            self.send(from, Message::Hello);
+        }
+        let (lowest, highest, mine) =
+            (packet.minor_lowest, packet.minor_highest, self.minor_lowest());
         let Some(peer) = self.peers.get_mut(from) else { return };
         if std::mem::replace(&mut peer.version_refused, true) {
             return;
@@ -166,7 +192,7 @@ impl<R: Rules> Node<R> {
             Event::error(
                 "version",
                 format!(
-                    "node {from} speaks protocol {lowest} to {highest}, this one {MINOR_LOWEST} to {MINOR_HIGHEST}; upgrade the older one"
+                    "node {from} speaks protocol {lowest} to {highest}, this one {mine} to {MINOR_HIGHEST}; upgrade the older one"
                 ),
             )
             .node(from),
@@ -211,6 +237,7 @@ impl<R: Rules> Node<R> {
             Message::StatusWanted { request } => self.on_remote_status_wanted(from, request),
             Message::StatusReply { request, status } => self.on_status_reply(request, status),
             Message::Removed { record } => self.on_removed(from, *record),
+            Message::Keys(change) => self.push(Output::ChangeKeys { from: from.clone(), change }),
         }
     }
 }

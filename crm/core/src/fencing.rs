@@ -1,7 +1,11 @@
 //! Fencing requests and proofs (R6, R12, R21, H5, H7, H27, H30).
 
+mod looks;
+mod tiebreak;
+
 use crate::commands::Origin;
 use crate::event::Event;
+use crate::hashing::hash_by;
 use crate::id::{Epoch, FenceId, GroupId, Incarnation, NodeId, Stamp};
 use crate::model::{Fencing, WITNESS};
 use crate::node::Node;
@@ -10,9 +14,9 @@ use crate::packet::{GroupPhase, Report};
 use crate::peer::{Proof, ProofBy};
 use crate::quorum::{Weight, weigh};
 use crate::rules::{Rule, Rules};
-use crate::same::hash_by;
 use crate::time::{Span, Time};
-use crate::{FenceResult, Output};
+use crate::turns::Turn;
+use crate::{FenceResult, Order, Output};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Between two tries of the same node, at first and at most.
@@ -47,6 +51,12 @@ pub(crate) struct Fences {
     pub(crate) last: BTreeMap<NodeId, String>,
     /// When this node last gave the lead away to be fenced.
     gave_way: Option<Time>,
+    /// What is asked of the devices of silent nodes while it is another's turn.
+    looks: BTreeMap<NodeId, looks::Look>,
+    /// With which of its devices a node is tried next in a tie: those before it failed.
+    next_device: BTreeMap<NodeId, usize>,
+    /// When this coordinator last asked the address of `tiebreak`, and whether it has answered.
+    pinged: Option<(Time, bool)>,
 }
 
 #[derive(Clone, Debug, Hash)]
@@ -59,20 +69,32 @@ struct Request {
     /// To whom authority had gone by then; whoever gets it later voids the answer.
     authority: Option<Incarnation>,
     device: usize,
+    order: Order,
+    issued: Time,
     /// After this the shell should have answered; the request counts as failed.
     until: Time,
 }
 
-hash_by!(Fences: open waiting gave_way);
+hash_by!(Fences: open waiting gave_way looks next_device pinged);
 
 impl Fences {
     pub(crate) fn deadline(&self, now: Time) -> Option<Time> {
         let open = self.open.values().map(|request| request.until);
-        open.chain(self.waiting.values().map(|(at, _)| *at)).filter(|at| *at > now).min()
+        let waits = self.waiting.values().map(|(at, _)| *at);
+        let looks = self.looks.values().map(|look| look.again);
+        open.chain(waits).chain(looks).filter(|at| *at > now).min()
     }
 }
 
 impl<R: Rules> Node<R> {
+    /// When a device is to be asked to switch this silent node off: after the pause in a tie, or after a failed try.
+    pub(crate) fn switches_off_in(&self, target: &NodeId, now: Time) -> Option<Span> {
+        self.config.as_ref().filter(|cluster| cluster.has_device(target))?;
+        let again = self.fences.waiting.get(target).map(|(at, _)| *at);
+        let at = again.or(self.standing.role.shoots_at()).filter(|at| *at > now)?;
+        (!self.fences.open.contains_key(target)).then(|| at.since(now))
+    }
+
     /// Asks a device to prove `target` dead, unless that is under way or done.
     pub(crate) fn want_fence(&mut self, target: &NodeId, why: Why) {
         if let (Some(open), Why::Operator(_)) = (self.fences.open.get_mut(target), &why) {
@@ -89,18 +111,30 @@ impl<R: Rules> Node<R> {
         {
             return;
         }
-        if self.fences.waiting.get(target).is_some_and(|(at, _)| *at > self.now)
-            && !matches!(why, Why::Operator(_))
-        {
+        let at_once = match why {
+            Why::Operator(_) => true,
+            Why::Tie => self.says_off(target),
+            _ => false,
+        };
+        if self.fences.waiting.get(target).is_some_and(|(at, _)| *at > self.now) && !at_once {
             return;
         }
-        self.issue_fence(target, why, 0);
+        let (device, order) = match &why {
+            Why::Tie => match self.order_in_tie(target) {
+                Some(order) => order,
+                None => return,
+            },
+            _ => (0, Order::Cut { until: None }),
+        };
+        self.issue_fence(target, why, device, order);
     }
 
-    fn issue_fence(&mut self, target: &NodeId, why: Why, device: usize) {
+    fn issue_fence(&mut self, target: &NodeId, why: Why, device: usize, order: Order) {
         let Some(cluster) = self.config.clone() else { return };
         let Fencing::Devices { devices, .. } = &cluster.fencing else { return };
         let Some(spec) = devices.get(target).and_then(|list| list.get(device)) else { return };
+        // A board may serve one at a time.
+        self.end_looks(target);
         self.fences.next += 1;
         let id = FenceId(self.fences.next);
         let peer = self.peers.get(target);
@@ -109,14 +143,17 @@ impl<R: Rules> Node<R> {
         let request = Request {
             id,
             why: why.clone(),
-            epoch: self.stored.epoch,
+            epoch: self.store.newest.epoch,
             incarnation,
             authority,
             device,
+            order,
+            issued: self.now,
             until: self.now + spec.timeout + Span::secs(5),
         };
         // Said at the first try; the log repeats neither the tries nor the failures (I10).
-        let first = device == 0 && !self.fences.waiting.contains_key(target);
+        let tried = device > 0 || self.fences.waiting.contains_key(target);
+        let first = !tried && order != Order::Confirm;
         let by_operator = matches!(why, Why::Operator(_));
         self.fences.open.insert(target.clone(), request);
         let reason = match why {
@@ -139,6 +176,7 @@ impl<R: Rules> Node<R> {
             request: id,
             target: target.clone(),
             device: Box::new(spec.clone()),
+            order,
         });
         if !R::holds(Rule::FenceIsAwaited) {
             self.prove(target, incarnation, ProofBy::Device);
@@ -154,10 +192,13 @@ impl<R: Rules> Node<R> {
             .find(|(_, request)| request.id == id)
             .map(|(target, _)| target.clone())
         else {
-            return;
+            return self.on_looked(id, &result);
         };
         let Some(request) = self.fences.open.remove(&target) else { return };
         match result {
+            FenceResult::Failed { .. } if request.order == Order::Confirm => {
+                self.is_on_after_all(&target);
+            }
             FenceResult::Failed { reason } => self.fence_failed(&target, request, &reason),
             FenceResult::Off => {
                 // R12: void if a newer incarnation was given authority since the request.
@@ -165,12 +206,14 @@ impl<R: Rules> Node<R> {
                 let void = R::holds(Rule::ProofIsSpent)
                     && authority != request.authority
                     && authority.is_some_and(|to| Some(to) != request.incarnation);
-                if request.epoch != self.stored.epoch || void {
+                if request.epoch != self.store.newest.epoch || void {
                     let reason = "it proved an earlier run of that node dead, and a later one was given authority meanwhile";
                     self.fence_failed(&target, request, reason);
                     return;
                 }
+                self.remember_how_long(&target, &request);
                 self.fences.waiting.remove(&target);
+                self.fences.next_device.remove(&target);
                 self.fences.last.insert(target.clone(), "proved dead".to_owned());
                 self.event(
                     Event::warning("fenced", format!("node {target} is proved dead by its device"))
@@ -203,9 +246,16 @@ impl<R: Rules> Node<R> {
                 )
                 .node(target),
             );
-            self.issue_fence(target, request.why, request.device + 1);
+            if request.why == Why::Tie {
+                // The next one as well is told something in this side's turn only.
+                self.fences.next_device.insert(target.clone(), request.device + 1);
+                self.coordinator_dirty();
+                return;
+            }
+            self.issue_fence(target, request.why, request.device + 1, request.order);
             return;
         }
+        self.fences.next_device.remove(target);
         if let Why::Operator(origin) = &request.why {
             let reason = format!("fencing node {target} failed: {reason}");
             let hint = "see the device's own log; if the machine is certainly off, say so with `crm confirm-dead`".to_owned();
@@ -234,7 +284,7 @@ impl<R: Rules> Node<R> {
     pub(crate) fn prove(&mut self, target: &NodeId, incarnation: Option<Incarnation>, by: ProofBy) {
         let Some(peer) = self.peers.get_mut(target) else { return };
         peer.proof = Some(Proof { incarnation, mark: self.next_number, by });
-        self.wants_stale = true;
+        self.local.reconsider();
         self.coordinator_dirty();
     }
 
@@ -288,6 +338,7 @@ impl<R: Rules> Node<R> {
             _ => BTreeSet::new(),
         };
         let unseen_for = self.coordinating().map(|c| self.now.since(c.elected)).unwrap_or_default();
+        let turn = self.turn(&tied);
         let mut wanted: Vec<(NodeId, Why)> = Vec::new();
         let mut look_again: Option<Time> = None;
         for (name, peer) in &self.peers {
@@ -315,8 +366,10 @@ impl<R: Rules> Node<R> {
                 Some(heard) => heard + self.timing.deadtime,
                 None => self.now - unseen_for + self.timing.initdead.max(self.timing.deadtime),
             };
-            let delay = if tied.contains(name) { self.tie_delay(&tied) } else { Span::ZERO };
-            let at = lost_at + delay;
+            let at = match turn {
+                Turn::Later { at } if tied.contains(name) && !self.says_off(name) => at,
+                _ => lost_at,
+            };
             let decides = surrounded || (half && tied.contains(name));
             if !decides {
                 let soon = self.now + self.timing.keepalive;
@@ -330,6 +383,10 @@ impl<R: Rules> Node<R> {
             }
         }
         for (name, why) in wanted {
+            if why == Why::Tie && !self.says_off(&name) && !self.reaches_tiebreak() {
+                self.plan_again_at(Some(self.now + self.timing.keepalive));
+                continue;
+            }
             self.want_fence(&name, why);
         }
         self.plan_again_at(look_again);
@@ -346,7 +403,7 @@ impl<R: Rules> Node<R> {
             cluster.group(group).is_some()
                 && nodes.get(&self.id).is_some_and(|failures| failures.stop_failed)
                 && record.owner(group) == Some(&self.id)
-                && is_stuck(&self.report, group)
+                && is_stuck(&self.local.report, group)
         });
         let again = self.fences.gave_way.is_none_or(|at| self.now.since(at) >= GIVES_WAY_AGAIN);
         if !failed
@@ -361,7 +418,8 @@ impl<R: Rules> Node<R> {
         }
         self.fences.gave_way = Some(self.now);
         self.step_down("a stop failed here, and another node must lead to fence this one");
-        self.stand_at = Some(self.now + self.timing.deadtime * 3 + self.timing.election * 4);
+        self.standing.stand_at =
+            Some(self.now + self.timing.deadtime * 3 + self.timing.election * 4);
         true
     }
 
@@ -401,6 +459,9 @@ impl<R: Rules> Node<R> {
             self.push(Output::CancelFence { request: request.id });
         }
         self.fences.waiting.remove(name);
+        self.fences.next_device.remove(name);
+        self.end_looks(name);
+        self.fences.looks.remove(name);
     }
 
     /// The target has a new run: what was asked about the old one is over.

@@ -6,6 +6,7 @@
 //! that two versions agree on records that do without it.
 
 use crate::id::Stamp;
+use crate::managed::Ledger;
 use crate::record::{Failures, Grant, GrantState, Intents, Maintenance, Record, RoleGrant, Voters};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -29,6 +30,10 @@ impl Record {
             armed: _,
             retired: _,
             history: _,
+            needs: _,
+            seal: _,
+            tie_wait: _,
+            ledgers,
         } = self;
         let mut all = Fnv::default();
         all.tag(1).stamp(*stamp);
@@ -40,6 +45,9 @@ impl Record {
         all.tag(7).map(bans, |all, nodes| all.map(nodes, |all, reason| all.text(reason)));
         all.tag(8).map(grants, Fnv::grant);
         all.tag(9).map(roles, |all, nodes| all.map(nodes, Fnv::role));
+        if !ledgers.is_empty() {
+            all.tag(10).map(ledgers, Fnv::ledger);
+        }
         all.0
     }
 }
@@ -109,8 +117,16 @@ impl Fnv {
     }
 
     fn intents(&mut self, intents: &Intents) {
-        let Intents { stopped, standby, maintenance, pins, leaving, cluster_stopped, restarts } =
-            intents;
+        let Intents {
+            stopped,
+            standby,
+            maintenance,
+            pins,
+            leaving,
+            cluster_stopped,
+            restarts,
+            forget,
+        } = intents;
         self.names(stopped);
         self.names(standby);
         self.flag(maintenance.is_some());
@@ -122,6 +138,9 @@ impl Fnv {
         self.names(leaving);
         self.flag(*cluster_stopped);
         self.map(restarts, |all, count| all.number(*count));
+        if !forget.is_empty() {
+            self.names(forget);
+        }
     }
 
     fn failures(&mut self, failures: &Failures) {
@@ -145,6 +164,15 @@ impl Fnv {
         self.state(*state);
         self.stamp(*since);
         self.map(deaths, |all, run| all.wide(run.0));
+    }
+
+    fn ledger(&mut self, ledger: &Ledger) {
+        self.text(ledger.primary.as_str());
+        self.map(&ledger.standbys, |all, standby| {
+            all.number(standby.standing as u64);
+            all.stamp(standby.since);
+        });
+        self.map(&ledger.renew, |all, asked| all.stamp(*asked));
     }
 
     fn role(&mut self, grant: &RoleGrant) {
@@ -210,7 +238,7 @@ mod tests {
 
     #[test]
     fn h35_every_part_of_a_record_counts() {
-        let changes: [fn(&mut Record); 18] = [
+        let changes: [fn(&mut Record); 19] = [
             |r| r.stamp.epoch.0 += 1,
             |r| r.stamp.version += 1,
             |r| r.voters.clear(),
@@ -224,6 +252,7 @@ mod tests {
             |r| r.intents.leaving.clear(),
             |r| r.intents.cluster_stopped = true,
             |r| r.intents.restarts.clear(),
+            |r| r.intents.forget = BTreeSet::from(["db".into()]),
             |r| r.failures.clear(),
             |r| r.bans.clear(),
             |r| r.grants.values_mut().for_each(|grant| grant.state = GrantState::Ending),

@@ -1,6 +1,6 @@
 //! Names and numbers that identify things, each its own type so that two cannot be swapped.
 
-use crate::same::{EPOCHS, VERSIONS};
+use crate::hashing::{EPOCHS, VERSIONS};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::sync::Arc;
@@ -20,7 +20,7 @@ pub fn is_valid_name(name: &str) -> bool {
 macro_rules! name_type {
     ($(#[$doc:meta])* $name:ident) => {
         $(#[$doc])*
-        #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+        #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
         #[serde(transparent)]
         pub struct $name(Arc<str>);
 

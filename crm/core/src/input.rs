@@ -6,7 +6,8 @@ use crate::id::{
 };
 use crate::operation::OpResult;
 use crate::operator::Command;
-use crate::packet::{Packet, RoleReport};
+use crate::packet::{KeyChange, Packet, RoleReport};
+use crate::time::Span;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Input {
@@ -26,6 +27,8 @@ pub enum Input {
     RoleSeen { service: ServiceId, report: RoleReport },
     /// A fencing request ended.
     Fenced { request: FenceId, result: FenceResult },
+    /// By what was measured, every device of the other nodes ends its machine within this time.
+    DevicesAct { within: Span },
     /// The address of `tiebreak` answered, or did not.
     Pinged { answered: bool },
     /// An operator wants something.
@@ -34,6 +37,8 @@ pub enum Input {
     StatusWanted { request: RequestId },
     /// The configuration file on this node has this digest; `None`: it cannot be read.
     DraftSeen { digest: Option<Digest> },
+    /// The shell of this node has something to tell that of another one about keys.
+    TellKeys { to: NodeId, change: KeyChange },
     /// The watchdog of this node is armed now, or is not.
     WatchdogArmed { armed: bool },
     /// End of the daemon.

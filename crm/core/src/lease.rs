@@ -13,21 +13,24 @@ impl<R: Rules> Node<R> {
     /// L in force: a longer one counts once the record that says so is obeyed, a shorter one at
     /// once.
     fn lease_length(&self) -> Span {
-        let obeyed = self.obeyed.as_ref().map(|obeyed| obeyed.cluster.timing.lease);
+        let obeyed = self.authority.obeyed.as_ref().map(|obeyed| obeyed.cluster.timing.lease);
         obeyed.map_or(self.timing.lease, |lease| lease.min(self.timing.lease))
     }
 
     /// A new configuration is obeyed: what was renewed under a longer L ends sooner.
     pub(crate) fn bound_lease(&mut self) {
         let latest = self.now + self.lease_length();
-        self.lease_until = self.lease_until.map(|until| until.min(latest));
+        self.authority.shorten_lease(latest);
     }
 
     /// The coordinator acknowledged a heartbeat of mine sent at `sent`; `left` is what its own
     /// lease has left, so that a chain of leases is no longer than one (H9).
     pub(crate) fn renew_lease(&mut self, epoch: Epoch, sent: Time, left: Span) {
         // The clock of an earlier run could lie in the future of this one.
-        if epoch != self.durable.epoch || epoch != self.stored.epoch || sent > self.now {
+        if epoch != self.store.durable().epoch
+            || epoch != self.store.newest.epoch
+            || sent > self.now
+        {
             return;
         }
         let left = if R::holds(Rule::LeaseIsNested) { left } else { self.lease_length() };
@@ -36,20 +39,20 @@ impl<R: Rules> Node<R> {
         if until <= self.now {
             return;
         }
-        if self.lease_until.is_none_or(|now_until| now_until <= self.now) {
-            self.wants_stale = true;
+        if self.authority.lease_until().is_none_or(|now_until| now_until <= self.now) {
+            self.local.reconsider();
         }
-        self.lease_until = Some(self.lease_until.map_or(until, |before| before.max(until)));
+        self.authority.extend_lease(until);
     }
 
     pub(crate) fn lapse_lease(&mut self) {
-        let until = self.lease_until.or_else(|| self.coordinator_lease_until());
+        let until = self.authority.lease_until().or_else(|| self.coordinator_lease_until());
         self.watchdog.lease_ended(until.map_or(self.now, |until| until.min(self.now)));
-        self.lease_until = None;
+        self.authority.replace_lease(None);
         if let Some(coordinator) = self.coordinating_mut() {
             coordinator.acknowledged.clear();
         }
-        self.wants_stale = true;
+        self.local.reconsider();
     }
 
     /// Whether this node holds a lease: the coordinator's while it leads, a follower's else.
@@ -59,7 +62,7 @@ impl<R: Rules> Node<R> {
         }
         // H16: a run that obeys nothing yet may have one from a coordinatorship that committed nothing;
         // what is committed meanwhile may name an earlier run as armed.
-        let Some(obeyed) = &self.obeyed else { return false };
+        let Some(obeyed) = &self.authority.obeyed else { return false };
         // While the record that it obeys names an earlier run, silence would prove too much.
         if obeyed.record.armed.get(&self.id).is_some_and(|armed| armed.run != self.incarnation) {
             return false;
@@ -68,14 +71,14 @@ impl<R: Rules> Node<R> {
             return self.coordinator_lease_left() > Span::ZERO
                 && !self.armed_by_another_run(&self.id);
         }
-        self.lease_until.is_some_and(|until| until > self.now)
+        self.authority.lease_until().is_some_and(|until| until > self.now)
     }
 
     /// A node answered a heartbeat that this node sent at `sent`.
     pub(crate) fn on_acknowledged_beat(&mut self, from: &NodeId, beat: &Heartbeat, sent: Time) {
         let mine = self.id.clone();
         let now = self.now;
-        let epoch = self.stored.epoch;
+        let epoch = self.store.newest.epoch;
         let Some(coordinator) = self.coordinating_mut() else { return };
         // Who votes is asked when the lease is computed: a node may become a voter meanwhile.
         if beat.epoch == epoch && beat.coordinator.as_ref() == Some(&mine) && sent <= now {

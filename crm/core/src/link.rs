@@ -1,6 +1,6 @@
 //! One link to one peer: what was heard on it, lost on it, and how long it was silent.
 
-use crate::same::hash_by;
+use crate::hashing::hash_by;
 use crate::status::LinkStatus;
 use crate::time::{Span, Time};
 use std::collections::VecDeque;
@@ -24,6 +24,8 @@ pub(crate) struct Link {
     window_missed: u64,
     round_trips: VecDeque<Span>,
     longest_gap: Span,
+    /// At the last heartbeat both sides had a configuration in force.
+    settled: bool,
     pub(crate) down_reported: bool,
 }
 
@@ -37,9 +39,17 @@ impl Link {
         self.last_beat = None;
     }
 
-    /// A heartbeat came: `beat` is its number on this link, `sent` the peer's clock.
-    pub(crate) fn beat(&mut self, now: Time, beat: u64, sent: Time, deadtime: Span) {
-        if let Some((_, before)) = self.last_sent {
+    /// A heartbeat came: `beat` is its number on this link, `sent` the peer's clock. Who has no configuration in force
+    /// yet (not `settled`) has other times, and binds its links anew when it gets one: that is no gap of the network.
+    pub(crate) fn beat(
+        &mut self,
+        now: Time,
+        (beat, sent): (u64, Time),
+        deadtime: Span,
+        settled: bool,
+    ) {
+        let was_settled = std::mem::replace(&mut self.settled, settled);
+        if let Some((_, before)) = self.last_sent.filter(|_| settled && was_settled) {
             let gap = now.since(before);
             // A longer silence was a verdict, not a gap to live with.
             if gap < deadtime && gap > self.longest_gap {
@@ -117,12 +127,23 @@ mod tests {
         let dead = Span::secs(1);
         for (at, beat) in [(0, 1), (200, 2), (600, 4), (800, 5)] {
             link.hear(Time(at * 1000));
-            link.beat(Time(at * 1000), beat, Time(at * 1000), dead);
+            link.beat(Time(at * 1000), (beat, Time(at * 1000)), dead, true);
         }
         let status = link.status(Time(900_000), 0, "x", dead, Span::millis(200));
         assert_eq!((status.received, status.missed), (4, 1));
         assert_eq!(status.longest_gap, Span::millis(400));
         assert_eq!(status.loss_per_mille, 200);
         assert!(status.up);
+    }
+
+    #[test]
+    fn what_is_heard_before_there_is_a_configuration_shows_no_gap() {
+        let mut link = Link::default();
+        let dead = Span::secs(1);
+        for (at, settled) in [(0, false), (900, false), (1800, true), (2000, true), (2300, true)] {
+            link.beat(Time(at * 1000), (at, Time(at * 1000)), dead, settled);
+        }
+        let status = link.status(Time(2_400_000), 0, "x", dead, Span::millis(200));
+        assert_eq!(status.longest_gap, Span::millis(300));
     }
 }

@@ -1,22 +1,25 @@
 //! A node: holds the state, takes inputs, hands out duties; the policy is in the files beside it.
 
 use crate::commands::Commands;
-use crate::election::Role;
 use crate::event::Event;
-use crate::execute::Executor;
 use crate::fencing::Fences;
-use crate::id::{Epoch, Incarnation, NodeId, Stamp, WriteId};
+use crate::id::{Epoch, Incarnation, NodeId, Stamp};
+use crate::maintenance::MaintenanceSeen;
 use crate::model::{Cluster, ParseConfig, Timing, WITNESS};
-use crate::packet::Report;
+use crate::packet::Message;
 use crate::peer::Peers;
-use crate::persist::{Durable, Pending};
 use crate::record::{Record, Stored};
 use crate::rules::{Rule, Rules, Sound};
 use crate::silence::Silence;
+use crate::state::Authority;
+use crate::state::Leaving;
+use crate::state::Local;
+use crate::state::Standing;
+use crate::state::Store;
 use crate::stranger::Strangers;
 use crate::time::{Span, Time};
 use crate::watchdog::Watchdog;
-use crate::{Input, Output, Shutdown};
+use crate::{Input, Output};
 use std::collections::VecDeque;
 use std::sync::Arc;
 
@@ -38,6 +41,8 @@ pub struct Start {
     pub watchdog_left_armed: bool,
     /// This is the first run of the daemon since the machine booted.
     pub first_since_boot: bool,
+    /// What the run before this one knew of the maintenance, if the machine has not booted since.
+    pub maintenance_seen: Option<MaintenanceSeen>,
 }
 
 /// One node of the cluster.
@@ -55,77 +60,28 @@ pub struct Node<R: Rules = Sound> {
     /// Of the newest record.
     pub(crate) config: Option<Arc<Cluster>>,
     pub(crate) timing: Timing,
-    /// What the disk holds once every open write is done.
-    pub(crate) stored: Stored,
-    pub(crate) durable: Durable,
-    pub(crate) writing: VecDeque<Pending>,
-    pub(crate) next_write: WriteId,
-    /// It was told that the store takes long.
-    pub(crate) store_slow: bool,
-    /// When this node last stopped leading for that.
-    pub(crate) store_gave_way: Option<Time>,
+    pub(crate) store: Store,
     pub(crate) peers: Peers<R>,
     /// Number of the next packet to anybody, in this run of the daemon.
     pub(crate) next_number: u64,
     pub(crate) next_heartbeat: Time,
-    pub(crate) role: Role,
-    pub(crate) highest_epoch: Epoch,
-    pub(crate) stand_at: Option<Time>,
-    /// Coordinator whose lease held when it was last heard.
-    pub(crate) leader: Option<Leader>,
-    /// The committed record that this incarnation obeys (R10).
-    pub(crate) obeyed: Option<Obeyed>,
-    /// This incarnation may decide a tie (R6, H6).
-    pub(crate) joined: bool,
-    /// End of the own lease, as a follower (R13).
-    pub(crate) lease_until: Option<Time>,
-    /// What a coordinator said is committed, in case the write is still under way.
-    pub(crate) committed_hint: Option<(Epoch, Stamp)>,
+    pub(crate) standing: Standing,
+    pub(crate) authority: Authority,
     pub(crate) fences: Fences,
-    pub(crate) executor: Executor<R>,
-    pub(crate) executor_touched: bool,
-    pub(crate) wants_stale: bool,
-    /// A group waits for another one on this node that it starts after.
-    pub(crate) waits_for_base: bool,
-    pub(crate) report: Report,
-    /// Roles that services hold here, as far as the shell has said.
-    pub(crate) roles: std::collections::BTreeMap<crate::id::ServiceId, crate::packet::RoleReport>,
+    pub(crate) local: Local<R>,
+    pub(crate) role_changes: crate::services::RoleChanges,
     pub(crate) commands: Commands,
     pub(crate) silence: Silence,
     pub(crate) strangers: Strangers,
-    pub(crate) shutdown: Option<(Shutdown, Time)>,
-    /// When this node last asked for its own leave.
-    pub(crate) leave_asked: Option<Time>,
-    pub(crate) leave_request: crate::id::RequestId,
-    /// Since when nobody coordinates, while this node leaves.
-    pub(crate) leaderless_since: Option<Time>,
+    /// The highest version that each other node has shown.
+    pub(crate) versions: std::collections::BTreeMap<NodeId, u8>,
+    pub(crate) leaving: Leaving,
     pub(crate) draft: crate::view::Draft,
     pub(crate) refused: crate::refused::Refused,
+    /// The packet at hand counted.
+    pub(crate) accepted: bool,
     pub(crate) watchdog: Watchdog,
-    pub(crate) fork: Option<String>,
-    /// Why the configuration of the newest record is not understood here. Until it is, that record is stored and voted with
-    /// like any other, and not obeyed: by an older configuration its grants mean something else (I1).
-    pub(crate) misread: Option<String>,
-    /// Groups whose failure here the obeyed record knows.
-    pub(crate) failures_known: Vec<crate::id::GroupId>,
-}
-
-/// A coordinator as others see it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Leader {
-    pub(crate) node: NodeId,
-    pub(crate) epoch: Epoch,
-    pub(crate) heard: Time,
-    pub(crate) report_seen: u64,
-}
-
-/// A committed record and its configuration.
-#[derive(Clone, Debug)]
-pub(crate) struct Obeyed {
-    pub(crate) record: Arc<Record>,
-    pub(crate) cluster: Arc<Cluster>,
-    /// It has no place for this node (R19).
-    pub(crate) removed: bool,
+    pub(crate) maintenance: Option<MaintenanceSeen>,
 }
 
 impl<R: Rules> Node<R> {
@@ -145,59 +101,48 @@ impl<R: Rules> Node<R> {
             halted: false,
             config: None,
             timing: Timing::default(),
-            highest_epoch,
-            stored: start.stored,
-            durable: Durable::default(),
-            writing: VecDeque::new(),
-            next_write: WriteId(1),
-            store_slow: false,
-            store_gave_way: None,
+            store: Store::new(start.stored),
             peers: Peers::new(),
             next_number: 1,
             next_heartbeat: now,
-            role: Role::Follower,
-            stand_at: None,
-            leader: None,
-            obeyed: None,
-            joined: false,
-            lease_until: None,
-            committed_hint: None,
+            standing: Standing::new(highest_epoch),
+            authority: Authority::default(),
             fences: Fences::default(),
-            executor: Executor::new(),
-            executor_touched: false,
-            wants_stale: true,
-            waits_for_base: false,
-            report: Report { number: 1, ..Report::default() },
-            roles: Default::default(),
+            local: Local::new(),
+            role_changes: Default::default(),
             commands: Commands::default(),
             silence: Silence::default(),
             strangers: Strangers::default(),
-            shutdown: None,
-            leave_asked: None,
-            leave_request: crate::leave::LEAVE,
-            leaderless_since: None,
+            versions: Default::default(),
+            leaving: Leaving::default(),
             draft: Default::default(),
             refused: Default::default(),
+            accepted: false,
             watchdog: Watchdog::new(start.watchdog_left_armed),
-            fork: None,
-            misread: None,
-            failures_known: Vec::new(),
+            maintenance: start.maintenance_seen,
         };
         if start.first_since_boot {
-            node.executor.is_first_since_boot();
+            node.local.executor.is_first_since_boot();
         }
         // What was read at the start may have been renamed into place and not synced (AS1): it is
         // written once more before anything of it is told to others.
-        node.persist(crate::persist::After::Nothing);
+        node.persist(crate::state::After::Nothing);
         node.use_newest_config();
         node.look_at_what_runs();
-        if let Some(record) = &node.stored.record {
+        if let Some(record) = &node.store.newest.record {
             // A restart that was asked for while no daemon ran here is still to be made (I5).
-            node.executor.restarts(now, &record.intents.restarts);
+            node.local.executor.restarts(now, &record.intents.restarts);
         }
-        node.stand_at = Some(now + node.timing.keepalive * 2 + node.standing_delay());
+        node.standing.stand_at = Some(now + node.timing.keepalive * 2 + node.standing_delay());
         node.resume_candidacy();
         node
+    }
+
+    /// Whether the last input was a packet that counted: new, and of a run of its sender that has shown itself. Only from such
+    /// a one may a shell learn where its sender is.
+    #[must_use]
+    pub fn accepted(&self) -> bool {
+        self.accepted
     }
 
     /// Authentic packets that nothing was done for.
@@ -214,6 +159,7 @@ impl<R: Rules> Node<R> {
         let now = now.max(self.now);
         self.notice_stall(now);
         self.now = now;
+        self.accepted = false;
         match input {
             Input::Wake => {}
             Input::Packet { link, from, incarnation, counter: _, packet } => {
@@ -223,27 +169,32 @@ impl<R: Rules> Node<R> {
             Input::WriteFailed { reason } => {
                 self.halt(format!("the store could not be written: {reason}"), true);
             }
+            Input::Finished { op, result } if self.local.keepers.finished(op, &result) => {}
             Input::Finished { op, result } => {
                 let input = crate::execute::ExecuteInput::Finished { op, result };
-                self.executor.handle(now, input);
-                self.executor_touched = true;
+                self.local.handle(now, input);
             }
             Input::Changed { group, resource, what } => {
+                self.local.keepers.hint(&group, &resource);
                 let input = crate::execute::ExecuteInput::Changed { group, resource, what };
-                self.executor.handle(now, input);
-                self.executor_touched = true;
+                self.local.handle(now, input);
             }
             Input::RoleSeen { service, report } => self.on_role(service, report),
             Input::Fenced { request, result } => self.on_fenced(request, result),
+            Input::DevicesAct { within } => {
+                self.local.devices_act = within;
+                self.local.report_again();
+            }
             Input::Pinged { answered } => self.on_pinged(answered),
             Input::Operator { request, command } => self.on_operator(request, command),
             Input::StatusWanted { request } => self.on_status_wanted(request),
             Input::DraftSeen { digest } => self.on_draft(digest),
+            Input::TellKeys { to, change } => self.send(&to, Message::Keys(change)),
             Input::WatchdogArmed { armed } => {
                 // What an earlier run left ticking does so also where this one cannot open it.
                 self.watchdog.armed = armed;
-                self.executor_touched = true;
-                self.wants_stale = true;
+                self.local.report_again();
+                self.local.reconsider();
             }
             Input::Shutdown { how } => self.on_shutdown(how),
         }
@@ -259,8 +210,10 @@ impl<R: Rules> Node<R> {
         if self.halted {
             return;
         }
+        self.note_maintenance();
         self.detect();
         self.expire_fences();
+        self.look_while_waiting();
         self.send_heartbeats();
         self.stand_if_due();
         self.coordinate();
@@ -293,10 +246,12 @@ impl<R: Rules> Node<R> {
             self.election_deadline(),
             self.coordinator_deadline(),
             self.fences.deadline(self.now),
-            self.executor.deadline(),
+            self.local.executor.deadline(),
+            self.local.report_pace.deadline(),
+            self.local.keepers.deadline(self.now),
             self.commands.deadline(),
-            self.lease_until.filter(|until| *until > self.now),
-            self.shutdown_deadline(),
+            self.authority.lease_until().filter(|until| *until > self.now),
+            self.leaving.until(),
             self.watchdog_deadline(),
             self.store_deadline(),
         ];
@@ -310,11 +265,13 @@ impl<R: Rules> Node<R> {
 
     /// The newest record, which may not be committed yet.
     pub(crate) fn record(&self) -> Option<&Record> {
-        self.stored.record.as_ref()
+        self.store.newest.record.as_ref()
     }
 
-    pub(crate) fn stamp(&self) -> Stamp {
-        self.stored.stamp()
+    /// The age of the newest record here, which may not be committed yet.
+    #[must_use]
+    pub fn stamp(&self) -> Stamp {
+        self.store.newest.stamp()
     }
 
     pub(crate) fn event(&mut self, event: Event) {
@@ -350,12 +307,12 @@ impl<R: Rules> Node<R> {
         for peer in self.peers.values_mut().filter(|peer| peer.alive) {
             peer.heard = Some(now);
         }
-        if let Some(stand) = &mut self.stand_at {
+        if let Some(stand) = &mut self.standing.stand_at {
             *stand = (*stand).max(now + self.timing.deadtime);
         }
         self.silence_after_stall(now, gap);
-        self.store_after_stall(now, gap);
-        self.wants_stale = true;
+        self.store.after_stall(now, gap);
+        self.local.reconsider();
         self.event(Event::warning(
             "stalled",
             format!("this node did not run for {}; it listens before it judges others", whole(gap)),
@@ -364,13 +321,13 @@ impl<R: Rules> Node<R> {
 
     /// Makes the newest record's configuration the one in use for addresses and timing.
     pub(crate) fn use_newest_config(&mut self) {
-        let Some(record) = &self.stored.record else { return };
+        let Some(record) = &self.store.newest.record else { return };
         let text = record.config.text.clone();
         match (self.parse)(&text) {
             Ok(cluster) => {
                 let cluster = Arc::new(cluster);
                 self.timing = cluster.timing;
-                self.misread = None;
+                self.authority.misread = None;
                 self.config = Some(cluster.clone());
                 self.keep_configured_peers();
                 self.forget_company();
@@ -384,7 +341,7 @@ impl<R: Rules> Node<R> {
                 );
                 self.event(Event::error("configuration", reason.clone()));
                 // A witness has no use for what the text says of groups.
-                self.misread = (!self.is_witness()).then_some(reason);
+                self.authority.misread = (!self.is_witness()).then_some(reason);
             }
         }
     }
@@ -392,7 +349,7 @@ impl<R: Rules> Node<R> {
     /// Peers are the nodes of the configuration, every voter, every owner, and, before there is a
     /// configuration, whoever spoke with the key.
     pub(crate) fn keep_configured_peers(&mut self) {
-        let (Some(cluster), Some(record)) = (self.config.clone(), &self.stored.record) else {
+        let (Some(cluster), Some(record)) = (self.config.clone(), &self.store.newest.record) else {
             return;
         };
         // Between a node and the witness all paths count as one link: every packet takes each.

@@ -1,6 +1,6 @@
 //! Agent operations, as the core asks for them and hears of them.
 
-use crate::id::{GroupId, NodeId, OpId, ResourceId};
+use crate::id::{GroupId, NodeId, OpId, ResourceId, Stamp};
 use crate::model::Resource;
 use crate::time::Span;
 use serde::{Deserialize, Serialize};
@@ -15,6 +15,8 @@ pub enum Action {
     Status,
     Promote,
     Demote,
+    /// Tells the primary of a managed service for which standbys its commits wait.
+    Sync,
 }
 
 impl Action {
@@ -27,6 +29,7 @@ impl Action {
             Action::Status => "status",
             Action::Promote => "promote",
             Action::Demote => "demote",
+            Action::Sync => "sync",
         }
     }
 }
@@ -41,6 +44,40 @@ pub struct DataWord {
     /// Nodes whose last run a device or the operator proved dead before this node was given the
     /// group, and that were not heard since.
     pub peers_dead: BTreeSet<NodeId>,
+    /// Set in every call for a managed service.
+    pub roles: Option<RoleOrder>,
+}
+
+/// What the record says of a managed service.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub struct RoleOrder {
+    /// The nodes of the service, each with the address of its first link.
+    pub peers: BTreeMap<NodeId, String>,
+    /// `None` until an operator has named the first one.
+    pub primary: Option<NodeId>,
+    /// The standbys for which commits wait.
+    pub sync: BTreeSet<NodeId>,
+    /// One of them is not in sync yet, so `sync` has to prove that the wait holds.
+    pub joining: bool,
+    /// The request of an operator that this node take a new copy.
+    pub renew: Option<Stamp>,
+}
+
+impl RoleOrder {
+    /// As the agent finds it in its environment.
+    #[must_use]
+    pub fn variables(&self) -> BTreeMap<String, String> {
+        let peers: Vec<_> = self.peers.iter().map(|(node, at)| format!("{node}={at}")).collect();
+        let sync: Vec<&str> = self.sync.iter().map(NodeId::as_str).collect();
+        let all = [
+            ("PEERS", peers.join(" ")),
+            ("PRIMARY", self.primary.as_ref().map(NodeId::to_string).unwrap_or_default()),
+            ("SYNC", sync.join(",")),
+            ("JOINING", if self.joining { "yes" } else { "" }.to_owned()),
+            ("RENEW", self.renew.map(|stamp| stamp.to_string()).unwrap_or_default()),
+        ];
+        all.map(|(name, value)| (format!("CRM_ROLE_{name}"), value)).into()
+    }
 }
 
 /// One call of an agent. At most one is open per resource.
@@ -54,6 +91,8 @@ pub struct Operation {
     pub timeout: Span,
     pub spec: Arc<Resource>,
     pub word: DataWord,
+    /// A status, or a stop, of what has not been seen to run here since this daemon began, or since it was stopped.
+    pub probe: bool,
 }
 
 /// How a call ended. It is reported only when no process of the call is left (H15), except those

@@ -93,6 +93,28 @@ pub enum Command {
         /// What the operator saw: the ban of this copy, if there was one.
         ban: Option<String>,
     },
+    /// Changes which data of a managed service count. Its group has the service's name.
+    Service {
+        #[serde(default)]
+        group: GroupId,
+        #[serde(default)]
+        node: NodeId,
+        #[serde(default)]
+        step: ServiceStep,
+    },
+}
+
+/// What an operator wants of one node of a managed service.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum ServiceStep {
+    /// The node is the first primary.
+    #[default]
+    Init,
+    /// The node sets its data aside and takes a new copy.
+    Renew,
+    /// The node becomes the primary, although it may lack commits.
+    Promote,
 }
 
 impl Command {
@@ -102,7 +124,10 @@ impl Command {
     pub fn is_done_twice_if_asked_twice(&self) -> bool {
         matches!(
             self,
-            Command::Restart { .. } | Command::Migrate { to: None, .. } | Command::Fence { .. }
+            Command::Restart { .. }
+                | Command::Migrate { to: None, .. }
+                | Command::Fence { .. }
+                | Command::Service { step: ServiceStep::Renew, .. }
         )
     }
 }

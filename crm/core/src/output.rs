@@ -9,10 +9,10 @@ use crate::id::{FenceId, GroupId, LinkId, NodeId, OpId, RequestId, ResourceId, W
 use crate::model::{Cluster, FenceDevice};
 use crate::operation::Operation;
 use crate::operator::Outcome;
-use crate::packet::Packet;
+use crate::packet::{KeyChange, Packet};
 use crate::record::Stored;
 use crate::status::Status;
-use crate::time::Span;
+use crate::time::{Span, Time};
 use std::sync::Arc;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -21,6 +21,8 @@ pub enum Output {
     Send {
         to: Destination,
         packet: Box<Packet>,
+        /// The version to write it in (see [`crate::encoding`]).
+        minor: u8,
     },
     /// Make this durable, then answer `Written` (AS1). Later writes replace earlier ones.
     Write {
@@ -38,11 +40,12 @@ pub enum Output {
         group: GroupId,
         resource: ResourceId,
     },
-    /// Prove `target` dead by `device`.
+    /// Prove `target` dead by `device`, or ask for its power.
     Fence {
         request: FenceId,
         target: NodeId,
         device: Box<FenceDevice>,
+        order: Order,
     },
     /// The request is no longer wanted; a late success is dropped by the core anyway (H27).
     CancelFence {
@@ -51,6 +54,12 @@ pub enum Output {
     /// Ask the tie-break address for an answer.
     Ping {
         address: String,
+    },
+    /// A device silenced a node that was heard until then, so long after it was asked: worth to be remembered.
+    Acted {
+        target: NodeId,
+        device: Box<FenceDevice>,
+        took: Span,
     },
     Reply {
         request: RequestId,
@@ -68,11 +77,28 @@ pub enum Output {
         text: Arc<str>,
     },
     Watchdog(WatchdogDuty),
+    /// A member says what the key files of this node are to hold.
+    ChangeKeys {
+        from: NodeId,
+        change: KeyChange,
+    },
     /// Stop the daemon now.
     Halt {
         reason: String,
         failed: bool,
     },
+}
+
+/// How far a fencing device may go.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum Order {
+    /// Asks whether the power is on. What it says proves nothing.
+    Look,
+    /// Proves that the power is off already. A machine that is on stays on.
+    Confirm,
+    /// Cuts the power. The program that does it is ended at `until`; from then on the device is only asked, and
+    /// "off" is a proof still.
+    Cut { until: Option<Time> },
 }
 
 /// Where a packet goes.

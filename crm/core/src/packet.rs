@@ -1,18 +1,19 @@
 //! What nodes say to one another. The wire seals these; the core never sees bytes.
 
+use crate::hashing::hash_by;
 use crate::id::{Digest, Epoch, GroupId, NodeId, ResourceId, ServiceId, Stamp, StoreId};
+use crate::managed::CopyReport;
 use crate::model::LeaseTimes;
 use crate::operator::{Command, Outcome};
 use crate::record::Record;
-use crate::same::hash_by;
 use crate::status::Status;
 use crate::time::{Span, Time};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// Lowest and highest minor version this build speaks.
+/// Lowest and highest minor version this build speaks (see [`crate::encoding`]).
 pub const MINOR_LOWEST: u8 = 2;
-pub const MINOR_HIGHEST: u8 = 2;
+pub const MINOR_HIGHEST: u8 = 3;
 
 /// One message, addressed. Its sender, the sender's incarnation and a counter that never repeats
 /// stand beside it, authenticated by the wire.
@@ -104,6 +105,53 @@ pub enum Message {
     Removed {
         record: Box<Record>,
     },
+    /// What the recipient's key files are to hold. For its shell: the core only sees to it that a member says so, now.
+    Keys(KeyChange),
+}
+
+/// One step of a change of keys on all nodes. It does no harm to be told twice.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct KeyChange {
+    #[serde(default)]
+    pub step: KeyStep,
+    /// Number of the new key.
+    #[serde(default)]
+    pub number: u8,
+    /// The new key, sealed once more with one that sender and recipient have.
+    #[serde(default)]
+    pub sealed: Vec<u8>,
+    /// The number of that one.
+    #[serde(default)]
+    pub under: u8,
+}
+
+/// Each step is taken on every node before the next one is on any.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum KeyStep {
+    /// Accept it beside the others.
+    #[default]
+    Accept,
+    /// Send with it.
+    SendWith,
+    /// Forget all others.
+    DropOthers,
+    /// It is the one that the nodes share with the witness.
+    Witness,
+}
+
+/// What a node has in its key files. The digests tell nothing of the keys.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KeysHeld {
+    /// Those that it can open packets with, by number.
+    #[serde(default)]
+    pub accepts: BTreeMap<u8, u32>,
+    /// The number of the one that its file names for sending.
+    #[serde(default)]
+    pub sends_with: u8,
+    /// The one that it shares with the witness.
+    #[serde(default)]
+    pub witness: Option<u32>,
 }
 
 /// Sent on every link, every keepalive, to every peer.
@@ -134,6 +182,9 @@ pub struct Heartbeat {
     pub hears: Vec<NodeId>,
     /// Groups that the sender took on silence, without a committed grant (H36).
     pub taken: Vec<GroupId>,
+    /// Filled in and read by the shell.
+    #[serde(default)]
+    pub keys: KeysHeld,
 }
 
 /// What a coordinator says in its heartbeats.
@@ -166,6 +217,13 @@ pub struct Report {
     pub eligible: BTreeMap<GroupId, Eligibility>,
     /// Not yet counted failures, numbered in this incarnation.
     pub failures: Vec<FailureReport>,
+    /// By what the sender measured, every device of the other nodes ends its machine within this time; zero: it does not
+    /// know.
+    #[serde(default)]
+    pub devices_act: Span,
+    /// The sender's copy of each managed service.
+    #[serde(default)]
+    pub copies: BTreeMap<ServiceId, CopyReport>,
 }
 
 /// State of one group on one node, as its executor knows it.
@@ -178,6 +236,9 @@ pub struct GroupReport {
     pub restarts_done: u64,
     /// Something of an earlier definition may still run here: the one in force waits for its end.
     pub redefining: bool,
+    /// Who would keep a stop from succeeding, as its agents say.
+    #[serde(default)]
+    pub in_use: Option<String>,
 }
 
 /// Phases of a group on one node. Anything but `Stopped` may be running.
@@ -243,4 +304,4 @@ pub enum FailureKind {
 
 hash_by!(Packet: to echo message);
 hash_by!(Heartbeat: sent heard epoch stamp obeyed store config coordinator leading hears taken);
-hash_by!(Report: obeyed groups services armed leaving eligible failures);
+hash_by!(Report: obeyed groups services armed leaving eligible failures copies devices_act);

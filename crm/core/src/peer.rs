@@ -1,10 +1,10 @@
 //! What this node knows of another: its session, its links, when it was heard, what it said.
 
+use crate::hashing::hash_by;
 use crate::id::{Incarnation, LinkId, NodeId, StoreId};
 use crate::link::Link;
 use crate::packet::{Heartbeat, Report};
 use crate::rules::Rules;
-use crate::same::hash_by;
 use crate::session::Session;
 use crate::time::{Span, Time};
 
@@ -14,6 +14,8 @@ pub(crate) struct Peer<R: Rules> {
     pub(crate) links: Vec<Link>,
     /// Last packet that proved both directions, on any link.
     pub(crate) heard: Option<Time>,
+    /// When this node sent the newest heartbeat that the peer is known to have had.
+    pub(crate) acknowledged: Option<Time>,
     /// The detector's verdict: heard within the deadtime.
     pub(crate) alive: bool,
     pub(crate) late: bool,
@@ -68,6 +70,7 @@ impl<R: Rules> Peer<R> {
             session: Session::new(),
             links: vec![Link::default(); links],
             heard: None,
+            acknowledged: None,
             alive: false,
             late: false,
             alive_since: now,

@@ -1,11 +1,16 @@
 //! Planning: turns what placement wants into lawful changes of the record (R11, R14, R18, R19).
 
+mod again;
 mod evidence;
 mod failures;
 mod grants;
+pub(crate) mod hindered;
+mod ledgers;
 mod proof;
 mod reset;
 pub(crate) mod retired;
+mod situation;
+mod tie_wait;
 mod voters;
 
 use crate::id::NodeId;
@@ -20,7 +25,8 @@ use std::sync::Arc;
 impl<R: Rules> Node<R> {
     /// Makes the next record from commands, reports and placement, and proposes it if it differs.
     pub(crate) fn plan(&mut self) {
-        let (Some(current), Some(cluster)) = (self.stored.record.clone(), self.config.clone())
+        let (Some(current), Some(cluster)) =
+            (self.store.newest.record.clone(), self.config.clone())
         else {
             return;
         };
@@ -39,11 +45,14 @@ impl<R: Rules> Node<R> {
                 cluster
             }
         };
+        self.settle_forgotten(&mut next);
         self.count_failures(&mut next, &cluster);
         self.forget_what_expired(&mut next, &cluster);
+        self.try_again(&mut next, &cluster);
         self.note_armed(&mut next, &cluster);
         self.change_voters(&mut next, &cluster);
         self.reconcile_taken(&mut next, &cluster);
+        self.measure_tie_wait(&mut next, &cluster);
         // Who does not understand this configuration says so when it has it, and is given nothing: grants follow a round later.
         if same {
             self.change_grants(&mut next, &cluster);
@@ -70,7 +79,7 @@ impl<R: Rules> Node<R> {
             .iter()
             .filter_map(|(name, peer)| peer.report.as_ref().map(|report| (name, report)))
             .collect();
-        reports.insert(&self.id, &self.report);
+        reports.insert(&self.id, &self.local.report);
         reports
     }
 }
@@ -85,6 +94,8 @@ fn differs(current: &Record, next: &Record) -> bool {
         || current.bans != next.bans
         || current.grants != next.grants
         || current.roles != next.roles
+        || current.ledgers != next.ledgers
         || current.armed != next.armed
         || current.retired != next.retired
+        || current.tie_wait != next.tie_wait
 }

@@ -13,10 +13,35 @@ impl<R: Rules> Node<R> {
     /// highest would be the lowest again, and a node could vote twice in it (I6).
     pub(crate) fn is_plausible(&self, message: &Message) -> bool {
         let (epoch, stamp) = numbers(message);
-        let known = self.highest_epoch.max(self.stored.epoch).0.saturating_add(AHEAD_MAX);
+        let known =
+            self.standing.highest_epoch().max(self.store.newest.epoch).0.saturating_add(AHEAD_MAX);
         let version = self.stamp().version.saturating_add(AHEAD_MAX);
         epoch.is_none_or(|epoch| epoch.0 <= known)
             && stamp.is_none_or(|stamp| stamp.epoch.0 <= known && stamp.version <= version)
+    }
+}
+
+/// Whether a witness can say this: it votes, keeps the record, and neither leads nor runs anything (R4). Who controls its machine
+/// gets no further with other words.
+pub(crate) fn is_of_a_witness(message: &Message) -> bool {
+    match message {
+        Message::Hello
+        | Message::Join { .. }
+        | Message::PreVoteReply { .. }
+        | Message::Vote { .. }
+        | Message::Behind { .. }
+        | Message::Accepted { .. }
+        | Message::ConfigWanted { .. } => true,
+        Message::Heartbeat(beat) => beat.leading.is_none() && beat.taken.is_empty(),
+        Message::Report(report) => {
+            report.groups.is_empty()
+                && report.services.is_empty()
+                && report.copies.is_empty()
+                && report.eligible.is_empty()
+                && report.failures.is_empty()
+                && report.armed.is_none()
+        }
+        _ => false,
     }
 }
 

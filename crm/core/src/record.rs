@@ -2,9 +2,10 @@
 //!
 //! Replicated whole, ordered by [`Stamp`], committed by a coordinator of one epoch (R7, R8).
 
+use crate::hashing::hash_by;
 use crate::id::{Digest, GroupId, Incarnation, NodeId, ServiceId, Stamp, StoreId};
+use crate::managed::Ledger;
 use crate::model::{Group, LeaseTimes};
-use crate::same::hash_by;
 use crate::time::Span;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -33,16 +34,38 @@ pub struct Record {
     /// Nodes whose replica of a group's data lacks acknowledged writes (H24), with the reason.
     pub bans: BTreeMap<GroupId, BTreeMap<NodeId, String>>,
     pub grants: BTreeMap<GroupId, Grant>,
-    /// Which node holds which role of a managed service.
+    /// Always empty. The encoding of the first release has this field.
     pub roles: BTreeMap<ServiceId, BTreeMap<NodeId, RoleGrant>>,
     /// Runs that reported an armed watchdog; lease proofs count for these only (H16).
     pub armed: BTreeMap<NodeId, Armed>,
     /// What owners may still run though the configuration says so no longer, of groups that it dropped
     /// or took resources from: nobody else is given it, and a daemon that starts meanwhile must know
     /// what to look for.
-    pub retired: BTreeMap<GroupId, Group>,
+    pub retired: BTreeMap<GroupId, Arc<Group>>,
     /// The last committed records, oldest first.
     pub history: VecDeque<(Stamp, u64)>,
+    /// The lowest version of the protocol that understands all of this record; 0 if every one does.
+    #[serde(default)]
+    pub needs: u8,
+    /// By which the nodes know again what they gave the witness to keep. Their shells set it, for the witness alone.
+    #[serde(default)]
+    pub seal: Vec<u8>,
+    /// How long the side that hosts less waits in a tie, where the configuration does not say.
+    #[serde(default)]
+    pub tie_wait: TieWait,
+    /// The primary and the standbys of each managed service.
+    #[serde(default)]
+    pub ledgers: BTreeMap<ServiceId, Ledger>,
+}
+
+/// The first turn of a tie (R6). Two nodes that lose one another may hold neighbouring versions of the record, so each heeds
+/// both values; zero: as long as the devices may take at worst.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct TieWait {
+    #[serde(default)]
+    pub now: Span,
+    #[serde(default)]
+    pub before: Span,
 }
 
 /// A run of a daemon that stops what it runs when its lease ends, or is reset.
@@ -90,6 +113,9 @@ pub struct Intents {
     pub cluster_stopped: bool,
     /// Counts the restarts asked for; a node that sees it rise restarts the group in place.
     pub restarts: BTreeMap<GroupId, u64>,
+    /// Groups whose owner is to forget how often it restarted them in place. They are taken out once it has.
+    #[serde(default)]
+    pub forget: BTreeSet<GroupId>,
 }
 
 /// Hands off: nothing is started, stopped, moved or fenced on its behalf.
@@ -255,7 +281,7 @@ impl Record {
     /// earlier definitions has to be stateless.
     #[must_use]
     pub fn moves_on_silence(&self, group: &Group) -> bool {
-        group.moves_on_silence_with(self.retired.get(&group.id))
+        group.moves_on_silence_with(self.retired.get(&group.id).map(Arc::as_ref))
     }
 
     /// How many groups a node holds or is ending; decides who waits in a tie.
@@ -266,7 +292,7 @@ impl Record {
 }
 
 hash_by!(ConfigText: digest);
-hash_by!(Record: stamp voters old_voters config intents failures failures_counted bans grants roles armed retired);
+hash_by!(Record: stamp voters old_voters config intents failures failures_counted bans grants roles armed retired tie_wait ledgers);
 
 /// A fingerprint says no more than whether histories have parted.
 impl std::hash::Hash for Stored {

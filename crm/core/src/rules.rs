@@ -38,6 +38,8 @@ pub enum Rule {
     AloneHasItsEpochs,
     /// R6: a tie is decided only after the fence succeeded.
     FenceIsAwaited,
+    /// R6: in a tie each side orders a power-off in its own turns only.
+    OrderHasItsTurn,
     /// H30: a coordinator fences for a loss only while a deciding set of voters is heard.
     FenceNeedsCompany,
     /// H7/R7: a tie winner empties the grants of those it fenced in its first record.
@@ -96,6 +98,20 @@ pub enum Rule {
     HistoriesStayApart,
     /// I10/limits: the record's history is bounded.
     HistoryIsBounded,
+    /// A standby is promoted only after a proof that the old primary writes no more.
+    PromotionAwaitsProof,
+    /// Of the standbys that may be promoted, one with the latest position is.
+    LatestIsPromoted,
+    /// I7: the primary's address starts only after the promotion has succeeded.
+    AddressAwaitsRole,
+    /// A standby is in sync only if the committed record says so.
+    InSyncIsRecorded,
+    /// The record calls a standby in sync only after it has all that was written before the primary began to wait.
+    SyncAwaitsCatchUp,
+    /// An old primary that returns has to become a standby before it can have the role again.
+    OldPrimaryRejoins,
+    /// A primary stops waiting for a standby only after the committed record says so.
+    WaitEndsByRecord,
 }
 
 /// Which rules hold for a node.

@@ -14,12 +14,16 @@ use std::collections::BTreeMap;
 
 /// Services whose roles are remembered, at most.
 const ROLES_MAX: usize = 256;
+/// How often the executor and the keepers answer one another after one input, at most.
+const ROUNDS_MAX: usize = 8;
 
 impl<R: Rules> Node<R> {
     /// Brings the executor up to date and carries its wishes out.
     pub(crate) fn execute(&mut self) {
         let now = self.now;
-        if self.lease_until.is_some_and(|until| until <= now) && self.coordinating().is_none() {
+        if self.authority.lease_until().is_some_and(|until| until <= now)
+            && self.coordinating().is_none()
+        {
             self.lapse_lease();
             let text = if self.is_witness() {
                 "no coordinator is heard whose quorum holds"
@@ -30,19 +34,36 @@ impl<R: Rules> Node<R> {
             };
             self.event(Event::warning("lease-lapsed", text));
         }
-        if self.executor_touched && (self.shutdown_wants_stop() || self.waits_for_base) {
-            // What stops by itself stops in turn, and starts in turn: see what has by now.
-            self.wants_stale = true;
+        self.work_on_groups();
+        // A keeper answers some operations at once, and the executor then takes its next step.
+        for _ in 0..ROUNDS_MAX {
+            if !self.tend_keepers() {
+                break;
+            }
+            self.work_on_groups();
         }
-        if std::mem::take(&mut self.wants_stale) {
+        if self.local.take_stale_report() {
+            self.refresh_report();
+        }
+        if self.local.report_pace.take(now, self.local.report.groups.len()) {
+            self.tell_report();
+        }
+    }
+
+    fn work_on_groups(&mut self) {
+        let now = self.now;
+        if self.local.take_stale_wants(self.shutdown_wants_stop()) {
             self.tell_executor();
         }
-        if self.executor.deadline().is_some_and(|at| at <= now) {
-            self.executor.wake(now);
-            self.executor_touched = true;
+        if self.local.executor.deadline().is_some_and(|at| at <= now) {
+            self.local.executor.wake(now);
+            self.local.report_again();
         }
-        while let Some(output) = self.executor.poll_output() {
-            self.executor_touched = true;
+        while let Some(output) = self.local.executor.poll_output() {
+            self.local.report_again();
+            if self.local.keepers.takes(&output) {
+                continue;
+            }
             let output = match output {
                 ExecuteOutput::Run(operation) => Output::Run(operation),
                 ExecuteOutput::Cancel { op } => Output::Cancel { op },
@@ -51,31 +72,29 @@ impl<R: Rules> Node<R> {
             };
             self.outputs.push_back(output);
         }
-        if std::mem::take(&mut self.executor_touched) {
-            self.refresh_report();
-        }
     }
 
     /// A service tells which role it holds here, perhaps before the configuration that names it.
     pub(crate) fn on_role(&mut self, service: ServiceId, report: RoleReport) {
-        if self.roles.len() >= ROLES_MAX && !self.roles.contains_key(&service) {
+        if self.local.roles.len() >= ROLES_MAX && !self.local.roles.contains_key(&service) {
             return;
         }
-        self.roles.insert(service, report);
-        self.wants_stale = true;
-        self.executor_touched = true;
+        self.local.roles.insert(service, report);
+        self.local.reconsider();
+        self.local.report_again();
     }
 
     fn configured_roles(&self) -> BTreeMap<ServiceId, RoleReport> {
         let Some(cluster) = &self.config else { return BTreeMap::new() };
-        let roles = self.roles.iter().filter(|(service, _)| cluster.service(service).is_some());
+        let roles =
+            self.local.roles.iter().filter(|(service, _)| cluster.service(service).is_some());
         roles.map(|(service, report)| (service.clone(), report.clone())).collect()
     }
 
     /// I7: a grant may be older than what this node knows of itself. Unknown is never a role.
-    fn holds_followed_role(&self, group: &Group) -> bool {
+    pub(crate) fn holds_followed_role(&self, group: &Group) -> bool {
         let Some(follow) = &group.follow else { return true };
-        let held = self.roles.get(&follow.service).and_then(|report| report.role.as_ref());
+        let held = self.local.roles.get(&follow.service).and_then(|report| report.role.as_ref());
         let fits = |role: &String| *role == follow.role || Some(role) == follow.otherwise.as_ref();
         held.is_some_and(fits) || !R::holds(Rule::RoleIsFollowed)
     }
@@ -84,9 +103,11 @@ impl<R: Rules> Node<R> {
     /// does not run yet. Whoever grants sees to the order; but a machine that boots before anybody
     /// called it dead finds all its grants where they were, and has to start everything again.
     fn waits_for_base(&self, group: &Group, record: &Record) -> bool {
-        let runs = |id: &GroupId| self.executor.phase(id) == GroupPhase::Running;
-        let down =
-            matches!(self.executor.phase(&group.id), GroupPhase::Unknown | GroupPhase::Stopped);
+        let runs = |id: &GroupId| self.local.executor.phase(id) == GroupPhase::Running;
+        let down = matches!(
+            self.local.executor.phase(&group.id),
+            GroupPhase::Unknown | GroupPhase::Stopped
+        );
         down && group.starts_after.iter().any(|base| {
             let here = record
                 .grants
@@ -98,39 +119,41 @@ impl<R: Rules> Node<R> {
 
     fn tell_executor(&mut self) {
         let now = self.now;
-        let Some(obeyed) = self.obeyed.clone() else {
+        let Some(obeyed) = self.authority.obeyed.clone() else {
             // R17: without authority what runs is kept, and nothing is started.
             let wants = match &self.config {
                 Some(cluster) if self.shutdown_wants_stop() => self.stop_in_turn(cluster),
                 // Whatever is known here, also what only an earlier configuration names.
-                _ => self.executor.reports().into_keys().map(|id| (id, Want::Hold)).collect(),
+                _ => self.local.executor.reports().into_keys().map(|id| (id, Want::Hold)).collect(),
             };
-            self.executor.words(BTreeMap::new());
-            self.executor.want(now, &wants);
-            self.executor_touched = true;
+            self.local.executor.words(BTreeMap::new());
+            self.local.executor.want(now, &wants);
+            self.local.report_again();
             return;
         };
         let record = &obeyed.record;
         // R10: it obeys its newest persisted record, of its own epoch.
         let newest = record.stamp == self.stamp()
-            && record.stamp == self.durable.stamp
-            && record.stamp.epoch == self.stored.epoch;
-        let may_start =
-            (newest || !R::holds(Rule::Restamp)) && self.lease_holds() && self.fork.is_none();
+            && record.stamp == self.store.durable().stamp
+            && record.stamp.epoch == self.store.newest.epoch;
+        let may_start = (newest || !R::holds(Rule::Restamp))
+            && self.lease_holds()
+            && self.authority.fork().is_none();
         // R13, H18: without a lease nothing may go on where an armed watchdog stands for the stop;
         // elsewhere nobody can take what runs without ending this machine first.
         let lapsed = self.lease_protects() && !self.lease_holds();
         let ending = self.shutdown_wants_stop();
         let mut wants: BTreeMap<GroupId, Want> = BTreeMap::new();
-        self.waits_for_base = false;
+        self.local.waits_for_base = false;
         for group in &obeyed.cluster.groups {
             let banned = R::holds(Rule::BanIsHeeded)
                 && record.bans.get(&group.id).is_some_and(|nodes| nodes.contains_key(&self.id));
             let want = match record.grants.get(&group.id) {
+                _ if self.stands_before_promotion(group, record) => Want::Stop,
                 Some(grant) if grant.owner == self.id && grant.state == GrantState::Held => {
                     if may_start && !banned && self.holds_followed_role(group) {
                         let waits = self.waits_for_base(group, record);
-                        self.waits_for_base |= waits;
+                        self.local.waits_for_base |= waits;
                         if waits { Want::Hold } else { Want::Run }
                     } else if lapsed {
                         Want::Stop
@@ -140,11 +163,7 @@ impl<R: Rules> Node<R> {
                 }
                 _ => Want::Stop,
             };
-            let want = match self.silence_wants(group, &obeyed.cluster) {
-                Some(true) => Want::Run,
-                Some(false) => Want::Stop,
-                None => want,
-            };
+            let want = self.silence_wants(group, &obeyed.cluster).unwrap_or(want);
             wants.insert(group.id.clone(), want);
         }
         // What the configuration dropped stops when its turn has come, and not as soon as its definition is gone.
@@ -161,34 +180,39 @@ impl<R: Rules> Node<R> {
             wants = self.stop_in_turn(&obeyed.cluster);
         }
         let told = obeyed.cluster.groups.iter();
-        self.executor
+        self.local
+            .executor
             .words(told.map(|group| (group.id.clone(), self.data_word(group, record))).collect());
         // Hands off comes before new wants, hands on after them: in between, old wants would count.
         let maintenance = record.intents.maintenance.is_some();
         if maintenance {
-            self.executor.maintenance(now, true);
+            self.local.executor.maintenance(now, true);
         }
-        self.executor.want(now, &wants);
-        self.executor.maintenance(now, maintenance);
-        self.executor.restarts(now, &record.intents.restarts);
+        self.local.executor.want(now, &wants);
+        self.local.executor.maintenance(now, maintenance);
+        self.local.executor.restarts(now, &record.intents.restarts);
+        for group in record.intents.forget.difference(&self.local.forgotten) {
+            self.local.executor.clear(now, Some(group));
+        }
+        self.local.forgotten.clone_from(&record.intents.forget);
         if let Some((incarnation, number)) = record.failures_counted.get(&self.id)
             && *incarnation == self.incarnation
         {
             // Counted in a record that this node was away for: what this one does not know was cleared in
             // between. Of what nobody owns nothing is kept, so that says nothing.
-            let counted = self.executor.failures().iter().filter(|f| f.number <= *number);
+            let counted = self.local.executor.failures().iter().filter(|f| f.number <= *number);
             let kept = |group: &GroupId| {
                 obeyed.cluster.group(group).is_some() || record.owner(group).is_some()
             };
             for group in counted.map(|failure| &failure.group).filter(|group| kept(group)) {
-                if !self.failures_known.contains(group) {
-                    self.failures_known.push(group.clone());
+                if !self.local.failures_known.contains(group) {
+                    self.local.failures_known.push(group.clone());
                 }
             }
-            self.executor.failures_counted(*number);
+            self.local.executor.failures_counted(*number);
         }
         self.clear_executor(&record.failures.clone());
-        self.executor_touched = true;
+        self.local.report_again();
     }
 
     /// What the agents of a group may be told of its data (I8). The record is a committed one, and named
@@ -212,7 +236,11 @@ impl<R: Rules> Node<R> {
             let peer = self.peers.get(*node);
             peer.is_some_and(|peer| !peer.alive && peer.session.live() == Some(**run))
         });
-        DataWord { freshest, peers_dead: peers_dead.map(|(node, _)| node.clone()).collect() }
+        DataWord {
+            freshest,
+            peers_dead: peers_dead.map(|(node, _)| node.clone()).collect(),
+            roles: None,
+        }
     }
 
     /// A failure that the record no longer knows was cleared or has expired: try again.
@@ -226,33 +254,46 @@ impl<R: Rules> Node<R> {
             .filter(|(_, nodes)| nodes.contains_key(&self.id))
             .map(|(group, _)| group.clone())
             .collect();
-        let cleared: Vec<GroupId> =
-            self.failures_known.iter().filter(|group| !known.contains(group)).cloned().collect();
+        let cleared: Vec<GroupId> = self
+            .local
+            .failures_known
+            .iter()
+            .filter(|group| !known.contains(group))
+            .cloned()
+            .collect();
         for group in cleared {
-            self.executor.clear(now, Some(&group));
+            self.local.executor.clear(now, Some(&group));
         }
-        self.failures_known = known;
+        self.local.failures_known = known;
     }
 
-    /// Makes a new report when anything in it changed, and sends it at once.
+    /// Makes a new report when anything in it changed.
     fn refresh_report(&mut self) {
         // Who does not understand the newest record says that it obeys none, as a run would that begins now: it is given
         // nothing new, and nothing that it says counts for a stop.
-        let obeyed = self.obeyed.as_ref().filter(|_| self.misread.is_none());
+        let obeyed = self.authority.obeyed.as_ref().filter(|_| self.authority.misread.is_none());
         let report = Report {
             obeyed: obeyed.map(|o| o.record.stamp).unwrap_or_default(),
-            number: self.report.number,
-            groups: self.executor.reports(),
+            number: self.local.report.number,
+            groups: self.local.executor.reports(),
             services: self.configured_roles(),
             armed: self.armed_times(),
-            leaving: matches!(self.shutdown, Some((crate::Shutdown::Leave, _))),
-            eligible: self.executor.eligibility(),
-            failures: self.executor.failures().to_vec(),
+            leaving: self.leaving.has_begun(),
+            eligible: self.local.executor.eligibility(),
+            failures: self.local.executor.failures().to_vec(),
+            devices_act: self.local.devices_act,
+            copies: self.local.keepers.copies().clone(),
         };
-        if report == self.report {
+        if report == self.local.report {
             return;
         }
-        self.report = Report { number: report.number + 1, ..report };
+        let (id, roles) = (self.id.clone(), report.services.clone());
+        self.local.report = Report { number: report.number + 1, ..report };
+        self.note_roles(&id, &roles);
+        self.local.report_pace.owe();
+    }
+
+    fn tell_report(&mut self) {
         self.coordinator_dirty();
         self.send_report();
         if self.coordinating().is_some() {
@@ -263,14 +304,14 @@ impl<R: Rules> Node<R> {
 
     fn send_report(&mut self) {
         if let Some(leader) = self.live_leader().map(|leader| leader.node.clone()) {
-            let report = Box::new(self.report.clone());
+            let report = Box::new(self.local.report.clone());
             self.send(&leader, Message::Report(report));
         }
     }
 
     pub(crate) fn resend_report(&mut self) {
         let lacks =
-            self.live_leader().is_some_and(|leader| leader.report_seen < self.report.number);
+            self.live_leader().is_some_and(|leader| leader.report_seen < self.local.report.number);
         if lacks {
             self.send_report();
         }
@@ -284,7 +325,9 @@ impl<R: Rules> Node<R> {
             if peer.report.as_ref().is_none_or(|last| last.armed != report.armed) {
                 peer.renewed = self.now;
             }
+            let roles = report.services.clone();
             peer.report = Some(report);
+            self.note_roles(from, &roles);
             self.coordinator_dirty();
         }
     }

@@ -8,6 +8,8 @@
 //! present ones ([`EPOCHS`], [`VERSIONS`]), and the number of an operation, a fencing request, a write
 //! or an operator's request by `write_i64`, which may be left out.
 //!
+//! [`EPOCHS`]: crate::hashing::EPOCHS
+//! [`VERSIONS`]: crate::hashing::VERSIONS
 //! [`Epoch`]: crate::id::Epoch
 //! [`Stamp`]: crate::id::Stamp
 
@@ -19,33 +21,13 @@ use crate::rules::Rules;
 use crate::time::{Span, Time};
 use std::hash::{Hash, Hasher};
 
-/// Marks an epoch among what is handed over by `write_i128`; it stands in the lower 64 bits. A moment
-/// has no mark.
-pub const EPOCHS: i128 = 1 << 64;
-/// Marks the version of a stamp.
-pub const VERSIONS: i128 = 2 << 64;
-
-/// Implements `Hash` by these fields alone.
-macro_rules! hash_by {
-    ($type:ty: $($field:ident)+) => {
-        impl std::hash::Hash for $type {
-            fn hash<H: std::hash::Hasher>(&self, state: &mut H) {
-                $(std::hash::Hash::hash(&self.$field, state);)+
-            }
-        }
-    };
-}
-pub(crate) use hash_by;
-
 impl<R: Rules> Hash for Node<R> {
     fn hash<H: Hasher>(&self, state: &mut H) {
         self.id.hash(state);
         self.incarnation.hash(state);
-        (self.joining, self.halted, self.joined).hash(state);
+        (self.joining, self.halted, self.authority.joined).hash(state);
         self.past(self.started, state);
-        self.stored.hash(state);
-        self.durable.hash(state);
-        self.writing.hash(state);
+        self.store.hash(state);
         for (name, peer) in &self.peers {
             name.hash(state);
             peer.hash(state);
@@ -56,30 +38,33 @@ impl<R: Rules> Hash for Node<R> {
             (told > known).hash(state);
         }
         self.next_heartbeat.hash(state);
-        self.role.hash(state);
-        self.highest_epoch.hash(state);
-        self.stand_at.hash(state);
-        if let Some(leader) = &self.leader {
+        self.standing.role.hash(state);
+        self.standing.highest_epoch().hash(state);
+        self.standing.stand_at.hash(state);
+        if let Some(leader) = &self.standing.leader {
             (&leader.node, leader.epoch, leader.heard).hash(state);
-            (leader.report_seen < self.report.number).hash(state);
+            (leader.report_seen < self.local.report.number).hash(state);
         }
-        self.obeyed.as_ref().map(|obeyed| obeyed.record.stamp).hash(state);
-        self.lease_until.hash(state);
-        self.committed_hint.hash(state);
+        self.authority.obeyed.as_ref().map(|obeyed| obeyed.record.stamp).hash(state);
+        self.authority.lease_until().hash(state);
+        self.authority.committed_hint.hash(state);
         self.fences.hash(state);
-        self.executor.hash(state);
-        (self.executor_touched, self.wants_stale).hash(state);
-        self.report.hash(state);
-        self.roles.hash(state);
+        self.local.executor.hash(state);
+        self.local.keepers.hash(state);
+        self.local.staleness().hash(state);
+        self.local.report.hash(state);
+        self.local.roles.hash(state);
         self.commands.hash(state);
         self.silence.hash(state);
         self.strangers.hash(state);
-        self.shutdown.hash(state);
-        (self.leave_asked, self.leaderless_since).hash(state);
+        self.leaving.hash(state);
         self.watchdog.hash(state);
-        self.fork.is_some().hash(state);
-        self.misread.is_some().hash(state);
-        self.failures_known.hash(state);
+        self.authority.fork().is_some().hash(state);
+        self.authority.misread.is_some().hash(state);
+        self.local.failures_known.hash(state);
+        self.local.forgotten.hash(state);
+        // How long it still lasts; without an end nobody counts.
+        self.maintenance.filter(|seen| seen.lasts.is_some()).hash(state);
     }
 }
 

@@ -4,9 +4,9 @@
 //! The incarnation becomes live only when it echoes mine *and* has seen a packet that I sent after
 //! I first met it, so nothing recorded earlier can make it live or bring an old one back.
 
+use crate::hashing::hash_by;
 use crate::id::{Incarnation, LinkId};
 use crate::rules::{Rule, Rules};
-use crate::same::hash_by;
 use std::collections::VecDeque;
 use std::marker::PhantomData;
 

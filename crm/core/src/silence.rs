@@ -3,27 +3,36 @@
 
 use crate::Output;
 use crate::event::Event;
+use crate::execute::Want;
+use crate::hashing::hash_by;
 use crate::id::{GroupId, NodeId};
 use crate::model::{Cluster, Fencing, Group};
-use crate::node::{Node, Obeyed};
-use crate::packet::Heartbeat;
+use crate::node::Node;
+use crate::packet::{GroupPhase, Heartbeat};
 use crate::record::{Grant, GrantState, Record};
 use crate::rules::{Rule, Rules};
-use crate::same::hash_by;
+use crate::state::Obeyed;
 use crate::time::{Span, Time};
 use std::collections::BTreeMap;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Silence {
     /// Groups taken here while their owner was silent.
-    taken: BTreeMap<GroupId, NodeId>,
+    taken: BTreeMap<GroupId, Taken>,
     /// Groups dropped here because another node says that it took them.
     yielded: BTreeMap<GroupId, NodeId>,
-    /// After an own stall, groups that others may have taken are down until somebody who has heard
-    /// this node since says that they are not.
+    /// After an own stall, groups that others may have taken are neither started nor stopped until somebody who has
+    /// heard this node since says whether they are.
     doubt: Option<Doubt>,
     /// The tie-break address was asked during this silence: when, and whether it answered.
     pinged: Option<(Time, bool)>,
+}
+
+#[derive(Clone, Debug, Hash)]
+struct Taken {
+    from: NodeId,
+    /// It could not be run here, and has not been since: its owner may have it all the while.
+    failed: bool,
 }
 
 #[derive(Clone, Copy, Debug, Hash)]
@@ -36,56 +45,59 @@ struct Doubt {
 hash_by!(Silence: taken yielded doubt pinged);
 
 impl Silence {
+    /// What others are told: they stop what is named here.
     pub(crate) fn taken_groups(&self) -> Vec<GroupId> {
-        self.taken.keys().cloned().collect()
+        let runs = self.taken.iter().filter(|(_, taken)| !taken.failed);
+        runs.map(|(group, _)| group.clone()).collect()
     }
     /// A committed record that names another owner decides again.
     pub(crate) fn settle(&mut self, me: &NodeId, record: &Record) {
-        self.taken.retain(|group, from| record.owner(group) == Some(from));
+        self.taken.retain(|group, taken| record.owner(group) == Some(&taken.from));
         self.yielded.retain(|group, _| record.owner(group) == Some(me));
     }
 }
 
 impl<R: Rules> Node<R> {
     /// What silence wants of a group here, where it says anything: run what was taken, stop what
-    /// was yielded or is in doubt.
-    pub(crate) fn silence_wants(&self, group: &Group, cluster: &Cluster) -> Option<bool> {
+    /// was yielded, leave as it is what is in doubt.
+    pub(crate) fn silence_wants(&self, group: &Group, cluster: &Cluster) -> Option<Want> {
         let exempt = |obeyed: &Obeyed| obeyed.record.moves_on_silence(group);
-        if cluster.fencing != Fencing::None || !self.obeyed.as_ref().is_some_and(exempt) {
+        if cluster.fencing != Fencing::None || !self.authority.obeyed.as_ref().is_some_and(exempt) {
             return None;
         }
         // Only while the taker is there: alone again, the record counts.
         if let Some(taker) = self.silence.yielded.get(&group.id)
             && self.peers.get(taker).is_some_and(|peer| peer.alive)
         {
-            return Some(false);
+            return Some(Want::Stop);
         }
         if self.silence.taken.contains_key(&group.id) {
-            return Some(true);
+            return Some(if self.holds_followed_role(group) { Want::Run } else { Want::Stop });
         }
         let doubted = self.silence.doubt.is_some_and(|doubt| self.now < doubt.until);
-        (doubted && cluster.nodes.len() > 1).then_some(false)
+        (doubted && cluster.nodes.len() > 1).then_some(Want::Hold)
     }
 
     /// Takes the groups of silent nodes that the configuration lets move on silence. A side with
     /// a quorum does this through its record (see `plan`), so this is for a side without one.
     pub(crate) fn take_on_silence(&mut self) {
-        let Some(obeyed) = self.obeyed.clone() else { return };
+        let Some(obeyed) = self.authority.obeyed.clone() else { return };
         let cluster = &obeyed.cluster;
         if cluster.fencing != Fencing::None {
             return;
         }
         if self.silence.doubt.is_some_and(|doubt| self.now >= doubt.until) {
             self.silence.doubt = None;
-            self.wants_stale = true;
+            self.local.reconsider();
         }
         // Where a majority may live elsewhere, it decides; only the last one heard takes.
         let alone = self.peers.values().all(|peer| !peer.alive);
+        self.judge_taken(alone);
         let doubted = self.silence.doubt.is_some();
         let record = &obeyed.record;
         let pair =
             cluster.nodes.len() == 2 && record.voters.len().max(record.old_voters.len()) <= 2;
-        let knows = self.misread.is_none();
+        let knows = self.authority.misread.is_none();
         if !alone || doubted || !pair || !knows || !self.listened_long_enough() {
             self.silence.pinged = None;
             return;
@@ -100,9 +112,10 @@ impl<R: Rules> Node<R> {
         }
         for group in takes {
             let Some(grant) = obeyed.record.grants.get(&group.id) else { continue };
-            self.silence.taken.insert(group.id.clone(), grant.owner.clone());
+            let taken = Taken { from: grant.owner.clone(), failed: false };
+            self.silence.taken.insert(group.id.clone(), taken);
             self.silence.yielded.remove(&group.id);
-            self.wants_stale = true;
+            self.local.reconsider();
             self.event(
                 Event::warning(
                     "taken-on-silence",
@@ -130,7 +143,37 @@ impl<R: Rules> Node<R> {
             .is_some_and(|grant| grant.owner != self.id && grant.state == GrantState::Held);
         let liked = !group.only_preferred || group.prefer.contains(&self.id);
         let again = self.silence.taken.contains_key(&group.id);
-        held && liked && !(banned || down || again)
+        // Its owner may be silent for the same cause that keeps it from running here.
+        let word = self.local.report.eligible.get(&group.id).and_then(|word| word.eligible);
+        // I7: silence moves no address to a node without its role.
+        held && liked
+            && self.holds_followed_role(group)
+            && word != Some(false)
+            && !(banned || down || again)
+    }
+
+    /// What was taken and could not be run here is still its owner's, as soon as anybody is heard again.
+    fn judge_taken(&mut self, alone: bool) {
+        for (group, taken) in &mut self.silence.taken {
+            if self.local.executor.cannot_run(group) {
+                taken.failed = true;
+            } else if self.local.executor.phase(group) == GroupPhase::Running {
+                taken.failed = false;
+            }
+        }
+        let back = |(group, taken): (&GroupId, &Taken)| {
+            (taken.failed && !alone).then(|| (group.clone(), taken.from.clone()))
+        };
+        let given_back: Vec<(GroupId, NodeId)> =
+            self.silence.taken.iter().filter_map(back).collect();
+        for (group, from) in given_back {
+            self.silence.taken.remove(&group);
+            self.local.reconsider();
+            let text = format!(
+                "group {group} could not be run here while node {from} was silent, and is left to it"
+            );
+            self.event(Event::info("given-back", text).group(&group));
+        }
     }
 
     /// H36: where a tie-break address is set, the side that reaches it takes; the other may be the
@@ -154,7 +197,8 @@ impl<R: Rules> Node<R> {
         }
     }
 
-    /// A node that did not run may have lost such groups: it drops them until it has listened.
+    /// A node that did not run may have lost such groups. It listens before it starts or stops them: who took one says so
+    /// within a heartbeat, and where nobody did, a stop would be an outage for nothing.
     pub(crate) fn silence_after_stall(&mut self, now: Time, gap: Span) {
         if gap + self.timing.keepalive * 2 >= self.timing.deadtime {
             self.silence.doubt = Some(Doubt { since: now, until: now + self.timing.deadtime });
@@ -163,7 +207,7 @@ impl<R: Rules> Node<R> {
 
     /// The other side says what it took: the newer holder keeps it.
     pub(crate) fn on_taken(&mut self, from: &NodeId, beat: &Heartbeat) {
-        let Some(obeyed) = &self.obeyed else { return };
+        let Some(obeyed) = &self.authority.obeyed else { return };
         if obeyed.cluster.fencing != Fencing::None {
             return;
         }
@@ -180,7 +224,9 @@ impl<R: Rules> Node<R> {
         if beat.obeyed <= obeyed.record.stamp {
             let before = self.silence.yielded.len();
             self.silence.yielded.retain(|group, to| to != from || beat.taken.contains(group));
-            self.wants_stale |= before != self.silence.yielded.len();
+            if before != self.silence.yielded.len() {
+                self.local.reconsider();
+            }
         }
         // What was sent before its sender heard this node again says nothing of what came since. Of
         // two nodes the other one takes; of more, those with a quorum do, by a record.
@@ -189,7 +235,7 @@ impl<R: Rules> Node<R> {
             .silence
             .doubt
             .is_some_and(|doubt| beat.heard.is_some_and(|(sent, _)| sent >= doubt.since));
-        let nothing_newer = beat.epoch <= self.durable.epoch && beat.stamp <= mine;
+        let nothing_newer = beat.epoch <= self.store.durable().epoch && beat.stamp <= mine;
         let decides = obeyed.cluster.nodes.len() == 2
             || beat
                 .leading
@@ -197,10 +243,10 @@ impl<R: Rules> Node<R> {
                 .is_some_and(|leading| leading.lease_holds && leading.committed == Some(mine));
         if fresh && nothing_newer && decides && beat.taken.is_empty() {
             self.silence.doubt = None;
-            self.wants_stale = true;
+            self.local.reconsider();
         }
         for group in lost {
-            self.wants_stale = true;
+            self.local.reconsider();
             self.event(
                 Event::warning(
                     "yielded",
@@ -211,14 +257,14 @@ impl<R: Rules> Node<R> {
         }
     }
 
-    /// What was taken on silence becomes a grant like any other: the newer holder keeps it.
+    /// When the nodes meet again, what was taken on silence becomes a grant like any other: the newer holder keeps it.
     pub(crate) fn reconcile_taken(&self, next: &mut Record, cluster: &Cluster) {
-        if cluster.fencing != Fencing::None {
+        if cluster.fencing != Fencing::None || !self.hears_a_quorum(next) {
             return;
         }
         let stamp = next.stamp;
         let mut taken: Vec<(GroupId, NodeId)> =
-            self.silence.taken.keys().map(|group| (group.clone(), self.id.clone())).collect();
+            self.silence.taken_groups().into_iter().map(|group| (group, self.id.clone())).collect();
         for (name, peer) in self.peers.iter().filter(|(_, peer)| peer.alive) {
             let Some(beat) = &peer.heartbeat else { continue };
             // What was decided later than what the taker obeyed has settled it already.

@@ -3,9 +3,11 @@
 //! The coordinator's view is complete. Another node asks it, and falls back on its own view, which
 //! says so in `complete`.
 
+use crate::hashing::hash_by;
 use crate::id::{Digest, Epoch, GroupId, Incarnation, NodeId, ResourceId, ServiceId, Stamp};
+use crate::managed::{CopyReport, Ledger};
+use crate::model::{Follow, SyncMode};
 use crate::packet::GroupPhase;
-use crate::same::hash_by;
 use crate::time::Span;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -40,6 +42,12 @@ pub struct Status {
     pub witness: Option<NodeStatus>,
     pub groups: Vec<GroupStatus>,
     pub services: Vec<ServiceStatus>,
+    /// The newest version of the protocol that each node and the witness have shown, as far as it is known.
+    #[serde(default)]
+    pub versions: BTreeMap<NodeId, u8>,
+    /// How long the maintenance still lasts, if it ends by itself.
+    #[serde(default)]
+    pub maintenance_left: Option<Span>,
 }
 
 /// A node's name in a view; empty before the node knows its own.
@@ -63,6 +71,30 @@ pub struct NodeStatus {
     pub fencing: Option<String>,
     /// Links as the local node sees them; empty for the local node itself.
     pub links: Vec<LinkStatus>,
+    /// It is silent, and its fencing device is asked to switch it off after this.
+    #[serde(default)]
+    pub switched_off_in: Option<Span>,
+}
+
+impl NodeStatus {
+    /// A node that votes, of which nothing else is known.
+    #[must_use]
+    pub fn new(id: NodeId, state: NodeState) -> NodeStatus {
+        NodeStatus {
+            id,
+            state,
+            voter: true,
+            standby: false,
+            leaving: false,
+            silent_for: None,
+            incarnation: None,
+            obeyed: None,
+            armed: None,
+            fencing: None,
+            links: Vec::new(),
+            switched_off_in: None,
+        }
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -121,6 +153,40 @@ pub struct GroupStatus {
     pub resources: Vec<ResourceStatus>,
     /// Last changes of its placement, newest last, each with its evidence.
     pub decisions: Vec<String>,
+    /// It failed wherever it could run, and is tried again after this.
+    #[serde(default)]
+    pub tries_again_in: Option<Span>,
+    /// The role that it follows.
+    #[serde(default)]
+    pub follows: Option<Follow>,
+    /// Who would keep a stop from succeeding, at the last look.
+    #[serde(default)]
+    pub in_use: Option<String>,
+}
+
+impl GroupStatus {
+    /// A group that nobody has, of which nothing else is known.
+    #[must_use]
+    pub fn new(id: GroupId) -> GroupStatus {
+        GroupStatus {
+            id,
+            owner: None,
+            ending: false,
+            phase: GroupPhase::Stopped,
+            reason: String::new(),
+            verdicts: Vec::new(),
+            stopped_by_operator: false,
+            pinned_to: None,
+            failures: BTreeMap::new(),
+            bans: BTreeMap::new(),
+            elsewhere: BTreeMap::new(),
+            resources: Vec::new(),
+            decisions: Vec::new(),
+            tries_again_in: None,
+            follows: None,
+            in_use: None,
+        }
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -160,6 +226,39 @@ pub struct ServiceStatus {
     pub id: ServiceId,
     pub roles: BTreeMap<NodeId, String>,
     pub reason: String,
+    /// What each node that is heard has said last.
+    #[serde(default)]
+    pub answers: BTreeMap<NodeId, RoleAnswer>,
+    #[serde(default)]
+    pub managed: Option<ManagedStatus>,
+}
+
+/// What is known of a managed service besides its roles.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ManagedStatus {
+    pub nodes: Vec<NodeId>,
+    pub sync: SyncMode,
+    pub max_lag: u64,
+    pub max_lag_age: Span,
+    /// `None` until an operator has named the first primary.
+    pub ledger: Option<Ledger>,
+    /// What each node that is heard has last reported.
+    pub copies: BTreeMap<NodeId, CopyReport>,
+}
+
+/// What a node says of the role that a service has there.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct RoleAnswer {
+    /// `None`: unknown.
+    pub role: Option<String>,
+    /// How long it has been saying so.
+    pub since: Option<Span>,
+    /// How far it is behind, where that is told.
+    pub lag: Option<String>,
+    /// Why its last looks told nothing; the role is an older word then.
+    pub problem: Option<String>,
 }
 
 hash_by!(Status: epoch stamp);

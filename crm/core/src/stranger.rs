@@ -9,6 +9,9 @@
 //!   any node takes a newer record, and may obey it at once: a committed record that names it nowhere can only end what
 //!   it runs. It gives no vote for it, and the record gives it none, so no quorum anywhere has changed.
 //!
+//! Who asks to join and is not in the configuration, or is there under another name, is answered in the same way: from that
+//! record it learns, and so does its operator, which names there are.
+//!
 //! No session is kept of such a node. The answer echoes the very run and packet that it answers, so a recorded question
 //! draws an answer that its sender drops.
 
@@ -17,9 +20,9 @@ use crate::id::{Incarnation, NodeId, Stamp};
 use crate::model::{Cluster, WITNESS};
 use crate::node::Node;
 use crate::packet::{MINOR_HIGHEST, MINOR_LOWEST, Message, Packet};
-use crate::persist::After;
 use crate::record::Record;
 use crate::rules::Rules;
+use crate::state::After;
 use crate::time::{Span, Time};
 use crate::{Destination, Output};
 use std::collections::BTreeMap;
@@ -38,6 +41,8 @@ struct Stranger {
     /// Of its newest record.
     stamp: Stamp,
     heard: Time,
+    /// It hears this node, and says more than that it wants to join.
+    speaks: Option<Time>,
     answered: Option<Time>,
     told: Option<Time>,
 }
@@ -50,7 +55,7 @@ impl Strangers {
                 self.0.remove(&oldest);
             }
         }
-        let fresh = Stranger { stamp, heard: now, answered: None, told: None };
+        let fresh = Stranger { stamp, heard: now, speaks: None, answered: None, told: None };
         let stranger = self.0.entry(name.clone()).or_insert(fresh);
         (stranger.stamp, stranger.heard) = (stamp, now);
     }
@@ -60,19 +65,33 @@ impl<R: Rules> Node<R> {
     /// An authentic packet of a node that the configuration does not name. Nothing of it is believed but that it is there
     /// and how new its record is.
     pub(crate) fn on_stranger(&mut self, from: &NodeId, incarnation: Incarnation, packet: &Packet) {
-        let Message::Heartbeat(beat) = &packet.message else { return };
+        let stamp = match &packet.message {
+            Message::Heartbeat(beat) => beat.stamp,
+            // Who joins has no record yet.
+            Message::Join { .. } => Stamp::default(),
+            _ => return,
+        };
         if self.config.is_none() || !self.is_plausible(&packet.message) {
             return;
         }
-        self.strangers.meet(from, beat.stamp, self.now);
-        // Who joins has no record yet; who has a newer one has nothing to learn here.
-        if beat.stamp == Stamp::default() || beat.stamp > self.stamp() {
+        self.strangers.meet(from, stamp, self.now);
+        // Who has a newer one has nothing to learn here.
+        if stamp > self.stamp() {
             return;
         }
         let (now, keepalive) = (self.now, self.timing.keepalive);
         let hears_this_run = packet.echo == Some(self.incarnation);
-        let record = self.record_without(from, beat.stamp).filter(|_| hears_this_run);
+        let record = self.record_without(from, stamp).filter(|_| hears_this_run);
+        let deadtime = self.timing.deadtime;
         let Some(stranger) = self.strangers.0.get_mut(from) else { return };
+        match &packet.message {
+            // What answers the rest of what it says proves more to it (H29).
+            Message::Join { .. } if stranger.speaks.is_some_and(|at| now.since(at) < deadtime) => {
+                return;
+            }
+            Message::Join { .. } => {}
+            _ => stranger.speaks = Some(now),
+        }
         let tell = stranger.told.is_none_or(|at| now.since(at) >= TELL_AGAIN);
         let message = match record {
             Some(record) if tell => {
@@ -85,7 +104,7 @@ impl<R: Rules> Node<R> {
             _ => return,
         };
         stranger.answered = Some(now);
-        let number = self.next_number;
+        let (number, highest) = (self.next_number, packet.minor_highest);
         self.next_number += 1;
         let packet = Packet {
             to: from.clone(),
@@ -96,12 +115,14 @@ impl<R: Rules> Node<R> {
             minor_highest: MINOR_HIGHEST,
             message,
         };
-        self.push(Output::Send { to: Destination::Node(from.clone()), packet: Box::new(packet) });
+        let minor = crate::versions::common(highest);
+        let to = Destination::Node(from.clone());
+        self.push(Output::Send { to, packet: Box::new(packet), minor });
     }
 
     /// The record that this node obeys, if it is newer and has no place for that node.
     fn record_without(&self, name: &NodeId, known: Stamp) -> Option<Record> {
-        let obeyed = self.obeyed.as_ref()?;
+        let obeyed = self.authority.obeyed.as_ref()?;
         let tells =
             obeyed.record.stamp > known && has_no_place(&obeyed.record, &obeyed.cluster, name);
         tells.then(|| Record::clone(&obeyed.record))
@@ -112,7 +133,7 @@ impl<R: Rules> Node<R> {
     pub(crate) fn on_removed(&mut self, from: &NodeId, record: Record) {
         let Ok(cluster) = (self.parse)(&record.config.text) else { return };
         if record.stamp <= self.stamp()
-            || self.fork.is_some()
+            || self.authority.fork().is_some()
             || !has_no_place(&record, &cluster, &self.id)
         {
             return;
@@ -123,14 +144,14 @@ impl<R: Rules> Node<R> {
         }
         self.step_down("it was removed from the cluster");
         // What was promised for a higher epoch stays promised: this is learnt, not accepted.
-        if record.stamp.epoch > self.stored.epoch {
+        if record.stamp.epoch > self.store.newest.epoch {
             self.adopt_epoch(record.stamp.epoch);
         }
         let stamp = record.stamp;
-        self.stored.record = Some(record);
+        self.store.newest.record = Some(record);
         self.joining = false;
         self.use_newest_config();
-        self.committed_hint = Some((self.stored.epoch, stamp));
+        self.authority.committed_hint = Some((self.store.newest.epoch, stamp));
         self.persist(After::Learnt);
     }
 
@@ -142,17 +163,19 @@ impl<R: Rules> Node<R> {
 
     /// What an operator is told on a node that was removed.
     pub(crate) fn removal(&self) -> Option<String> {
-        let stamp = self.stamp();
+        let (stamp, cluster) = (self.stamp(), self.config.as_ref()?);
         self.is_removed().then(|| {
+            let names: Vec<&str> = cluster.nodes.iter().map(|node| node.id.as_str()).collect();
             format!(
-                "this node was removed from the cluster, whose record {stamp} does not name it: it runs nothing, and no word given here counts"
+                "record {stamp} of cluster {} names {}, and not this node, {}: it runs nothing, and no word given here counts",
+                cluster.name, names.join(", "), self.id
             )
         })
     }
 
     /// What can be done about that.
     pub(crate) fn way_back() -> &'static str {
-        "to take it back, name it in cluster.yaml on a node of the cluster and `crm apply` there; else end it for good with `systemctl disable --now crmd`"
+        "to take it in, name it in cluster.yaml on a node of the cluster and `crm apply` there; if it has another name there, say so with `crmd --node NAME`; to end it for good, `systemctl disable --now crmd`"
     }
 
     pub(crate) fn tell_of_removal(&mut self) {
@@ -167,6 +190,20 @@ impl<R: Rules> Node<R> {
         let lately = |stranger: &Stranger| self.now.since(stranger.heard) <= self.timing.deadtime;
         let newer = self.strangers.0.iter().find(|(_, s)| s.stamp > mine && lately(s));
         newer.map(|(name, stranger)| (name, stranger.stamp))
+    }
+
+    /// Who is not in this node's configuration, has nothing newer, and spoke lately, for people.
+    pub(crate) fn unnamed(&self) -> Vec<String> {
+        let (mine, deadtime) = (self.stamp(), self.timing.deadtime);
+        let lately = |stranger: &Stranger| self.now.since(stranger.heard) <= deadtime;
+        let unnamed = self.strangers.0.iter().filter(|(_, s)| s.stamp <= mine && lately(s));
+        unnamed
+            .map(|(name, _)| {
+                format!(
+                    "node {name} has the key of this cluster and is not in its configuration: name it in cluster.yaml and `crm apply`, or end crmd on it"
+                )
+            })
+            .collect()
     }
 
     /// What follows from that, for people.

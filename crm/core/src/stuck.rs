@@ -36,19 +36,19 @@ impl<R: Rules> Node<R> {
             );
             return;
         }
-        if waits >= SLOW && !self.store_slow {
-            self.store_slow = true;
+        if waits >= SLOW && !self.store.slow {
+            self.store.slow = true;
             self.event(Event::warning("store-slow", slow(waits)));
         }
         // Leases are renewed for those who have the newest record, which is still here (H8).
         if self.coordinating().is_some()
             && waits >= self.leads_on_for()
-            && self.store_gave_way.is_none_or(|at| self.now.since(at) >= GIVES_WAY_AGAIN)
-            && self.another_can_lead(self.durable.stamp)
+            && self.store.gave_way.is_none_or(|at| self.now.since(at) >= GIVES_WAY_AGAIN)
+            && self.another_can_lead(self.store.durable().stamp)
         {
-            self.store_gave_way = Some(self.now);
+            self.store.gave_way = Some(self.now);
             self.step_down("its store does not answer, and another node can lead");
-            self.stand_at = Some(self.now + STUCK);
+            self.standing.stand_at = Some(self.now + STUCK);
         }
     }
 
@@ -64,22 +64,15 @@ impl<R: Rules> Node<R> {
 
     /// The store answered.
     pub(crate) fn store_answers(&mut self, waited: Span) {
-        if self.store_slow && self.writing.is_empty() {
-            self.store_slow = false;
+        if self.store.slow && self.store.writes_since().is_none() {
+            self.store.slow = false;
             let text = format!("the store answers again, after {}", whole(waited));
             self.event(Event::info("store-answers", text));
         }
     }
 
-    /// This node did not run for a while: how long the disk took meanwhile is not known. How long it took before is.
-    pub(crate) fn store_after_stall(&mut self, now: Time, gap: Span) {
-        for pending in &mut self.writing {
-            pending.given = now.min(pending.given + gap);
-        }
-    }
-
     pub(crate) fn store_deadline(&self) -> Option<Time> {
-        let given = self.writing.front()?.given;
+        let given = self.store.writes_since()?;
         let leads_on = self.coordinating().map(|_| self.leads_on_for());
         let after = [Some(SLOW), Some(STUCK), leads_on].into_iter().flatten();
         after.map(|span| given + span).filter(|due| *due > self.now).min()
@@ -87,12 +80,12 @@ impl<R: Rules> Node<R> {
 
     /// For `crm status`.
     pub(crate) fn store_warning(&self) -> Option<String> {
-        self.store_waits().filter(|_| self.store_slow).map(slow)
+        self.store_waits().filter(|_| self.store.slow).map(slow)
     }
 
     /// How long the oldest write has been under way.
     fn store_waits(&self) -> Option<Span> {
-        self.writing.front().map(|pending| self.now.since(pending.given))
+        self.store.writes_since().map(|given| self.now.since(given))
     }
 }
 

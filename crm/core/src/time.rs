@@ -60,6 +60,11 @@ impl Span {
     pub fn as_secs_f64(self) -> f64 {
         self.0 as f64 / 1e6
     }
+    /// For pauses that grow: this one, doubled so many times, and at most the longest.
+    #[must_use]
+    pub fn doubled(self, times: u32, longest: Span) -> Span {
+        Span(self.0.saturating_mul(1 << times.min(32))).min(longest)
+    }
     #[must_use]
     pub const fn saturating_sub(self, other: Span) -> Span {
         Span(self.0.saturating_sub(other.0))

@@ -2,11 +2,13 @@
 
 use crate::election::Role;
 use crate::event::Event;
-use crate::id::{Digest, NodeId};
-use crate::model::{Fencing, NodeSpec, WITNESS};
+use crate::id::{Digest, GroupId, NodeId};
+use crate::model::{Fencing, Group, NodeSpec, WITNESS};
 use crate::node::Node;
 use crate::packet::GroupPhase;
-use crate::record::{Grant, GrantState};
+use crate::peer::Peer;
+use crate::plan::retired::Leftovers;
+use crate::record::{Grant, GrantState, Record};
 use crate::rules::Rules;
 use crate::status::{GroupStatus, NodeState, NodeStatus, Status};
 use crate::time::Time;
@@ -26,22 +28,21 @@ impl<R: Rules> Node<R> {
             complete: leads,
             quorum: leads || self.live_leader().is_some(),
             coordinator: if leads { Some(self.id.clone()) } else { self.coordinator() },
-            epoch: self.durable.epoch,
-            stamp: self.durable.stamp,
-            obeyed: self.obeyed.as_ref().map(|o| o.record.stamp).unwrap_or_default(),
+            epoch: self.store.durable().epoch,
+            stamp: self.store.durable().stamp,
+            obeyed: self.authority.obeyed.as_ref().map(|o| o.record.stamp).unwrap_or_default(),
             config: record.map(|r| r.config.digest).unwrap_or_default(),
             draft_differs: self.draft.differs,
             protection: self.protection(),
             warnings: Vec::new(),
-            maintenance: record.and_then(|r| r.intents.maintenance).map(|m| match m.lasts {
-                Some(lasts) => format!("on, ends {lasts} after it began"),
-                None => "on".to_owned(),
-            }),
+            maintenance: self.maintenance_in_words(now),
             cluster_stopped: record.is_some_and(|r| r.intents.cluster_stopped),
             nodes: self.node_statuses(now),
             witness: self.witness_status(now),
-            groups: self.group_statuses(),
-            services: Vec::new(),
+            groups: self.group_statuses(now),
+            services: self.service_statuses(now),
+            versions: self.versions_of_members(),
+            maintenance_left: self.maintenance_left(now),
         };
         status.warnings = self.warnings(&status);
         status
@@ -66,6 +67,10 @@ impl<R: Rules> Node<R> {
             {
                 group.resources.clone_from(&own.resources);
             }
+        }
+        if status.versions.is_empty() {
+            // Of a coordinator that is older than this.
+            status.versions = local.versions;
         }
         for warning in local.warnings {
             if !status.warnings.contains(&warning) {
@@ -112,7 +117,7 @@ impl<R: Rules> Node<R> {
         let intents = record.map(|r| &r.intents);
         let peer = self.peers.get(&spec.id);
         let state = if spec.id == self.id {
-            if self.obeyed.is_some() { NodeState::Online } else { NodeState::Joining }
+            if self.authority.obeyed.is_some() { NodeState::Online } else { NodeState::Joining }
         } else {
             match peer {
                 Some(peer) if peer.is_proved_dead() => NodeState::Dead,
@@ -144,13 +149,14 @@ impl<R: Rules> Node<R> {
             state,
             // Of the committed record: one that is only proposed may still be lost.
             voter: self
+                .authority
                 .obeyed
                 .as_ref()
                 .map(|obeyed| obeyed.record.as_ref())
                 .or(record)
                 .is_some_and(|r| match r.voters.get(&spec.id) {
                     // With another disk it is another voter (R18).
-                    Some(store) => spec.id != self.id || *store == self.stored.store,
+                    Some(store) => spec.id != self.id || *store == self.store.newest.store,
                     None => false,
                 }),
             armed: spec
@@ -166,34 +172,49 @@ impl<R: Rules> Node<R> {
                 peer.and_then(|p| p.session.live())
             },
             obeyed: if spec.id == self.id {
-                self.obeyed.as_ref().map(|o| o.record.stamp)
+                self.authority.obeyed.as_ref().map(|o| o.record.stamp)
             } else {
                 peer.and_then(|p| p.heartbeat.as_ref()).map(|beat| beat.obeyed)
             },
             fencing: self.fences.last.get(&spec.id).cloned(),
             links,
+            switched_off_in: match state {
+                NodeState::Lost => self.switches_off_in(&spec.id, now),
+                _ => None,
+            },
         }
     }
 
-    fn group_statuses(&self) -> Vec<GroupStatus> {
+    fn group_statuses(&self, now: Time) -> Vec<GroupStatus> {
         let (Some(cluster), Some(record)) = (&self.config, self.record()) else {
             return Vec::new();
         };
-        cluster.groups.iter().map(|spec| self.group_status(&spec.id, record)).collect()
+        let leftovers = Leftovers::default();
+        cluster.groups.iter().map(|spec| self.group_status(spec, record, &leftovers, now)).collect()
     }
 
-    fn group_status(&self, id: &crate::id::GroupId, record: &crate::record::Record) -> GroupStatus {
+    fn group_status(
+        &self,
+        spec: &Group,
+        record: &Record,
+        leftovers: &Leftovers,
+        now: Time,
+    ) -> GroupStatus {
+        let id = &spec.id;
         let grant = record.grants.get(id);
         let owner = grant.map(|grant| grant.owner.clone());
         let reported = |node: &NodeId| {
             let report = if *node == self.id {
-                Some(&self.report)
+                Some(&self.local.report)
             } else {
                 self.peers.get(node).and_then(|peer| peer.report.as_ref())
             };
             report.and_then(|report| report.groups.get(id)).cloned()
         };
-        let of_owner = owner.as_ref().and_then(&reported);
+        let of_owner = grant.and_then(|grant| {
+            reported(&grant.owner)
+                .filter(|said| !(said.phase.is_stopped() && self.may_have_started(grant)))
+        });
         let choice = self.coordinating().and_then(|c| c.placement.groups.get(id));
         let mut elsewhere = BTreeMap::new();
         for node in self.peers.keys().chain([&self.id]) {
@@ -207,9 +228,11 @@ impl<R: Rules> Node<R> {
             }
         }
         let mut reason = choice.map(|choice| choice.reason.clone()).unwrap_or_default();
-        let waits = self.config.as_ref().filter(|_| owner.is_none()).and_then(|cluster| {
-            crate::plan::retired::waits_for(cluster, cluster.group(id)?, record)
-        });
+        let waits = self
+            .config
+            .as_ref()
+            .filter(|_| owner.is_none())
+            .and_then(|cluster| leftovers.waits_for(cluster, spec, record));
         if let Some((other, on)) = waits {
             reason = format!(
                 "it waits until node {on} has stopped what group {other} had of it; if that stop failed: `crm clear {other}`"
@@ -220,6 +243,11 @@ impl<R: Rules> Node<R> {
         }
         if let Some(detail) = of_owner.as_ref().and_then(|report| report.reason.clone()) {
             reason = if reason.is_empty() { detail } else { format!("{reason}; {detail}") };
+        }
+        if let (Some(owner), Some(GroupPhase::StopFailed)) =
+            (&owner, of_owner.as_ref().map(|report| report.phase))
+        {
+            reason = format!("{reason}; {}", self.after_failed_stop(id, owner, record));
         }
         if reason.is_empty() {
             reason = match &owner {
@@ -235,6 +263,7 @@ impl<R: Rules> Node<R> {
             }
         }
         GroupStatus {
+            in_use: of_owner.as_ref().and_then(|report| report.in_use.clone()),
             id: id.clone(),
             ending: grant.is_some_and(|grant| grant.state == GrantState::Ending),
             phase: match (&owner, of_owner) {
@@ -263,7 +292,7 @@ impl<R: Rules> Node<R> {
                 .collect(),
             bans: record.bans.get(id).cloned().unwrap_or_default(),
             elsewhere,
-            resources: self.executor.resources(id),
+            resources: self.local.executor.resources(id),
             decisions: self
                 .coordinating()
                 .and_then(|c| c.decisions.get(id))
@@ -271,7 +300,39 @@ impl<R: Rules> Node<R> {
                 .flatten()
                 .cloned()
                 .collect(),
+            tries_again_in: self
+                .coordinating()
+                .and_then(|c| c.retries.get(id)?.at)
+                .map(|at| at.since(now)),
+            follows: spec.follow.clone(),
         }
+    }
+
+    /// Whether the owner is silent, and this node has no report of it since the grant.
+    fn may_have_started(&self, grant: &Grant) -> bool {
+        let silent = self.peers.get(&grant.owner).filter(|peer| !peer.alive);
+        silent
+            .and_then(|peer| peer.report.as_ref())
+            .is_some_and(|report| report.obeyed < grant.since)
+    }
+
+    /// R21: the node goes down, if anything can bring it down; else only the operator can help.
+    fn after_failed_stop(&self, group: &GroupId, owner: &NodeId, record: &Record) -> String {
+        let device = self.config.as_ref().is_some_and(|cluster| cluster.has_device(owner));
+        let another = *owner != self.id || self.peers.values().any(|peer| peer.alive);
+        if record.intents.maintenance.is_none() && device && another {
+            return format!("node {owner} is being switched off for that");
+        }
+        if record.intents.maintenance.is_none() && !device && record.armed.contains_key(owner) {
+            return format!("the watchdog of node {owner} resets it for that");
+        }
+        let failures = record.failures.get(group).and_then(|nodes| nodes.get(owner));
+        let resource = failures.and_then(|failures| failures.reason.split_once(": "));
+        let left = format!("what is left of {group}");
+        let resource = resource.map_or(left.as_str(), |(resource, _)| resource);
+        format!(
+            "stop {resource} by hand on {owner}, then `crm clear {group}`: {owner} repeats the stop, and if that succeeds {group} may run again"
+        )
     }
 
     /// Whether the last report of a node proves nothing any more: it is proved dead, or it is silent
@@ -289,10 +350,10 @@ impl<R: Rules> Node<R> {
 
     fn warnings(&self, status: &Status) -> Vec<String> {
         let mut warnings = Vec::new();
-        if let Some(fork) = &self.fork {
+        if let Some(fork) = self.authority.fork() {
             warnings.push(fork.clone());
         }
-        warnings.extend(self.misread.clone());
+        warnings.extend(self.authority.misread.clone());
         warnings.extend(self.store_warning());
         if let Some(removal) = self.removal() {
             warnings.push(format!("{removal}; {}", Self::way_back()));
@@ -301,7 +362,7 @@ impl<R: Rules> Node<R> {
                 "{passed_by}; decide whose changes to keep, stop crmd on the other side, empty its state directory and join it anew"
             ));
         } else if !status.quorum {
-            let doing = match &self.role {
+            let doing = match &self.standing.role {
                 Role::Candidate(_) => " (standing for election)",
                 Role::Asking(_) => " (asking for votes)",
                 _ => "",
@@ -329,8 +390,8 @@ impl<R: Rules> Node<R> {
         for group in &status.groups {
             if group.phase == GroupPhase::StopFailed {
                 warnings.push(format!(
-                    "group {} is blocked: a stop failed ({}); after repair: `crm clear {}`",
-                    group.id, group.reason, group.id
+                    "group {} is blocked: a stop failed ({})",
+                    group.id, group.reason
                 ));
             }
         }
@@ -338,7 +399,11 @@ impl<R: Rules> Node<R> {
             if node.state == NodeState::Lost {
                 warnings.push(format!("node {} is lost, which does not prove it dead", node.id));
             }
-            if let Some(last) = node.fencing.as_ref().filter(|last| last.starts_with("failed")) {
+            // Of a node that is back that is history.
+            let silent = matches!(node.state, NodeState::Lost | NodeState::Unseen);
+            if let Some(last) =
+                node.fencing.as_ref().filter(|last| silent && last.starts_with("failed"))
+            {
                 warnings.push(format!("fencing of node {} {last}", node.id));
             }
             for link in node.links.iter().filter(|link| !link.up) {
@@ -350,6 +415,9 @@ impl<R: Rules> Node<R> {
                 }
             }
         }
+        warnings.extend(self.disputes());
+        warnings.extend(self.unnamed());
+        warnings.extend(self.not_following());
         let restored = self.peers.iter().filter(|(_, peer)| peer.rolled_back);
         warnings.extend(restored.map(|(name, _)| crate::exposure::restored(name)));
         warnings.extend(self.witness_warning(status));
@@ -366,6 +434,30 @@ impl<R: Rules> Node<R> {
             warnings.push("fencing: none; nothing proves a silent node dead".to_owned());
         }
         warnings
+    }
+
+    /// Who is heard and has taken no record of this coordinator, though there was time: it may have a history of its own.
+    fn not_following(&self) -> Vec<String> {
+        let Some(coordinator) = self.coordinating().filter(|c| c.committed.is_some()) else {
+            return Vec::new();
+        };
+        let patience = self.timing.deadtime * 3;
+        let stays_behind = |peer: &&Peer<R>| {
+            let since = coordinator.elected.max(peer.alive_since).max(peer.run_since);
+            let apart = peer
+                .heartbeat
+                .as_ref()
+                .is_some_and(|beat| beat.stamp.epoch < coordinator.epoch || beat.leading.is_some());
+            peer.alive && apart && self.now.since(since) > patience
+        };
+        let behind = self.peers.iter().filter(|(_, peer)| stays_behind(peer));
+        behind
+            .map(|(name, _)| {
+                format!(
+                    "node {name} is heard and does not take the record of this cluster: `crm status` on it says why"
+                )
+            })
+            .collect()
     }
 
     pub(crate) fn on_draft(&mut self, digest: Option<Digest>) {

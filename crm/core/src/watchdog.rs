@@ -51,7 +51,7 @@ impl<R: Rules> Node<R> {
 
     /// Whether everything is proved stopped here. Of a run that knows no configuration nothing is.
     pub(crate) fn nothing_runs(&self) -> bool {
-        self.config.is_some() && self.executor.everything_stopped()
+        self.config.is_some() && self.local.executor.everything_stopped()
     }
 
     /// Feeds, leaves alone or disarms the watchdog, as the lease and what runs here ask for.
@@ -87,7 +87,7 @@ impl<R: Rules> Node<R> {
         if !self.watchdog.armed {
             return false;
         }
-        let Some(obeyed) = &self.obeyed else { return false };
+        let Some(obeyed) = &self.authority.obeyed else { return false };
         let three = [Some(obeyed.record.as_ref()), self.record()]
             .into_iter()
             .flatten()
@@ -100,7 +100,8 @@ impl<R: Rules> Node<R> {
     /// and what it holds, and the margin that the kernel was told.
     pub(crate) fn armed_times(&self) -> Option<LeaseTimes> {
         let margin = self.watchdog.margin.filter(|_| self.lease_protects())?;
-        let obeyed = self.obeyed.as_ref().map(|o| o.cluster.timing).unwrap_or(self.timing);
+        let obeyed =
+            self.authority.obeyed.as_ref().map(|o| o.cluster.timing).unwrap_or(self.timing);
         let times = obeyed.lease_times().longest(self.timing.lease_times());
         Some(LeaseTimes { watchdog: margin, ..times })
     }
@@ -131,7 +132,7 @@ impl<R: Rules> Node<R> {
 
     /// S in force: a longer one counts once the record that says so is obeyed.
     fn stop_margin(&self) -> Span {
-        let obeyed = self.obeyed.as_ref().map(|o| o.cluster.timing.stop_margin);
+        let obeyed = self.authority.obeyed.as_ref().map(|o| o.cluster.timing.stop_margin);
         obeyed.map_or(self.timing.stop_margin, |margin| margin.min(self.timing.stop_margin))
     }
 
@@ -142,7 +143,8 @@ impl<R: Rules> Node<R> {
         if dog.inherited && !dog.armed && !leased {
             return self.nothing_runs();
         }
-        let counted = self.obeyed.as_ref().is_none_or(|o| o.record.armed.contains_key(&self.id));
+        let counted =
+            self.authority.obeyed.as_ref().is_none_or(|o| o.record.armed.contains_key(&self.id));
         !has && (dog.armed || dog.inherited) && !counted && leased && self.nothing_runs()
     }
 
@@ -151,7 +153,7 @@ impl<R: Rules> Node<R> {
     fn is_to_be_reset(&self) -> bool {
         let (Some(cluster), Some(record)) = (&self.config, self.record()) else { return false };
         let by_device = cluster.has_device(&self.id);
-        let failed = self.report.groups.iter().any(|(group, state)| {
+        let failed = self.local.report.groups.iter().any(|(group, state)| {
             state.phase == GroupPhase::StopFailed
                 && record.owner(group).is_some_and(|owner| *owner != self.id || !by_device)
         });
@@ -191,7 +193,7 @@ impl<R: Rules> Node<R> {
     pub(crate) fn disarm_at_the_end(&mut self) {
         let dog = &self.watchdog;
         // Under maintenance nobody is listed, so nobody counts on a reset.
-        let unlisted = self.obeyed.as_ref().is_some_and(|obeyed| {
+        let unlisted = self.authority.obeyed.as_ref().is_some_and(|obeyed| {
             obeyed.record.intents.maintenance.is_some()
                 && !obeyed.record.armed.contains_key(&self.id)
         });

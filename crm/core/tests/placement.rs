@@ -9,7 +9,7 @@
 use crm_core::id::{Epoch, GroupId, NodeId, ServiceId, Stamp};
 use crm_core::model::*;
 use crm_core::packet::{Eligibility, GroupPhase};
-use crm_core::place::{NodeSituation, Placement, Situation, place};
+use crm_core::place::{Hindered, NodeSituation, Placement, Situation, place};
 use crm_core::record::{Failures, Grant, GrantState, Intents, Maintenance};
 use crm_core::time::Span;
 use std::collections::BTreeMap;
@@ -30,6 +30,7 @@ struct World {
     grants: BTreeMap<GroupId, Grant>,
     phases: BTreeMap<GroupId, GroupPhase>,
     eligible: BTreeMap<GroupId, BTreeMap<NodeId, Eligibility>>,
+    hindered: BTreeMap<GroupId, Hindered>,
     roles: BTreeMap<ServiceId, BTreeMap<NodeId, String>>,
     /// The case says `fencing none`.
     unfenced: bool,
@@ -65,6 +66,10 @@ impl World {
                         .entry(words[1].into())
                         .or_default()
                         .insert(words[2].into(), word);
+                }
+                "hindered" => {
+                    let lasts = if words[2] == "long" { Hindered::Long } else { Hindered::Awhile };
+                    world.hindered.insert(words[1].into(), lasts);
                 }
                 "role" => {
                     let roles = world.roles.entry(words[1].into()).or_default();
@@ -173,12 +178,14 @@ impl World {
             fencing: if self.unfenced {
                 Fencing::None
             } else {
-                Fencing::Devices { devices: BTreeMap::new(), delay: Span::ZERO }
+                Fencing::Devices { devices: BTreeMap::new(), delay: Span::ZERO, fixed: true }
             },
             tiebreak_ping: None,
             groups: self.groups.clone(),
             services: vec![],
             operators: vec![],
+            operate_only: Vec::new(),
+            newer: None,
         };
         place(&Situation {
             cluster: &cluster,
@@ -190,12 +197,13 @@ impl World {
             retired: &BTreeMap::new(),
             phases: &self.phases,
             eligible: &self.eligible,
+            hindered: &self.hindered,
             roles: &self.roles,
         })
     }
 
     /// Carries the choices out at once, as if every stop and start succeeded.
-    fn carry_out(&mut self, placement: &Placement) {
+    fn follow_placement(&mut self, placement: &Placement) {
         for (group, choice) in &placement.groups {
             match &choice.node {
                 _ if choice.stops_after.is_some() => {}
@@ -303,14 +311,28 @@ fn placing_again_after_the_choices_are_carried_out_changes_nothing() {
         // What waits for another group starts a round later; no chain here is longer than this.
         for _ in 0..6 {
             let placement = world.place();
-            world.carry_out(&placement);
+            world.follow_placement(&placement);
         }
         let before: Vec<_> =
             world.grants.iter().map(|(g, grant)| (g.clone(), grant.owner.clone())).collect();
         let placement = world.place();
-        world.carry_out(&placement);
+        world.follow_placement(&placement);
         let after: Vec<_> =
             world.grants.iter().map(|(g, grant)| (g.clone(), grant.owner.clone())).collect();
         assert_eq!(before, after, "{}", file.display());
     }
+}
+
+#[test]
+fn in_a_chain_of_runs_with_nothing_runs_on_a_link_that_has_failed() {
+    let world = World::read(
+        "node a online
+         group db
+         group web with=app
+         group app with=db
+         fail app a start it crashed",
+    );
+    let groups = world.place().groups;
+    let placed = ["db", "app", "web"].map(|group| groups[&group.into()].node.is_some());
+    assert_eq!(placed, [true, false, false]);
 }

@@ -9,6 +9,7 @@ use crm_core::digest::digest;
 use crm_core::id::Digest;
 use std::fs;
 use std::io::{self, Read};
+use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::time::SystemTime;
 
@@ -43,21 +44,33 @@ impl Draft {
         let Some(wanted) = self.wanted.as_deref() else { return Ok(()) };
         let found = match fs::File::open(&self.file) {
             Ok(file) => {
+                // What it replaces, and what is kept of it, is open to nobody to whom it was not.
+                let mode = file.metadata()?.permissions().mode() & 0o777;
                 let mut bytes = Vec::new();
                 file.take(CONFIG_BYTES_MAX + 1).read_to_end(&mut bytes)?;
-                Some(bytes)
+                Some((bytes, mode))
             }
             Err(error) if error.kind() == io::ErrorKind::NotFound => None,
             Err(error) => return Err(error),
         };
         match found {
-            Some(found) if found == wanted.as_bytes() => {}
-            Some(found) if Some(digest(&found)) != self.applied() => return Ok(()),
-            Some(found) => {
-                replace_file(&self.file.with_extension("yaml.old"), &found, 0o644)?;
-                replace_file(&self.file, wanted.as_bytes(), 0o644)?;
+            Some((found, _)) if crm_text::decode(&found) == wanted => {}
+            Some((found, _)) if Some(digest_of(&found)) != self.applied() => return Ok(()),
+            Some((found, mode)) => {
+                let old = self.file.with_extension("yaml.old");
+                // What is replaced keeps its mode, and an older one may be open to more.
+                match fs::remove_file(&old) {
+                    Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
+                    _ => {}
+                }
+                replace_file(&old, &found, mode)?;
+                // The admin sets the mode on one node only. So the daemon closes its own copy when the first secret arrives.
+                if has_secrets(wanted) && !has_secrets(&crm_text::decode(&found)) {
+                    fs::set_permissions(&self.file, fs::Permissions::from_mode(mode & 0o770))?;
+                }
+                replace_file(&self.file, wanted.as_bytes(), mode)?;
             }
-            None => replace_file(&self.file, wanted.as_bytes(), 0o644)?,
+            None => replace_file(&self.file, wanted.as_bytes(), mode_of_a_new_one(wanted))?,
         }
         if self.applied() != Some(digest(wanted.as_bytes())) {
             remember_applied(&self.state, wanted)?;
@@ -89,6 +102,20 @@ impl Draft {
     }
 }
 
+/// Nobody has said who may read it here.
+fn mode_of_a_new_one(text: &str) -> u32 {
+    if has_secrets(text) { 0o600 } else { 0o644 }
+}
+
+fn has_secrets(text: &str) -> bool {
+    crm_config::parse(text).is_ok_and(|cluster| crm_config::holds_secrets(&cluster))
+}
+
+/// Of the text, however an editor saved it.
+fn digest_of(bytes: &[u8]) -> Digest {
+    digest(crm_text::decode(bytes).as_bytes())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -109,6 +136,51 @@ mod tests {
         draft.in_force("two").expect("written");
         assert_eq!(read(&dir, "cluster.yaml").as_deref(), Some("two"));
         assert_eq!(read(&dir, "cluster.yaml.old").as_deref(), Some("one"));
+    }
+
+    #[test]
+    fn what_only_root_may_read_stays_so_in_every_copy() {
+        let dir = crate::testing::Dir::new();
+        let set = |name: &str, mode| {
+            fs::set_permissions(dir.path().join(name), fs::Permissions::from_mode(mode))
+                .expect("chmod");
+        };
+        let mode =
+            |name: &str| fs::metadata(dir.path().join(name)).expect("there").permissions().mode();
+        let mut draft = draft(&dir);
+        draft.in_force("one").expect("written");
+        assert_eq!(mode("cluster.yaml") & 0o777, 0o644);
+        draft.in_force("two").expect("written");
+        assert_eq!(mode("cluster.yaml.old") & 0o777, 0o644);
+        set("cluster.yaml", 0o600);
+        draft.in_force("three").expect("written");
+        assert_eq!(
+            (mode("cluster.yaml") & 0o777, mode("cluster.yaml.old") & 0o777),
+            (0o600, 0o600)
+        );
+        // A node that joins has no file whose mode could be kept.
+        fs::remove_file(dir.path().join("cluster.yaml")).expect("removed");
+        let secret = "cluster: x\nnodes: {a: {links: [10.0.0.1]}}\nfencing: none\ngroups:\n  \
+                      one: {unsafe_failover: true, resources: [{ocf:heartbeat:mysql: {test_passwd: hunter2}}]}\n";
+        draft.in_force(secret).expect("written");
+        assert_eq!(mode("cluster.yaml") & 0o777, 0o600, "{:?}", crm_config::parse(secret));
+        // A secret that comes later closes the file to other users.
+        draft.in_force("four").expect("written");
+        set("cluster.yaml", 0o644);
+        draft.in_force(secret).expect("written");
+        assert_eq!(mode("cluster.yaml") & 0o777, 0o640);
+    }
+
+    #[test]
+    fn a_file_is_ours_however_it_was_saved() {
+        let dir = crate::testing::Dir::new();
+        let mut draft = draft(&dir);
+        fs::write(dir.path().join("cluster.yaml"), "\u{feff}one").expect("edit");
+        draft.in_force("one").expect("the same");
+        draft.look();
+        assert_eq!(draft.told, Some(Some(digest(b"one"))));
+        draft.in_force("two").expect("written");
+        assert_eq!(read(&dir, "cluster.yaml").as_deref(), Some("two"));
     }
 
     #[test]

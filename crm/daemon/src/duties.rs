@@ -1,6 +1,7 @@
 //! Outputs of the core, carried out in order.
 
 use crate::clock;
+use crate::control::Users;
 use crate::event_loop::Daemon;
 use crate::ping;
 use crate::systemd;
@@ -9,6 +10,7 @@ use crm_api::Reply;
 use crm_core::event::Event;
 use crm_core::model::Cluster;
 use crm_core::{Input, Output};
+use std::rc::Rc;
 use std::sync::Arc;
 
 /// Whether the loop goes on.
@@ -23,37 +25,44 @@ impl Daemon {
     ///
     /// # Errors
     /// The core's reason, if it halts because something failed.
-    pub(crate) fn carry_out(&mut self) -> Result<Flow, String> {
+    pub(crate) fn do_duties(&mut self) -> Result<Flow, String> {
         while let Some(output) = self.node.poll_output() {
             match output {
-                Output::Send { to, packet } => self.parts.links.send(&to, &packet),
+                Output::Send { to, mut packet, minor } => {
+                    self.parts.links.send(&to, &mut packet, minor);
+                }
                 Output::Write { write, stored } => {
                     mark(format_args!("write {write} begins"));
                     self.parts.writer.write(write, stored);
                 }
-                Output::Run(operation) => self.parts.executor.run(*operation),
-                Output::Cancel { op } => self.parts.executor.cancel(op),
+                Output::Run(operation) => self.parts.processes.run(operation),
+                Output::Cancel { op } => self.parts.processes.cancel(op),
                 Output::Unwatch { group, resource } => {
                     self.parts.watches.forget(&group, &resource);
                 }
-                Output::Fence { request, target, device } => {
-                    self.parts.fencing.fence(request, target, device);
+                Output::Fence { request, target, device, order } => {
+                    self.parts.processes.fence(request, target, device, order);
                 }
-                Output::CancelFence { request } => self.parts.fencing.cancel(request),
+                Output::Acted { target, device, took } => {
+                    self.parts.processes.acted(target, device, took);
+                }
+                Output::CancelFence { request } => self.parts.processes.cancel_fence(request),
                 Output::Ping { address } => self.ping(address),
                 Output::Reply { request, outcome } => {
                     self.questions.answer(request, Reply::Outcome(outcome));
                 }
-                Output::Status { request, status } => {
+                Output::Status { request, mut status } => {
+                    status.warnings.extend(self.parts.links.troubles(clock::now()));
                     self.questions.answer(request, Reply::Status(status));
                 }
                 Output::Event(event) => self.record(event),
                 Output::Configured { cluster, text } => self.configured(&cluster, text)?,
-                Output::Watchdog(duty) => self.parts.watchdog.carry_out(duty),
+                Output::Watchdog(duty) => self.parts.watchdog.do_duty(duty),
+                Output::ChangeKeys { from, change } => self.parts.files.change_keys(from, change),
                 Output::Halt { reason, failed } => return self.halted(reason, failed),
             }
         }
-        Ok(Flow::Go)
+        Ok(if self.called_otherwise { Flow::End } else { Flow::Go })
     }
 
     fn ping(&self, address: String) {
@@ -76,13 +85,25 @@ impl Daemon {
     fn configured(&mut self, cluster: &Arc<Cluster>, text: Arc<str>) -> Result<(), String> {
         let now = clock::now();
         self.parts.links.configure(now, cluster)?;
+        self.parts.links.keep_text(&text);
         // A configuration that does not name this node (it is to join, or was removed).
         self.parts.links.bind_unconfigured(now, &self.unconfigured);
         let own = cluster.node(&self.id);
+        // It runs nothing yet and has no vote: it begins anew under the name that it has there.
+        let name = self.joins_as.as_ref().filter(|_| own.is_none());
+        if let Some(name) = name.and_then(|own_name| own_name.in_cluster(cluster)) {
+            let text = format!(
+                "cluster {} calls this node {name}, and so does it itself from now on",
+                cluster.name
+            );
+            self.record(Event::info("renamed", text));
+            self.called_otherwise = true;
+        }
         let device = own.and_then(|node| node.watchdog.as_deref());
         self.parts.watchdog.configure(device);
-        self.parts.fencing.configure(&self.id, cluster);
-        *self.parts.shared.operators.borrow_mut() = Arc::from(cluster.operators.clone());
+        self.parts.processes.configure(&self.id, cluster);
+        self.stale.configure(&self.id, cluster);
+        *self.parts.shared.users.borrow_mut() = Rc::new(Users::of(cluster));
         self.parts.files.in_force(&text);
         self.config = Some(text);
         systemd::status(&format!("node {} of cluster {}", self.id, cluster.name));

@@ -6,15 +6,18 @@
 
 use crate::bans::OwnBans;
 use crate::clock;
+use crate::configuration::ReadAhead;
 use crate::control::Shared;
 use crate::duties::Flow;
 use crate::events::EventLog;
-use crate::executor::{Executor, Reaper, Surroundings};
-use crate::fencing::Fencing;
 use crate::files::Files;
 use crate::happening::{Happening, Tell};
 use crate::links::{Links, Unconfigured};
+use crate::maintenance::MaintenanceNote;
+use crate::own_name::OwnName;
+use crate::processes::Processes;
 use crate::questions::Questions;
+use crate::stale::StalePrimaries;
 use crate::store::Writer;
 use crate::systemd::{self, ServiceWatchdog};
 use crate::timer::Timer;
@@ -27,15 +30,18 @@ use crm_core::operation::{Action, OpOutcome};
 use crm_core::time::{Span, Time};
 use crm_core::{Input, Node, Shutdown};
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::mpsc::UnboundedReceiver;
 
-/// Happenings taken in one turn.
-const BATCH: usize = 64;
-/// Between two sweeps of cgroups whose services ended.
-const SWEEP: Span = Span::secs(60);
+/// How long happenings are taken before links and timers have their turn.
+const BATCH: Span = Span::millis(5);
+/// After a turn of this length the next one most often follows at once.
+const BUSY: Span = Span::millis(1);
+/// Minor version of the protocol with which nodes began to tell each other the history.
+const HISTORY_SINCE: u8 = 3;
 /// A core that was told to keep everything halts at once; if not, the shell ends anyway.
 const KEEP_PATIENCE: Span = Span::secs(5);
 /// A core that leaves has its own limit (the longest stop and some); this is above every one.
@@ -47,16 +53,14 @@ pub(crate) struct Parts {
     pub(crate) links: Links,
     pub(crate) writer: Writer,
     pub(crate) files: Files,
-    pub(crate) executor: Executor,
-    pub(crate) fencing: Fencing,
+    pub(crate) processes: Processes,
     pub(crate) watches: Watches,
     pub(crate) watchdog: Watchdog,
-    pub(crate) reaper: Reaper,
     pub(crate) bans: OwnBans,
+    pub(crate) maintenance: MaintenanceNote,
     pub(crate) shared: Rc<Shared>,
     pub(crate) events: Rc<RefCell<EventLog>>,
     pub(crate) tell: Tell,
-    pub(crate) surroundings: Rc<Surroundings>,
 }
 
 /// The core and everything around it.
@@ -68,20 +72,27 @@ pub(crate) struct Daemon {
     pub(crate) unconfigured: Unconfigured,
     pub(crate) started: Time,
     pub(crate) questions: Questions,
+    pub(crate) read_ahead: ReadAhead,
+    pub(crate) stale: StalePrimaries,
     /// In force.
     pub(crate) config: Option<Arc<str>>,
     pub(crate) ends_by: Option<Time>,
     /// How it was last told to end.
     pub(crate) asked: Option<Shutdown>,
+    /// Of a daemon that knew no cluster when it started: what the cluster may call it otherwise.
+    pub(crate) joins_as: Option<OwnName>,
+    /// The cluster does: this run ends, and the next one has that name.
+    pub(crate) called_otherwise: bool,
     /// Why the last question to the tie-break address could not be asked.
     pub(crate) ping_problem: Rc<RefCell<Option<String>>>,
+    /// What the other nodes have shown to speak, as it was last written down.
+    versions: BTreeMap<NodeId, u8>,
     service_watchdog: ServiceWatchdog,
-    next_sweep: Time,
+    pub(crate) longest_turn: Span,
 }
 
 /// Signals and what they mean.
 struct Signals {
-    child: Signal,
     leave: [Signal; 2],
     keep: [Signal; 2],
 }
@@ -89,7 +100,6 @@ struct Signals {
 impl Signals {
     fn new() -> std::io::Result<Signals> {
         Ok(Signals {
-            child: signal(SignalKind::child())?,
             leave: [signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?],
             keep: [signal(SignalKind::hangup())?, signal(SignalKind::user_defined1())?],
         })
@@ -112,6 +122,7 @@ impl Daemon {
         unconfigured: Unconfigured,
     ) -> Daemon {
         let started = clock::now();
+        let versions = node.versions().clone();
         Daemon {
             node,
             id,
@@ -120,12 +131,17 @@ impl Daemon {
             unconfigured,
             started,
             questions: Questions::default(),
+            read_ahead: ReadAhead::default(),
+            stale: StalePrimaries::default(),
             config: None,
             ends_by: None,
             asked: None,
+            joins_as: None,
+            called_otherwise: false,
             ping_problem: Rc::default(),
+            versions,
             service_watchdog: ServiceWatchdog::new(),
-            next_sweep: started + SWEEP,
+            longest_turn: Span::ZERO,
         }
     }
 
@@ -147,26 +163,50 @@ impl Daemon {
         if self.input(Input::Wake)? == Flow::End {
             return Ok(());
         }
+        let mut woke = clock::now();
         loop {
             if self.do_what_is_due()? == Flow::End {
                 return Ok(());
             }
             timer.arm(self.next_due()).map_err(|error| format!("the timer failed: {error}"))?;
-            let flow = tokio::select! {
-                () = timer.due() => Flow::Go,
-                Some(happening) = inbox.recv() => self.take_batch(happening, &mut inbox)?,
-                () = self.parts.links.readable() => self.take_packets()?,
-                _ = signals.child.recv() => {
-                    self.parts.reaper.reap();
-                    Flow::Go
+            let took = clock::now().since(woke);
+            self.note_turn(took);
+            if took >= BUSY {
+                // Another daemon of this priority on this processor would wait for a whole time slice, 100 ms.
+                std::thread::yield_now();
+            }
+            if !inbox.is_empty() {
+                // The loop will not sleep, and clients, watches and signals need their turn.
+                tokio::task::yield_now().await;
+            }
+            let mut first = None;
+            let asked = tokio::select! {
+                () = self.parts.links.readable() => None,
+                () = timer.due() => None,
+                Some(happening) = inbox.recv() => {
+                    first = Some(happening);
+                    None
                 }
-                () = either(&mut signals.leave) => self.end(Shutdown::Leave, "a signal")?,
-                () = either(&mut signals.keep) => self.end(Shutdown::Keep, "a signal")?,
+                () = either(&mut signals.leave) => Some(Shutdown::Leave),
+                () = either(&mut signals.keep) => Some(Shutdown::Keep),
             };
-            if flow == Flow::End {
+            woke = clock::now();
+            let ended = asked.map_or(Ok(Flow::Go), |how| self.end(how, "a signal"))? == Flow::End
+                // Whatever woke it: nobody's flood keeps the others waiting.
+                || self.take_packets()? == Flow::End
+                || self.take_batch(first, &mut inbox)? == Flow::End;
+            if ended {
                 return Ok(());
             }
         }
+    }
+
+    /// What a peer may have waited for an answer, beside its way.
+    fn note_turn(&mut self, took: Span) {
+        if took >= BATCH * 2 {
+            mark(format_args!("a turn of the event loop took {took}"));
+        }
+        self.longest_turn = self.longest_turn.max(took);
     }
 
     /// Timers: the core's and the shell's.
@@ -176,17 +216,23 @@ impl Daemon {
         if self.parts.links.deadline().is_some_and(|due| due <= now) {
             self.parts.links.bind_missing(now);
         }
-        if now >= self.next_sweep {
-            self.next_sweep = now + SWEEP;
-            if let Some(cgroups) = &self.parts.surroundings.cgroups {
-                cgroups.sweep();
-            }
+        self.parts.processes.look(now)?;
+        if *self.node.versions() != self.versions {
+            self.versions.clone_from(self.node.versions());
+            self.parts.files.versions(&self.versions);
         }
         let (node, id) = (&self.node, &self.id);
         self.parts.bans.look(now, || {
             let groups = node.status(now).groups.into_iter();
             groups.filter(|group| group.bans.contains_key(id)).map(|group| group.id).collect()
         });
+        for hook in self.stale.look(now, id, || node.status(now)) {
+            self.parts.processes.run_hook(Box::new(hook));
+        }
+        for trouble in self.parts.links.new_troubles(now) {
+            self.record(Event::warning("not-heard", trouble));
+        }
+        self.parts.maintenance.follow(self.node.maintenance_seen());
         self.questions.expire(now, &self.node);
         if self.ends_by.is_some_and(|limit| now >= limit) {
             return Err("the core did not end in time; ended without it".to_owned());
@@ -205,28 +251,25 @@ impl Daemon {
             self.questions.deadline(),
             self.ends_by,
         ];
-        let own = self.next_sweep.min(self.parts.bans.deadline());
+        let own = self.parts.processes.deadline().min(self.parts.bans.deadline());
         deadlines.into_iter().flatten().fold(own, Time::min)
     }
 
     fn take_batch(
         &mut self,
-        first: Happening,
+        first: Option<Happening>,
         inbox: &mut UnboundedReceiver<Happening>,
     ) -> Result<Flow, String> {
-        let mut next = Some(first);
-        for _ in 0..BATCH {
-            let Some(happening) = next else { break };
+        let begun = clock::now();
+        let mut next = first.or_else(|| inbox.try_recv().ok());
+        while let Some(happening) = next {
             if self.take(happening)? == Flow::End {
                 return Ok(Flow::End);
             }
-            next = inbox.try_recv().ok();
+            let is_over = clock::now().since(begun) >= BATCH;
+            next = if is_over { None } else { inbox.try_recv().ok() };
         }
-        // The last one was taken from the queue already.
-        match next {
-            Some(happening) => self.take(happening),
-            None => Ok(Flow::Go),
-        }
+        Ok(Flow::Go)
     }
 
     fn take(&mut self, happening: Happening) -> Result<Flow, String> {
@@ -263,17 +306,38 @@ impl Daemon {
                 };
                 self.record(event);
             }
+            Happening::Letter((to, payload)) => self.send_letter(to, &payload),
             Happening::Question(question) => return self.question(question),
         }
         Ok(Flow::Go)
     }
 
+    /// To those who understand it.
+    fn send_letter(&mut self, to: Option<NodeId>, payload: &[u8]) {
+        let shown = self.node.versions().iter();
+        let newer = shown.filter(|(_, minor)| **minor >= HISTORY_SINCE).map(|(node, _)| node);
+        for node in newer.filter(|node| to.as_ref().is_none_or(|to| to == *node)) {
+            self.parts.links.send_letter(node, payload);
+        }
+    }
+
     fn take_packets(&mut self) -> Result<Flow, String> {
         let now = clock::now();
-        for input in self.parts.links.receive(now) {
-            if self.input(input)? == Flow::End {
+        self.parts.links.knows(self.node.stamp());
+        for (input, origin) in self.parts.links.receive(now) {
+            if self.read_ahead.takes(&input, &self.parts.tell) {
+                continue;
+            }
+            self.node.handle(clock::now(), input);
+            self.parts.links.judged(origin, self.node.accepted());
+            let flow = self.do_duties()?;
+            self.parts.links.answered();
+            if flow == Flow::End {
                 return Ok(Flow::End);
             }
+        }
+        for (from, payload) in self.parts.links.take_letters() {
+            self.parts.files.letter(from, payload);
         }
         Ok(Flow::Go)
     }
@@ -295,7 +359,7 @@ impl Daemon {
     /// One input, and everything that follows from it.
     pub(crate) fn input(&mut self, input: Input) -> Result<Flow, String> {
         self.node.handle(clock::now(), input);
-        self.carry_out()
+        self.do_duties()
     }
 
     pub(crate) fn record(&self, event: Event) {

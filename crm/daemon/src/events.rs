@@ -1,46 +1,85 @@
 //! The last events of this run of the daemon, each one line in the log.
 
 use crate::clock;
+use crate::files::Files;
+use crate::scribe::Scribe;
 use crm_api::StampedEvent;
-use crm_core::event::{Event, Severity};
+use crm_core::event::Event;
+use std::borrow::Cow;
 use std::collections::VecDeque;
-use tokio::sync::broadcast;
+use std::io::{BufRead, Read};
+use std::time::Duration;
+use tokio::sync::{broadcast, oneshot};
 
 /// How many are kept at most,
 const KEPT: usize = 2000;
-/// and how many bytes of them. Each is one allocation, so that the history of a daemon that runs
-/// for months has one size and leaves no holes between others' memory.
+/// and how many bytes of them. They share one allocation, so the daemon's memory does not depend on how long they are.
 const KEPT_BYTES: usize = 384 * 1024;
 /// How many a listener may lag behind before it misses some.
 const LISTENER_LAG: usize = 512;
+/// Events before the history can be written.
+const EARLY_MAX: usize = 100;
 /// Longest text, in bytes.
 const TEXT_BYTES_MAX: usize = 4096;
 
 /// The ring, and who listens.
 #[derive(Debug)]
 pub(crate) struct EventLog {
-    /// Each as JSON; the newest has `number`, the others count down from it.
-    kept: VecDeque<Box<str>>,
-    kept_bytes: usize,
+    /// Lines of JSON; the newest has `number`, the others count down from it.
+    kept: VecDeque<u8>,
+    lines: usize,
     number: u64,
     listeners: broadcast::Sender<StampedEvent>,
+    scribe: Scribe,
+    /// Writes the history.
+    files: Option<Files>,
+    /// What was said before that thread was there.
+    early: Vec<(Duration, Event)>,
 }
 
 impl EventLog {
     pub(crate) fn new() -> EventLog {
         let (listeners, _) = broadcast::channel(LISTENER_LAG);
-        EventLog { kept: VecDeque::new(), kept_bytes: 0, number: 0, listeners }
+        let (files, early) = (None, Vec::new());
+        EventLog {
+            kept: VecDeque::with_capacity(KEPT_BYTES),
+            lines: 0,
+            number: 0,
+            listeners,
+            scribe: Scribe::start(),
+            files,
+            early,
+        }
+    }
+
+    /// From now on, and from the start on, everything goes into the history too.
+    pub(crate) fn keep_with(&mut self, files: Files) {
+        for (at, event) in self.early.drain(..) {
+            files.said(at, event);
+        }
+        self.files = Some(files);
     }
 
     /// Logs, keeps and tells.
     pub(crate) fn record(&mut self, mut event: Event) {
+        // Other nodes, agents and operators have a say in these texts.
+        if let Cow::Owned(text) = crm_text::printable(&event.text) {
+            event.text = text;
+        }
         if event.text.len() > TEXT_BYTES_MAX {
             let end = event.text.floor_char_boundary(TEXT_BYTES_MAX);
             event.text.truncate(end);
         }
-        log(&event);
+        self.scribe.write(&event);
         self.number += 1;
-        let stamped = StampedEvent { number: self.number, time: clock::wall_text(), event };
+        let at = clock::wall();
+        match &self.files {
+            Some(files) => files.said(at, event.clone()),
+            None if self.early.len() < EARLY_MAX => self.early.push((at, event.clone())),
+            None => {}
+        }
+        let time = crm_api::rfc3339(at);
+        let stamped = StampedEvent { number: self.number, time, on: None, event };
         self.keep(&stamped);
         // Nobody listens: fine.
         let _ = self.listeners.send(stamped);
@@ -48,40 +87,35 @@ impl EventLog {
 
     fn keep(&mut self, event: &StampedEvent) {
         // Strings, numbers and fixed words only: there is nothing that JSON cannot write.
-        let line = serde_json::to_string(event).unwrap_or_default().into_boxed_str();
-        self.kept_bytes += line.len();
-        self.kept.push_back(line);
-        while self.kept.len() > KEPT || self.kept_bytes > KEPT_BYTES {
-            let Some(oldest) = self.kept.pop_front() else { break };
-            self.kept_bytes -= oldest.len();
+        let mut line = serde_json::to_vec(event).unwrap_or_default();
+        line.push(b'\n');
+        while self.lines >= KEPT || self.kept.len() + line.len() > KEPT_BYTES {
+            let Some(end) = self.kept.iter().position(|byte| *byte == b'\n') else { break };
+            self.kept.drain(..=end);
+            self.lines -= 1;
         }
+        self.kept.extend(line);
+        self.lines += 1;
     }
 
     /// Those after `since` that are kept, and how many are not kept any more.
     pub(crate) fn after(&self, since: Option<u64>) -> (Vec<StampedEvent>, u64) {
         let since = since.unwrap_or(0);
-        let before_kept = self.number - self.kept.len() as u64;
+        let before_kept = self.number - self.lines as u64;
         let skipped = usize::try_from(since.saturating_sub(before_kept)).unwrap_or(usize::MAX);
-        let kept = self.kept.iter().skip(skipped);
-        let events = kept.filter_map(|line| serde_json::from_str(line).ok()).collect();
+        let (older, newer) = self.kept.as_slices();
+        let kept = older.chain(newer).split(b'\n').skip(skipped).flatten();
+        let events = kept.filter_map(|line| serde_json::from_slice(&line).ok()).collect();
         (events, before_kept.saturating_sub(since))
+    }
+
+    /// Answers when the history has all that was said until now.
+    pub(crate) fn flushed(&self) -> Option<oneshot::Receiver<()>> {
+        self.files.as_ref().map(Files::flushed)
     }
 
     pub(crate) fn listen(&self) -> broadcast::Receiver<StampedEvent> {
         self.listeners.subscribe()
-    }
-}
-
-fn log(event: &Event) {
-    let kind = event.kind.as_str();
-    let node = event.node.as_ref().map(|id| id.as_str());
-    let group = event.group.as_ref().map(|id| id.as_str());
-    let resource = event.resource.as_ref().map(|id| id.as_str());
-    let text = event.text.as_str();
-    match event.severity {
-        Severity::Info => tracing::info!(kind, node, group, resource, "{text}"),
-        Severity::Warning => tracing::warn!(kind, node, group, resource, "{text}"),
-        Severity::Error => tracing::error!(kind, node, group, resource, "{text}"),
     }
 }
 
@@ -112,11 +146,17 @@ mod tests {
         for _ in 0..KEPT {
             log.record(Event::info("test", "x".repeat(TEXT_BYTES_MAX)));
         }
-        assert!(log.kept_bytes <= KEPT_BYTES);
-        assert_eq!(log.kept_bytes, log.kept.iter().map(|line| line.len()).sum::<usize>());
+        assert_eq!(log.kept.capacity(), EventLog::new().kept.capacity());
         let (events, gone) = log.after(None);
         assert_eq!(events.len() as u64 + gone, KEPT as u64);
         assert!(events.len() > 80);
+    }
+
+    #[test]
+    fn no_text_steers_a_terminal_or_makes_a_line_of_its_own() {
+        let mut log = EventLog::new();
+        log.record(Event::info("test", "a\nerror: \u{1b}[2Jb"));
+        assert_eq!(log.after(None).0[0].event.text, "a error:  [2Jb");
     }
 
     #[test]

@@ -6,6 +6,7 @@ use crm_core::id::{NodeId, StoreId};
 use crm_core::record::{Record, Stored};
 use std::fs;
 use std::io;
+use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
 /// Largest configuration that is read, in bytes.
@@ -92,18 +93,27 @@ fn remember_applied_on<D: Disk>(disk: &D, state: &Path, text: &str) -> io::Resul
 
 pub(crate) fn read_limited(file: &Path) -> Result<String, String> {
     use io::Read;
-    let mut text = String::new();
+    let mut bytes = Vec::new();
     fs::File::open(file)
-        .and_then(|opened| opened.take(CONFIG_BYTES_MAX + 1).read_to_string(&mut text))
+        .and_then(|opened| opened.take(CONFIG_BYTES_MAX + 1).read_to_end(&mut bytes))
         .map_err(|error| format!("{} cannot be read: {error}", file.display()))?;
-    if text.len() as u64 > CONFIG_BYTES_MAX {
+    if bytes.len() as u64 > CONFIG_BYTES_MAX {
         return Err(format!("{} is larger than {CONFIG_BYTES_MAX} bytes", file.display()));
     }
-    Ok(text)
+    Ok(crm_text::decode(&bytes))
 }
 
 /// A directory for the daemon's eyes only.
 pub(crate) fn make_directory(path: &Path) -> Result<(), String> {
     make_directories(&SystemDisk, path)
+        .map_err(|error| format!("{} cannot be made: {error}", path.display()))
+}
+
+/// Others reach the socket in it; its own mode decides who.
+pub(crate) fn make_run_directory(path: &Path) -> Result<(), String> {
+    fs::DirBuilder::new()
+        .recursive(true)
+        .mode(0o755)
+        .create(path)
         .map_err(|error| format!("{} cannot be made: {error}", path.display()))
 }

@@ -1,6 +1,7 @@
 //! What the parts of the daemon tell the event loop.
 
 use crate::control::Question;
+use crate::history::Letter;
 use crate::watches::Watch;
 use crm_core::Input;
 use crm_core::event::Event;
@@ -22,6 +23,8 @@ pub(crate) enum Happening {
     Event(Event),
     /// The key file changed and is good.
     Keys(Box<AuthKeys>),
+    /// For other nodes, of the history.
+    Letter(Letter),
     /// Somebody at the control socket wants something.
     Question(Question),
 }

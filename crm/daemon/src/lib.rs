@@ -2,14 +2,16 @@
 //! real world, and holds no policy of the cluster itself.
 //!
 //! Read in this order: [`Options`], `start` (what must be right before the first packet),
-//! `event_loop` (one thread that never blocks), `duties` (what each output does). Disk writes and
-//! file watching have threads of their own, agents and fencing devices are child processes.
+//! `event_loop` (one thread that never blocks), `duties` (what each output does), `processes` (the
+//! thread that calls agents and fencing devices). Disk writes and file watching have threads, too.
 
 // No panic on any input.
 #![cfg_attr(not(test), warn(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 
 mod bans;
 mod clock;
+mod configuration;
+mod contact;
 mod control;
 mod draft;
 mod duties;
@@ -22,15 +24,23 @@ mod founding;
 #[cfg(fuzzing)]
 pub mod fuzzing;
 mod happening;
+mod history;
 mod keys;
 mod links;
 mod lock;
 mod logging;
+mod maintenance;
 mod options;
+mod own_name;
 mod ping;
+mod processes;
 mod questions;
 mod random;
 mod realtime;
+mod rotation;
+mod scribe;
+mod services;
+mod stale;
 mod start;
 mod store;
 mod sys;
@@ -43,10 +53,14 @@ mod watchdog;
 mod watches;
 mod witness;
 
+pub use contact::{ContactTried, find_contact, try_contact};
 pub use founding::{found, note_contact};
-pub use keys::keep_keys;
+pub use keys::{keep_keys, load as load_keys};
 pub use options::{LogKind, Options};
+pub use own_name::OwnName;
 pub use store::replace_file;
+pub use sys::utc_offset;
+pub use watchdog::unfit as unfit_watchdog;
 pub use witness::{WitnessOptions, check_files as check_witness_files, serve as serve_witness};
 
 use clap::Parser;
@@ -76,7 +90,7 @@ pub fn main_from_args(args: Vec<OsString>) -> ExitCode {
 /// daemon calls its own program.
 pub fn agent_from_args(args: &[OsString]) -> Option<ExitCode> {
     let name = Path::new(args.first()?).file_name()?;
-    if name != executor::AGENT_NAME {
+    if name != executor::AGENT_NAME && !crm_agents::ocf::TOOLS.iter().any(|tool| name == *tool) {
         return None;
     }
     let code = crm_agents::main_from_args(args.to_vec());
@@ -93,6 +107,7 @@ pub fn run(options: &Options) -> ExitCode {
         eprintln!("crmd: {problem}");
         return ExitCode::from(1);
     }
+    sys::keep_memory_private();
     match start::start(options) {
         Ok(Some(Shutdown::Keep)) => ExitCode::from(KEPT),
         Ok(_) => ExitCode::SUCCESS,

@@ -2,7 +2,8 @@
 
 use crate::options::LogKind;
 use std::io::IsTerminal;
-use tracing_subscriber::EnvFilter;
+use tracing::Level;
+use tracing_subscriber::filter::Targets;
 use tracing_subscriber::prelude::*;
 
 /// Installs the subscriber and the panic hook. `CRM_LOG_FILTER` takes a filter such as
@@ -13,8 +14,10 @@ use tracing_subscriber::prelude::*;
 pub(crate) fn install(kind: Option<LogKind>) -> Result<(), String> {
     let under_journal = std::env::var_os("JOURNAL_STREAM").is_some();
     let kind = kind.unwrap_or(if under_journal { LogKind::Journal } else { LogKind::Text });
-    let filter = EnvFilter::try_from_env("CRM_LOG_FILTER")
-        .unwrap_or_else(|_| EnvFilter::new("info,netlink_proto=error"));
+    let filter =
+        std::env::var("CRM_LOG_FILTER").ok().and_then(|text| text.parse().ok()).unwrap_or_else(
+            || Targets::new().with_default(Level::INFO).with_target("netlink_proto", Level::ERROR),
+        );
     let registry = tracing_subscriber::registry().with(filter);
     let colour = std::io::stderr().is_terminal();
     let text = || {

@@ -1,7 +1,6 @@
 //! Command line and environment of `crmd`, and the files that follow from them.
 
 use clap::{Parser, ValueEnum};
-use crm_core::id::{NodeId, is_valid_name};
 use std::path::PathBuf;
 
 /// The cluster daemon. Several nodes can run on one machine with their own directories.
@@ -20,7 +19,7 @@ pub struct Options {
     /// The control socket [default: crm.sock in the run directory]
     #[arg(long, env = "CRM_SOCKET", value_name = "PATH")]
     pub socket: Option<PathBuf>,
-    /// Name of this node in cluster.yaml [default: the host name up to its first dot]
+    /// Name of this node in cluster.yaml [default: the node that has this host name]
     #[arg(long, env = "CRM_NODE", value_name = "NAME")]
     pub node: Option<String>,
     /// UDP port until the configuration names one
@@ -58,29 +57,6 @@ pub enum LogKind {
 }
 
 impl Options {
-    /// The name of this node.
-    ///
-    /// # Errors
-    /// One line if there is none, or if it cannot name a node.
-    pub fn node_id(&self) -> Result<NodeId, String> {
-        let name = match &self.node {
-            Some(name) => name.clone(),
-            None => {
-                let host = nix::unistd::gethostname()
-                    .map_err(|error| format!("the host name cannot be read: {error}"))?;
-                let host = host.to_string_lossy().into_owned();
-                host.split('.').next().unwrap_or_default().to_owned()
-            }
-        };
-        if !is_valid_name(&name) {
-            return Err(format!(
-                "{name:?} cannot name a node: expected 1 to 63 of A-Z a-z 0-9 . _ - with a letter \
-                 or digit first; name it with --node"
-            ));
-        }
-        Ok(NodeId::new(&name))
-    }
-
     #[must_use]
     pub fn socket(&self) -> PathBuf {
         self.socket.clone().unwrap_or_else(|| self.run.join("crm.sock"))
@@ -92,6 +68,11 @@ impl Options {
     #[must_use]
     pub fn authkeys(&self) -> PathBuf {
         self.config_dir.join("authkeys")
+    }
+    /// The key that the nodes share with the witness alone.
+    #[must_use]
+    pub fn witness_keys(&self) -> PathBuf {
+        self.config_dir.join("witness.authkeys")
     }
     /// Written before each agent call and removed after it (H15).
     #[must_use]
@@ -108,13 +89,6 @@ impl Options {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_name_that_cannot_be_a_node_is_refused_with_the_way_out() {
-        let options = Options::parse_from(["crmd", "--node", "a b"]);
-        let error = options.node_id().expect_err("refused");
-        assert!(error.contains("--node"), "{error}");
-    }
 
     #[test]
     fn the_socket_lies_in_the_run_directory_unless_named() {

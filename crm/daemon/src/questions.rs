@@ -4,7 +4,7 @@ use crate::clock;
 use crate::control::Question;
 use crate::duties::Flow;
 use crate::event_loop::Daemon;
-use crate::happening::Happening;
+use crate::rotation::Whose;
 use crm_api::{ConfigReport, Problem, Refusal, Reply, Request, VersionReport};
 use crm_core::event::Event;
 use crm_core::id::RequestId;
@@ -82,7 +82,11 @@ impl Daemon {
                 let text = format!("{who}: {}", crate::control::describe(&command));
                 self.record(Event::info("operator", text));
                 let request = self.questions.add(answer, COMMAND_PATIENCE, false);
-                return self.input(Input::Operator { request, command: *command });
+                let input = Input::Operator { request, command: *command };
+                if self.read_ahead.takes(&input, &self.parts.tell) {
+                    return Ok(Flow::Go);
+                }
+                return self.input(input);
             }
             Request::Keep | Request::Leave => {
                 let _ = answer.send(Reply::Ending);
@@ -90,18 +94,25 @@ impl Daemon {
                 let how = if keep { Shutdown::Keep } else { Shutdown::Leave };
                 return self.end(how, &who);
             }
+            Request::RotateKeys { to, witness } => {
+                let whose = if witness { Whose::Witness } else { Whose::Nodes };
+                let reply = match self.rotate_keys(&who, whose, to) {
+                    Ok(report) => Reply::Rotation(report),
+                    Err(refused) => Reply::Outcome(refused),
+                };
+                let _ = answer.send(reply);
+                return self.do_duties();
+            }
             Request::Links => Reply::Links(self.parts.links.report(&self.node.refused())),
-            Request::Devices => Reply::Devices(self.parts.fencing.report()),
+            Request::Devices => {
+                self.parts.processes.devices(answer);
+                return Ok(Flow::Go);
+            }
             Request::FenceDrill { node, on } => {
                 let power = if on { ", and switches it on" } else { "" };
                 let text = format!("{who}: tries the fencing devices of node {node}{power}");
                 self.record(Event::info("operator", text));
-                let tell = self.parts.tell.clone();
-                // The report is made by the loop, which has the devices.
-                self.parts.fencing.drill(node, on, move || {
-                    let request = Request::Devices;
-                    tell.tell(Happening::Question(Question { request, who, answer }));
-                });
+                self.parts.processes.drill(node, on, answer);
                 return Ok(Flow::Go);
             }
             Request::Config => Reply::Config(ConfigReport {
@@ -117,7 +128,18 @@ impl Daemon {
                 hint: "`crm status` shows how this node sees its witness".to_owned(),
             }),
             // The connection answers this one itself.
-            Request::Events { .. } => Reply::End,
+            Request::Events { .. } | Request::History { .. } => Reply::End,
+            Request::Alerted { text, failed } => {
+                self.record(match failed {
+                    false => Event::info("alerted", text),
+                    true => Event::warning("alert-failed", text),
+                });
+                Reply::End
+            }
+            Request::DownSince => Reply::DownSince(self.parts.shared.history.down_since()),
+            Request::Background => {
+                Reply::Background(self.parts.shared.history.background().clone())
+            }
             Request::Version => Reply::Version(VersionReport {
                 version: env!("CARGO_PKG_VERSION").to_owned(),
                 node: self.id.clone(),
@@ -125,6 +147,7 @@ impl Daemon {
                 pid: std::process::id(),
                 uptime_secs: clock::now().since(self.started).as_micros() / 1_000_000,
                 heap_bytes: crate::sys::heap_in_use(),
+                longest_turn_us: Some(self.longest_turn.as_micros()),
             }),
         };
         let _ = answer.send(reply);

@@ -8,8 +8,13 @@ use ring::rand::{SecureRandom, SystemRandom};
 /// The kernel has none to give: nothing may be started then.
 pub(crate) fn bits() -> Result<u128, String> {
     let mut bytes = [0u8; 16];
-    SystemRandom::new()
-        .fill(&mut bytes)
-        .map_err(|_| "the kernel gives no random numbers".to_owned())?;
+    fill(&mut bytes)?;
     Ok(u128::from_le_bytes(bytes))
+}
+
+/// # Errors
+/// As [`bits`].
+pub(crate) fn fill(bytes: &mut [u8]) -> Result<(), String> {
+    let random = SystemRandom::new();
+    random.fill(bytes).map_err(|_| "the kernel gives no random numbers".to_owned())
 }

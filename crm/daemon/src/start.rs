@@ -6,31 +6,29 @@ use crate::control::{Control, Shared};
 use crate::draft::Draft;
 use crate::event_loop::{Daemon, Parts};
 use crate::events::EventLog;
-use crate::executor::{
-    self, Awaited, CgroupParent, Executor, Held, Journal, Places, Reaper, Surroundings,
-};
-use crate::fencing::Fencing;
 use crate::files::Files;
-use crate::founding::{contact_file, make_directory};
+use crate::founding::{contact_file, make_directory, make_run_directory, read_limited};
 use crate::happening::{Happening, Tell};
+use crate::history::History;
 use crate::keys::{self, KeyFile};
 use crate::links::{Links, Unconfigured, parse_address};
-use crate::store::{Store, Writer};
+use crate::maintenance::MaintenanceNote;
+use crate::own_name::OwnName;
+use crate::processes::Processes;
+use crate::store::{Store, Writer, versions};
 use crate::watchdog::Watchdog;
 use crate::watches::Watches;
 use crate::{Options, clock, lock, random, realtime, systemd};
 use crm_core::id::{Incarnation, NodeId, StoreId};
+use crm_core::model::Cluster;
 use crm_core::record::Stored;
 use crm_core::{Node, Shutdown, Start};
 use nix::fcntl::Flock;
-use nix::unistd::Uid;
-use std::cell::{Cell, RefCell};
-use std::fs::{DirBuilder, File};
+use std::cell::RefCell;
+use std::fs::File;
 use std::net::SocketAddr;
-use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
 use std::rc::Rc;
-use std::sync::Arc;
 use tokio::sync::mpsc::UnboundedReceiver;
 
 /// Stack of the few threads that look up names; memory may be locked.
@@ -39,12 +37,13 @@ const BLOCKING_THREADS_MAX: usize = 4;
 
 /// What the checks before the start have found.
 struct Checked {
+    own_name: OwnName,
     id: NodeId,
     incarnation: Incarnation,
     keys: crm_wire::AuthKeys,
     key_file: KeyFile,
     stored: Stored,
-    contact: Option<SocketAddr>,
+    contacts: Vec<SocketAddr>,
     first_since_boot: bool,
     /// Real-time priority of the own agents, where it is wanted and permitted.
     priority: Option<i32>,
@@ -58,6 +57,23 @@ struct Checked {
 /// Why the daemon did not start or had to end; with a hint where there is a way out.
 pub(crate) fn start(options: &Options) -> Result<Option<Shutdown>, String> {
     realtime::reserve();
+    loop {
+        match run_once(options)? {
+            Ended::Told(how) => return Ok(how),
+            // It knows the cluster now, and the next run is called as that calls it.
+            Ended::CalledOtherwise => {}
+        }
+    }
+}
+
+/// How a run of the daemon ended.
+enum Ended {
+    Told(Option<Shutdown>),
+    /// It has joined a cluster that has another form of this machine's name.
+    CalledOtherwise,
+}
+
+fn run_once(options: &Options) -> Result<Ended, String> {
     let mut checked = check(options)?;
     if options.realtime {
         checked.priority = realtime::acquire();
@@ -66,6 +82,7 @@ pub(crate) fn start(options: &Options) -> Result<Option<Shutdown>, String> {
         .enable_all()
         .thread_stack_size(BLOCKING_STACK_BYTES)
         .max_blocking_threads(BLOCKING_THREADS_MAX)
+        .on_thread_start(realtime::share)
         .build()
         .map_err(|error| format!("the event loop cannot be made: {error}"))?;
     let local = tokio::task::LocalSet::new();
@@ -76,17 +93,20 @@ pub(crate) fn start(options: &Options) -> Result<Option<Shutdown>, String> {
 }
 
 fn check(options: &Options) -> Result<Checked, String> {
-    let id = options.node_id()?;
+    let own_name = OwnName::new(options.node.as_deref())?;
     make_directory(&options.state)?;
     make_run_directory(&options.run)?;
     let lock = lock(&options.state)?;
     // The settling that follows may take minutes.
-    let key_file = KeyFile::new(options.authkeys());
-    let keys = keys::load(&options.authkeys())?;
+    let key_file = KeyFile::new(options.authkeys(), Some(options.witness_keys()));
+    let (keys, problem) = keys::load_both(&options.authkeys(), &options.witness_keys())?;
+    if let Some(problem) = problem {
+        tracing::error!(kind = "keys-refused", "{}", problem.replace('\n', "; "));
+    }
     let loaded = Store::new(&options.state).load()?;
     let has_record = loaded.as_ref().is_some_and(|stored| stored.record.is_some());
-    let contact = if has_record { None } else { contact(options)? };
-    if !has_record && contact.is_none() {
+    let contacts = if has_record { Vec::new() } else { contacts(options)? };
+    if !has_record && contacts.is_empty() {
         return Err(format!(
             "this node belongs to no cluster: {} holds no record\nhint: `crm init` founds a \
              cluster from {}, `crm join NODE` enters one",
@@ -98,22 +118,34 @@ fn check(options: &Options) -> Result<Checked, String> {
         Some(stored) => stored,
         None => Stored::new(StoreId(random::bits()?)),
     };
+    let id = own_name.node(known_cluster(options, &stored).as_ref())?;
     let incarnation = Incarnation(random::bits()?);
     // The run directory forgets at a boot, and every daemon, of whatever version, makes this one
     // before it starts anything.
     let first_since_boot = is_missing(&options.agent_state_dir());
     make_directory(&options.agent_state_dir())?;
     Ok(Checked {
+        own_name,
         id,
         incarnation,
         keys,
         key_file,
         stored,
-        contact,
+        contacts,
         first_since_boot,
         priority: None,
         lock: Some(lock),
     })
+}
+
+/// Whose names count: the cluster's, else those of the draft that an operator has put here before this node joins.
+fn known_cluster(options: &Options, stored: &Stored) -> Option<Cluster> {
+    let draft = || read_limited(&options.cluster_file()).ok();
+    let text = match &stored.record {
+        Some(record) => record.config.text.to_string(),
+        None => draft()?,
+    };
+    crm_config::parse_for_core(&text).ok()
 }
 
 /// For certain; what cannot be looked at may be there.
@@ -125,74 +157,42 @@ fn watchdog_marker(options: &Options) -> std::path::PathBuf {
     options.run.join("watchdog-armed")
 }
 
-/// Others reach the socket in it; its own mode decides who.
-fn make_run_directory(path: &Path) -> Result<(), String> {
-    DirBuilder::new()
-        .recursive(true)
-        .mode(0o755)
-        .create(path)
-        .map_err(|error| format!("{} cannot be made: {error}", path.display()))
-}
-
 /// Two daemons on one store would vote twice.
 fn lock(state: &Path) -> Result<Flock<File>, String> {
     let hint = "one daemon a node; `systemctl status crmd` shows it";
     lock::hold(&state.join("lock"), "another daemon", hint)
 }
 
-/// From the command line, else from the note that `crm join` left.
-fn contact(options: &Options) -> Result<Option<SocketAddr>, String> {
+/// From the command line, else from the note that `crm join` left. A member may have several addresses.
+fn contacts(options: &Options) -> Result<Vec<SocketAddr>, String> {
     let text = match &options.contact {
         Some(text) => text.clone(),
         None => match std::fs::read_to_string(contact_file(&options.state)) {
             Ok(text) => text,
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(Vec::new()),
             Err(error) => {
                 return Err(format!("{}: {error}", contact_file(&options.state).display()));
             }
         },
     };
-    parse_address(text.trim(), options.port).map(Some)
+    text.split_whitespace().map(|address| parse_address(address, options.port)).collect()
 }
 
-async fn serve(options: &Options, mut checked: Checked) -> Result<Option<Shutdown>, String> {
+async fn serve(options: &Options, mut checked: Checked) -> Result<Ended, String> {
     let (tell, inbox) = Tell::channel();
     let events = Rc::new(RefCell::new(EventLog::new()));
-    let awaited = Awaited::default();
-    let reaper = Reaper::adopt_orphans(awaited.clone())
-        .map_err(|error| format!("orphans cannot be adopted: {error}"))?;
-    let shared = Rc::new(Shared {
-        tell: tell.clone(),
-        events: events.clone(),
-        operators: RefCell::new(Arc::from([])),
-        own_uid: Uid::effective(),
-        connections: Cell::new(0),
-        followers: Cell::new(0),
-    });
-    let prefix = crm_core::digest::digest(options.run.as_os_str().as_encoded_bytes());
-    let surroundings = Rc::new(Surroundings {
-        places: Places::new(options, checked.id.as_str()),
-        journal: Journal::open(&options.journal_dir())
-            .map_err(|error| format!("{}: {error}", options.journal_dir().display()))?,
-        cgroups: CgroupParent::find_in_time(&format!("crm-{prefix}")).await,
-        awaited,
-        held: Held::default(),
-        priority: checked.priority,
-        run: format!("{:032x}", checked.incarnation.0),
-        tell: tell.clone(),
-    });
+    let shared = Shared::new(tell.clone(), events.clone(), History::new(&options.state));
     let control = Control::serve(&options.socket(), shared.clone())?;
     systemd::ready("settling what was open");
+    let (id, run_of, priority) = (&checked.id, checked.incarnation, checked.priority);
+    let processes = Processes::start(options, id, run_of, priority, tell.clone());
     // Nothing is said of a resource before what was open on it is settled (H15, R17).
-    for event in systemd::fed_until(executor::settle(&surroundings)).await? {
+    let (processes, settled) = systemd::fed_until(processes).await?;
+    for event in settled {
         events.borrow_mut().record(event);
     }
-    let parts = parts(options, &mut checked, tell, &surroundings, reaper, shared, events)?;
+    let parts = parts(options, &mut checked, tell, processes, shared, events)?;
     let ended = run(options, checked, parts, inbox).await;
-    systemd::stopping("ending");
-    if let Some(cgroups) = &surroundings.cgroups {
-        cgroups.sweep();
-    }
     drop(control);
     ended
 }
@@ -201,8 +201,7 @@ fn parts(
     options: &Options,
     checked: &mut Checked,
     tell: Tell,
-    surroundings: &Rc<Surroundings>,
-    reaper: Reaper,
+    processes: Processes,
     shared: Rc<Shared>,
     events: Rc<RefCell<EventLog>>,
 ) -> Result<Parts, String> {
@@ -214,23 +213,25 @@ fn parts(
         &checked.id,
         checked.incarnation,
         checked.keys.clone(),
-        checked.contact,
+        checked.contacts.clone(),
     )?;
+    let of_whom = (checked.id.clone(), shared.history.clone());
+    let files = Files::watch(draft, keys, options.state.clone(), of_whom, tell.clone());
+    let files = files.map_err(no_thread)?;
+    events.borrow_mut().keep_with(files.clone());
     Ok(Parts {
         links,
         writer: Writer::start(Store::new(&options.state), tell.clone(), checked.lock.take())
             .map_err(no_thread)?,
-        files: Files::watch(draft, keys, tell.clone()).map_err(no_thread)?,
-        executor: Executor::new(surroundings.clone()),
-        fencing: Fencing::new(surroundings.clone()),
+        files,
+        processes,
         watches: Watches::new(tell.clone()),
         watchdog: Watchdog::new(tell.clone(), watchdog_marker(options)),
-        reaper,
         bans: OwnBans::new(clock::now(), options.socket()),
+        maintenance: MaintenanceNote::open(&options.run),
         shared,
         events,
         tell,
-        surroundings: surroundings.clone(),
     })
 }
 
@@ -239,11 +240,11 @@ async fn run(
     checked: Checked,
     mut parts: Parts,
     inbox: UnboundedReceiver<Happening>,
-) -> Result<Option<Shutdown>, String> {
+) -> Result<Ended, String> {
     let now = clock::now();
     let unconfigured = Unconfigured { link: options.link.clone(), port: options.port };
     let founded = checked.stored.record.is_some();
-    let node = Node::new(
+    let mut node = Node::new(
         now,
         Start {
             id: checked.id.clone(),
@@ -251,17 +252,28 @@ async fn run(
             seed: random::bits()? as u64,
             joining: !founded,
             first_since_boot: checked.first_since_boot,
+            maintenance_seen: parts.maintenance.noted().filter(|_| !checked.first_since_boot),
             watchdog_left_armed: Watchdog::was_left_armed(&watchdog_marker(options)),
             stored: checked.stored,
-            parse: crm_config::parse_for_core,
+            parse: crate::configuration::parse,
         },
     );
+    node.recall_versions(versions::recall(&options.state));
     if !founded {
         parts.links.bind_unconfigured(now, &unconfigured);
     }
     let mut daemon = Daemon::new(node, checked.id, checked.incarnation, parts, unconfigured);
+    daemon.joins_as = Some(checked.own_name).filter(|_| !founded);
     let ended = daemon.run(inbox).await;
-    ended.map(|()| daemon.asked)
+    systemd::stopping("ending");
+    // Who still waits for an answer is told by this that the daemon ends.
+    drop(daemon.questions);
+    daemon.parts.shared.answered().await;
+    daemon.parts.processes.end().await;
+    ended.map(|()| match daemon.called_otherwise {
+        true => Ended::CalledOtherwise,
+        false => Ended::Told(daemon.asked),
+    })
 }
 
 #[cfg(test)]

@@ -1,7 +1,12 @@
 //! The kernel's watchdog: fed when the core says so, never on opening alone (H16).
 //!
-//! A file in the run directory says that it is armed, and names the device, so that the next daemon knows. A daemon that ends without [`WatchdogDuty::Disarm`] leaves it running: the kernel resets the
-//! machine unless a new daemon earns the right to feed it (AS4).
+//! A file in the run directory says that it is armed, and names the device, so that the next daemon knows. A daemon that
+//! ends without [`WatchdogDuty::Disarm`] leaves it running: the kernel resets the machine unless a new daemon earns the
+//! right to feed it (AS4). A driver that resets nothing, or that stops when its device is closed, is refused ([`driver`]).
+
+mod driver;
+
+pub use driver::unfit;
 
 use crate::happening::Tell;
 use crm_core::event::Event;
@@ -49,7 +54,7 @@ impl Watchdog {
         }
     }
 
-    pub(crate) fn carry_out(&mut self, duty: WatchdogDuty) {
+    pub(crate) fn do_duty(&mut self, duty: WatchdogDuty) {
         match duty {
             WatchdogDuty::Feed { margin } => self.feed(margin),
             WatchdogDuty::Disarm => self.disarm(),
@@ -69,6 +74,13 @@ impl Watchdog {
                     margin
                 );
                 self.tell.event(Event::info("watchdog-armed", text));
+                if driver::cannot_be_disarmed(&path) {
+                    let text = format!(
+                        "{} cannot be disarmed (nowayout): the kernel resets this machine also after a clean stop of crmd. To change that, load its driver with nowayout=0",
+                        path.display()
+                    );
+                    self.tell.event(Event::warning("watchdog-nowayout", text));
+                }
             }),
         };
         match result {
@@ -129,24 +141,35 @@ fn arm(path: &Path, margin: Span, marker: &Path) -> io::Result<File> {
 
 fn open(path: &Path, margin: Span) -> io::Result<File> {
     let device = OpenOptions::new().write(true).open(path)?;
-    let seconds = i32::try_from(margin.as_micros().div_ceil(1_000_000)).unwrap_or(i32::MAX);
-    match crate::sys::watchdog_margin(&device, seconds) {
-        // A longer margin than the others count on would let two nodes run one group (H17).
-        Ok(chosen) if chosen > seconds => {
-            let mut device = device;
-            let _ = device.write_all(b"V");
-            return Err(io::Error::other(format!(
-                "expected a margin of {seconds} s, the driver takes no less than {chosen} s"
-            )));
+    let problem = match refusal(&device, margin) {
+        None => return Ok(device),
+        Some(problem) => problem,
+    };
+    // Opening it started its clock.
+    let mut device = device;
+    let _ = device.write_all(b"V");
+    Err(io::Error::other(problem))
+}
+
+/// Why the others may not count on this device.
+fn refusal(device: &File, margin: Span) -> Option<String> {
+    match crate::sys::watchdog_info(device) {
+        Ok(info) => {
+            if let Some(reason) = driver::misfit(info.options) {
+                return Some(format!("its driver ({}) {reason}", info.identity()));
+            }
         }
-        Ok(_) => {}
-        Err(error) => {
-            let mut device = device;
-            let _ = device.write_all(b"V");
-            return Err(io::Error::other(format!("its margin cannot be set: {error}")));
-        }
+        Err(error) => return Some(format!("it does not say what it can do: {error}")),
     }
-    Ok(device)
+    let seconds = i32::try_from(margin.as_micros().div_ceil(1_000_000)).unwrap_or(i32::MAX);
+    match crate::sys::watchdog_margin(device, seconds) {
+        // A longer margin than the others count on would let two nodes run one group (H17).
+        Ok(chosen) if chosen > seconds => Some(format!(
+            "expected a margin of {seconds} s, the driver takes no less than {chosen} s"
+        )),
+        Ok(_) => None,
+        Err(error) => Some(format!("its margin cannot be set: {error}")),
+    }
 }
 
 #[cfg(test)]
@@ -161,7 +184,7 @@ mod tests {
         let (tell, mut inbox) = Tell::channel();
         let mut watchdog = Watchdog::new(tell, dir.path().join("armed"));
         watchdog.configure(device.to_str());
-        watchdog.carry_out(WatchdogDuty::Disarm);
+        watchdog.do_duty(WatchdogDuty::Disarm);
         assert!(inbox.try_recv().is_err() && !device.exists());
     }
 
@@ -180,14 +203,14 @@ mod tests {
             let mut watchdog = Watchdog::new(tell, marker.clone());
             watchdog.configure(configured);
             // An ordinary file takes no margin; which one was tried is told.
-            watchdog.carry_out(WatchdogDuty::Feed { margin: Span::secs(10) });
+            watchdog.do_duty(WatchdogDuty::Feed { margin: Span::secs(10) });
             let mut told = String::new();
             while let Ok(happening) = inbox.try_recv() {
                 told.push_str(&format!("{happening:?}"));
             }
             assert!(told.contains(&format!("{} cannot be fed", old.display())), "{told}");
             std::fs::write(&old, "").expect("write");
-            watchdog.carry_out(WatchdogDuty::Disarm);
+            watchdog.do_duty(WatchdogDuty::Disarm);
             let written = |file: &Path| std::fs::read_to_string(file).expect("read");
             assert_eq!((written(&old).as_str(), written(&new).as_str()), ("V", ""));
             assert!(!marker.exists());
@@ -208,7 +231,7 @@ mod tests {
         let mut watchdog = Watchdog::new(tell, dir.path().join("armed"));
         watchdog.configure(device.to_str());
         for _ in 0..100 {
-            watchdog.carry_out(WatchdogDuty::Feed { margin: Span::secs(10) });
+            watchdog.do_duty(WatchdogDuty::Feed { margin: Span::secs(10) });
         }
         let mut told = Vec::new();
         while let Ok(happening) = inbox.try_recv() {

@@ -35,6 +35,7 @@ fn a_process_is_kept_running_and_survives_the_daemon() {
     let mut machine = with_groups(machine, &groups);
     machine.start();
     machine.wait_for("the process", running);
+    wait_until("its pid", || machine.agent_pid("p").is_some());
     let first = machine.agent_pid("p").expect("a pid");
     machine.kill();
     assert!(lives(first));
@@ -88,4 +89,40 @@ fn a_mount_that_is_taken_away_is_mounted_again_at_once() {
     assert!(begun.elapsed().as_secs() < 5, "{:?}\n{}", begun.elapsed(), machine.log());
     machine.signal(Signal::SIGTERM);
     assert_eq!(machine.ended().code(), Some(0), "{}", machine.log());
+}
+
+/// The first looks at so many share one call, which must not overlook a process whose note is lost.
+#[test]
+fn i1_among_many_processes_those_that_run_without_a_note_are_found() {
+    const GROUPS: usize = 24;
+    let machine = Machine::bare("alpha");
+    let dir = machine.dir("");
+    let group = |number: usize| {
+        format!(
+            "  g{number}: {{resources: [process: {{command: 'echo $$ > {}/pids/p{number}; exec sleep 1000', shell: true}}]}}\n",
+            dir.display()
+        )
+    };
+    let all_run = |status: &Status| {
+        status.groups.iter().filter(|group| group.phase == GroupPhase::Running).count() == GROUPS
+    };
+    let mut machine = with_groups(machine, &(0..GROUPS).map(group).collect::<String>());
+    machine.start();
+    machine.wait_for("all processes", all_run);
+    wait_until("a pid", || machine.agent_pid("p9").is_some());
+    let ended = machine.agent_pid("p9").expect("a pid");
+    machine.kill();
+    nix::sys::signal::kill(nix::unistd::Pid::from_raw(ended), Signal::SIGKILL).expect("kill");
+    wait_until("its end", || !lives(ended));
+    fs::rename(machine.dir("run/agents"), machine.dir("lost")).expect("the notes");
+    machine.start();
+    machine.wait_for("all processes", all_run);
+    machine.signal(Signal::SIGTERM);
+    assert_eq!(machine.ended().code(), Some(0), "{}", machine.log());
+    assert_eq!(
+        machine.log().matches("was found running here").count(),
+        GROUPS - 1,
+        "{}",
+        machine.log()
+    );
 }

@@ -16,7 +16,12 @@ fn cost(pid: i32) -> (u64, u64, usize) {
     let fields: Vec<&str> =
         stat.rsplit_once(')').map_or(Vec::new(), |(_, rest)| rest.split_whitespace().collect());
     let ticks = |place: usize| fields[place].parse::<u64>().expect("number");
-    let descriptors = fs::read_dir(format!("/proc/{pid}/fd")).expect("fd").count();
+    // An agent's call holds descriptors for a moment. A leaked one is in every count.
+    let counts = (0..20).map(|_| {
+        std::thread::sleep(Duration::from_millis(10));
+        fs::read_dir(format!("/proc/{pid}/fd")).expect("fd").count()
+    });
+    let descriptors = counts.min().expect("a count");
     let resident = resident.trim().trim_end_matches(" kB").parse().expect("number");
     (resident, ticks(11) + ticks(12), descriptors)
 }

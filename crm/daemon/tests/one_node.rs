@@ -75,6 +75,19 @@ fn keep_leaves_everything_running_and_leave_stops_it() {
     assert!(!machine.socket().exists(), "the socket is gone");
 }
 
+/// `crm keep` and `crm leave` say that it ends, though nothing is left to be done before that.
+#[test]
+fn a_daemon_that_is_asked_to_end_answers_first() {
+    let mut machine = Machine::founded("  g: {resources: [ocf:test:none]}");
+    machine.agent("none", "[ $1 = monitor ] && exit 7; exit 0");
+    for _ in 0..3 {
+        machine.start();
+        let reply = machine.client().request(Request::Keep);
+        assert!(matches!(reply, Ok(Reply::Ending)), "{reply:?}");
+        assert_eq!(machine.ended().code(), Some(crm_daemon::KEPT.into()));
+    }
+}
+
 #[test]
 fn a_process_that_dies_is_seen_by_its_watch_long_before_the_next_poll() {
     let machine = service();

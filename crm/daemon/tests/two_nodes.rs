@@ -98,6 +98,72 @@ fn keys_rotate_while_the_nodes_hear_each_other() {
     alpha.wait_for("both online", both_online);
 }
 
+/// Switched on one node, and the copy forgotten: that once had a serving machine shot.
+#[test]
+fn nobody_is_lost_by_a_key_that_only_one_node_has() {
+    let (alpha, beta) = pair();
+    let path = alpha.dir("etc/authkeys");
+    let old = fs::read_to_string(&path).expect("keys");
+    let random = std::array::from_fn(|place| 200 - place as u8);
+    let (id, added) = crm_wire::add_key("authkeys", &old, random).expect("added");
+    let switched = crm_wire::switch_sending("authkeys", &added, id).expect("switched");
+    fs::write(&path, switched.as_bytes()).expect("write");
+    let warns = |status: &Status, text: &str| status.warnings.iter().any(|w| w.contains(text));
+    alpha.wait_for("the warning there", |s| warns(s, "node beta does not have key 2"));
+    beta.wait_for("the warning here", |s| {
+        warns(s, "alpha sends with a key that this node does not have (key 2)")
+    });
+    // A new run has heard nobody yet, and is heard all the same.
+    let mut beta = beta;
+    beta.kill();
+    beta.start();
+    beta.wait_for("both online", both_online);
+    alpha.wait_for("both online", both_online);
+    assert!(!alpha.log().contains("key that this node does not have"), "{}", alpha.log());
+    // The copy that was forgotten.
+    fs::write(beta.dir("etc/authkeys"), switched.as_bytes()).expect("write");
+    let is_told = |s: &Status| s.warnings.iter().any(|warning| warning.contains("key 2"));
+    beta.wait_for("nothing left to say", |s| both_online(s) && !is_told(s));
+    alpha.wait_for("nothing left to say", |s| both_online(s) && !is_told(s));
+}
+
+#[test]
+fn one_request_after_the_other_rotates_the_keys_of_all_nodes() {
+    let (alpha, mut beta) = pair();
+    let read = |machine: &Machine| fs::read_to_string(machine.dir("etc/authkeys")).expect("keys");
+    let old = read(&alpha);
+    let ask =
+        |to| alpha.client().request(Request::RotateKeys { to, witness: false }).expect("answered");
+    // Begun, and never gone on with: the next beginning takes another key.
+    let Reply::Rotation(first) = ask(None) else { panic!("refused") };
+    wait_until("a second key on both", || {
+        [&alpha, &beta].iter().all(|m| read(m).contains("\n2 aead"))
+    });
+    let key = std::cell::Cell::new(None);
+    wait_until("the end of the rotation", || {
+        let reply = ask(key.get());
+        let Reply::Rotation(report) = reply else { panic!("{reply:?}") };
+        key.set(Some(report.key));
+        report.step.is_none()
+    });
+    assert_eq!((first.key, key.get()), (2, Some(3)));
+    let (one, other) = (read(&alpha), read(&beta));
+    assert_eq!(one.lines().last(), other.lines().last());
+    assert!(one.contains("auth 3") && !one.contains("\n1 aead") && !one.contains("\n2 aead"));
+    let secrets: Vec<&str> =
+        [&old, &one].iter().filter_map(|t| t.lines().last()?.split(' ').nth(2)).collect();
+    for machine in [&alpha, &beta] {
+        let log = machine.log();
+        assert!(!log.contains("peer-late"), "{log}");
+        assert!(!secrets.iter().any(|secret| log.contains(secret)), "{log}");
+    }
+    // Who is not there is named, and nothing is begun.
+    beta.kill();
+    alpha.wait_for("a lost node", |s| !both_online(s));
+    let Reply::Outcome(Outcome::Refused { reason, .. }) = ask(None) else { panic!("taken") };
+    assert!(reason.contains("beta") && read(&alpha) == one, "{reason}");
+}
+
 #[test]
 fn hb4_a_flood_of_strange_packets_is_counted_and_keeps_nobody_from_anything() {
     let (alpha, _beta) = pair();

@@ -6,7 +6,7 @@
 use crate::clock::{MILLI, Micros, SECOND};
 use crate::random::Random;
 use crm_core::id::{GroupId, OpId, ResourceId};
-use crm_core::operation::{Action, OpOutcome, OpResult, Operation};
+use crm_core::operation::{Action, OpOutcome, OpResult, Operation, RoleOrder};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// True state of a resource, which nobody is told.
@@ -40,6 +40,8 @@ pub struct Child {
     pub op: OpId,
     pub key: Key,
     pub action: Action,
+    /// Set for a managed service. The model of its database decides what the call does.
+    pub roles: Option<RoleOrder>,
     /// What it will say if nobody kills it.
     outcome: OpOutcome,
     pub timed_out: bool,
@@ -126,8 +128,14 @@ impl Agents {
         if action == Action::Start {
             self.started.insert(key.clone());
         }
-        self.changes += u64::from(action != Action::Status);
-        let fits = |mood: &Mood| mood.only.is_none_or(|only| only == action);
+        let roles = operation.word.roles.clone();
+        self.changes += u64::from(action != Action::Status && roles.is_none());
+        let like = match action {
+            Action::Promote => Action::Start,
+            Action::Demote => Action::Stop,
+            action => action,
+        };
+        let fits = |mood: &Mood| mood.only.is_none_or(|only| only == like);
         let trouble = self.troubles.iter().find(|(at, mood)| at == &key && fits(mood));
         let mood = match trouble {
             Some((_, mood)) => mood.clone(),
@@ -144,6 +152,8 @@ impl Agents {
         takes += random.below(mood.slowness + 1);
         let outcome = if fails { OpOutcome::Failed { code: 1 } } else { OpOutcome::Done };
         match (action, before) {
+            (Action::Promote, State::Stopped) => self.set(&key, State::Starting),
+            _ if roles.is_some() => {}
             (Action::Start, State::Stopped | State::Partial) => {
                 self.states.insert(key.clone(), State::Starting);
             }
@@ -158,6 +168,7 @@ impl Agents {
             op: operation.op,
             key,
             action,
+            roles,
             outcome,
             timed_out: false,
             cancelled: false,
@@ -172,7 +183,7 @@ impl Agents {
 
     fn brisk(action: Action) -> (Micros, Micros) {
         match action {
-            Action::Status => (2 * MILLI, 80 * MILLI),
+            Action::Status | Action::Sync => (2 * MILLI, 80 * MILLI),
             Action::Start | Action::Promote => (10 * MILLI, 1_500 * MILLI),
             Action::Stop | Action::Demote => (10 * MILLI, 800 * MILLI),
         }
@@ -217,6 +228,12 @@ impl Agents {
         if killed {
             outcome = if child.timed_out { OpOutcome::TimedOut } else { OpOutcome::Cancelled };
         }
+        if child.roles.is_some() {
+            if before == State::Starting {
+                self.set(&child.key, State::Stopped);
+            }
+            return Some((child, OpResult::of(outcome)));
+        }
         let done = outcome == OpOutcome::Done;
         let after = match child.action {
             Action::Start if done => State::Running,
@@ -245,6 +262,11 @@ impl Agents {
         // resource is observed everywhere.
         result.attributes.insert("eligible".to_owned(), "yes".to_owned());
         Some((child, result))
+    }
+
+    pub(crate) fn set(&mut self, key: &Key, state: State) {
+        self.changes += u64::from(self.state(key) != state);
+        self.states.insert(key.clone(), state);
     }
 
     /// A resource dies of itself. False if it did not run.
@@ -306,6 +328,7 @@ mod tests {
             timeout: Span::secs(5),
             spec,
             word: Default::default(),
+            probe: false,
         }
     }
 

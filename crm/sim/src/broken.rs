@@ -15,7 +15,7 @@ pub struct Broken {
     pub name: &'static str,
     /// Any of these promises may catch it first.
     pub caught_by: &'static [&'static str],
-    pub place: Place,
+    pub place: Hunt,
     /// Where to begin looking: a seed that caught it when this was written.
     pub from: u64,
     /// It is caught within this many seeds.
@@ -25,7 +25,7 @@ pub struct Broken {
 
 /// Where a broken rule is looked for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Place {
+pub enum Hunt {
     /// In drawn plans of a layout.
     Drawn(&'static str, Option<Profile>),
     /// In a plan that follows the trace of its hole.
@@ -58,11 +58,11 @@ impl Broken {
     /// No layout of that name, or one that cannot be parsed.
     pub fn at(&self, runner: &Runner, seed: u64) -> Result<Option<Violation>, String> {
         let verdict = match self.place {
-            Place::Drawn(name, profile) => {
+            Hunt::Drawn(name, profile) => {
                 let layout = layouts::find(name).ok_or_else(|| format!("no layout {name}"))?;
                 runner.run(&Plan::draw(seed, layout, profile), Keep::Nothing)?
             }
-            Place::Directed(course) => runner.direct(course, seed, Keep::Nothing)?.1,
+            Hunt::Directed(course) => runner.direct(course, seed, Keep::Nothing)?.1,
         };
         Ok(verdict.violation)
     }
@@ -86,8 +86,8 @@ impl Broken {
     #[must_use]
     pub fn told(&self) -> String {
         match self.place {
-            Place::Drawn(layout, _) => layout.to_owned(),
-            Place::Directed(course) => format!("directed {}", course.name()),
+            Hunt::Drawn(layout, _) => layout.to_owned(),
+            Hunt::Directed(course) => format!("directed {}", course.name()),
         }
     }
 }
@@ -100,7 +100,7 @@ pub fn all() -> Vec<Broken> {
     let row = |name, rules, layout, profile, from, seeds, caught_by| Broken {
         name,
         caught_by,
-        place: Place::Drawn(layout, profile),
+        place: Hunt::Drawn(layout, profile),
         from,
         seeds,
         rules,
@@ -108,7 +108,7 @@ pub fn all() -> Vec<Broken> {
     let directed = |name, rules, course, seeds, caught_by| Broken {
         name,
         caught_by,
-        place: Place::Directed(course),
+        place: Hunt::Directed(course),
         from: 0,
         seeds,
         rules,
@@ -382,7 +382,37 @@ pub fn all() -> Vec<Broken> {
             &["one_coordinator_per_epoch", "a_stamp_names_one_record"],
         ),
         directed("histories-merged", &[HistoriesStayApart], Course::Parted, 20, APART),
+        directed(
+            "order-out-of-turn",
+            &[OrderHasItsTurn],
+            Course::Cut,
+            20,
+            &["a_cut_leaves_one_machine_on"],
+        ),
         directed("lease-not-nested", &[LeaseIsNested], Course::Chain, 20, ONE_NODE),
+        row("promoted-before-proof", &[PromotionAwaitsProof], "pg-trio", None, 0, 1000, ONE_NODE),
+        row(
+            "position-not-compared",
+            &[LatestIsPromoted],
+            "pg-async",
+            None,
+            0,
+            1000,
+            &["the_latest_standby_is_promoted"],
+        ),
+        row(
+            "address-before-role",
+            &[AddressAwaitsRole],
+            "pg-pair",
+            None,
+            0,
+            1000,
+            &["an_address_answers_in_its_role"],
+        ),
+        row("in-sync-believed", &[InSyncIsRecorded], "pg-pair", None, 0, 1000, WRITES),
+        row("in-sync-too-soon", &[SyncAwaitsCatchUp], "pg-pair", None, 0, 1000, WRITES),
+        row("old-primary-believed", &[OldPrimaryRejoins], "pg-pair", None, 0, 1000, WRITES),
+        row("standby-dropped-early", &[WaitEndsByRecord], "pg-required", None, 0, 1000, WRITES),
     ]
 }
 
@@ -390,3 +420,4 @@ const HISTORY: &[&str] = &["a_committed_change_is_in_every_later_committed_recor
 const FRESH: &[&str] = &["a_copy_that_lacks_writes_is_never_started"];
 const APART: &[&str] = &["parted_histories_are_never_merged"];
 const ONE_NODE: &[&str] = &["a_group_runs_on_at_most_one_node"];
+const WRITES: &[&str] = &["no_acknowledged_write_is_lost", "a_standby_in_sync_has_every_write"];

@@ -1,7 +1,7 @@
 //! Many seeds over many layouts, on a few threads; each world stays on one.
 
 use crate::assumptions::Assumption;
-use crate::directed::Course;
+use crate::directed::{Course, Cuts, Tally};
 use crate::ghost::Violation;
 use crate::layouts::Layout;
 use crate::mutant::{Mutant, without};
@@ -44,6 +44,15 @@ impl Runner {
         match self.broken {
             None => course.run::<Sound>(seed, keep),
             Some((_, rules)) => without(rules, || course.run::<Mutant>(seed, keep)),
+        }
+    }
+
+    /// # Errors
+    /// A layout that cannot be parsed.
+    pub fn cuts(&self, cuts: &Cuts, beginning: u64) -> Result<Tally, String> {
+        match self.broken {
+            None => cuts.run::<Sound>(beginning),
+            Some((_, rules)) => without(rules, || cuts.run::<Mutant>(beginning)),
         }
     }
 

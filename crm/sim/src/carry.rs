@@ -18,16 +18,16 @@ use crm_core::operation::{Action, Operation};
 use crm_core::packet::{Message, Packet};
 use crm_core::record::Stored;
 use crm_core::rules::Rules;
-use crm_core::{Destination, Output, WatchdogDuty};
+use crm_core::{Destination, Order, Output, WatchdogDuty};
 use std::sync::Arc;
 
 impl<R: Rules> World<R> {
-    pub(crate) fn carry_out(&mut self, seat: Seat, output: Output) {
+    pub(crate) fn play_output(&mut self, seat: Seat, output: Output) {
         if self.machines[seat].daemon.as_ref().is_some_and(|daemon| daemon.write_failed) {
             invariants::nothing_is_said_after_a_failed_write(self, seat, &output);
         }
         match output {
-            Output::Send { to, packet } => self.send(seat, &to, &packet),
+            Output::Send { to, packet, minor } => self.send(seat, &to, &packet, minor),
             Output::Write { write, stored } => self.write(seat, write, *stored),
             Output::Run(operation) => self.begin(seat, &operation),
             Output::Cancel { op } => {
@@ -44,11 +44,12 @@ impl<R: Rules> World<R> {
                     self.queue.push(at, Happening::ChildEnds { seat, boot, child, killed: true });
                 }
             }
-            Output::Fence { request, target, device } => {
+            Output::Fence { request, target, device, order: what } => {
                 let Some(target) = self.seat_of(&target) else { return };
-                self.figures.fences += 1;
+                let cuts = matches!(what, Order::Cut { .. });
+                self.figures.fences += u64::from(cuts);
                 // What it heard when it decided counts, and that was before it froze.
-                if !self.machines[seat].says_the_rest {
+                if cuts && !self.machines[seat].says_the_rest {
                     invariants::a_minority_fences_nobody(self, seat, target);
                 }
                 let run = self.machines[seat].run;
@@ -63,15 +64,27 @@ impl<R: Rules> World<R> {
                     request,
                     target,
                     device.timeout,
+                    what,
                 );
-                if let Some(at) = course.executes {
+                // Half of the time is over when the program has told the board. Ended before that, it tells nothing.
+                let told = |at: u64| self.now + (at - self.now) / 2;
+                let ends = match what {
+                    Order::Cut { until: Some(until) } => self.machines[seat].clock.when(until),
+                    _ => u64::MAX,
+                };
+                if let Some(at) = course.executes.filter(|at| told(*at) <= ends) {
                     self.queue.push(at, Happening::FenceExecutes { order });
+                } else if let Some(request) = self.devices.requests.get_mut(&order) {
+                    request.executes = None;
                 }
                 self.queue.push(course.reports, Happening::FenceReports { order, off: course.off });
                 self.trace.note(&[5, seat as u64, target as u64, self.now]);
                 let (by, at) = (self.machines[seat].id.clone(), self.machines[target].id.clone());
-                self.trace.line(self.now, by.as_str(), "fence", format_args!("{at} {request}"));
-                self.moment(Trigger::FenceAsked, seat);
+                let word = if cuts { "fence" } else { "looks" };
+                self.trace.line(self.now, by.as_str(), word, format_args!("{at} {request}"));
+                if cuts {
+                    self.moment(Trigger::FenceAsked, seat);
+                }
             }
             Output::CancelFence { request } => {
                 let run = self.machines[seat].run;
@@ -95,11 +108,18 @@ impl<R: Rules> World<R> {
             }
             Output::Watchdog(duty) => self.watchdog(seat, duty),
             Output::Halt { reason, failed } => self.halts(seat, &reason, failed),
-            Output::Unwatch { .. } | Output::Status { .. } | Output::Configured { .. } => {}
+            Output::Unwatch { .. }
+            | Output::Status { .. }
+            | Output::Configured { .. }
+            | Output::Acted { .. } => {}
+            // Nobody here has key files.
+            Output::ChangeKeys { .. } => {}
         }
     }
 
-    fn send(&mut self, from: Seat, to: &Destination, packet: &Packet) {
+    fn send(&mut self, from: Seat, to: &Destination, packet: &Packet, minor: u8) {
+        let (packet, minor) = self.spoken(from, packet, minor);
+        let packet = packet.as_ref();
         observe::packet(self, from, packet);
         self.diary.says(from, &self.machines[from].id, packet);
         let (target, link) = match to {
@@ -118,7 +138,7 @@ impl<R: Rules> World<R> {
         });
         let sheets = match &said {
             Some(_) => vec![Arc::from([])],
-            None => daemon.envelope.seal(packet),
+            None => daemon.envelope.seal(packet, minor),
         };
         self.trace.note(&[6, from as u64, target as u64, self.now, sheets.len() as u64]);
         if rare && self.trace.wanted() {
@@ -160,6 +180,7 @@ impl<R: Rules> World<R> {
 
     fn write(&mut self, seat: Seat, write: crm_core::id::WriteId, stored: Stored) {
         observe::write(self, seat, &stored);
+        self.nothing_newer_comes_too_early(seat, &stored);
         self.diary.note(seat, || Entry::Writes(write, Box::new(stored.clone())));
         let machine = &mut self.machines[seat];
         let run = machine.run;

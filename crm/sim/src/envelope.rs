@@ -2,6 +2,7 @@
 
 use crate::clock::Micros;
 use crate::random::Random;
+use crm_core::encoding;
 use crm_core::id::{Incarnation, NodeId};
 use crm_core::packet::Packet;
 use crm_wire::{AuthKeys, ClusterId, Endpoint};
@@ -53,9 +54,9 @@ impl Envelope {
         }
     }
 
-    /// The datagrams that carry this packet.
-    pub fn seal(&mut self, packet: &Packet) -> Vec<Arc<[u8]>> {
-        let Ok(payload) = postcard::to_stdvec(packet) else { return Vec::new() };
+    /// The datagrams that carry this packet, written in that version of the protocol.
+    pub fn seal(&mut self, packet: &Packet, minor: u8) -> Vec<Arc<[u8]>> {
+        let Ok(payload) = encoding::write_packet(packet, minor) else { return Vec::new() };
         self.scratch.clear();
         let sealed =
             self.endpoint.as_mut().map(|endpoint| endpoint.seal(&payload, &mut self.scratch));
@@ -72,7 +73,7 @@ impl Envelope {
             from: NodeId::new(&opened.sender),
             incarnation: Incarnation(opened.incarnation),
             counter: opened.counter,
-            packet: postcard::from_bytes(&opened.payload).ok()?,
+            packet: encoding::read_packet(&opened.payload).ok()?,
         })
     }
 

@@ -4,6 +4,7 @@
 use crate::clock::{MILLI, Micros, SECOND};
 use crate::queue::Seat;
 use crate::random::Random;
+use crm_core::Order;
 use crm_core::id::FenceId;
 use crm_core::time::Span;
 use std::collections::BTreeMap;
@@ -42,6 +43,18 @@ pub struct Request {
     pub cancelled: bool,
     /// What it reports is not true (AS3 excludes it).
     pub lie: bool,
+    pub order: Order,
+    /// It switched off a machine that was on.
+    pub ended: bool,
+}
+
+/// What the nodes have measured of the devices, and how they act in truth.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Measured {
+    pub acts: Micros,
+    /// Between so many thousandths of that, and so many.
+    pub least: u64,
+    pub most: u64,
 }
 
 /// When a request is carried out, and when and how it is answered.
@@ -57,11 +70,13 @@ pub struct Course {
 pub struct Devices {
     pub moods: BTreeMap<Seat, Device>,
     pub requests: BTreeMap<u64, Request>,
+    pub measured: Option<Measured>,
     next: u64,
 }
 
 impl Devices {
     /// Takes a request; returns its number and its fate.
+    #[allow(clippy::too_many_arguments)]
     pub fn take(
         &mut self,
         now: Micros,
@@ -71,9 +86,17 @@ impl Devices {
         id: FenceId,
         target: Seat,
         timeout: Span,
+        order: Order,
     ) -> (u64, Course) {
         let gives_up = now + timeout.as_micros();
-        let executes = now + random.spread(200 * MILLI, 2 * SECOND);
+        if !matches!(order, Order::Cut { .. }) {
+            return self.looks(now, by, run, id, target, gives_up, order);
+        }
+        let acts = match self.measured {
+            None => random.spread(200 * MILLI, 2 * SECOND),
+            Some(known) => (known.acts * random.between(known.least, known.most) / 1000).max(1),
+        };
+        let executes = now + acts;
         let device = self.moods.get(&target).copied().unwrap_or_default();
         let answer = |random: &mut Random, at| at + random.spread(10 * MILLI, 500 * MILLI);
         let course = match device {
@@ -109,9 +132,47 @@ impl Devices {
             reported: false,
             cancelled: false,
             lie: device == Device::Lies,
+            order,
+            ended: false,
         };
         self.requests.insert(self.next, request);
         (self.next, course)
+    }
+
+    /// It is asked for the power, and draws no luck for that. Whether it is off shows when it answers.
+    #[allow(clippy::too_many_arguments)]
+    fn looks(
+        &mut self,
+        now: Micros,
+        by: Seat,
+        run: u32,
+        id: FenceId,
+        target: Seat,
+        gives_up: Micros,
+        order: Order,
+    ) -> (u64, Course) {
+        self.next += 1;
+        let device = self.moods.get(&target).copied().unwrap_or_default();
+        let lie = device == Device::Lies;
+        let answers = matches!(device, Device::Good | Device::Slow | Device::Lies);
+        let takes = (100 + self.next % 4 * 100) * MILLI;
+        let reports = if answers { (now + takes).min(gives_up) } else { gives_up };
+        let request = Request {
+            by,
+            run,
+            id,
+            target,
+            issued: now,
+            executes: None,
+            executed: None,
+            reported: false,
+            cancelled: false,
+            lie,
+            order,
+            ended: false,
+        };
+        self.requests.insert(self.next, request);
+        (self.next, Course { executes: None, reports, off: answers })
     }
 
     /// The requester no longer wants it; often it is too late for that.
@@ -157,7 +218,16 @@ mod tests {
             for _ in 0..50 {
                 let mut devices = Devices::default();
                 devices.moods.insert(1, device);
-                let (_, course) = devices.take(7, &mut random, 0, 1, FenceId(1), 1, Span::secs(10));
+                let (_, course) = devices.take(
+                    7,
+                    &mut random,
+                    0,
+                    1,
+                    FenceId(1),
+                    1,
+                    Span::secs(10),
+                    Order::Cut { until: None },
+                );
                 if course.off {
                     assert!(course.executes.is_some_and(|at| at > 7 && at <= course.reports));
                 }

@@ -14,7 +14,7 @@ use crate::world::World;
 use crm_core::id::LinkId;
 use crm_core::operation::{Action, OpOutcome};
 use crm_core::rules::Rules;
-use crm_core::{FenceResult, Input};
+use crm_core::{FenceResult, Input, Order};
 
 impl<R: Rules> World<R> {
     pub(crate) fn happen(&mut self, what: Happening) {
@@ -93,6 +93,7 @@ impl<R: Rules> World<R> {
                 }
             }
             Happening::RolesTurn => self.roles_turn(),
+            Happening::DatabasesTurn => self.databases_turn(),
             Happening::PowerOn { seat } => self.boot(seat),
             Happening::DaemonStarts { seat, boot } => {
                 if self.machines[seat].boot == boot {
@@ -148,6 +149,7 @@ impl<R: Rules> World<R> {
             None => daemon.envelope.open(self.now, &datagram.bytes),
         };
         let Some(opened) = opened else { return };
+        let Some(packet) = self.heard(seat, opened.packet) else { return };
         self.trace.note(&[9, seat as u64, self.now, opened.counter]);
         if datagram.origin == Origin::Forged || datagram.damaged {
             invariants::no_forged_packet_is_opened(self, &datagram);
@@ -158,7 +160,7 @@ impl<R: Rules> World<R> {
             from: opened.from,
             incarnation: opened.incarnation,
             counter: opened.counter,
-            packet: opened.packet,
+            packet,
         };
         // An attacker who delivers what had been lost only delays it.
         if datagram.origin == Origin::Replayed && observe::came_before(self, seat, &input) {
@@ -190,7 +192,7 @@ impl<R: Rules> World<R> {
         }
         invariants::no_replayed_packet_changes_state(self, seat, &before, &after, &outputs, &text);
         for output in outputs {
-            self.carry_out(seat, output);
+            self.play_output(seat, output);
         }
         self.drain(seat);
     }
@@ -200,11 +202,13 @@ impl<R: Rules> World<R> {
         if machine.boot != boot || !machine.powered {
             return;
         }
-        let Some((child, result)) = machine.agents.end(&mut self.random.agents, child, killed)
+        let Some((child, mut result)) = machine.agents.end(&mut self.random.agents, child, killed)
         else {
             return;
         };
         self.ghost.resources_moved = true;
+        self.database_call_ends(seat, &child, &mut result);
+        let machine = &self.machines[seat];
         let state = machine.agents.state(&child.key);
         let (group, resource) = child.key.clone();
         self.trace.note(&[10, seat as u64, self.now, state as u64, child.action as u64]);
@@ -249,6 +253,7 @@ impl<R: Rules> World<R> {
         request.executed = Some(self.now);
         let (target, by) = (request.target, request.by);
         let was_on = self.machines[target].powered;
+        request.ended = was_on;
         self.power_off(target, "fenced");
         let machine = &self.machines[target];
         if was_on && !machine.lost {
@@ -268,6 +273,12 @@ impl<R: Rules> World<R> {
             return;
         }
         let (by, run, id) = (request.by, request.run, request.id);
+        if !matches!(request.order, Order::Cut { .. })
+            && !self.machines[request.target].powered
+            && off
+        {
+            request.executed = Some(self.now);
+        }
         let off = off && (request.executed.is_some() || request.lie);
         let result = if off {
             FenceResult::Off

@@ -18,6 +18,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// After every event.
 pub(crate) fn check<R: Rules>(world: &mut World<R>) {
+    world.check_databases();
     if std::mem::take(&mut world.ghost.resources_moved) {
         a_group_runs_on_at_most_one_node(world);
     }
@@ -308,6 +309,9 @@ pub(crate) fn an_address_starts_only_where_its_role_is<R: Rules>(
 ) {
     let spec = world.cluster.group(&operation.group);
     let Some(follow) = spec.and_then(|group| group.follow.clone()) else { return };
+    if world.managed_role_fits(&follow, seat).is_some() {
+        return;
+    }
     let told = world.told_role(seat);
     let fits = |role: &str| role == follow.role || Some(role) == follow.otherwise.as_deref();
     if !told.is_some_and(fits) {

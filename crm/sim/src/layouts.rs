@@ -115,6 +115,20 @@ const fn named(name: &'static str) -> Shape {
     Shape { name, prefer: &[], resources: &[], stateless: false, ties: &[] }
 }
 
+/// A managed database with an address for each role.
+const POSTGRES: Layout = Layout {
+    name: "pg-pair",
+    about: "a managed database on two machines with fencing devices, `sync: on`",
+    nodes: &["alpha", "beta"],
+    witness: false,
+    watchdog: false,
+    device: true,
+    groups: &[named("rw"), named("ro"), named("pg")],
+    file: Some(include_str!("database/pair.yaml")),
+    roles: false,
+    survives_one: true,
+};
+
 /// Every layout that `crm-sim` runs when none is named.
 pub const LAYOUTS: &[Layout] = &[
     Layout {
@@ -284,6 +298,30 @@ pub const LAYOUTS: &[Layout] = &[
         file: None,
         roles: false,
         survives_one: true,
+    },
+    POSTGRES,
+    Layout {
+        name: "pg-required",
+        about: "a managed database on two machines with watchdogs and a witness, `sync: required`",
+        witness: true,
+        watchdog: true,
+        device: false,
+        file: Some(include_str!("database/required.yaml")),
+        ..POSTGRES
+    },
+    Layout {
+        name: "pg-trio",
+        about: "a managed database on three machines, `sync: on`; one address is for standbys only",
+        nodes: &["alpha", "beta", "gamma"],
+        file: Some(include_str!("database/trio.yaml")),
+        ..POSTGRES
+    },
+    Layout {
+        name: "pg-async",
+        about: "a managed database on three machines, `sync: off`",
+        nodes: &["alpha", "beta", "gamma"],
+        file: Some(include_str!("database/async.yaml")),
+        ..POSTGRES
     },
 ];
 

@@ -29,6 +29,7 @@ pub mod plan;
 pub mod queue;
 pub mod random;
 pub mod rehearse;
+mod release;
 pub mod report;
 pub mod roles;
 pub mod run;
@@ -40,6 +41,7 @@ pub mod trace;
 pub mod world;
 
 mod carry;
+mod database;
 mod happen;
 mod observe;
 mod operator;

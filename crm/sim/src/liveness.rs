@@ -63,6 +63,7 @@ impl<R: Rules> World<R> {
             let boot = self.machines[seat].boot;
             self.queue.push(at, Happening::DaemonStarts { seat, boot });
         }
+        self.upgrades_who_is_too_old();
         let nodes = self.plan.layout.nodes.len();
         let groups = self.plan.layout.groups.len();
         let mut wishes = vec![Wish::StartCluster, Wish::Maintenance { on: false }];
@@ -190,14 +191,7 @@ impl<R: Rules> World<R> {
                     self.phases.done = true;
                     return;
                 }
-                // A start that hung before the healing may fail only now, with a long timeout.
-                let waits =
-                    lacking.as_ref().is_some_and(|scene| scene.contains("lets it try again"));
-                if waits && self.now == self.phases.deadline - SURVIVE_MAX / 2 {
-                    let survivor =
-                        (0..self.plan.layout.nodes.len()).find(|seat| !self.machines[*seat].lost);
-                    self.wish(survivor.unwrap_or_default(), Wish::Clear);
-                }
+                // A start that hung before the healing may fail only now, with a long timeout: it is tried again.
                 if self.now >= self.phases.deadline {
                     let detail = lacking.unwrap_or_default();
                     self.blame("the_loss_of_one_machine_is_survived_within_bounds", detail);
@@ -253,16 +247,20 @@ impl<R: Rules> World<R> {
     /// The first group that could run and does not, with where its resources are.
     pub(crate) fn lacking(&self) -> Option<String> {
         let groups = self.cluster.groups.iter();
-        groups.filter(|group| self.can_run(group)).find_map(|group| {
-            let holders: Vec<Seat> = (0..self.machines.len())
-                .filter(|seat| self.machines[*seat].powered)
-                .filter(|seat| self.machines[*seat].agents.holds_group(&group.id))
-                .collect();
-            let runs = holders.len() == 1 && self.runs_whole(holders[0], group);
-            // I7: an address is where its role is.
-            let runs = runs && self.role_fits(group, holders[0]);
-            (!runs).then(|| format!("group {} does not run: {}", group.id, self.scene(&group.id)))
-        })
+        groups
+            .filter(|group| self.can_run(group))
+            .find_map(|group| {
+                let holders: Vec<Seat> = (0..self.machines.len())
+                    .filter(|seat| self.machines[*seat].powered)
+                    .filter(|seat| self.machines[*seat].agents.holds_group(&group.id))
+                    .collect();
+                let runs = holders.len() == 1 && self.runs_whole(holders[0], group);
+                // I7: an address is where its role is.
+                let runs = runs && self.role_fits(group, holders[0]);
+                (!runs)
+                    .then(|| format!("group {} does not run: {}", group.id, self.scene(&group.id)))
+            })
+            .or_else(|| self.lacking_standby())
     }
 
     pub(crate) fn runs_whole(&self, seat: Seat, group: &Group) -> bool {

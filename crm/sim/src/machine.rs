@@ -9,7 +9,7 @@ use crate::queue::Datagram;
 use crm_core::id::{Incarnation, NodeId};
 use crm_core::rules::Rules;
 use crm_core::{Input, Node};
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 /// What stands between a machine's plug and its daemon.
 #[derive(Clone)]
@@ -37,6 +37,15 @@ pub struct Machine<R: Rules> {
     pub boots_fast: bool,
     /// Never comes back (the plan's last blow).
     pub lost: bool,
+    /// It runs the first release ([`crate::release`]).
+    pub former: bool,
+    /// The next daemon is of another release.
+    pub upgraded: bool,
+    /// It did so once, or it ran the present program once.
+    pub was_former: bool,
+    pub was_newer: bool,
+    /// What the others have shown to speak, as a daemon keeps it for its next run.
+    pub versions: BTreeMap<NodeId, u8>,
     /// A daemon ran since it booted.
     pub daemon_ran: bool,
     /// The daemon ended on purpose and is not restarted before things heal.
@@ -87,6 +96,11 @@ impl<R: Rules> Machine<R> {
             watchdog: None,
             boots_fast: false,
             lost: false,
+            former: false,
+            upgraded: false,
+            was_former: false,
+            was_newer: false,
+            versions: BTreeMap::new(),
             daemon_ran: false,
             daemon_ended: false,
         }
@@ -96,6 +110,16 @@ impl<R: Rules> Machine<R> {
     #[must_use]
     pub fn runs(&self, run: u32) -> bool {
         self.run == run && self.daemon.is_some()
+    }
+
+    /// Takes the daemon away; false if there is none.
+    pub fn ends(&mut self) -> bool {
+        let Some(daemon) = self.daemon.take() else { return false };
+        // The first release keeps no such file, and leaves the one that is there.
+        if !self.former {
+            self.versions.clone_from(daemon.node.versions());
+        }
+        true
     }
 
     /// Keeps something for a frozen daemon. A socket buffer is finite.

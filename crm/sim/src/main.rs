@@ -4,7 +4,7 @@ use clap::Parser;
 use crm_sim::assumptions::{ASSUMPTIONS, Assumption};
 use crm_sim::broken::{self, Broken};
 use crm_sim::campaign::{Campaign, Runner, Totals, campaign};
-use crm_sim::directed::{COURSES, Course};
+use crm_sim::directed::{COURSES, Course, Cuts, Tally};
 use crm_sim::layouts::{self, LARGE, LAYOUTS, Layout};
 use crm_sim::ledger::Ledger;
 use crm_sim::plan::{PROFILES, Plan, Profile};
@@ -13,6 +13,8 @@ use crm_sim::run::Keep;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 /// Runs whole clusters on virtual time and checks every promise after every event.
@@ -37,6 +39,12 @@ struct Arguments {
     /// Only this directed plan, which follows the trace of one hole (see --list-directed).
     #[arg(long, conflicts_with_all = ["layout", "profile", "without", "ledger"])]
     directed: Option<String>,
+    /// Cut the links between two nodes so many times, and count how often one machine is left, and how often none.
+    #[arg(long, value_name = "N", conflicts_with_all = ["layout", "profile", "directed", "without", "ledger", "trace"])]
+    cuts: Option<u64>,
+    /// With --cuts: the devices take so many times as long as was measured, instead of 0.1 to 3 times.
+    #[arg(long, value_name = "TIMES", requires = "cuts")]
+    slower: Option<u64>,
     /// Break this rule of the core on purpose (see --list-broken).
     #[arg(long)]
     broken: Option<String>,
@@ -112,6 +120,9 @@ fn work(arguments: &Arguments) -> Result<bool, String> {
             .map(|rule| rule.runner())
             .ok_or_else(|| format!("no rule is called `{name}`\nhint: crm-sim --list-broken"))?,
     };
+    if let Some(count) = arguments.cuts {
+        return cuts(arguments, &runner, count);
+    }
     if let Some(name) = arguments.directed.as_deref() {
         return directed(arguments, &runner, name);
     }
@@ -150,6 +161,36 @@ fn work(arguments: &Arguments) -> Result<bool, String> {
     }
     print_figures(arguments, &totals, began.elapsed().as_secs_f64());
     Ok(totals.failures.is_empty())
+}
+
+/// Cuts a pair again and again.
+fn cuts(arguments: &Arguments, runner: &Runner, count: u64) -> Result<bool, String> {
+    let cuts = Cuts::new(arguments.slower);
+    let beginnings = arguments.from..arguments.from + count.div_ceil(Cuts::OF_ONE_BEGINNING);
+    let next = AtomicU64::new(beginnings.start);
+    let total = Mutex::new(Ok(Tally::default()));
+    std::thread::scope(|scope| {
+        for _ in 0..arguments.workers.clamp(1, 64) {
+            scope.spawn(|| {
+                loop {
+                    let beginning = next.fetch_add(1, Ordering::Relaxed);
+                    if beginning >= beginnings.end {
+                        return;
+                    }
+                    let told = runner.cuts(&cuts, beginning);
+                    let mut total = total.lock().unwrap_or_else(PoisonError::into_inner);
+                    match (&mut *total, told) {
+                        (Ok(total), Ok(told)) => total.add(told),
+                        (total, Err(error)) => *total = Err(error),
+                        (Err(_), Ok(_)) => return,
+                    }
+                }
+            });
+        }
+    });
+    let total = total.into_inner().unwrap_or_else(PoisonError::into_inner)?;
+    println!("{total}");
+    Ok(total.is_sound())
 }
 
 /// Runs one directed plan from many seeds.

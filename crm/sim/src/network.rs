@@ -112,6 +112,11 @@ impl Network {
         }
     }
 
+    /// Goes on with other luck.
+    pub(crate) fn draws_anew(&mut self, random: Random) {
+        self.random = random;
+    }
+
     /// Sends a datagram; returns when it arrives, as often as it does.
     pub fn send(
         &mut self,

@@ -244,6 +244,10 @@ pub(crate) fn call<R: Rules>(world: &mut World<R>, seat: Seat, operation: &Opera
         world.blame("one_call_of_a_resource_at_a_time", detail);
     }
     match operation.action {
+        // A standby needs no grant. That no two primaries run is judged after every event.
+        Action::Start if operation.word.roles.is_some() => {
+            world.ghost.starts.entry(key.0.clone()).or_default().push(world.now);
+        }
         Action::Start => {
             resources_start_in_order_and_stop_in_reverse(world, seat, operation, true);
             nothing_starts_without_a_committed_grant_of_this_incarnation(world, seat, operation);

@@ -126,6 +126,8 @@ pub enum Happening {
     Phase,
     /// Whoever manages the roles looks and decides.
     RolesTurn,
+    /// Clients write to the managed databases, and standbys receive.
+    DatabasesTurn,
     /// A regular look at sizes.
     Weighs,
 }

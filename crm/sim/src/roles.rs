@@ -1,18 +1,15 @@
-//! A service with roles that somebody else manages: which machine is its primary, in truth, and what
-//! each daemon has been told (I7).
+//! Services with roles that somebody else manages: which machine is the primary, in truth, which one still takes itself
+//! for it, and what each daemon has been told (I7).
 
 use crate::clock::{MILLI, Micros, SECOND};
 use crate::queue::{Happening, Seat};
 use crate::world::World;
 use crm_core::Input;
-use crm_core::id::ServiceId;
 use crm_core::model::Group;
 use crm_core::packet::RoleReport;
 use crm_core::rules::Rules;
 use std::collections::BTreeMap;
 
-/// The one service of a layout with roles.
-pub const SERVICE: &str = "pg";
 const PRIMARY: &str = "primary";
 const STANDBY: &str = "standby";
 /// Between two looks of the one who manages the roles.
@@ -25,8 +22,10 @@ pub struct Roles {
     primary: Option<Seat>,
     /// Since when the primary is without power.
     down_since: Option<Micros>,
+    /// A former primary that came back and does not know that there is another one (O12).
+    stale: Option<Seat>,
     /// What each run of a daemon was told last, by seat.
-    told: BTreeMap<Seat, (u32, &'static str)>,
+    told: BTreeMap<Seat, (u32, Option<&'static str>)>,
 }
 
 impl Roles {
@@ -34,6 +33,11 @@ impl Roles {
     #[must_use]
     pub fn of(&self, seat: Seat) -> &'static str {
         if self.primary == Some(seat) { PRIMARY } else { STANDBY }
+    }
+
+    /// What the machine's own database says.
+    fn claimed(&self, seat: Seat) -> &'static str {
+        if self.stale == Some(seat) { PRIMARY } else { self.of(seat) }
     }
 }
 
@@ -47,27 +51,41 @@ impl<R: Rules> World<R> {
         let alive = self.roles.primary.is_some_and(|seat| powered.contains(&seat));
         let down = if alive { None } else { Some(self.roles.down_since.unwrap_or(self.now)) };
         self.roles.down_since = down;
-        let switches = alive && !self.healed && self.random.power.below(40) == 0;
+        // The rehearsal of a configuration has its own faults and no others.
+        let troubled = !self.healed && self.plan.layout.file.is_none();
+        let switches = alive && troubled && self.random.power.below(40) == 0;
+        if self.roles.stale.is_some() && (!troubled || self.random.power.below(40) == 0) {
+            // Somebody has made a standby of it.
+            self.roles.stale = None;
+        }
         let promotes = down.is_some_and(|since| self.now >= since + PROMOTES_AFTER);
         if switches || promotes || self.roles.primary.is_none() {
             let others = powered.iter().copied().filter(|seat| Some(*seat) != self.roles.primary);
             if let Some(seat) = others.min_by_key(|seat| (seat + nodes - 1) % nodes) {
+                let unaware = promotes && troubled && self.random.power.below(2) == 0;
+                self.roles.stale = self.roles.primary.filter(|_| unaware);
                 self.roles.primary = Some(seat);
                 self.roles.down_since = None;
                 let id = self.machines[seat].id.clone();
-                self.trace.line(self.now, id.as_str(), "role", format_args!("{SERVICE} {PRIMARY}"));
+                self.trace.line(self.now, id.as_str(), "role", format_args!("{PRIMARY}"));
             }
         }
         for seat in powered {
             let machine = &self.machines[seat];
-            let (run, role) = (machine.run, self.roles.of(seat));
+            let run = machine.run;
             if machine.daemon.is_none() || machine.frozen_until.is_some() {
                 continue;
             }
+            // Now and then its looks get no answer.
+            let lost = troubled && self.random.power.below(30) == 0;
+            let role = (!lost).then(|| self.roles.claimed(seat));
             if self.roles.told.insert(seat, (run, role)) != Some((run, role)) {
-                let report =
-                    RoleReport { role: Some(role.to_owned()), attributes: BTreeMap::new() };
-                self.give(seat, Input::RoleSeen { service: ServiceId::new(SERVICE), report });
+                let cluster = self.cluster.clone();
+                for service in cluster.services.iter().filter(|service| !service.is_managed()) {
+                    let role = role.map(str::to_owned);
+                    let report = RoleReport { role, attributes: BTreeMap::new() };
+                    self.give(seat, Input::RoleSeen { service: service.id.clone(), report });
+                }
             }
         }
     }
@@ -76,13 +94,16 @@ impl<R: Rules> World<R> {
     #[must_use]
     pub(crate) fn told_role(&self, seat: Seat) -> Option<&'static str> {
         let (run, role) = self.roles.told.get(&seat)?;
-        (*run == self.machines[seat].run).then_some(*role)
+        role.filter(|_| *run == self.machines[seat].run)
     }
 
     /// Whether a group that follows a role may be on this machine, by the truth.
     #[must_use]
     pub(crate) fn role_fits(&self, group: &Group, seat: Seat) -> bool {
         let Some(follow) = &group.follow else { return true };
+        if let Some(fits) = self.managed_role_fits(follow, seat) {
+            return fits;
+        }
         let nodes = self.plan.layout.nodes.len();
         let role = self.roles.of(seat);
         let held = (0..nodes).any(|other| {

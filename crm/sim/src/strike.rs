@@ -49,6 +49,7 @@ impl<R: Rules> World<R> {
             }
             Kind::DaemonCrash { seat } => self.daemon_crash(seat, end),
             Kind::Upgrade { seat } => {
+                self.machines[seat].upgraded = true;
                 self.shuts_down(seat, Shutdown::Keep, 10 * SECOND);
                 let boot = self.machines[seat].boot;
                 self.queue.push(end + 10 * SECOND, Happening::DaemonStarts { seat, boot });
@@ -160,8 +161,9 @@ impl<R: Rules> World<R> {
 
     fn death(&mut self, seat: Seat, which: usize, told: bool) {
         let Some(key) = self.key(which) else { return };
+        let was_standby = self.standby_dies(seat, &key);
         let machine = &mut self.machines[seat];
-        if !machine.agents.dies(&key) {
+        if !was_standby && !machine.agents.dies(&key) {
             return;
         }
         self.trace.line(self.now, machine.id.as_str(), "dies", format_args!("{}/{}", key.0, key.1));
@@ -209,7 +211,7 @@ impl<R: Rules> World<R> {
                 minor_highest: MINOR_HIGHEST,
                 message: Message::VoteRequest { epoch },
             };
-            for bytes in envelope.seal(&packet) {
+            for bytes in envelope.seal(&packet, MINOR_LOWEST) {
                 self.network.counters.forged += 1;
                 let origin = Origin::Forged;
                 let datagram =

@@ -21,8 +21,10 @@ use crate::roles::Roles;
 use crate::trace::Trace;
 use crm_core::id::{GroupId, Incarnation, Stamp, StoreId};
 use crm_core::model::Cluster;
+use crm_core::packet::MINOR_LOWEST;
 use crm_core::record::{Record, Stored};
 use crm_core::rules::Rules;
+use crm_core::time::Span;
 use crm_core::{Input, Node, Start};
 use crm_wire::AuthKeys;
 use std::collections::BTreeMap;
@@ -51,6 +53,7 @@ pub struct World<R: Rules> {
     pub key_text: String,
     pub pings_fail: bool,
     pub roles: Roles,
+    pub(crate) databases: Vec<crate::database::Database>,
     /// Packets are neither sealed nor opened, machines have the one true clock, and whatever starts
     /// starts in step: for a search, in which equal states must be seen to be equal.
     pub unsealed: bool,
@@ -172,7 +175,7 @@ impl<R: Rules> World<R> {
             record.voters.retain(|id, _| *id == ids[0]);
             record.old_voters.clone_from(&record.voters);
         }
-        let machines = ids
+        let mut machines = ids
             .iter()
             .enumerate()
             .map(|(seat, id)| {
@@ -182,7 +185,14 @@ impl<R: Rules> World<R> {
                 }
                 Machine::new(id.clone(), Disk::new(stored))
             })
-            .collect();
+            .collect::<Vec<Machine<R>>>();
+        let former = crate::release::former(&root, &plan, machines.len());
+        // Nobody brings a configuration into force that some node does not know.
+        let may_differ = cluster.newer.is_none() && cluster.managed().next().is_none();
+        for (machine, former) in machines.iter_mut().zip(former) {
+            let former = former && may_differ;
+            (machine.former, machine.was_former) = (former, former);
+        }
         let mut world = World {
             now: 0,
             queue: Queue::default(),
@@ -200,6 +210,7 @@ impl<R: Rules> World<R> {
             key_text,
             pings_fail: false,
             roles: Roles::default(),
+            databases: Vec::new(),
             unsealed,
             healed: false,
             armed: BTreeMap::new(),
@@ -218,6 +229,20 @@ impl<R: Rules> World<R> {
         Ok(world)
     }
 
+    /// The same world goes on with other luck, and seals no more packets: for many ends of one beginning.
+    pub(crate) fn draws_anew(&mut self, root: &Random) {
+        self.unsealed = true;
+        self.network.draws_anew(root.fork("network"));
+        self.random = Streams {
+            disk: root.fork("disk"),
+            agents: root.fork("agents"),
+            fence: root.fork("fence"),
+            power: root.fork("power"),
+            daemon: root.fork("daemon"),
+            attacker: root.fork("attacker"),
+        };
+    }
+
     fn prepare(&mut self) {
         for seat in 0..self.machines.len() {
             let drawn = self.random.power.below(2 * SECOND);
@@ -233,6 +258,7 @@ impl<R: Rules> World<R> {
         }
         self.queue.push(self.plan.heals, Happening::Heals);
         self.queue.push(30 * SECOND, Happening::Weighs);
+        self.install_databases();
         if self.plan.layout.roles {
             self.queue.push(SECOND, Happening::RolesTurn);
         }
@@ -247,6 +273,7 @@ impl<R: Rules> World<R> {
         self.now = at;
         self.figures.events += 1;
         self.figures.simulated = at;
+        self.notice_dead_servers();
         self.happen(what);
         crate::invariants::check(self);
         true
@@ -296,7 +323,7 @@ impl<R: Rules> World<R> {
         self.trace.note(&[2, seat as u64, self.now]);
         self.trace.line(self.now, machine.id.as_str(), "power-off", format_args!("{why}"));
         machine.powered = false;
-        machine.daemon = None;
+        machine.ends();
         machine.frozen_until = None;
         machine.pause = None;
         machine.backlog.clear();
@@ -314,7 +341,7 @@ impl<R: Rules> World<R> {
     /// The daemon is gone; the machine and its resources go on.
     pub(crate) fn end_daemon(&mut self, seat: Seat, why: &str) {
         let machine = &mut self.machines[seat];
-        if machine.daemon.take().is_none() {
+        if !machine.ends() {
             return;
         }
         self.trace.note(&[3, seat as u64, self.now]);
@@ -347,6 +374,8 @@ impl<R: Rules> World<R> {
         }
         machine.run += 1;
         machine.daemon_ended = false;
+        self.changes_release(seat);
+        let machine = &mut self.machines[seat];
         let incarnation = Incarnation(self.random.daemon.next_u128());
         let seed = match self.unsealed {
             true => incarnation.0 as u64 ^ (seat as u64 * 2 + 2),
@@ -363,6 +392,7 @@ impl<R: Rules> World<R> {
         let start = Start {
             watchdog_left_armed: left_armed,
             first_since_boot: !std::mem::replace(&mut machine.daemon_ran, true),
+            maintenance_seen: None,
             id: machine.id.clone(),
             incarnation,
             seed,
@@ -370,7 +400,14 @@ impl<R: Rules> World<R> {
             stored,
             parse: layouts::parse,
         };
-        let node = Node::new(machine.clock.read(self.now), start);
+        let mut node = Node::new(machine.clock.read(self.now), start);
+        node.recall_versions(if machine.former {
+            // Inside it is the present program: it has to know that it plays an older one.
+            [(machine.id.clone(), MINOR_LOWEST)].into()
+        } else {
+            machine.versions.clone()
+        });
+        machine.was_newer |= !machine.former;
         machine.daemon = Some(Daemon {
             node,
             incarnation,
@@ -392,6 +429,9 @@ impl<R: Rules> World<R> {
         self.ghost.told.retain(|(at, _), _| *at != seat);
         if let Some(lost) = self.ghost.lost.as_mut().filter(|lost| lost.node == seat) {
             lost.met = false;
+        }
+        if let Some(known) = self.devices.measured {
+            self.give(seat, Input::DevicesAct { within: Span::micros(known.acts) });
         }
         self.give(seat, Input::Wake);
     }
@@ -421,7 +461,7 @@ impl<R: Rules> World<R> {
             }
             let Some(daemon) = &mut machine.daemon else { return };
             if let Some(output) = daemon.node.poll_output() {
-                self.carry_out(seat, output);
+                self.play_output(seat, output);
             } else if let Some(input) = daemon.later.pop_front() {
                 machine.says_the_rest = false;
                 daemon.node.handle(machine.clock.read(self.now), input);

@@ -3,7 +3,7 @@
 //! side and a failure names its rule.
 
 use crm_core::rules::Rule;
-use crm_sim::broken::{self, Broken, Place};
+use crm_sim::broken::{self, Broken, Hunt};
 use crm_sim::campaign::Runner;
 
 fn must_be_caught(name: &str) {
@@ -13,7 +13,7 @@ fn must_be_caught(name: &str) {
     };
     println!("{name}: {} seeds, {}", caught.tried, caught.violation.invariant);
     // Where a directed plan is the place, all that were tried pass.
-    let first = if matches!(broken.place, Place::Directed(_)) { broken.from } else { caught.seed };
+    let first = if matches!(broken.place, Hunt::Directed(_)) { broken.from } else { caught.seed };
     for seed in first..=caught.seed {
         assert_eq!(
             broken.at(&Runner::sound(), seed).unwrap(),
@@ -109,4 +109,12 @@ caught! {
     h9_lease_not_nested "lease-not-nested"
     h13_report_not_bound "report-not-bound"
     h30_fences_alone "fences-alone"
+    r6_order_out_of_turn "order-out-of-turn"
+    i8_promoted_before_proof "promoted-before-proof"
+    i8_position_not_compared "position-not-compared"
+    i7_address_before_role "address-before-role"
+    i8_in_sync_believed "in-sync-believed"
+    i8_in_sync_too_soon "in-sync-too-soon"
+    i8_old_primary_believed "old-primary-believed"
+    i8_standby_dropped_early "standby-dropped-early"
 }

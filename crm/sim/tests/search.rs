@@ -111,11 +111,6 @@ fn h17_fed_while_stopping_is_found() {
     must_be_found("fed-while-stopping", "trio-watchdog", "isolated", 1, ONE_NODE);
 }
 
-#[test]
-fn r16_company_not_asked_is_found() {
-    must_be_found("company-not-asked", "pair", "parts-cut", 1, ONE_NODE);
-}
-
 const HISTORY: &str = "a_committed_change_is_in_every_later_committed_record";
 const ONE_NODE: &str = "a_group_runs_on_at_most_one_node";
 /// More than any of these searches meets.

@@ -42,6 +42,15 @@ fn every_promise_is_kept_with_seven_voters() {
     assert!(verdict.figures.commits > 0, "{:?}", verdict.figures);
 }
 
+/// In these runs the reason for the stop is gone before the stop has ended.
+#[test]
+fn a_primary_that_is_wanted_back_while_it_stops_runs_again() {
+    for (seed, layout) in [(104, "pg-pair"), (116, "pg-pair"), (177, "pg-required")] {
+        let plan = Plan::draw(seed, layouts::find(layout).unwrap(), None);
+        assert_eq!(Runner::sound().run(&plan, Keep::Nothing).unwrap().violation, None);
+    }
+}
+
 #[test]
 fn a_campaign_begins_no_run_after_its_time() {
     let order = Campaign {

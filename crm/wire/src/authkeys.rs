@@ -10,14 +10,15 @@
 //! `auth N` names the key for sending; all keys are accepted for receiving, so
 //! keys can be changed one node at a time without losing a packet.
 
-use std::fmt;
+use std::{fmt, sync::Arc};
 
+use ring::hmac;
 use zeroize::{Zeroize, Zeroizing};
 
 use crate::{
     base64,
     import::Method,
-    keyfile::{KeyFileProblem, KeyId, Statement, statement},
+    keyfile::{KeyFileProblem, KeyId, Statement, blame, statement},
     secret::Secret,
 };
 
@@ -38,7 +39,7 @@ impl AuthKeys {
         let mut lines: Vec<(usize, AuthKey)> = Vec::new();
         let mut auth: Option<(usize, KeyId)> = None;
         for (number, line) in (1..).zip(text.lines()) {
-            let at_line = |problem| AuthKeysError::new(file, Some(number), problem);
+            let at_line = |problem| AuthKeysError::new(file, Some(number), blame(line, problem));
             match statement(line).map_err(at_line)? {
                 None => {}
                 Some(Statement::Auth(id)) => match auth {
@@ -47,7 +48,7 @@ impl AuthKeys {
                 },
                 Some(Statement::Key { id, method: Method::Aead, key }) => {
                     let key = key.ok_or(KeyFileProblem::NoKey(Method::Aead)).map_err(at_line)?;
-                    let key = AuthKey { id, secret: secret(key).map_err(at_line)? };
+                    let key = AuthKey { id, secret: secret(key).map_err(at_line)?, only_for: None };
                     check_distinct(&lines, &key).map_err(at_line)?;
                     lines.push((number, key));
                 }
@@ -78,6 +79,42 @@ impl AuthKeys {
         &self.keys
     }
 
+    /// These, and those of `others` for the peer of this name alone: they open nothing that anybody else sends.
+    ///
+    /// # Errors
+    /// A number, or a key, stands in both files.
+    pub fn with_keys_for(mut self, peer: &str, others: &AuthKeys) -> Result<AuthKeys, KeyId> {
+        for key in &others.keys {
+            let is_same =
+                |own: &AuthKey| own.id == key.id || own.secret.bytes() == key.secret.bytes();
+            if self.keys.iter().any(is_same) {
+                return Err(key.id);
+            }
+        }
+        let only_for: Option<Arc<str>> = Some(Arc::from(peer));
+        let rest = others.keys.iter().filter(|key| key.id != others.sending.id);
+        // The one for sending comes first.
+        let theirs = std::iter::once(&others.sending).chain(rest);
+        self.keys.extend(theirs.map(|key| AuthKey { only_for: only_for.clone(), ..key.clone() }));
+        Ok(self)
+    }
+
+    /// Proves to whoever has these keys that these texts were in the hands of one who had them too.
+    pub fn seal_of(&self, texts: &[&[u8]]) -> Vec<u8> {
+        let mut seal = vec![self.sending.id.0];
+        seal.extend_from_slice(
+            hmac::sign(&self.sending.secret.seal_key(), &measured(texts)).as_ref(),
+        );
+        seal
+    }
+
+    /// Whether [`AuthKeys::seal_of`] made this seal, of these texts and with one of these keys.
+    pub fn is_seal_of(&self, seal: &[u8], texts: &[&[u8]]) -> bool {
+        let Some((id, tag)) = seal.split_first() else { return false };
+        let key = self.find(KeyId(*id)).filter(|key| key.only_for.is_none());
+        key.is_some_and(|key| hmac::verify(&key.secret.seal_key(), &measured(texts), tag).is_ok())
+    }
+
     /// The key of this number, if the file has it.
     pub fn find(&self, id: KeyId) -> Option<&AuthKey> {
         self.keys.iter().find(|key| key.id == id)
@@ -89,12 +126,33 @@ impl AuthKeys {
 pub struct AuthKey {
     id: KeyId,
     secret: Secret,
+    only_for: Option<Arc<str>>,
+}
+
+/// Each text with its length, so that no two lists are the same bytes.
+fn measured(texts: &[&[u8]]) -> Vec<u8> {
+    let mut all = Vec::with_capacity(texts.iter().map(|text| text.len() + 8).sum());
+    for text in texts {
+        all.extend_from_slice(&(text.len() as u64).to_be_bytes());
+        all.extend_from_slice(text);
+    }
+    all
 }
 
 impl AuthKey {
+    /// A key of these bytes, which it wipes.
+    pub fn new(id: KeyId, random: &mut [u8; Secret::LENGTH]) -> AuthKey {
+        AuthKey { id, secret: Secret::new(random), only_for: None }
+    }
+
     /// Its number in the file.
     pub fn id(&self) -> KeyId {
         self.id
+    }
+
+    /// The only peer that may use it; `None`: every node may.
+    pub fn only_for(&self) -> Option<&str> {
+        self.only_for.as_deref()
     }
 
     /// The key itself; see [`Secret::fingerprint`] to compare without showing.
@@ -168,6 +226,16 @@ pub fn generate(mut random: [u8; Secret::LENGTH]) -> Zeroizing<String> {
     text
 }
 
+/// The text of a key file with this one key.
+pub fn file_with(key: &AuthKey) -> Zeroizing<String> {
+    let line = key_line(key.id, &mut key.secret.bytes().clone());
+    let auth = format!("# One key, for who votes and does nothing else.\nauth {}\n", key.id);
+    let mut text = Zeroizing::new(String::with_capacity(auth.len() + line.len()));
+    text.push_str(&auth);
+    text.push_str(&line);
+    text
+}
+
 /// `N aead KEY` and the end of the line; wipes `random`.
 pub(crate) fn key_line(id: KeyId, random: &mut [u8; Secret::LENGTH]) -> Zeroizing<String> {
     let key = base64::encode(random);
@@ -212,7 +280,7 @@ pub const MAX_KEYS: usize = 16;
 const HEAD: &str = "\
 # Keys of the cluster; the same file on every node, mode 0600.
 # `auth N` names the key for sending. All keys are accepted for receiving.
-# Change them with `crm keygen --add`, `--send-with`, `--drop`, never by hand on one node only.
+# Change them with `crm keygen --rotate`, never by hand on one node only.
 auth 1
 ";
 
@@ -238,6 +306,23 @@ mod tests {
         assert_eq!(keys.keys().len(), 1);
         assert_eq!(keys.sending().secret().bytes(), &random(0));
         assert!(text.contains(ONE));
+    }
+
+    #[test]
+    fn a_key_for_one_peer_stands_beside_the_others_and_never_twice() {
+        let nodes = AuthKeys::parse("authkeys", &generate(random(0))).unwrap();
+        let key = AuthKey::new(KeyId(255), &mut random(9));
+        let voter = AuthKeys::parse("witness.authkeys", &file_with(&key)).unwrap();
+        let both = nodes.clone().with_keys_for("witness", &voter).unwrap();
+        assert_eq!(both.sending().id(), KeyId(1));
+        assert_eq!(both.find(KeyId(255)).and_then(AuthKey::only_for), Some("witness"));
+        assert_eq!(nodes.clone().with_keys_for("witness", &nodes).unwrap_err(), KeyId(1));
+        // Who has only the one cannot seal for those who have the others.
+        let texts: [&[u8]; 2] = [b"record", b"text"];
+        assert!(both.is_seal_of(&nodes.seal_of(&texts), &texts));
+        assert!(!both.is_seal_of(&voter.seal_of(&texts), &texts));
+        assert!(!both.is_seal_of(&nodes.seal_of(&texts), &[b"recordtext", b""]));
+        assert!(!both.is_seal_of(&[], &texts));
     }
 
     #[test]
@@ -274,6 +359,29 @@ mod tests {
         );
         assert!(error("auth 1\n").contains("authkeys:1: `auth 1`"));
         assert!(error("auth 1\n").contains("found keys none"));
+    }
+
+    #[test]
+    fn the_character_that_is_to_blame_is_named_and_the_key_is_not() {
+        for (line, found) in [
+            (format!("1 aead {ONE}\u{200b}"), "an invisible character (U+200B) in column 52"),
+            (format!("1 aead “{ONE}”"), "a typographic quote (U+201C) in column 8"),
+            (
+                format!("1 aead {}\u{fffd}", &ONE[..43]),
+                "a character that is not UTF-8 in column 51",
+            ),
+        ] {
+            let text = error(&format!("auth 1\n{line}\n"));
+            assert!(
+                text.starts_with("/etc/crm/authkeys:2: expected plain letters, found "),
+                "{text}"
+            );
+            assert!(text.contains(found) && !text.contains(&ONE[..8]), "{text}");
+        }
+        // What does no harm is read.
+        for line in [format!("1\u{a0}aead {ONE}"), format!("1 aead {ONE} # caf\u{fffd}")] {
+            assert!(AuthKeys::parse("k", &format!("auth 1\r\n{line}\r\n")).is_ok(), "{line}");
+        }
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! Base64 for keys (RFC 4648, standard alphabet, padded), strict on reading:
 //! one text for one key, no line breaks, no stray bits.
 
+use base64ct::{Base64, Encoding};
 use zeroize::Zeroizing;
 
 /// Why a text is not Base64. Carries no character of the text: it may be a key.
@@ -20,61 +21,26 @@ pub enum Base64Error {
 }
 
 pub(crate) fn encode(bytes: &[u8]) -> Zeroizing<String> {
-    // Reserved in full, so that no reallocation leaves half a key behind.
-    let mut text = Zeroizing::new(String::with_capacity(bytes.len().div_ceil(3) * 4));
-    for group in bytes.chunks(3) {
-        let bits = group
-            .iter()
-            .enumerate()
-            .fold(0u32, |bits, (i, byte)| bits | u32::from(*byte) << (16 - 8 * i));
-        for i in 0..4 {
-            if i <= group.len() {
-                let index = (bits >> (18 - 6 * i)) & 63;
-                text.push(char::from(ALPHABET[index as usize]));
-            } else {
-                text.push('=');
-            }
-        }
-    }
-    text
+    Zeroizing::new(Base64::encode_string(bytes))
 }
 
 pub(crate) fn decode(text: &str) -> Result<Zeroizing<Vec<u8>>, Base64Error> {
-    let text = text.as_bytes();
     if text.is_empty() || !text.len().is_multiple_of(4) {
         return Err(Base64Error::Length(text.len()));
     }
-    let padding = text.iter().rev().take(2).take_while(|c| **c == b'=').count();
-    let digits = &text[..text.len() - padding];
-    let mut bytes = Zeroizing::new(Vec::with_capacity(text.len() / 4 * 3));
-    let (mut bits, mut held) = (0u32, 0u32);
-    for (i, character) in digits.iter().enumerate() {
-        let value = value_of(*character).ok_or(Base64Error::Character(i + 1))?;
-        bits = (bits << 6 | u32::from(value)) & 0xffff;
-        held += 6;
-        if held >= 8 {
-            held -= 8;
-            bytes.push((bits >> held & 0xff) as u8);
-        }
-    }
-    if bits & ((1 << held) - 1) != 0 {
-        return Err(Base64Error::StrayBits);
-    }
+    // The buffer is ours, so that half a key is wiped after an error too.
+    let mut bytes = Zeroizing::new(vec![0; text.len() / 4 * 3]);
+    let length = Base64::decode(text, &mut bytes).map_err(|_| fault(text))?.len();
+    bytes.truncate(length);
     Ok(bytes)
 }
 
-fn value_of(character: u8) -> Option<u8> {
-    match character {
-        b'A'..=b'Z' => Some(character - b'A'),
-        b'a'..=b'z' => Some(character - b'a' + 26),
-        b'0'..=b'9' => Some(character - b'0' + 52),
-        b'+' => Some(62),
-        b'/' => Some(63),
-        _ => None,
-    }
+/// Why `base64ct` refused a text of the right length; its own error names no place.
+fn fault(text: &str) -> Base64Error {
+    let digits = text.strip_suffix("==").or_else(|| text.strip_suffix('=')).unwrap_or(text);
+    let foreign = digits.bytes().position(|c| !c.is_ascii_alphanumeric() && !b"+/".contains(&c));
+    foreign.map_or(Base64Error::StrayBits, |at| Base64Error::Character(at + 1))
 }
-
-const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
 
 #[cfg(test)]
 mod tests {

@@ -6,6 +6,7 @@ use crate::{
     authkeys::AuthKeys,
     cluster_id::ClusterId,
     header::{NameError, check_name},
+    keyfile::KeyId,
     open::{Admission, Opened, Opener},
     reassembly::ReassemblyCounters,
     reject::{Reject, RejectCounters},
@@ -70,8 +71,7 @@ impl Endpoint {
     /// # Errors
     /// [`EndpointError::Derivation`]; nothing is changed then.
     pub fn enter(&mut self, cluster: ClusterId) -> Result<(), EndpointError> {
-        let key = self.opener.keys.sending();
-        self.sealer.rekey(cluster, key).map_err(|_| EndpointError::Derivation)?;
+        self.sealer.rekey(cluster, &self.opener.keys).map_err(|_| EndpointError::Derivation)?;
         self.opener.admission = Admission::Only(cluster);
         Ok(())
     }
@@ -94,7 +94,21 @@ impl Endpoint {
     /// # Errors
     /// [`SealError`]; nothing is appended then.
     pub fn seal(&mut self, payload: &[u8], out: &mut Vec<Vec<u8>>) -> Result<(), SealError> {
-        self.sealer.seal(payload, out)
+        self.sealer.seal(None, payload, out)
+    }
+
+    /// As [`Endpoint::seal`], with the key that the recipient has. Without one, or where the file does not have it any
+    /// more, with the one for sending.
+    ///
+    /// # Errors
+    /// As for [`Endpoint::seal`].
+    pub fn seal_with(
+        &mut self,
+        key: Option<KeyId>,
+        payload: &[u8],
+        out: &mut Vec<Vec<u8>>,
+    ) -> Result<(), SealError> {
+        self.sealer.seal(key, payload, out)
     }
 
     /// Opens one datagram heard at `now_us` (microseconds of any steady clock).
@@ -119,7 +133,7 @@ impl Endpoint {
     /// [`EndpointError::Derivation`]; nothing is changed then.
     pub fn replace_keys(&mut self, keys: AuthKeys) -> Result<(), EndpointError> {
         let cluster = self.sealer.cluster();
-        self.sealer.rekey(cluster, keys.sending()).map_err(|_| EndpointError::Derivation)?;
+        self.sealer.rekey(cluster, &keys).map_err(|_| EndpointError::Derivation)?;
         self.opener.senders.retain(&self.opener.keys, &keys);
         self.opener.keys = keys;
         Ok(())
@@ -180,7 +194,7 @@ impl Endpoint {
     ) -> Result<Endpoint, EndpointError> {
         check_name(my_name)?;
         let name = Arc::from(my_name);
-        let sealer = Sealer::new(name, my_incarnation, cluster, keys.sending())
+        let sealer = Sealer::new(name, my_incarnation, cluster, &keys)
             .map_err(|_| EndpointError::Derivation)?;
         let rejects = RejectCounters::default();
         Ok(Endpoint { sealer, opener: Opener::new(keys, admission), rejects })

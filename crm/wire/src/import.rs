@@ -5,7 +5,7 @@
 
 use crate::{
     authkeys::AuthKeysError,
-    keyfile::{KeyFileProblem, KeyId, Statement, statement},
+    keyfile::{KeyFileProblem, KeyId, Statement, blame, statement},
 };
 
 /// How a key was used.
@@ -90,7 +90,7 @@ pub fn import_authkeys(file: &str, text: &str) -> Result<HeartbeatKeys, AuthKeys
     let mut warnings = Vec::new();
     let mut auth: Option<(usize, KeyId)> = None;
     for (line, content) in (1..).zip(text.lines()) {
-        let at_line = |problem| AuthKeysError::new(file, Some(line), problem);
+        let at_line = |problem| AuthKeysError::new(file, Some(line), blame(content, problem));
         match statement(content).map_err(at_line)? {
             None => {}
             Some(Statement::Auth(id)) => match auth {

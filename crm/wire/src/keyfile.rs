@@ -3,6 +3,8 @@
 
 use std::fmt;
 
+use crm_text::{Lookalike, find_lookalike};
+
 use crate::{authkeys::MAX_KEYS, base64::Base64Error, import::Method, secret::Secret};
 
 /// The number of a key in the key file, 1 to 255; 0 is no key.
@@ -80,6 +82,14 @@ pub enum KeyFileProblem {
     /// One byte repeated: not a random key.
     #[error("expected a random key, found one byte repeated {length} times", length = Secret::LENGTH)]
     NotRandom,
+    /// A character that somebody's editor or a web page put there.
+    #[error("expected plain letters, found {found} in column {column}")]
+    Character {
+        /// What it is.
+        found: Lookalike,
+        /// Its place in the line, from 1.
+        column: usize,
+    },
     /// More keys than a file may have.
     #[error("expected at most {MAX_KEYS} keys, found more")]
     TooManyKeys,
@@ -104,6 +114,7 @@ impl KeyFileProblem {
             KeyFileProblem::Base64(_) | KeyFileProblem::KeyLength(_) => {
                 "copy the file again from another node, whole; keys must be equal on all nodes"
             }
+            KeyFileProblem::Character { found, .. } => found.instead,
             KeyFileProblem::TooManyKeys => "drop the keys that no node sends with any more",
             KeyFileProblem::Form(_)
             | KeyFileProblem::NoMethod(_)
@@ -122,6 +133,28 @@ pub(crate) enum Statement<'a> {
     Auth(KeyId),
     /// `N METHOD [KEY]`
     Key { id: KeyId, method: Method, key: Option<&'a str> },
+}
+
+/// The character that is to blame for a problem with this line, if there is one.
+pub(crate) fn blame(line: &str, problem: KeyFileProblem) -> KeyFileProblem {
+    use KeyFileProblem::{AuthTwice, KeyTwice, NotRandom, OldMethod, SameKey, TooManyKeys};
+    if let AuthTwice(_)
+    | KeyTwice { .. }
+    | NotRandom
+    | OldMethod(_)
+    | SameKey { .. }
+    | TooManyKeys = problem
+    {
+        return problem;
+    }
+    let said = line.find(" #").and_then(|end| line.get(..end)).unwrap_or(line);
+    match find_lookalike(said) {
+        Some((at, found)) => {
+            let column = said.get(..at).unwrap_or_default().chars().count() + 1;
+            KeyFileProblem::Character { found, column }
+        }
+        None => problem,
+    }
 }
 
 /// Reads one line; `None` for blank lines and comments.

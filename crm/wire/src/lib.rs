@@ -19,6 +19,7 @@ mod base64;
 mod cluster_id;
 mod endpoint;
 mod fragment;
+mod handover;
 mod header;
 mod import;
 mod keyfile;
@@ -30,7 +31,9 @@ mod seal;
 mod secret;
 mod sender_keys;
 
-pub use authkeys::{AuthKey, AuthKeys, AuthKeysError, MAX_KEYS, ModeError, check_mode, generate};
+pub use authkeys::{
+    AuthKey, AuthKeys, AuthKeysError, MAX_KEYS, ModeError, check_mode, file_with, generate,
+};
 pub use base64::Base64Error;
 pub use cluster_id::ClusterId;
 pub use endpoint::{Endpoint, EndpointError};
@@ -43,7 +46,9 @@ pub use reassembly::{
     MAX_BYTES_IN_FLIGHT, MAX_MESSAGES_PER_SENDER, REASSEMBLY_EXPIRY_US, ReassemblyCounters,
 };
 pub use reject::{Reject, RejectCounters};
-pub use rotation::{RotationError, add_key, drop_key, switch_sending};
+pub use rotation::{
+    RotationError, accept_key, add_key, drop_key, drop_others, next_number, switch_sending,
+};
 pub use seal::SealError;
 pub use secret::Secret;
 pub use sender_keys::{MAX_INCARNATIONS_PER_SENDER, MAX_SENDERS};

@@ -131,6 +131,9 @@ impl Opener {
         sealed: &[u8],
     ) -> Result<(Arc<str>, usize), Reject> {
         let group_key = self.keys.find(header.key_id).ok_or(Reject::UnknownKey)?;
+        if group_key.only_for().is_some_and(|peer| peer != header.sender) {
+            return Err(Reject::UnknownKey);
+        }
         let scratch = self.scratch.get_mut(..sealed.len()).ok_or(Reject::TooBig)?;
         scratch.copy_from_slice(sealed);
         if let Some(entry) = self.senders.find(header) {

@@ -7,10 +7,12 @@
 //! After each step every node accepts what every other may send, so nothing is
 //! lost between two reloads. Comments and order of the file are kept.
 
+use std::collections::BTreeSet;
+
 use zeroize::Zeroizing;
 
 use crate::{
-    authkeys::{AuthKeys, AuthKeysError, MAX_KEYS, key_line},
+    authkeys::{AuthKey, AuthKeys, AuthKeysError, MAX_KEYS, key_line},
     keyfile::{KeyId, Statement, statement},
     secret::Secret,
 };
@@ -66,20 +68,60 @@ pub fn add_key(
     if keys.keys().len() >= MAX_KEYS {
         return Err(full());
     }
-    // Upwards first: a number that was just dropped should not come back with
-    // another key while some node may still have the old file.
-    let highest = keys.keys().iter().map(|key| key.id().0).max().unwrap_or(0);
-    let mut candidates = (highest..=u8::MAX).skip(1).chain(1..=u8::MAX).map(KeyId);
-    let id = candidates.find(|id| keys.find(*id).is_none()).ok_or_else(full)?;
-    let line = key_line(id, &mut random);
+    let id = next_number(keys.keys().iter().map(AuthKey::id)).ok_or_else(full)?;
+    let edited = with_line(text, &key_line(id, &mut random));
+    AuthKeys::parse(file, &edited)?;
+    Ok((id, edited))
+}
+
+/// The number for a new key beside these. Upwards first: a number that was just dropped should not come back with another
+/// key while some node may still have the old file.
+pub fn next_number(taken: impl IntoIterator<Item = KeyId>) -> Option<KeyId> {
+    let taken: BTreeSet<u8> = taken.into_iter().map(|id| id.0).collect();
+    let highest = taken.last().copied().unwrap_or(0);
+    let mut candidates = (highest..=u8::MAX).skip(1).chain(1..=u8::MAX);
+    candidates.find(|id| !taken.contains(id)).map(KeyId)
+}
+
+fn with_line(text: &str, line: &str) -> Zeroizing<String> {
     let mut edited = Zeroizing::new(String::with_capacity(text.len() + line.len() + 1));
     edited.push_str(text);
     if !text.ends_with('\n') {
         edited.push('\n');
     }
-    edited.push_str(&line);
+    edited.push_str(line);
+    edited
+}
+
+/// Accepts a key that another node has made; `None` if the file has it already.
+///
+/// # Errors
+/// [`RotationError`]: the file is not valid, or has another key of that number.
+pub fn accept_key(
+    file: &str,
+    text: &str,
+    key: &AuthKey,
+) -> Result<Option<Zeroizing<String>>, RotationError> {
+    let keys = AuthKeys::parse(file, text)?;
+    if keys.find(key.id()).is_some_and(|own| own.secret().bytes() == key.secret().bytes()) {
+        return Ok(None);
+    }
+    let mut bytes = *key.secret().bytes();
+    let edited = with_line(text, &key_line(key.id(), &mut bytes));
     AuthKeys::parse(file, &edited)?;
-    Ok((id, edited))
+    Ok(Some(edited))
+}
+
+/// Removes every key but the one for sending.
+///
+/// # Errors
+/// [`RotationError`]: the file is not valid.
+pub fn drop_others(file: &str, text: &str) -> Result<Zeroizing<String>, RotationError> {
+    let sending = AuthKeys::parse(file, text)?.sending().id();
+    edit(file, text, |statement| match statement {
+        Statement::Key { id, .. } if id != sending => Line::Drop,
+        Statement::Key { .. } | Statement::Auth(_) => Line::Keep,
+    })
 }
 
 /// Makes `id` the key for sending.
@@ -198,6 +240,20 @@ mod tests {
         }
         let full = add_key("k", &text, random(99)).unwrap_err();
         assert_eq!(full, RotationError::Full { file: "k".into() });
+    }
+
+    #[test]
+    fn a_key_of_another_node_is_taken_once_and_never_in_place_of_one() {
+        let first = generate(random(0));
+        let key = |id, start| AuthKey::new(KeyId(id), &mut random(start));
+        let both = accept_key("k", &first, &key(2, 1)).unwrap().unwrap();
+        assert_eq!(AuthKeys::parse("k", &both).unwrap().keys().len(), 2);
+        assert_eq!(accept_key("k", &both, &key(2, 1)), Ok(None));
+        assert!(matches!(accept_key("k", &both, &key(2, 5)), Err(RotationError::File(_))));
+        let last = drop_others("k", &switch_sending("k", &both, KeyId(2)).unwrap()).unwrap();
+        let keys = AuthKeys::parse("k", &last).unwrap();
+        assert_eq!((keys.keys().len(), keys.sending().id()), (1, KeyId(2)));
+        assert_eq!(drop_others("k", &last).unwrap(), last);
     }
 
     #[test]

@@ -8,7 +8,7 @@ use ring::{
 };
 
 use crate::{
-    authkeys::AuthKey,
+    authkeys::AuthKeys,
     cluster_id::ClusterId,
     fragment::{MAX_MESSAGE, Piece, chunk_size, message_digest},
     header::{FIXED_LENGTH, Header, INNER_LENGTH, TAG_LENGTH, nonce},
@@ -36,9 +36,11 @@ pub(crate) struct Sealer {
     name: Arc<str>,
     incarnation: u128,
     cluster: ClusterId,
-    key_id: KeyId,
-    key: LessSafeKey,
-    /// The last counter used; the first one used is 1.
+    /// Used where the caller names no other one.
+    sending: KeyId,
+    /// One packet key for each key of the file.
+    keys: Vec<(KeyId, LessSafeKey)>,
+    /// The last counter used; the first one used is 1. Common to all keys.
     counter: u64,
 }
 
@@ -47,22 +49,36 @@ impl Sealer {
         name: Arc<str>,
         incarnation: u128,
         cluster: ClusterId,
-        key: &AuthKey,
+        keys: &AuthKeys,
     ) -> Result<Sealer, Unspecified> {
-        let derived = key.secret().packet_key(cluster, &name, incarnation)?;
-        Ok(Sealer { name, incarnation, cluster, key_id: key.id(), key: derived, counter: 0 })
+        let sending = keys.sending().id();
+        let mut sealer =
+            Sealer { name, incarnation, cluster, sending, keys: Vec::new(), counter: 0 };
+        sealer.rekey(cluster, keys)?;
+        Ok(sealer)
     }
 
-    /// Goes on under another key or cluster. The counter goes on too.
-    pub(crate) fn rekey(&mut self, cluster: ClusterId, key: &AuthKey) -> Result<(), Unspecified> {
-        self.key = key.secret().packet_key(cluster, &self.name, self.incarnation)?;
-        self.key_id = key.id();
+    /// Goes on under other keys or another cluster. The counter goes on too.
+    pub(crate) fn rekey(&mut self, cluster: ClusterId, keys: &AuthKeys) -> Result<(), Unspecified> {
+        let derive = |key: &crate::AuthKey| {
+            let derived = key.secret().packet_key(cluster, &self.name, self.incarnation)?;
+            Ok((key.id(), derived))
+        };
+        self.keys = keys.keys().iter().map(derive).collect::<Result<_, Unspecified>>()?;
+        self.sending = keys.sending().id();
         self.cluster = cluster;
         Ok(())
     }
 
-    /// Appends the datagrams of this payload to `out`.
-    pub(crate) fn seal(&mut self, payload: &[u8], out: &mut Vec<Vec<u8>>) -> Result<(), SealError> {
+    /// Appends the datagrams of this payload to `out`, sealed with that key or else with the one for sending.
+    pub(crate) fn seal(
+        &mut self,
+        key: Option<KeyId>,
+        payload: &[u8],
+        out: &mut Vec<Vec<u8>>,
+    ) -> Result<(), SealError> {
+        let place = |id: KeyId| self.keys.iter().position(|(own, _)| *own == id);
+        let key = key.and_then(place).or_else(|| place(self.sending)).ok_or(SealError::Cipher)?;
         if payload.len() > MAX_MESSAGE {
             return Err(SealError::TooBig(payload.len()));
         }
@@ -78,7 +94,7 @@ impl Sealer {
         for index in 0..total {
             let (bytes, tail) = rest.split_at(chunk.min(rest.len()));
             rest = tail;
-            match self.seal_piece(Piece { index, total, digest }, bytes) {
+            match self.seal_piece(key, Piece { index, total, digest }, bytes) {
                 Ok(datagram) => out.push(datagram),
                 Err(Unspecified) => {
                     out.truncate(before);
@@ -89,11 +105,18 @@ impl Sealer {
         Ok(())
     }
 
-    fn seal_piece(&mut self, piece: Piece, bytes: &[u8]) -> Result<Vec<u8>, Unspecified> {
+    /// `key` is its place among the keys.
+    fn seal_piece(
+        &mut self,
+        key: usize,
+        piece: Piece,
+        bytes: &[u8],
+    ) -> Result<Vec<u8>, Unspecified> {
+        let (key_id, key) = self.keys.get(key).ok_or(Unspecified)?;
         // Counted before the use: whatever happens next, it is not used again.
         self.counter += 1;
         let header = Header {
-            key_id: self.key_id,
+            key_id: *key_id,
             cluster: self.cluster,
             incarnation: self.incarnation,
             counter: self.counter,
@@ -106,7 +129,7 @@ impl Sealer {
         datagram.extend_from_slice(bytes);
         let (aad, text) = datagram.split_at_mut(clear);
         let nonce = Nonce::assume_unique_for_key(nonce(self.counter));
-        let tag = self.key.seal_in_place_separate_tag(nonce, Aad::from(&*aad), text)?;
+        let tag = key.seal_in_place_separate_tag(nonce, Aad::from(&*aad), text)?;
         datagram.extend_from_slice(tag.as_ref());
         Ok(datagram)
     }
@@ -147,7 +170,7 @@ mod tests {
     fn i9_an_authentic_sender_cannot_contradict_itself() {
         let shop = ClusterId::of("shop");
         let mut beta = Endpoint::new(keys(), shop, "beta", 2).unwrap();
-        let mut alpha = Sealer::new(Arc::from("alpha"), 1, shop, keys().sending()).unwrap();
+        let mut alpha = Sealer::new(Arc::from("alpha"), 1, shop, &keys()).unwrap();
         let digest = message_digest(b"payload");
         for piece in [
             Piece { index: 0, total: 1, digest: [0; 16] },
@@ -155,10 +178,10 @@ mod tests {
             Piece { index: 0, total: 0, digest },
             Piece { index: 0, total: 2, digest },
         ] {
-            let datagram = alpha.seal_piece(piece, b"payload").unwrap();
+            let datagram = alpha.seal_piece(0, piece, b"payload").unwrap();
             assert_eq!(beta.open(0, &datagram), Err(Reject::Fragment), "{piece:?}");
         }
-        let good = alpha.seal_piece(Piece { index: 0, total: 1, digest }, b"payload").unwrap();
+        let good = alpha.seal_piece(0, Piece { index: 0, total: 1, digest }, b"payload").unwrap();
         assert!(matches!(beta.open(0, &good), Ok(Some(_))));
         assert_eq!((beta.rejects().of(Reject::Fragment), beta.rejects().total()), (4, 4));
     }

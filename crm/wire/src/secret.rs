@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use ring::{aead, error::Unspecified, hkdf};
+use ring::{aead, error::Unspecified, hkdf, hmac};
 use zeroize::{Zeroize, Zeroizing};
 
 use crate::ClusterId;
@@ -30,9 +30,20 @@ impl Secret {
     /// Eight hexadecimal digits that are equal on two machines exactly when
     /// their keys are, and tell nothing about the key itself.
     pub fn fingerprint(&self) -> String {
-        let key = ring::hmac::Key::new(ring::hmac::HMAC_SHA256, self.bytes());
-        let tag = ring::hmac::sign(&key, b"crm key fingerprint");
-        tag.as_ref().iter().take(4).map(|byte| format!("{byte:02x}")).collect()
+        format!("{:08x}", self.digest())
+    }
+
+    /// [`Secret::fingerprint`] as a number.
+    pub fn digest(&self) -> u32 {
+        let key = hmac::Key::new(hmac::HMAC_SHA256, self.bytes());
+        let tag = hmac::sign(&key, b"crm key fingerprint");
+        tag.as_ref().iter().take(4).fold(0, |digest, byte| digest << 8 | u32::from(*byte))
+    }
+
+    /// The key of a seal (see [`crate::AuthKeys::seal_of`]).
+    pub(crate) fn seal_key(&self) -> hmac::Key {
+        let key = hmac::Key::new(hmac::HMAC_SHA256, self.bytes());
+        hmac::Key::new(hmac::HMAC_SHA256, hmac::sign(&key, b"crm seal").as_ref())
     }
 
     pub(crate) fn bytes(&self) -> &[u8; Secret::LENGTH] {

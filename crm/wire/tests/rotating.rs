@@ -45,6 +45,23 @@ fn keys_with_only_the_new_one() -> AuthKeys {
     AuthKeys::parse("k", &drop_key("k", &switched, KeyId(1)).unwrap()).unwrap()
 }
 
+/// Who controls the witness has its key, and can name itself as it likes.
+#[test]
+fn i9_a_key_for_one_peer_opens_nothing_that_says_to_be_of_another() {
+    let shop = ClusterId::of("shop");
+    let own = crm_wire::AuthKey::new(KeyId(255), &mut common::random_bytes(9));
+    let voter = AuthKeys::parse("k", &crm_wire::file_with(&own)).unwrap();
+    let nodes = keys(1).with_keys_for("witness", &voter).unwrap();
+    let mut alpha = Endpoint::new(nodes, shop, "alpha", 1).unwrap();
+    let mut witness = Endpoint::new(voter.clone(), shop, "witness", 2).unwrap();
+    let mut forger = Endpoint::new(voter, shop, "beta", 3).unwrap();
+    assert_eq!(open_one(&mut alpha, &seal_one(&mut witness, b"vote")).key_id, KeyId(255));
+    assert_eq!(alpha.open(0, &seal_one(&mut forger, b"apply")), Err(Reject::UnknownKey));
+    let mut datagrams = Vec::new();
+    alpha.seal_with(Some(KeyId(255)), b"stand", &mut datagrams).unwrap();
+    assert_eq!(open_one(&mut witness, &datagrams[0]).payload, b"stand");
+}
+
 #[test]
 fn i9_a_dropped_key_opens_nothing_any_more() {
     let [old, _, _] = rotation();

@@ -1,10 +1,9 @@
 //! What in a configuration breaks the promises of a cluster that lets one node at a time serve.
 
-use std::collections::BTreeMap;
-use std::fmt;
-
-use super::model::{Configuration, Host, Resource, Setting};
-use super::tree::Place;
+use super::finding::{Finding, Place, Severity};
+use super::model::{Configuration, Resource, Setting, Settings};
+use super::takes::Era;
+use super::{clashes, hosts};
 
 /// What the check knows beside the files.
 #[derive(Clone, Debug, Default)]
@@ -13,72 +12,97 @@ pub struct Context {
     pub nodes: Vec<String>,
     /// Resources with a database on them.
     pub databases: Vec<String>,
-}
-
-/// How bad it is.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Severity {
-    /// It works, and could be safer.
-    Warning,
-    /// Data can be lost, or two nodes may serve.
-    Error,
-}
-
-/// One thing that should be otherwise.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Finding {
-    /// How bad it is.
-    pub severity: Severity,
-    /// The resource.
-    pub resource: String,
-    /// Where.
-    pub place: Place,
-    /// What is so, and what may come of it.
-    pub what: String,
-    /// What to write instead.
-    pub hint: String,
-}
-
-impl fmt::Display for Finding {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let severity = match self.severity {
-            Severity::Error => "error",
-            Severity::Warning => "warning",
-        };
-        let Finding { place, resource, what, hint, .. } = self;
-        write!(out, "{place}: {severity}: {resource}: {what}; {hint}")
-    }
+    /// The DRBD that is loaded here: it decides where the words do not.
+    pub loaded: Option<Era>,
 }
 
 /// Looks at every resource, and at what they share.
 #[must_use]
 pub fn check(configuration: &Configuration, context: &Context) -> Vec<Finding> {
-    let mut findings = Vec::new();
+    let mut findings = configuration.faults.clone();
+    let era = configuration.era.or(context.loaded).unwrap_or(Era::Eight);
     for resource in &configuration.resources {
-        let mut check = Check { resource, context, findings: &mut findings };
-        check.fencing();
-        check.protocol();
-        check.two_primaries();
-        check.lost_writes();
+        let mut check = Check { resource, context, era, findings: &mut findings };
+        for settings in resource.between_nodes() {
+            check.fencing(settings);
+            check.protocol(settings);
+            check.two_primaries(settings);
+            check.after_a_split(settings);
+        }
+        check.promotion();
+        check.disks();
         check.startup();
-        check.hosts();
+        hosts::check(&mut check);
     }
-    shared(configuration, &mut findings);
-    for (keyword, place) in &configuration.unknown {
-        findings.push(Finding {
-            severity: Severity::Warning,
-            resource: "-".to_owned(),
-            place: place.clone(),
-            what: format!("`{keyword}` is not understood here"),
-            hint: "check its spelling and its place; `drbdadm dump` has the last word".to_owned(),
-        });
+    clashes::check(configuration, &mut findings);
+    patience(configuration, &mut findings);
+    boot(configuration, &mut findings);
+    // What holds for several connections or hosts stands in one place, and what follows from a fault need not be told.
+    let mut told: Vec<Finding> = Vec::new();
+    for finding in findings {
+        // Two faults in one place are both told.
+        let faults = &configuration.faults;
+        let follows =
+            !faults.contains(&finding) && faults.iter().any(|fault| fault.place == finding.place);
+        if !follows && !told.contains(&finding) {
+            told.push(finding);
+        }
     }
-    findings
+    told
 }
 
-struct Check<'a> {
-    resource: &'a Resource,
-    context: &'a Context,
+/// The kernel calls a handler through drbdadm, which kills it after a time.
+fn patience(configuration: &Configuration, findings: &mut Vec<Finding>) {
+    // One `.res` file alone does not say what the whole configuration does.
+    let Some(global) = &configuration.global else { return };
+    let ours = configuration.resources.iter().find_map(|resource| {
+        let handler = resource.settings.find("handlers", "fence-peer")?;
+        is_ours(&handler.value, "crm-fence-peer").then_some(&handler.place)
+    });
+    let limit = global.find("global", "cmd-timeout-long");
+    let Some(handler) = ours.filter(|_| limit.is_none_or(|limit| limit.value != "0")) else {
+        return;
+    };
+    let seconds = limit.map_or("121", |limit| limit.value.as_str());
+    findings.push(Finding {
+        severity: Severity::Warning,
+        resource: String::new(),
+        place: limit.map_or(handler, |limit| &limit.place).clone(),
+        what: format!(
+            "drbdadm kills `crm-fence-peer` after {seconds} s; if the cluster needs longer to prove the peer dead, the writes \
+             of the Primary wait until the peer is back"
+        ),
+        hint: "say `cmd-timeout-long 0;` in `global`: it then waits as long as it takes".to_owned(),
+    });
+}
+
+/// DRBD's own default has a node that boots alone wait for ever.
+fn boot(configuration: &Configuration, findings: &mut Vec<Finding>) {
+    let said = |resource: &Resource, name| resource.settings.find("startup", name).is_some();
+    let silent = |resource: &&Resource| {
+        !said(resource, "wfc-timeout") || !said(resource, "degr-wfc-timeout")
+    };
+    let silent: Vec<&Resource> = configuration.resources.iter().filter(silent).collect();
+    if let (Some(first), Some(_)) = (silent.first(), &configuration.global) {
+        let names: Vec<&str> = silent.iter().map(|resource| resource.name.as_str()).collect();
+        findings.push(Finding {
+            severity: Severity::Warning,
+            resource: String::new(),
+            place: first.place.clone(),
+            what: format!(
+                "`wfc-timeout` or `degr-wfc-timeout` is not said ({}): where init brings DRBD up, a node that boots alone \
+                 waits for its peer for ever",
+                names.join(", ")
+            ),
+            hint: "say `wfc-timeout 30; degr-wfc-timeout 30;` in `startup`, for all resources in `common`".to_owned(),
+        });
+    }
+}
+
+pub(super) struct Check<'a> {
+    pub(super) resource: &'a Resource,
+    pub(super) context: &'a Context,
+    pub(super) era: Era,
     findings: &'a mut Vec<Finding>,
 }
 
@@ -93,220 +117,205 @@ impl Check<'_> {
         });
     }
 
-    fn error(&mut self, place: Option<&Place>, what: &str, hint: &str) {
+    pub(super) fn error(&mut self, place: Option<&Place>, what: &str, hint: &str) {
         self.add(Severity::Error, place, what, hint);
     }
 
-    fn warning(&mut self, place: Option<&Place>, what: &str, hint: &str) {
+    pub(super) fn warning(&mut self, place: Option<&Place>, what: &str, hint: &str) {
         self.add(Severity::Warning, place, what, hint);
     }
 
-    fn find(&self, section: &str, name: &str) -> Option<Setting> {
-        self.resource.settings.find(section, name).cloned()
+    fn handler(&self, names: &[&str]) -> Option<Setting> {
+        names.iter().find_map(|name| self.resource.settings.find("handlers", name)).cloned()
     }
 
-    fn fencing(&mut self) {
-        let policy = self.resource.settings.find_in(&["net", "disk"], "fencing").cloned();
-        let value = policy.as_ref().map_or("dont-care", |policy| policy.value.as_str());
-        if !matches!(value, "resource-only" | "resource-and-stonith") {
-            return self.error(
-                policy.as_ref().map(|policy| &policy.place),
-                "there is no fencing policy, so a node that is cut off may be made Primary with \
-                 old data",
-                "say `fencing resource-and-stonith;`, with the handler `fence-peer`",
-            );
+    fn fencing(&mut self, settings: &Settings) {
+        // 8.4 has it among the options of the disk, which drbdadm writes into each host when it prints them.
+        let of_a_host = || {
+            let mut hosts = self.resource.hosts.iter();
+            hosts.find_map(|host| host.settings.find("disk", "fencing"))
+        };
+        let policy = settings.find_in(&["net", "disk"], "fencing").or_else(of_a_host).cloned();
+        let place = policy.as_ref().map(|policy| &policy.place);
+        match policy.as_ref().map_or("dont-care", |policy| policy.value.as_str()) {
+            "resource-and-stonith" => {}
+            "resource-only" => self.error(
+                place,
+                "with `fencing resource-only` a Primary that is cut off goes on writing before it is recorded that the \
+                 peer's copy is stale: what it writes meanwhile is lost if the peer takes over",
+                "say `fencing resource-and-stonith;`: its writes then wait for the handler",
+            ),
+            _ => {
+                return self.error(
+                    place,
+                    "there is no fencing policy, so a node that is cut off may be made Primary with old data",
+                    "say `fencing resource-and-stonith;`, with the handler `fence-peer`",
+                );
+            }
         }
-        let handlers = ["fence-peer", "outdate-peer"];
-        let handler = handlers.iter().find_map(|name| self.find("handlers", name));
-        match handler {
+        // 9 never calls it by its old name.
+        let names = if self.era == Era::Nine {
+            &["fence-peer"][..]
+        } else {
+            &["fence-peer", "outdate-peer"]
+        };
+        match self.handler(names) {
             None => self.error(
-                policy.as_ref().map(|policy| &policy.place),
+                place,
                 "the fencing policy has no handler, so every promotion without the peer is refused",
                 "say `fence-peer \"/usr/lib/crm/crm-fence-peer\";` in `handlers`",
             ),
-            Some(handler) if !handler.value.contains("crm-fence-peer") => self.warning(
+            Some(handler) if !is_ours(&handler.value, "crm-fence-peer") => self.warning(
                 Some(&handler.place),
-                "the handler `fence-peer` is not crm's, so the cluster does not learn whose copy \
-                 is old",
+                "the handler `fence-peer` is not crm's, so the cluster does not learn whose copy is old",
                 "say `fence-peer \"/usr/lib/crm/crm-fence-peer\";`",
             ),
             Some(_) => {}
         }
+        let today = if self.era == Era::Nine { "unfence-peer" } else { "after-resync-target" };
         let lifted = ["unfence-peer", "after-resync-target"];
-        if lifted.iter().all(|name| self.find("handlers", name).is_none()) {
-            self.warning(
-                policy.as_ref().map(|policy| &policy.place),
-                "nothing tells the cluster when the peer's copy is good again",
-                "say `after-resync-target \"/usr/lib/crm/crm-unfence-peer\";` in `handlers` \
-                 (`unfence-peer` with 9)",
-            );
+        let handlers: Vec<Setting> =
+            lifted.iter().filter_map(|name| self.handler(&[name])).collect();
+        if !handlers.iter().any(|handler| is_ours(&handler.value, "crm-unfence-peer")) {
+            let what = match handlers.first() {
+                None => "nothing tells the cluster when the peer's copy is good again".to_owned(),
+                Some(_) => "the handler that is called after a resync is not crm's, so the cluster does not learn that the \
+                            peer's copy is good again"
+                    .to_owned(),
+            };
+            let place = handlers.first().map(|handler| &handler.place).or(place);
+            let hint = format!("say `{today} \"/usr/lib/crm/crm-unfence-peer\";` in `handlers`");
+            self.warning(place, &what, &hint);
         }
     }
 
-    fn protocol(&mut self) {
-        let protocol = self.resource.protocol().cloned();
-        let place = protocol.as_ref().map(|protocol| protocol.place.clone());
+    fn protocol(&mut self, settings: &Settings) {
+        let protocol = settings.find("net", "protocol").cloned();
+        let place = protocol.as_ref().map(|protocol| &protocol.place);
         // DRBD's own default.
-        let value = protocol.map_or_else(|| "C".to_owned(), |protocol| protocol.value);
+        let value =
+            protocol.as_ref().map_or("C", |protocol| protocol.value.as_str()).to_uppercase();
         let database = self.context.databases.contains(&self.resource.name);
         match value.as_str() {
-            "C" => {}
             "A" if database => self.error(
-                place.as_ref(),
+                place,
                 "protocol A under a database: writes that were acknowledged are lost in a takeover",
                 "say `protocol C;`",
             ),
             "A" | "B" => self.warning(
-                place.as_ref(),
+                place,
                 &format!("protocol {value}: the last writes may be lost in a takeover"),
                 "say `protocol C;`, unless that is meant",
             ),
-            _ => self.error(place.as_ref(), "the protocol is none of A, B, C", "say `protocol C;`"),
+            // C, or a word that the grammar refuses.
+            _ => {}
         }
     }
 
-    fn two_primaries(&mut self) {
-        if let Some(allowed) = self.find("net", "allow-two-primaries").filter(Setting::is_yes) {
+    fn two_primaries(&mut self, settings: &Settings) {
+        let allowed =
+            settings.find("net", "allow-two-primaries").filter(|allowed| allowed.is_yes());
+        if let Some(allowed) = allowed {
             self.error(
                 Some(&allowed.place),
-                "two nodes may be Primary at once, which destroys any filesystem that is not made \
-                 for it",
+                "two nodes may be Primary at once, which destroys any filesystem that is not made for it",
                 "remove `allow-two-primaries`",
             );
         }
-        if let Some(promotes) = self.find("options", "auto-promote").filter(Setting::is_yes) {
-            self.warning(
-                Some(&promotes.place),
-                "opening the device makes this node Primary, whoever opens it",
-                "say `auto-promote no;`: promotion is the cluster's",
-            );
-        }
     }
 
-    fn lost_writes(&mut self) {
+    fn after_a_split(&mut self, settings: &Settings) {
         for (name, harmless) in [
             ("after-sb-0pri", &["disconnect", "discard-zero-changes"][..]),
             ("after-sb-1pri", &["disconnect", "consensus"]),
             ("after-sb-2pri", &["disconnect"]),
+            ("rr-conflict", &["disconnect", "retry-connect"]),
         ] {
-            let policy = self.find("net", name);
+            let policy = settings.find("net", name);
             if let Some(policy) = policy.filter(|one| !harmless.contains(&one.value.as_str())) {
                 let what = format!(
                     "`{name} {}` throws one side's writes away after a split brain, unasked",
                     policy.value
                 );
-                let hint = format!("say `{name} disconnect;`");
-                self.warning(Some(&policy.place), &what, &hint);
+                self.warning(Some(&policy.place), &what, &format!("say `{name} disconnect;`"));
             }
         }
-        let on_error = self.find("disk", "on-io-error");
-        // The default of 8.4 and 9 is `detach` already.
-        if let Some(policy) = on_error.filter(|policy| policy.value == "pass_on") {
-            self.warning(
-                Some(&policy.place),
-                "a disk error is passed on to the filesystem instead of being served by the peer",
-                "say `on-io-error detach;`",
-            );
+    }
+
+    fn promotion(&mut self) {
+        if self.era == Era::Eight {
+            return;
         }
-        for (section, name) in [("disk", "no-disk-flushes"), ("disk", "no-md-flushes")] {
-            if let Some(off) = self.find(section, name).filter(Setting::is_yes) {
-                let what = format!("`{name}`: a power cut loses what the disk's cache held");
-                let hint = "remove it, unless the cache is backed by a battery";
-                self.warning(Some(&off.place), &what, hint);
+        let hosts = self.resource.hosts.iter().map(|host| &host.settings);
+        let all: Vec<Option<Setting>> =
+            hosts.map(|settings| settings.find("options", "auto-promote").cloned()).collect();
+        for promotes in all {
+            let what = match &promotes {
+                Some(said) if !said.is_yes() => continue,
+                Some(_) => "opening the device makes a node Primary, whoever opens it",
+                None => {
+                    "nothing is said of `auto-promote`, and DRBD 9 has it on: opening the device makes a node Primary, whoever opens it"
+                }
+            };
+            let hint = "say `auto-promote no;` in `options`: promotion is the cluster's";
+            self.warning(promotes.as_ref().map(|said| &said.place), what, hint);
+        }
+    }
+
+    fn disks(&mut self) {
+        let resource = self.resource;
+        let of_hosts = resource.hosts.iter().flat_map(|host| {
+            let volumes = host.volumes.values().map(|volume| &volume.settings);
+            volumes.chain([&host.settings])
+        });
+        for settings in of_hosts.chain([&resource.settings]) {
+            // The default of 8.4 and 9 is `detach` already.
+            if let Some(policy) =
+                settings.find("disk", "on-io-error").filter(|policy| policy.value == "pass_on")
+            {
+                self.warning(
+                    Some(&policy.place),
+                    "a disk error is passed on to the filesystem instead of being served by the peer",
+                    "say `on-io-error detach;`",
+                );
+            }
+            for name in ["disk-flushes", "md-flushes"] {
+                if let Some(off) =
+                    settings.find("disk", name).filter(|flushes| flushes.value == "no")
+                {
+                    let what =
+                        format!("without `{name}` a power cut loses what the disk's cache held");
+                    let hint = "remove that, unless the cache is backed by a battery";
+                    self.warning(Some(&off.place), &what, hint);
+                }
             }
         }
     }
 
     fn startup(&mut self) {
-        if let Some(promotes) = self.find("startup", "become-primary-on") {
+        let find = |name: &str| self.resource.settings.find("startup", name).cloned();
+        let promotes = find("become-primary-on");
+        if let Some(promotes) = promotes {
             self.error(
                 Some(&promotes.place),
                 "init makes a node Primary at boot, before the cluster has decided anything",
                 "remove `become-primary-on`",
             );
         }
-        if let Some(wait) = self.find("startup", "wfc-timeout").filter(|wait| wait.value == "0") {
-            self.warning(
-                Some(&wait.place),
-                "a node that boots alone waits for its peer for ever, and everything after it too",
-                "say how many seconds, such as `wfc-timeout 30;`",
-            );
-        }
-    }
-
-    fn hosts(&mut self) {
-        let resource = self.resource;
-        if resource.hosts.len() < 2 {
-            self.error(None, "it is on fewer than two nodes", "add an `on NAME { ... }` for each");
-        }
-        for host in &resource.hosts {
-            for name in &host.names {
-                if !self.context.nodes.is_empty() && !self.context.nodes.contains(name) {
-                    let what = format!("`on {name}` names no node of the cluster");
-                    let hint = format!(
-                        "DRBD goes by the host name (`uname -n`), the cluster has {}; the two must \
-                         be the same",
-                        self.context.nodes.join(", ")
-                    );
-                    self.error(Some(&host.place), &what, &hint);
-                }
-            }
-            self.host(host);
-        }
-    }
-
-    fn host(&mut self, host: &Host) {
-        let name = host.names.join(" ");
-        if host.address.is_none() {
-            let what = format!("{name} has no address that can be read");
-            self.error(Some(&host.place), &what, "say `address IP:PORT;`");
-        }
-        if host.volumes.is_empty() {
-            let what = format!("{name} has no volume");
-            self.error(Some(&host.place), &what, "say `device`, `disk` and `meta-disk`");
-        }
-        for (number, volume) in &host.volumes {
-            let missing = [
-                ("device", volume.device.is_none()),
-                ("disk", volume.disk.is_none()),
-                ("meta-disk", volume.meta_disk.is_none() && volume.disk.as_deref() != Some("none")),
-            ];
-            for (word, _) in missing.into_iter().filter(|(_, missing)| *missing) {
-                let what = format!("{name} does not say `{word}` for volume {number}");
-                self.error(Some(&host.place), &what, "each volume needs device, disk, meta-disk");
+        for name in ["wfc-timeout", "degr-wfc-timeout"] {
+            if let Some(wait) = find(name).filter(|wait| wait.value == "0") {
+                self.warning(
+                    Some(&wait.place),
+                    "a node that boots alone waits for its peer for ever, and everything after it too",
+                    &format!("say how many seconds, such as `{name} 30;`"),
+                );
             }
         }
     }
 }
 
-/// What no two resources may have both on one host.
-fn shared(configuration: &Configuration, findings: &mut Vec<Finding>) {
-    let mut seen: BTreeMap<(String, String), &str> = BTreeMap::new();
-    for resource in &configuration.resources {
-        for host in &resource.hosts {
-            let name = host.names.join(" ");
-            let mut things: Vec<String> = host
-                .volumes
-                .values()
-                .flat_map(|volume| {
-                    let device = volume.device.as_ref().map(|device| format!("device {device}"));
-                    let disk = volume.disk.as_ref().filter(|disk| *disk != "none");
-                    device.into_iter().chain(disk.map(|disk| format!("disk {disk}")))
-                })
-                .collect();
-            things.extend(host.address.map(|address| format!("address {address}")));
-            for thing in things {
-                let other = seen.insert((name.clone(), thing.clone()), &resource.name);
-                if let Some(other) = other {
-                    findings.push(Finding {
-                        severity: Severity::Error,
-                        resource: resource.name.clone(),
-                        place: host.place.clone(),
-                        what: format!("{thing} on {name} is taken by {other} already"),
-                        hint: "each volume needs its own".to_owned(),
-                    });
-                }
-            }
-        }
-    }
+/// `/usr/lib/crm/crm-fence-peer`, and not Pacemaker's `crm-fence-peer.9.sh`.
+fn is_ours(command: &str, name: &str) -> bool {
+    let program = command.split_whitespace().next().unwrap_or_default();
+    program.rsplit('/').next() == Some(name)
 }

@@ -1,16 +1,27 @@
 //! `drbd.conf` and `.res` files: read, checked, written.
 //!
-//! The grammar is that of all versions at once: sections in braces, statements that end in `;`,
-//! `include`, `skip`, comments. Nothing is opened here: what `include` names is asked of the caller.
+//! A file goes through [`parse`] (words, sections, what is included), the grammar of both generations of DRBD, [`read`] (what it
+//! means) and [`check`] (what breaks promises). Nothing is opened here: what `include` names is asked of the caller.
 
 mod check;
+mod clashes;
+mod finding;
+mod grammar;
+mod hosts;
+mod lex;
 mod model;
+mod options;
 mod read;
+mod sections;
+mod takes;
 mod tree;
 mod write;
 
-pub use check::{Context, Finding, Severity, check};
-pub use model::{Address, Configuration, Host, Resource, Setting, Settings, Volume};
+pub use check::{Context, check};
+pub use finding::{Finding, Place, Severity, SyntaxError};
+pub use lex::Word;
+pub use model::{Address, Configuration, Connection, Host, Resource, Setting, Settings, Volume};
 pub use read::read;
-pub use tree::{Item, Place, Section, Source, Statement, SyntaxError, parse};
-pub use write::{Era, Pair, Side, WriteError, write};
+pub use takes::Era;
+pub use tree::{Item, Section, Source, Statement, Tree, parse};
+pub use write::{Pair, Side, WriteError, write};

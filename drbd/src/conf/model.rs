@@ -4,15 +4,20 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::net::IpAddr;
 
-use super::tree::Place;
+use super::finding::{Finding, Place};
+use super::takes::Era;
 
 /// All files together.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Configuration {
     /// In the order of the files; what `common` says is in them already.
     pub resources: Vec<Resource>,
-    /// Sections and options that were not understood, with their place.
-    pub unknown: Vec<(String, Place)>,
+    /// What `global` says; `None` if there is no such section.
+    pub global: Option<Settings>,
+    /// The DRBD whose words these are; `None` if both generations know them all.
+    pub era: Option<Era>,
+    /// What DRBD does not take, or reads otherwise than it looks. With an error among them drbdadm refuses everything.
+    pub faults: Vec<Finding>,
 }
 
 /// One `resource`.
@@ -26,6 +31,8 @@ pub struct Resource {
     pub settings: Settings,
     /// The nodes that hold it.
     pub hosts: Vec<Host>,
+    /// Who replicates with whom, where 9 is told; else the hosts are a pair.
+    pub connections: Vec<Connection>,
 }
 
 /// Options by section and name.
@@ -35,30 +42,51 @@ pub struct Settings(pub(super) BTreeMap<(String, String), Setting>);
 /// One option.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Setting {
-    /// Its values, joined; `yes` if it was only named.
+    /// Its values, joined; `yes` if it was only named, `no` if it was named with `no-`.
     pub value: String,
     /// Where it stands.
     pub place: Place,
 }
 
-/// One `on` or `floating`.
+/// One `on`, `floating` or `stacked-on-top-of`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Host {
-    /// Host names; none for `floating`.
+    /// Host names; none for `floating`, all of the resource below for `stacked-on-top-of`.
     pub names: Vec<String>,
+    /// The resource on whose devices this one is.
+    pub on_top_of: Option<String>,
     /// Where it begins.
     pub place: Place,
-    /// Where it listens for its peers.
+    /// Where it listens for its peers; the first one, if it has several.
     pub address: Option<Address>,
+    /// By which its peers know it, with 9.
+    pub node_id: Option<u32>,
+    /// The resource's settings with its own above them.
+    pub settings: Settings,
     /// Its copies, by number.
     pub volumes: BTreeMap<u32, Volume>,
 }
 
+/// One `connection`, or all of a `connection-mesh`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Connection {
+    /// Where it begins.
+    pub place: Place,
+    /// The names of its ends; more than two for a mesh.
+    pub hosts: Vec<String>,
+    /// Where each end listens, if that is said here: one address a path.
+    pub addresses: Vec<(String, Address)>,
+    /// The resource's settings with its own above them.
+    pub settings: Settings,
+}
+
 /// `10.0.0.1:7788`
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Address {
     /// IPv4 or IPv6.
     pub ip: IpAddr,
+    /// The interface of a link-local address.
+    pub scope: Option<String>,
     /// TCP.
     pub port: u16,
 }
@@ -74,6 +102,8 @@ pub struct Volume {
     pub disk: Option<String>,
     /// `internal`, or a device and index.
     pub meta_disk: Option<String>,
+    /// What its own `disk { ... }` says.
+    pub settings: Settings,
 }
 
 impl Settings {
@@ -115,10 +145,10 @@ impl Setting {
 }
 
 impl Resource {
-    /// `A`, `B` or `C`, wherever the version puts it.
-    #[must_use]
-    pub fn protocol(&self) -> Option<&Setting> {
-        self.settings.find("net", "protocol")
+    /// The settings in force between nodes: a connection's own ones stand above the resource's.
+    pub fn between_nodes(&self) -> impl Iterator<Item = &Settings> {
+        let without = self.connections.is_empty().then_some(&self.settings);
+        self.connections.iter().map(|connection| &connection.settings).chain(without)
     }
 
     /// The minor numbers by volume on a host, which is how `/proc/drbd` names them.
@@ -131,29 +161,35 @@ impl Resource {
 }
 
 impl Address {
-    /// `10.0.0.1:7788`, `[::1]:7788`, also after `ipv4` or `ipv6`.
+    /// `10.0.0.1:7788`, `[::1]:7788`, also after `ipv4` or `ipv6`; the words may be cut anywhere.
     #[must_use]
     pub fn read(words: &[String]) -> Option<Address> {
-        let text = match words {
-            [address] => address,
-            [family, address] if matches!(family.as_str(), "ipv4" | "ipv6" | "sdp" | "ssocks") => {
-                address
-            }
-            _ => return None,
+        let words = match words {
+            [family, rest @ ..] if FAMILIES.contains(&family.as_str()) => rest,
+            all => all,
         };
+        let text = words.concat();
         let (ip, port) = text.rsplit_once(':')?;
         let ip = ip.strip_prefix('[').and_then(|ip| ip.strip_suffix(']')).unwrap_or(ip);
-        let digits = port.bytes().all(|byte| byte.is_ascii_digit());
-        let port = port.parse().ok().filter(|port| digits && *port > 0)?;
-        Some(Address { ip: ip.parse().ok()?, port })
+        let (ip, scope) = ip.split_once('%').map_or((ip, None), |(ip, scope)| (ip, Some(scope)));
+        let ip: IpAddr = ip.parse().ok()?;
+        let scope = match scope {
+            Some("") => return None,
+            Some(_) if ip.is_ipv4() => return None,
+            scope => scope.map(crate::clip),
+        };
+        Some(Address { ip, scope, port: crate::fields::number(port).filter(|port| *port > 0)? })
     }
 }
 
 impl fmt::Display for Address {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.ip {
-            IpAddr::V4(ip) => write!(out, "ipv4 {ip}:{}", self.port),
-            IpAddr::V6(ip) => write!(out, "ipv6 [{ip}]:{}", self.port),
+        match (self.ip, &self.scope) {
+            (IpAddr::V4(ip), _) => write!(out, "ipv4 {ip}:{}", self.port),
+            (IpAddr::V6(ip), None) => write!(out, "ipv6 [{ip}]:{}", self.port),
+            (IpAddr::V6(ip), Some(scope)) => write!(out, "ipv6 [{ip}%{scope}]:{}", self.port),
         }
     }
 }
+
+const FAMILIES: [&str; 5] = ["ipv4", "ipv6", "sdp", "ssocks", "sci"];

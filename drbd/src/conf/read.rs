@@ -1,126 +1,244 @@
-//! Sections and statements to resources. Old grammar is taken over: `syncer`, `protocol` outside of
-//! `net`, volumes that are not called so.
+//! Sections and statements to resources. Old grammar is taken over: `syncer`, `protocol` outside of `net`, volumes that are not
+//! called so. The nearer section counts: a connection's before the resource's, the resource's before `common`'s.
 
+use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
-use super::model::{Address, Configuration, Host, Resource, Setting, Settings, Volume};
-use super::tree::{Item, Place, Section, Source, Statement, SyntaxError, parse};
-use crate::clip;
+use super::finding::{Finding, Place, Severity, SyntaxError};
+use super::grammar::{self, Judged};
+use super::lex::Word;
+use super::model::{Address, Configuration, Connection, Host, Resource, Setting, Settings, Volume};
+use super::takes::Era;
+use super::tree::{Item, Section, Source, Statement, parse};
 
 /// Reads a file and all that it includes.
 ///
 /// # Errors
-/// Where the text stops making sense, a resource has no name, or two have the same.
-pub fn read(file: &str, text: &str, source: &mut dyn Source) -> Result<Configuration, SyntaxError> {
-    let items = parse(file, text, source)?;
-    let mut configuration = Configuration::default();
-    let mut common = Settings::default();
-    for section in sections(&items).filter(|section| section.keyword == "common") {
-        let mut ignored = Vec::new();
-        settings(&section.items, &mut common, &mut ignored);
+/// Where the sections cannot be told apart, or a file that is missing.
+pub fn read(
+    file: &str,
+    bytes: &[u8],
+    source: &mut dyn Source,
+) -> Result<Configuration, SyntaxError> {
+    let tree = parse(file, bytes, source)?;
+    let items = &tree.items;
+    let (era, faults) = words_of(items);
+    let mut configuration = Configuration { era, faults: tree.faults, ..Configuration::default() };
+    if items.is_empty() {
+        configuration.faults.push(Finding {
+            severity: Severity::Warning,
+            resource: String::new(),
+            place: Place { file: file.into(), line: 1, column: 1 },
+            what: "there is nothing in it".to_owned(),
+            hint: "is it the right file?".to_owned(),
+        });
     }
-    for item in &items {
-        match item {
-            Item::Section(section) => match section.keyword.as_str() {
-                "common" | "global" => {}
-                "resource" => {
-                    let resource = resource(section, &common, &mut configuration.unknown)?;
-                    let twin = configuration.resources.iter().find(|one| one.name == resource.name);
-                    if let Some(twin) = twin {
-                        let what =
-                            format!("{} is defined at {} already", resource.name, twin.place);
-                        return Err(SyntaxError { place: resource.place, what });
-                    }
-                    configuration.resources.push(resource);
-                }
-                other => note(&mut configuration.unknown, other, &section.place),
-            },
-            Item::Statement(statement) => {
-                note(&mut configuration.unknown, &statement.keyword, &statement.place);
+    configuration.faults.extend(faults);
+    let mut common = Settings::default();
+    for section in sections(items, &["common"]) {
+        settings(&section.items, &mut common);
+    }
+    for section in sections(items, &["global"]) {
+        let global = configuration.global.get_or_insert_default();
+        statements(section)
+            .for_each(|statement| set(global, "global", &statement.keyword, statement));
+    }
+    for section in sections(items, &["resource"]) {
+        let resource = resource(section, &common, source);
+        match configuration.resources.iter().find(|one| one.name == resource.name) {
+            Some(twin) => {
+                let what = format!("it is defined at {} already", twin.place);
+                configuration.faults.push(Finding {
+                    severity: Severity::Error,
+                    resource: resource.name,
+                    place: resource.place,
+                    what,
+                    hint: "give one of the two another name".to_owned(),
+                });
             }
+            None => configuration.resources.push(resource),
         }
     }
+    let below: BTreeMap<String, Resource> =
+        configuration.resources.iter().map(|one| (one.name.clone(), one.clone())).collect();
+    for host in configuration.resources.iter_mut().flat_map(|resource| &mut resource.hosts) {
+        if let Some(lower) = host.on_top_of.as_ref().and_then(|name| below.get(name)) {
+            stack(host, lower);
+        }
+    }
+    configuration.resources.iter_mut().for_each(find_addresses);
     Ok(configuration)
 }
 
-fn sections(items: &[Item]) -> impl Iterator<Item = &Section> {
-    items.iter().filter_map(|item| match item {
-        Item::Section(section) => Some(section),
-        Item::Statement(_) => None,
+/// Whose words these are, and what even they do not know.
+fn words_of(items: &[Item]) -> (Option<Era>, Vec<Finding>) {
+    let [eight, nine] = [Era::Eight, Era::Nine].map(|era| grammar::judge(items, era));
+    let errors = |judged: &Judged| {
+        judged.findings.iter().filter(|finding| finding.severity == Severity::Error).count()
+    };
+    // A misspelled word says nothing; one that only the other generation knows says much.
+    match eight.only.cmp(&nine.only).then(errors(&nine).cmp(&errors(&eight))) {
+        Ordering::Greater => (Some(Era::Eight), eight.findings),
+        Ordering::Less => (Some(Era::Nine), nine.findings),
+        Ordering::Equal => (None, eight.findings),
+    }
+}
+
+fn sections<'a>(items: &'a [Item], keywords: &'a [&str]) -> impl Iterator<Item = &'a Section> {
+    items.iter().filter_map(move |item| match item {
+        Item::Section(section) if keywords.contains(&section.keyword.as_str()) => Some(section),
+        _ => None,
     })
 }
 
-fn note(unknown: &mut Vec<(String, Place)>, what: &str, place: &Place) {
-    if unknown.len() < MOST_UNKNOWN {
-        unknown.push((clip(what), place.clone()));
-    }
+fn statements(section: &Section) -> impl Iterator<Item = &Statement> {
+    section.items.iter().filter_map(|item| match item {
+        Item::Statement(statement) => Some(statement),
+        Item::Section(_) => None,
+    })
 }
 
-fn resource(
-    section: &Section,
-    common: &Settings,
-    unknown: &mut Vec<(String, Place)>,
-) -> Result<Resource, SyntaxError> {
-    let [name] = section.names.as_slice() else {
-        let what = "expected one name after `resource`".to_owned();
-        return Err(SyntaxError { place: section.place.clone(), what });
-    };
-    let mut resource = Resource {
-        name: name.clone(),
-        place: section.place.clone(),
-        settings: Settings::default(),
-        hosts: Vec::new(),
-    };
-    settings(&section.items, &mut resource.settings, unknown);
-    resource.settings.inherit(common);
+fn texts(words: &[Word]) -> Vec<String> {
+    words.iter().map(|word| word.text.clone()).collect()
+}
+
+fn resource(section: &Section, common: &Settings, source: &mut dyn Source) -> Resource {
+    let mut own = Settings::default();
+    settings(&section.items, &mut own);
+    match template(section, source) {
+        Some(template) => own.inherit(&template),
+        None => own.inherit(common),
+    }
     // What stands outside of the hosts holds for all of them.
     let mut shared = BTreeMap::new();
     volumes(&section.items, &mut shared);
-    let mut addresses = BTreeMap::new();
-    for section in sections(&section.items) {
-        match section.keyword.as_str() {
-            "on" | "floating" => resource.hosts.push(host(section, &shared)),
-            "connection" => host_addresses(section, &mut addresses),
-            _ => {}
-        }
-    }
-    for host in resource.hosts.iter_mut().filter(|host| host.address.is_none()) {
-        host.address = host.names.iter().find_map(|name| addresses.get(name)).copied();
-    }
-    Ok(resource)
-}
-
-/// `connection { host alpha address 10.0.0.1:7788; ... }` of 9.
-fn host_addresses(section: &Section, addresses: &mut BTreeMap<String, Address>) {
-    for item in &section.items {
-        if let Item::Statement(Statement { keyword, values, .. }) = item
-            && keyword == "host"
-            && let [name, word, address @ ..] = values.as_slice()
-            && word == "address"
-            && let Some(address) = Address::read(address)
-        {
-            addresses.insert(name.clone(), address);
-        }
-    }
-}
-
-fn host(section: &Section, shared: &BTreeMap<u32, Volume>) -> Host {
-    let floating = section.keyword == "floating";
-    let mut host = Host {
-        names: if floating { Vec::new() } else { section.names.clone() },
+    let connections: Vec<Connection> = sections(&section.items, &["connection", "connection-mesh"])
+        .map(|section| connection(section, &own))
+        .collect();
+    let hosts: Vec<Host> =
+        section.items.iter().filter_map(|item| host(item, &shared, &own)).collect();
+    Resource {
+        name: section.words.first().map(|name| name.text.clone()).unwrap_or_default(),
         place: section.place.clone(),
-        address: floating.then(|| Address::read(&section.names)).flatten(),
+        settings: own,
+        hosts,
+        connections,
+    }
+}
+
+/// `template-file` of 9: the `common` of another file instead of the usual one.
+fn template(section: &Section, source: &mut dyn Source) -> Option<Settings> {
+    let statement = statements(section).find(|statement| statement.keyword == "template-file")?;
+    let file = &statement.words.first()?.text;
+    let (name, bytes) = source.include(file, &statement.place.file).ok()?.pop()?;
+    let tree = parse(&name, &bytes, &mut ()).ok()?;
+    let mut template = Settings::default();
+    sections(&tree.items, &["common"]).for_each(|common| settings(&common.items, &mut template));
+    Some(template)
+}
+
+/// `connection { host alpha address 10.0.0.1:7788; ... }` of 9, also with `path { ... }` around the hosts.
+fn connection(section: &Section, above: &Settings) -> Connection {
+    let mut own = Settings::default();
+    settings(&section.items, &mut own);
+    own.inherit(above);
+    let mut connection = Connection {
+        place: section.place.clone(),
+        hosts: Vec::new(),
+        addresses: Vec::new(),
+        settings: own,
+    };
+    for around in std::iter::once(section).chain(sections(&section.items, &["path"])) {
+        for item in &around.items {
+            let (keyword, words) = match item {
+                Item::Statement(Statement { keyword, words, .. })
+                | Item::Section(Section { keyword, words, .. }) => (keyword, words),
+            };
+            match keyword.as_str() {
+                "hosts" => connection.hosts.extend(texts(words)),
+                "host" => end(&texts(words), &mut connection),
+                _ => {}
+            }
+        }
+    }
+    connection
+}
+
+/// `alpha address 10.0.0.1:7788 via ...`
+fn end(words: &[String], connection: &mut Connection) {
+    let Some((name, rest)) = words.split_first() else { return };
+    if !connection.hosts.contains(name) {
+        connection.hosts.push(name.clone());
+    }
+    let said = rest.split(|word| word == "via").next().unwrap_or_default();
+    if let Some(address) = said.strip_prefix(&["address".to_owned()]).and_then(Address::read) {
+        connection.addresses.push((name.clone(), address));
+    }
+}
+
+fn host(item: &Item, shared: &BTreeMap<u32, Volume>, above: &Settings) -> Option<Host> {
+    let (keyword, words, items, place) = match item {
+        Item::Section(Section { keyword, words, items, place }) => {
+            (keyword, words, items.as_slice(), place)
+        }
+        // `floating 10.0.0.1:7788;`
+        Item::Statement(Statement { keyword, words, place }) if keyword == "floating" => {
+            (keyword, words, [].as_slice(), place)
+        }
+        Item::Statement(_) => return None,
+    };
+    let words = texts(words);
+    let (names, address, on_top_of) = match keyword.as_str() {
+        "on" => (words, None, None),
+        "floating" => (Vec::new(), Address::read(&words), None),
+        "stacked-on-top-of" => (Vec::new(), None, words.first().cloned()),
+        _ => return None,
+    };
+    let mut own = Settings::default();
+    settings(items, &mut own);
+    own.inherit(above);
+    let mut host = Host {
+        names,
+        on_top_of,
+        place: place.clone(),
+        address,
+        node_id: None,
+        settings: own,
         volumes: shared.clone(),
     };
-    volumes(&section.items, &mut host.volumes);
-    for item in &section.items {
-        if let Item::Statement(statement) = item
-            && statement.keyword == "address"
-        {
-            host.address = Address::read(&statement.values);
+    volumes(items, &mut host.volumes);
+    for item in items {
+        if let Item::Statement(statement) = item {
+            match statement.keyword.as_str() {
+                "address" => host.address = Address::read(&texts(&statement.words)),
+                "node-id" => {
+                    host.node_id =
+                        statement.words.first().and_then(|id| crate::fields::number(&id.text));
+                }
+                _ => {}
+            }
         }
     }
-    host
+    Some(host)
+}
+
+/// It runs wherever the resource below is Primary, and its disks are that one's devices.
+fn stack(host: &mut Host, lower: &Resource) {
+    host.names = lower.hosts.iter().flat_map(|host| host.names.clone()).collect();
+    for (number, volume) in &mut host.volumes {
+        let below = lower.hosts.first().and_then(|host| host.volumes.get(number));
+        volume.disk = below.and_then(|volume| volume.device.clone());
+        volume.meta_disk = Some("internal".to_owned());
+    }
+}
+
+/// What a host does not say of itself, its connections may.
+fn find_addresses(resource: &mut Resource) {
+    for host in resource.hosts.iter_mut().filter(|host| host.address.is_none()) {
+        let mut said = resource.connections.iter().flat_map(|connection| &connection.addresses);
+        let found = said.find(|(name, _)| host.names.contains(name));
+        host.address = found.map(|(_, address)| address.clone());
+    }
 }
 
 /// `volume N { ... }`, or the same statements without it for volume 0.
@@ -129,13 +247,15 @@ fn volumes(items: &[Item], volumes: &mut BTreeMap<u32, Volume>) {
         match item {
             Item::Statement(statement) => volume(statement, 0, volumes),
             Item::Section(section) if section.keyword == "volume" => {
-                let number = section.names.first().and_then(|name| crate::fields::number(name));
-                let (Some(number), 1) = (number, section.names.len()) else { continue };
-                for item in &section.items {
-                    if let Item::Statement(statement) = item {
-                        volume(statement, number, volumes);
-                    }
-                }
+                let number =
+                    section.words.first().and_then(|name| crate::fields::number(&name.text));
+                let Some(number) = number else { continue };
+                statements(section).for_each(|statement| volume(statement, number, volumes));
+                let mut own = Settings::default();
+                settings(&section.items, &mut own);
+                let volume = volumes.entry(number).or_default();
+                own.inherit(&volume.settings);
+                volume.settings = own;
             }
             Item::Section(_) => {}
         }
@@ -143,12 +263,12 @@ fn volumes(items: &[Item], volumes: &mut BTreeMap<u32, Volume>) {
 }
 
 fn volume(statement: &Statement, number: u32, volumes: &mut BTreeMap<u32, Volume>) {
-    let values = &statement.values;
-    let joined = || Some(values.join(" ")).filter(|text| !text.is_empty());
+    let words = texts(&statement.words);
+    let joined = || Some(words.concat()).filter(|text| !text.is_empty());
     match statement.keyword.as_str() {
         "device" => {
             let volume = volumes.entry(number).or_default();
-            (volume.device, volume.minor) = device(values);
+            (volume.device, volume.minor) = device(&words);
         }
         "disk" => volumes.entry(number).or_default().disk = joined(),
         "meta-disk" | "flexible-meta-disk" => {
@@ -158,81 +278,73 @@ fn volume(statement: &Statement, number: u32, volumes: &mut BTreeMap<u32, Volume
     }
 }
 
-/// `/dev/drbd0`, `minor 0`, `/dev/drbd_r0 minor 0`
-fn device(values: &[String]) -> (Option<String>, Option<u32>) {
-    match values {
+/// `/dev/drbd0`, `minor 0`, `/dev/drbd_r0 minor 0`; `/dev/` may be left out.
+fn device(words: &[String]) -> (Option<String>, Option<u32>) {
+    let whole = |path: &str| match path.strip_prefix("drbd") {
+        Some(_) => format!("/dev/{path}"),
+        None => path.to_owned(),
+    };
+    match words {
         [path] => {
+            let path = whole(path);
             let minor = path.strip_prefix("/dev/drbd").and_then(crate::fields::number);
-            (Some(path.clone()), minor)
+            (Some(path), minor)
         }
         [word, minor] if word == "minor" => {
             let minor: Option<u32> = crate::fields::number(minor);
             (minor.map(|minor| format!("/dev/drbd{minor}")), minor)
         }
-        [path, word, minor] if word == "minor" => {
-            (Some(path.clone()), crate::fields::number(minor))
-        }
+        [path, word, minor] if word == "minor" => (Some(whole(path)), crate::fields::number(minor)),
         _ => (None, None),
     }
 }
 
-fn settings(items: &[Item], settings: &mut Settings, unknown: &mut Vec<(String, Place)>) {
+/// The options of this section itself, and of the sections in it that hold nothing else.
+fn settings(items: &[Item], settings: &mut Settings) {
     for item in items {
         match item {
             Item::Statement(statement) => match statement.keyword.as_str() {
                 "protocol" => set(settings, "net", "protocol", statement),
                 // 0.7 has its handler outside of any section.
                 "incon-degr-cmd" => set(settings, "handlers", "pri-on-incon-degr", statement),
-                "address" | "device" | "disk" | "flexible-meta-disk" | "meta-disk" | "node-id" => {}
-                other => note(unknown, other, &statement.place),
+                _ => {}
             },
             Item::Section(section) => match section.keyword.as_str() {
-                "disk" | "handlers" | "net" | "options" | "startup" => {
-                    for item in &section.items {
-                        if let Item::Statement(statement) = item {
-                            set(settings, &section.keyword, &statement.keyword, statement);
-                        }
+                name @ ("disk" | "handlers" | "net" | "options" | "startup") => {
+                    for statement in statements(section) {
+                        set(settings, name, &statement.keyword, statement);
                     }
                 }
-                "syncer" => syncer(section, settings),
-                // 9 may say it for each connection.
-                "connection" | "connection-mesh" => {
-                    let inner: Vec<Item> =
-                        sections(&section.items).cloned().map(Item::Section).collect();
-                    self::settings(&inner, settings, unknown);
-                }
-                "_this_host" | "_peer_node_id" | "floating" | "host" | "on" | "path" | "proxy"
-                | "stacked-on-top-of" | "volume" => {}
-                other => note(unknown, other, &section.place),
+                "syncer" => statements(section).for_each(|statement| syncer(statement, settings)),
+                _ => {}
             },
         }
     }
 }
 
 /// Where 8.4 and later have put what stood in `syncer`.
-fn syncer(section: &Section, settings: &mut Settings) {
-    for item in &section.items {
-        let Item::Statement(statement) = item else { continue };
-        let (section, name) = match statement.keyword.as_str() {
-            "rate" => ("disk", "resync-rate"),
-            "after" => ("disk", "resync-after"),
-            name @ ("al-extents" | "c-plan-ahead" | "c-delay-target" | "c-fill-target"
-            | "c-max-rate" | "c-min-rate") => ("disk", name),
-            name @ ("verify-alg" | "csums-alg" | "use-rle" | "data-integrity-alg") => ("net", name),
-            name @ ("cpu-mask" | "on-no-data-accessible") => ("options", name),
-            // 0.7's `group` has no successor: resyncs run side by side.
-            name => ("syncer", name),
-        };
-        set(settings, section, name, statement);
-    }
+fn syncer(statement: &Statement, settings: &mut Settings) {
+    let (section, name) = match statement.keyword.as_str() {
+        "rate" => ("disk", "resync-rate"),
+        "after" => ("disk", "resync-after"),
+        name @ ("verify-alg" | "csums-alg" | "use-rle" | "data-integrity-alg") => ("net", name),
+        name @ ("cpu-mask" | "on-no-data-accessible") => ("options", name),
+        // 0.7's `group` has no successor: resyncs run side by side.
+        "group" => ("syncer", "group"),
+        name => ("disk", name),
+    };
+    set(settings, section, name, statement);
 }
 
 fn set(settings: &mut Settings, section: &str, name: &str, statement: &Statement) {
-    let value = match statement.values.as_slice() {
-        [] => "yes".to_owned(),
-        values => values.join(" "),
+    // `no-disk-flushes;` is how 8.3 says `disk-flushes no;`.
+    let (name, alone) = match name.strip_prefix("no-") {
+        Some(name) => (name, "no"),
+        None => (name, "yes"),
+    };
+    let value = match statement.words.as_slice() {
+        [] => alone.to_owned(),
+        words => texts(words).join(" "),
     };
     settings.set(section, name, Setting { value, place: statement.place.clone() });
 }
-
-const MOST_UNKNOWN: usize = 100;

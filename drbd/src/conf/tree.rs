@@ -1,47 +1,34 @@
-//! Text to sections and statements.
+//! Words to sections and statements, with the files that are included.
 
+use std::collections::BTreeSet;
 use std::fmt;
-use std::iter::Peekable;
-use std::rc::Rc;
-use std::str::Chars;
 
+use crm_text::Saved;
+
+use super::finding::{Finding, Place, Severity, SyntaxError};
+use super::lex::{Lexer, Token, Word};
 use crate::clip;
 
-/// Where something stands.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Place {
-    /// The file, as it was named.
-    pub file: Rc<str>,
-    /// From 1.
-    pub line: u32,
-}
-
-impl fmt::Display for Place {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(out, "{}:{}", self.file, self.line)
-    }
-}
-
-/// `keyword name... { items }`
+/// `keyword words... { items }`
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Section {
     /// `resource`, `on`, `net`, ...
     pub keyword: String,
     /// What follows it.
-    pub names: Vec<String>,
+    pub words: Vec<Word>,
     /// What is inside.
     pub items: Vec<Item>,
     /// Where it begins.
     pub place: Place,
 }
 
-/// `keyword value...;`
+/// `keyword words...;`
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Statement {
     /// The option.
     pub keyword: String,
-    /// Its values, without their quotes.
-    pub values: Vec<String>,
+    /// Its values.
+    pub words: Vec<Word>,
     /// Where it begins.
     pub place: Place,
 }
@@ -55,137 +42,170 @@ pub enum Item {
     Statement(Statement),
 }
 
-/// Text that is no DRBD configuration.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{place}: {what}")]
-pub struct SyntaxError {
-    /// Where.
-    pub place: Place,
-    /// What was expected and what was found.
-    pub what: String,
-}
-
 /// Finds the files that an `include` names.
 pub trait Source {
-    /// Names and texts of the files that match `pattern`, which stands in `from`; none is fine if it
-    /// holds a wildcard.
+    /// Names and bytes of the files that match `pattern`, which stands in `from`; none is fine if it holds a wildcard.
     ///
     /// # Errors
     /// Why one cannot be read.
-    fn include(&mut self, pattern: &str, from: &str) -> Result<Vec<(String, String)>, String>;
+    fn include(&mut self, pattern: &str, from: &str) -> Result<Vec<(String, Vec<u8>)>, String>;
 }
 
 /// For texts that stand alone: an `include` in them is an error.
 impl Source for () {
-    fn include(&mut self, _: &str, _: &str) -> Result<Vec<(String, String)>, String> {
+    fn include(&mut self, _: &str, _: &str) -> Result<Vec<(String, Vec<u8>)>, String> {
         Err("no other file can be read here".to_owned())
     }
+}
+
+/// A file with all that it includes.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Tree {
+    /// In the order in which they are read.
+    pub items: Vec<Item>,
+    /// Files that DRBD's own tools refuse or misread for the way in which they were saved.
+    pub faults: Vec<Finding>,
 }
 
 /// Reads a file and all that it includes.
 ///
 /// # Errors
-/// Where the text stops making sense.
-pub fn parse(file: &str, text: &str, source: &mut dyn Source) -> Result<Vec<Item>, SyntaxError> {
-    let mut budget = MOST_FILES;
-    parse_file(file, text, source, 0, &mut budget)
+/// Where the sections cannot be told apart, or a file that is missing.
+pub fn parse(file: &str, bytes: &[u8], source: &mut dyn Source) -> Result<Tree, SyntaxError> {
+    let mut reader = Reader { source, tree: Tree::default(), seen: BTreeSet::new() };
+    reader.file(file, bytes, 0)?;
+    Ok(reader.tree)
 }
 
-fn parse_file(
-    file: &str,
-    text: &str,
-    source: &mut dyn Source,
-    depth: usize,
-    budget: &mut usize,
-) -> Result<Vec<Item>, SyntaxError> {
-    let mut parser =
-        Parser { chars: text.chars().peekable(), place: Place { file: file.into(), line: 1 } };
-    if text.len() > MOST_TEXT {
-        return Err(parser.error(format!("more than {MOST_TEXT} bytes")));
+struct Reader<'a> {
+    source: &'a mut dyn Source,
+    tree: Tree,
+    /// What was read already is not read again.
+    seen: BTreeSet<String>,
+}
+
+impl Reader<'_> {
+    fn file(&mut self, file: &str, bytes: &[u8], depth: usize) -> Result<(), SyntaxError> {
+        let text = crm_text::decode(bytes);
+        let mut parser = Parser { lexer: Lexer::new(file, &text), open: Vec::new(), astray: None };
+        if bytes.len() > MOST_TEXT {
+            return Err(parser.lexer.error(format!("more than {MOST_TEXT} bytes")));
+        }
+        if !self.seen.insert(file.to_owned()) {
+            return Ok(());
+        }
+        if self.seen.len() > MOST_FILES || depth > DEEPEST {
+            return Err(parser.lexer.error("too many files, or included too deep"));
+        }
+        self.saved(crm_text::saved(bytes), &parser.lexer.place);
+        while let Some(item) = parser.item()? {
+            match item {
+                Item::Statement(statement) if statement.keyword == "include" => {
+                    self.include(&statement, depth)?;
+                }
+                item => self.tree.items.push(item),
+            }
+        }
+        Ok(())
     }
-    parser.items(source, depth, false, budget)
+
+    fn saved(&mut self, how: Saved, place: &Place) {
+        let what = match how {
+            Saved::Plain => return,
+            Saved::Marked => "the file begins with a byte-order mark, so drbdadm refuses it",
+            Saved::Utf16 => "the file is UTF-16, so drbdadm refuses it",
+            Saved::Returns => {
+                "the lines end in carriage returns, so drbdadm takes the file for a single line, and what follows the first `#` for a comment"
+            }
+        };
+        self.tree.faults.push(Finding {
+            severity: Severity::Error,
+            resource: String::new(),
+            place: place.clone(),
+            what: what.to_owned(),
+            hint: "save it as UTF-8 without a mark, with the line ends of Unix".to_owned(),
+        });
+    }
+
+    fn include(&mut self, statement: &Statement, depth: usize) -> Result<(), SyntaxError> {
+        let error = |what: String| SyntaxError { place: statement.place.clone(), what };
+        let [pattern] = statement.words.as_slice() else {
+            return Err(error("expected one file after `include`".to_owned()));
+        };
+        let files = self
+            .source
+            .include(&pattern.text, &statement.place.file)
+            .map_err(|why| error(format!("cannot include {}: {why}", clip(&pattern.text))))?;
+        files.into_iter().try_for_each(|(name, bytes)| self.file(&name, &bytes, depth + 1))
+    }
 }
 
-struct Parser<'a> {
-    chars: Peekable<Chars<'a>>,
+/// An open section, or something that stands where it cannot.
+#[derive(Clone)]
+struct Begun {
+    keyword: String,
+    /// The first word behind it.
+    name: String,
     place: Place,
 }
 
-enum Token {
-    Word(String),
-    Open,
-    Close,
-    End,
+impl fmt::Display for Begun {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let blank = if self.name.is_empty() { "" } else { " " };
+        write!(out, "`{}{blank}{}`", clip(&self.keyword), clip(&self.name))
+    }
+}
+
+struct Parser<'a> {
+    lexer: Lexer<'a>,
+    open: Vec<Begun>,
+    /// The first section that cannot stand where it does, and the one around it: there a brace is missing, or one too many, if
+    /// they do not come out even at the end.
+    astray: Option<(Option<Begun>, Begun)>,
 }
 
 impl Parser<'_> {
-    fn error(&self, what: impl Into<String>) -> SyntaxError {
-        SyntaxError { place: self.place.clone(), what: what.into() }
-    }
-
-    fn next_char(&mut self) -> Option<char> {
-        let next = self.chars.next();
-        if next == Some('\n') {
-            self.place.line = self.place.line.saturating_add(1);
-        }
-        next
-    }
-
-    fn items(
-        &mut self,
-        source: &mut dyn Source,
-        depth: usize,
-        inside: bool,
-        budget: &mut usize,
-    ) -> Result<Vec<Item>, SyntaxError> {
-        if depth > DEEPEST {
-            return Err(self.error("sections or includes are nested too deep"));
-        }
-        let mut items = Vec::new();
+    /// The next item of the section that is open; `None` where that ends.
+    fn item(&mut self) -> Result<Option<Item>, SyntaxError> {
         loop {
-            self.skip_blanks();
-            let place = self.place.clone();
-            match self.token()? {
-                None if inside => return Err(self.error("expected `}`, found the end of the file")),
-                None => return Ok(items),
-                Some(Token::Close) if inside => return Ok(items),
-                Some(Token::Close) => return Err(self.error("this `}` closes nothing")),
+            self.lexer.skip_blanks();
+            let place = self.lexer.place.clone();
+            match self.lexer.token()? {
+                None if self.open.is_empty() => return Ok(None),
+                None => return Err(self.unclosed()),
+                Some(Token::Close) if self.open.is_empty() => return Err(self.too_many(place)),
+                Some(Token::Close) => return Ok(None),
                 // An empty statement.
                 Some(Token::End) => {}
-                Some(Token::Open) => return Err(self.error("expected a word before `{`")),
-                Some(Token::Word(word)) if word == "skip" => self.skip_section()?,
-                Some(Token::Word(keyword)) => {
-                    let item = self.item(keyword, place, source, depth, budget)?;
-                    items.extend(item);
+                Some(Token::Open) => {
+                    return Err(SyntaxError {
+                        place,
+                        what: "expected a word before `{`".to_owned(),
+                    });
                 }
+                Some(Token::Word(word)) if word.text == "skip" => self.skip(&place)?,
+                Some(Token::Word(word)) => return self.rest(word.text, place).map(Some),
             }
         }
     }
 
-    fn item(
-        &mut self,
-        keyword: String,
-        place: Place,
-        source: &mut dyn Source,
-        depth: usize,
-        budget: &mut usize,
-    ) -> Result<Vec<Item>, SyntaxError> {
+    /// What follows the keyword.
+    fn rest(&mut self, keyword: String, place: Place) -> Result<Item, SyntaxError> {
         let mut words = Vec::new();
         loop {
-            match self.token()? {
+            match self.lexer.token()? {
                 Some(Token::Word(word)) if words.len() < MOST_WORDS => words.push(word),
-                Some(Token::Word(_)) => return Err(self.error("too many words before `;`")),
-                Some(Token::End) if keyword == "include" => {
-                    return self.include(&words, &place, source, depth, budget);
-                }
+                Some(Token::Word(_)) => return Err(self.lexer.error("too many words before `;`")),
                 Some(Token::End) => {
-                    let statement = Statement { keyword, values: words, place };
-                    return Ok(vec![Item::Statement(statement)]);
+                    return Ok(Item::Statement(Statement { keyword, words, place }));
                 }
                 Some(Token::Open) => {
-                    let items = self.items(source, depth + 1, true, budget)?;
-                    let section = Section { keyword, names: words, items, place };
-                    return Ok(vec![Item::Section(section)]);
+                    let items = self.section(
+                        &keyword,
+                        words.first().map_or("", |word| &word.text),
+                        &place,
+                    )?;
+                    return Ok(Item::Section(Section { keyword, words, items, place }));
                 }
                 Some(Token::Close) | None => {
                     let what = format!("expected `;` or `{{` after `{}`", clip(&keyword));
@@ -195,109 +215,87 @@ impl Parser<'_> {
         }
     }
 
-    fn include(
+    fn section(
         &mut self,
-        words: &[String],
+        keyword: &str,
+        name: &str,
         place: &Place,
-        source: &mut dyn Source,
-        depth: usize,
-        budget: &mut usize,
     ) -> Result<Vec<Item>, SyntaxError> {
-        let error = |what: String| SyntaxError { place: place.clone(), what };
-        let [pattern] = words else {
-            return Err(error("expected one file after `include`".to_owned()));
-        };
-        let files = source
-            .include(pattern, &place.file)
-            .map_err(|why| error(format!("cannot include {}: {why}", clip(pattern))))?;
-        let mut items = Vec::new();
-        for (name, text) in files {
-            *budget = budget.checked_sub(1).ok_or_else(|| error("too many files".to_owned()))?;
-            items.extend(parse_file(&name, &text, source, depth + 1, budget)?);
+        if self.open.len() >= DEEPEST {
+            return Err(self.lexer.error("sections are nested too deep"));
         }
+        let begun =
+            Begun { keyword: keyword.to_owned(), name: name.to_owned(), place: place.clone() };
+        let around = self.open.last();
+        let fits = match around {
+            None => OUTERMOST.contains(&keyword),
+            Some(around) => {
+                !OUTERMOST.contains(&keyword) && !OPTIONS_ONLY.contains(&around.keyword.as_str())
+            }
+        };
+        if !fits && self.astray.is_none() {
+            self.astray = Some((around.cloned(), begun.clone()));
+        }
+        self.open.push(begun);
+        let mut items = Vec::new();
+        while let Some(item) = self.item()? {
+            items.push(item);
+        }
+        self.open.pop();
         Ok(items)
     }
 
+    fn unclosed(&self) -> SyntaxError {
+        let (open, before) = match &self.astray {
+            Some((Some(around), inner)) => {
+                (Some(around), format!(" before {inner} in line {}", inner.place.line))
+            }
+            _ => (self.open.last(), String::new()),
+        };
+        match open {
+            Some(open) => SyntaxError {
+                place: open.place.clone(),
+                what: format!("{open} is not closed{before}: expected `}}`"),
+            },
+            None => self.lexer.error("expected `}`"),
+        }
+    }
+
+    fn too_many(&self, place: Place) -> SyntaxError {
+        match &self.astray {
+            Some((None, section)) => SyntaxError {
+                place: section.place.clone(),
+                what: format!("there is a `}}` too many before {section}"),
+            },
+            _ => SyntaxError { place, what: "this `}` closes nothing".to_owned() },
+        }
+    }
+
     /// `skip anything { anything, braces in pairs }`: its text need not be configuration at all.
-    fn skip_section(&mut self) -> Result<(), SyntaxError> {
-        let place = self.place.clone();
+    fn skip(&mut self, place: &Place) -> Result<(), SyntaxError> {
         let mut open = 0_usize;
-        while let Some(next) = self.next_char() {
-            match next {
-                '{' => open += 1,
-                '}' if open <= 1 => return Ok(()),
-                '}' => open -= 1,
-                _ => {}
-            }
-        }
-        Err(SyntaxError { place, what: "this `skip` does not end".to_owned() })
-    }
-
-    fn skip_blanks(&mut self) {
-        while let Some(next) = self.chars.peek().copied() {
-            match next {
-                '#' => {
-                    while self.chars.peek().is_some_and(|next| *next != '\n') {
-                        self.next_char();
-                    }
-                }
-                next if next.is_whitespace() => drop(self.next_char()),
-                _ => return,
-            }
-        }
-    }
-
-    fn token(&mut self) -> Result<Option<Token>, SyntaxError> {
-        self.skip_blanks();
-        Ok(Some(match self.chars.peek() {
-            None => return Ok(None),
-            Some('{') => self.take(Token::Open),
-            Some('}') => self.take(Token::Close),
-            Some(';') => self.take(Token::End),
-            Some('"') => Token::Word(self.quoted()?),
-            Some(_) => Token::Word(self.word()),
-        }))
-    }
-
-    fn take(&mut self, token: Token) -> Token {
-        self.next_char();
-        token
-    }
-
-    fn quoted(&mut self) -> Result<String, SyntaxError> {
-        let place = self.place.clone();
-        let mut text = String::new();
-        self.next_char();
         loop {
-            match self.next_char() {
-                Some('"') => return Ok(text),
-                Some('\\') => match self.next_char() {
-                    // A line that goes on.
-                    Some('\n') | None => {}
-                    Some(next) => text.push(next),
-                },
-                Some('\n') | None => {
-                    let what = "expected a closing `\"` on the same line".to_owned();
-                    return Err(SyntaxError { place, what });
+            match self.lexer.token() {
+                Ok(Some(Token::Open)) => open += 1,
+                Ok(Some(Token::Close)) if open <= 1 => return Ok(()),
+                Ok(Some(Token::Close)) => open -= 1,
+                Ok(Some(_)) | Err(_) => {}
+                Ok(None) => {
+                    return Err(SyntaxError {
+                        place: place.clone(),
+                        what: "this `skip` does not end".to_owned(),
+                    });
                 }
-                Some(next) => text.push(next),
             }
         }
-    }
-
-    fn word(&mut self) -> String {
-        let mut text = String::new();
-        while let Some(next) = self.chars.peek().copied() {
-            if next.is_whitespace() || matches!(next, '{' | '}' | ';' | '"' | '#') {
-                break;
-            }
-            self.next_char();
-            text.push(next);
-        }
-        text
     }
 }
 
+/// Sections that stand in no other.
+const OUTERMOST: [&str; 3] = ["common", "global", "resource"];
+/// Sections in which no other stands.
+const OPTIONS_ONLY: [&str; 7] =
+    ["disk", "global", "handlers", "net", "options", "startup", "syncer"];
 const DEEPEST: usize = 24;
 const MOST_WORDS: usize = 256;
 const MOST_FILES: usize = 1000;

@@ -4,15 +4,7 @@ use std::fmt::Write;
 use std::net::IpAddr;
 
 use super::model::Address;
-
-/// Which kernel module it is for: some options have moved.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Era {
-    /// 8.4, the module in mainline kernels.
-    Eight,
-    /// 9.
-    Nine,
-}
+use super::takes::Era;
 
 /// A resource on two nodes, with one volume.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -25,7 +17,7 @@ pub struct Pair {
     pub port: u16,
     /// The nodes.
     pub sides: [Side; 2],
-    /// Which module.
+    /// Which module: some options have moved, others are new.
     pub era: Era,
     /// Where crm's handlers are.
     pub handlers: String,
@@ -87,14 +79,16 @@ pub fn write(pair: &Pair) -> Result<String, WriteError> {
 
 fn text(pair: &Pair) -> String {
     let handlers = pair.handlers.trim_end_matches('/');
-    let (in_net, in_disk, lifted) = match pair.era {
-        Era::Eight => ("", "    fencing resource-and-stonith;\n", "after-resync-target"),
-        Era::Nine => ("    fencing resource-and-stonith;\n", "", "unfence-peer"),
+    let fencing = "    fencing resource-and-stonith;\n";
+    let (in_net, in_disk, lifted, options) = match pair.era {
+        Era::Eight => ("", fencing, "after-resync-target", ""),
+        Era::Nine => (fencing, "", "unfence-peer", PROMOTED_BY_CRM),
     };
     let mut text = format!(
         "resource {name} {{\n\
          \x20 device /dev/drbd{minor} minor {minor};\n\
          \x20 meta-disk internal;\n\
+         {options}\
          \x20 net {{\n\
          \x20   protocol C;\n\
          \x20   # Notice a dead peer in about three seconds instead of six.\n\
@@ -126,16 +120,28 @@ fn text(pair: &Pair) -> String {
         minor = pair.minor,
     );
     for side in &pair.sides {
-        let address = Address { ip: side.ip, port: pair.port };
+        let address = Address { ip: side.ip, scope: None, port: pair.port };
         // Writing to a string cannot fail.
         let _ = write!(
             text,
             "  on {} {{\n    disk {};\n    address {address};\n  }}\n",
-            side.node, side.disk
+            side.node,
+            quoted(&side.disk)
         );
     }
     text.push_str("}\n");
     text
+}
+
+/// 9 makes a node Primary as soon as somebody opens the device there, unless it is told not to.
+const PROMOTED_BY_CRM: &str = "  options {\n    auto-promote no;\n  }\n";
+
+/// `/dev/disk/by-path/pci-0000:00:1f.2` is cut at its colons, unless it stands in quotes.
+fn quoted(disk: &str) -> String {
+    match disk.contains([':', '+', '@']) {
+        true => format!("\"{disk}\""),
+        false => disk.to_owned(),
+    }
 }
 
 fn word(what: &'static str, text: &str, also: &str) -> Result<(), WriteError> {

@@ -5,7 +5,7 @@ use crm_wire::{AuthKeys, KeyId, add_key, drop_key, import_authkeys, switch_sendi
 
 pub fn feed(data: &[u8]) {
     let Some((number, text)) = data.split_first() else { return };
-    let Ok(text) = std::str::from_utf8(text) else { return };
+    let text = &crm_text::decode(text);
     match AuthKeys::parse("authkeys", text) {
         Ok(keys) => drop(format!("{keys:?}")),
         Err(error) => assert!(error.to_string().len() < 4096),

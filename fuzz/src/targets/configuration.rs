@@ -4,7 +4,7 @@ use crate::planted;
 use crm_config::{DIAGNOSTICS_MAX, NoCatalog, Severity, check};
 
 pub fn feed(data: &[u8]) {
-    let Ok(text) = std::str::from_utf8(data) else { return };
+    let text = &crm_text::decode(data);
     let checked = check("cluster.yaml", text, &NoCatalog);
     assert!(checked.diagnostics.len() <= DIAGNOSTICS_MAX);
     let refused = checked.diagnostics.iter().any(|found| found.severity == Severity::Error);

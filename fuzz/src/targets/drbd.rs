@@ -1,4 +1,4 @@
-//! Texts of DRBD, of all versions, and its configuration files. No bad copy may become eligible.
+//! Texts of DRBD, of all versions. No bad copy may become eligible.
 
 use crate::planted;
 use crm_drbd::eligibility::eligibility;
@@ -6,14 +6,14 @@ use crm_drbd::generation::Generation;
 use crm_drbd::refusal::Refusal;
 use crm_drbd::state::{Disk, Picture};
 use crm_drbd::tracker::Tracker;
-use crm_drbd::{RecordWord, answers, conf, json, proc_drbd, status};
+use crm_drbd::{RecordWord, answers, json, proc_drbd, status};
 use std::collections::BTreeMap;
 
 pub fn feed(data: &[u8]) {
     let Some((kind, data)) = data.split_first() else { return };
     let Ok(text) = std::str::from_utf8(data) else { return };
     let mut pictures: Vec<Picture> = Vec::new();
-    match kind % 6 {
+    match kind % 5 {
         0 => {
             if let Ok(proc) = proc_drbd::read(text) {
                 let minors: BTreeMap<u32, u32> =
@@ -33,15 +33,11 @@ pub fn feed(data: &[u8]) {
             }
             pictures.extend(tracker.picture().cloned());
         }
-        4 => {
+        _ => {
             let _ = (answers::role(text), answers::dstate(text), answers::cstate(text));
             let _ = Generation::read(text).map(|one| one.relation(&one));
             drop(Refusal::read(11, text).to_string());
         }
-        _ => match conf::read("r0.res", text, &mut ()) {
-            Ok(configuration) => drop(format!("{configuration:?}")),
-            Err(error) => assert!(error.to_string().len() < 4096),
-        },
     }
     let named = pictures.iter().flat_map(BTreeMap::keys);
     planted::reached({ named }.any(|name| name.bytes().any(|byte| byte.is_ascii_uppercase())));

@@ -2,10 +2,15 @@
 
 use crate::planted;
 use crate::talk::Talk;
-use crm_core::packet::Message;
+use crm_core::encoding::{read_packet, write_packet};
+use crm_core::packet::{MINOR_HIGHEST, Message};
 
 pub fn feed(data: &[u8]) {
     let Some((first, rest)) = data.split_first() else { return };
+    if let Ok(packet) = read_packet(rest) {
+        let bytes = write_packet(&packet, MINOR_HIGHEST).expect("a packet can be written");
+        assert_eq!(read_packet(&bytes), Ok(packet));
+    }
     let mut talk = Talk::new(*first);
     talk.said = cfg!(feature = "planted").then(Vec::new);
     talk.play(rest);

@@ -2,14 +2,16 @@
 
 use crate::planted;
 use crate::talk::Talk;
-use crm_core::record::Stored;
+use crm_core::encoding::read_stored;
+use crm_core::packet::{MINOR_HIGHEST, MINOR_LOWEST};
 use crm_daemon::fuzzing::{decode_state, encode_state};
 
 pub fn feed(data: &[u8]) {
     if let Ok(stored) = decode_state(data) {
         assert_eq!(decode_state(&encode_state(&stored)).as_ref(), Ok(&stored));
     }
-    if let Ok(stored) = postcard::from_bytes::<Stored>(data) {
+    let inside = [MINOR_HIGHEST, MINOR_LOWEST].map(|minor| read_stored(minor, data));
+    if let Some(stored) = inside.into_iter().find_map(Result::ok) {
         let vote = stored.vote.clone();
         let _ = Talk::from(stored);
         let known = ["alpha", "beta", "gamma"];

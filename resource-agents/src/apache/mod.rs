@@ -9,13 +9,13 @@ use std::process::Command;
 use nix::sys::signal::Signal;
 
 use crate::child;
-use crate::contract::{Action, Call, Failure, Outcome, Parameters, Watch};
+use crate::contract::{Action, Call, Failure, Outcome, Parameters};
 use crate::deadline::Pause;
 use crate::http::{self, Page};
 use crate::metadata::{Kind, MetaData, Parameter};
-use crate::running::members::Members;
 use crate::running::record::Record;
-use crate::running::{Program, output, start, stop, words};
+use crate::running::served::{KnownPath, Served, option, program_of, words_of};
+use crate::running::{Program, start, status, stop, words};
 use crate::state;
 
 pub(crate) fn meta_data() -> MetaData {
@@ -64,7 +64,7 @@ pub(crate) fn run(call: &Call) -> Outcome {
     match call.action {
         Action::MetaData => Ok(()),
         Action::Start => start(call),
-        Action::Status => status(call, &Page::new(&call.parameters)?),
+        Action::Status => look(call, &Page::new(&call.parameters)?),
         Action::Stop => stop(call),
         Action::Validate => {
             Page::new(&call.parameters)?;
@@ -97,36 +97,13 @@ fn start(call: &Call) -> Outcome {
     }
     command.extend(["-c".to_owned(), format!("PidFile {}", pid_file.display())]);
     command.push("-DFOREGROUND".to_owned());
-    start::start(call, &Program::new(command), &page)
+    start::start_serving(call, &Program::new(command), &page, &served(&call.parameters, &config))
 }
 
-fn status(call: &Call, page: &Page) -> Outcome {
-    alive(call)?;
-    output::keep_short(&call.context);
-    page.ask(call.context.deadline)
-        .map_err(|found| Failure::generic(format!("it runs and does not serve: {found}")))
-}
-
-/// The main process, which is then watched.
-pub(crate) fn alive(call: &Call) -> Result<i32, Failure> {
-    match Record::load(&call.context)? {
-        Some(record) if record.main_is_alive() => {
-            call.channel.watch(Watch::Process(record.pid));
-            Ok(record.pid)
-        }
-        Some(record) => {
-            let left = Members::of(&record).look()?;
-            if left.is_empty() {
-                return Err(Failure::not_running(format!("process {} has ended", record.pid)));
-            }
-            Err(Failure::generic(format!(
-                "process {} has ended and left {} behind",
-                record.pid,
-                crate::procfs::describe_all(&left)
-            )))
-        }
-        None => Err(Failure::not_running("it has not been started here")),
-    }
+fn look(call: &Call, page: &Page) -> Outcome {
+    let config = config(&call.parameters)?;
+    let served = served(&call.parameters, &config);
+    status::answers(call, Some(&served), |server, deadline| page.ask(server, deadline))
 }
 
 /// First only its main process is asked, by Apache's own signal for it; then everything must go.
@@ -143,7 +120,35 @@ fn stop(call: &Call) -> Outcome {
         let mut pause = Pause::new();
         while record.main_is_alive() && pause.sleep(polite) {}
     }
-    stop::stop(call, Signal::SIGTERM, call.parameters.duration("stop_timeout"))
+    let patience = call.parameters.duration("stop_timeout");
+    stop::stop(call, Signal::SIGTERM, patience)?;
+    // Without a configuration nobody can serve it.
+    match config(&call.parameters) {
+        Ok(config) => served(&call.parameters, &config).end(call, Signal::SIGTERM, patience),
+        Err(_) => Ok(()),
+    }
+}
+
+/// An Apache with this configuration, also one that `apachectl` or the distribution's unit has started.
+fn served<'a>(parameters: &'a Parameters, config: &Path) -> Served<'a> {
+    let own = parameters.text("program").and_then(|program| program.rsplit('/').next());
+    let place = KnownPath::new(config);
+    Served::new(config.display().to_string(), move |stat| {
+        let Some(program) = program_of(stat) else { return false };
+        if !SERVERS.contains(&program.as_str()) && own != Some(program.as_str()) {
+            return false;
+        }
+        let Some(words) = words_of(stat) else { return false };
+        let root = option(&words, &["-d"]);
+        let given = option(&words, &["-f"]).map(PathBuf::from);
+        CONFIGS.iter().any(|usual| {
+            // What is not said is the distribution's.
+            let usual = Path::new(usual);
+            let root = root.map_or(usual.ancestors().nth(1), |root| Some(Path::new(root)));
+            let root = root.unwrap_or(Path::new("/"));
+            place.is_meant(stat, &given.as_ref().map_or(usual.to_owned(), |file| root.join(file)))
+        })
+    })
 }
 
 /// `-t`: Apache reads all of it and says the line that is wrong.

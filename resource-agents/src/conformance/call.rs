@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io;
+use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use super::{Agent, Options};
+use super::{Agent, Options, traces};
 use crate::child::{self, Finished};
 use crate::contract::{Exit, Line};
 use crate::deadline::Deadline;
@@ -51,25 +52,45 @@ impl<'a> Caller<'a> {
         }
     }
 
+    pub(super) fn state_dir(&self) -> &'a Path {
+        &self.options.state_dir
+    }
+
     pub(super) fn call(
         &self,
         action: &str,
         parameters: &BTreeMap<String, String>,
     ) -> io::Result<Reply> {
+        self.call_as(INSTANCE, action, parameters, None)
+    }
+
+    /// As the resource of this name; killed after `within`, of which the agent is not told.
+    pub(super) fn call_as(
+        &self,
+        instance: &str,
+        action: &str,
+        parameters: &BTreeMap<String, String>,
+        within: Option<Duration>,
+    ) -> io::Result<Reply> {
         // Holds descriptor 3 if it is free: what `spawn` opens for itself must not get it.
         let _reserved = File::open("/dev/null")?;
         let mut lines = child::unnamed_file()?;
-        let mut command = self.command(parameters)?;
+        let mut command = self.command(instance, parameters)?;
         command.arg(action);
         syscall::give_channel(&mut command, lines.try_clone()?);
         let began = Instant::now();
-        let deadline = Deadline::after(self.options.timeout);
-        let (finished, stdout) = child::run_for_output(&mut command, deadline, MOST_BYTES)?;
+        let deadline = Deadline::after(within.unwrap_or(self.options.timeout));
+        let (finished, stdout) =
+            traces::reaping(|| child::run_for_output(&mut command, deadline, MOST_BYTES))?;
         let took = began.elapsed();
         Ok(Reply { finished, stdout, bad_lines: bad_lines(&mut lines)?, took })
     }
 
-    fn command(&self, parameters: &BTreeMap<String, String>) -> io::Result<Command> {
+    fn command(
+        &self,
+        instance: &str,
+        parameters: &BTreeMap<String, String>,
+    ) -> io::Result<Command> {
         let timeout = u64::try_from(self.options.timeout.as_millis()).unwrap_or(u64::MAX);
         let (mut command, name) = match self.agent {
             Agent::Builtin { program, name } => {
@@ -91,7 +112,7 @@ impl<'a> Caller<'a> {
                 })?;
                 let mut command = Command::new(path);
                 command
-                    .envs(ocf::environment(&root, provider, name, INSTANCE, timeout, parameters));
+                    .envs(ocf::environment(&root, provider, name, instance, timeout, parameters));
                 (command, name.clone())
             }
         };
@@ -102,7 +123,7 @@ impl<'a> Caller<'a> {
             }
         }
         command
-            .env("CRM_GROUP", INSTANCE)
+            .env("CRM_GROUP", instance)
             .env("CRM_RESOURCE", name)
             .env("CRM_NODE", "localhost")
             .env("CRM_STATE_DIR", &self.options.state_dir)
@@ -116,5 +137,5 @@ fn bad_lines(file: &mut File) -> io::Result<Vec<String>> {
     Ok(text.lines().filter(|line| Line::parse(line).is_none()).map(str::to_owned).collect())
 }
 
-const INSTANCE: &str = "conformance";
+pub(super) const INSTANCE: &str = "conformance";
 const MOST_BYTES: u64 = 1024 * 1024;

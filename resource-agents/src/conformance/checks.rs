@@ -1,9 +1,11 @@
 //! The rules of the contract, one after the other.
 
 use std::collections::BTreeMap;
+use std::path::Path;
+use std::time::Duration;
 
-use super::call::{Caller, Reply};
-use super::{Check, Report, Verdict};
+use super::call::{Caller, INSTANCE, Reply};
+use super::{Check, Report, Verdict, truth};
 use crate::contract::Exit;
 use crate::metadata::MetaData;
 
@@ -21,7 +23,7 @@ pub(super) fn run(caller: &Caller) -> Report {
     if bench.expect("stop brings it to rest", "stop", &[Exit::Ok]) {
         bench.expect("stop of what is stopped succeeds", "stop", &[Exit::Ok]);
         bench.expect("status of what is stopped is 7", "status", &[Exit::NotRunning]);
-        if bench.expect("start succeeds", "start", &[Exit::Ok]) {
+        if bench.expect(STARTS, "start", &[Exit::Ok]) {
             bench.expect("status of what runs is 0", "status", &[Exit::Ok]);
             bench.expect("start of what runs succeeds", "start", &[Exit::Ok]);
             bench.expect("it still runs", "status", &[Exit::Ok]);
@@ -29,18 +31,53 @@ pub(super) fn run(caller: &Caller) -> Report {
         bench.expect("stop succeeds", "stop", &[Exit::Ok]);
         bench.expect("status afterwards is 7", "status", &[Exit::NotRunning]);
         bench.expect("a second stop succeeds", "stop", &[Exit::Ok]);
+        // One that does not keep the rules of the calls is not worth more questions.
+        if !bench.checks.iter().any(|check| matches!(check.verdict, Verdict::Failed(_))) {
+            truth::run(&mut bench, meta_data.as_ref());
+        }
     }
     Report { meta_data, checks: bench.checks }
 }
 
-struct Bench<'a> {
+pub(super) struct Bench<'a> {
     caller: &'a Caller<'a>,
     checks: Vec<Check>,
 }
 
 impl<'a> Bench<'a> {
+    pub(super) fn parameters(&self) -> &'a BTreeMap<String, String> {
+        self.caller.parameters()
+    }
+
+    pub(super) fn state_dir(&self) -> &'a Path {
+        self.caller.state_dir()
+    }
+
+    /// What `status` says of one with these parameters, without judging it; as a resource of its own if it is another one.
+    pub(super) fn status(&self, given: &BTreeMap<String, String>, another: bool) -> Option<Exit> {
+        let instance = if another { "another" } else { INSTANCE };
+        let word = self.caller.word("status");
+        self.caller.call_as(instance, word, given, None).ok()?.exit()
+    }
+
+    /// How long a start has taken.
+    pub(super) fn start_took(&self) -> Option<Duration> {
+        let start = self.checks.iter().find(|check| check.name == STARTS && check.took_ms > 0)?;
+        Some(Duration::from_millis(start.took_ms))
+    }
+
+    /// Calls, and kills it after this long.
+    pub(super) fn cut(&self, action: &'a str, after: Duration) {
+        let word = self.caller.word(action);
+        let _ = self.caller.call_as(INSTANCE, word, self.parameters(), Some(after));
+    }
+
+    pub(super) fn skip(&mut self, name: &str, why: &str) {
+        self.add(name, Verdict::Skipped(why.to_owned()), 0);
+    }
+
     /// Calls with the parameters of the test and judges the exit code.
-    fn expect(&mut self, name: &str, action: &'a str, allowed: &[Exit]) -> bool {
+    pub(super) fn expect(&mut self, name: &str, action: &'a str, allowed: &[Exit]) -> bool {
         self.expect_with(name, action, &self.caller.parameters().clone(), allowed)
     }
 
@@ -61,7 +98,7 @@ impl<'a> Bench<'a> {
         passed
     }
 
-    fn add(&mut self, name: &str, verdict: Verdict, took_ms: u64) {
+    pub(super) fn add(&mut self, name: &str, verdict: Verdict, took_ms: u64) {
         self.checks.push(Check { name: name.to_owned(), verdict, took_ms });
     }
 
@@ -151,3 +188,5 @@ fn judge(word: &str, reply: &Reply, allowed: &[Exit]) -> Verdict {
 fn milliseconds(reply: &Reply) -> u64 {
     u64::try_from(reply.took.as_millis()).unwrap_or(u64::MAX)
 }
+
+const STARTS: &str = "start succeeds";

@@ -3,6 +3,8 @@
 
 mod call;
 mod checks;
+mod traces;
+mod truth;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -112,7 +114,7 @@ impl fmt::Display for Report {
 
 /// Runs every check. The resource is stopped before and after.
 ///
-/// Blocks for as long as the agent takes, at most about fifteen times `timeout`: call it from a
+/// Blocks for as long as the agent takes, at most about forty times `timeout`: call it from a
 /// thread that may wait.
 pub fn run(agent: &Agent, options: &Options) -> Report {
     checks::run(&Caller::new(agent, options))

@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 
 use crm_drbd::Resource;
 use crm_drbd::conf::{self, Address};
+use crm_drbd::names::called;
 use crm_drbd::state::Connection;
 
 use super::files;
@@ -28,7 +29,8 @@ pub(super) fn let_go(
         return Ok(false);
     }
     let Others { names, ends } = others(tools, name, &call.context.node)?;
-    if names.is_empty() || !names.is_subset(dead) {
+    let is_dead = |name: &String| called(dead.iter().map(String::as_str), name).is_some();
+    if names.is_empty() || !names.iter().all(is_dead) {
         return Ok(false);
     }
     let note = state::path(&call.context, NOTE).and_then(|note| state::store(&note, name));
@@ -84,7 +86,7 @@ fn others(tools: &Tools, name: &str, me: &str) -> Result<Others, Failure> {
     }
     let dump = tools.ask(&["dump", name])?;
     // A dump has everything in it.
-    let configuration = conf::read("drbdadm dump", &dump, &mut ());
+    let configuration = conf::read("drbdadm dump", dump.as_bytes(), &mut ());
     let resources = configuration.map(|all| all.resources).unwrap_or_default();
     let found = resources.iter().find(|resource| resource.name == name);
     Ok(found.map(|resource| others_of(resource, me)).unwrap_or_default())
@@ -94,13 +96,13 @@ fn others_of(resource: &conf::Resource, me: &str) -> Others {
     let known = resource.hosts.iter().all(|host| host.names.len() == 1);
     let mut names: BTreeSet<String> =
         resource.hosts.iter().flat_map(|host| host.names.iter().cloned()).collect();
-    // Without this node's own name in it the rest cannot be trusted to be the others.
-    if !known || !names.remove(me) {
-        return Others::default();
-    }
+    // The cluster may have another form of this machine's host name. Without it in there the rest cannot be trusted to be
+    // the others.
+    let me = called(names.iter().map(String::as_str), me).map(str::to_owned);
+    let Some(me) = me.filter(|me| known && names.remove(me)) else { return Others::default() };
     let address_of = |mine: bool| {
-        let mut hosts = resource.hosts.iter().filter(|host| (host.names == [me]) == mine);
-        hosts.next().filter(|_| hosts.next().is_none())?.address
+        let mut hosts = resource.hosts.iter().filter(|host| (host.names == [me.as_str()]) == mine);
+        hosts.next().filter(|_| hosts.next().is_none())?.address.clone()
     };
     Others { names, ends: address_of(true).zip(address_of(false)) }
 }
@@ -113,7 +115,7 @@ mod tests {
 
     fn resource(hosts: &str) -> conf::Resource {
         let text = format!("resource r0 {{ {hosts} }}");
-        let whole = conf::read("test", &text, &mut ()).expect("a configuration");
+        let whole = conf::read("test", text.as_bytes(), &mut ()).expect("a configuration");
         whole.resources.into_iter().next().expect("one resource")
     }
 
@@ -132,6 +134,10 @@ mod tests {
             (here.ip.to_string(), there.ip.to_string()),
             ("10.0.0.2".into(), "10.0.0.1".into())
         );
+        let whole = format!("{} {B}", A.replace("on a", "on a.example.com"));
+        for me in ["a", "A.example.com"] {
+            assert_eq!(names(&others_of(&resource(&whole), me)), ["b"], "{me}");
+        }
         let three = format!("{A} {B} on c {{ address 10.0.0.3:7788; }}");
         let three = others_of(&resource(&three), "b");
         assert_eq!((names(&three), three.ends), (vec!["a".to_owned(), "c".to_owned()], None));

@@ -15,9 +15,9 @@ fn resource_in(directory: &Path, name: &str) -> Option<conf::Resource> {
         return None;
     }
     let file = directory.join("drbd.conf");
-    let text = std::fs::read_to_string(&file).ok()?;
-    let whole = conf::read(&file.display().to_string(), &text, &mut Files).ok()?;
-    if !whole.unknown.is_empty() {
+    let bytes = std::fs::read(&file).ok()?;
+    let whole = conf::read(&file.display().to_string(), &bytes, &mut Files).ok()?;
+    if !whole.faults.is_empty() {
         return None;
     }
     whole.resources.into_iter().find(|resource| resource.name == name)
@@ -28,16 +28,16 @@ fn resource_in(directory: &Path, name: &str) -> Option<conf::Resource> {
 pub struct Files;
 
 impl Source for Files {
-    fn include(&mut self, pattern: &str, from: &str) -> Result<Vec<(String, String)>, String> {
+    fn include(&mut self, pattern: &str, from: &str) -> Result<Vec<(String, Vec<u8>)>, String> {
         let base = Path::new(from).parent().unwrap_or(Path::new("/"));
         let whole = base.join(pattern);
         let mut files =
             if pattern.contains(['*', '?', '[']) { matching(&whole)? } else { vec![whole] };
         files.sort();
         let read = |file: PathBuf| {
-            let text = std::fs::read_to_string(&file)
-                .map_err(|error| format!("{}: {error}", file.display()))?;
-            Ok((file.display().to_string(), text))
+            let bytes =
+                std::fs::read(&file).map_err(|error| format!("{}: {error}", file.display()))?;
+            Ok((file.display().to_string(), bytes))
         };
         files.into_iter().map(read).collect()
     }
@@ -141,12 +141,15 @@ mod tests {
         write("drbd.d/a.res", "resource a { }");
         write("drbd.d/a.res.dpkg-old", "resource a { }");
         let file = directory.join("drbd.conf");
-        let text = std::fs::read_to_string(&file).expect("read");
-        let found = read(&file.display().to_string(), &text, &mut Files);
+        let bytes = std::fs::read(&file).expect("read");
+        let found = read(&file.display().to_string(), &bytes, &mut Files);
         std::fs::remove_dir_all(&directory).expect("removed");
         let found = found.expect("read");
         let names: Vec<&str> = found.resources.iter().map(|one| one.name.as_str()).collect();
         assert_eq!(names, ["a", "b"]);
-        assert_eq!(found.resources[0].protocol().map(|one| one.value.as_str()), Some("B"));
+        assert_eq!(
+            found.resources[0].settings.find("net", "protocol").map(|one| one.value.as_str()),
+            Some("B")
+        );
     }
 }

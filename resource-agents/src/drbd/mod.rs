@@ -7,6 +7,7 @@ mod alone;
 mod dead_peer;
 mod direct;
 mod files;
+mod judgement;
 mod start;
 mod status;
 mod stop;
@@ -18,6 +19,7 @@ use std::time::Duration;
 use crm_drbd::{Picture, RecordWord};
 
 pub use files::Files;
+pub use judgement::judgement;
 
 use crate::contract::{Action, Call, Failure, Outcome, Parameters};
 use crate::deadline::Deadline;

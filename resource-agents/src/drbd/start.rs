@@ -21,7 +21,7 @@ pub(super) fn start(call: &Call, tools: &Tools, name: &str) -> Outcome {
     // Else the next status does it: what stands on the device need not wait for a peer that is dead.
     outcome.map_err(|failure| match why {
         // The time was over in the middle of a call: what stood in the way before says more.
-        Some(why) if call.context.deadline.passed() => Failure::generic(why),
+        Some(why) if call.context.deadline.passed() => Failure::generic(why).outside(),
         _ => failure,
     })
 }
@@ -65,18 +65,19 @@ fn promote(call: &Call, tools: &Tools, name: &str, why: &mut Option<String>) -> 
         }
         *why = Some(now);
         if !pause.sleep(until) {
-            return Err(Refused::Said(refusal).into_failure(&cannot(name)));
+            // It is the peers' doing, and passes.
+            return Err(Refused::Said(refusal).into_failure(&cannot(name)).outside());
         }
         resource = tools.resource(name)?.ok_or_else(|| gone(name))?;
     }
 }
 
-/// I8: looked at again right before the promotion.
+/// I8: looked at again right before the promotion. A copy that is not the newest becomes it by meeting its peer: nothing failed.
 fn may_promote(call: &Call, name: &str, resource: &Resource) -> Outcome {
     let answer = eligibility(resource, word(call));
     match answer.is_yes() {
         true => Ok(()),
-        false => Err(Failure::generic(format!("{}: {}", cannot(name), answer.reason()))),
+        false => Err(Failure::generic(format!("{}: {}", cannot(name), answer.reason())).outside()),
     }
 }
 
@@ -115,7 +116,7 @@ fn bring_up(
             return Ok(resource);
         }
         if !pause.sleep(deadline) {
-            return Err(Failure::generic(lonely));
+            return Err(Failure::generic(lonely).outside());
         }
     }
 }

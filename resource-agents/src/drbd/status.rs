@@ -1,7 +1,7 @@
 //! Status: does this node serve the resource, and could it?
 
 use crm_drbd::eligibility::eligibility;
-use crm_drbd::state::{Disk, Role};
+use crm_drbd::state::{Disk, Peer, Role};
 use crm_drbd::{Eligibility, Resource};
 
 use super::tools::{Refused, Tools};
@@ -96,7 +96,8 @@ fn degraded(resource: &Resource) -> Option<String> {
     if let Some((number, volume)) = disk {
         return Some(match (resource.role == Role::Primary, &volume.disk) {
             (true, Disk::Diskless | Disk::Failed) => {
-                format!("volume {number} has lost its disk and is served through the peer")
+                let peer = good_copy(resource, *number);
+                format!("volume {number} has lost its disk and is served through the peer{peer}")
             }
             _ => format!("volume {number} is {}", volume.disk),
         });
@@ -119,6 +120,13 @@ fn degraded(resource: &Resource) -> Option<String> {
     other.map(|volume| format!("the peer's copy is {}: there is no second good one", volume.disk))
 }
 
+/// The name of the peer that has a good copy of a volume, after a space. DRBD 8.4 knows no names: its only peer is `peer`.
+fn good_copy(resource: &Resource, number: u32) -> String {
+    let good = |peer: &Peer| peer.volumes.get(&number).is_some_and(|v| v.disk == Disk::UpToDate);
+    let named = resource.peers.iter().find(|(name, peer)| *name != "peer" && good(peer));
+    named.map(|(name, _)| format!(" {name}")).unwrap_or_default()
+}
+
 /// HB26: what stands in the way of every read: no good copy here, and none that can be reached.
 fn no_copy(resource: &Resource) -> Option<String> {
     let (number, volume) = resource.volumes.iter().find(|(number, volume)| {
@@ -132,21 +140,40 @@ fn no_copy(resource: &Resource) -> Option<String> {
     Some(format!("volume {number} is {} and no good copy of it can be reached", volume.disk))
 }
 
+/// DRBD's own quorum is missing, and reads and writes are not held back for it but get errors (`on-no-quorum io-error`).
+fn no_quorum(resource: &Resource) -> Option<u32> {
+    let mut volumes = resource.volumes.iter();
+    volumes.find(|(_, volume)| volume.quorum == Some(false)).map(|(number, _)| *number)
+}
+
 fn serves(resource: &Resource) -> Outcome {
+    let name = &resource.name;
+    if resource.fails_io {
+        return Err(Failure::generic(format!(
+            "expected {name} to serve, found that it answers errors to all that use it \
+             (force-io-failures): its role was taken away by force; end what uses it"
+        )));
+    }
     // The handler of the fencing policy lets it go on in a moment; these wait for something else.
     let stuck = ["no-data", "quorum"].iter().find(|why| resource.suspended.contains(**why));
-    match stuck {
-        Some(why) => Err(Failure::generic(format!(
-            "expected {} to serve, found its I/O held back ({why}): no good copy or not enough \
-             peers can be reached",
-            resource.name
-        ))),
-        None => match no_copy(resource) {
-            None => Ok(()),
-            Some(found) => Err(Failure::generic(format!(
-                "expected {} to serve, found that {found}: what reads it gets errors",
-                resource.name
-            ))),
-        },
+    if let Some(why) = stuck {
+        return Err(Failure::generic(format!(
+            "expected {name} to serve, found its I/O held back ({why}): no good copy or not enough \
+             peers can be reached"
+        ))
+        .outside());
+    }
+    if let Some(found) = no_copy(resource) {
+        return Err(Failure::generic(format!(
+            "expected {name} to serve, found that {found}: what reads it gets errors"
+        )));
+    }
+    match no_quorum(resource) {
+        None => Ok(()),
+        Some(volume) => Err(Failure::generic(format!(
+            "expected {name} to serve, found that volume {volume} has lost DRBD's quorum: what uses \
+             it gets errors until enough peers can be reached"
+        ))
+        .outside()),
     }
 }

@@ -146,7 +146,8 @@ impl Tools {
     fn execute(&self, program: &Path, arguments: &[&str]) -> Result<String, Refused> {
         let tool = program.file_name().unwrap_or_default().to_string_lossy();
         let mut command = Command::new(program);
-        command.args(arguments).env("LC_ALL", "C");
+        // The second one keeps drbdadm from asking usage.drbd.org to count this machine.
+        command.args(arguments).env("LC_ALL", "C").env("INIT_VERSION", "crm");
         let (finished, output) = child::run_for_output(&mut command, self.deadline, MOST_OUTPUT)
             .map_err(|error| {
                 Refused::Failed(Failure::system(format!("cannot run {tool}"), &error))

@@ -4,16 +4,23 @@
 use std::path::{Path, PathBuf};
 
 use super::mount::load_type;
+use super::mount_point;
 use super::mountinfo::Table;
 use crate::child;
 use crate::contract::{Failure, Outcome};
 use crate::deadline::Deadline;
 use crate::syscall;
 
+/// The mount point without links, as the table of mounts has it.
+pub(crate) fn whole_mount_point(mount: &Path) -> Result<PathBuf, Failure> {
+    mount_point::resolve(mount, &Table::read()?)
+}
+
 /// For agents whose data must not be taken from the empty directory below a mount point.
 pub(crate) fn mounted_on(mount: &Path, path: &Path) -> Outcome {
     let table = Table::read()?;
-    let Some(found) = table.mounts.iter().rev().find(|entry| entry.at == mount) else {
+    let at = mount_point::resolve(mount, &table)?;
+    let Some(found) = table.mounts.iter().rev().find(|entry| entry.at == at) else {
         return Err(Failure::installed(format!(
             "expected a filesystem mounted at {}, found none; the resource that mounts it comes before \
              this one in its group",
@@ -31,7 +38,7 @@ pub(crate) fn mounted_on(mount: &Path, path: &Path) -> Outcome {
         .map_err(|error| Failure::system(format!("cannot look at {}", whole.display()), &error))?;
     let there = match location.mount {
         Some(id) => id == found.id,
-        None => location.device == found.device && whole.starts_with(mount),
+        None => location.device == found.device && whole.starts_with(&at),
     };
     if !there {
         return Err(Failure::installed(format!(

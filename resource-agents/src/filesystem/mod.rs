@@ -3,27 +3,37 @@
 //! Start checks and mounts; stop finds the users of exactly this mount, ends them in steps,
 //! unmounts and flushes. Whatever may block in the kernel runs in a child with a deadline.
 
+mod can_stop;
 mod check;
+mod disk;
 mod holds;
+mod left;
 mod mount;
+mod mount_point;
 mod mountinfo;
+mod noted;
 mod options;
+mod ours;
+mod release;
 mod source;
+mod start;
+mod status;
 mod steps;
 mod stop;
 mod users;
-mod writable;
+mod well;
 
-use std::fs;
-use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use crate::child;
-use crate::contract::{Action, Call, Failure, Outcome, Parameters, Watch};
-use crate::metadata::{Kind, MetaData, Parameter};
-pub(crate) use holds::{mount_kernels_own, mounted_kind, mounted_on};
+use crate::contract::{Action, Call, Failure, Outcome, Parameters};
+use crate::metadata::{ActionSpec, CAN_STOP, Kind, MetaData, Parameter};
+pub(crate) use holds::{mount_kernels_own, mounted_kind, mounted_on, whole_mount_point};
+use left::Disks;
 use mountinfo::{Mount, Table};
+use noted::Noted;
 use options::Options;
+use ours::Found;
 use source::Source;
 use steps::Step;
 pub(crate) use steps::signal_called;
@@ -69,8 +79,14 @@ pub(crate) fn meta_data() -> MetaData {
             )
             .default("term=5s kill=5s"),
         ],
+        actions: [MetaData::usual().actions, vec![ActionSpec::new(CAN_STOP, 10_000)]].concat(),
         ..MetaData::usual()
     }
+}
+
+/// Would a stop succeed now?
+pub(crate) fn can_stop(call: &Call) -> Outcome {
+    can_stop::can_stop(call, &wanted(&call.parameters)?)
 }
 
 /// The resource as configured.
@@ -89,9 +105,9 @@ pub(crate) fn run(call: &Call) -> Outcome {
     match call.action {
         Action::MetaData => Ok(()),
         Action::Validate => validate(&wanted),
-        Action::Start => start(call, &wanted),
+        Action::Start => start::start(call, &wanted),
         Action::Stop => stop::stop(call, &wanted),
-        Action::Status => status(call, &wanted),
+        Action::Status => status::status(call, &wanted),
     }
 }
 
@@ -114,26 +130,12 @@ fn wanted(parameters: &Parameters) -> Result<Wanted, Failure> {
     }
     Ok(Wanted {
         source,
-        at: mount_point(parameters.required("at")?)?,
+        at: mount_point::resolve(Path::new(parameters.required("at")?), &Table::read()?)?,
         kind,
         options,
         fsck: check::When::parse(parameters.text("fsck").unwrap_or_default()),
         steps: steps::parse(parameters.text("force_unmount").unwrap_or_default())
             .map_err(Failure::configured)?,
-    })
-}
-
-/// The mount point as the kernel names it: links in its parents resolved. The last part is not
-/// looked at, because a dead network filesystem may hang there.
-fn mount_point(text: &str) -> Result<PathBuf, Failure> {
-    let path = Path::new(text);
-    let (Some(parent), Some(name)) = (path.parent(), path.file_name()) else {
-        return Err(Failure::configured(format!("nothing can be mounted at {text:?} by an agent")));
-    };
-    Ok(match fs::canonicalize(parent) {
-        Ok(parent) => parent.join(name),
-        // A parent that is missing is an error of `start` only.
-        Err(_) => path.to_owned(),
     })
 }
 
@@ -143,136 +145,32 @@ fn validate(wanted: &Wanted) -> Outcome {
     wanted.check_tools()
 }
 
-fn start(call: &Call, wanted: &Wanted) -> Outcome {
-    let device = wanted.source.resolve()?;
-    let table = Table::read()?;
-    match wanted.find(&table) {
-        Found::Ours(_) => {
-            call.channel.progress(format!("{} is mounted already", wanted.at.display()));
-            call.channel.watch(Watch::Mount(wanted.at.clone()));
-            return Ok(());
-        }
-        Found::Foreign(other) => {
-            return Err(Failure::generic(format!(
-                "{} is in use: {} is mounted there, expected {}; unmount it first",
-                wanted.at.display(),
-                other.source,
-                wanted.source
-            )));
-        }
-        Found::Nothing => {}
-    }
-    wanted.check_mount_point()?;
-    if !wanted.at.exists() {
-        fs::create_dir(&wanted.at).map_err(|error| {
-            Failure::system(
-                format!("cannot create the mount point {}", wanted.at.display()),
-                &error,
-            )
-        })?;
-        call.channel.progress(format!("created the mount point {}", wanted.at.display()));
-    }
-    wanted.check_tools()?;
-    mount::load_type(&wanted.kind, call.context.deadline)?;
-    if wanted.source.is_block_device() {
-        check::run(call, wanted.fsck, &wanted.kind, &device)?;
-        mount::flush(&device)?;
-    }
-    mount::mount(wanted, &device, call.context.deadline)?;
-    call.channel.watch(Watch::Mount(wanted.at.clone()));
-    Ok(())
-}
-
-fn status(call: &Call, wanted: &Wanted) -> Outcome {
-    let table = Table::read()?;
-    match wanted.find(&table) {
-        Found::Ours(mount) => {
-            if let Some(cover) = table.covering(mount) {
-                return Err(Failure::generic(format!(
-                    "{} is mounted over {} at {}; unmount it",
-                    cover.source,
-                    wanted.source,
-                    wanted.at.display()
-                )));
-            }
-            let may_be_read_only = wanted.options.read_only() || !wanted.source.is_block_device();
-            if !may_be_read_only {
-                let remark = writable::look(mount).map_err(|found| {
-                    Failure::generic(format!(
-                        "{} {found}; look for errors of {} in the kernel's log",
-                        wanted.at.display(),
-                        wanted.source
-                    ))
-                })?;
-                if let Some(remark) = remark {
-                    call.channel.attribute("degraded", remark);
-                }
-            }
-            call.channel.watch(Watch::Mount(wanted.at.clone()));
-            say("mounted (running)");
-            Ok(())
-        }
-        Found::Foreign(other) => {
-            say("unmounted (stopped)");
-            Err(Failure::not_running(format!(
-                "{} is not mounted at {}: {} is there",
-                wanted.source,
-                wanted.at.display(),
-                other.source
-            )))
-        }
-        Found::Nothing => {
-            say("unmounted (stopped)");
-            Err(Failure::not_running(format!(
-                "{} is not mounted at {}",
-                wanted.source,
-                wanted.at.display()
-            )))
-        }
-    }
-}
-
-/// What is mounted at the mount point.
-enum Found<'a> {
-    Foreign(&'a Mount),
-    Nothing,
-    Ours(&'a Mount),
-}
-
 impl Wanted {
-    /// Ours counts even if something else is mounted over it.
-    fn find<'a>(&self, table: &'a Table) -> Found<'a> {
-        let mut here = table.mounts.iter().rev().filter(|mount| mount.at == self.at).peekable();
-        let Some(top) = here.peek().copied() else { return Found::Nothing };
-        let device = self.source.resolve().ok();
-        here.find(|mount| self.is_ours(table, mount, device.as_deref()))
-            .map_or(Found::Foreign(top), Found::Ours)
+    /// The disks of the filesystem: those that are mounted, else those that a start has noted, else the configured one.
+    fn disks(&self, table: &Table, noted: Option<&Noted>) -> Option<Disks> {
+        if !self.source.is_block_device() {
+            return None;
+        }
+        let mounted = match self.find(table, noted) {
+            Found::Ours(mount) => disk::below(mount),
+            _ => Vec::new(),
+        };
+        let known = [mounted, noted.map(|noted| noted.disks.clone()).unwrap_or_default()];
+        let numbers = known.into_iter().find(|numbers| !numbers.is_empty()).or_else(|| {
+            let device = self.source.resolve().ok()?;
+            Some(disk::together_with(source::device_number(&device)?))
+        });
+        let noted_at = noted.map(|noted| PathBuf::from(&noted.at));
+        Some(Disks {
+            numbers: numbers.unwrap_or_default(),
+            kind: self.kind.clone(),
+            places: [self.at.clone()].into_iter().chain(noted_at).collect(),
+        })
     }
 
-    fn is_ours(&self, table: &Table, mount: &Mount, device: Option<&Path>) -> bool {
-        match &self.source {
-            Source::Virtual(_) => mount.kind == self.kind,
-            Source::Network(name) => {
-                mount.source.trim_end_matches('/') == name.trim_end_matches('/')
-            }
-            // The same directory of the same filesystem, wherever that is mounted.
-            Source::Bind(path) => table
-                .origin(path)
-                .is_some_and(|(device, root)| device == mount.device && root == mount.root),
-            Source::Device(_) | Source::Label(_) | Source::Uuid(_) => {
-                let named = device.is_some_and(|device| {
-                    source::device_number(device) == Some(mount.device)
-                        || source::same_file(device, Path::new(&mount.source))
-                });
-                // The device may have vanished below the mount; then its name must do, and where
-                // only a label is known, the type: stop must not leave it and report success.
-                let nameless = !matches!(self.source, Source::Device(_));
-                named
-                    || device.is_none()
-                        && (mount.source == self.source.to_string()
-                            || nameless && mount.kind == self.kind)
-            }
-        }
+    /// The mount is of the resource's type, as the kernel calls it.
+    fn has_type_of(&self, mount: &Mount) -> bool {
+        mount.kind == self.kind || mount.kind == "fuseblk" && mount::needs_tool(&self.kind)
     }
 
     fn check_mount_point(&self) -> Outcome {
@@ -309,9 +207,4 @@ impl Wanted {
             _ => Ok(()),
         }
     }
-}
-
-fn say(text: &str) {
-    // A reader that closed its end has read enough.
-    let _ = writeln!(io::stdout(), "{text}");
 }

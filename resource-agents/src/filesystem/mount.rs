@@ -25,6 +25,11 @@ pub(super) fn needs_tool(kind: &str) -> bool {
         || kind.starts_with("fuse.")
 }
 
+/// Types with a server or a program behind them, which may be away for a while.
+pub(super) fn is_remote(kind: &str) -> bool {
+    needs_tool(kind) && kind != "ntfs-3g"
+}
+
 /// HB31: the kernel knows the type, if need be after loading its module.
 pub(super) fn load_type(kind: &str, deadline: Deadline) -> Outcome {
     if kind == "none" || needs_tool(kind) || is_known(kind) {
@@ -53,7 +58,11 @@ pub(super) fn mount(wanted: &Wanted, device: &Path, deadline: Deadline) -> Outco
     if needs_tool(&wanted.kind) {
         return by_tool(wanted, device, deadline);
     }
-    let result = child::call(deadline, || directly(wanted, device));
+    let mut result = child::call(deadline, || directly(wanted, device));
+    if wanted.kind == "btrfs" && matches!(result, Ok(Some(Err(_)))) {
+        find_all_disks(deadline);
+        result = child::call(deadline, || directly(wanted, device));
+    }
     match result {
         Ok(Some(Ok(()))) => Ok(()),
         Ok(Some(Err(error))) => {
@@ -71,6 +80,28 @@ impl Wanted {
     fn label(&self, device: &Path) -> String {
         format!("cannot mount {} at {}", device.display(), self.at.display())
     }
+}
+
+/// The kernel finds a btrfs on several disks only after it has seen each of them.
+fn find_all_disks(deadline: Deadline) {
+    if let Some(tool) = child::find_tool("btrfs") {
+        let mut command = Command::new(tool);
+        command.args(["device", "scan"]);
+        // If one is missing, the mount says so.
+        let _ = child::run(&mut command, deadline.at_most(SCAN_LIMIT));
+    }
+}
+
+/// `private`, `shared` and their kin.
+pub(super) fn set_propagation(wanted: &Wanted) -> Outcome {
+    for flags in &wanted.options.propagation {
+        let set = Mount::builder().fstype("none").flags(*flags).mount("none", &wanted.at);
+        if let Err(error) = set {
+            let at = wanted.at.display();
+            return Err(Failure::system(format!("cannot set how {at} is shared"), &error));
+        }
+    }
+    Ok(())
 }
 
 fn directly(wanted: &Wanted, device: &Path) -> io::Result<()> {
@@ -149,25 +180,7 @@ pub(super) fn flush(device: &Path) -> Outcome {
     }
 }
 
-/// Is the device still in use as a filesystem, anywhere on this machine?
-pub(super) fn is_held(device: &Path) -> bool {
-    let mut alone = File::options();
-    alone.read(true).custom_flags(libc::O_EXCL | libc::O_NONBLOCK);
-    procfs::patiently(|| alone.open(device))
-        .is_err_and(|error| error.raw_os_error() == Some(libc::EBUSY))
-}
-
+/// One that does not answer must not keep the others from being mounted.
+const SCAN_LIMIT: Duration = Duration::from_secs(10);
 /// Large modules take seconds on a busy machine.
 const MODPROBE_LIMIT: Duration = Duration::from_secs(30);
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::procfs::tests::without_a_descriptor;
-
-    /// A device would count as released that another mount namespace has mounted.
-    #[test]
-    fn i1_without_a_free_descriptor_a_device_is_waited_for() {
-        assert!(!without_a_descriptor(|| is_held(Path::new("/dev/null"))));
-    }
-}

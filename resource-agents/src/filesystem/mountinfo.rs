@@ -21,7 +21,8 @@ pub(super) struct Mount {
     pub(super) flags: String,
     pub(super) kind: String,
     pub(super) source: String,
-    pub(super) superblock_read_only: bool,
+    /// The options of the filesystem itself, wherever it is mounted.
+    pub(super) superblock: String,
 }
 
 /// All mounts, in the kernel's order: a mount comes after the one that it covers.
@@ -39,6 +40,11 @@ impl Table {
 
     pub(super) fn parse(text: &[u8]) -> Table {
         Table { mounts: text.split(|byte| *byte == b'\n').filter_map(Mount::parse).collect() }
+    }
+
+    /// The mounts that a process sees.
+    pub(super) fn of(pid: i32) -> Option<Table> {
+        procfs::read_bytes(format!("/proc/{pid}/mountinfo")).ok().map(|text| Table::parse(&text))
     }
 
     /// The mount and all that is mounted on it or below it, the deepest last.
@@ -74,9 +80,28 @@ impl Table {
         Some((holder.device, holder.root.join(below)))
     }
 
-    /// What is mounted right over this mount, hiding it.
+    /// What is mounted over this mount, or over a directory above it: its path leads there and not to it.
     pub(super) fn covering(&self, mount: &Mount) -> Option<&Mount> {
-        self.mounts.iter().find(|other| other.parent == mount.id && other.at == mount.at)
+        let right_over = |other: &&Mount| other.parent == mount.id && other.at == mount.at;
+        self.mounts.iter().find(right_over).or_else(|| self.hiding(mount))
+    }
+
+    /// What is mounted over a directory above it. Then no path leads to it, also not for an unmount.
+    pub(super) fn hiding(&self, mount: &Mount) -> Option<&Mount> {
+        let mut below = mount;
+        for _ in &self.mounts {
+            let later = self.mounts.iter().find(|other| {
+                other.parent == below.parent
+                    && other.at != below.at
+                    && below.at.starts_with(&other.at)
+            });
+            if later.is_some() {
+                return later;
+            }
+            let parent = |other: &&Mount| other.id == below.parent && other.id != below.id;
+            below = self.mounts.iter().find(parent)?;
+        }
+        None
     }
 }
 
@@ -95,7 +120,7 @@ impl Mount {
         fields.find(|field| *field == b"-")?;
         let kind = text(fields.next()?);
         let source = unescape(fields.next()?).into_os_string().to_string_lossy().into_owned();
-        let superblock = text(fields.next().unwrap_or_default());
+        let superblock = unescape(fields.next().unwrap_or_default());
         Some(Mount {
             id,
             parent,
@@ -105,11 +130,30 @@ impl Mount {
             flags,
             kind,
             source,
-            // ext4 that has given up: the second one, from Linux 6.15 on.
-            superblock_read_only: superblock
-                .split(',')
-                .any(|option| matches!(option, "ro" | "emergency_ro")),
+            superblock: superblock.to_string_lossy().into_owned(),
         })
+    }
+
+    /// It takes no writes, by whatever way it is reached.
+    pub(super) fn is_read_only(&self) -> bool {
+        // ext4 that has given up: the second one, from Linux 6.15 on.
+        self.has_option("ro") || self.has_option("emergency_ro")
+    }
+
+    /// The directories that make up an overlay. It keeps their filesystems alive when they are unmounted.
+    pub(super) fn layers(&self) -> impl Iterator<Item = &Path> {
+        let options = Some(self.superblock.as_str()).filter(|_| self.kind == "overlay");
+        let options = options.unwrap_or_default().split(',');
+        let values = options.filter_map(|option| {
+            ["lowerdir=", "lowerdir+=", "upperdir="]
+                .iter()
+                .find_map(|name| option.strip_prefix(name))
+        });
+        values.flat_map(|value| value.split(':')).map(Path::new)
+    }
+
+    pub(super) fn has_option(&self, name: &str) -> bool {
+        self.superblock.split(',').any(|option| option == name)
     }
 }
 
@@ -163,9 +207,17 @@ nonsense
         let data = &table.mounts[1];
         assert_eq!((data.id, data.parent, data.device), (30, 20, (147, 0)));
         assert_eq!((data.kind.as_str(), data.source.as_str()), ("ext4", "/dev/drbd0"));
-        assert!(!data.superblock_read_only && table.mounts[2].superblock_read_only);
+        assert!(!data.is_read_only() && table.mounts[2].is_read_only());
         assert_eq!(table.mounts[3].at, PathBuf::from("/data1/a b"));
         assert_eq!(table.mounts[3].root, PathBuf::from("/www"));
+    }
+
+    #[test]
+    fn the_directories_of_an_overlay_are_known() {
+        let line = "40 20 0:50 / /m rw - overlay o rw,lowerdir=/a:/b,upperdir=/c\\040d,workdir=/w";
+        let overlay = Mount::parse(line.as_bytes()).expect("a mount");
+        assert_eq!(overlay.layers().collect::<Vec<_>>(), ["/a", "/b", "/c d"].map(Path::new));
+        assert_eq!(Table::parse(TEXT.as_bytes()).mounts[0].layers().count(), 0);
     }
 
     #[test]
@@ -188,6 +240,9 @@ nonsense
     fn a_mount_over_a_mount_is_seen() {
         let table = Table::parse(TEXT.as_bytes());
         assert_eq!(table.covering(&table.mounts[1]).map(|mount| mount.id), Some(33));
-        assert_eq!(table.covering(&table.mounts[2]), None);
+        assert_eq!(table.covering(&table.mounts[2]).map(|mount| mount.id), Some(33), "from above");
+        assert_eq!(table.hiding(&table.mounts[5]).map(|mount| mount.id), Some(33));
+        assert_eq!(table.hiding(&table.mounts[1]), None);
+        assert_eq!(table.covering(&table.mounts[4]), None);
     }
 }

@@ -1,5 +1,6 @@
 //! Mount options as in fstab, parted into the kernel's flags and the filesystem's own text.
 
+use nix::libc;
 use sys_mount::MountFlags;
 
 /// The `options` parameter, understood.
@@ -8,6 +9,8 @@ pub(super) struct Options {
     pub(super) flags: MountFlags,
     /// What only the filesystem understands, joined by commas again.
     pub(super) data: String,
+    /// `private`, `shared` and their kin, in their order: each takes a call after the mount.
+    pub(super) propagation: Vec<MountFlags>,
     /// As given, for helper programs that do their own parting.
     pub(super) text: String,
 }
@@ -18,15 +21,18 @@ impl Options {
     pub(super) fn parse(text: &str) -> Options {
         let mut flags = MountFlags::empty();
         let mut data: Vec<&str> = Vec::new();
+        let mut propagation = Vec::new();
         for word in split(text) {
-            if let Some((_, set, clear)) = TABLE.iter().find(|(name, _, _)| *name == word) {
+            if let Some((_, flags)) = PROPAGATION.iter().find(|(name, _)| *name == word) {
+                propagation.push(MountFlags::from_bits_retain(*flags));
+            } else if let Some((_, set, clear)) = TABLE.iter().find(|(name, _, _)| *name == word) {
                 flags.remove(*clear);
                 flags.insert(*set);
             } else if !is_for_fstab_only(word) {
                 data.push(word);
             }
         }
-        Options { flags, data: data.join(","), text: text.to_owned() }
+        Options { flags, data: data.join(","), propagation, text: text.to_owned() }
     }
 
     pub(super) fn bind(&self) -> bool {
@@ -44,8 +50,22 @@ impl Options {
 
     /// The options for a helper program, without those that only fstab's readers know.
     pub(super) fn for_helper(&self) -> String {
-        let words: Vec<&str> = split(&self.text).filter(|w| !is_for_fstab_only(w)).collect();
-        words.join(",")
+        let words = split(&self.text).filter_map(|word| match word {
+            "group" | "owner" => Some("nosuid,nodev"),
+            "user" | "users" => Some("noexec,nosuid,nodev"),
+            _ if PROPAGATION.iter().any(|(name, _)| *name == word) => None,
+            _ => Some(word).filter(|word| !is_for_fstab_only(word)),
+        });
+        words.collect::<Vec<_>>().join(",")
+    }
+
+    /// Could what has these options in the table have been mounted with ours? An overlay is told by its directories.
+    pub(super) fn fit(&self, mounted: &str) -> bool {
+        ["lowerdir=", "upperdir="].iter().all(|name| {
+            let value = |text| split(text).find_map(|word| word.strip_prefix(name));
+            let (ours, theirs) = (value(&self.data), value(mounted));
+            ours.is_none() || theirs.is_none() || ours == theirs
+        })
     }
 }
 
@@ -67,6 +87,12 @@ fn is_for_fstab_only(word: &str) -> bool {
 const NONE: MountFlags = MountFlags::empty();
 const ATIME: MountFlags =
     MountFlags::NOATIME.union(MountFlags::RELATIME).union(MountFlags::STRICTATIME);
+const IVERSION: MountFlags = MountFlags::from_bits_retain(libc::MS_I_VERSION);
+const LAZYTIME: MountFlags = MountFlags::from_bits_retain(1 << 25);
+const NOSYMFOLLOW: MountFlags = MountFlags::from_bits_retain(1 << 8);
+/// Who lets others than root mount it lets them bring no programs of root's, as in mount(8).
+const OF_OWNER: MountFlags = MountFlags::NOSUID.union(MountFlags::NODEV);
+const OF_USER: MountFlags = OF_OWNER.union(MountFlags::NOEXEC);
 
 /// Name, flags to set, flags to clear.
 const TABLE: &[(&str, MountFlags, MountFlags)] = &[
@@ -78,16 +104,23 @@ const TABLE: &[(&str, MountFlags, MountFlags)] = &[
     ("diratime", NONE, MountFlags::NODIRATIME),
     ("dirsync", MountFlags::DIRSYNC, NONE),
     ("exec", NONE, MountFlags::NOEXEC),
+    ("group", OF_OWNER, NONE),
+    ("iversion", IVERSION, NONE),
+    ("lazytime", LAZYTIME, NONE),
     ("loud", NONE, MountFlags::SILENT),
     ("mand", MountFlags::MANDLOCK, NONE),
     ("noatime", MountFlags::NOATIME, ATIME),
     ("nodev", MountFlags::NODEV, NONE),
     ("nodiratime", MountFlags::NODIRATIME, NONE),
     ("noexec", MountFlags::NOEXEC, NONE),
+    ("noiversion", NONE, IVERSION),
+    ("nolazytime", NONE, LAZYTIME),
     ("nomand", NONE, MountFlags::MANDLOCK),
     ("norelatime", NONE, MountFlags::RELATIME),
     ("nostrictatime", NONE, MountFlags::STRICTATIME),
     ("nosuid", MountFlags::NOSUID, NONE),
+    ("nosymfollow", NOSYMFOLLOW, NONE),
+    ("owner", OF_OWNER, NONE),
     ("rbind", MountFlags::BIND.union(MountFlags::REC), NONE),
     ("relatime", MountFlags::RELATIME, ATIME),
     ("ro", MountFlags::RDONLY, NONE),
@@ -95,12 +128,26 @@ const TABLE: &[(&str, MountFlags, MountFlags)] = &[
     ("silent", MountFlags::SILENT, NONE),
     ("strictatime", MountFlags::STRICTATIME, ATIME),
     ("suid", NONE, MountFlags::NOSUID),
+    ("symfollow", NONE, NOSYMFOLLOW),
     ("sync", MountFlags::SYNCHRONOUS, NONE),
+    ("user", OF_USER, NONE),
+    ("users", OF_USER, NONE),
+];
+
+const PROPAGATION: &[(&str, libc::c_ulong)] = &[
+    ("private", libc::MS_PRIVATE),
+    ("rprivate", libc::MS_PRIVATE | libc::MS_REC),
+    ("rshared", libc::MS_SHARED | libc::MS_REC),
+    ("rslave", libc::MS_SLAVE | libc::MS_REC),
+    ("runbindable", libc::MS_UNBINDABLE | libc::MS_REC),
+    ("shared", libc::MS_SHARED),
+    ("slave", libc::MS_SLAVE),
+    ("unbindable", libc::MS_UNBINDABLE),
 ];
 
 const FSTAB_ONLY: &[&str] =
-    &["_netdev", "auto", "group", "noauto", "nofail", "nouser", "owner", "user", "users"];
-const FSTAB_ONLY_PREFIXES: &[&str] = &["comment=", "x-", "X-"];
+    &["_netdev", "auto", "noauto", "nofail", "nogroup", "noowner", "nouser", "nousers"];
+const FSTAB_ONLY_PREFIXES: &[&str] = &["comment=", "helper=", "uhelper=", "x-", "X-"];
 
 #[cfg(test)]
 mod tests {
@@ -126,6 +173,40 @@ mod tests {
         let options = Options::parse("defaults,_netdev,noauto,x-systemd.automount,comment=hi,acl");
         assert_eq!((options.flags, options.data.as_str()), (MountFlags::empty(), "acl"));
         assert_eq!(options.for_helper(), "defaults,acl");
+    }
+
+    #[test]
+    fn who_may_mount_it_limits_what_it_may_hold_as_in_mount() {
+        let flags = |text| Options::parse(text).flags;
+        for word in ["user", "users"] {
+            assert_eq!(flags(word), MountFlags::NOEXEC | MountFlags::NOSUID | MountFlags::NODEV);
+        }
+        for word in ["owner", "group"] {
+            assert_eq!(flags(word), MountFlags::NOSUID | MountFlags::NODEV);
+        }
+        assert_eq!(flags("user,exec"), MountFlags::NOSUID | MountFlags::NODEV);
+        assert_eq!(flags("exec,suid,dev,user"), flags("user"));
+        assert_eq!(flags("user,nouser"), flags("user"), "it only says who may mount");
+        let helper = Options::parse("rw,user,exec,shared,_netdev").for_helper();
+        assert_eq!(helper, "rw,noexec,nosuid,nodev,exec");
+    }
+
+    #[test]
+    fn what_the_kernel_takes_apart_is_none_of_the_filesystems() {
+        let options = Options::parse("nosymfollow,iversion,rslave,shared,lazytime");
+        assert_eq!(options.data, "");
+        let bits = options.propagation.iter().map(|flags| flags.bits()).collect::<Vec<_>>();
+        assert_eq!(bits, [libc::MS_SLAVE | libc::MS_REC, libc::MS_SHARED]);
+        assert_eq!(options.flags.bits(), (1 << 8) | (1 << 23) | (1 << 25));
+        assert_eq!(Options::parse("nosymfollow,symfollow,noiversion").flags, MountFlags::empty());
+    }
+
+    #[test]
+    fn overlays_are_told_by_their_directories() {
+        let ours = Options::parse("lowerdir=/a:/b,upperdir=/u,workdir=/w");
+        assert!(ours.fit("rw,lowerdir=/a:/b,upperdir=/u,workdir=/w,xino=off"));
+        assert!(!ours.fit("rw,lowerdir=/a:/b,upperdir=/other"));
+        assert!(ours.fit("rw") && Options::parse("size=1m").fit("rw,size=2m"));
     }
 
     #[test]

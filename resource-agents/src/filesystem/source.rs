@@ -30,17 +30,29 @@ impl Source {
         if options.bind() {
             return Source::Bind(PathBuf::from(device));
         }
-        for prefix in ["LABEL=", "-L"] {
-            if let Some(label) = device.strip_prefix(prefix) {
-                return Source::Label(label.trim_matches('"').to_owned());
+        let after = |prefixes: [&str; 3]| {
+            let rest = prefixes.iter().find_map(|prefix| device.strip_prefix(prefix))?;
+            Some(rest.trim_matches('"'))
+        };
+        // udev's links say the same, and may lead to a copy of the disk one day.
+        if let Some(label) = after(["LABEL=", "-L", "/dev/disk/by-label/"]) {
+            return Source::Label(if device.starts_with('/') {
+                decode(label)
+            } else {
+                label.to_owned()
+            });
+        }
+        if let Some(uuid) = after(["UUID=", "-U", "/dev/disk/by-uuid/"]) {
+            return Source::Uuid(uuid.to_owned());
+        }
+        for (prefix, directory) in [("PARTLABEL=", "by-partlabel"), ("PARTUUID=", "by-partuuid")] {
+            if let Some(name) = device.strip_prefix(prefix) {
+                let link =
+                    Path::new("/dev/disk").join(directory).join(encode(name.trim_matches('"')));
+                return Source::Device(link);
             }
         }
-        for prefix in ["UUID=", "-U"] {
-            if let Some(uuid) = device.strip_prefix(prefix) {
-                return Source::Uuid(uuid.trim_matches('"').to_owned());
-            }
-        }
-        let network = kind.is_some_and(super::mount::needs_tool);
+        let network = kind.is_some_and(super::mount::needs_tool) && !device.starts_with("/dev/");
         if network || device.starts_with("//") || device.contains(":/") {
             return Source::Network(device.to_owned());
         }
@@ -127,6 +139,20 @@ fn encode(value: &str) -> String {
     out
 }
 
+/// The other way.
+fn decode(name: &str) -> String {
+    let mut parts = name.split("\\x");
+    let mut out = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        let code = part.get(..2).and_then(|digits| u8::from_str_radix(digits, 16).ok());
+        match (code, part.get(2..)) {
+            (Some(code), Some(rest)) => out.extend([&char::from(code).to_string(), rest]),
+            _ => out.extend(["\\x", part]),
+        }
+    }
+    out
+}
+
 /// Major and minor number of a block device.
 pub(super) fn device_number(path: &Path) -> Option<(u32, u32)> {
     let meta = fs::metadata(path).ok().filter(|meta| meta.file_type().is_block_device())?;
@@ -134,11 +160,6 @@ pub(super) fn device_number(path: &Path) -> Option<(u32, u32)> {
     let major = nix::sys::stat::major(number);
     let minor = nix::sys::stat::minor(number);
     Some((u32::try_from(major).ok()?, u32::try_from(minor).ok()?))
-}
-
-/// Do both paths lead to the same block device?
-pub(super) fn same_file(one: &Path, other: &Path) -> bool {
-    device_number(one).is_some_and(|number| device_number(other) == Some(number))
 }
 
 const BLKID_LIMIT: Duration = Duration::from_secs(10);
@@ -163,6 +184,11 @@ mod tests {
         assert_eq!(parse("//nas/data", Some("cifs"), ""), Source::Network(text("//nas/data")));
         assert_eq!(parse("/srv/a", None, "bind,ro"), Source::Bind("/srv/a".into()));
         assert_eq!(parse("tmpfs", None, ""), Source::Virtual(text("tmpfs")));
+        assert_eq!(parse("/dev/disk/by-uuid/1-2", Some("xfs"), ""), Source::Uuid(text("1-2")));
+        assert_eq!(parse("/dev/disk/by-label/a\\x20b", None, ""), Source::Label(text("a b")));
+        let part = Source::Device("/dev/disk/by-partuuid/1-2".into());
+        assert_eq!(parse("PARTUUID=1-2", Some("xfs"), ""), part);
+        assert_eq!(parse("/dev/sdb1", Some("ntfs-3g"), ""), Source::Device("/dev/sdb1".into()));
     }
 
     #[test]
@@ -179,5 +205,7 @@ mod tests {
     #[test]
     fn labels_are_written_as_udev_does() {
         assert_eq!(encode("my data/1"), "my\\x20data\\x2f1");
+        assert_eq!(decode("my\\x20data\\x2f1"), "my data/1");
+        assert_eq!(decode("a\\xzz\\x2"), "a\\xzz\\x2");
     }
 }

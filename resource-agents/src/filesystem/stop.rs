@@ -1,216 +1,220 @@
-//! Stop: end the users, unmount, flush; or say who is in the way.
+//! Stop: end the users, unmount, flush; or say who is in the way. It is done when the disk itself is free on this machine.
 
-use std::fs::File;
-use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
+use std::time::Duration;
 
-use nix::libc;
-use nix::sys::signal::kill;
-use nix::unistd::Pid;
-use sys_mount::UnmountFlags;
-
-use super::mountinfo::{Mount, Table};
-use super::{Found, Wanted, mount, steps, users};
-use crate::child;
+use super::disk::{self, Number};
+use super::left::{Disks, Left, unmount_elsewhere};
+use super::mountinfo::Table;
+use super::noted::{Claims, Noted};
+use super::ours::Found;
+use super::release::{
+    InTheWay, MOST_MOUNTS, SHORTEST, Tree, busy, end_until, release, unmount_tree,
+};
+use super::{Wanted, mount, users};
 use crate::contract::{Call, Failure, Outcome};
 use crate::deadline::{Deadline, Pause};
 use crate::procfs;
+use crate::start_note::StartNote;
 
 pub(super) fn stop(call: &Call, wanted: &Wanted) -> Outcome {
     // The directory of the caller may be the very one.
     let _ = std::env::set_current_dir("/");
-    let table = Table::read()?;
-    let ours = match wanted.find(&table) {
-        Found::Ours(mount) => mount.clone(),
-        // HB36: nothing of ours is mounted, which is what stop is for.
-        Found::Nothing => {
-            call.channel.progress(format!("{} is not mounted", wanted.at.display()));
-            return Ok(());
-        }
-        Found::Foreign(other) => {
-            call.channel.progress(format!(
-                "{} is not mounted; {} at {} is left alone",
-                wanted.source,
-                other.source,
-                wanted.at.display()
-            ));
-            return Ok(());
-        }
-    };
-    let device = wanted.source.is_block_device().then(|| block_device(wanted, &ours)).flatten();
-    release(call, wanted, &ours)?;
-    if let Some(device) = device {
-        finish(call, &device, &ours)?;
+    let noted = Noted::read(call, wanted);
+    // Before the unmount: a btrfs names its disks only as long as it is mounted.
+    let disks = wanted.disks(&Table::read()?, noted.as_ref());
+    let ended = end_at_mount_point(call, wanted, noted.as_ref())?;
+    match (&disks, &noted) {
+        (Some(disks), _) => free(call, wanted, disks, noted.as_ref(), ended)?,
+        (None, Some(noted)) if !ended => release(call, wanted, &Unseen(noted))?,
+        _ => {}
     }
+    StartNote::forget(&call.context);
     Ok(())
 }
 
-fn block_device(wanted: &Wanted, ours: &Mount) -> Option<PathBuf> {
-    wanted
-        .source
-        .resolve()
-        .ok()
-        .or_else(|| Some(PathBuf::from(&ours.source)).filter(|p| p.exists()))
-}
-
-/// Unmounts; ends the users in steps as long as it is busy (HB35, HB37).
-fn release(call: &Call, wanted: &Wanted, ours: &Mount) -> Outcome {
-    let deadline = call.context.deadline;
-    if unmount_tree(ours, deadline)? {
-        return Ok(());
-    }
-    let all = steps::fit(&wanted.steps, deadline.remaining().mul_f64(SHARE_OF_STEPS));
-    for step in &all {
-        end_users(call, ours, *step)?;
-        if unmount_until(ours, deadline.at_most(step.wait))? {
-            return Ok(());
-        }
-    }
-    // The last step again and again: a user may have come in between.
-    if let Some(last) = all.last() {
-        while !deadline.passed() {
-            end_users(call, ours, *last)?;
-            if unmount_until(ours, deadline.at_most(AGAIN))? {
-                return Ok(());
-            }
-        }
-    }
-    Err(busy(ours, wanted.steps.is_empty()))
-}
-
-fn end_users(call: &Call, ours: &Mount, step: steps::Step) -> Outcome {
-    let table = Table::read()?;
-    let pids = users::find(&table.tree(ours))?;
-    if !pids.is_empty() {
-        call.channel.progress(format!(
-            "sending {} to the users of {}: {}",
-            step.signal,
-            ours.at.display(),
-            procfs::describe_all(&pids)
-        ));
-    }
-    // The daemon that called, or the shell, must live to hear of it; they are named in the reason.
-    let callers = procfs::ancestors();
-    for pid in pids.into_iter().filter(|pid| *pid > 1 && !callers.contains(pid)) {
-        // It may have gone meanwhile.
-        let _ = kill(Pid::from_raw(pid), step.signal);
-    }
-    Ok(())
-}
-
-fn unmount_until(ours: &Mount, deadline: Deadline) -> Result<bool, Failure> {
-    let mut pause = Pause::new();
-    loop {
-        if unmount_tree(ours, deadline)? {
-            return Ok(true);
-        }
-        if !pause.sleep(deadline) {
-            return Ok(false);
-        }
-    }
-}
-
-/// Unmounts what is mounted below, then the mount itself; false if something is busy.
-fn unmount_tree(ours: &Mount, deadline: Deadline) -> Result<bool, Failure> {
-    // Stacks may be deep; each round takes at least one off or ends.
-    for _ in 0..MOST_MOUNTS {
+/// Unmounts what is ours, as often as it is there. True if it was there.
+fn end_at_mount_point(
+    call: &Call,
+    wanted: &Wanted,
+    noted: Option<&Noted>,
+) -> Result<bool, Failure> {
+    for round in 0..MOST_MOUNTS {
         let table = Table::read()?;
-        let tree = table.tree(ours);
-        // The deepest has nothing on it: it is what its path leads to.
-        let Some(last) = tree.last() else { return Ok(true) };
-        match child::call(deadline.at_least(SHORTEST), || unmount(&last.at)) {
-            Ok(Some(Ok(()))) => {}
-            Ok(Some(Err(error))) if error.raw_os_error() == Some(libc::EBUSY) => return Ok(false),
-            // Somebody else was faster; the table will tell.
-            Ok(Some(Err(error))) if error.raw_os_error() == Some(libc::EINVAL) => {
-                if Table::read()?.mounts.iter().any(|mount| mount.id == last.id) {
-                    return Err(cannot(&last.at, &error));
-                }
+        match wanted.find(&table, noted) {
+            Found::Ours(ours) => release(call, wanted, &Tree(ours))?,
+            _ if round > 0 => return Ok(true),
+            // HB36: nothing of ours is mounted, which is what stop is for.
+            Found::Nothing => {
+                call.channel.progress(format!("{} is not mounted", wanted.at.display()));
+                return Ok(false);
             }
-            Ok(Some(Err(error))) | Err(error) => return Err(cannot(&last.at, &error)),
-            Ok(None) => {
+            Found::Other(other) => {
+                call.channel.progress(format!(
+                    "{} is not mounted; {} at {} is left alone",
+                    wanted.source,
+                    other.source,
+                    wanted.at.display()
+                ));
+                return Ok(false);
+            }
+            // Nobody is ended for what may be somebody else's.
+            Found::Unclear(other, why) => {
+                if unmount_tree(other, call.context.deadline)? {
+                    return Ok(false);
+                }
+                let reason = busy(other, false).reason;
                 return Err(Failure::generic(format!(
-                    "cannot unmount {}: the kernel did not answer in time; its device or server \
-                     does not respond",
-                    last.at.display()
+                    "{reason}; it may be {}, for {why}",
+                    wanted.source
                 )));
             }
         }
     }
-    Ok(false)
+    Ok(true)
 }
 
-fn unmount(at: &Path) -> io::Result<()> {
-    // Most is written while everybody can still work; the unmount then has little left.
-    if let Ok(root) = File::open(at) {
-        let _ = nix::unistd::syncfs(root);
-    }
-    // Not `UnmountFlags::NOFOLLOW`: that is the number of open(2), which umount2(2) refuses.
-    sys_mount::unmount(at, UnmountFlags::from_bits_retain(libc::UMOUNT_NOFOLLOW))
+/// What is left of the disks once the resource's own mount is gone.
+struct Rest<'a> {
+    disks: &'a Disks,
+    claims: Claims,
+    /// As it is called for the operator.
+    name: String,
 }
 
-fn cannot(at: &Path, error: &io::Error) -> Failure {
-    Failure::system(format!("cannot unmount {}", at.display()), error)
+impl InTheWay for Rest<'_> {
+    fn name(&self) -> String {
+        self.name.clone()
+    }
+
+    fn users(&self) -> Result<Vec<i32>, Failure> {
+        Ok(Left::of(self.disks)?.users)
+    }
+
+    fn end(&self, deadline: Deadline) -> Result<bool, Failure> {
+        if self.disks.are_free(&self.claims)? {
+            return Ok(true);
+        }
+        let left = Left::of(self.disks)?;
+        for mount in &left.mounts {
+            unmount_tree(mount, deadline)?;
+        }
+        for (pid, mounts) in &left.elsewhere {
+            // The last one first: it may lie on another.
+            for mount in mounts.iter().rev() {
+                unmount_elsewhere(*pid, mount, deadline.at_least(SHORTEST));
+            }
+        }
+        self.disks.are_free(&self.claims)
+    }
+
+    fn failure(&self, never: bool) -> Failure {
+        let left = match Left::of(self.disks) {
+            Ok(left) => left.describe(),
+            Err(failure) => failure.reason,
+        };
+        let advice = if never { " (`force_unmount: never`)" } else { "" };
+        Failure::generic(format!("{} is still in use here{advice}: {left}", self.name))
+    }
 }
 
-/// Names everybody who is in the way.
-fn busy(ours: &Mount, never: bool) -> Failure {
-    let at = ours.at.display();
-    let Ok(table) = Table::read() else { return Failure::generic(format!("{at} is busy")) };
-    let tree = table.tree(ours);
-    let mut names = Vec::new();
-    let pids = match users::find(&tree) {
-        Ok(pids) => pids,
-        Err(failure) => return Failure::generic(format!("{at} is still in use; {failure}")),
-    };
-    if !pids.is_empty() {
-        let state = |pid: &i32| procfs::Stat::of(*pid).is_some_and(|stat| stat.state == 'D');
-        let stuck = if pids.iter().any(state) { ", waiting in the kernel" } else { "" };
-        names.push(format!("processes {}{stuck}", procfs::describe_all(&pids)));
+/// A mount without a disk that was taken out of the table while it was in use.
+struct Unseen<'a>(&'a Noted);
+
+impl InTheWay for Unseen<'_> {
+    fn name(&self) -> String {
+        self.0.source().to_owned()
     }
-    names.extend(users::kernel_users(&tree));
-    if names.is_empty() {
-        names.push("no process of this machine; is it exported by NFS?".to_owned());
+
+    fn users(&self) -> Result<Vec<i32>, Failure> {
+        users::of_unseen(self.0)
     }
-    let advice = if never { " (`force_unmount: never`)" } else { "" };
-    Failure::generic(format!("{at} is still in use{advice}: {}", names.join("; ")))
+
+    fn end(&self, _: Deadline) -> Result<bool, Failure> {
+        Ok(self.users()?.is_empty())
+    }
+
+    fn failure(&self, never: bool) -> Failure {
+        let advice = if never { " (`force_unmount: never`)" } else { "" };
+        let pids = self.users().unwrap_or_default();
+        Failure::generic(format!(
+            "{} was taken out of the table of mounts and is still in use{advice}: {}",
+            self.name(),
+            procfs::describe_all(&pids)
+        ))
+    }
 }
 
-/// After the unmount: nobody else may have it, and nothing may be left in memory.
-fn finish(call: &Call, device: &Path, ours: &Mount) -> Outcome {
-    if let Some(other) = Table::read()?.mounts.iter().find(|m| m.device == ours.device) {
-        call.channel.progress(format!(
-            "{} is still mounted at {}",
-            device.display(),
-            other.at.display()
-        ));
-        return mount::flush(device);
+/// Nobody else may have the disks, and nothing of them may be left in memory.
+///
+/// `ended`: the resource's own mount was there, and is gone now.
+fn free(
+    call: &Call,
+    wanted: &Wanted,
+    disks: &Disks,
+    noted: Option<&Noted>,
+    ended: bool,
+) -> Outcome {
+    let rest = Rest { disks, claims: Claims::read(call), name: wanted.source.to_string() };
+    if let Some((at, resource)) = disks.claimed(&rest.claims)?
+        && !disks.are_free(&rest.claims)?
+    {
+        return Err(Failure::generic(format!(
+            "{} is still mounted at {}, by {resource} of another group, so no other node may have the disk; what \
+             shares a disk belongs into one group",
+            rest.name,
+            at.display()
+        )));
     }
+    if !end_until(&rest, call.context.deadline.at_most(RELEASE))? {
+        // Only a disk that was the resource's alone when it started.
+        if noted.is_some_and(|noted| !noted.is_shared) {
+            release(call, wanted, &rest)?;
+        } else {
+            // Somebody else has mounted it, so nobody is ended for it.
+            let left = Left::of(disks)?;
+            if !left.only_reads() {
+                return Err(rest.failure(false));
+            }
+            call.channel.progress(format!("{} is only read here: {}", rest.name, left.describe()));
+        }
+    }
+    if !ended && noted.is_none() {
+        return Ok(());
+    }
+    for number in &disks.numbers {
+        let Some(node) = disk::node(*number) else { continue };
+        if !disk::is_alive(*number, &disks.kind) {
+            check_claim(call, *number, &node)?;
+        }
+        if ended {
+            mount::flush(&node)?;
+        }
+    }
+    Ok(())
+}
+
+/// A program may have the disk for itself without a filesystem: a check that repairs it writes, too.
+fn check_claim(call: &Call, number: Number, node: &Path) -> Outcome {
     let deadline = call.context.deadline.at_most(RELEASE);
     let mut pause = Pause::new();
-    while mount::is_held(device) {
+    while disk::is_claimed(node) {
         if pause.sleep(deadline) {
             continue;
         }
-        let holders = users::foreign_holders(ours.device)?;
-        if holders.is_empty() {
+        let pids = users::writers_of(number)?;
+        if pids.is_empty() {
+            // The kernel itself has it, for something that is built upon it.
             break;
         }
         return Err(Failure::generic(format!(
-            "{} is unmounted here and still mounted in another mount namespace, of {}; stop \
-             those services",
-            device.display(),
-            procfs::describe_all(&holders)
+            "{} is unmounted, and {} still writes to it",
+            node.display(),
+            procfs::describe_all(&pids)
         )));
     }
-    mount::flush(device)
+    Ok(())
 }
 
-/// What is left of the time belongs to the last step and to the flush.
-const SHARE_OF_STEPS: f64 = 0.7;
-const MOST_MOUNTS: usize = 1000;
-const AGAIN: std::time::Duration = std::time::Duration::from_millis(500);
-/// An unmount that is asked for at the very end still gets this long.
-const SHORTEST: std::time::Duration = std::time::Duration::from_millis(200);
-/// The kernel lets go of a device a little after the unmount.
-const RELEASE: std::time::Duration = std::time::Duration::from_millis(500);
+/// The kernel lets go of a disk a little after the unmount.
+const RELEASE: Duration = Duration::from_millis(500);

@@ -84,12 +84,8 @@ impl MetaData {
     }
 
     fn similar(&self, name: &str) -> Option<String> {
-        self.parameters
-            .iter()
-            .map(|parameter| (distance(&parameter.name, name), &parameter.name))
-            .filter(|(distance, _)| *distance <= 2)
-            .min()
-            .map(|(_, name)| name.clone())
+        let known = self.parameters.iter().map(|parameter| parameter.name.as_str());
+        crm_text::nearest(name, known).map(str::to_owned)
     }
 }
 
@@ -132,32 +128,19 @@ pub(crate) fn parse_address(text: &str) -> Option<(IpAddr, Option<u8>)> {
         None => (text, None),
         Some((address, prefix)) => (address, Some(prefix)),
     };
-    let address: IpAddr = address.parse().ok()?;
+    let written: IpAddr = address.parse().ok()?;
+    // `::ffff:192.0.2.7` is 192.0.2.7, as programs print it that speak both.
+    let address = written.to_canonical();
+    let mapped = if written == address { 0 } else { 96 };
     let longest = if address.is_ipv4() { 32 } else { 128 };
     match prefix {
         None => Some((address, None)),
         Some(prefix) if prefix.bytes().all(|byte| byte.is_ascii_digit()) => {
-            let prefix: u8 = prefix.parse().ok()?;
+            let prefix = prefix.parse::<u8>().ok()?.checked_sub(mapped)?;
             (1..=longest).contains(&prefix).then_some((address, Some(prefix)))
         }
         Some(_) => None,
     }
-}
-
-/// Edit distance, for the "did you mean" of short names.
-fn distance(left: &str, right: &str) -> usize {
-    let right: Vec<char> = right.chars().collect();
-    let mut row: Vec<usize> = (0..=right.len()).collect();
-    for (i, from) in left.chars().enumerate() {
-        let mut diagonal = row[0];
-        row[0] = i + 1;
-        for (j, to) in right.iter().enumerate() {
-            let change = diagonal + usize::from(from != *to);
-            diagonal = row[j + 1];
-            row[j + 1] = change.min(row[j] + 1).min(diagonal + 1);
-        }
-    }
-    row[right.len()]
 }
 
 #[cfg(test)]
@@ -192,6 +175,10 @@ mod tests {
     fn addresses() {
         assert!(parse_address("10.0.0.1").is_some());
         assert_eq!(parse_address("fe80::1/64").map(|(_, prefix)| prefix), Some(Some(64)));
+        let plain = |text| parse_address(text).map(|(ip, prefix)| (ip.to_string(), prefix));
+        assert_eq!(plain("::ffff:192.0.2.7"), Some(("192.0.2.7".to_owned(), None)));
+        assert_eq!(plain("::ffff:192.0.2.7/120"), Some(("192.0.2.7".to_owned(), Some(24))));
+        assert_eq!(plain("::ffff:192.0.2.7/64"), None);
         for bad in ["", "10.0.0.1/33", "10.0.0.1/", "10.0.0.1/+8", "10.0.0/8", "::1/129", "::1/0"] {
             assert!(parse_address(bad).is_none(), "{bad}");
         }

@@ -21,6 +21,14 @@ pub const RESERVED: &[&str] = &[
     "timeouts",
 ];
 
+/// The optional action that says whether a stop would succeed, and who is in its way.
+pub const CAN_STOP: &str = "can-stop";
+
+/// The actions of agents that know roles.
+pub const PROMOTE: &str = "promote";
+/// It ends the role of the primary.
+pub const DEMOTE: &str = "demote";
+
 /// An agent's description of itself (`meta-data`).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MetaData {

@@ -3,13 +3,20 @@
 //! Credentials come from an option file that only the client reads, or are not needed: they are in
 //! no argument, no variable and no message.
 
+use std::io;
+use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+
+use nix::sys::socket::getsockopt;
+use nix::sys::socket::sockopt::PeerCredentials;
 
 use super::Instance;
 use crate::child;
 use crate::contract::Failure;
 use crate::deadline::Deadline;
+use crate::procfs;
+use crate::running::asked::Asked;
 
 /// What came of the question.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -36,8 +43,33 @@ pub(super) fn program() -> Result<PathBuf, Failure> {
     })
 }
 
-/// Asks once.
-pub(super) fn ask(instance: &Instance, deadline: Deadline) -> Answer {
+/// Asks this server once.
+pub(super) fn ask(instance: &Instance, asked: &Asked<'_>, deadline: Deadline) -> Answer {
+    match question(instance, deadline) {
+        // Its name for its data is proof enough; whoever lets nobody in has told nothing.
+        Answer::Refuses(text) => match listener(&instance.socket) {
+            Ok(pid) if asked.has(pid) => Answer::Refuses(text),
+            Ok(pid) => Answer::Failed(format!(
+                "another server answers at the socket {}: {}",
+                instance.socket.display(),
+                procfs::describe(pid)
+            )),
+            Err(error) => Answer::Failed(format!(
+                "cannot tell who answers at the socket {}: {error}",
+                instance.socket.display()
+            )),
+        },
+        answer => answer,
+    }
+}
+
+/// The process that listens at a socket.
+fn listener(socket: &Path) -> io::Result<i32> {
+    let stream = UnixStream::connect(socket)?;
+    Ok(getsockopt(&stream, PeerCredentials)?.pid())
+}
+
+fn question(instance: &Instance, deadline: Deadline) -> Answer {
     if !instance.socket.exists() {
         return Answer::Silent(format!("there is no socket {}", instance.socket.display()));
     }
@@ -55,6 +87,8 @@ pub(super) fn ask(instance: &Instance, deadline: Deadline) -> Answer {
     };
     command
         .args(["--protocol=socket", "--batch", "--skip-column-names", "--skip-reconnect"])
+        // Who answers could otherwise ask for any file that root may read.
+        .arg("--local-infile=0")
         .arg(format!("--connect-timeout={}", given.max(1.0)))
         .arg(format!("--socket={}", instance.socket.display()))
         .args(["--execute", QUERY])

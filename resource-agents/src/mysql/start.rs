@@ -5,60 +5,34 @@ use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 
 use super::client::{self, Answer};
-use super::{Instance, datadir, servers, status};
-use crate::contract::{Call, Failure, Outcome, Watch};
-use crate::deadline::{Deadline, Pause, QUESTION};
-use crate::procfs;
+use super::{Instance, datadir};
+use crate::contract::{Call, Failure, Outcome};
+use crate::deadline::{Deadline, QUESTION};
+use crate::running::asked::Asked;
 use crate::running::record::Record;
-use crate::running::{Program, Readiness, start};
-use crate::seen::{Process, pids};
+use crate::running::rights;
+use crate::running::user::User;
+use crate::running::{Program, Readiness, once_ready, start};
 
 pub(super) fn start(call: &Call, instance: &Instance) -> Outcome {
     datadir::check(instance)?;
-    let ours = Record::load(&call.context)?.filter(Record::main_is_alive).map(|record| record.pid);
-    let servers = servers::all(instance)?;
-    match servers.as_slice() {
-        [server] if ours.is_none() => return adopt(call, instance, *server),
-        [] | [_] => {}
-        many => {
-            return Err(Failure::generic(format!(
-                "expected one server at most in {}, found {}; stop them first",
-                instance.datadir.display(),
-                procfs::describe_all(&pids(many))
-            )));
+    let (served, ready) = (instance.served(), Answers { instance });
+    let runs = Record::load(&call.context)?.is_some_and(|record| record.main_is_alive());
+    match served.server()? {
+        Some(server) if !runs => {
+            served.adopt(call, server, &ready)?;
+            once_ready::mark_ready(call, server.pid);
+            return Ok(());
         }
+        _ => {}
     }
-    if ours.is_none() {
+    if !runs {
         free_socket(instance)?;
     }
-    start::start(call, &program(instance)?, &Answers { instance })?;
+    start::start(call, &program(instance)?, &ready)?;
     if let Some(record) = Record::load(&call.context)? {
-        status::mark_ready(call, record.pid);
+        once_ready::mark_ready(call, record.pid);
     }
-    Ok(())
-}
-
-/// Somebody else started a server on this very directory: it is the one, once it answers where it
-/// should.
-fn adopt(call: &Call, instance: &Instance, server: Process) -> Outcome {
-    call.channel.progress(format!("a server runs already, as process {}", server.pid));
-    let ready = Answers { instance };
-    let mut pause = Pause::new();
-    while let Err(missing) = ready.look(server.pid, call.context.deadline) {
-        if !server.is_alive() {
-            return Err(Failure::generic("the server that ran already has ended"));
-        }
-        if !pause.sleep(call.context.deadline) {
-            return Err(Failure::generic(format!(
-                "process {}, which was not started by this agent, serves {} already, but: {missing}; \
-                 stop it",
-                server.pid,
-                instance.datadir.display()
-            )));
-        }
-    }
-    status::mark_ready(call, server.pid);
-    call.channel.watch(Watch::Process(server.pid));
     Ok(())
 }
 
@@ -72,7 +46,8 @@ fn free_socket(instance: &Instance) -> Outcome {
             socket.display()
         ))),
         Err(error) if error.kind() == std::io::ErrorKind::ConnectionRefused => {
-            fs::remove_file(socket).map_err(|error| {
+            let owner = User::find(&instance.user)?;
+            rights::remove(socket, Some(&owner.credentials)).map_err(|error| {
                 Failure::system(
                     format!("cannot remove the old socket {}", socket.display()),
                     &error,
@@ -109,6 +84,7 @@ fn program(instance: &Instance) -> Result<Program, Failure> {
     command.extend(instance.options.iter().cloned());
     let mut program = Program::new(command);
     program.log_file.clone_from(&instance.log_file);
+    program.becomes = Some(User::find(&instance.user)?);
     Ok(program)
 }
 
@@ -118,8 +94,8 @@ struct Answers<'a> {
 }
 
 impl Readiness for Answers<'_> {
-    fn look(&self, _: i32, deadline: Deadline) -> Result<(), String> {
-        match client::ask(self.instance, deadline.at_most(QUESTION)) {
+    fn look(&self, asked: &Asked<'_>, deadline: Deadline) -> Result<(), String> {
+        match client::ask(self.instance, asked, deadline.at_most(QUESTION)) {
             Answer::Serves(found) if is_same(&found, &self.instance.datadir) => Ok(()),
             Answer::Serves(found) => Err(other(&found)),
             // It has recovered, and talks: who may log in is not ours to judge.

@@ -21,15 +21,15 @@ pub(super) struct Export {
     options: String,
 }
 
-/// What is exported below `mount`.
-pub(super) fn below(mount: &Path) -> Result<Vec<Export>, Failure> {
+/// What is exported below one of these directories.
+pub(super) fn below(mounts: &[&Path]) -> Result<Vec<Export>, Failure> {
     let text = match fs::read_to_string(TABLE) {
         Ok(text) => text,
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => String::new(),
         Err(error) => return Err(Failure::system(format!("cannot read {TABLE}"), &error)),
     };
     let mut all = parse(&text);
-    all.retain(|export| export.directory.starts_with(mount));
+    all.retain(|export| mounts.iter().any(|mount| export.directory.starts_with(mount)));
     Ok(all)
 }
 
@@ -70,11 +70,11 @@ fn plain(text: &str) -> String {
 pub(super) fn missing(server: &Server, found: &[Export]) -> Vec<String> {
     let mut missing = Vec::new();
     for directory in &server.directories {
-        let fsid = fsid(directory);
+        let fsid = fsid(&directory.named);
         let theirs: Vec<&Export> = found
             .iter()
             .filter(|export| {
-                export.directory == *directory
+                (export.directory == directory.whole || export.directory == directory.named)
                     && export.options.split(',').any(|option| option == fsid)
             })
             .collect();
@@ -85,7 +85,7 @@ pub(super) fn missing(server: &Server, found: &[Export]) -> Vec<String> {
                 false => !theirs.is_empty(),
             };
             if !there {
-                missing.push(format!("{}:{}", client, directory.display()));
+                missing.push(format!("{}:{}", client, directory.named.display()));
             }
         }
     }
@@ -100,12 +100,12 @@ fn is_literal(client: &str) -> bool {
 /// Enters every configured export.
 pub(super) fn add(server: &Server, deadline: Deadline) -> Outcome {
     for directory in &server.directories {
-        let options = format!("{},{}", server.options, fsid(directory));
+        let options = format!("{},{}", server.options, fsid(&directory.named));
         for client in &server.clients {
-            exportfs(&["-o", &options, &name(client, directory)], deadline)?;
+            exportfs(&["-o", &options, &name(client, &directory.whole)], deadline)?;
         }
     }
-    let missing = missing(server, &below(&server.mount)?);
+    let missing = missing(server, &below(&server.mounts())?);
     match missing.is_empty() {
         true => Ok(()),
         false => Err(Failure::generic(format!(
@@ -115,20 +115,29 @@ pub(super) fn add(server: &Server, deadline: Deadline) -> Outcome {
     }
 }
 
-/// Takes out whatever lies below the mount point, and has the kernel forget it.
-pub(super) fn remove_below(mount: &Path, deadline: Deadline) -> Outcome {
-    let found = below(mount)?;
+/// Takes out whatever lies below these directories, and has the kernel forget it.
+pub(super) fn remove_below(mounts: &[&Path], deadline: Deadline) -> Outcome {
+    let found = below(mounts)?;
+    let mut refusal = Ok(());
     for export in &found {
-        exportfs(&["-u", &name(&export.client, &export.directory)], deadline)?;
+        // `exportfs` resolves links when it reads its table, and then knows an export by no other path.
+        let whole = fs::canonicalize(&export.directory).ok();
+        for path in whole.iter().chain([&export.directory]) {
+            refusal = exportfs(&["-u", &name(&export.client, path)], deadline);
+            if refusal.is_ok() {
+                break;
+            }
+        }
     }
     if !found.is_empty() {
         exportfs(&["-f"], deadline)?;
     }
     let left: Vec<String> =
-        below(mount)?.iter().map(|export| name(&export.client, &export.directory)).collect();
-    match left.is_empty() {
-        true => Ok(()),
-        false => Err(Failure::generic(format!("still exported: {}", left.join(", ")))),
+        below(mounts)?.iter().map(|export| name(&export.client, &export.directory)).collect();
+    match (left.is_empty(), refusal) {
+        (true, _) => Ok(()),
+        (false, Err(failure)) => Err(failure),
+        (false, Ok(())) => Err(Failure::generic(format!("still exported: {}", left.join(", ")))),
     }
 }
 
@@ -211,12 +220,18 @@ const TABLE: &str = "/var/lib/nfs/etab";
 
 #[cfg(test)]
 mod tests {
+    use super::super::Directory;
     use super::*;
+
+    fn directory(name: &str) -> Directory {
+        Directory { named: Path::new("/data").join(name), whole: Path::new("/volume").join(name) }
+    }
 
     fn server() -> Server {
         Server {
             mount: "/data".into(),
-            directories: vec!["/data/a".into(), "/data/b".into()],
+            whole_mount: "/volume".into(),
+            directories: ["a", "b"].map(directory).into(),
             clients: vec!["10.0.0.0/24".to_owned(), "shop.example".to_owned()],
             options: "rw,sync".to_owned(),
             state: "/data/.crm-nfs".into(),
@@ -249,6 +264,8 @@ mod tests {
             + &line("/data/a", "shop.inside.example")
             + &line("/data/b", "shop.inside.example");
         assert_eq!(missing(&server(), &parse(&all)), Vec::<String>::new());
+        let whole = all.replace("/data/a\t", "/volume/a\t");
+        assert_eq!(missing(&server(), &parse(&whole)), Vec::<String>::new());
         let fewer = all.replace("/data/b\t10.0.0.0/24", "/data/b\t10.0.1.0/24");
         assert_eq!(missing(&server(), &parse(&fewer)), ["10.0.0.0/24:/data/b"]);
         let other = all.replace("fsid=", "fsid=1");

@@ -78,6 +78,16 @@ pub(super) fn stop_threads(deadline: Deadline) -> Outcome {
     }
 }
 
+/// Has a server that goes on for others let go of what its clients have open and locked on the volume.
+pub(super) fn unlock(mount: &Path, deadline: Deadline) -> Outcome {
+    if threads()? > 0 {
+        // Whether it did, the unmount will tell.
+        let path = mount.as_os_str().as_encoded_bytes();
+        let _ = child::call(deadline, || fs::write(control("unlock_filesystem"), path));
+    }
+    Ok(())
+}
+
 /// Whether the kernel remembers clients by this very `nfsdcld`. One that comes too late is passed over in silence, for
 /// a way that keeps everything on the local disk.
 pub(super) fn is_tracked_by(pid: i32, pipes: &Path) -> bool {

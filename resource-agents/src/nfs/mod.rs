@@ -14,11 +14,13 @@ mod start;
 mod status;
 mod stop;
 
-use std::path::PathBuf;
+use std::fs;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use crate::child;
 use crate::contract::{Action, Call, Failure, Outcome, Parameters};
+use crate::filesystem::whole_mount_point;
 use crate::metadata::{Kind, MetaData, Parameter};
 use crate::running::words;
 
@@ -75,12 +77,22 @@ pub(crate) fn meta_data() -> MetaData {
 #[derive(Debug)]
 struct Server {
     mount: PathBuf,
-    directories: Vec<PathBuf>,
+    /// The same without links: the table of exports has no other paths once it was read again.
+    whole_mount: PathBuf,
+    directories: Vec<Directory>,
     clients: Vec<String>,
     options: String,
     state: PathBuf,
     threads: u32,
     grace: Duration,
+}
+
+/// A directory to export.
+#[derive(Debug)]
+struct Directory {
+    /// As configured, and so the same on every node: file handles follow from it.
+    named: PathBuf,
+    whole: PathBuf,
 }
 
 pub(crate) fn run(call: &Call) -> Outcome {
@@ -153,11 +165,18 @@ impl Server {
                 ))
             })?;
         let state = parameters.text("state").map(PathBuf::from);
+        let whole_mount = whole_mount_point(&mount)?;
+        let directories = directories.into_iter().map(|named| {
+            let below = whole_mount.join(named.strip_prefix(&mount).unwrap_or(&named));
+            // It is not there where the volume is not mounted.
+            Directory { whole: fs::canonicalize(&below).unwrap_or(below), named }
+        });
         Ok(Server {
             state: state.unwrap_or_else(|| mount.join(".crm-nfs")),
             options: options.to_owned(),
+            directories: directories.collect(),
             mount,
-            directories,
+            whole_mount,
             clients,
             threads,
             grace,
@@ -165,7 +184,14 @@ impl Server {
     }
 }
 
-fn has_dots(path: &std::path::Path) -> bool {
+impl Server {
+    /// The mount point under both names.
+    fn mounts(&self) -> [&Path; 2] {
+        [&self.mount, &self.whole_mount]
+    }
+}
+
+fn has_dots(path: &Path) -> bool {
     path.components().any(|part| part == std::path::Component::ParentDir)
 }
 
@@ -178,6 +204,8 @@ fn tool(name: &str) -> Result<PathBuf, Failure> {
     })
 }
 
+/// In the note of a start: the mount point without links, which may lead elsewhere at the stop.
+const EXPORTED_BELOW: &str = "exported-below";
 const TOOLS: [&str; 4] = ["rpc.nfsd", "rpc.mountd", "nfsdcld", "exportfs"];
 /// The kernel's bounds, in seconds.
 const GRACE: std::ops::RangeInclusive<u64> = 10..=3600;

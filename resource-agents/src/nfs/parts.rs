@@ -9,6 +9,7 @@ use super::{Server, kernel, tool};
 use crate::contract::{Call, Failure, Outcome};
 use crate::deadline::Deadline;
 use crate::procfs;
+use crate::running::asked::Asked;
 use crate::running::members::Members;
 use crate::running::record::Record;
 use crate::running::{Program, Readiness, start};
@@ -43,10 +44,10 @@ impl Parts {
     }
 
     /// Whatever of both still lives, their children too.
-    pub(super) fn left(&self) -> Result<Vec<i32>, Failure> {
+    pub(super) fn left(&self, call: &Call) -> Result<Vec<i32>, Failure> {
         let mut left = Vec::new();
         for record in [&self.remembers, &self.answers].into_iter().flatten() {
-            left.extend(Members::of(record).look()?);
+            left.extend(Members::of(&call.context, record).look()?);
         }
         Ok(left)
     }
@@ -113,7 +114,7 @@ struct Database<'a> {
 }
 
 impl Readiness for Database<'_> {
-    fn look(&self, _: i32, _: Deadline) -> Result<(), String> {
+    fn look(&self, _: &Asked<'_>, _: Deadline) -> Result<(), String> {
         let file = self.server.state.join("main.sqlite");
         match file.is_file() {
             true => Ok(()),
@@ -126,8 +127,8 @@ impl Readiness for Database<'_> {
 struct Channel;
 
 impl Readiness for Channel {
-    fn look(&self, main: i32, _: Deadline) -> Result<(), String> {
-        match kernel::is_answered_by(main) {
+    fn look(&self, asked: &Asked<'_>, _: Deadline) -> Result<(), String> {
+        match kernel::is_answered_by(asked.main) {
             true => Ok(()),
             false => Err("rpc.mountd has not opened the kernel's channel".to_owned()),
         }

@@ -4,11 +4,12 @@
 use std::path::Path;
 
 use super::parts::{self, Parts, living};
-use super::{Server, exports, kernel, probe};
+use super::{EXPORTED_BELOW, Server, exports, kernel, probe};
 use crate::contract::{Call, Failure, Outcome, Watch};
 use crate::deadline::{Pause, QUESTION};
 use crate::filesystem::mounted_on;
 use crate::procfs;
+use crate::start_note::StartNote;
 
 pub(super) fn start(call: &Call, server: &Server) -> Outcome {
     let deadline = call.context.deadline;
@@ -34,10 +35,11 @@ pub(super) fn start(call: &Call, server: &Server) -> Outcome {
     }
     if kernel::threads()? == 0 {
         // What a node left here that died while it served.
-        exports::remove_below(&server.mount, deadline)?;
+        exports::remove_below(&server.mounts(), deadline)?;
     }
     parts::start_remembering(call, server, &pipes)?;
     parts::start_answering(call)?;
+    StartNote::new().with(EXPORTED_BELOW, server.whole_mount.display()).write(call);
     exports::add(server, deadline)?;
     serve(call, server, &pipes)?;
     let mut pause = Pause::new();
@@ -54,11 +56,11 @@ pub(super) fn start(call: &Call, server: &Server) -> Outcome {
 
 fn check_volume(server: &Server) -> Outcome {
     for directory in &server.directories {
-        mounted_on(&server.mount, directory)?;
-        if !directory.is_dir() {
+        mounted_on(&server.mount, &directory.named)?;
+        if !directory.named.is_dir() {
             return Err(Failure::installed(format!(
                 "expected the directory {}, found something else",
-                directory.display()
+                directory.named.display()
             )));
         }
     }

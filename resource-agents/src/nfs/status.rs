@@ -8,13 +8,19 @@ use crate::running::output;
 pub(super) fn status(call: &Call, server: &Server) -> Outcome {
     let parts = Parts::load(call)?;
     let threads = kernel::threads()?;
+    let exported = exports::below(&server.mounts())?;
     if !parts.is_ours() {
-        return Err(Failure::not_running(match threads {
-            0 => "no NFS server runs".to_owned(),
-            _ => "the NFS server of this machine was not started by this agent".to_owned(),
-        }));
+        let strange = "the NFS server of this machine was not started by this agent";
+        return Err(match (threads, exported.first()) {
+            (0, _) => Failure::not_running("no NFS server runs"),
+            (_, None) => Failure::not_running(strange),
+            (_, Some(export)) => Failure::generic(format!(
+                "{strange}, and exports {}; end it, or unexport that",
+                export.directory.display()
+            )),
+        });
     }
-    if threads == 0 && parts.left()?.is_empty() {
+    if threads == 0 && parts.left(call)?.is_empty() {
         return Err(Failure::not_running("no thread of the NFS server runs"));
     }
     for name in [super::parts::REMEMBERS, super::parts::ANSWERS] {
@@ -34,7 +40,7 @@ pub(super) fn status(call: &Call, server: &Server) -> Outcome {
             troubles.push(format!("{name} has ended"));
         }
     }
-    let missing = exports::missing(server, &exports::below(&server.mount)?);
+    let missing = exports::missing(server, &exported);
     if !missing.is_empty() {
         troubles.push(format!("no longer exported: {}", missing.join(", ")));
     }

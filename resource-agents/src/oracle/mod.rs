@@ -61,7 +61,8 @@ pub(crate) fn run(call: &Call) -> Outcome {
     let sid = sid(&call.parameters)?;
     let user = User::find(call.parameters.required("user")?)?;
     // Neither needs the environment where nothing runs, and it may be gone then.
-    let mut processes = Processes::of(&sid, &user);
+    let home = home(&call.parameters, &environment(&call.parameters, &user).unwrap_or_default());
+    let mut processes = Processes::of(&sid, &user, home.as_deref());
     let idle = processes.look()?.is_empty();
     match call.action {
         Action::Status if idle => Err(Failure::not_running(format!("no process of {sid} is here"))),
@@ -82,6 +83,15 @@ pub(crate) fn run(call: &Call) -> Outcome {
     }
 }
 
+fn environment(parameters: &Parameters, user: &User) -> Result<Vec<(String, String)>, Failure> {
+    environment::from_file(parameters.text("environment_file"), Some(&user.credentials))
+}
+
+fn home(parameters: &Parameters, environment: &[(String, String)]) -> Option<PathBuf> {
+    let from_file = environment.iter().rev().find(|(name, _)| name == "ORACLE_HOME");
+    parameters.text("home").or(from_file.map(|(_, home)| home.as_str())).map(PathBuf::from)
+}
+
 fn sid(parameters: &Parameters) -> Result<String, Failure> {
     let sid = parameters.required("sid")?;
     let fits = |c: char| c.is_ascii_alphanumeric() || "_$#".contains(c);
@@ -96,10 +106,8 @@ fn sid(parameters: &Parameters) -> Result<String, Failure> {
 impl Instance {
     /// HB44, HB45: the environment is read for this action only, and must be there.
     fn new(parameters: &Parameters, sid: String, user: User) -> Result<Instance, Failure> {
-        let environment = environment::from_file(parameters.text("environment_file"))?;
-        let from_file = environment.iter().rev().find(|(name, _)| name == "ORACLE_HOME");
-        let home = parameters.text("home").or(from_file.map(|(_, home)| home.as_str()));
-        let home = home.map(PathBuf::from).ok_or_else(|| {
+        let environment = environment(parameters, &user)?;
+        let home = home(parameters, &environment).ok_or_else(|| {
             Failure::configured(
                 "expected ORACLE_HOME in the environment file, or `home`, found neither",
             )

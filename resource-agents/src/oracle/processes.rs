@@ -1,7 +1,10 @@
 //! The processes of an instance, by the names that Oracle gives them: `ora_pmon_SID`, `oracleSID`.
 
+use std::path::Path;
+
 use crate::contract::Failure;
 use crate::procfs::{self, Stat};
+use crate::running::served::KnownPath;
 use crate::running::user::User;
 use crate::seen::{self, Process, Seen};
 
@@ -9,12 +12,19 @@ use crate::seen::{self, Process, Seen};
 pub(super) struct Processes {
     sid: String,
     user: User,
+    /// The instance's own program, if its home is known: another home may have an instance of the same name.
+    program: Option<KnownPath>,
     seen: Seen,
 }
 
 impl Processes {
-    pub(super) fn of(sid: &str, user: &User) -> Processes {
-        Processes { sid: sid.to_owned(), user: user.clone(), seen: Seen::default() }
+    pub(super) fn of(sid: &str, user: &User, home: Option<&Path>) -> Processes {
+        Processes {
+            sid: sid.to_owned(),
+            user: user.clone(),
+            program: home.map(|home| KnownPath::new(&home.join(PROGRAM))),
+            seen: Seen::default(),
+        }
     }
 
     /// All that live.
@@ -22,14 +32,16 @@ impl Processes {
     /// # Errors
     /// They cannot be seen.
     pub(super) fn look(&mut self) -> Result<Vec<i32>, Failure> {
-        let Processes { sid, user, seen } = self;
-        seen.look(|| named(user, |name| is_of(name, sid))).map(|found| seen::pids(&found))
+        let Processes { sid, user, program, seen } = self;
+        let find = || named(user, program.as_ref(), |name| is_of(name, sid));
+        seen.look(find).map(|found| seen::pids(&found))
     }
 
     /// The one that ends when the instance ends.
     pub(super) fn monitor(&self) -> Option<i32> {
         let name = format!("ora_pmon_{}", self.sid);
-        named(&self.user, |found| found == name).ok()?.first().map(|process| process.pid)
+        let found = named(&self.user, self.program.as_ref(), |found| found == name).ok()?;
+        found.first().map(|process| process.pid)
     }
 }
 
@@ -41,7 +53,19 @@ fn is_of(name: &str, sid: &str) -> bool {
     background || name.strip_prefix("oracle") == Some(sid)
 }
 
-fn named(user: &User, wanted: impl Fn(&str) -> bool) -> Result<Vec<Process>, Failure> {
+fn named(
+    user: &User,
+    program: Option<&KnownPath>,
+    wanted: impl Fn(&str) -> bool,
+) -> Result<Vec<Process>, Failure> {
+    let is_of_another_home = |stat: &Stat| {
+        let runs = procfs::link(stat.directory().join("exe"));
+        program.is_some_and(|program| {
+            runs.is_ok_and(|runs| {
+                runs.ends_with(PROGRAM) && program.is_same(stat, &runs) == Some(false)
+            })
+        })
+    };
     let found = procfs::pids()?
         .into_iter()
         .filter(|pid| procfs::works_as(*pid) == Some(user.credentials.uid.as_raw()))
@@ -52,12 +76,15 @@ fn named(user: &User, wanted: impl Fn(&str) -> bool) -> Result<Vec<Process>, Fai
             let first = line.split(|byte| *byte == 0).next().unwrap_or_default();
             let text = String::from_utf8_lossy(first).into_owned();
             // A server process has `(LOCAL=NO)` behind its name.
-            wanted(text.split(' ').next().unwrap_or_default())
+            wanted(text.split(' ').next().unwrap_or_default()) && !is_of_another_home(stat)
         })
         .map(Process::from)
         .collect();
     Ok(found)
 }
+
+/// Below the home.
+const PROGRAM: &str = "bin/oracle";
 
 #[cfg(test)]
 mod tests {

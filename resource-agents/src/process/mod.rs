@@ -4,21 +4,26 @@
 //! What was started is remembered by pid and start time, so a number that the kernel gave to
 //! somebody else is never taken for it.
 
+mod by_hand;
 mod ready;
+pub mod survey;
 
+use std::fs;
+use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 
 use nix::sys::signal::Signal;
+use nix::unistd::geteuid;
 
 use crate::child;
-use crate::contract::{Action, Call, Failure, Outcome, Parameters, Watch};
+use crate::contract::{Action, Call, Failure, Outcome, Parameters};
 use crate::filesystem::signal_called;
 use crate::metadata::{Kind, MetaData, Parameter};
-use crate::running::members::Members;
-use crate::running::record::Record;
-use crate::running::{Program, environment, output, start, stop, user, words};
+use crate::running::user::User;
+use crate::running::{Program, environment, start, status, stop, words};
+use crate::syscall;
 
 pub(crate) fn meta_data() -> MetaData {
     MetaData {
@@ -100,15 +105,22 @@ pub(crate) fn run(call: &Call) -> Outcome {
         }
         Action::Start => {
             let (program, ready) = wanted(&call.parameters)?;
-            start::start(call, &program, &ready)
+            match by_hand::served(&call.parameters) {
+                Some(served) => start::start_serving(call, &program, &ready, &served),
+                None => start::start(call, &program, &ready),
+            }
         }
         // Neither needs the user or the environment file, which may lie on a filesystem that is
         // already gone.
         Action::Stop => {
             let (signal, timeout) = stop_terms(&call.parameters)?;
-            stop::stop(call, signal, timeout)
+            stop::stop(call, signal, timeout)?;
+            match by_hand::served(&call.parameters) {
+                Some(served) => served.end(call, signal, timeout),
+                None => Ok(()),
+            }
         }
-        Action::Status => status(call),
+        Action::Status => look(call),
     }
 }
 
@@ -116,18 +128,22 @@ fn wanted(parameters: &Parameters) -> Result<(Program, ready::Ready), Failure> {
     let (stop_signal, _) = stop_terms(parameters)?;
     check(parameters)?;
     let shell = parameters.boolean("shell");
-    let mut environment = environment::from_file(parameters.text("environment_file"))?;
+    let user = parameters.text("user").map(User::find).transpose()?;
+    let owner = user.as_ref().map(|user| &user.credentials);
+    let mut environment = environment::from_file(parameters.text("environment_file"), owner)?;
     environment.extend(environment::from_words(parameters.text("environment"))?);
+    let ready = ready::Ready::new(parameters, user.clone())?;
     let program = Program {
         command: command(parameters.required("command")?, shell, "command")?,
-        user: parameters.text("user").map(user::User::find).transpose()?,
+        user,
+        becomes: None,
         directory: PathBuf::from(parameters.text("directory").unwrap_or("/")),
         environment,
         stop_signal,
         pid_file: parameters.text("pid_file").map(PathBuf::from),
         log_file: parameters.text("log_file").map(PathBuf::from),
     };
-    Ok((program, ready::Ready::new(parameters)?))
+    Ok((program, ready))
 }
 
 fn stop_terms(parameters: &Parameters) -> Result<(Signal, Duration), Failure> {
@@ -155,36 +171,35 @@ fn check(parameters: &Parameters) -> Result<Option<Vec<String>>, Failure> {
     parameters.text("check").map(|text| command(text, shell, "check")).transpose()
 }
 
-fn status(call: &Call) -> Outcome {
-    let Some(record) = Record::load(&call.context)? else {
-        return Err(Failure::not_running("it has not been started here"));
-    };
-    if !record.main_is_alive() {
-        let left = Members::of(&record).look()?;
-        if left.is_empty() {
-            return Err(Failure::not_running(format!("process {} has ended", record.pid)));
+fn look(call: &Call) -> Outcome {
+    let served = by_hand::served(&call.parameters);
+    let check = check(&call.parameters)?;
+    status::answers(call, served.as_ref(), |_, deadline| {
+        let Some(words) = &check else { return Ok(()) };
+        let user = call.parameters.text("user").map(User::find).transpose();
+        let user = user.map_err(|failure| failure.reason)?;
+        match child::run(&mut plain(words, user.as_ref()), deadline) {
+            Ok(finished) if finished.succeeded() => Ok(()),
+            Ok(finished) => Err(format!("the check failed: {}", finished.summary())),
+            Err(error) => Err(format!("cannot run {}: {error}", words[0])),
         }
-        return Err(Failure::generic(format!(
-            "process {} has ended and left {} behind",
-            record.pid,
-            crate::procfs::describe_all(&left)
-        )));
-    }
-    output::keep_short(&call.context);
-    if let Some(words) = check(&call.parameters)? {
-        let finished = child::run(&mut plain(&words), call.context.deadline)
-            .map_err(|error| Failure::system(format!("cannot run {}", words[0]), &error))?;
-        if !finished.succeeded() {
-            return Err(Failure::generic(format!("the check failed: {}", finished.summary())));
-        }
-    }
-    call.channel.watch(Watch::Process(record.pid));
-    Ok(())
+    })
 }
 
-/// A short command of the administrator, as it is.
-fn plain(words: &[String]) -> Command {
+/// A short command of the administrator, as it is. One that runs a file of somebody else than root's must not give him
+/// root's rights: it runs as the service's user.
+fn plain(words: &[String], user: Option<&User>) -> Command {
     let mut command = Command::new(words.first().map_or("", String::as_str));
     command.args(words.get(1..).unwrap_or_default());
+    let paths = words.iter().flat_map(|word| word.split_whitespace());
+    let is_others = |path: &str| {
+        path.starts_with('/')
+            && fs::metadata(path).is_ok_and(|found| found.is_file() && found.uid() != 0)
+    };
+    if let Some(user) = user.filter(|_| geteuid().is_root())
+        && paths.map(|path| path.trim_matches(['\'', '"'])).any(is_others)
+    {
+        syscall::become_user(&mut command, user.credentials.clone());
+    }
     command
 }

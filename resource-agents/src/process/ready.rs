@@ -6,6 +6,8 @@ use crate::child;
 use crate::contract::{Failure, Parameters};
 use crate::deadline::Deadline;
 use crate::running::Readiness;
+use crate::running::asked::Asked;
+use crate::running::user::User;
 use crate::tcp;
 
 /// The signs of readiness; all that are given must show.
@@ -13,12 +15,13 @@ use crate::tcp;
 pub(super) struct Ready {
     pub(super) command: Option<Vec<String>>,
     pub(super) tcp: Option<String>,
+    user: Option<User>,
     /// Counts only if nothing else does.
     pub(super) settle: Duration,
 }
 
 impl Ready {
-    pub(super) fn new(parameters: &Parameters) -> Result<Ready, Failure> {
+    pub(super) fn new(parameters: &Parameters, user: Option<User>) -> Result<Ready, Failure> {
         let shell = parameters.boolean("shell");
         let tcp = parameters.text("ready_tcp");
         if let Some(text) = tcp
@@ -36,6 +39,7 @@ impl Ready {
                 .map(|text| super::command(text, shell, "ready"))
                 .transpose()?,
             tcp: tcp.map(str::to_owned),
+            user,
             settle: parameters.duration("settle"),
         })
     }
@@ -46,12 +50,18 @@ impl Readiness for Ready {
         (self.command.is_none() && self.tcp.is_none()).then_some(self.settle)
     }
 
-    fn look(&self, _: i32, deadline: Deadline) -> Result<(), String> {
+    fn address(&self) -> Option<&str> {
+        self.tcp.as_deref()
+    }
+
+    /// Nobody answered there before the start. Who does now may be no descendant of the command: `docker run` has others
+    /// answer for it.
+    fn look(&self, _: &Asked<'_>, deadline: Deadline) -> Result<(), String> {
         if let Some(address) = &self.tcp {
             tcp::connect(address, deadline)?;
         }
         if let Some(words) = &self.command {
-            let finished = child::run(&mut super::plain(words), deadline)
+            let finished = child::run(&mut super::plain(words, self.user.as_ref()), deadline)
                 .map_err(|error| format!("cannot run {}: {error}", words[0]))?;
             if !finished.succeeded() {
                 return Err(format!("its `ready` command says no: {}", finished.summary()));

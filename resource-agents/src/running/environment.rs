@@ -1,10 +1,10 @@
 //! The environment of the command: what the administrator gives it, and nothing of the agent's.
 
-use std::fs;
 use std::path::Path;
 
-use super::words;
+use super::{rights, words};
 use crate::contract::Failure;
+use crate::syscall::Credentials;
 
 /// `NAME=VALUE` words, quoted as in a shell.
 pub(crate) fn from_words(text: Option<&str>) -> Result<Vec<(String, String)>, Failure> {
@@ -22,14 +22,18 @@ pub(crate) fn from_words(text: Option<&str>) -> Result<Vec<(String, String)>, Fa
 
 /// `NAME=VALUE` lines; blank lines and those that begin with `#` or `;` are skipped, `export`
 /// is allowed. HB45: a file that is missing is a failure, unless its path begins with `-`.
-pub(crate) fn from_file(path: Option<&str>) -> Result<Vec<(String, String)>, Failure> {
+/// `owner` is who may write where the file lies: it is not to give him what he may not read.
+pub(crate) fn from_file(
+    path: Option<&str>,
+    owner: Option<&Credentials>,
+) -> Result<Vec<(String, String)>, Failure> {
     let Some(path) = path else { return Ok(Vec::new()) };
     let (optional, path) = match path.strip_prefix('-') {
         Some(path) => (true, path),
         None => (false, path),
     };
-    let text = match fs::read_to_string(Path::new(path)) {
-        Ok(text) => text,
+    let text = match rights::read(Path::new(path), LONGEST_FILE, owner) {
+        Ok(bytes) => crm_text::decode(&bytes),
         Err(error) if optional && error.kind() == std::io::ErrorKind::NotFound => String::new(),
         Err(error) => {
             return Err(Failure::installed(format!(
@@ -46,6 +50,12 @@ fn parse(text: &str) -> Result<Vec<(String, String)>, (usize, String)> {
         let line = line.trim();
         if line.is_empty() || line.starts_with(['#', ';']) {
             continue;
+        }
+        if line.contains(crm_text::LOST) {
+            return Err((
+                at + 1,
+                "a character that is not UTF-8; save the file as UTF-8".to_owned(),
+            ));
         }
         let line = line.strip_prefix("export ").unwrap_or(line);
         let words = words::split(line).map_err(|error| (at + 1, error))?;
@@ -65,6 +75,8 @@ fn assignment(word: &str) -> Option<(String, String)> {
         && symbols.all(|symbol| symbol.is_ascii_alphanumeric() || symbol == '_');
     fits.then(|| (name.to_owned(), value.to_owned()))
 }
+
+const LONGEST_FILE: u64 = 1024 * 1024;
 
 /// Variables that belong to this call of the agent, or to the daemon, and not to the command.
 pub(crate) fn is_ours(name: &str) -> bool {
@@ -99,10 +111,19 @@ mod tests {
     }
 
     #[test]
+    fn a_value_that_cannot_be_known_is_refused_with_its_line() {
+        assert_eq!(parse("# caf\u{fffd}\nA=1\n").map(|all| all.len()), Ok(1));
+        assert!(
+            parse("A=1\nB=caf\u{fffd}\n")
+                .is_err_and(|(line, why)| line == 2 && why.contains("UTF-8"))
+        );
+    }
+
+    #[test]
     fn hb45_a_missing_environment_file_is_a_failure() {
-        let failure = from_file(Some("/no/such/file")).expect_err("refused");
+        let failure = from_file(Some("/no/such/file"), None).expect_err("refused");
         assert!(failure.reason.contains("/no/such/file"), "{failure}");
-        assert_eq!(from_file(Some("-/no/such/file")), Ok(Vec::new()));
+        assert_eq!(from_file(Some("-/no/such/file"), None), Ok(Vec::new()));
     }
 
     #[test]

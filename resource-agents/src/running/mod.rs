@@ -3,11 +3,22 @@
 //!
 //! `process` and the agents of servers that stay in the foreground stand on this.
 
+pub(crate) mod asked;
+pub(crate) mod cgroup;
 pub(crate) mod environment;
+mod guardian;
+pub(crate) mod listener;
+pub(crate) mod mark;
 pub(crate) mod members;
+mod neighbours;
+pub(crate) mod once_ready;
 pub(crate) mod output;
 pub(crate) mod record;
+pub(crate) mod rights;
+pub(crate) mod served;
+mod stand_in;
 pub(crate) mod start;
+pub(crate) mod status;
 pub(crate) mod stop;
 pub(crate) mod user;
 pub(crate) mod words;
@@ -17,9 +28,11 @@ use std::time::Duration;
 
 use nix::sys::signal::Signal;
 
+use self::asked::Asked;
 use crate::child;
 use crate::contract::Failure;
 use crate::deadline::Deadline;
+use crate::syscall::Credentials;
 
 /// What is to run.
 #[derive(Debug)]
@@ -27,6 +40,8 @@ pub(crate) struct Program {
     /// Program and arguments; never empty.
     pub(crate) command: Vec<String>,
     pub(crate) user: Option<user::User>,
+    /// Whom it becomes by itself, if it is started as root.
+    pub(crate) becomes: Option<user::User>,
     pub(crate) directory: PathBuf,
     pub(crate) environment: Vec<(String, String)>,
     pub(crate) stop_signal: Signal,
@@ -42,8 +57,13 @@ pub(crate) trait Readiness {
         None
     }
 
-    /// Looks once at what the process `main` serves; the error says what is missing yet.
-    fn look(&self, main: i32, deadline: Deadline) -> Result<(), String>;
+    /// `HOST:PORT` at which it will answer, if it is known: nobody may do so before.
+    fn address(&self) -> Option<&str> {
+        None
+    }
+
+    /// Looks once at what this server serves; the error says what is missing yet. Another server's answer does not count.
+    fn look(&self, server: &Asked<'_>, deadline: Deadline) -> Result<(), String>;
 }
 
 impl Program {
@@ -52,12 +72,18 @@ impl Program {
         Program {
             command,
             user: None,
+            becomes: None,
             directory: PathBuf::from("/"),
             environment: Vec::new(),
             stop_signal: Signal::SIGTERM,
             pid_file: None,
             log_file: None,
         }
+    }
+
+    /// Who may write where its files are.
+    pub(crate) fn owner(&self) -> Option<&Credentials> {
+        self.user.as_ref().or(self.becomes.as_ref()).map(|user| &user.credentials)
     }
 
     pub(crate) fn find(&self) -> Result<PathBuf, Failure> {

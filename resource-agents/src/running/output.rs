@@ -5,18 +5,24 @@ use std::io;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
+use super::rights;
 use crate::child;
 use crate::contract::Context;
 use crate::state;
+use crate::syscall::Credentials;
 
 /// Opens the place for the output, and tells how long it was before.
 ///
 /// Always for appending: the file may be cut short or rotated by copy while it is written.
-pub(crate) fn open(context: &Context, log_file: Option<&Path>) -> io::Result<File> {
+pub(crate) fn open(
+    context: &Context,
+    log_file: Option<&Path>,
+    owner: Option<&Credentials>,
+) -> io::Result<File> {
     let mut options = File::options();
     options.create(true).append(true).read(true).mode(0o640);
     match log_file {
-        Some(path) => options.open(path),
+        Some(path) => rights::open(path, &options, owner),
         None => {
             let path = own_file(context)?;
             state::remove(&path)?;
@@ -66,7 +72,7 @@ pub(crate) fn remove(context: &Context) {
     }
 }
 
-fn own_file(context: &Context) -> io::Result<PathBuf> {
+pub(crate) fn own_file(context: &Context) -> io::Result<PathBuf> {
     state::path(context, "output")
 }
 

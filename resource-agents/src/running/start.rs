@@ -1,20 +1,25 @@
 //! Start: run the command apart from the agent, remember it, wait until it is ready.
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Child, Command, ExitStatus, Stdio};
+use std::time::{Duration, Instant};
 
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 
-use super::members::{MARK, Members};
-use super::record::Record;
-use super::{Program, Readiness, environment, output, stop};
+use super::cgroup::{Cgroup, OwnCgroup};
+use super::members::{Adopted, Members};
+use super::record::{Record, this_boot};
+use super::served::Served;
+use super::stand_in::StandIn;
+use super::{Program, Readiness, environment, listener, mark, neighbours, output, rights, stop};
 use crate::contract::{Call, Failure, Outcome, Watch};
 use crate::deadline::{Deadline, Pause};
 use crate::procfs::{self, Stat};
-use crate::syscall;
+use crate::seen::Process;
+use crate::syscall::{self, Credentials};
 
 /// Starts it unless it runs already, and returns when it is ready. A failed start leaves nothing behind that can be
 /// ended, and forgets nothing else.
@@ -24,27 +29,42 @@ pub(crate) fn start(call: &Call, wanted: &Program, ready: &dyn Readiness) -> Out
             call.channel.progress(format!("it runs already, as process {}", record.pid));
             return wait_and_watch(call, ready, &record);
         }
-        let left = Members::of(&record).look()?;
+        let left = Members::of(&call.context, &record).look()?;
         if !left.is_empty() {
             return Err(Failure::generic(format!(
                 "an earlier run has left {} behind; stop it first",
                 procfs::describe_all(&left)
             )));
         }
+        neighbours::leave(&call.context);
     }
     let program = wanted.find()?;
+    if let Some((address, listeners)) = ready.address().and_then(listener::first) {
+        return Err(Failure::generic(format!(
+            "expected nobody at {address} before the start, found {}; stop that, or give each server an \
+             address or port of its own",
+            listener::describe(&listeners)
+        )));
+    }
     if let Some(path) = &wanted.pid_file {
         // The number of an earlier run must not be taken for the new one.
-        let _ = fs::remove_file(path);
+        rights::remove(path, wanted.owner()).map_err(|error| {
+            Failure::system(format!("cannot remove the old {}", path.display()), &error)
+        })?;
     }
-    let mut log = output::open(&call.context, wanted.log_file.as_deref())
+    let mut log = output::open(&call.context, wanted.log_file.as_deref(), wanted.owner())
         .map_err(|error| Failure::system("cannot open the file for the output", &error))?;
     let before = log.metadata().map(|meta| meta.len()).unwrap_or(0);
 
-    let mark = mark(call);
-    let mut child = spawn(call, wanted, &program, &log, &mark)?;
-    let noted =
-        record(&child, mark).and_then(|record| record.store(&call.context).map(|()| record));
+    // Whatever it leaves without a parent becomes a child of this agent, and so is known.
+    let adopted = Adopted::begin(&call.context)?;
+    let mark = mark::new(&call.context);
+    let place = OwnCgroup::find(&call.context, &mark);
+    let (cgroup, entrance) = place.map(|place| (place.cgroup, place.entrance)).unzip();
+    let mut child = spawn(call, wanted, &program, &log, &mark, entrance.flatten())
+        .inspect_err(|_| cgroup.iter().for_each(Cgroup::remove))?;
+    let noted = record(&child, mark, cgroup.clone())
+        .and_then(|record| record.store(&call.context).map(|()| record));
     let record = noted.inspect_err(|_| {
         // Nobody could find it later.
         if let Ok(group) = i32::try_from(child.id()) {
@@ -52,10 +72,15 @@ pub(crate) fn start(call: &Call, wanted: &Program, ready: &dyn Readiness) -> Out
         }
         let _ = child.kill();
         let _ = child.wait();
+        cgroup.iter().for_each(Cgroup::remove);
     })?;
-    match await_ready(call, wanted, ready, &mut child, &record) {
+    neighbours::enter(&call.context, &record);
+    let mut members = Members::of(&call.context, &record).with_adopted(adopted);
+    match await_ready(call, wanted, ready, &mut child, &members) {
         Ok(record) => {
-            record.store(&call.context)?;
+            let answering = |address: &str| StandIn::at(address, &members.sure().ok()?);
+            let record = Record { stand_in: ready.address().and_then(answering), ..record };
+            members.note(&record)?;
             call.channel.watch(Watch::Process(record.pid));
             Ok(())
         }
@@ -65,8 +90,9 @@ pub(crate) fn start(call: &Call, wanted: &Program, ready: &dyn Readiness) -> Out
             let mut words =
                 if said.is_empty() { String::new() } else { format!("; it said: {said}") };
             // The next stop must find what cannot be ended now.
-            match end_all(&record, wanted.stop_signal, deadline, &mut child) {
+            match end_all(&mut members, wanted.stop_signal, deadline, &mut child) {
                 Ok(left) if left.is_empty() => {
+                    cgroup.iter().for_each(Cgroup::remove);
                     let _ = Record::remove(&call.context);
                 }
                 Ok(left) => words += &format!("; {}", stop::cannot_be_killed(&left)),
@@ -77,10 +103,31 @@ pub(crate) fn start(call: &Call, wanted: &Program, ready: &dyn Readiness) -> Out
     }
 }
 
+/// The same for something that only one server may serve: if somebody else started one, it is the one.
+pub(crate) fn start_serving(
+    call: &Call,
+    wanted: &Program,
+    ready: &dyn Readiness,
+    served: &Served<'_>,
+) -> Outcome {
+    let is_left = match Record::load(&call.context)? {
+        Some(record) => {
+            record.main_is_alive() || !Members::of(&call.context, &record).look()?.is_empty()
+        }
+        None => false,
+    };
+    match served.server()? {
+        Some(server) if !is_left => served.adopt(call, server, ready),
+        _ => start(call, wanted, ready),
+    }
+}
+
 /// A start of what runs also waits until it is ready.
 fn wait_and_watch(call: &Call, ready: &dyn Readiness, record: &Record) -> Outcome {
+    let members = Members::of(&call.context, record);
+    let server = members.server(record.pid);
     let mut pause = Pause::new();
-    while let Err(missing) = ready.look(record.pid, call.context.deadline) {
+    while let Err(missing) = ready.look(&server, call.context.deadline) {
         if !record.main_is_alive() {
             return Err(Failure::generic("it ended before it was ready"));
         }
@@ -92,20 +139,13 @@ fn wait_and_watch(call: &Call, ready: &dyn Readiness, record: &Record) -> Outcom
     Ok(())
 }
 
-fn mark(call: &Call) -> String {
-    let now = std::time::SystemTime::now()
-        .duration_since(std::time::UNIX_EPOCH)
-        .map(|since| since.as_nanos())
-        .unwrap_or(0);
-    format!("{}.{}.{now}", call.context.instance, std::process::id())
-}
-
 fn spawn(
     call: &Call,
     wanted: &Program,
     program: &Path,
     log: &File,
     mark: &str,
+    entrance: Option<File>,
 ) -> Result<Child, Failure> {
     let name = wanted.command.first().map_or("", String::as_str);
     let failed = |error: std::io::Error| Failure::system(format!("cannot run {name}"), &error);
@@ -131,7 +171,10 @@ fn spawn(
         .env("CRM_RESOURCE", &call.context.resource)
         .env("CRM_NODE", &call.context.node)
         .envs(wanted.environment.iter().map(|(name, value)| (name, value)))
-        .env(MARK, mark);
+        .env(mark::VARIABLE, mark);
+    if let Some(entrance) = entrance {
+        syscall::enter_cgroup(&mut command, entrance);
+    }
     syscall::set_apart(&mut command, wanted.user.as_ref().map(|user| user.credentials.clone()));
     if !wanted.directory.is_dir() {
         return Err(Failure::configured(format!(
@@ -142,7 +185,7 @@ fn spawn(
     command.spawn().map_err(failed)
 }
 
-fn record(child: &Child, mark: String) -> Result<Record, Failure> {
+fn record(child: &Child, mark: String, cgroup: Option<Cgroup>) -> Result<Record, Failure> {
     let pid = i32::try_from(child.id())
         .map_err(|_| Failure::generic("the kernel gave a pid that is no pid"))?;
     // Until it is waited for, even a process that has ended keeps its entry.
@@ -155,8 +198,10 @@ fn record(child: &Child, mark: String) -> Result<Record, Failure> {
         session: pid,
         session_started: stat.started,
         mark,
-        boot: procfs::boot_id()
-            .map_err(|error| Failure::system("cannot tell which boot this is", &error))?,
+        boot: this_boot()?,
+        cgroup,
+        children: Vec::new(),
+        stand_in: None,
     })
 }
 
@@ -166,14 +211,22 @@ fn await_ready(
     wanted: &Program,
     ready: &dyn Readiness,
     child: &mut Child,
-    first: &Record,
+    members: &Members<'_>,
 ) -> Result<Record, Failure> {
+    let first = members.record;
     let deadline = call.context.deadline;
+    let mut next_note = NOTED_FIRST_AFTER;
     // A pid file is a sign too.
     let settle = ready.settle().filter(|_| wanted.pid_file.is_none());
     let settled = settle.map(|settle| deadline.at_most(settle));
     let mut pause = Pause::new();
+    let begun = Instant::now();
     loop {
+        // If this agent is killed, a stop has to know whom the start had made.
+        if begun.elapsed() >= next_note {
+            members.note(first)?;
+            next_note = begun.elapsed() * 2;
+        }
         let ended = child
             .try_wait()
             .map_err(|error| Failure::system("cannot wait for the process", &error))?;
@@ -186,12 +239,12 @@ fn await_ready(
             if settled.passed() {
                 return Ok(first.clone());
             }
-            pause.sleep(settled);
+            std::thread::sleep(settled.remaining().min(WHILE_IT_SETTLES));
             continue;
         }
-        let missing = match main_process(wanted, first) {
+        let missing = match main_process(wanted, members) {
             Err(missing) => missing,
-            Ok(record) => match ready.look(record.pid, deadline) {
+            Ok(record) => match ready.look(&members.server(record.pid), deadline) {
                 // What answered was another one if ours has ended meanwhile.
                 Ok(()) if record.main_is_alive() => return Ok(record),
                 Ok(()) => "it has ended".to_owned(),
@@ -205,24 +258,31 @@ fn await_ready(
 }
 
 /// The process that counts: what was started, or what the pid file names.
-fn main_process(wanted: &Program, first: &Record) -> Result<Record, String> {
+fn main_process(wanted: &Program, members: &Members<'_>) -> Result<Record, String> {
+    let first = members.record;
     let Some(path) = &wanted.pid_file else { return Ok(first.clone()) };
-    let pid = read_pid(path)?;
+    let pid = read_pid(path, wanted.owner())?;
     let stat = Stat::of(pid)
         .filter(|stat| !stat.is_dead())
         .ok_or_else(|| format!("{} names process {pid}, which does not run", path.display()))?;
-    if stat.started < first.session_started {
+    // Its user writes the file, and must not have us end what is not his.
+    let ours = members.sure().map_err(|unseen| unseen.reason)?;
+    if !ours.contains(&Process::from(stat)) {
         return Err(format!(
-            "{} names process {pid}, which is older than this start",
-            path.display()
+            "{} names process {}, which the command has not started",
+            path.display(),
+            procfs::describe(pid)
         ));
     }
     Ok(Record { pid, started: stat.started, ..first.clone() })
 }
 
-fn read_pid(path: &Path) -> Result<i32, String> {
-    let text = fs::read_to_string(path).map_err(|error| format!("{}: {error}", path.display()))?;
-    text.split_whitespace()
+/// The number in a pid file.
+pub(crate) fn read_pid(path: &Path, owner: Option<&Credentials>) -> Result<i32, String> {
+    let text = rights::read(path, LONGEST_PID_FILE, owner)
+        .map_err(|error| format!("{}: {error}", path.display()))?;
+    String::from_utf8_lossy(&text)
+        .split_whitespace()
         .next()
         .and_then(|word| word.parse().ok())
         .filter(|pid| *pid > 1)
@@ -231,7 +291,7 @@ fn read_pid(path: &Path) -> Result<i32, String> {
 
 /// A failed start leaves nothing behind that can be ended; the rest is returned.
 fn end_all(
-    record: &Record,
+    members: &mut Members<'_>,
     signal: Signal,
     deadline: Deadline,
     child: &mut Child,
@@ -239,13 +299,12 @@ fn end_all(
     let mut collect = || {
         let _ = child.try_wait();
     };
-    let mut members = Members::of(record);
     stop::signal(&members.look()?, signal);
     let polite = deadline.at_most(stop::AFTER_FAILED_START);
-    if stop::wait_until_gone(&mut members, polite, &mut collect)? {
+    if stop::wait_until_gone(members, polite, &mut collect)? {
         return Ok(Vec::new());
     }
-    stop::kill_all(&mut members, deadline.at_least(stop::AFTER_FAILED_START), &mut collect)
+    stop::kill_all(members, deadline.at_least(stop::AFTER_FAILED_START), &mut collect)
 }
 
 fn describe(status: ExitStatus) -> String {
@@ -259,3 +318,9 @@ fn describe(status: ExitStatus) -> String {
         (None, None) => "ended".to_owned(),
     }
 }
+
+/// Between two looks whether a process without any sign of readiness has ended.
+const WHILE_IT_SETTLES: Duration = Duration::from_millis(25);
+const LONGEST_PID_FILE: u64 = 1024;
+/// How long a start may last before its processes are noted; then again after twice the time, and so on.
+const NOTED_FIRST_AFTER: Duration = Duration::from_millis(200);

@@ -5,20 +5,23 @@
 
 mod negotiate;
 
-use std::fs::{self, DirBuilder};
+use std::fs::DirBuilder;
+use std::io::ErrorKind;
 use std::net::{IpAddr, SocketAddr, TcpListener};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
 use nix::sys::signal::Signal;
 
-use crate::apache::alive;
 use crate::child;
 use crate::contract::{Action, Call, Failure, Outcome, Parameters};
 use crate::deadline::{Deadline, QUESTION};
 use crate::filesystem::mounted_on;
 use crate::metadata::{Kind, MetaData, Parameter};
-use crate::running::{Program, Readiness, output, start, stop};
+use crate::running::asked::Asked;
+use crate::running::rights;
+use crate::running::served::{KnownPath, Served, option, program_of, words_of};
+use crate::running::{Program, Readiness, start, status, stop};
 use crate::state;
 
 pub(crate) fn meta_data() -> MetaData {
@@ -77,14 +80,17 @@ pub(crate) fn run(call: &Call) -> Outcome {
     match call.action {
         Action::MetaData => Ok(()),
         // What it needs may be gone already.
-        Action::Stop => stop::stop(call, Signal::SIGTERM, call.parameters.duration("stop_timeout")),
+        Action::Stop => {
+            let patience = call.parameters.duration("stop_timeout");
+            stop::stop(call, Signal::SIGTERM, patience)?;
+            Server::new(&call.parameters)?.served().end(call, Signal::SIGTERM, patience)
+        }
         Action::Start => start(call, &Server::new(&call.parameters)?),
         Action::Status => {
             let server = Server::new(&call.parameters)?;
-            alive(call)?;
-            output::keep_short(&call.context);
-            negotiate::ask(server.socket(), call.context.deadline)
-                .map_err(|found| Failure::generic(format!("it runs and does not serve: {found}")))
+            status::answers(call, Some(&server.served()), |asked, deadline| {
+                server.ask(asked, deadline)
+            })
         }
         Action::Validate => {
             let server = Server::new(&call.parameters)?;
@@ -115,13 +121,37 @@ impl Server {
             state: path("state")
                 .unwrap_or_else(|| config.parent().unwrap_or(Path::new("/")).join("state")),
             mount: path("mount"),
-            program: parameters.text("program").unwrap_or("smbd").to_owned(),
+            program: parameters.text("program").unwrap_or(SMBD).to_owned(),
             config,
         })
     }
 
     fn socket(&self) -> SocketAddr {
         SocketAddr::new(self.address, self.port)
+    }
+
+    /// Samba lets several servers listen at one address: then clients get to any of them.
+    fn ask(&self, asked: &Asked<'_>, deadline: Deadline) -> Result<(), String> {
+        negotiate::ask(self.socket(), deadline)?;
+        asked.answers_at(self.socket())
+    }
+
+    /// A Samba with this configuration or these databases, whoever started it.
+    fn served(&self) -> Served<'_> {
+        let own = self.program.rsplit('/').next();
+        let (config, state) =
+            (KnownPath::new(&self.config), KnownPath::new(&self.state.join(LOCKS)));
+        Served::new(self.config.display().to_string(), move |stat| {
+            let Some(program) = program_of(stat) else { return false };
+            if program != SMBD && own != Some(program.as_str()) {
+                return false;
+            }
+            let Some(words) = words_of(stat) else { return false };
+            let given = option(&words, &["-s", "--configfile"]).unwrap_or(USUAL_CONFIG);
+            let locks = option(&words, &["--option=lock directory="]);
+            config.is_meant(stat, Path::new(given))
+                || locks.is_some_and(|locks| state.is_meant(stat, Path::new(locks)))
+        })
     }
 
     /// What it is run with, whatever its configuration says: nothing of it may lie elsewhere, nor listen elsewhere.
@@ -192,15 +222,19 @@ fn start(call: &Call, server: &Server) -> Outcome {
         .map_err(|error| Failure::system("cannot use the state directory", &error))?;
     make(&run.join("ncalrpc"))?;
     server.test(call)?;
-    start::start(call, &server.program(&run), &Answers { server })
+    let address = server.socket().to_string();
+    let ready = Answers { server, address };
+    start::start_serving(call, &server.program(&run), &ready, &server.served())
 }
 
 /// Samba insists that nobody but root may write there; users must be able to pass.
 fn make(directory: &Path) -> Outcome {
-    if fs::metadata(directory).is_ok_and(|found| found.is_dir()) {
-        return Ok(());
-    }
-    DirBuilder::new().recursive(true).mode(0o755).create(directory).map_err(|error| {
+    // Passwords will lie there, so no user's link may lead elsewhere.
+    let made = rights::check_directory(directory.parent().unwrap_or(directory))
+        .or_else(|error| if error.kind() == ErrorKind::NotFound { Ok(()) } else { Err(error) })
+        .and_then(|()| DirBuilder::new().recursive(true).mode(0o755).create(directory))
+        .and_then(|()| rights::check_directory(directory));
+    made.map_err(|error| {
         Failure::system(format!("cannot make the directory {}", directory.display()), &error)
     })
 }
@@ -208,19 +242,27 @@ fn make(directory: &Path) -> Outcome {
 /// Ready is who answers a client's first question.
 struct Answers<'a> {
     server: &'a Server,
+    address: String,
 }
 
 impl Readiness for Answers<'_> {
-    fn look(&self, _: i32, deadline: Deadline) -> Result<(), String> {
-        negotiate::ask(self.server.socket(), deadline.at_most(QUESTION))
+    fn address(&self) -> Option<&str> {
+        Some(&self.address)
+    }
+
+    fn look(&self, asked: &Asked<'_>, deadline: Deadline) -> Result<(), String> {
+        self.server.ask(asked, deadline.at_most(QUESTION))
     }
 }
 
 const DEFAULT_PORT: i64 = 445;
+const SMBD: &str = "smbd";
+const USUAL_CONFIG: &str = "/etc/samba/smb.conf";
+const LOCKS: &str = "lock";
 /// Samba's name for each of its directories, and where it is below `state`.
 const DIRECTORIES: [(&str, &str); 4] = [
     ("private dir", "private"),
-    ("lock directory", "lock"),
+    ("lock directory", LOCKS),
     ("state directory", "lib"),
     ("cache directory", "cache"),
 ];

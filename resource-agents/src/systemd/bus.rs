@@ -1,4 +1,6 @@
 //! A connection to systemd: its own socket, which works without a bus, else the system's bus.
+//!
+//! The crate `zbus` is quick enough, but adds over a MiB to the memory of a small program, and the daemon has none to spare.
 
 use std::io::{self, Read, Write};
 use std::os::unix::net::UnixStream;

@@ -25,6 +25,8 @@ pub enum Value {
     Text(String),
     /// A number or a truth value.
     Number(u32),
+    /// Several strings, or the first string of the first of several structures.
+    Texts(Vec<String>),
 }
 
 /// A method call with strings as arguments.
@@ -163,11 +165,38 @@ impl Reader<'_> {
                 match inner.as_bytes() {
                     // A variant in a variant could nest without end.
                     [kind] if *kind != b'v' => self.value(*kind),
+                    b"as" | b"ao" => self.texts(),
+                    // Of a structure its first part is enough: a job's number, a command's program.
+                    [b'(', kind, ..] if *kind != b'v' => {
+                        self.align(8);
+                        self.value(*kind)
+                    }
+                    [b'a', b'(', b's', ..] => self.first_text(),
                     _ => None,
                 }
             }
             _ => None,
         }
+    }
+
+    fn texts(&mut self) -> Option<Value> {
+        let bytes = usize::try_from(self.number()?).ok()?;
+        let end = self.at.checked_add(bytes)?;
+        let mut texts = Vec::new();
+        while self.at < end {
+            let length = usize::try_from(self.number()?).ok()?;
+            texts.push(self.text(length)?);
+        }
+        Some(Value::Texts(texts))
+    }
+
+    fn first_text(&mut self) -> Option<Value> {
+        if self.number()? == 0 {
+            return Some(Value::Texts(Vec::new()));
+        }
+        self.align(8);
+        let length = usize::try_from(self.number()?).ok()?;
+        Some(Value::Texts(vec![self.text(length)?]))
     }
 }
 
@@ -204,6 +233,51 @@ mod tests {
         );
         let texts = ["one", "", "three"].map(|text| Value::Text(text.to_owned()));
         assert_eq!(message.arguments, texts);
+    }
+
+    /// An answer that holds a variant of this signature, with these bytes.
+    fn variant(signature: &str, bytes: &[u8]) -> Vec<u8> {
+        let mut out = vec![b'l', 2, 0, 1, 0, 0, 0, 0, 9, 0, 0, 0, 5, 0, 0, 0];
+        out.extend([8, 1, b'g', 0, 1, b'v', 0]);
+        // The fields end there; the body begins at the next eight.
+        out[12] = 7;
+        pad(&mut out, 8);
+        let start = out.len();
+        out.push(u8::try_from(signature.len()).expect("short"));
+        out.extend(signature.bytes().chain([0]));
+        pad(&mut out, if signature.starts_with('(') { 8 } else { 4 });
+        out.extend(bytes);
+        let body = length(&out[start..]);
+        out[4..8].copy_from_slice(&body.to_le_bytes());
+        out
+    }
+
+    #[test]
+    fn lists_and_the_beginnings_of_structures_are_read() {
+        let mut list = Vec::new();
+        for text in ["a.socket", "", "b.timer"] {
+            put_text(&mut list, text);
+        }
+        let mut bytes = length(&list).to_le_bytes().to_vec();
+        bytes.extend(&list);
+        let first = |bytes: &[u8]| parse(bytes).expect("whole").arguments.into_iter().next();
+        let texts =
+            |all: &[&str]| Some(Value::Texts(all.iter().map(|text| (*text).to_owned()).collect()));
+        let whole = variant("as", &bytes);
+        assert_eq!(first(&whole), texts(&["a.socket", "", "b.timer"]));
+        assert_eq!(first(&variant("as", &[0; 4])), texts(&[]));
+        assert_eq!(
+            first(&variant("(uo)", &[7, 0, 0, 0, 1, 0, 0, 0, b'/', 0])),
+            Some(Value::Number(7))
+        );
+        assert_eq!(first(&variant("a(sasb)", &[0; 4])), texts(&[]));
+        for cut in 0..whole.len() {
+            let _ = parse(&whole[..cut]);
+        }
+        let mut long = whole;
+        let at = long.len() - list.len() - 4;
+        long[at..at + 4].copy_from_slice(&u32::MAX.to_le_bytes());
+        assert_eq!(first(&long), None, "longer than the message");
     }
 
     #[test]

@@ -1,14 +1,27 @@
-//! `systemd:UNIT`: a unit, started and stopped as jobs whose results count.
+//! `systemd:UNIT`: a unit, started and stopped as jobs whose results count, and judged by what it runs.
 //!
 //! Not a name for `cluster.yaml`: the daemon calls it for the class `systemd:`. It speaks to systemd
 //! itself, since `systemctl` tells neither a job's result nor a unit's state by its exit code alone.
 
+mod alias;
 mod bus;
+mod family;
+mod manager;
 pub mod message;
-mod unit;
+mod named;
+mod processes;
+mod review;
+mod start;
+mod state;
+mod status;
+mod stop;
+
+pub(crate) use named::UNIT as NOTED_UNIT;
+pub use review::{Objection, review};
 
 use crate::contract::{Action, Call, Outcome};
 use crate::metadata::{Kind, MetaData, Parameter};
+use manager::Manager;
 
 /// The agent's name in the multi-call program.
 pub const NAME: &str = "systemd";
@@ -53,10 +66,10 @@ pub fn opening(is_bus: bool) -> impl Iterator<Item = Opening> {
         arguments,
     };
     let subscribe = Opening {
-        path: unit::MANAGER,
-        interface: unit::MANAGER_INTERFACE,
+        path: manager::MANAGER,
+        interface: manager::MANAGER_INTERFACE,
         member: "Subscribe",
-        destination: unit::SYSTEMD,
+        destination: manager::SYSTEMD,
         arguments: &[],
     };
     let first =
@@ -102,9 +115,10 @@ pub(crate) fn meta_data() -> MetaData {
     MetaData {
         name: NAME.to_owned(),
         short_description: "A systemd unit".to_owned(),
-        long_description: "Start and stop are jobs of systemd whose results count; status is the \
-            unit's state."
-            .to_owned(),
+        long_description:
+            "Start and stop are jobs of systemd whose results count; status is whether \
+            anything of the unit runs."
+                .to_owned(),
         primary: Some("unit".to_owned()),
         parameters: vec![
             Parameter::new("unit", Kind::String, "The unit; `.service` may be left out").required(),
@@ -118,13 +132,13 @@ pub(crate) fn run(call: &Call) -> Outcome {
         return Ok(());
     }
     let name = full_name(call.parameters.required("unit")?);
-    let mut unit = unit::Unit::new(&name, call.context.deadline)?;
+    let mut manager = Manager::connect(call.context.deadline)?;
     match call.action {
         Action::MetaData => Ok(()),
-        Action::Start => unit.start(call),
-        Action::Status => unit.status(call),
-        Action::Stop => unit.stop(call),
-        Action::Validate => unit.validate(),
+        Action::Start => start::start(call, &mut manager, &name),
+        Action::Status => status::status(call, &mut manager, &name),
+        Action::Stop => stop::stop(call, &mut manager, &name),
+        Action::Validate => start::validate(&mut manager, &name).map(|_| ()),
     }
 }
 

@@ -4,13 +4,13 @@ use std::path::{Path, PathBuf};
 
 use nix::sys::signal::Signal;
 
-use crate::apache::alive;
 use crate::child;
 use crate::contract::{Action, Call, Failure, Outcome, Parameters};
 use crate::filesystem::mounted_on;
 use crate::http::{self, Page};
 use crate::metadata::{Kind, MetaData, Parameter};
-use crate::running::{Program, environment, output, start, stop, user};
+use crate::running::served::{KnownPath, Served, option, program_of, words_of};
+use crate::running::{Program, environment, start, status, stop, user};
 
 pub(crate) fn meta_data() -> MetaData {
     let mut parameters = vec![
@@ -58,16 +58,22 @@ pub(crate) fn run(call: &Call) -> Outcome {
                     base.display()
                 )));
             }
-            start::start(call, &program(parameters, base)?, &Page::new(parameters)?)
+            let program = program(parameters, base)?;
+            start::start_serving(call, &program, &Page::new(parameters)?, &served(base))
         }
         Action::Status => {
             let page = Page::new(parameters)?;
-            alive(call)?;
-            output::keep_short(&call.context);
-            page.ask(call.context.deadline)
-                .map_err(|found| Failure::generic(format!("it runs and does not serve: {found}")))
+            let base = Path::new(parameters.required("base")?);
+            status::answers(call, Some(&served(base)), |server, deadline| {
+                page.ask(server, deadline)
+            })
         }
-        Action::Stop => stop::stop(call, Signal::SIGTERM, parameters.duration("stop_timeout")),
+        Action::Stop => {
+            let patience = parameters.duration("stop_timeout");
+            stop::stop(call, Signal::SIGTERM, patience)?;
+            let base = Path::new(parameters.required("base")?);
+            served(base).end(call, Signal::SIGTERM, patience)
+        }
         Action::Validate => {
             Page::new(parameters)?;
             user::User::find(parameters.required("user")?)?;
@@ -76,12 +82,27 @@ pub(crate) fn run(call: &Call) -> Outcome {
     }
 }
 
+/// A Tomcat with this base directory, also one that `startup.sh` or the distribution's unit has started.
+fn served(base: &Path) -> Served<'static> {
+    let place = KnownPath::new(base);
+    Served::new(base.display().to_string(), move |stat| {
+        let is_java = program_of(stat).is_some_and(|name| JAVAS.contains(&name.as_str()));
+        is_java
+            && words_of(stat).is_some_and(|words| {
+                option(&words, &["-Dcatalina.base="])
+                    .is_some_and(|base| place.is_meant(stat, Path::new(base)))
+            })
+    })
+}
+
 fn program(parameters: &Parameters, base: &Path) -> Result<Program, Failure> {
     let (home, script) = script(parameters)?;
     let mut program = Program::new(vec![script.display().to_string(), "run".to_owned()]);
-    program.user = Some(user::User::find(parameters.required("user")?)?);
+    let user = user::User::find(parameters.required("user")?)?;
     program.directory = base.to_owned();
-    program.environment = environment::from_file(parameters.text("environment_file"))?;
+    program.environment =
+        environment::from_file(parameters.text("environment_file"), Some(&user.credentials))?;
+    program.user = Some(user);
     program.environment.extend(environment::from_words(parameters.text("environment"))?);
     let mut set = |name: &str, value: String| program.environment.push((name.to_owned(), value));
     set("CATALINA_BASE", base.display().to_string());
@@ -112,5 +133,7 @@ fn script(parameters: &Parameters) -> Result<(PathBuf, PathBuf), Failure> {
         })
 }
 
+/// Java itself, and the one that Tomcat runs as a daemon.
+const JAVAS: [&str; 2] = ["java", "jsvc"];
 const HOMES: [&str; 4] =
     ["/usr/share/tomcat10", "/usr/share/tomcat9", "/usr/share/tomcat", "/opt/tomcat"];

@@ -14,7 +14,7 @@ use nix::unistd::Pid;
 
 use super::netlink::{Link, Netlink};
 use super::packet::{Answer, Mac, Wire};
-use super::{arp, decide, ndp};
+use super::{arp, ndp, sysctl};
 use crate::contract::{Call, Context, Failure};
 use crate::procfs::Stat;
 use crate::{state, syscall};
@@ -91,7 +91,9 @@ impl Announcement {
                         wire.send(&frame)?;
                     }
                 }
-                IpAddr::V6(ip) => wire.send(&ndp::advertisement(mac, ip))?,
+                IpAddr::V6(ip) => {
+                    wire.send(&ndp::advertisement(mac, ip, sysctl::forwards(&self.name, self.ip)))?;
+                }
             }
         }
         Ok(())
@@ -140,7 +142,7 @@ impl Announcement {
     fn is_still_here(&self) -> bool {
         Netlink::with(async |netlink| {
             let now = netlink.snapshot(self.ip).await?;
-            Ok(matches!(decide::presence(self.ip, self.index, &now), decide::Presence::Here(_)))
+            Ok(now.holdings.iter().any(|held| held.ip == self.ip && held.index == self.index))
         })
         .unwrap_or(false)
     }

@@ -15,22 +15,14 @@ pub(crate) struct Wanted {
 
 /// Where the address goes.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Place<'a> {
+pub(crate) struct Attachment<'a> {
     pub(crate) link: &'a Link,
     pub(crate) prefix: u8,
 }
 
-/// Where the address is.
-#[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Presence<'a> {
-    Elsewhere(&'a str),
-    Here(&'a Holding),
-    Nowhere,
-}
-
 /// The interface and the prefix length: given, or found by the longest network that holds the
 /// address, among the interfaces' own addresses first, then among their routes.
-pub(crate) fn place<'a>(wanted: &Wanted, now: &'a Snapshot) -> Result<Place<'a>, Failure> {
+pub(crate) fn place<'a>(wanted: &Wanted, now: &'a Snapshot) -> Result<Attachment<'a>, Failure> {
     let networks = networks(wanted.ip, now);
     let link = match &wanted.interface {
         Some(name) => now.link_called(name).ok_or_else(|| {
@@ -39,12 +31,13 @@ pub(crate) fn place<'a>(wanted: &Wanted, now: &'a Snapshot) -> Result<Place<'a>,
                 "there is no interface `{name}`; there are {}",
                 names.join(", ")
             ))
+            .outside()
         })?,
         None => find_link(wanted.ip, &networks, now)?,
     };
     let longest = if wanted.ip.is_ipv4() { 32 } else { 128 };
     let found = networks.iter().find(|(index, _)| *index == link.index).map(|(_, length)| *length);
-    Ok(Place { link, prefix: wanted.prefix.or(found).unwrap_or(longest) })
+    Ok(Attachment { link, prefix: wanted.prefix.or(found).unwrap_or(longest) })
 }
 
 fn find_link<'a>(
@@ -60,6 +53,7 @@ fn find_link<'a>(
                 "no interface has a network that holds {ip}; bring the network up, or name the \
                  interface with `interface`"
             ))
+            .outside()
         });
     };
     let mut links: Vec<&Link> = networks
@@ -71,7 +65,10 @@ fn find_link<'a>(
         links.retain(|link| link.works());
     }
     match links.as_slice() {
-        [] => Err(Failure::configured(format!("the interface for {ip} has just vanished"))),
+        [] => {
+            let text = format!("the interface for {ip} has just vanished");
+            Err(Failure::configured(text).outside())
+        }
         [link] => Ok(link),
         [one, other, ..] => Err(Failure::configured(format!(
             "{ip} fits the networks of both {} and {}; name one of them with `interface`",
@@ -132,17 +129,31 @@ pub(crate) fn holds(base: IpAddr, prefix: u8, ip: IpAddr) -> bool {
     base.checked_shr(free).unwrap_or(0) == ip.checked_shr(free).unwrap_or(0)
 }
 
-/// Is the address on this interface, on another one, or on none?
-pub(crate) fn presence<'a>(ip: IpAddr, index: u32, now: &'a Snapshot) -> Presence<'a> {
-    let mut held = now.holdings.iter().filter(|held| held.ip == ip).peekable();
-    match held.peek() {
-        None => Presence::Nowhere,
-        Some(first) => {
-            let elsewhere = now.name(first.index);
-            held.find(|held| held.index == index)
-                .map_or(Presence::Elsewhere(elsewhere), Presence::Here)
+/// Where the address lies on this node, as far as that is this resource's: on the interface that is named, or on the one that
+/// the start noted, whatever its name is now. Where none is named, everywhere. The interface that counts comes first.
+pub(crate) fn held<'a>(wanted: &Wanted, noted: Option<u32>, now: &'a Snapshot) -> Vec<&'a Holding> {
+    let noted = noted.filter(|index| now.link(*index).is_some());
+    let named = wanted.interface.as_deref().map(|name| now.link_called(name).map(|l| l.index));
+    let all = now.holdings.iter().filter(|held| held.ip == wanted.ip);
+    let mut held: Vec<&Holding> = match named {
+        Some(named) if named.or(noted).is_some() => {
+            all.filter(|held| [named, noted].contains(&Some(held.index))).collect()
         }
-    }
+        // It had that name once, and nobody knows which interface it was.
+        Some(_) => all.collect(),
+        None => all.filter(|held| !is_hidden(wanted, held, now)).collect(),
+    };
+    let on_loopback = |held: &Holding| now.link(held.index).is_some_and(|link| link.loopback);
+    held.sort_by_key(|held| (noted != Some(held.index), on_loopback(held)));
+    held
+}
+
+/// An address may lie on `lo` for good: machines behind a balancer have it so, and keep it to themselves. That is not ours.
+fn is_hidden(wanted: &Wanted, held: &Holding, now: &Snapshot) -> bool {
+    let loopback = |index| now.link(index).is_some_and(|link: &Link| link.loopback);
+    now.hides_loopback
+        && loopback(held.index)
+        && !place(wanted, now).is_ok_and(|place| place.link.loopback)
 }
 
 pub(crate) fn elsewhere(ip: IpAddr, link: &Link, other: &str) -> Failure {
@@ -156,46 +167,76 @@ pub(crate) fn elsewhere(ip: IpAddr, link: &Link, other: &str) -> Failure {
 /// An address on a dead link serves nobody.
 pub(crate) fn link_works(link: &Link) -> Result<(), Failure> {
     if !link.up {
-        return Err(Failure::generic(format!("interface {} is down", link.name)));
+        return Err(Failure::generic(format!("interface {} is down", link.name)).outside());
     }
     if !link.carrier {
-        return Err(Failure::generic(format!("interface {} has lost its carrier", link.name)));
+        let text = format!("interface {} has lost its carrier", link.name);
+        return Err(Failure::generic(text).outside());
     }
     Ok(())
 }
 
+/// Whether the address would work here if it were started now.
+pub(crate) fn could_run<'a>(wanted: &Wanted, now: &'a Snapshot) -> Result<&'a Link, Failure> {
+    let place = place(wanted, now)?;
+    link_works(place.link).map(|()| place.link)
+}
+
 /// The link that holds the address, if all is well.
-pub(crate) fn running<'a>(wanted: &Wanted, now: &'a Snapshot) -> Result<&'a Link, Failure> {
+pub(crate) fn running<'a>(
+    wanted: &Wanted,
+    noted: Option<u32>,
+    now: &'a Snapshot,
+) -> Result<&'a Link, Failure> {
     let ip = wanted.ip;
-    let held: Vec<&Holding> = now.holdings.iter().filter(|held| held.ip == ip).collect();
+    let held = held(wanted, noted, now);
     let Some(first) = held.first() else {
-        return Err(Failure::not_running(format!("{ip} is on no interface")));
-    };
-    let link = match &wanted.interface {
-        None => now.link(first.index),
-        Some(name) => {
-            let link = now.link_called(name);
-            let here = link.filter(|link| held.iter().any(|held| held.index == link.index));
-            if here.is_none() {
-                return Err(Failure::not_running(format!(
-                    "{ip} is not on {name} but on {}, which is not this resource's interface",
-                    now.name(first.index)
-                )));
+        let other = now.holdings.iter().find(|held| held.ip == ip);
+        let text = match (other.map(|other| now.name(other.index)), &wanted.interface) {
+            (None, _) => format!("{ip} is on no interface"),
+            (Some(other), Some(name)) => {
+                format!(
+                    "{ip} is not on {name} but on {other}, which is not this resource's interface"
+                )
             }
-            here
-        }
+            (Some(other), None) => {
+                format!("{ip} is only on {other}, where the machine has it for itself")
+            }
+        };
+        return Err(Failure::not_running(text).outside());
     };
-    let link = link.ok_or_else(|| {
-        Failure::not_running(format!("the interface that held {ip} has just vanished"))
+    let link = now.link(first.index).ok_or_else(|| {
+        Failure::not_running(format!("the interface that held {ip} has just vanished")).outside()
     })?;
     if held.iter().any(|held| held.index == link.index && held.refused) {
         return Err(Failure::generic(format!(
             "the kernel does not use {ip}: it found another holder on {}",
             link.name
-        )));
+        ))
+        .outside());
+    }
+    if link.loopback
+        && wanted.interface.is_none()
+        && let Ok(place) = place(wanted, now)
+        && !place.link.loopback
+    {
+        return Err(elsewhere(ip, place.link, &link.name));
     }
     link_works(link)?;
     Ok(link)
+}
+
+/// The first and the last address of a network mean all of it: nobody can speak to a machine by them.
+pub(crate) fn is_for_one(ip: IpAddr, prefix: u8) -> Result<(), Failure> {
+    let IpAddr::V4(address) = ip else { return Ok(()) };
+    let free = 32 - u32::from(prefix.min(32));
+    let rest = u64::from(address.to_bits()) & ((1 << free) - 1);
+    if free >= 2 && (rest == 0 || rest == (1 << free) - 1) {
+        return Err(Failure::configured(format!(
+            "{ip}/{prefix} stands for a whole network, not for one machine; choose another address or prefix"
+        )));
+    }
+    Ok(())
 }
 
 #[cfg(test)]
@@ -212,11 +253,12 @@ mod tests {
             carrier: true,
             mac: Some([2, 0, 0, 0, 0, index as u8]),
             talks: true,
+            loopback: name == "lo",
         }
     }
 
     fn held(index: u32, ip: &str, prefix: u8) -> Holding {
-        Holding { index, ip: ip.parse().expect("address"), prefix, refused: false }
+        Holding { index, ip: ip.parse().expect("address"), prefix, peer: None, refused: false }
     }
 
     fn wanted(ip: &str) -> Wanted {
@@ -238,6 +280,7 @@ mod tests {
                 destination: "198.51.100.0".parse().expect("address"),
                 prefix: 24,
             }],
+            hides_loopback: false,
         }
     }
 
@@ -277,7 +320,6 @@ mod tests {
         now.holdings.push(held(2, "10.1.2.3", 32));
         let found = place(&wanted("10.1.2.3"), &now).expect("place");
         assert_eq!(found.link.name, "eth1");
-        assert_eq!(presence(wanted("10.1.2.3").ip, 3, &now), Presence::Elsewhere("eth0"));
     }
 
     #[test]
@@ -296,13 +338,56 @@ mod tests {
     fn a_lost_carrier_is_not_running_well() {
         let mut now = snapshot();
         now.holdings.push(held(2, "10.0.0.9", 8));
-        assert_eq!(running(&wanted("10.0.0.9"), &now).expect("runs").name, "eth0");
+        assert_eq!(running(&wanted("10.0.0.9"), None, &now).expect("runs").name, "eth0");
         now.links[1].carrier = false;
-        let failure = running(&wanted("10.0.0.9"), &now).expect_err("no carrier");
+        let failure = running(&wanted("10.0.0.9"), None, &now).expect_err("no carrier");
         assert_eq!(failure.exit, crate::contract::Exit::Generic);
         assert!(failure.reason.contains("eth0 has lost its carrier"), "{failure}");
-        let failure = running(&wanted("10.0.0.10"), &now).expect_err("absent");
+        let failure = running(&wanted("10.0.0.10"), None, &now).expect_err("absent");
         assert_eq!(failure.exit, crate::contract::Exit::NotRunning);
+    }
+
+    #[test]
+    fn an_interface_is_known_by_what_the_start_noted() {
+        let mut now = snapshot();
+        now.holdings.push(held(2, "10.1.2.3", 16));
+        let mut wish = wanted("10.1.2.3");
+        wish.interface = Some("eth0".to_owned());
+        now.links[1].name = "lan0".to_owned();
+        assert_eq!(running(&wish, Some(2), &now).expect("renamed").name, "lan0");
+        assert_eq!(running(&wish, None, &now).expect("renamed, not noted").name, "lan0");
+        // Another one has that name now.
+        now.links[2].name = "eth0".to_owned();
+        assert_eq!(running(&wish, Some(2), &now).expect("noted").name, "lan0");
+        assert!(running(&wish, None, &now).expect_err("another").reason.contains("not on eth0"));
+        // What was noted is gone, and a new one has the name.
+        assert_eq!(super::held(&wish, Some(9), &now), Vec::<&Holding>::new());
+    }
+
+    #[test]
+    fn an_address_on_lo_is_not_the_one_that_was_started() {
+        let mut now = snapshot();
+        let wish = wanted("10.1.2.3");
+        now.holdings.push(held(1, "10.1.2.3", 32));
+        let failure = running(&wish, None, &now).expect_err("the machine answers for it");
+        assert_eq!(failure.exit, crate::contract::Exit::Generic);
+        now.hides_loopback = true;
+        let failure = running(&wish, None, &now).expect_err("nobody gets an answer");
+        assert_eq!(failure.exit, crate::contract::Exit::NotRunning);
+        assert_eq!(super::held(&wish, None, &now), Vec::<&Holding>::new());
+        now.holdings.push(held(3, "10.1.2.3", 16));
+        assert_eq!(running(&wish, None, &now).expect("beside it").name, "eth1");
+        assert_eq!(super::held(&wish, None, &now).len(), 1, "lo keeps it");
+        // Where it belongs there, it is there.
+        assert_eq!(running(&wanted("127.0.0.1"), None, &now).expect("on lo").name, "lo");
+    }
+
+    #[test]
+    fn the_ends_of_a_network_are_nobodys() {
+        let one = |ip: &str, prefix| is_for_one(ip.parse().expect("ip"), prefix).is_ok();
+        assert!(one("10.0.0.1", 24) && one("10.0.0.255", 16) && one("10.0.0.0", 31));
+        assert!(one("10.0.0.255", 32) && one("2001:db8::", 64) && one("10.0.0.1", 0));
+        assert!(!one("10.0.0.255", 24) && !one("10.0.0.0", 24) && !one("10.0.0.3", 30));
     }
 
     #[test]

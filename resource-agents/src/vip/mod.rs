@@ -9,14 +9,16 @@ mod decide;
 mod ndp;
 mod netlink;
 mod packet;
+mod sysctl;
 
 use std::net::IpAddr;
 use std::time::Duration;
 
-use crate::contract::{Action, Call, Failure, Outcome, Parameters, Watch};
-use crate::metadata::{ActionSpec, Kind, MetaData, Parameter};
+use crate::contract::{Action, Call, Exit, Failure, Outcome, Parameters, Watch};
+use crate::metadata::{ActionSpec, Kind, MetaData, Observe, Parameter};
+use crate::start_note::StartNote;
 use announce::Announcement;
-use decide::{Presence, Wanted};
+use decide::{Attachment, Wanted};
 use netlink::{Holding, Netlink, Snapshot};
 use packet::{Answer, Wire};
 
@@ -55,6 +57,8 @@ pub(crate) fn meta_data() -> MetaData {
                 .default("3"),
         ],
         stateless: true,
+        // Who has no carrier is not given the address.
+        observe: Observe::Everywhere,
         actions: vec![
             ActionSpec::new("start", 20_000),
             ActionSpec::new("stop", 20_000),
@@ -127,27 +131,37 @@ fn validate(wanted: &Wanted) -> Outcome {
 }
 
 fn start(call: &Call, wanted: &Wanted, repeat: u32) -> Outcome {
+    let noted = noted(call);
     let (announcement, wire, link) = Netlink::with(async |netlink| {
         let now = netlink.snapshot(wanted.ip).await?;
-        let place = decide::place(wanted, &now)?;
+        let held = decide::held(wanted, noted, &now);
+        let place = match held.iter().find(|held| Some(held.index) == noted) {
+            // It runs, whatever its interface is called by now.
+            Some(held) => now.link(held.index).map(|link| Attachment { link, prefix: held.prefix }),
+            None => None,
+        };
+        let place = place.map_or_else(|| decide::place(wanted, &now), Ok)?;
         let link = place.link;
         decide::link_works(link)?;
         let announcement = Announcement::new(wanted.ip, link);
         let wire = announcement.wire()?;
-        let held = match decide::presence(wanted.ip, link.index, &now) {
-            Presence::Elsewhere(other) => return Err(decide::elsewhere(wanted.ip, link, other)),
-            Presence::Here(held) if !held.refused => true,
+        let runs = match (held.iter().find(|held| held.index == link.index), held.first()) {
+            (Some(held), _) if !held.refused => true,
             // The kernel itself found a duplicate once; try anew.
-            Presence::Here(held) => {
+            (Some(held), _) => {
                 netlink.remove(held).await?;
                 false
             }
-            Presence::Nowhere => false,
+            (None, Some(other)) => {
+                return Err(decide::elsewhere(wanted.ip, link, now.name(other.index)));
+            }
+            (None, None) => false,
         };
-        if !held {
-            take(call, &netlink, wanted.ip, place.prefix, &announcement, wire.as_ref(), &now)
-                .await?;
+        if !runs {
+            take(call, &netlink, wanted.ip, &place, &announcement, wire.as_ref(), &now).await?;
         }
+        // Names change, an interface's number does not.
+        StartNote::new().with(INTERFACE, link.index).write(call);
         if let Some(wire) = &wire
             && let Err(error) = announcement.burst(wire, repeat)
         {
@@ -165,18 +179,27 @@ fn start(call: &Call, wanted: &Wanted, repeat: u32) -> Outcome {
     Ok(())
 }
 
+/// The interface on which the last start has put the address.
+fn noted(call: &Call) -> Option<u32> {
+    StartNote::read(&call.context)?.first(INTERFACE)?.parse().ok()
+}
+
 /// Asks and adds; an answer that comes late undoes it.
 async fn take(
     call: &Call,
     netlink: &Netlink,
     ip: IpAddr,
-    prefix: u8,
+    place: &Attachment<'_>,
     announcement: &Announcement,
     wire: Option<&Wire>,
     now: &Snapshot,
 ) -> Outcome {
+    let (index, prefix) = (announcement.index, place.prefix);
+    decide::is_for_one(ip, prefix)?;
+    let beside =
+        decide::networks_of_addresses(ip, &now.holdings).iter().any(|(at, _)| *at == index);
     let Some(wire) = wire.filter(|_| call.parameters.boolean("dad")) else {
-        return netlink.add(announcement.index, ip, prefix).await;
+        return netlink.add(index, ip, prefix, beside).await;
     };
     let own: Vec<[u8; 6]> = now.links.iter().filter_map(|link| link.mac).collect();
     announcement.ask(wire)?;
@@ -184,10 +207,10 @@ async fn take(
     if let Some(answer) = announcement.listen(wire, wait, &own)? {
         return Err(taken(ip, announcement, answer));
     }
-    netlink.add(announcement.index, ip, prefix).await?;
+    netlink.add(index, ip, prefix, beside).await?;
     // Nobody has been told yet: a late answer still costs nobody anything.
     if let Some(answer) = announcement.listen(wire, Duration::ZERO, &own)? {
-        netlink.remove(&Holding { index: announcement.index, ip, prefix, refused: false }).await?;
+        netlink.remove(&Holding { index, ip, prefix, peer: None, refused: false }).await?;
         return Err(taken(ip, announcement, answer));
     }
     Ok(())
@@ -198,41 +221,83 @@ fn taken(ip: IpAddr, announcement: &Announcement, answer: Answer) -> Failure {
         "{ip} is in use: {answer} answers for it on {}; free it there, or set another address",
         announcement.name
     ))
+    .outside()
 }
 
 fn stop(call: &Call, wanted: &Wanted) -> Outcome {
     // First, so that nothing announces an address that is about to go.
     announce::end_repeats(&call.context);
+    let noted = noted(call);
     Netlink::with(async |netlink| {
         let now = netlink.snapshot(wanted.ip).await?;
-        let scope = wanted.interface.as_deref().map(|name| now.link_called(name));
-        for held in now.holdings.iter().filter(|held| held.ip == wanted.ip) {
-            match scope {
-                Some(link) if link.map(|link| link.index) != Some(held.index) => {
-                    call.channel.progress(format!(
-                        "{} is also on {}, which is not this resource's interface: left alone",
-                        wanted.ip,
-                        now.name(held.index)
-                    ));
-                }
-                _ => netlink.remove(held).await?,
+        let ours = decide::held(wanted, noted, &now);
+        for held in &ours {
+            let name = now.name(held.index);
+            if wanted.ip.is_ipv4()
+                && let Err(error) = sysctl::keep_others(name, wanted.ip)
+            {
+                call.channel.progress(format!(
+                    "other addresses of its network may go from {name} with {}: \
+                     promote_secondaries cannot be set: {error}",
+                    wanted.ip
+                ));
+            }
+            netlink.remove(held).await?;
+        }
+        for other in now.holdings.iter().filter(|other| other.ip == wanted.ip) {
+            if !ours.contains(&other) {
+                call.channel.progress(format!(
+                    "{} is also on {}, which is not this resource's interface: left alone",
+                    wanted.ip,
+                    now.name(other.index)
+                ));
             }
         }
-        Ok(())
-    })
+        if ours.is_empty() {
+            return Ok(());
+        }
+        let after = netlink.snapshot(wanted.ip).await?;
+        match decide::held(wanted, noted, &after).first() {
+            None => Ok(()),
+            Some(left) => Err(Failure::generic(format!(
+                "{}/{} was removed and is still on {}; remove it by hand (ip address del)",
+                left.ip,
+                left.prefix,
+                after.name(left.index)
+            ))),
+        }
+    })?;
+    StartNote::forget(&call.context);
+    Ok(())
 }
 
 fn status(call: &Call, wanted: &Wanted) -> Outcome {
-    let link = Netlink::with(async |netlink| {
+    let noted = noted(call);
+    Netlink::with(async |netlink| {
         let now = netlink.snapshot(wanted.ip).await?;
-        let link = decide::running(wanted, &now)?;
-        Ok(link.name.clone())
-    })?;
-    watch(call, wanted.ip, &link);
-    Ok(())
+        let found = decide::running(wanted, noted, &now);
+        // Also where it does not run: who has no carrier is not given the address.
+        let could = match &found {
+            Err(failure) if failure.exit == Exit::NotRunning => decide::could_run(wanted, &now),
+            Err(failure) => Err(failure.clone()),
+            Ok(link) => Ok(*link),
+        };
+        match &could {
+            Ok(_) => call.channel.attribute("eligible", "yes"),
+            Err(why) => call.channel.attribute("eligible", format!("no {why}")),
+        }
+        let link = could.ok().or_else(|| decide::place(wanted, &now).ok().map(|place| place.link));
+        if let Some(link) = link {
+            watch(call, wanted.ip, &link.name);
+        }
+        found.map(|_| ())
+    })
 }
 
 fn watch(call: &Call, ip: IpAddr, link: &str) {
     call.channel.watch(Watch::Address(ip));
     call.channel.watch(Watch::Carrier(link.to_owned()));
 }
+
+/// In the note of a start.
+const INTERFACE: &str = "interface";

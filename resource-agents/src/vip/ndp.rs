@@ -15,12 +15,14 @@ pub(crate) fn solicitation(own: Mac, ip: Ipv6Addr) -> Vec<u8> {
     packet(own, to, Ipv6Addr::UNSPECIFIED, group, SOLICITATION, 0, ip, &[])
 }
 
-/// "`ip` is at `own`, forget what you knew."
-pub(crate) fn advertisement(own: Mac, ip: Ipv6Addr) -> Vec<u8> {
+/// "`ip` is at `own`, forget what you knew." A neighbour that has this address for its router, and is not told that it is one,
+/// drops its route.
+pub(crate) fn advertisement(own: Mac, ip: Ipv6Addr, router: bool) -> Vec<u8> {
     let [a, b, c, d, e, f] = own;
     let link_address = [TARGET_LINK_ADDRESS, 1, a, b, c, d, e, f];
     let to = [0x33, 0x33, 0, 0, 0, 1];
-    packet(own, to, ip, ALL_NODES, ADVERTISEMENT, OVERRIDE, ip, &link_address)
+    let flags = OVERRIDE | if router { ROUTER } else { 0 };
+    packet(own, to, ip, ALL_NODES, ADVERTISEMENT, flags, ip, &link_address)
 }
 
 /// A frame by which another machine claims `ip`.
@@ -86,6 +88,7 @@ const ICMPV6: u8 = 58;
 const SOLICITATION: u8 = 135;
 const ADVERTISEMENT: u8 = 136;
 const OVERRIDE: u32 = 0x2000_0000;
+const ROUTER: u32 = 0x8000_0000;
 const TARGET_LINK_ADDRESS: u8 = 2;
 
 #[cfg(test)]
@@ -114,7 +117,8 @@ mod tests {
         assert_eq!(&ask[..6], [0x33, 0x33, 0xff, 0x12, 0x34, 0x56]);
         assert_eq!((ask.len(), ask[21], ask[54]), (78, 255, SOLICITATION));
         assert_eq!(sum(&ask), 0);
-        let tell = advertisement(US, ip());
+        assert_eq!(advertisement(US, ip(), true)[58], 0xa0);
+        let tell = advertisement(US, ip(), false);
         assert_eq!((tell.len(), tell[54], tell[58]), (86, ADVERTISEMENT, 0x20));
         assert_eq!(&tell[80..86], US);
         assert_eq!(sum(&tell), 0);
@@ -122,10 +126,13 @@ mod tests {
 
     #[test]
     fn only_advertisements_of_others_count() {
-        assert_eq!(claim(&advertisement(THEM, ip()), ip(), &[US]), Some(Answer(THEM)));
-        assert_eq!(claim(&advertisement(US, ip()), ip(), &[US]), None);
+        assert_eq!(claim(&advertisement(THEM, ip(), false), ip(), &[US]), Some(Answer(THEM)));
+        assert_eq!(claim(&advertisement(US, ip(), false), ip(), &[US]), None);
         assert_eq!(claim(&solicitation(THEM, ip()), ip(), &[US]), None);
-        assert_eq!(claim(&advertisement(THEM, "::1".parse().expect("ip")), ip(), &[US]), None);
-        assert_eq!(claim(&advertisement(THEM, ip())[..77], ip(), &[US]), None, "cut short");
+        assert_eq!(
+            claim(&advertisement(THEM, "::1".parse().expect("ip"), false), ip(), &[US]),
+            None
+        );
+        assert_eq!(claim(&advertisement(THEM, ip(), false)[..77], ip(), &[US]), None, "cut short");
     }
 }

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use futures_util::TryStreamExt;
 use rtnetlink::packet_route::AddressFamily;
 use rtnetlink::packet_route::address::{
-    AddressAttribute, AddressFlags, AddressHeaderFlags, AddressMessage,
+    AddressAttribute, AddressFlags, AddressHeaderFlags, AddressMessage, CacheInfo,
 };
 use rtnetlink::packet_route::link::{
     LinkAttribute, LinkExtentMask, LinkFlags, LinkLayerType, LinkMessage, Prop,
@@ -13,7 +13,7 @@ use rtnetlink::packet_route::link::{
 use rtnetlink::packet_route::route::{RouteAddress, RouteAttribute, RouteMessage};
 use rtnetlink::{Error, Handle};
 
-use super::decide;
+use super::{decide, sysctl};
 use crate::contract::{Exit, Failure};
 
 /// One interface.
@@ -27,6 +27,8 @@ pub(crate) struct Link {
     pub(crate) mac: Option<[u8; 6]>,
     /// Has neighbours that ask for addresses: Ethernet, and not told to keep quiet.
     pub(crate) talks: bool,
+    /// `lo`, whose addresses the machine has for itself.
+    pub(crate) loopback: bool,
 }
 
 impl Link {
@@ -41,6 +43,8 @@ pub(crate) struct Holding {
     pub(crate) index: u32,
     pub(crate) ip: IpAddr,
     pub(crate) prefix: u8,
+    /// The other end, for `address add IP peer OTHER`. To the kernel it is part of the address.
+    pub(crate) peer: Option<IpAddr>,
     /// The kernel's own duplicate detection failed; it does not use the address.
     pub(crate) refused: bool,
 }
@@ -59,6 +63,8 @@ pub(crate) struct Snapshot {
     pub(crate) links: Vec<Link>,
     pub(crate) holdings: Vec<Holding>,
     pub(crate) routes: Vec<Route>,
+    /// Nobody outside gets an answer for an address that is only on `lo`.
+    pub(crate) hides_loopback: bool,
 }
 
 impl Snapshot {
@@ -126,7 +132,13 @@ impl Netlink {
         } else {
             Vec::new()
         };
-        Ok(Snapshot { links: links.iter().map(read_link).collect(), holdings, routes })
+        let links: Vec<Link> = links.iter().map(read_link).collect();
+        let on_loopback = |held: &Holding| {
+            held.ip == ip && links.iter().any(|link| link.index == held.index && link.loopback)
+        };
+        let hides_loopback = holdings.iter().any(on_loopback)
+            && links.iter().filter(|link| link.talks).all(|link| sysctl::hides(ip, link));
+        Ok(Snapshot { links, holdings, routes, hides_loopback })
     }
 
     async fn routes(&self, family: AddressFamily) -> Result<Vec<Route>, Failure> {
@@ -144,13 +156,25 @@ impl Netlink {
     }
 
     /// Adds the address; fine if it is there already. The kernel's own slow duplicate detection
-    /// for IPv6 is skipped: the agent has asked before.
-    pub(crate) async fn add(&self, index: u32, ip: IpAddr, prefix: u8) -> Result<(), Failure> {
+    /// for IPv6 is skipped: the agent has asked before. `beside`: the machine has an own address there, and goes on speaking
+    /// from that one. For IPv4 the kernel does so by itself.
+    pub(crate) async fn add(
+        &self,
+        index: u32,
+        ip: IpAddr,
+        prefix: u8,
+        beside: bool,
+    ) -> Result<(), Failure> {
         let mut request = self.handle.address().add(index, ip, prefix).replace();
         if ip.is_ipv6() {
             let message = request.message_mut();
             message.header.flags |= AddressHeaderFlags::Nodad;
             message.attributes.push(AddressAttribute::Flags(AddressFlags::Nodad));
+            if beside {
+                let mut lifetimes = CacheInfo::default();
+                lifetimes.ifa_valid = u32::MAX;
+                message.attributes.push(AddressAttribute::CacheInfo(lifetimes));
+            }
         }
         request
             .execute()
@@ -158,7 +182,8 @@ impl Netlink {
             .map_err(|error| failure(&format!("cannot add {ip}/{prefix}"), &error))
     }
 
-    /// Removes exactly this address; fine if it has gone already.
+    /// Removes exactly this address; fine if it has gone already. That the kernel has no such address may also mean that it was
+    /// asked for the wrong one: look again.
     pub(crate) async fn remove(&self, held: &Holding) -> Result<(), Failure> {
         let mut message = AddressMessage::default();
         message.header.family =
@@ -166,7 +191,7 @@ impl Netlink {
         message.header.index = held.index;
         message.header.prefix_len = held.prefix;
         message.attributes.push(AddressAttribute::Local(held.ip));
-        message.attributes.push(AddressAttribute::Address(held.ip));
+        message.attributes.push(AddressAttribute::Address(held.peer.unwrap_or(held.ip)));
         match self.handle.address().del(message).execute().await {
             Err(error) if !is_absent(&error) => {
                 Err(failure(&format!("cannot remove {}/{}", held.ip, held.prefix), &error))
@@ -187,6 +212,7 @@ fn read_link(message: &LinkMessage) -> Link {
         mac: None,
         talks: message.header.link_layer_type == LinkLayerType::Ether
             && !flags.contains(LinkFlags::Noarp),
+        loopback: flags.contains(LinkFlags::Loopback),
     };
     for attribute in &message.attributes {
         match attribute {
@@ -219,7 +245,8 @@ fn read_address(message: &AddressMessage) -> Option<Holding> {
     }
     // On point-to-point links `Address` is the other end.
     let ip = local.or(address)?;
-    Some(Holding { index: message.header.index, ip, prefix: message.header.prefix_len, refused })
+    let (index, prefix) = (message.header.index, message.header.prefix_len);
+    Some(Holding { index, ip, prefix, peer: address.filter(|other| *other != ip), refused })
 }
 
 fn read_route(message: &RouteMessage) -> Option<Route> {

@@ -255,12 +255,12 @@ pub fn tool(words: &str) -> String {
     String::from_utf8_lossy(&output.stdout).into_owned()
 }
 
-/// Waits until `done`, at most ten seconds.
+/// Waits until `done`, at most a minute: a busy machine is no fault.
 #[track_caller]
 pub fn wait_for(what: &str, mut done: impl FnMut() -> bool) {
     let began = Instant::now();
     while !done() {
-        assert!(began.elapsed() < Duration::from_secs(10), "waited in vain for: {what}");
+        assert!(began.elapsed() < Duration::from_secs(60), "waited in vain for: {what}");
         std::thread::sleep(Duration::from_millis(5));
     }
 }

@@ -73,7 +73,9 @@ impl StandIn {
     pub fn leads_to(self, verb: &str, state: &str) -> StandIn {
         let next = self.directory.join(format!("after-{verb}"));
         fs::write(&next, events(state)).expect("state");
-        self.on(verb, &format!("cp '{}' \"$here/says\"", next.display()));
+        // The script replaces the file in one step, so a killed call leaves a whole answer.
+        let copy = format!("cp '{}' \"$here/next\"", next.display());
+        self.on(verb, &format!("{copy} && mv \"$here/next\" \"$here/says\""));
         self
     }
 

@@ -75,6 +75,134 @@ fn hb40_apache_serves_its_own_site_and_stops_alone() {
     });
 }
 
+/// A configuration in the directory, with a page of one word, and whatever else is said.
+pub(crate) fn configure(directory: &Path, name: &str, listen: &str, more: &str) -> String {
+    let root = directory.join(name);
+    fs::create_dir_all(&root).expect("site");
+    fs::write(root.join("index.html"), format!("{name}\n")).expect("page");
+    let modules = "/usr/lib/apache2/modules";
+    let text = format!(
+        "ServerRoot {0}\nServerName localhost\nListen {listen}\nDocumentRoot {0}\n\
+         LoadModule mpm_prefork_module {modules}/mod_mpm_prefork.so\n\
+         LoadModule authz_core_module {modules}/mod_authz_core.so\n\
+         LoadModule dir_module {modules}/mod_dir.so\nDirectoryIndex index.html\n\
+         User www-data\nGroup www-data\nErrorLog {0}/error.log\nPidFile {0}/httpd.pid\n{more}",
+        root.display()
+    );
+    let config = root.join("httpd.conf");
+    fs::write(&config, text).expect("config");
+    config.display().to_string()
+}
+
+/// All Apaches of this process namespace that live.
+fn apaches() -> usize {
+    let all = tool("ps -eo stat=,comm=");
+    all.lines().filter(|line| !line.starts_with('Z') && line.ends_with("apache2")).count()
+}
+
+fn main_process(answer: &crate::common::Answer) -> String {
+    let line = answer.lines.iter().find_map(|line| line.strip_prefix("watch process "));
+    line.unwrap_or_else(|| panic!("no pid in {answer:#?}")).to_owned()
+}
+
+#[test]
+#[ignore = "needs apache2: tests/run namespaces"]
+fn i1_an_apache_that_was_started_by_hand_is_the_one_and_is_ended() {
+    isolated(
+        "apache::i1_an_apache_that_was_started_by_hand_is_the_one_and_is_ended",
+        |directory| {
+            tool("ip link set lo up");
+            let config = configure(directory, "one", "127.0.0.1:80", "");
+            let beside = configure(directory, "two", "127.0.0.2:80", "StartServers 5\n");
+            let one = Resource::new("apache", directory, &[("config", &config)]);
+            let by_hand = || tool(&format!("apache2 -f {config} -k start"));
+            // Another one, with another configuration, is nobody's business.
+            tool(&format!("apache2 -f {beside} -k start"));
+            wait_for("the other server and its five children", || apaches() >= 6);
+            one.run("status").code(7);
+            one.run("stop").ok();
+            let others = apaches();
+            assert!(others > 0);
+
+            by_hand();
+            wait_for("the page", || one.run("status").code == 0);
+            let pid = fs::read_to_string(directory.join("one/httpd.pid")).expect("pid");
+            assert_eq!(main_process(&one.run("start").ok()), pid.trim(), "it is the one");
+            one.run("stop").ok();
+            assert_eq!(apaches(), others);
+            one.run("status").code(7);
+
+            // A lost note, and a second one by hand beside ours, which cannot listen.
+            let ours = main_process(&one.run("start").ok());
+            fs::remove_dir_all(directory.join("state")).expect("lost");
+            assert_eq!(main_process(&one.run("start").ok()), ours);
+            fs::remove_dir_all(directory.join("state")).expect("lost");
+            one.run("stop").ok();
+            assert_eq!(apaches(), others);
+        },
+    );
+}
+
+#[test]
+#[ignore = "needs apache2: tests/run namespaces"]
+fn i1_the_answer_of_another_server_counts_for_nothing() {
+    isolated("apache::i1_the_answer_of_another_server_counts_for_nothing", |directory| {
+        tool("ip link set lo up");
+        let site = |name: &'static str, listen: &str| {
+            let config = configure(directory, name, listen, "");
+            Resource::new("apache", directory, &[("config", &config)]).named(name)
+        };
+        let (one, two) = (site("one", "127.0.0.1:80"), site("two", "127.0.0.2:80"));
+        one.run("start").ok();
+        // Where nobody has said which page, each is asked where it listens.
+        let second = main_process(&two.run("start").ok());
+        two.run("status").ok();
+        tool(&format!("pkill -STOP -P {second}"));
+        two.run("status").code(1).because("does not serve");
+        one.run("status").ok();
+        tool(&format!("pkill -CONT -P {second}"));
+        two.run("status").ok();
+        let wrong = site("two", "127.0.0.2:80").with("url", "http://127.0.0.1/");
+        wrong.run("status").code(1).because("is another server");
+        two.run("stop").ok();
+        wrong.run("start").code(1).because("expected nobody at 127.0.0.1:80");
+        two.run("status").code(7);
+        one.run("stop").ok();
+        assert_eq!(apaches(), 0);
+    });
+}
+
+/// What a page leaves running: in a session of its own, without environment and parent.
+#[test]
+#[ignore = "needs apache2: tests/run namespaces"]
+fn i1_the_job_of_a_page_ends_with_apache() {
+    use std::os::unix::fs::PermissionsExt;
+    isolated("apache::i1_the_job_of_a_page_ends_with_apache", |directory| {
+        tool("ip link set lo up");
+        let more = "LoadModule cgi_module /usr/lib/apache2/modules/mod_cgi.so\n\
+             <Directory />\nOptions +ExecCGI\nSetHandler cgi-script\n</Directory>\n";
+        let config = configure(directory, "one", "127.0.0.1:80", more);
+        let job = directory.join("one/job");
+        let text = "#!/bin/sh\n(env -i setsid /bin/sleep 6601 </dev/null >/dev/null 2>&1 &)\n\
+             printf 'Content-Type: text/plain\\n\\nbegun\\n'\n";
+        fs::write(&job, text).expect("job");
+        fs::set_permissions(&job, fs::Permissions::from_mode(0o755)).expect("mode");
+        let one = Resource::new("apache", directory, &[("config", &config)])
+            .with("url", "http://127.0.0.1/job")
+            .with("expect", "begun");
+        let jobs = || {
+            let found =
+                std::process::Command::new("pgrep").args(["-fx", "/bin/sleep 6601"]).output();
+            String::from_utf8_lossy(&found.expect("pgrep").stdout).lines().count()
+        };
+        one.run("start").ok();
+        one.run("status").ok();
+        wait_for("the jobs", || jobs() >= 2);
+        one.run("stop").ok();
+        assert_eq!((apaches(), jobs()), (0, 0));
+    });
+}
+
 /// A stand-in for Tomcat: it serves a page, and is not Tomcat.
 const CATALINA: &str = "#!/bin/sh\n# A stand-in: it is not Tomcat.\n[ \"$1\" = run ] || exit 2\n\
     cd \"$CATALINA_BASE\" && exec python3 -m http.server --bind 127.0.0.1 8103\n";
@@ -107,5 +235,23 @@ fn hb40_tomcat_runs_from_its_base_directory() {
         tomcat.run("status").code(7);
         let elsewhere = tomcat.with("mount", "/nowhere");
         elsewhere.run("start").code(5).because("expected a filesystem mounted at /nowhere");
+
+        // One that somebody has started by hand: a shell that stands in for Java.
+        let java = directory.join("java");
+        fs::copy("/bin/bash", &java).expect("java");
+        let by_hand = |base: &Path| {
+            let mut command = std::process::Command::new(&java);
+            command.args(["-c", "while :; do read -t 1 <>/dev/zero; done"]);
+            command.arg(format!("-Dcatalina.base={}", base.display())).spawn().expect("java")
+        };
+        let (mut ours, mut other) = (by_hand(&base), by_hand(directory));
+        let tomcat = elsewhere.with("mount", "");
+        wait_for("the stand-in", || tomcat.run("status").code == 1);
+        tomcat.run("stop").ok();
+        tomcat.run("status").code(7);
+        assert!(ours.try_wait().expect("wait").is_some());
+        assert!(other.try_wait().expect("wait").is_none(), "that of another directory was ended");
+        other.kill().expect("kill");
+        other.wait().expect("its end");
     });
 }

@@ -7,6 +7,10 @@
 mod common;
 
 mod apache;
+mod conforms;
+mod guarded;
 mod mysql;
+mod pgsql;
+mod pgsql_pair;
 mod samba;
 mod systemd;

@@ -192,3 +192,76 @@ fn a_server_that_starts_is_told_apart_and_one_of_somebody_else_is_stopped_too() 
         },
     );
 }
+
+/// `mysqld_safe` takes a server that was killed for one that has crashed, and starts it again.
+#[test]
+#[ignore = "needs mariadb-server: tests/run namespaces"]
+fn i1_a_guardian_does_not_bring_back_what_a_stop_has_ended() {
+    isolated("mysql::i1_a_guardian_does_not_bring_back_what_a_stop_has_ended", |directory| {
+        let volumes = databases(directory);
+        let datadir = volumes[0].join("db").display().to_string();
+        let one = instance(directory, "one", &volumes[0], "3311", "").with("stop_timeout", "1s");
+        let guarded = |guardian: &mut Command| {
+            let mut guardian = guardian
+                .args(["--no-defaults", "--skip-networking", "--user=mysql"])
+                .arg(format!("--datadir={datadir}"))
+                .arg(format!("--socket={datadir}/mysqld.sock"))
+                .arg(format!("--pid-file={datadir}/mysqld.pid"))
+                .stdout(Stdio::null())
+                .stderr(Stdio::null())
+                .spawn()
+                .expect("a guardian");
+            wait_for("its server", || one.run("status").code == 0);
+            // It hangs, so it has to be killed.
+            tool(&format!("kill -STOP {}", pid(&one.run("status").ok())));
+            let answer = one.run("stop");
+            std::thread::sleep(Duration::from_secs(3));
+            let later = one.run("status").code;
+            let _ = guardian.kill();
+            guardian.wait().expect("its end");
+            (answer, later)
+        };
+        let (answer, later) = guarded(&mut Command::new("mysqld_safe"));
+        assert_eq!((answer.code, later), (0, 7), "{answer:#?}");
+
+        // One that nobody knows is named, and the stop fails.
+        let script = directory.join("keeper");
+        fs::write(&script, "#!/bin/sh\nwhile :; do mariadbd \"$@\"; done\n").expect("keeper");
+        tool(&format!("chmod 755 {}", script.display()));
+        let (answer, _) = guarded(&mut Command::new(&script));
+        answer.code(1).because("(keeper)");
+        one.run("stop").ok();
+        one.run("status").code(7);
+    });
+}
+
+/// It lets nobody in, and so does not tell whose data it serves.
+#[test]
+#[ignore = "needs mariadb-server: tests/run namespaces"]
+fn i1_another_server_at_the_socket_is_not_taken_for_ours() {
+    isolated("mysql::i1_another_server_at_the_socket_is_not_taken_for_ours", |directory| {
+        tool("ip link set lo up");
+        let volumes = databases(directory);
+        let options = directory.join("client.cnf");
+        fs::write(&options, "[client]\nuser=watcher\npassword=x\n").expect("options");
+        let one = instance(directory, "one", &volumes[0], "3311", "")
+            .with("client_options", &options.display().to_string());
+        one.run("start").ok();
+        one.run("status").ok();
+        let socket = volumes[0].join("db/mysqld.sock").display().to_string();
+        fs::remove_file(&socket).expect("the socket");
+        let mut other = Command::new("mariadbd")
+            .args(["--no-defaults", "--user=mysql", "--skip-networking"])
+            .arg(format!("--datadir={}/db", volumes[1].display()))
+            .arg(format!("--socket={socket}"))
+            .stderr(Stdio::null())
+            .spawn()
+            .expect("mariadbd");
+        wait_for("the other one", || Path::new(&socket).exists());
+        one.run("status").code(1).because("another server answers at the socket");
+        one.run("stop").ok();
+        assert!(other.try_wait().expect("wait").is_none(), "the other one was ended");
+        other.kill().expect("kill");
+        other.wait().expect("its end");
+    });
+}

@@ -1,5 +1,6 @@
 //! `samba` with Debian's Samba, asked by Debian's client.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 use std::process::Command;
@@ -72,6 +73,22 @@ fn samba_serves_its_own_share_on_its_own_address_and_leaves_no_process() {
         samba.run("stop").ok();
         assert_eq!(processes(), "");
 
+        // Somebody has started one by hand with this configuration: it is the one, and no second one works on its databases.
+        let by_hand = format!(
+            "smbd --daemon --configfile={path} --option=interfaces={ADDRESS} --option=bind\u{a0}interfaces\u{a0}only=yes \
+             --option=pid\u{a0}directory={0} --option=private\u{a0}dir={0} --option=lock\u{a0}directory={0}",
+            directory.display()
+        );
+        let words: Vec<String> =
+            by_hand.split(' ').map(|word| word.replace('\u{a0}', " ")).collect();
+        assert!(Command::new(&words[0]).args(&words[1..]).status().expect("smbd").success());
+        wait_for("the one by hand", || samba.run("status").code == 0);
+        let before = sessions();
+        samba.run("start").ok();
+        assert_eq!(sessions(), before, "no second one");
+        samba.run("stop").ok();
+        assert_eq!(processes(), "");
+
         // What the configuration says is not undone by what is on the machine already, and a mistake is told.
         fs::write(&config, format!("{text}[broken\n")).expect("config");
         samba.run("start").code(6).because("Samba refuses the configuration");
@@ -92,9 +109,16 @@ fn client(address: &str, command: &str) -> Result<String, String> {
     if output.status.success() { Ok(text) } else { Err(text) }
 }
 
+/// Each server has one session. Its children come and go with the connections.
+fn sessions() -> BTreeSet<String> {
+    let all = processes();
+    let servers = all.lines().filter(|line| line.contains("smbd"));
+    servers.filter_map(|line| line.split_whitespace().nth(1)).map(str::to_owned).collect()
+}
+
 /// In this namespace of processes: all of Samba's that live.
 fn processes() -> String {
-    let output = Command::new("ps").args(["-eo", "stat=,args="]).output().expect("ps runs");
+    let output = Command::new("ps").args(["-eo", "stat=,sid=,args="]).output().expect("ps runs");
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
     let ours =
         |line: &&str| !line.starts_with('Z') && (line.contains("smbd") || line.contains("samba-"));

@@ -8,11 +8,55 @@ use std::time::{Duration, Instant};
 use crate::common::{Resource, isolated, may_run, wait_for};
 
 /// Units, each with one thing that the agent must see.
-const UNITS: [(&str, &str); 4] = [
-    ("good.service", "ExecStart=/bin/sleep 6200"),
-    ("bad.service", "ExecStart=/bin/false\nType=oneshot"),
-    ("slow.service", "ExecStart=/bin/sleep 6201\nExecStartPost=/bin/sleep 2"),
-    ("short.service", "ExecStart=/bin/true"),
+const UNITS: [(&str, &str); 22] = [
+    ("good.service", "[Service]\nExecStart=/bin/sleep 6200"),
+    ("bad.service", "[Service]\nExecStart=/bin/false\nType=oneshot"),
+    ("slow.service", "[Service]\nExecStart=/bin/sleep 6201\nExecStartPost=/bin/sleep 4"),
+    ("short.service", "[Service]\nExecStart=/bin/true"),
+    // As containerd, libvirtd and cron have it.
+    (
+        "leaves.service",
+        "[Service]\nExecStart=/bin/sh -c 'sleep 6210 & exec sleep 6211'\nKillMode=process",
+    ),
+    // As MariaDB has it.
+    (
+        "deaf.service",
+        "[Service]\nExecStart=/bin/sh -c 'trap \"\" TERM; while :; do sleep 1; done'\n\
+         SendSIGKILL=no\nTimeoutStopSec=1",
+    ),
+    ("knock.socket", "[Socket]\nListenStream=127.0.0.1:7007"),
+    ("knock.service", "[Service]\nExecStart=/bin/sleep 6220"),
+    ("tick.timer", "[Timer]\nOnActiveSec=100ms\nAccuracySec=10ms"),
+    ("tick.service", "[Service]\nExecStart=/bin/sleep 6225"),
+    ("first.service", "[Service]\nExecStart=/bin/sleep 6221"),
+    (
+        "umbrella.service",
+        "Wants=part@1.service part@2.service\n\
+         [Service]\nType=oneshot\nExecStart=/bin/true\nRemainAfterExit=yes",
+    ),
+    (
+        "part@.service",
+        "PartOf=umbrella.service\nBefore=umbrella.service\n[Service]\nExecStart=/bin/sleep 623%i",
+    ),
+    // It starts one that does not stop with it, and that nobody else wants.
+    ("loose.target", "Wants=alone.service"),
+    ("alone.service", "[Service]\nExecStart=/bin/sleep 6240"),
+    ("nothing.service", "[Service]\nType=oneshot\nExecStart=/bin/true\nRemainAfterExit=yes"),
+    // As systemd makes it of an init script.
+    (
+        "script.service",
+        "[Service]\nType=forking\nRemainAfterExit=yes\nGuessMainPID=no\nKillMode=process\n\
+         ExecStart=/bin/sh -c 'setsid sleep 6250 &'",
+    ),
+    // As one that loads the rules of a firewall.
+    (
+        "rules.service",
+        "[Service]\nType=oneshot\nExecStart=/bin/sh -c 'exit 0'\nRemainAfterExit=yes",
+    ),
+    ("again.service", "[Service]\nExecStartPre=/bin/sleep 2\nExecStart=/bin/sleep 6260"),
+    ("holder.service", "Upholds=upheld.service\n[Service]\nExecStart=/bin/sleep 6270"),
+    ("upheld.service", "[Service]\nExecStart=/bin/sleep 6271"),
+    ("nothing.target", ""),
 ];
 
 /// Becomes systemd as process 1 of this namespace, with a child that runs the test there.
@@ -21,7 +65,7 @@ mount -t cgroup2 cgroup2 /sys/fs/cgroup
 mount -t tmpfs tmpfs /run
 export SYSTEMD_UNIT_PATH=$1/units container=lab
 (code=0
- "$2" --exact systemd::inside --include-ignored --nocapture --test-threads=1 >$1/said 2>&1 || code=$?
+ "$2" systemd::inside:: --include-ignored --nocapture --test-threads=1 >$1/said 2>&1 || code=$?
  echo $code >$1/code.new; mv $1/code.new $1/code) &
 exec /lib/systemd/systemd --unit=nothing.target --log-target=null --show-status=0
 "#;
@@ -33,11 +77,11 @@ fn a_units_job_counts_and_its_state_is_told() {
     isolated("systemd::a_units_job_counts_and_its_state_is_told", |directory| {
         let units = directory.join("units");
         fs::create_dir_all(&units).expect("units");
-        let unit = "[Unit]\nDefaultDependencies=no\n";
-        fs::write(units.join("nothing.target"), unit).expect("unit");
         for (name, text) in UNITS {
-            fs::write(units.join(name), format!("{unit}[Service]\n{text}\n")).expect("unit");
+            let text = format!("[Unit]\nDefaultDependencies=no\n{text}\n");
+            fs::write(units.join(name), text).expect("unit");
         }
+        std::os::unix::fs::symlink("first.service", units.join("second.service")).expect("alias");
         let script = directory.join("inside");
         fs::write(&script, INSIDE).expect("script");
         let place = directory.display().to_string();
@@ -51,7 +95,7 @@ fn a_units_job_counts_and_its_state_is_told() {
             .env_remove("CRM_TEST_INSIDE")
             .spawn()
             .expect("unshare");
-        let until = Instant::now() + Duration::from_secs(60);
+        let until = Instant::now() + Duration::from_secs(180);
         while !directory.join("code").exists() && Instant::now() < until {
             std::thread::sleep(Duration::from_millis(20));
         }
@@ -60,47 +104,233 @@ fn a_units_job_counts_and_its_state_is_told() {
         machine.wait().expect("its end");
         let read = |name| fs::read_to_string(directory.join(name)).unwrap_or_default();
         assert_eq!(read("code").trim(), "0", "{}", read("said"));
-        assert!(read("said").contains("1 passed"), "{}", read("said"));
+        assert!(read("said").contains("8 passed"), "{}", read("said"));
     });
 }
 
 /// What runs under systemd; alone it does nothing.
-#[test]
-#[ignore = "runs under the systemd of another test"]
-fn inside() {
-    let Ok(place) = std::env::var("CRM_TEST_SYSTEMD") else { return };
-    let directory = Path::new(&place);
-    wait_for("systemd", || Path::new("/run/systemd/private").exists());
-    let unit = |name: &str| {
-        Resource::new("systemd", directory, &[("unit", name)]).timeout(Duration::from_secs(15))
-    };
-    let good = unit("good");
-    good.run("validate").ok();
-    assert!(good.run("status").code(7).has_line("watch unit good.service"));
-    good.run("stop").ok();
-    good.run("start").ok();
-    good.run("start").ok();
-    assert!(good.run("status").ok().has_line("watch unit good.service"));
-    good.run("stop").ok();
-    good.run("status").code(7);
+mod inside {
+    use super::*;
+    use crate::common::tool;
+    use std::net::TcpStream;
 
-    unit("bad").run("start").code(1).because("found `failed` (exit-code)");
-    unit("bad").run("status").code(7).because("state `failed`");
-    unit("bad").run("stop").ok();
-    // For systemd it has started; that it ended is its state a moment later.
-    let short = unit("short");
-    short.run("start");
-    wait_for("its end", || short.run("status").code == 7);
-    unit("none").run("start").code(5).because("not-found");
-    unit("none").run("status").code(7);
-    unit("none").run("stop").ok();
+    /// The agent for one of the units; none outside.
+    fn unit(name: &str) -> Option<Resource> {
+        let place = std::env::var("CRM_TEST_SYSTEMD").ok()?;
+        wait_for("systemd", || Path::new("/run/systemd/private").exists());
+        let resource = Resource::new("systemd", Path::new(&place), &[("unit", name)]);
+        // A name of its own, so that each has its own note.
+        let name: &'static str = Box::leak(name.to_owned().into_boxed_str());
+        Some(resource.named(name).timeout(Duration::from_secs(15)))
+    }
 
-    // A job that outlasts the action, and a unit that is between two states meanwhile.
-    let slow = unit("slow");
-    let quick = unit("slow").timeout(Duration::from_secs(1));
-    quick.run("start").code(1).because("did not end");
-    slow.run("status").code(1).because("activating");
-    slow.run("start").ok();
-    slow.run("status").ok();
-    slow.run("stop").ok();
+    /// Whether a `sleep` with this number runs.
+    fn sleeps(number: u32) -> bool {
+        let all = tool("ps -eo args");
+        all.lines()
+            .any(|line| line == format!("sleep {number}") || line == format!("/bin/sleep {number}"))
+    }
+
+    fn kill(number: u32) {
+        // systemd calls a unit active before its process runs the program.
+        wait_for("the process", || sleeps(number));
+        let all = tool("ps -eo pid,args");
+        let line = all.lines().find(|line| line.ends_with(&format!("sleep {number}")));
+        let pid = line.and_then(|line| line.split_whitespace().next()).expect("a process");
+        tool(&format!("kill -9 {pid}"));
+    }
+
+    #[test]
+    #[ignore = "runs under the systemd of another test"]
+    fn a_job_counts_and_a_state_is_told() {
+        let Some(good) = unit("good") else { return };
+        let unit = |name: &str| unit(name).expect("inside");
+        good.run("validate").ok();
+        assert!(good.run("status").code(7).has_line("watch unit good.service"));
+        good.run("stop").ok();
+        good.run("start").ok();
+        good.run("start").ok();
+        assert!(good.run("status").ok().has_line("watch unit good.service"));
+        good.run("stop").ok();
+        good.run("status").code(7);
+
+        unit("bad").run("start").code(1).because("found `failed` (exit-code)");
+        unit("bad").run("status").code(7).because("is failed (exit-code)");
+        unit("bad").run("stop").ok();
+        // For systemd it has started; that it ended is its state a moment later.
+        let short = unit("short");
+        short.run("start");
+        wait_for("its end", || short.run("status").code == 7);
+        unit("none").run("start").code(5).because("not-found");
+        unit("none").run("status").code(5).because("not-found");
+        unit("none").run("stop").ok();
+        unit("part@").run("start").code(6).because("missing the instance name");
+
+        // A job that outlasts the action, and a unit that is between two states meanwhile.
+        let slow = unit("slow");
+        let quick = unit("slow").timeout(Duration::from_secs(1));
+        quick.run("start").code(1).because("did not end");
+        unit("slow")
+            .timeout(Duration::from_millis(300))
+            .run("status")
+            .code(1)
+            .because("activating");
+        slow.run("status").ok();
+        slow.run("start").ok();
+        slow.run("stop").ok();
+    }
+
+    #[test]
+    #[ignore = "runs under the systemd of another test"]
+    fn i1_a_stop_ends_also_the_processes_that_systemd_leaves() {
+        let Some(leaves) = unit("leaves") else { return };
+        leaves.run("start").ok();
+        wait_for("both", || sleeps(6210) && sleeps(6211));
+        tool("systemctl stop leaves");
+        assert!(sleeps(6210), "systemd leaves it");
+        leaves.run("status").code(1).because("processes of it still run");
+        leaves.run("stop").ok();
+        assert!(!sleeps(6210));
+        leaves.run("status").code(7);
+        let deaf = unit("deaf").expect("inside");
+        deaf.run("start").ok();
+        deaf.run("stop").ok();
+        deaf.run("status").code(7);
+        assert!(!tool("ps -eo args").contains("trap"), "it is killed");
+        // A timer runs what it starts.
+        let tick = unit("tick.timer").expect("inside");
+        tick.run("start").ok();
+        wait_for("its work", || sleeps(6225));
+        tool("systemctl stop tick.timer");
+        tick.run("status").code(1).because("processes of it still run");
+        tick.run("stop").ok();
+        assert!(!sleeps(6225));
+        tick.run("status").code(7);
+    }
+
+    #[test]
+    #[ignore = "runs under the systemd of another test"]
+    fn i1_what_would_start_a_unit_again_stops_and_starts_with_it() {
+        let Some(knock) = unit("knock") else { return };
+        tool("systemctl start knock.socket");
+        knock.run("status").code(1).because("knock.socket would start it again");
+        knock.run("start").ok();
+        knock.run("stop").ok();
+        assert!(TcpStream::connect("127.0.0.1:7007").is_err(), "nobody listens");
+        knock.run("status").code(7);
+        knock.run("start").ok();
+        assert!(TcpStream::connect("127.0.0.1:7007").is_ok(), "what the stop took is back");
+        knock.run("stop").ok();
+
+        let upheld = unit("upheld").expect("inside").timeout(Duration::from_secs(3));
+        upheld.run("start").ok();
+        upheld.run("stop").ok();
+        tool("systemctl start holder");
+        wait_for("its start", || sleeps(6271));
+        upheld.run("stop").code(1).because("holder.service");
+        upheld.run("start").code(6).because("take `Upholds=upheld.service` out of holder.service");
+        tool("systemctl stop holder");
+        upheld.run("stop").ok();
+    }
+
+    #[test]
+    #[ignore = "runs under the systemd of another test"]
+    fn i1_a_unit_is_known_after_its_second_name_is_gone() {
+        let Some(second) = unit("second") else { return };
+        let start = second.run("start").ok();
+        assert!(start.has_line("watch unit first.service"), "{start:?}");
+        let place = std::env::var("CRM_TEST_SYSTEMD").expect("inside");
+        fs::remove_file(Path::new(&place).join("units/second.service")).expect("alias");
+        tool("systemctl daemon-reload");
+        second.run("status").ok();
+        second.run("stop").ok();
+        assert!(!sleeps(6221));
+        second.run("status").code(5);
+    }
+
+    #[test]
+    #[ignore = "runs under the systemd of another test"]
+    fn an_umbrella_runs_as_long_as_what_it_stands_for() {
+        let Some(umbrella) = unit("umbrella") else { return };
+        assert!(umbrella.run("start").ok().has_line("watch unit part@1.service"));
+        umbrella.run("status").ok();
+        kill(6231);
+        wait_for("its end", || umbrella.run("status").code != 0);
+        umbrella
+            .run("status")
+            .code(1)
+            .because("part@1.service, a part of umbrella.service, is failed");
+        kill(6232);
+        wait_for("its end", || umbrella.run("status").code == 7);
+        umbrella.run("start").ok();
+        wait_for("all parts", || sleeps(6231) && sleeps(6232));
+        umbrella.run("stop").ok();
+        assert!(!sleeps(6231) && !sleeps(6232), "the stop waits for the parts");
+        umbrella.run("status").code(7);
+
+        let loose = unit("loose.target").expect("inside");
+        loose.run("start").ok();
+        loose.run("stop").ok();
+        assert!(!sleeps(6240), "only this target wanted it");
+        unit("nothing").expect("inside").run("start").code(6).because("runs nothing itself");
+    }
+
+    #[test]
+    #[ignore = "runs under the systemd of another test"]
+    fn what_has_exited_is_judged_by_what_its_start_left() {
+        let Some(script) = unit("script") else { return };
+        script.run("start").ok();
+        script.run("status").ok();
+        kill(6250);
+        wait_for("its end", || script.run("status").code == 7);
+        script.run("start").ok();
+        // To start what is active does nothing, so it is restarted.
+        wait_for("its process", || sleeps(6250));
+        script.run("stop").ok();
+        assert!(!sleeps(6250));
+        let rules = unit("rules").expect("inside");
+        rules.run("start").ok();
+        rules.run("status").ok();
+        rules.run("stop").ok();
+        rules.run("status").code(7);
+    }
+
+    /// By `needrestart`, by a certificate that was renewed, by an administrator.
+    #[test]
+    #[ignore = "runs under the systemd of another test"]
+    fn a_restart_by_somebody_else_is_waited_for() {
+        let Some(again) = unit("again") else { return };
+        again.run("start").ok();
+        tool("systemctl restart --no-block again");
+        let status = again.run("status").ok();
+        assert!(status.took > Duration::from_millis(500), "{status:?}");
+        tool("systemctl restart --no-block again");
+        again.run("start").ok();
+        again.run("stop").ok();
+    }
+
+    #[test]
+    #[ignore = "runs under the systemd of another test"]
+    fn what_speaks_against_a_unit_is_told_before_it_is_used() {
+        if unit("good").is_none() {
+            return;
+        }
+        let told = |name: &str| {
+            let all = crm_agents::systemd::review(name).expect("systemd answers");
+            all.into_iter().map(|one| (one.refuses, format!("{}; {}", one.what, one.instead)))
+        };
+        assert_eq!(told("good").count(), 0);
+        assert_eq!(told("umbrella").count(), 0);
+        for (name, refuses, text) in [
+            ("none", false, "knows no unit none.service"),
+            ("nothing", true, "starts nothing on this machine"),
+            ("part@", true, "`name@instance`"),
+        ] {
+            let found: Vec<(bool, String)> = told(name).collect();
+            assert!(
+                found.iter().any(|(refused, said)| *refused == refuses && said.contains(text)),
+                "{name}: {found:?}"
+            );
+        }
+    }
 }

@@ -23,6 +23,8 @@ pub struct Images {
     pub servers: PathBuf,
     /// [`Self::servers`] with our package on it, made likewise.
     pub light_servers: PathBuf,
+    /// [`Self::debian`] with Debian's PostgreSQL; only there when it was asked for.
+    pub postgresql: PathBuf,
 }
 
 /// Directory of prepared images, the package under test, and the laboratory's lock.
@@ -51,6 +53,7 @@ impl Images {
             database: current.join("database"),
             light: directory.join("light.img"),
             servers: current.join("servers.img"),
+            postgresql: current.join("postgresql.img"),
             light_servers: directory.join("light-servers.img"),
         })
     }
@@ -59,6 +62,7 @@ impl Images {
     pub(super) fn root(&self, system: System) -> &Path {
         match system {
             System::Bare | System::Debian => &self.debian,
+            System::Postgresql => &self.postgresql,
             System::Light => &self.light,
             System::Servers => &self.light_servers,
         }

@@ -16,8 +16,8 @@ use super::{LabError, Result};
 
 /// A boot may take this long: some ten seconds on an idle host, several times that on a busy one.
 pub const BOOT: Duration = Duration::from_secs(240);
-/// An ordinary command may take this long.
-pub const COMMAND: Duration = Duration::from_secs(60);
+/// After this time a command counts as hanging. It judges no speed: on a busy host `dpkg --install` takes over a minute.
+pub const COMMAND: Duration = Duration::from_secs(300);
 /// Pause between two looks at a condition.
 const PAUSE: Duration = Duration::from_millis(200);
 /// So much of a console is shown when a test fails.
@@ -34,6 +34,8 @@ pub enum System {
     Light,
     /// As [`System::Light`], from the image with servers and their clients: `tests/machines/prepare servers`.
     Servers,
+    /// As [`System::Debian`], with PostgreSQL: `tests/machines/prepare postgresql`.
+    Postgresql,
 }
 
 impl System {
@@ -87,6 +89,11 @@ impl Specification {
     /// [`Self::light`], with Apache, PHP, NFS and Samba.
     pub fn servers(name: &str) -> Self {
         Self { system: System::Servers, ..Self::light(name) }
+    }
+
+    /// [`Self::debian`], with PostgreSQL as its package sets it up.
+    pub fn postgresql(name: &str) -> Self {
+        Self { system: System::Postgresql, memory: 768, ..Self::debian(name) }
     }
 
     /// With this much memory, in MiB.

@@ -13,7 +13,7 @@ const REMOVE: &str = "for group in \"$0\"*; do \
         [ -e \"$group\" ] && echo 0 >\"$group/cgroup.freeze\"; done; \
     for try in $(seq 50); do left=; \
         for begin in \"$0\" \"$@\"; do for group in \"$begin\"*; do \
-            [ -e \"$group\" ] && { rmdir \"$group\" || left=1; }; done; done; \
+            [ -e \"$group\" ] && { rmdir \"$group\"/*/; rmdir \"$group\" || left=1; }; done; done; \
         [ -z \"$left\" ] && exit; sleep 0.1; done";
 
 /// Removes the control groups of a laboratory's nodes: those that froze them, and those that their
@@ -66,7 +66,20 @@ impl Laboratory {
         }
     }
 
-    pub(super) fn is_frozen(&self, name: &str) -> bool {
+    /// From now on the daemon of a node runs in a control group of its own that was killed as a whole, as by
+    /// `systemctl kill -s KILL crmd`.
+    ///
+    /// # Panics
+    /// If the kernel does not do it.
+    pub fn kill_service(&mut self, name: &str) {
+        let group = mount().expect("cgroup v2 is mounted nowhere");
+        let group = group.join(format!("{}-service", self.control_group(name)));
+        std::fs::create_dir_all(&group).expect("a control group");
+        std::fs::write(group.join("cgroup.kill"), "1").expect("cgroup.kill");
+        self.node_mut(name).daemon_cgroup = Some(group);
+    }
+
+    pub(crate) fn is_frozen(&self, name: &str) -> bool {
         mount().is_some_and(|mount| is_frozen(&mount.join(self.control_group(name))))
     }
 

@@ -73,9 +73,7 @@ impl Laboratory {
         let directory =
             std::env::temp_dir().join(format!("crm-laboratory-{}-{number}", std::process::id()));
         std::fs::create_dir_all(&directory).expect("a directory for the laboratory");
-        let programs = directory.join("bin");
         let program = options.program.clone().unwrap_or_else(crm_program);
-        install_programs(&programs, &program).expect("links to the programs");
         let switch = Keeper::start("switch").expect("the switch");
         let client = Keeper::start("client").expect("the client");
         for link in 0..options.links {
@@ -99,14 +97,17 @@ impl Laboratory {
                     std::fs::create_dir_all(disk.join(part)).expect("the node's disk");
                 }
                 fresh_run(&disk).expect("the node's run directory");
+                let programs = disk.join("bin");
+                install_programs(&programs, &program).expect("links to the programs");
                 let node = Node {
                     name: name.clone(),
                     disk,
                     power: power.clone(),
-                    programs: programs.clone(),
+                    programs,
                     log_filter: options.log_filter.clone(),
                     watchdog: watchdogs.as_ref().map(|dogs| dogs.library().to_owned()),
                     daemon_environment: Vec::new(),
+                    daemon_cgroup: None,
                     daemon: None,
                 };
                 (name.clone(), node)
@@ -488,9 +489,21 @@ pub fn crm_program() -> PathBuf {
         .find(|directory| !directory.ends_with("deps"))
         .map(Path::to_path_buf)
         .expect("the target directory");
+    // `tests/run` has built it, and another build may hold cargo's lock for minutes.
+    if std::env::var_os("CRM_BUILT").is_some() {
+        return target.join("crm");
+    }
     BUILD.call_once(|| {
         let mut build = Command::new(std::env::var("CARGO").unwrap_or_else(|_| "cargo".into()));
-        build.args(["build", "--quiet", "-p", "crm-cli", "--bin", "crm"]);
+        // Another selection of packages has other features, and would build the libraries again.
+        build.args(["build", "--quiet", "--workspace", "--bin", "crm"]);
+        // Cargo gives these to a test. Build scripts watch them, so they would cause a new build too.
+        for (name, _) in std::env::vars_os() {
+            let text = name.to_string_lossy();
+            if text.starts_with("CARGO_PKG_") || text.starts_with("CARGO_MANIFEST_") {
+                build.env_remove(&name);
+            }
+        }
         if target.ends_with("release") {
             build.arg("--release");
         }

@@ -28,6 +28,8 @@ pub struct Node {
     pub(super) watchdog: Option<PathBuf>,
     /// Of its daemon, beside what every command there has.
     pub daemon_environment: Vec<(&'static str, &'static str)>,
+    /// The control group in which its daemon runs; `None`: that of the test.
+    pub daemon_cgroup: Option<PathBuf>,
     pub(super) daemon: Option<Child>,
 }
 
@@ -132,6 +134,34 @@ impl Node {
         done.stdout
     }
 
+    /// Puts another build of the product in place: every program that starts from now on is of it.
+    ///
+    /// # Panics
+    /// If the node's disk does not take it.
+    pub fn install(&self, program: &Path) {
+        std::fs::remove_dir_all(&self.programs).expect("the old links");
+        install_programs(&self.programs, program).expect("links to the programs");
+    }
+
+    /// Puts another build of the product in place and lets it take over from the daemon, as an upgrade of the package does:
+    /// what runs goes on.
+    ///
+    /// # Panics
+    /// With the log, if one of the two programs does not do its part.
+    pub fn upgrade(&mut self, program: &Path) {
+        self.install(program);
+        // The new command speaks with the old daemon here.
+        self.crm(&["status"]);
+        let pid = self.daemon_pid().map(|pid| pid.to_string()).unwrap_or_default();
+        self.run("kill", &["-HUP", &pid]);
+        let until = Instant::now() + Duration::from_secs(20);
+        while self.daemon.as_mut().is_some_and(|daemon| matches!(daemon.try_wait(), Ok(None))) {
+            assert!(Instant::now() < until, "crmd does not end:\n{}", self.log());
+            std::thread::sleep(Duration::from_millis(5));
+        }
+        self.start_daemon(&[]);
+    }
+
     /// Starts `crmd` and waits until its socket answers.
     ///
     /// # Panics
@@ -162,7 +192,15 @@ impl Node {
         let log = std::fs::OpenOptions::new().create(true).append(true).open(self.disk.join("log"));
         let log = log.unwrap_or_else(|error| panic!("log of {}: {error}", self.name));
         let again = log.try_clone().unwrap_or_else(|error| panic!("{error}"));
-        let Some(mut command) = self.try_command("crmd") else { return false };
+        let Some(mut command) =
+            self.try_command(if self.daemon_cgroup.is_some() { "sh" } else { "crmd" })
+        else {
+            return false;
+        };
+        if let Some(cgroup) = &self.daemon_cgroup {
+            let enter = "echo 0 >\"$0/cgroup.procs\" && exec crmd \"$@\"";
+            command.args(["-c", enter]).arg(cgroup);
+        }
         if let Some(library) = &self.watchdog {
             command.env("LD_PRELOAD", library);
         }

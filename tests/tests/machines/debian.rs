@@ -17,6 +17,7 @@ const RESOURCE: &str = "resource r0 {
 }";
 
 #[test]
+#[ignore = "tests the laboratory, and nothing of the product; tests/run machines-long"]
 fn drbd_connects_and_a_fenced_primary_leaves_its_data_to_the_other() {
     let mut lab = Laboratory::new().unwrap();
     let disks = ["alpha-data", "beta-data"].map(|name| lab.blank_disk(name, 32 << 20).unwrap());

@@ -181,7 +181,8 @@ impl Light {
         }
     }
 
-    fn banned(&mut self) -> Vec<String> {
+    /// The nodes whose copies are recorded as stale.
+    pub(crate) fn banned(&mut self) -> Vec<String> {
         let said = self.nodes[0].ok("crm status --json").unwrap();
         let status: serde_json::Value = serde_json::from_str(&said).unwrap();
         let groups = status["groups"].as_array().unwrap_or_else(|| panic!("no groups in {said}"));

@@ -23,7 +23,7 @@ pub(crate) struct Pair {
 
 /// What every node of the cluster is told; `groups` are added by [`Pair::apply`].
 /// The emulated processors are slow and stall now and then, so the times are generous.
-const CLUSTER: &str = "cluster: shop
+pub(crate) const CLUSTER: &str = "cluster: shop
 nodes:
   alpha: {links: [10.9.0.1, 10.9.1.1]}
   beta: {links: [10.9.0.2, 10.9.1.2]}

@@ -8,7 +8,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use crm_tests::machines::{Machine, Specification};
 
 use crate::layout;
-use crate::light::{Light, Parts, SERVICE};
+use crate::light::{LONG, Light, Parts, SERVICE};
 use crate::shop::{self, Shop};
 
 /// With two nodes, the one that hosts less waits in a tie for a quarter longer than the device may take.
@@ -56,6 +56,7 @@ fn hb15_i8_a_database_on_drbd_loses_its_machine_and_no_acknowledged_row() {
     db.wait_rows(&mut light.client, before + 10);
 
     let beta = light.node("beta");
+    beta.until("grep -q address /run/steps", LONG).unwrap();
     let mut at = steps(&beta.ok("cat /run/steps").unwrap());
     let log = beta.ok("cat /var/log/crmd.log").unwrap();
     for (step, kind) in

@@ -101,6 +101,56 @@ fn h36_of_three_a_thawed_node_stops_answering_for_what_silence_gave_away() {
     a_thawed_node_stops_answering(THREE);
 }
 
+/// Its kernel answers for the address all the while, so nobody else can have it, and nobody says that he has.
+fn nobody_has_what_a_frozen_nodes_kernel_answers_for(names: &[&str]) {
+    let mut lab = Laboratory::new(Options::new(names, 1));
+    let group = stateless_group("web", &names.join(", "), WEB).replace(", dad: false", "");
+    lab.found(&without_device(&lab, &group));
+    lab.wait_running("web", "alpha");
+    let holding = Holding::start(lab.process_of("alpha"), WEB.parse().expect("an address"));
+    let probe = lab.probe(&format!("{WEB}:80"), Duration::from_millis(5));
+    probe.wait_for("alpha", Instant::now(), Duration::from_secs(5));
+    let server = pids(&lab, "alpha", "lab-web");
+    lab.freeze("alpha", true);
+    lab.wait("beta cannot have the address", Duration::from_secs(30), |lab| {
+        lab.node("beta").log().contains("kind=\"cannot-run-now\"")
+    });
+    let until = Instant::now() + Duration::from_secs(2);
+    while Instant::now() < until {
+        for name in names.iter().filter(|name| **name != "alpha") {
+            assert!(!lab.node(name).has_address(WEB), "{}", lab.logs());
+        }
+        std::thread::sleep(Duration::from_millis(20));
+    }
+    let thawed = Instant::now();
+    lab.freeze("alpha", false);
+    wait_whole(&lab);
+    if names.len() > 2 {
+        // Those with a quorum may have given the group to another node. It has the address as soon as alpha lets it go.
+        lab.wait("one of them serves", Duration::from_secs(10), |lab| {
+            let holds = |name: &&&str| lab.node(name).has_address(WEB);
+            lab.place("web").is_some_and(|(_, running)| running)
+                && names.iter().filter(holds).count() == 1
+        });
+        return;
+    }
+    lab.wait_running("web", "alpha");
+    lab.beats("alpha", A_WHILE);
+    let kept = holding.gone_for_good(thawed).is_none() && holding.came_back(thawed) == 0;
+    assert!(kept, "the address was given up for a moment\n{}", lab.logs());
+    assert_eq!(pids(&lab, "alpha", "lab-web"), server, "{}", lab.logs());
+}
+
+#[test]
+fn h36_of_two_a_frozen_node_keeps_the_address_that_its_kernel_answers_for() {
+    nobody_has_what_a_frozen_nodes_kernel_answers_for(TWO);
+}
+
+#[test]
+fn h36_of_three_nobody_has_the_address_that_a_frozen_nodes_kernel_answers_for() {
+    nobody_has_what_a_frozen_nodes_kernel_answers_for(THREE);
+}
+
 fn with_a_device_nothing_is_left_to_thaw(names: &[&str]) {
     let mut lab = Laboratory::new(Options::new(names, 1));
     let config = with_device(&lab, &web_group("web", &names.join(", "), WEB, 80));

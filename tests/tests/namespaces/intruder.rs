@@ -25,6 +25,9 @@ while left > 0:
         print(socket.inet_ntoa(packet[12:16]), socket.inet_ntoa(packet[16:20]), udp[8:].hex()); left -= 1
 "#;
 
+/// The first byte of a message of the history (docs/wire.md).
+const HISTORY: u8 = 0xfe;
+
 fn missed(lab: &Laboratory, node: &str) -> u64 {
     let status = lab.node(node).status();
     status.nodes.iter().flat_map(|n| &n.links).map(|link| link.missed).sum()
@@ -68,7 +71,12 @@ fn recorded(lab: &Laboratory, count: usize) -> Vec<Heard> {
         }
         _ => None,
     });
-    heard.collect()
+    // The nodes also exchange their history every ten seconds. The core never sees that, so it counts no replay of it.
+    let for_the_core = |heard: &Heard| {
+        let payloads = opened(keys(lab), std::slice::from_ref(&heard.packet));
+        payloads.iter().any(|payload| payload.first() != Some(&HISTORY))
+    };
+    heard.filter(for_the_core).collect()
 }
 
 fn bytes(hex: &str) -> Vec<u8> {

@@ -124,37 +124,36 @@ fn each_kind_of_failed_start(nodes: &[&str]) {
         ("loud-fails", "odd: start of odd (odd) failed with exit code 1: yyyyyyyy".to_owned()),
     ] {
         let on: &[&str] = if group == "rare" { &["beta"] } else { &["alpha", "beta"] };
-        lab.wait(&format!("{group} failed on {on:?}"), Duration::from_secs(60), |lab| {
-            lab.view().is_some_and(|status| {
-                status.groups.iter().any(|g| {
-                    g.id.as_str() == group
-                        && g.failures.len() == on.len()
-                        && (g.owner.is_none() || on.len() == 1)
-                })
-            })
-        });
-        let said = why(&lab, group);
         let state = if group == "rare" { "running on alpha" } else { "stopped" };
-        assert!(said.starts_with(&format!("{group}: {state}\n")), "{said}");
+        // A group that failed everywhere is tried again, so the answer that is waited for is the one that is judged.
+        let mut said = String::new();
+        lab.wait(&format!("{group} failed on {on:?} and is {state}"), Duration::from_secs(60), |lab| {
+            said = why(lab, group);
+            let failures = said.lines().filter(|line| line.starts_with("  on ") && line.contains(", last: "));
+            said.starts_with(&format!("{group}: {state}\n")) && failures.count() == on.len()
+        });
         assert!(said.len() < 16 * 1024, "{group}: {} bytes", said.len());
         for node in on {
             let verdict = said.lines().find(|line| {
                 let words: Vec<&str> = line.split_whitespace().take(2).collect();
                 words == [*node, "no"]
             });
-            let because = format!("it saw {group} fail: {reason}");
+            // Short here; the agent's own words stand once, below.
+            let (resource, _) = reason.split_once(": ").expect("a resource and its reason");
+            let because = format!("it saw {group} fail: {resource}: ");
             let failure = format!("  on {node} 1 times, last: {reason}");
             let ends = |line: &str, text: &str| match group {
                 "loud-fails" => line.contains(text),
                 _ => line.ends_with(text),
             };
-            assert!(verdict.is_some_and(|line| ends(line, &because)), "{because}\n{said}");
+            assert!(verdict.is_some_and(|line| line.contains(&because)), "{because}\n{said}");
             assert!(said.lines().any(|line| ends(line, &failure)), "{failure}\n{said}");
         }
     }
-    for node in ["alpha", "beta"] {
-        assert_eq!(count(&lab, node, "sleep 4242"), 0, "{node}: a hung start left something");
-    }
+    // The next try may have begun. What an earlier try left would stay.
+    lab.wait("a hung start leaves nothing", Duration::from_secs(60), |lab| {
+        ["alpha", "beta"].iter().all(|node| count(lab, node, "sleep 4242") == 0)
+    });
     // None of it disturbed the others or the cluster.
     assert_eq!(lab.place("forks"), Some(("alpha".to_owned(), true)));
     assert_eq!(lab.place("loud"), Some(("alpha".to_owned(), true)));
@@ -238,7 +237,10 @@ fn a_hanging_stop_without_a_device(nodes: &[&str]) {
     let stop =
         "on alpha 1 times, last: odd: stop of odd (odd) did not end within 2s and was killed\n";
     assert!(said.contains(stop), "{said}");
-    assert!(said.contains("repair it, then `crm clear stop-hangs`"), "no way out is named: {said}");
+    assert!(
+        said.contains("stop odd by hand on alpha, then `crm clear stop-hangs`"),
+        "no way out is named: {said}"
+    );
     let status = lab.node("alpha").crm(&["status"]);
     assert!(status.contains("stop failed"), "{status}");
     let started = lab.node("beta").disk.join("run");

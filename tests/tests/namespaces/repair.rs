@@ -37,6 +37,9 @@ fn an_address_a_mount_and_a_process_are_repaired_within_a_second() {
             }
         }
         assert!(took < LIMIT, "{program} {args:?} took {took:?}\n{}", lab.logs());
+        if program == "ip" {
+            assert_eq!(web_pid(&lab), pid, "the server was restarted\n{}", lab.logs());
+        }
     }
 }
 
@@ -130,4 +133,16 @@ fn r17_of_two_nodes_daemons_that_are_killed_and_started_again_restart_nothing() 
 #[test]
 fn r17_of_three_nodes_daemons_that_are_killed_and_started_again_restart_nothing() {
     daemons_that_are_killed_restart_nothing(THREE);
+}
+
+/// Linux 6.18 goes on killing whoever is born below such a control group.
+#[test]
+fn a_daemon_that_was_killed_by_its_control_group_can_start_groups_afterwards() {
+    let mut lab = Laboratory::new(Options::new(&["alpha"], 1));
+    lab.kill_service("alpha");
+    lab.found(&with_device(&lab, &web_group("web", "alpha", WEB, 80)));
+    lab.wait_running("web", "alpha");
+    let pid = web_pid(&lab);
+    let cgroup = lab.node("alpha").run("cat", &[&format!("/proc/{pid}/cgroup")]).stdout;
+    assert!(cgroup.contains("-service/crm-"), "{cgroup}: the group has a control group of its own");
 }

@@ -85,6 +85,10 @@ fn starts_after_who_boots_within_the_deadtime_starts_its_groups_again_in_order()
     let before = lab.node("alpha").log().len();
     lab.power_off("alpha");
     boot(&mut lab, "alpha");
+    // Beta may still show what alpha reported before the power cut.
+    lab.wait("front starts again", Duration::from_secs(40), |lab| {
+        lab.node("alpha").log().split_off(before).contains("group front is starting here")
+    });
     lab.wait_running("front", "alpha");
     assert_eq!(lab.place("web"), Some(("alpha".to_owned(), true)));
     assert!(lab.fenced().is_empty() && lab.fence_requests().is_empty(), "{}", lab.logs());

@@ -1,6 +1,6 @@
 //! A third machine that votes and runs nothing: what its vote decides, and what its loss does not.
 
-use super::support::{A_WHILE, HEARTBEAT, WEB, decisions, pids, say, web_group};
+use super::support::{A_WHILE, HEARTBEAT, WEB, decisions, pids, rest, say, web_group};
 use crm_core::status::NodeState;
 use crm_tests::namespaces::{FenceMode, Laboratory, Options};
 use std::io::Read;
@@ -72,6 +72,8 @@ fn h4_of_a_pair_with_watchdogs_and_no_device_the_witness_decides_and_nobody_runs
         now.store.is_some_and(|store| store != before)
             && now.status.is_some_and(|status| status.witness.is_some_and(|own| own.voter))
     });
+    // Beta can win with the new voter only when the change of voters is committed.
+    rest(&lab);
     assert_eq!(pids(&lab, "alpha", "lab-web"), server, "{}", lab.logs());
 
     let outside = lab.probe(&format!("{WEB}:80"), Duration::from_millis(5));
@@ -128,8 +130,10 @@ fn w9_one_witness_of_two_clusters_decides_in_each_and_its_loss_moves_nothing() {
     wait_vote(&lab, &lab_pair);
     wait_vote(&lab, &shop_pair);
     lab.wait_running("web", "alpha");
-    let said = lab.node(WITNESS).crm(&["witness", "status"]);
-    assert_eq!(said.matches("votes").count(), 2, "{said}");
+    lab.wait("the witness knows of both votes", Duration::from_secs(20), |lab| {
+        let said = lab.node(WITNESS).run("crm", &["witness", "status"]);
+        said.code == 0 && said.stdout.matches("votes").count() == 2
+    });
     let of = |lab: &Laboratory| {
         let one = |node: &str| decisions(&lab.node(node).status());
         (one("alpha"), one("gamma"))

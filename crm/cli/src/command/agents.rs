@@ -8,6 +8,7 @@ use crm_agents::conformance::{Agent, Options, run as conform};
 use crm_api::Exit;
 use crm_core::model::AgentClass;
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::time::Duration;
 
 /// The longest that one action of an agent under test may take.
@@ -123,26 +124,56 @@ fn test(name: &str, params: &[String], json: bool, output: &mut Output) -> Resul
         };
         parameters.insert(key.to_owned(), value.to_owned());
     }
-    let state_dir = std::env::temp_dir().join(format!("crm-agents-test-{}", std::process::id()));
-    std::fs::create_dir_all(&state_dir)?;
+    let own = OwnDirectory::new()?;
     let agent = match agent.class {
         AgentClass::Ocf { provider } => {
             Agent::Ocf { root: catalog::ocf_root().into(), provider, name: agent.name }
         }
         _ => {
-            let program = crate::multicall::agent_link(&state_dir)?;
+            let program = crate::multicall::agent_link(&own.0)?;
             Agent::Builtin { program, name: agent.name }
         }
     };
-    let report = conform(
-        &agent,
-        &Options { parameters, state_dir: state_dir.clone(), timeout: ACTION_TIME },
-    );
-    std::fs::remove_dir_all(&state_dir)?;
+    let state_dir = own.0.join("state");
+    std::fs::create_dir(&state_dir)?;
+    let report = conform(&agent, &Options { parameters, state_dir, timeout: ACTION_TIME });
+    drop(own);
     if json {
         output.json(&report)?;
     } else {
         output.text(&report.to_string())?;
     }
     Ok(if report.passed() { Exit::Done } else { Exit::Failed })
+}
+
+/// A directory that nobody had before and nobody else may enter; gone with this value.
+struct OwnDirectory(PathBuf);
+
+impl OwnDirectory {
+    /// The system makes up its name, and fails rather than take one that is there.
+    fn new() -> std::io::Result<OwnDirectory> {
+        let template = std::env::temp_dir().join("crm-agents-test-XXXXXX");
+        Ok(OwnDirectory(nix::unistd::mkdtemp(&template)?))
+    }
+}
+
+impl Drop for OwnDirectory {
+    fn drop(&mut self) {
+        let _ = std::fs::remove_dir_all(&self.0);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::os::unix::fs::PermissionsExt;
+
+    /// Root runs there what an agent leaves in it; whoever may write to the parent cannot have made it before.
+    #[test]
+    fn the_directory_of_a_test_is_new_and_closed() {
+        let (one, other) = (OwnDirectory::new().expect("one"), OwnDirectory::new().expect("other"));
+        let mode = std::fs::metadata(&one.0).expect("there").permissions().mode();
+        assert_eq!(mode & 0o777, 0o700);
+        assert_ne!(one.0, other.0);
+    }
 }

@@ -1,10 +1,10 @@
 //! `crm start`, `stop`, `migrate` and the others that change something: ask, wait, say.
 
-use crate::args::{Change, Place, Waiting};
+use crate::args::{Change, NodePaths, Waiting};
 use crate::output::{Failure, Output, say};
 use crate::session::Session;
 use crate::wait::{Progress, phase, wait};
-use crm_api::{Exit, Reply, Request};
+use crm_api::{Exit, Request};
 use crm_core::id::{GroupId, NodeId, Stamp};
 use crm_core::operator::Command;
 use crm_core::packet::GroupPhase;
@@ -13,7 +13,7 @@ use crm_core::time::Span;
 use std::io::{BufRead, IsTerminal};
 use std::time::Duration;
 
-pub(crate) fn run(place: &Place, change: Change, output: &mut Output) -> Result<Exit, Failure> {
+pub(crate) fn run(place: &NodePaths, change: Change, output: &mut Output) -> Result<Exit, Failure> {
     let mut session = Session::open(place)?;
     match change {
         Change::Promote(promote) => super::promote::run(&mut session, &promote, output),
@@ -29,11 +29,16 @@ pub(crate) fn run(place: &Place, change: Change, output: &mut Output) -> Result<
             restart(&mut session, &GroupId::new(&group), waiting, output)
         }
         Change::Migrate { group, node, waiting } => {
-            migrate(&mut session, &GroupId::new(&group), node.as_deref(), waiting, output)
+            let to = node.as_deref().map(|node| session.node(node)).transpose()?;
+            migrate(&mut session, &GroupId::new(&group), to, waiting, output)
         }
-        Change::Standby { node, waiting } => standby(&mut session, &node, waiting, output),
+        Change::Standby { node, waiting } => {
+            let node = session.node(&node)?;
+            standby(&mut session, &node, waiting, output)
+        }
         Change::Online { node, .. } => {
-            let said = session.change(Command::Online { node: NodeId::new(&node) })?;
+            let node = session.node(&node)?;
+            let said = session.change(Command::Online { node })?;
             done(output, &said)
         }
         Change::Maintenance { switch, lasts } => {
@@ -43,11 +48,14 @@ pub(crate) fn run(place: &Place, change: Change, output: &mut Output) -> Result<
         }
         Change::Clear { group, node } => {
             let group = group.as_deref().map(GroupId::new);
-            let node = node.as_deref().map(NodeId::new);
+            let node = node.as_deref().map(|node| session.node(node)).transpose()?;
             let said = session.change(Command::Clear { group, node })?;
             done(output, &said)
         }
-        Change::Fence { node, waiting } => fence(&mut session, &node, waiting, output),
+        Change::Fence { node, waiting } => {
+            let node = session.node(&node)?;
+            fence(&mut session, node, waiting, output)
+        }
         Change::FenceDrill { node, cycle, yes } => {
             super::fence_drill::run(&mut session, &node, cycle, yes, output)
         }
@@ -95,12 +103,36 @@ pub(super) fn runs(status: &Status, group: &GroupId, on: Option<&NodeId>) -> Pro
     }
 }
 
+/// During maintenance nothing is started, stopped or moved: who wants to wait for it is told so, before anything is changed.
+/// Unless it is so already.
+pub(super) fn not_in_maintenance(
+    session: &mut Session,
+    waiting: Waiting,
+    judge: impl Fn(&Status) -> Progress,
+) -> Result<(), Failure> {
+    if waiting.no_wait {
+        return Ok(());
+    }
+    let status = session.status()?;
+    let Some(maintenance) = &status.maintenance else { return Ok(()) };
+    match judge(&status) {
+        Progress::Done => Ok(()),
+        _ => Err(Failure::refused(
+            format!(
+                "maintenance is {maintenance}: until then nothing is started, stopped or moved"
+            ),
+            "`crm maintenance off` first; or `--no-wait`, and it is done when the maintenance ends",
+        )),
+    }
+}
+
 fn start(
     session: &mut Session,
     group: &GroupId,
     waiting: Waiting,
     output: &mut Output,
 ) -> Result<Exit, Failure> {
+    not_in_maintenance(session, waiting, |status| runs(status, group, None))?;
     let said = session.change(Command::Start { group: group.clone() })?;
     if waiting.no_wait {
         return done(output, &said);
@@ -118,6 +150,8 @@ fn stop(
     waiting: Waiting,
     output: &mut Output,
 ) -> Result<Exit, Failure> {
+    not_in_maintenance(session, waiting, |status| is_stopped(status, group))?;
+    nobody_in_the_way(find(&session.status()?, group), waiting)?;
     let said = session.change(Command::Stop { group: group.clone() })?;
     if waiting.no_wait {
         return done(output, &said);
@@ -143,12 +177,7 @@ fn all(
     waiting: Waiting,
     output: &mut Output,
 ) -> Result<Exit, Failure> {
-    let command = if up { Command::StartCluster } else { Command::StopCluster };
-    let said = session.change(command)?;
-    if waiting.no_wait {
-        return done(output, &said);
-    }
-    wait(session, limit(waiting), "`crm status` shows every group", |status| {
+    let every = |status: &Status| {
         for group in &status.groups {
             let progress = if up {
                 if group.stopped_by_operator {
@@ -163,7 +192,17 @@ fn all(
             }
         }
         Progress::Done
-    })?;
+    };
+    not_in_maintenance(session, waiting, every)?;
+    if !up {
+        nobody_in_the_way(&session.status()?.groups, waiting)?;
+    }
+    let command = if up { Command::StartCluster } else { Command::StopCluster };
+    let said = session.change(command)?;
+    if waiting.no_wait {
+        return done(output, &said);
+    }
+    wait(session, limit(waiting), "`crm status` shows every group", every)?;
     done(output, if up { "the cluster runs" } else { "every group is stopped" })
 }
 
@@ -173,6 +212,7 @@ fn restart(
     waiting: Waiting,
     output: &mut Output,
 ) -> Result<Exit, Failure> {
+    nobody_in_the_way(find(&session.status()?, group), waiting)?;
     let said = session.change(Command::Restart { group: group.clone() })?;
     if waiting.no_wait {
         return done(output, &said);
@@ -195,13 +235,15 @@ fn restart(
 fn migrate(
     session: &mut Session,
     group: &GroupId,
-    node: Option<&str>,
+    to: Option<NodeId>,
     waiting: Waiting,
     output: &mut Output,
 ) -> Result<Exit, Failure> {
     let before = session.status()?;
     let from = find(&before, group).and_then(|found| found.owner.clone());
-    let to = node.map(NodeId::new);
+    if to.is_none() || to != from {
+        nobody_in_the_way(find(&before, group), waiting)?;
+    }
     let said = session.change(Command::Migrate { group: group.clone(), to: to.clone() })?;
     if waiting.no_wait || (to.is_some() && to == from) {
         return done(output, &said);
@@ -234,36 +276,61 @@ fn migrate(
     done(output, &format!("group {group} runs{arrived}"))
 }
 
+/// A stop that somebody keeps from succeeding has the node switched off: who asks for one is told before.
+fn nobody_in_the_way<'a>(
+    groups: impl IntoIterator<Item = &'a GroupStatus>,
+    waiting: Waiting,
+) -> Result<(), Failure> {
+    let used = groups.into_iter().find_map(|group| Some((&group.id, group.in_use.as_ref()?)));
+    let Some((group, users)) = used.filter(|_| !waiting.yes) else { return Ok(()) };
+    let what = format!(
+        "group {group} could not be stopped: {users}; a stop that fails has its node switched off, where a device can do that"
+    );
+    if std::io::stdin().is_terminal() && agreed(&format!("{what}. Continue anyway?"))? {
+        return Ok(());
+    }
+    Err(Failure::refused(
+        what,
+        "end those processes, wait one `interval`, and try again; --yes stops the group anyway",
+    ))
+}
+
 fn standby(
     session: &mut Session,
-    node: &str,
+    id: &NodeId,
     waiting: Waiting,
     output: &mut Output,
 ) -> Result<Exit, Failure> {
-    let id = NodeId::new(node);
-    let said = session.change(Command::Standby { node: id.clone() })?;
-    if waiting.no_wait {
-        return done(output, &said);
-    }
-    wait(session, limit(waiting), "`crm status` shows what is left there", |status| {
+    let is_empty = |status: &Status| {
         let left: Vec<&str> = status
             .groups
             .iter()
-            .filter(|group| group.owner.as_ref() == Some(&id))
+            .filter(|group| group.owner.as_ref() == Some(id))
             .map(|group| group.id.as_str())
             .collect();
         if left.is_empty() {
             Progress::Done
         } else {
-            Progress::Waiting(format!("still on {node}: {}", left.join(", ")))
+            Progress::Waiting(format!("still on {id}: {}", left.join(", ")))
         }
-    })?;
-    done(output, &format!("node {node} runs nothing"))
+    };
+    not_in_maintenance(session, waiting, is_empty)?;
+    let status = session.status()?;
+    nobody_in_the_way(
+        status.groups.iter().filter(|group| group.owner.as_ref() == Some(id)),
+        waiting,
+    )?;
+    let said = session.change(Command::Standby { node: id.clone() })?;
+    if waiting.no_wait {
+        return done(output, &said);
+    }
+    wait(session, limit(waiting), "`crm status` shows what is left there", is_empty)?;
+    done(output, &format!("node {id} runs nothing"))
 }
 
 fn fence(
     session: &mut Session,
-    node: &str,
+    node: NodeId,
     waiting: Waiting,
     output: &mut Output,
 ) -> Result<Exit, Failure> {
@@ -271,7 +338,7 @@ fn fence(
     if !waiting.yes && !agreed(&question)? {
         return Err(Failure::refused("not confirmed", "--yes answers the question beforehand"));
     }
-    let said = session.change(Command::Fence { node: NodeId::new(node) })?;
+    let said = session.change(Command::Fence { node })?;
     done(output, &said)
 }
 
@@ -316,18 +383,18 @@ fn price_of_the_word(node: &str, silent: Option<Span>, led: bool, stamp: Stamp) 
         format!("What it ran is started elsewhere; data that only {node} has is not there.")
     } else {
         format!(
-            "Nobody leads here: this side would go on by record {stamp}, the newest it has. What {node} has acknowledged\n\
+            "There is no coordinator: this side would go on by record {stamp}, the newest it has. What {node} has acknowledged\n\
              since the two last ran together may be lost: changes of operators, and its data."
         )
     };
-    format!("node {node} {heard}. If it still runs, its data and this cluster's will part.\n{lost}")
+    format!(
+        "node {node} {heard}. If it still runs, two nodes will write to separate copies of the data.\n{lost}"
+    )
 }
 
 fn ending(session: &mut Session, request: Request, output: &mut Output) -> Result<Exit, Failure> {
-    match session.ask(request)? {
-        Reply::Ending => done(output, "the daemon ends"),
-        other => Err(Failure::failed(format!("unexpected answer: {other:?}"))),
-    }
+    session.end(request)?;
+    done(output, "the daemon ends")
 }
 
 pub(super) fn limit(waiting: Waiting) -> Duration {
@@ -344,7 +411,7 @@ pub(super) fn question(text: &str) -> Result<String, Failure> {
     if !std::io::stdin().is_terminal() {
         return Err(Failure::usage(
             "this needs an answer and there is no terminal to ask on",
-            "see the options that answer it beforehand (--yes, --i-am-certain)",
+            "--help names the option that answers it beforehand: --yes or --i-am-certain",
         ));
     }
     eprint(text);

@@ -1,16 +1,21 @@
 //! `crm check`: is this a configuration, is it a wise one, and how long does a failover take?
 
-use crate::args::{Check, Place};
+use crate::args::{Check, NodePaths};
 use crate::catalog::Installed;
 use crate::output::{Failure, Output, counted, read_file};
 use crate::session::Session;
 use crate::started_at_boot::started_at_boot;
-use crm_api::Exit;
+use crm_api::{DeviceCheck, Exit};
 use crm_config::{Checked, Here, MeasuredGap, Severity};
+use crm_core::id::NodeId;
+use crm_core::model::Cluster;
 use crm_core::status::{NodeState, NodeStatus};
+use crm_core::time::Span;
+use crm_daemon::OwnName;
+use std::collections::BTreeSet;
 use std::path::Path;
 
-pub(crate) fn run(place: &Place, args: Check, output: &mut Output) -> Result<Exit, Failure> {
+pub(crate) fn run(place: &NodePaths, args: Check, output: &mut Output) -> Result<Exit, Failure> {
     let path = args.file.clone().unwrap_or_else(|| place.cluster_file());
     if args.file.is_none() && !path.exists() {
         return Err(Failure::new(
@@ -25,7 +30,14 @@ pub(crate) fn run(place: &Place, args: Check, output: &mut Output) -> Result<Exi
     let checked = crm_config::check_here(&file, &text, &Installed, &here);
     let errors = checked.diagnostics.iter().filter(|d| d.severity == Severity::Error).count();
     let warnings = checked.diagnostics.len() - errors;
-    let budgets = checked.cluster.as_ref().map(crm_config::budget).unwrap_or_default();
+    let devices = devices_of(place, checked.cluster.as_ref());
+    let acting: Option<Vec<Span>> =
+        devices.iter().map(|check| check.acts_ms.map(Span::millis)).collect();
+    let acting = acting.and_then(|all| all.into_iter().max());
+    let budgets = checked.cluster.as_ref().map(|cluster| crm_config::budget_by(cluster, acting));
+    let budgets = budgets.unwrap_or_default();
+    let untried: BTreeSet<&NodeId> =
+        devices.iter().filter(|check| !check.tried).map(|check| &check.node).collect();
     if args.json {
         let lines: Vec<String> = checked.diagnostics.iter().map(|d| d.one_line()).collect();
         let budgets: Vec<String> = budgets.iter().map(ToString::to_string).collect();
@@ -48,10 +60,25 @@ pub(crate) fn run(place: &Place, args: Check, output: &mut Output) -> Result<Exi
         for budget in &budgets {
             output.line(format!("  {budget}"))?;
         }
+        if budgets.iter().any(|budget| {
+            budget.usual.is_some_and(|u| u.wait > Span::ZERO && u.wait < budget.pause)
+        }) {
+            for node in untried {
+                output.line(format!("  how long the device of node {node} takes to switch it off was never measured; `crm fence-drill {node} --cycle` does it, and may shorten the wait"))?;
+            }
+        }
         let (errors, warnings) = (counted(errors, "error"), counted(warnings, "warning"));
         output.line(format!("{}: {errors}, {warnings}", path.display()))?;
     }
     Ok(if checked.cluster.is_some() { Exit::Done } else { Exit::Failed })
+}
+
+/// What the daemon of this very cluster knows of the fencing devices; nothing where none runs.
+fn devices_of(place: &NodePaths, cluster: Option<&Cluster>) -> Vec<DeviceCheck> {
+    let picture = Session::open(place).and_then(|mut session| session.picture());
+    let Ok(picture) = picture else { return Vec::new() };
+    let same = cluster.is_some_and(|cluster| cluster.name == picture.status.cluster);
+    if same { picture.devices } else { Vec::new() }
 }
 
 pub(crate) fn check(path: &Path, text: &str) -> Checked {
@@ -59,16 +86,19 @@ pub(crate) fn check(path: &Path, text: &str) -> Checked {
 }
 
 /// What this machine knows: whether its watchdog is there, what init starts, and what its daemon has measured.
-fn here(place: &Place, text: &str) -> Here {
+fn here(place: &NodePaths, text: &str) -> Here {
     let mut here = Here::default();
     let Ok(cluster) = crm_config::parse(text) else { return here };
-    let host = nix::unistd::gethostname().unwrap_or_default().to_string_lossy().into_owned();
-    let host = host.split('.').next().unwrap_or_default();
-    if let Some(node) = cluster.nodes.iter().find(|node| node.id.as_str() == host) {
+    let own = OwnName::new(std::env::var("CRM_NODE").ok().as_deref());
+    let own = own.ok().and_then(|name| name.in_cluster(&cluster));
+    if let Some(node) = own.and_then(|own| cluster.node(&own)) {
         here.node = Some(node.id.clone());
         let device = node.watchdog.iter().filter(|device| !Path::new(device).exists());
         here.missing_watchdogs.extend(device.cloned());
+        let device = node.watchdog.iter().map(Path::new);
+        here.unfit_watchdogs.extend(device.filter_map(crm_daemon::unfit_watchdog));
         here.started_at_boot = started_at_boot(Path::new("/"), &cluster);
+        here.witness_has_our_keys = place.authkeys().exists() && !place.witness_authkeys().exists();
     }
     let status = Session::open(place).and_then(|mut session| session.status());
     let Some(status) = status.ok().filter(|status| status.cluster == cluster.name) else {

@@ -1,39 +1,98 @@
-//! `crm events`: what happened on this node since its daemon started.
+//! `crm events`: the history of the cluster, what happened on which node and when.
 
-use crate::args::{Events, Place};
+use crate::args::{Events, NodePaths};
+use crate::clock;
 use crate::output::{Failure, Output, Tone};
-use crm_api::{Client, Exit, StampedEvent};
+use crm_api::{ApiError, Client, Exit, Refusal, StampedEvent, Stream, moment};
 use crm_core::event::Severity;
+use std::collections::VecDeque;
+use std::time::Duration;
 
-pub(crate) fn run(place: &Place, args: &Events, output: &mut Output) -> Result<Exit, Failure> {
+pub(crate) fn run(place: &NodePaths, args: &Events, output: &mut Output) -> Result<Exit, Failure> {
+    let mut since = args.since.as_deref().map(long_ago).transpose()?;
     if let Some(last) = args.last {
-        let client = Client::connect(place.socket())?;
-        let all: Result<Vec<StampedEvent>, _> = client.stream(None, false)?.collect();
-        let all = all?;
-        let from = all.len().saturating_sub(last);
-        for event in all.iter().skip(from) {
-            print(event, args.json, output)?;
-        }
+        since = print_last(place, last, since, args, output)?;
         if !args.follow {
             return Ok(Exit::Done);
         }
-        let since = all.last().map(|event| event.number);
-        return stream(place, since, args, output);
     }
-    stream(place, None, args, output)
+    for event in history(place, since, args.follow)? {
+        let event = event?;
+        if concerns(&event, args) {
+            print(&event, args.json, output)?;
+        }
+    }
+    Ok(Exit::Done)
 }
 
-fn stream(
-    place: &Place,
+/// The last ones are known when all are read. Returns where to go on.
+fn print_last(
+    place: &NodePaths,
+    last: usize,
     since: Option<u64>,
     args: &Events,
     output: &mut Output,
-) -> Result<Exit, Failure> {
-    let client = Client::connect(place.socket())?;
-    for event in client.stream(since, args.follow)? {
-        print(&event?, args.json, output)?;
+) -> Result<Option<u64>, Failure> {
+    let (mut kept, mut read_to) = (VecDeque::new(), since);
+    for event in history(place, since, false)? {
+        let event = event?;
+        read_to = read_to.max(Some(event.number));
+        if concerns(&event, args) {
+            kept.push_back(event);
+        }
+        if kept.len() > last {
+            kept.pop_front();
+        }
     }
-    Ok(Exit::Done)
+    for event in &kept {
+        print(event, args.json, output)?;
+    }
+    Ok(read_to)
+}
+
+/// `2h` ago, in microseconds after 1970 began.
+fn long_ago(text: &str) -> Result<u64, Failure> {
+    let (number, unit) = text.split_at(text.len() - text.chars().last().map_or(0, char::len_utf8));
+    let seconds = match unit {
+        "s" => 1,
+        "m" => 60,
+        "h" => 3600,
+        "d" => 86_400,
+        _ => 0,
+    };
+    let span = number.parse::<u64>().ok().and_then(|number| number.checked_mul(seconds));
+    let span = span.filter(|span| *span > 0).ok_or_else(|| {
+        let reason = format!("--since: expected a time such as 10m, 2h or 3d, found `{text}`");
+        Failure::usage(reason, "")
+    })?;
+    let since = clock::now().saturating_sub(Duration::from_secs(span));
+    Ok(u64::try_from(since.as_micros()).unwrap_or(u64::MAX))
+}
+
+/// A daemon of an earlier version has only what its own node said since it started.
+pub(crate) fn history(
+    place: &NodePaths,
+    since: Option<u64>,
+    follow: bool,
+) -> Result<impl Iterator<Item = Result<StampedEvent, ApiError>> + use<>, Failure> {
+    let mut first = Client::connect(place.socket())?.history(since, follow)?;
+    let head = first.next();
+    let is_older = matches!(&head, Some(Err(ApiError::Problem(problem))) if problem.kind == Refusal::BadRequest);
+    let (head, rest): (_, Stream) = if is_older {
+        (None, Client::connect(place.socket())?.stream(None, follow)?)
+    } else {
+        (head, first)
+    };
+    Ok(head.into_iter().chain(rest))
+}
+
+fn concerns(stamped: &StampedEvent, args: &Events) -> bool {
+    let event = &stamped.event;
+    let of_group = |group: &String| event.group.as_ref().is_some_and(|id| id.as_str() == group);
+    let of_node = |node: &String| {
+        [&stamped.on, &event.node].into_iter().flatten().any(|id| id.as_str() == node)
+    };
+    args.group.as_ref().is_none_or(of_group) && args.node.as_ref().is_none_or(of_node)
 }
 
 fn print(stamped: &StampedEvent, json: bool, output: &mut Output) -> Result<(), Failure> {
@@ -42,14 +101,21 @@ fn print(stamped: &StampedEvent, json: bool, output: &mut Output) -> Result<(), 
             .map_err(|error| Failure::failed(format!("cannot print this as JSON: {error}")))?;
         return output.line(text);
     }
+    output.line(line(stamped, output))
+}
+
+/// When, on which node, what.
+pub(crate) fn line(stamped: &StampedEvent, output: &Output) -> String {
     let event = &stamped.event;
     let tone = match event.severity {
         Severity::Info => Tone::Faint,
         Severity::Warning => Tone::Warn,
         Severity::Error => Tone::Bad,
     };
+    let time = moment(&stamped.time).map_or_else(|| stamped.time.clone(), clock::precise);
+    let on = stamped.on.as_ref().map(|on| format!(" {on:<8}")).unwrap_or_default();
     let kind = output.tone(tone, &format!("{:<18}", event.kind));
-    let mut text = format!("{} {kind} ", stamped.time);
+    let mut text = format!("{time}{on} {kind} ");
     if let Some(group) = &event.group {
         text.push_str(&format!("[{group}"));
         if let Some(resource) = &event.resource {
@@ -57,6 +123,5 @@ fn print(stamped: &StampedEvent, json: bool, output: &mut Output) -> Result<(), 
         }
         text.push_str("] ");
     }
-    text.push_str(&event.text);
-    output.line(text)
+    text + &event.text
 }

@@ -8,6 +8,10 @@ use crm_api::{DeviceCheck, Exit, Reply, Request};
 use crm_core::id::NodeId;
 use crm_core::operator::Command;
 use crm_core::status::{NodeState, Status};
+use std::time::{Duration, Instant};
+
+/// How long a drill waits for another coordinator.
+const ELECTION: Duration = Duration::from_secs(30);
 
 pub(super) fn run(
     session: &mut Session,
@@ -22,7 +26,7 @@ pub(super) fn run(
         may_be_cycled(&status, &target)?;
     }
     let checks = ask(session, &status, &target, false)?;
-    output.text(&draw::devices::draw(&checks, output))?;
+    output.text(&draw::devices::draw(&checks, &Status::default(), output))?;
     if let Some(failed) = checks.iter().find(|check| check.problem.is_some()) {
         let problem = failed.problem.clone().unwrap_or_default();
         return Err(Failure::failed(format!(
@@ -33,33 +37,66 @@ pub(super) fn run(
     let asked: Vec<&DeviceCheck> = checks.iter().filter(|check| check.checkable).collect();
     if asked.is_empty() {
         return Err(Failure::refused(
-            format!("the device of node {node} cannot be asked without being told to power off"),
+            format!("the device of node {node} has no way to report its power state"),
             "give the `command` a `check` beside it: exit 0 says on, 2 says off",
         ));
     }
     let heard = status.nodes.iter().any(|n| n.id == target && n.state == NodeState::Online);
     if heard && asked.iter().any(|check| check.on == Some(false)) {
         return Err(Failure::failed(format!(
-            "a device says that node {node} is off, and it is heard: that device powers another machine"
+            "a device says that node {node} is off, but the node still answers: that device powers another machine"
         )));
     }
     if !cycle {
         return Ok(Exit::Done);
     }
-    if !yes && !agreed(&format!("power node {node}, which runs nothing, off and on again?"))? {
+    let by_hand = checks.iter().all(|check| check.agent == "command");
+    let then = if by_hand { "until you switch it on by hand" } else { "and on again" };
+    if !yes && !agreed(&format!("power node {node}, which runs nothing, off {then}?"))? {
         return Err(Failure::refused("not confirmed", "--yes answers the question beforehand"));
     }
-    // Nothing may have moved there while the question stood.
-    may_be_cycled(&session.status()?, &target)?;
-    let said = session.change(Command::Fence { node: target.clone() })?;
+    let said = switch_off(session, &target, output)?;
     output.line(said)?;
     let checks = ask(session, &status, &target, true)?;
     if checks.iter().any(|check| check.on == Some(true) && check.problem.is_none()) {
         output.line(format!("node {node} is switched on; `crm online {node}` when it is back"))?;
         return Ok(Exit::Done);
     }
-    output.text(&draw::devices::draw(&checks, output))?;
+    if by_hand && checks.iter().all(|check| check.problem.is_none()) {
+        output.line(format!(
+            "a `command` only powers off: switch node {node} on by hand, then `crm online {node}`"
+        ))?;
+        return Ok(Exit::Done);
+    }
+    output.text(&draw::devices::draw(&checks, &Status::default(), output))?;
     Err(Failure::failed(format!("node {node} was proved off, and no device has switched it on")))
+}
+
+/// A coordinator cannot fence itself. It gives way when it is asked, and then its successor is asked.
+fn switch_off(
+    session: &mut Session,
+    node: &NodeId,
+    output: &mut Output,
+) -> Result<String, Failure> {
+    // Nothing may have moved there while the question stood.
+    let before = session.status()?;
+    may_be_cycled(&before, node)?;
+    let fence = || Command::Fence { node: node.clone() };
+    let first = session.change(fence());
+    if first.is_ok() || before.coordinator.as_ref() != Some(node) {
+        return first;
+    }
+    output.line(format!("node {node} coordinates; waiting for another node to take that over"))?;
+    let until = Instant::now() + ELECTION;
+    while Instant::now() < until {
+        std::thread::sleep(Duration::from_millis(200));
+        let now = session.status()?;
+        may_be_cycled(&now, node)?;
+        if now.complete && now.coordinator.as_ref() != Some(node) {
+            return session.change(fence());
+        }
+    }
+    first
 }
 
 /// Only of a node from which nothing can be taken.
@@ -69,7 +106,7 @@ fn may_be_cycled(status: &Status, node: &NodeId) -> Result<(), Failure> {
     };
     if !found.standby {
         return Err(Failure::refused(
-            format!("node {node} is not in standby, so groups may run there or come"),
+            format!("node {node} is not in standby, so groups may run or start there"),
             format!("`crm standby {node}` first"),
         ));
     }
@@ -90,7 +127,7 @@ fn ask(
 ) -> Result<Vec<DeviceCheck>, Failure> {
     let Reply::Devices(report) = session.ask(Request::FenceDrill { node: node.clone(), on })?
     else {
-        return Err(Failure::failed("the daemon did not answer what its devices did"));
+        return Err(Failure::failed("the daemon sent no report of its fencing devices"));
     };
     let checks: Vec<DeviceCheck> =
         report.devices.into_iter().filter(|check| check.node == *node).collect();
@@ -105,7 +142,7 @@ fn ask(
     }
     Err(Failure::refused(
         format!("node {node} has no fencing device"),
-        "the nodes and their devices stand under `nodes` and `fencing` in the configuration",
+        "the nodes and their devices are listed under `nodes` and `fencing` in the configuration",
     ))
 }
 
@@ -117,17 +154,8 @@ mod tests {
     #[test]
     fn only_a_standby_node_that_owns_nothing_is_cycled() {
         let node = |standby| NodeStatus {
-            id: NodeId::new("beta"),
-            state: NodeState::Online,
-            voter: true,
             standby,
-            leaving: false,
-            silent_for: None,
-            incarnation: None,
-            obeyed: None,
-            armed: None,
-            fencing: None,
-            links: Vec::new(),
+            ..NodeStatus::new(NodeId::new("beta"), NodeState::Online)
         };
         let start = crm_core::Start {
             id: NodeId::new("alpha"),
@@ -138,6 +166,7 @@ mod tests {
             joining: true,
             watchdog_left_armed: false,
             first_since_boot: true,
+            maintenance_seen: None,
         };
         let now = crm_core::time::Time(1);
         let mut status = crm_core::Node::<crm_core::rules::Sound>::new(now, start).status(now);

@@ -1,6 +1,7 @@
-//! `crm generate`: man page and completions, made from the definition of the command line.
+//! `crm generate`: man page and completions, made from the definition of the command line; and names for the completions.
 
-use crate::args::{Args, Generate};
+use super::completion;
+use crate::args::{Args, Generate, NodePaths};
 use crate::output::{Failure, Output};
 use clap::{Command, CommandFactory};
 use clap_complete::Shell;
@@ -8,7 +9,11 @@ use clap_mangen::Man;
 use crm_api::Exit;
 use std::io::Write;
 
-pub(crate) fn run(args: Generate, output: &mut Output) -> Result<Exit, Failure> {
+pub(crate) fn run(
+    place: &NodePaths,
+    args: &Generate,
+    output: &mut Output,
+) -> Result<Exit, Failure> {
     let mut command = Args::command();
     let mut text = Vec::new();
     match args.what.as_str() {
@@ -17,9 +22,19 @@ pub(crate) fn run(args: Generate, output: &mut Output) -> Result<Exit, Failure> 
             let witness = command.find_subcommand("witness").cloned().unwrap_or(command);
             man(witness.name("crm-witness"), "crm witness", &mut text)?;
         }
-        "bash" => clap_complete::generate(Shell::Bash, &mut command, "crm", &mut text),
-        "zsh" => clap_complete::generate(Shell::Zsh, &mut command, "crm", &mut text),
-        _ => clap_complete::generate(Shell::Fish, &mut command, "crm", &mut text),
+        "bash" => {
+            clap_complete::generate(Shell::Bash, &mut command, "crm", &mut text);
+            text.extend(completion::bash(&command).into_bytes());
+        }
+        "zsh" => {
+            clap_complete::generate(Shell::Zsh, &mut command, "crm", &mut text);
+            text = completion::zsh(&String::from_utf8_lossy(&text)).into_bytes();
+        }
+        "fish" => {
+            clap_complete::generate(Shell::Fish, &mut command, "crm", &mut text);
+            text.extend(completion::fish(&command).into_bytes());
+        }
+        kind => text = completion::names(place, kind).into_bytes(),
     }
     output.text(&String::from_utf8_lossy(&text))?;
     Ok(Exit::Done)

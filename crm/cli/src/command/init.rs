@@ -1,17 +1,24 @@
 //! `crm init`: founds a cluster on this machine: keys, a first configuration, a first record.
 
-use super::join::split;
-use crate::args::{Init, Place};
+use super::join::own_name;
+use crate::args::{Init, NodePaths};
 use crate::output::{Failure, Output, say};
+use crate::session::Session;
+use crm_agents::is_executable;
 use crm_api::Exit;
 use crm_config::DraftProtection;
-use crm_core::id::{NodeId, is_valid_name};
+use crm_core::id::NodeId;
+use crm_core::model::Cluster;
 use std::io::{BufRead, IsTerminal, Write};
-use std::os::unix::fs::PermissionsExt;
+use std::net::SocketAddr;
 use std::path::Path;
+use std::time::Duration;
 
-pub(crate) fn run(place: &Place, args: Init, output: &mut Output) -> Result<Exit, Failure> {
-    let node = node_name(args.node.as_deref())?;
+/// How long the other nodes of the configuration are listened for: some heartbeats.
+const PATIENCE: Duration = Duration::from_millis(1200);
+
+pub(crate) fn run(place: &NodePaths, args: Init, output: &mut Output) -> Result<Exit, Failure> {
+    let node = own_name(place, args.node.as_deref())?.to_string();
     std::fs::create_dir_all(&place.config_dir)
         .map_err(|error| Failure::failed(format!("{}: {error}", place.config_dir.display())))?;
     let file = place.cluster_file();
@@ -29,15 +36,17 @@ pub(crate) fn run(place: &Place, args: Init, output: &mut Output) -> Result<Exit
     let Some(cluster) = checked.cluster else {
         return Err(Failure::refused(
             format!("{} is not a configuration", file.display()),
-            "mend it and run `crm init` again",
+            "correct it and run `crm init` again",
         ));
     };
     let keys = place.authkeys();
+    nobody_there(place, &cluster, &node)?;
     if !keys.exists() {
         super::keygen::create(&keys)?;
         output.line(format!("wrote {} (mode 0600): every node needs this file", keys.display()))?;
     }
-    crm_daemon::found(&place.config_dir, &place.state, &NodeId::new(&node)).map_err(split)?;
+    crm_daemon::found(&place.config_dir, &place.state, &NodeId::new(&node))
+        .map_err(Failure::refusal)?;
     output
         .line(format!("cluster {} is founded with node {node} as its first voter", cluster.name))?;
     for budget in crm_config::budget(&cluster) {
@@ -47,24 +56,45 @@ pub(crate) fn run(place: &Place, args: Init, output: &mut Output) -> Result<Exit
     Ok(Exit::Done)
 }
 
-fn node_name(given: Option<&str>) -> Result<String, Failure> {
-    let name = match given {
-        Some(name) => name.to_owned(),
-        None => {
-            let host = nix::unistd::gethostname().map_err(|error| {
-                Failure::failed(format!("the host name cannot be read: {error}"))
-            })?;
-            let host = host.to_string_lossy().into_owned();
-            host.split('.').next().unwrap_or_default().to_owned()
+/// Two clusters of one name would both run its groups: nobody of the others may be in one already.
+fn nobody_there(place: &NodePaths, cluster: &Cluster, me: &str) -> Result<(), Failure> {
+    let port = cluster.timing.port;
+    let others = cluster.nodes.iter().filter(|node| node.id.as_str() != me);
+    let links = others.flat_map(|node| &node.links);
+    let links: Vec<SocketAddr> =
+        links.filter_map(|link| Some(SocketAddr::new(link.parse().ok()?, port))).collect();
+    // Where a daemon runs there is a cluster, and it is refused for that.
+    if links.is_empty() || Session::open(place).is_ok() {
+        return Ok(());
+    }
+    let keys = match crm_daemon::load_keys(&place.authkeys()) {
+        Ok(keys) => keys,
+        Err(_) => {
+            let text = crm_wire::generate(super::keygen::random()?);
+            crm_wire::AuthKeys::parse("new keys", &text)
+                .map_err(|error| Failure::failed(error.to_string()))?
         }
     };
-    if !is_valid_name(&name) {
-        return Err(Failure::usage(
-            format!("{name:?} cannot name a node"),
-            "1 to 63 of A-Z a-z 0-9 . _ -, a letter or digit first; name it with --node",
-        ));
-    }
-    Ok(name)
+    let tried = crm_daemon::try_contact(keys, &NodeId::new(me), &links, port, PATIENCE);
+    // Without a network nobody can be asked, and a first node may be founded before there is one.
+    let Ok(tried) = tried else { return Ok(()) };
+    let (who, then) = match (tried.answered, tried.strange) {
+        (Some(node), _) => (format!("node {node} answers"), "`crm join` its address here"),
+        (None, Some(address)) => (
+            format!(
+                "{address} sends heartbeats, with a key or for a cluster that are not those of this node"
+            ),
+            "copy the file authkeys from there and `crm join` that address here",
+        ),
+        (None, None) => return Ok(()),
+    };
+    Err(Failure::refused(
+        format!(
+            "{who}: another node of {} has a cluster already, and a second one would run the same groups",
+            cluster.name
+        ),
+        format!("{then}; if that cluster is to be given up, stop crmd there first"),
+    ))
 }
 
 fn first_configuration(args: &Init, node: &str) -> Result<String, Failure> {
@@ -73,8 +103,10 @@ fn first_configuration(args: &Init, node: &str) -> Result<String, Failure> {
         None => ask("name of the cluster", "--cluster NAME")?,
     };
     let links = if args.link.is_empty() {
-        let line =
-            ask("addresses of this node, one a link, separated by blanks", "--link ADDRESS")?;
+        let line = ask(
+            "addresses of this node, one for each link, separated by spaces",
+            "--link ADDRESS",
+        )?;
         line.split_whitespace().map(str::to_owned).collect()
     } else {
         args.link.clone()
@@ -129,19 +161,16 @@ fn runnable(command: &str) -> Result<(), Failure> {
         let found = format!("--fencing: expected a path from `/`, found {command:?}");
         return Err(Failure::usage(found, wanted));
     }
-    let executable = |path: &Path| {
-        path.metadata().is_ok_and(|file| file.is_file() && file.permissions().mode() & 0o111 != 0)
-    };
     let path = Path::new(program);
     let reason = if !program.starts_with('/') {
         let places = std::env::var_os("PATH").unwrap_or_default();
-        if std::env::split_paths(&places).any(|place| executable(&place.join(program))) {
+        if std::env::split_paths(&places).any(|place| is_executable(&place.join(program))) {
             return Ok(());
         }
         "there is no such program in PATH"
     } else if !path.exists() {
         "there is no such file"
-    } else if !executable(path) {
+    } else if !is_executable(path) {
         "it is not an executable file"
     } else {
         return Ok(());

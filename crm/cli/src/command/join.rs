@@ -1,10 +1,19 @@
-//! `crm join`: notes whom to ask; the daemon does the rest and needs only the keys.
+//! `crm join`: notes whom to ask, and asks once. The daemon does the rest and needs only the keys.
 
-use crate::args::{Join, Place};
-use crate::output::{Failure, Output};
+use crate::args::{Join, NodePaths};
+use crate::output::{Failure, Output, say};
+use crate::session::Session;
 use crm_api::Exit;
+use crm_core::id::NodeId;
+use crm_core::model::Timing;
+use crm_daemon::{ContactTried, OwnName};
+use std::net::SocketAddr;
+use std::time::Duration;
 
-pub(crate) fn run(place: &Place, args: Join, output: &mut Output) -> Result<Exit, Failure> {
+/// How long a member may take to answer, and to send heartbeats to a node that it knows.
+const PATIENCE: Duration = Duration::from_secs(4);
+
+pub(crate) fn run(place: &NodePaths, args: Join, output: &mut Output) -> Result<Exit, Failure> {
     let keys = place.authkeys();
     let name = keys.display().to_string();
     std::fs::metadata(&keys).map_err(|error| {
@@ -13,19 +22,65 @@ pub(crate) fn run(place: &Place, args: Join, output: &mut Output) -> Result<Exit
             "copy the key file of the cluster here first, mode 0600",
         )
     })?;
-    crm_daemon::keep_keys(&keys).map_err(split)?;
-    crm_daemon::note_contact(&place.state, &args.contact).map_err(split)?;
-    output.line(format!(
-        "this node will ask {} for the cluster. Next: `systemctl enable --now crmd`, then `crm status`",
-        args.contact
-    ))?;
+    crm_daemon::keep_keys(&keys).map_err(Failure::refusal)?;
+    let port = std::env::var("CRM_PORT").ok().and_then(|port| port.parse().ok());
+    let port = port.unwrap_or(Timing::default().port);
+    let contacts = crm_daemon::find_contact(&args.contact, port).map_err(Failure::refusal)?;
+    let noted: Vec<String> = contacts.iter().map(ToString::to_string).collect();
+    crm_daemon::note_contact(&place.state, &noted.join("\n")).map_err(Failure::refusal)?;
+    output.line(format!("this node will ask {} for the cluster", args.contact))?;
+    if Session::open(place).is_ok() {
+        return next(
+            output,
+            "`systemctl restart crmd`, because the running daemon still uses the old address",
+        );
+    }
+    let node = own_name(place, std::env::var("CRM_NODE").ok().as_deref())?;
+    let loaded = crm_daemon::load_keys(&keys).map_err(Failure::refusal)?;
+    match crm_daemon::try_contact(loaded, &node, &contacts, port, PATIENCE) {
+        Ok(tried) => tell(&tried, &node, &contacts, output)?,
+        // The daemon has other means, and says itself what it lacks.
+        Err(problem) => say(format!("warning: not asked yet: {problem}")),
+    }
+    next(output, "`systemctl enable --now crmd`")
+}
+
+fn next(output: &mut Output, what: &str) -> Result<Exit, Failure> {
+    output.line(format!("next: {what}, then `crm status`"))?;
     Ok(Exit::Done)
 }
 
-/// A text of the form `reason\nhint: what to do`.
-pub(crate) fn split(text: String) -> Failure {
-    match text.split_once("\nhint: ") {
-        Some((reason, hint)) => Failure::refused(reason, hint),
-        None => Failure::refused(text, ""),
+/// What the first try has shown. Nothing of it is final: the daemon goes on asking.
+fn tell(
+    tried: &ContactTried,
+    me: &NodeId,
+    contacts: &[SocketAddr],
+    output: &mut Output,
+) -> Result<(), Failure> {
+    for trouble in &tried.troubles {
+        say(format!("warning: {trouble}"));
     }
+    match &tried.answered {
+        Some(node) if tried.knows_this_node => {
+            output.line(format!("node {node} answers, and knows this node as {me}"))?;
+        }
+        Some(node) => say(format!(
+            "warning: node {node} answers, and sends no heartbeats here: cluster.yaml there must name this node, {me}, with the address that it has; `crm apply` it there"
+        )),
+        None if tried.troubles.is_empty() => {
+            let all: Vec<String> = contacts.iter().map(ToString::to_string).collect();
+            say(format!("warning: {} has not answered yet", all.join(" or ")));
+        }
+        None => {}
+    }
+    Ok(())
+}
+
+/// What this machine is called, by its configuration file if there is one.
+pub(super) fn own_name(place: &NodePaths, given: Option<&str>) -> Result<NodeId, Failure> {
+    let text = std::fs::read_to_string(place.cluster_file()).ok();
+    let cluster = text.and_then(|text| crm_config::parse(&text).ok());
+    OwnName::new(given)
+        .and_then(|name| name.node(cluster.as_ref()))
+        .map_err(|error| Failure::of(Exit::Usage, error))
 }

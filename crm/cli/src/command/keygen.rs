@@ -1,14 +1,31 @@
-//! `crm keygen`: the key file, and its rotation in three steps that lose no packet:
-//! `--add` on every node, then `--send-with KEY` on every node, then `--drop KEY` on every node.
+//! `crm keygen`: the key file, and the rotation of keys: `--rotate` does it on all nodes of a running cluster. By hand it takes
+//! three steps: `--add` on every node, then `--send-with KEY` on every node, then `--drop KEY` on every node.
 
-use crate::args::{Keygen, Place};
-use crate::output::{Failure, Output, read_file};
-use crm_api::Exit;
+use crate::args::{Keygen, NodePaths};
+use crate::output::{Failure, Output, read_file, say};
+use crate::session::Session;
+use crm_api::{Exit, Reply, Request};
+use crm_core::id::NodeId;
+use crm_core::operator::Outcome;
 use crm_wire::KeyId;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
+use std::time::{Duration, Instant};
 
-pub(crate) fn run(place: &Place, args: Keygen, output: &mut Output) -> Result<Exit, Failure> {
+/// How long all nodes together may take for a rotation.
+const PATIENCE: Duration = Duration::from_secs(60);
+/// Between two looks at how far it is.
+const LOOK: Duration = Duration::from_millis(250);
+
+pub(crate) fn run(place: &NodePaths, args: Keygen, output: &mut Output) -> Result<Exit, Failure> {
+    if args.rotate {
+        let key = rotate(place, false)?;
+        output.line(format!("all nodes have key {key} and no other"))?;
+        return Ok(Exit::Done);
+    }
+    if args.witness {
+        return for_witness(place, output);
+    }
     let path = args.file.clone().unwrap_or_else(|| place.authkeys());
     let name = path.display().to_string();
     if !args.add && args.send_with.is_none() && args.drop.is_none() {
@@ -25,7 +42,7 @@ pub(crate) fn run(place: &Place, args: Keygen, output: &mut Output) -> Result<Ex
         (
             text,
             format!(
-                "key {free} is accepted from now on. Copy this file to every node, then run `crm keygen --send-with {free}` on each"
+                "key {free} is accepted from now on. Copy this file to every node, then run `crm keygen --send-with {free}` on each. (`crm keygen --rotate` does all of it, on all nodes)"
             ),
         )
     } else if let Some(key) = args.send_with {
@@ -47,12 +64,65 @@ pub(crate) fn run(place: &Place, args: Keygen, output: &mut Output) -> Result<Ex
     Ok(Exit::Done)
 }
 
+/// A key that can only vote, and how the witness gets it.
+fn for_witness(place: &NodePaths, output: &mut Output) -> Result<Exit, Failure> {
+    rotate(place, true)?;
+    let cluster = Session::open(place)?.status()?.cluster;
+    let file = place.witness_authkeys();
+    output.line(format!(
+        "all nodes have {file}. Copy it to the witness, mode 0600, as /etc/crm/witness/{cluster}.authkeys in place of what is there; it votes again a second later.\nIf the witness had the keys of the nodes before, run `crm keygen --rotate` then: until then the witness can act as any node",
+        file = file.display()
+    ))?;
+    Ok(Exit::Done)
+}
+
+/// The daemon of this node does it, step by step; each call takes the next one as soon as the last is done on all nodes.
+/// Returns the number of the new key.
+fn rotate(place: &NodePaths, witness: bool) -> Result<u8, Failure> {
+    let mut session = Session::open(place)?;
+    let again =
+        "nothing is broken: every node still understands every other. Run the same command again";
+    let begun = Instant::now();
+    let mut key = None;
+    let mut said = None;
+    loop {
+        let report = match session.ask(Request::RotateKeys { to: key, witness })? {
+            Reply::Rotation(report) => report,
+            Reply::Outcome(Outcome::Refused { reason, hint }) if key.is_none() => {
+                return Err(Failure::refused(reason, hint));
+            }
+            Reply::Outcome(Outcome::Refused { reason, hint }) => {
+                return Err(Failure::refused(
+                    format!("not finished: {reason}"),
+                    format!("{hint}; {again}"),
+                ));
+            }
+            _ => return Err(Failure::failed("the daemon sent an unexpected reply")),
+        };
+        key = Some(report.key);
+        let Some(step) = report.step else {
+            return Ok(report.key);
+        };
+        let nodes: Vec<&str> = report.waits_for.iter().map(NodeId::as_str).collect();
+        if begun.elapsed() > PATIENCE {
+            let reason = format!("not finished: {} did not {step} in time", nodes.join(", "));
+            let hint = format!("the log of crmd there says why; {again}");
+            return Err(Failure::new(Exit::TimedOut, reason, hint));
+        }
+        if said.as_ref() != Some(&step) {
+            say(format!("key {}: all nodes {step}", report.key));
+            said = Some(step);
+        }
+        std::thread::sleep(LOOK);
+    }
+}
+
 /// Makes a new key file; never overwrites one.
 pub(crate) fn create(path: &Path) -> Result<(), Failure> {
     if std::fs::symlink_metadata(path).is_ok() {
         return Err(Failure::refused(
             format!("{} exists already", path.display()),
-            "to change keys on a live cluster: `crm keygen --add`",
+            "to change keys on a live cluster: `crm keygen --rotate`",
         ));
     }
     replace(path, crm_wire::generate(random()?).as_bytes())

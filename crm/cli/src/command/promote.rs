@@ -3,7 +3,7 @@
 //! Given on the node whose copy it is. The record says first that this copy counts and no other; only then may DRBD be
 //! told to take an outdated one for good.
 
-use super::change::{done, find, limit, question, runs, why};
+use super::change::{done, find, limit, not_in_maintenance, question, runs, why};
 use crate::args::Promote;
 use crate::handler::copies_of;
 use crate::output::{Failure, Output, say};
@@ -36,6 +36,7 @@ pub(super) fn run(
     let Some(found) = find(&status, &group) else {
         return Err(Failure::refused(format!("there is no group {group}"), "see `crm status`"));
     };
+    not_in_maintenance(session, args.waiting, |status| runs(status, &group, Some(&node)))?;
     let names = session.config()?.map(|text| copies_of(&text, &group)).unwrap_or_default();
     let picture = match names.is_empty() {
         true => Picture::new(),
@@ -46,7 +47,7 @@ pub(super) fn run(
     let typed = match &args.i_am_certain {
         Some(typed) => typed.clone(),
         None => question(
-            "type the name of the group to give up what the other copies have beyond it: ",
+            "type the name of the group to discard the writes that only the other copies have: ",
         )?,
     };
     if typed.trim() != group.as_str() {
@@ -115,7 +116,7 @@ fn unusable(resource: &Resource) -> Option<String> {
 
 fn warn(status: &Status, group: &GroupStatus, node: &NodeId, outdated: &[&str]) {
     let known = group.bans.get(node).map_or_else(
-        || "nothing is recorded of what it lacks".to_owned(),
+        || "the cluster has no record of missing writes".to_owned(),
         |ban| format!("it lacks what was written since {ban}"),
     );
     say(format!("the copy of group {} on {node}: {known}", group.id));
@@ -142,10 +143,8 @@ fn take_for_good(name: &str) -> Result<(), Failure> {
         crm_agents::drbd::ask(arguments, TIME).map_err(|reason| {
             Failure::new(
                 Exit::Failed,
-                format!(
-                    "it is recorded that this copy counts, and DRBD does not take it: {reason}"
-                ),
-                "say the same again, or see `crm drbd status`",
+                format!("the cluster has accepted this copy, but DRBD refuses it: {reason}"),
+                "run the command again, or see `crm drbd status`",
             )
         })
     };

@@ -1,7 +1,7 @@
 //! `crm verify`, `crm replay`, `crm simulate`: what a configuration does under faults, before it is
 //! used. The real cluster logic on virtual time; nothing here talks to a daemon.
 
-use crate::args::{Place, Replay, Simulate, Verify};
+use crate::args::{NodePaths, Replay, Simulate, Verify};
 use crate::output::{Failure, Output, read_file, say};
 use crm_api::Exit;
 use crm_config::Severity;
@@ -11,7 +11,11 @@ use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
-pub(crate) fn verify(place: &Place, args: &Verify, output: &mut Output) -> Result<Exit, Failure> {
+pub(crate) fn verify(
+    place: &NodePaths,
+    args: &Verify,
+    output: &mut Output,
+) -> Result<Exit, Failure> {
     let subject = subject(place, args.file.as_deref())?;
     let workers = args.workers.map_or_else(processors, usize::from);
     let order = Order {
@@ -33,11 +37,15 @@ pub(crate) fn verify(place: &Place, args: &Verify, output: &mut Output) -> Resul
     Ok(if report.kept { Exit::Done } else { Exit::Failed })
 }
 
-pub(crate) fn replay(place: &Place, args: &Replay, output: &mut Output) -> Result<Exit, Failure> {
+pub(crate) fn replay(
+    place: &NodePaths,
+    args: &Replay,
+    output: &mut Output,
+) -> Result<Exit, Failure> {
     let token = Token::parse(&args.token).map_err(|error| Failure::usage(error, ""))?;
     let subject = subject(place, args.file.as_deref())?;
     if token.digest != subject.digest {
-        say("note: this is not the very file that the run was found with; it may go another way");
+        say("note: the run was found with a different file, so the replay may differ");
     }
     let case = token.case(&subject).map_err(|error| Failure::refused(error, ""))?;
     let (moments, trial) =
@@ -53,7 +61,7 @@ pub(crate) fn replay(place: &Place, args: &Replay, output: &mut Output) -> Resul
 }
 
 pub(crate) fn simulate(
-    place: &Place,
+    place: &NodePaths,
     args: &Simulate,
     output: &mut Output,
 ) -> Result<Exit, Failure> {
@@ -64,16 +72,13 @@ pub(crate) fn simulate(
     let subject = subject(place, args.file.as_deref())?;
     let lasts = args.lasts.map(|lasts| u64::try_from(lasts.as_micros()).unwrap_or(u64::MAX));
     let told = rehearse::simulate(&subject, &events, args.seed, lasts, args.packets);
-    let moments = told.map_err(|error| {
-        let (reason, hint) = error.split_once("\nhint: ").unwrap_or((&error, ""));
-        Failure::usage(reason, hint)
-    })?;
+    let moments = told.map_err(|error| Failure::of(Exit::Usage, error))?;
     tell(&moments, false, output)?;
     Ok(Exit::Done)
 }
 
 /// The configuration, refused as `crm check` refuses it.
-fn subject(place: &Place, file: Option<&Path>) -> Result<Subject, Failure> {
+fn subject(place: &NodePaths, file: Option<&Path>) -> Result<Subject, Failure> {
     let path: PathBuf = file.map_or_else(|| place.cluster_file(), Path::to_path_buf);
     let text = read_file(&path)?;
     Subject::new(&text).map_err(|_| {

@@ -1,10 +1,10 @@
 //! `crm status`.
 
-use crate::args::{Place, Status as Args};
+use crate::args::{NodePaths, Status as Args};
 use crate::draw;
 use crate::output::{Failure, Output};
 use crate::session::Session;
-use crm_api::{DeviceCheck, Exit, LinksReport, Reply, Request};
+use crm_api::{ClusterProblem, DeviceCheck, Exit, LinksReport, Reply, Request};
 use crm_core::status::Status;
 use serde::Serialize;
 use std::time::Duration;
@@ -12,32 +12,38 @@ use std::time::Duration;
 /// Between two drawings of `--watch`.
 const AGAIN: Duration = Duration::from_secs(1);
 
-/// `--json`: the status, what the fencing devices answered to this node, and with `--links` what only its sockets know.
+/// `--json`: the status, its problems, what the fencing devices answered to this node, and with `--links` what only its
+/// sockets know.
 #[derive(Serialize)]
 struct Printed<'a> {
     #[serde(flatten)]
     status: &'a Status,
+    problems: &'a [ClusterProblem],
     devices: &'a [DeviceCheck],
     #[serde(skip_serializing_if = "Option::is_none")]
     sockets: Option<LinksReport>,
 }
 
-pub(crate) fn run(place: &Place, args: Args, output: &mut Output) -> Result<Exit, Failure> {
+pub(crate) fn run(place: &NodePaths, args: Args, output: &mut Output) -> Result<Exit, Failure> {
+    if args.check {
+        return check(place, output);
+    }
     let mut session = Session::open(place)?;
     loop {
-        let status = session.status()?;
-        let devices = devices(&mut session);
+        let picture = session.picture()?;
+        let problems = picture.problems();
+        let (status, devices) = (&picture.status, &picture.devices);
         if args.json {
             let sockets = if args.links { Some(sockets(&mut session)?) } else { None };
-            output.json(&Printed { status: &status, devices: &devices, sockets })?;
+            output.json(&Printed { status, problems: &problems, devices, sockets })?;
         } else {
-            let mut text = draw::status::draw(&status, output);
-            let devices = draw::devices::draw(&devices, output);
+            let mut text = draw::status::draw(&picture, &problems, args.all, output);
+            let devices = draw::devices::draw(devices, status, output);
             if !devices.is_empty() {
                 text.push_str(&format!("\n{devices}"));
             }
             if args.links {
-                text.push_str(&draw::links::draw(&status, output));
+                text.push_str(&draw::links::draw(status, output));
                 let sockets = sockets(&mut session)?;
                 text.push_str(&draw::links::draw_counters(&sockets, output));
             }
@@ -47,24 +53,39 @@ pub(crate) fn run(place: &Place, args: Args, output: &mut Output) -> Result<Exit
             output.text(&text)?;
         }
         if !args.watch {
-            let exit = if status.quorum { Exit::Done } else { Exit::NoQuorum };
-            return Ok(exit);
+            return Ok(if status.quorum { Exit::Done } else { Exit::NoQuorum });
         }
         std::thread::sleep(AGAIN);
     }
 }
 
-/// None where the daemon is too old to be asked.
-fn devices(session: &mut Session) -> Vec<DeviceCheck> {
-    match session.ask(Request::Devices) {
-        Ok(Reply::Devices(report)) => report.devices,
-        _ => Vec::new(),
+/// For monitoring: one line on the standard output whatever happens, and the exit codes of its plug-ins.
+fn check(place: &NodePaths, output: &mut Output) -> Result<Exit, Failure> {
+    let asked = Session::open(place).and_then(|mut session| session.picture());
+    let (line, code) = match asked {
+        Ok(picture) => draw::check::draw(&picture.status, &picture.problems()),
+        Err(failure) => {
+            let reason = failure.reason.replace(['\n', '|'], " ");
+            (format!("CRM UNKNOWN - {reason}"), draw::check::UNKNOWN)
+        }
+    };
+    output.line(line)?;
+    Ok(exit(code))
+}
+
+/// Here the numbers count, not what they mean elsewhere.
+fn exit(code: u8) -> Exit {
+    match code {
+        draw::check::OK => Exit::Done,
+        draw::check::WARNING => Exit::Failed,
+        draw::check::CRITICAL => Exit::Usage,
+        _ => Exit::Refused,
     }
 }
 
 fn sockets(session: &mut Session) -> Result<LinksReport, Failure> {
     match session.ask(Request::Links)? {
         Reply::Links(report) => Ok(report),
-        _ => Err(Failure::failed("the daemon did not answer what its sockets did")),
+        _ => Err(Failure::failed("the daemon sent no report of its links")),
     }
 }

@@ -1,25 +1,50 @@
-//! `crm why GROUP`: where it is and why, what every node could do, and what led here.
+//! `crm why GROUP`: where it is and why, what every node could do, and what led here. With a node: why it is not there.
 
-use crate::args::{Place, Why};
+use super::events::history;
+use crate::args::{NodePaths, Why};
 use crate::draw;
 use crate::output::{Failure, Output};
 use crate::session::Session;
-use crm_api::Exit;
+use crm_api::{Exit, Picture, Story};
+use crm_core::status::GroupStatus;
 
-pub(crate) fn run(place: &Place, args: &Why, output: &mut Output) -> Result<Exit, Failure> {
-    let mut session = Session::open(place)?;
-    let status = session.status()?;
-    let Some(group) = status.groups.iter().find(|group| group.id.as_str() == args.group) else {
-        let names: Vec<&str> = status.groups.iter().map(|group| group.id.as_str()).collect();
-        return Err(Failure::refused(
-            format!("there is no group {}", args.group),
-            format!("groups: {}", names.join(", ")),
-        ));
-    };
-    if args.json {
+/// Interruptions that are told.
+const TOLD: usize = 3;
+
+pub(crate) fn run(place: &NodePaths, args: &Why, output: &mut Output) -> Result<Exit, Failure> {
+    let picture = Session::open(place)?.picture()?;
+    let group = find(&picture, &args.group)?;
+    if let Some(node) = &args.node {
+        let Some(node) = picture.status.nodes.iter().find(|other| other.id.as_str() == node) else {
+            let names: Vec<&str> =
+                picture.status.nodes.iter().map(|node| node.id.as_str()).collect();
+            let hint = format!("nodes: {}", names.join(", "));
+            return Err(Failure::refused(format!("there is no node {node}"), hint));
+        };
+        if args.json {
+            output.json(&group.verdicts.iter().find(|verdict| verdict.node == node.id))?;
+        } else {
+            output.text(&draw::why_not::draw(group, node, &picture.status))?;
+        }
+    } else if args.json {
         output.json(group)?;
     } else {
-        output.text(&draw::why::draw(group, &status, output))?;
+        let mut story = Story::new(TOLD);
+        for event in history(place, None, false)? {
+            story.tell(&event?);
+        }
+        output.text(&draw::why::draw(group, &picture, &story, output))?;
     }
     Ok(Exit::Done)
+}
+
+fn find<'a>(picture: &'a Picture, name: &str) -> Result<&'a GroupStatus, Failure> {
+    let groups = &picture.status.groups;
+    groups.iter().find(|group| group.id.as_str() == name).ok_or_else(|| {
+        let names: Vec<&str> = groups.iter().map(|group| group.id.as_str()).collect();
+        Failure::refused(
+            format!("there is no group {name}"),
+            format!("groups: {}", names.join(", ")),
+        )
+    })
 }

@@ -12,10 +12,7 @@ pub(crate) fn run(args: &Args, output: &mut Output) -> Result<Exit, Failure> {
     match &args.command {
         WitnessCommand::Serve => match serve_witness(options) {
             Ok(()) => Ok(Exit::Done),
-            Err(problem) => {
-                let (reason, hint) = problem.split_once("\nhint: ").unwrap_or((&problem, ""));
-                Err(Failure::new(Exit::Failed, reason, hint))
-            }
+            Err(problem) => Err(Failure::of(Exit::Failed, problem)),
         },
         WitnessCommand::Check => check(options, output),
         WitnessCommand::Status { json } => status(options, *json, output),
@@ -49,7 +46,7 @@ fn status(options: &WitnessOptions, json: bool, output: &mut Output) -> Result<E
         Failure::new(error.exit(), format!("no witness answers at {}", socket.display()), hint)
     })?;
     let Reply::Witness(report) = client.request(Request::Witness)? else {
-        return Err(Failure::failed("the witness answered something else than was asked"));
+        return Err(Failure::failed("the witness sent an unexpected reply"));
     };
     if json {
         output.json(&report)?;
@@ -68,7 +65,7 @@ fn healthy(report: &WitnessReport) -> bool {
             })
     });
     if !votes {
-        say("it does not vote everywhere, or a cluster has no quorum");
+        say("the witness does not vote in every cluster, or a cluster has no quorum");
     }
     votes
 }

@@ -3,38 +3,50 @@
 use super::table::table;
 use crate::output::{Output, Tone};
 use crm_api::DeviceCheck;
+use crm_core::id::NodeId;
+use crm_core::status::{NodeState, Status};
 
 /// Nothing where there are no devices.
-pub(crate) fn draw(checks: &[DeviceCheck], output: &Output) -> String {
+pub(crate) fn draw(checks: &[DeviceCheck], status: &Status, output: &Output) -> String {
     if checks.is_empty() {
         return String::new();
     }
-    let rows: Vec<Vec<String>> = checks.iter().map(row).collect();
-    table(&["FENCES", "BY", "PROVED", "POWER"], &rows, |row, column, cell| {
-        let bad = checks.get(row).is_some_and(|check| check.problem.is_some());
-        let unsure = checks.get(row).is_some_and(|check| check.proved_secs.is_none());
-        match (column, bad, unsure) {
-            (2, true, _) => output.tone(Tone::Bad, cell),
-            (2, _, true) => output.tone(Tone::Warn, cell),
-            _ => cell.to_owned(),
-        }
-    })
+    let online = |node: &NodeId| {
+        status.nodes.iter().any(|other| other.id == *node && other.state == NodeState::Online)
+    };
+    let rows: Vec<Vec<String>> =
+        checks.iter().map(|check| row(check, online(&check.node))).collect();
+    table(
+        &["NODE", "FENCED FROM HERE BY", "LAST ROUTINE CHECK", "POWER"],
+        &rows,
+        |row, column, cell| {
+            let bad = checks.get(row).is_some_and(|check| check.problem.is_some());
+            let unsure = checks.get(row).is_some_and(|check| check.proved_secs.is_none());
+            match (column, bad, unsure) {
+                (2, true, _) => output.tone(Tone::Bad, cell),
+                (2, _, true) => output.tone(Tone::Warn, cell),
+                _ => cell.to_owned(),
+            }
+        },
+    )
 }
 
-fn row(check: &DeviceCheck) -> Vec<String> {
+fn row(check: &DeviceCheck, online: bool) -> Vec<String> {
     let proved = match (&check.problem, check.proved_secs) {
         (Some(problem), Some(secs)) => format!("NOT since {}: {problem}", ago(secs)),
         (Some(problem), None) => format!("NEVER: {problem}"),
         (None, Some(secs)) => ago(secs),
-        (None, None) if !check.checkable => "cannot be asked (no `check`)".to_owned(),
+        (None, None) if !check.checkable => "none: no `check` is configured".to_owned(),
         (None, None) => "not yet asked".to_owned(),
     };
     let power = match check.on {
         Some(true) => "on",
+        // Asked a while ago: a node that is heard now has power.
+        Some(false) if online => "",
         Some(false) => "off",
-        None => "",
+        None => "unknown",
     };
-    let by = format!("{} {}", check.level, check.agent);
+    let by = format!("device {} {}", check.level, check.agent);
     vec![check.node.to_string(), by, proved, power.to_owned()]
 }
 
@@ -50,7 +62,6 @@ fn ago(secs: u64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crm_core::id::NodeId;
 
     fn check() -> DeviceCheck {
         DeviceCheck {
@@ -62,17 +73,21 @@ mod tests {
             proved_secs: Some(200),
             on: Some(true),
             problem: None,
+            acts_ms: Some(1_333),
+            tried: false,
         }
     }
 
     #[test]
     fn the_age_of_the_last_proof_stands_there_and_a_problem_before_it() {
-        assert_eq!(row(&check())[2..], ["3 min ago", "on"]);
+        assert_eq!(row(&check(), true)[2..], ["3 min ago", "on"]);
         let lost = DeviceCheck { problem: Some("no route".to_owned()), ..check() };
-        assert_eq!(row(&lost)[2], "NOT since 3 min ago: no route");
+        assert_eq!(row(&lost, true)[2], "NOT since 3 min ago: no route");
         let never = DeviceCheck { proved_secs: None, ..lost };
-        assert_eq!(row(&never)[2], "NEVER: no route");
+        assert_eq!(row(&never, true)[2], "NEVER: no route");
+        let off = DeviceCheck { on: Some(false), ..check() };
+        assert_eq!((&*row(&off, false)[3], &*row(&off, true)[3]), ("off", ""));
         let blind = DeviceCheck { checkable: false, proved_secs: None, on: None, ..check() };
-        assert_eq!(row(&blind)[2], "cannot be asked (no `check`)");
+        assert_eq!(row(&blind, true)[2], "none: no `check` is configured");
     }
 }

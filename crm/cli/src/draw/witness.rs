@@ -43,7 +43,7 @@ pub(crate) fn draw(report: &WitnessReport, output: &Output) -> String {
     }
     if report.strange > 0 {
         let count = report.strange;
-        text.push_str(&format!("{count} datagrams were of no cluster that is served here\n"));
+        text.push_str(&format!("{count} datagrams belonged to no cluster of this witness\n"));
     }
     for cluster in report.clusters.iter().filter(|cluster| !cluster.rejected.is_empty()) {
         let reasons: Vec<String> =

@@ -6,6 +6,7 @@ use crm_core::id::{GroupId, NodeId};
 use crm_core::model::{AgentClass, Cluster, Resource};
 use crm_core::operator::{Command, Outcome};
 use crm_core::status::{GroupStatus, Status};
+use crm_drbd::names::called;
 use std::time::{Duration, Instant};
 
 /// Between two tries while nobody can commit; longer and longer.
@@ -28,11 +29,30 @@ pub(super) struct Seen {
     /// The DRBD resources that the group promotes.
     pub(super) copies: Vec<String>,
     pub(super) status: Status,
+    nodes: Vec<NodeId>,
 }
 
 impl Seen {
     pub(super) fn group(&self) -> Option<&GroupStatus> {
         self.status.groups.iter().find(|group| group.id == self.group)
+    }
+
+    /// The node that DRBD means by a host name.
+    pub(super) fn node(&self, host: &str) -> Result<NodeId, Why> {
+        let names = || self.nodes.iter().map(NodeId::as_str);
+        called(names(), host).map(NodeId::new).ok_or_else(|| {
+            let names: Vec<&str> = names().collect();
+            Why::Never(format!("DRBD speaks of {host}, and the nodes are {}", names.join(", ")))
+        })
+    }
+
+    /// The resource with its peers by the names of the nodes. Who is none of them keeps the host name.
+    pub(super) fn by_node(&self, resource: &crm_drbd::Resource) -> crm_drbd::Resource {
+        let mut resource = resource.clone();
+        let peers = std::mem::take(&mut resource.peers).into_iter();
+        let named = |host: String| self.node(&host).map_or(host, |node| node.to_string());
+        resource.peers = peers.map(|(host, peer)| (named(host), peer)).collect();
+        resource
     }
 }
 
@@ -61,35 +81,38 @@ pub(super) fn look(call: &Call, group: Option<GroupId>) -> Result<(Client, Seen)
     let mut client = Client::connect(&call.socket).map_err(|e| Why::NotNow(e.to_string()))?;
     let status = match ask(&mut client, Request::Status)? {
         Reply::Status(status) => *status,
-        _ => return Err(Why::NotNow("the daemon does not tell its status".to_owned())),
+        _ => return Err(Why::NotNow("the daemon sent no status".to_owned())),
     };
     let text = match ask(&mut client, Request::Config)? {
         Reply::Config(report) => report.text,
         _ => None,
     };
     let cluster = text
-        .and_then(|text| crm_config::check("cluster.yaml", &text, &crm_config::NoCatalog).cluster)
+        .and_then(|text| crm_config::parse(&text).ok())
         .ok_or_else(|| Why::NotNow("the daemon has no configuration".to_owned()))?;
     let group = group
         .or_else(|| group_of(&cluster, &call.resource))
         .ok_or_else(|| Why::Never(format!("no group of the cluster promotes {}", call.resource)))?;
+    let nodes = cluster.nodes.iter().map(|node| node.id.clone()).collect();
     let promoted = cluster.group(&group).into_iter().flat_map(|group| &group.resources);
     let copies = promoted.filter_map(copy).cloned().collect();
     let me = status.node.clone();
     let me = me.ok_or_else(|| Why::NotNow("the daemon does not know its name yet".to_owned()))?;
-    Ok((client, Seen { me, group, copies, status }))
+    Ok((client, Seen { me, group, copies, status, nodes }))
 }
 
 /// The DRBD resources that a group promotes, by a configuration that is in force.
 pub(crate) fn copies_of(text: &str, group: &GroupId) -> Vec<String> {
-    let cluster = crm_config::check("cluster.yaml", text, &crm_config::NoCatalog).cluster;
+    let cluster = crm_config::parse(text).ok();
     let group = cluster.as_ref().and_then(|cluster| cluster.group(group));
     group.into_iter().flat_map(|group| &group.resources).filter_map(copy).cloned().collect()
 }
 
 /// The DRBD resource that this one promotes.
 fn copy(resource: &Resource) -> Option<&String> {
-    let drbd = resource.agent.class == AgentClass::Own && resource.agent.name == "drbd";
+    let linbit = resource.agent.name == crm_agents::ocf::promotable::NAME
+        && resource.params.get("agent").is_some_and(|agent| agent == "ocf:linbit:drbd");
+    let drbd = resource.agent.class == AgentClass::Own && (resource.agent.name == "drbd" || linbit);
     resource.params.get("drbd_resource").filter(|_| drbd)
 }
 
@@ -110,7 +133,7 @@ pub(super) fn commit(client: &mut Client, command: Command) -> Result<String, Wh
         Reply::Outcome(Outcome::NoQuorum { reason } | Outcome::Unknown { reason }) => {
             Err(Why::NotNow(reason))
         }
-        _ => Err(Why::NotNow("the daemon answered something else than was asked".to_owned())),
+        _ => Err(Why::NotNow("the daemon sent an unexpected reply".to_owned())),
     }
 }
 

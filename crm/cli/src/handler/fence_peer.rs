@@ -58,15 +58,19 @@ fn patience(call: &Call) -> Duration {
 /// may hold; with 9 it names no device.
 fn is_primary(call: &Call) -> bool {
     let file = std::fs::read_to_string("/proc/drbd").unwrap_or_default();
-    let minor = call.minor.as_deref().and_then(|minor| minor.parse().ok());
-    let devices = crm_drbd::proc_drbd::read(&file).map(|file| file.devices).unwrap_or_default();
-    match minor.and_then(|minor: u32| devices.get(&minor)) {
-        Some(device) => device.role == Role::Primary,
-        None => crm_agents::drbd::picture(TOOLS)
+    serves(&file, &call.minors).unwrap_or_else(|| {
+        crm_agents::drbd::picture(TOOLS)
             .ok()
             .and_then(|picture| Some(picture.get(&call.resource)?.role == Role::Primary))
-            .unwrap_or(false),
-    }
+            .unwrap_or(false)
+    })
+}
+
+/// By the kernel's own file; `None` if it names none of these devices. All volumes of a resource have one role.
+fn serves(file: &str, minors: &[u32]) -> Option<bool> {
+    let devices = crm_drbd::proc_drbd::read(file).ok()?.devices;
+    let device = minors.iter().find_map(|minor| devices.get(minor))?;
+    Some(device.role == Role::Primary)
 }
 
 /// The peer whose copy is recorded as stale, and the answer.
@@ -75,9 +79,9 @@ fn record(call: &Call) -> Result<(NodeId, u8), Why> {
         let what = "expected DRBD_RESOURCE in the environment, found none";
         return Err(Why::Never(what.to_owned()));
     }
-    let peer =
-        call.peer.as_ref().map(|peer| NodeId::new(peer)).map_err(|w| Why::Never(w.clone()))?;
+    let host = call.peer.as_ref().map_err(|why| Why::Never(why.clone()))?;
     let (mut client, seen) = look(call, None)?;
+    let peer = seen.node(host)?;
     may_ask(&seen)?;
     let ban = Command::Ban {
         group: seen.group.clone(),
@@ -100,7 +104,7 @@ fn may_ask(seen: &Seen) -> Result<(), Why> {
         Some(owner) if *owner == seen.me => Ok(()),
         Some(owner) => Err(Why::Never(format!("group {} is {owner}'s", seen.group))),
         None => Err(Why::Never(format!(
-            "group {} is nobody's: only the cluster may make this node Primary",
+            "group {} has no owner: only the cluster may make this node Primary",
             seen.group
         ))),
     }
@@ -109,4 +113,22 @@ fn may_ask(seen: &Seen) -> Result<(), Why> {
 fn is_dead(seen: &Seen, peer: &NodeId) -> bool {
     let state = seen.status.nodes.iter().find(|node| node.id == *peer);
     state.is_some_and(|node| node.state == NodeState::Dead)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_resource_with_several_volumes_is_found_in_the_kernels_file() {
+        let file = "version: 8.4.11 (api:1/proto:86-101)\n \
+                    3: cs:WFConnection ro:Primary/Unknown ds:UpToDate/DUnknown C r-----\n \
+                    4: cs:WFConnection ro:Primary/Unknown ds:UpToDate/DUnknown C r-----\n \
+                    5: cs:Connected ro:Secondary/Primary ds:UpToDate/UpToDate C r-----\n";
+        assert_eq!(serves(file, &[3, 4]), Some(true));
+        assert_eq!(serves(file, &[5]), Some(false));
+        assert_eq!(serves(file, &[7]), None);
+        assert_eq!(serves(file, &[]), None);
+        assert_eq!(serves("version: 9.2.0 (api:2/proto:86-122)\n", &[3]), None);
+    }
 }

@@ -30,8 +30,8 @@ struct Call {
     resource: String,
     /// The one that it is about; or why that cannot be told.
     peer: Result<String, String>,
-    /// `DRBD_MINOR`: of one of its volumes.
-    minor: Option<String>,
+    /// `DRBD_MINOR`: of all its volumes, or of the one that it is about.
+    minors: Vec<u32>,
     /// The daemon's control socket.
     socket: PathBuf,
 }
@@ -43,11 +43,15 @@ impl Call {
         let run = variable("CRM_RUN").map(|run| PathBuf::from(run).join("crm.sock"));
         Call {
             resource: variable("DRBD_RESOURCE").unwrap_or_default(),
-            minor: variable("DRBD_MINOR"),
+            minors: minors(&variable("DRBD_MINOR").unwrap_or_default()),
             peer: peer(variable),
             socket: socket.or(run).unwrap_or_else(|| PathBuf::from(crm_api::DEFAULT_SOCKET)),
         }
     }
+}
+
+fn minors(text: &str) -> Vec<u32> {
+    text.split_whitespace().filter_map(|minor| minor.parse().ok()).collect()
 }
 
 /// 9 says by its number which of several peers it has lost, and names all numbers; 8.4 has one peer, and names it. Whoever
@@ -92,6 +96,13 @@ mod tests {
 
     fn told(variables: &[(&str, &str)]) -> Result<String, String> {
         peer(|name| variables.iter().find(|(n, _)| *n == name).map(|(_, v)| (*v).to_owned()))
+    }
+
+    #[test]
+    fn the_devices_of_several_volumes_come_in_one_variable() {
+        assert_eq!(minors("0 1"), [0, 1]);
+        assert_eq!(minors("7"), [7]);
+        assert!(minors("").is_empty());
     }
 
     #[test]

@@ -7,7 +7,7 @@
 //! The daemon of a node that is banned calls it as well, from time to time (`--once GROUP`): a resync
 //! may end before the ban is committed, or while nobody can lift it, and DRBD tells of it once.
 
-use super::cluster::{Why, commit, look, persist};
+use super::cluster::{Seen, Why, commit, look, persist};
 use super::{Call, tell};
 use crm_core::id::{GroupId, NodeId};
 use crm_core::operator::Command;
@@ -81,24 +81,25 @@ fn lift(call: &Call, group: Option<GroupId>) -> Result<String, Why> {
     let picture = crm_agents::drbd::picture(TOOLS).map_err(Why::NotNow)?;
     let stale: BTreeSet<NodeId> = banned.keys().cloned().collect();
     let mut said = Vec::new();
-    for (node, ban) in banned.into_iter().filter(|(node, _)| concerns(call, &seen.me, node)) {
+    for (node, ban) in banned.into_iter().filter(|(node, _)| concerns(call, &seen, node)) {
         // The ban is the group's: one of its resources that is good again does not speak for another.
         for name in &seen.copies {
             let resource = picture.get(name);
             let resource = resource.ok_or_else(|| Why::NotNow(format!("{name} is not up here")))?;
-            is_whole(resource, &seen.me, &node, &stale, owner)?;
+            is_whole(&seen.by_node(resource), &seen.me, &node, &stale, owner)?;
         }
         let group = seen.group.clone();
         said.push(commit(&mut client, Command::LiftBan { group, node, ban })?);
     }
     match said.is_empty() {
-        true => Ok("no copy that this is about is banned".to_owned()),
+        true => Ok("no copy of this resource is marked as stale".to_owned()),
         false => Ok(said.join("; ")),
     }
 }
 
-fn concerns(call: &Call, me: &NodeId, node: &NodeId) -> bool {
-    node == me || call.peer.as_ref().is_ok_and(|peer| peer == node.as_str())
+fn concerns(call: &Call, seen: &Seen, node: &NodeId) -> bool {
+    let peer = || call.peer.as_ref().ok().and_then(|host| seen.node(host).ok());
+    *node == seen.me || peer().as_ref() == Some(node)
 }
 
 /// Good here and there, and connected: then the two are the same. But of three copies two can be the same and stale:

@@ -23,11 +23,13 @@ static NEXT: AtomicU16 = AtomicU16::new(0);
 const SWITCH: &str = r#"#!/bin/sh
 case $1 in
 start)
+    [ ! -e HOME/progress ] || cat HOME/progress >&3
     while [ -e HOME/hold-start ]; do sleep 0.02; done
-    [ -e HOME/broken ] && { echo 'the disk is on fire' >&2; exit 1; }
+    [ -e HOME/broken ] && { { grep . HOME/broken || echo 'the disk is on fire'; } >&2; exit 1; }
     : > HOME/up-$CRM_GROUP;;
 stop)
     while [ -e HOME/hold-stop ]; do sleep 0.02; done
+    [ -e HOME/broken-stop ] && { echo 'the device is busy' >&2; exit 1; }
     rm -f HOME/up-$CRM_GROUP;;
 monitor)
     [ -e HOME/up-$CRM_GROUP ] || exit 7
@@ -35,35 +37,107 @@ monitor)
 esac
 "#;
 
-/// A machine with a cluster of its own.
+/// Stands in for a power switch: ends the daemon of the other node and whatever it ran.
+const FENCE: &str = r#"#!/bin/sh
+[ -e ALPHA/fence-broken ] && { echo 'no route to the controller' >&2; exit 1; }
+case $CRM_FENCE_TARGET in alpha) home=ALPHA;; *) home=BETA;; esac
+kill -9 "$(cat $home/pid)" 2>/dev/null
+rm -f $home/up-*
+exit 0
+"#;
+
+/// A machine with a daemon of its own.
 pub struct Machine {
     pub home: PathBuf,
+    node: &'static str,
     daemon: Option<Child>,
 }
 
 impl Machine {
     /// Founded, its daemon answers. `groups` as in a configuration; `ocf:test:switch` is there.
     pub fn start(groups: &str) -> Machine {
-        let number = NEXT.fetch_add(1, Ordering::Relaxed);
-        let home = std::env::temp_dir().join(format!("crm-cli-{}-{number}", std::process::id()));
-        let _ = fs::remove_dir_all(&home);
-        let mut machine = Machine { home, daemon: None };
-        for part in ["etc", "state", "run", "agents", "ocf/resource.d/test"] {
-            fs::create_dir_all(machine.home.join(part)).expect("a directory");
-        }
-        let agent = machine.home.join("ocf/resource.d/test/switch");
-        let text = SWITCH.replace("HOME", &machine.home.display().to_string());
-        fs::write(&agent, text).expect("the agent");
-        fs::set_permissions(&agent, fs::Permissions::from_mode(0o755)).expect("its mode");
+        let mut machine = Machine::bare("alpha");
         let config = format!(
             "cluster: shop\nnodes:\n  alpha: {{links: [{}]}}\nheartbeat: {{port: 17697}}\n\
              fencing: none\ngroups:\n{groups}",
             machine.address()
         );
-        machine.write("etc/cluster.yaml", &config);
-        let founded = machine.crm(&["init"]);
+        machine.found(&config);
+        machine
+    }
+
+    /// Two nodes that both vote. With `fencing` each has a device, which does not answer while alpha has the file
+    /// `fence-broken`.
+    pub fn pair(groups: &str, fencing: bool) -> (Machine, Machine) {
+        let (mut alpha, mut beta) = (Machine::bare("alpha"), Machine::bare("beta"));
+        let text = FENCE.replace("ALPHA", &alpha.home.display().to_string());
+        alpha.program("fence", &text.replace("BETA", &beta.home.display().to_string()));
+        let device = format!(
+            "{{agent: command, command: {}, timeout: 2s}}",
+            alpha.home.join("fence").display()
+        );
+        let devices = format!("\n  alpha: {device}\n  beta: {device}");
+        let config = format!(
+            "cluster: shop\nnodes:\n  alpha: {{links: [{}]}}\n  beta: {{links: [{}]}}\n\
+             heartbeat: {{port: 17697, initdead: 3s, warntime: 2s, deadtime: 3s, lease: 5s}}\n\
+             fencing: {}\ngroups:\n{groups}",
+            alpha.address(),
+            beta.address(),
+            if fencing { &devices } else { "none" }
+        );
+        alpha.found(&config);
+        fs::copy(alpha.home.join("etc/authkeys"), beta.home.join("etc/authkeys")).expect("keys");
+        crm_daemon::note_contact(&beta.home.join("state"), &alpha.address()).expect("noted");
+        beta.start_daemon();
+        for machine in [&alpha, &beta] {
+            machine.wait("both vote", |machine| {
+                let status = said(&machine.crm(&["status", "--json"]));
+                let count = |text: &str| status.matches(text).count() == 2;
+                count("\"voter\": true") && count("\"state\": \"online\"")
+            });
+        }
+        (alpha, beta)
+    }
+
+    /// As a power cut: its daemon is gone at once, and what it ran with it.
+    pub fn kill(&mut self) {
+        self.forget_pid();
+        if let Some(mut daemon) = self.daemon.take() {
+            daemon.kill().expect("killed");
+            daemon.wait().expect("its end");
+        }
+        let _ = fs::remove_file(self.home.join("up-web"));
+    }
+
+    /// Nobody is to end whoever gets that number next.
+    fn forget_pid(&self) {
+        let _ = fs::remove_file(self.home.join("pid"));
+    }
+
+    fn found(&mut self, config: &str) {
+        self.write("etc/cluster.yaml", config);
+        let founded = self.crm(&["init"]);
         assert!(founded.status.success(), "crm init: {}", said(&founded));
-        machine.start_daemon();
+        self.start_daemon();
+    }
+
+    pub fn program(&self, file: &str, text: &str) {
+        let path = self.home.join(file);
+        fs::write(&path, text).expect("a program");
+        fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).expect("its mode");
+    }
+
+    /// Its directories, and the agent.
+    fn bare(node: &'static str) -> Machine {
+        let number = NEXT.fetch_add(1, Ordering::Relaxed);
+        let home = std::env::temp_dir().join(format!("crm-cli-{}-{number}", std::process::id()));
+        let _ = fs::remove_dir_all(&home);
+        let machine = Machine { home, node, daemon: None };
+        for part in ["etc", "state", "run", "agents", "ocf/resource.d/test"] {
+            fs::create_dir_all(machine.home.join(part)).expect("a directory");
+        }
+        let text = SWITCH.replace("HOME", &machine.home.display().to_string());
+        machine.program("ocf/resource.d/test/switch", &text);
         machine
     }
 
@@ -72,8 +146,21 @@ impl Machine {
         let mut command = self.command();
         command.arg0("crmd").args(["--realtime", "false", "--log", "text"]);
         let daemon = command.stdout(Stdio::null()).stderr(log).spawn().expect("crmd");
+        self.write("pid", &daemon.id().to_string());
         self.daemon = Some(daemon);
         self.wait("an answer", |machine| machine.crm(&["status"]).status.success());
+    }
+
+    /// The next daemon, after the one before has ended by itself.
+    pub fn start_again(&mut self) {
+        self.forget_pid();
+        let mut daemon = self.daemon.take().expect("a daemon");
+        let until = Instant::now() + PATIENCE;
+        while daemon.try_wait().expect("a child").is_none() {
+            assert!(Instant::now() < until, "the daemon does not end");
+            std::thread::sleep(Duration::from_millis(10));
+        }
+        self.start_daemon();
     }
 
     /// Each machine has an address of its own, so tests may run side by side.
@@ -88,7 +175,7 @@ impl Machine {
         command
             .env_clear()
             .env("PATH", std::env::var_os("PATH").unwrap_or_default())
-            .env("CRM_NODE", "alpha")
+            .env("CRM_NODE", self.node)
             .env("CRM_PORT", "17697")
             .env("CRM_CONFIG_DIR", self.home.join("etc"))
             .env("CRM_STATE", self.home.join("state"))
@@ -142,6 +229,7 @@ impl Machine {
 
 impl Drop for Machine {
     fn drop(&mut self) {
+        self.forget_pid();
         // Nothing may hold its end up.
         for file in ["hold-start", "hold-stop"] {
             let _ = fs::remove_file(self.home.join(file));
@@ -196,4 +284,73 @@ impl Drop for Running {
 pub fn said(output: &Output) -> String {
     let (out, err) = (&output.stdout, &output.stderr);
     format!("{}{}", String::from_utf8_lossy(out), String::from_utf8_lossy(err))
+}
+
+/// The words that differ from run to run, by what they are. Columns keep their places only where
+/// no such word stands before them.
+pub fn normal(machine: &Machine, text: &str) -> String {
+    let text = text
+        .replace(&machine.address(), "ADDRESS")
+        .replace(&machine.home.display().to_string(), "HOME")
+        .replace(&me(), "USER");
+    let lines = text.lines().map(|line| {
+        let words: Vec<&str> = line.split(' ').collect();
+        let next = words.iter().skip(1).map(Some).chain([None]);
+        let pairs = words.iter().zip(next);
+        let words: Vec<String> = pairs
+            .map(|(word, next)| {
+                if is_span(word, next) {
+                    word.replace(|c: char| c.is_ascii_digit() || c == '.', "") + "SOME"
+                } else {
+                    normal_word(word)
+                }
+            })
+            .collect();
+        // What is a moment old has no age yet.
+        words.join(" ").replace(" (SOME s)", "") + "\n"
+    });
+    lines.collect()
+}
+
+/// `12 s`, `(3 min`.
+fn is_span(word: &str, next: Option<&&str>) -> bool {
+    let number = word.trim_start_matches('(');
+    let unit = next.map(|next| next.trim_end_matches([',', ';', ':', ')', '.']));
+    !number.is_empty()
+        && number.bytes().all(|b| b.is_ascii_digit() || b == b'.')
+        && matches!(unit, Some("s" | "min" | "h"))
+}
+
+/// As the daemon names who asked.
+pub fn me() -> String {
+    let uid = nix::unistd::Uid::effective();
+    let user = nix::unistd::User::from_uid(uid).ok().flatten();
+    user.map_or_else(|| format!("uid {uid}"), |user| format!("{} ({uid})", user.name))
+}
+
+fn normal_word(word: &str) -> String {
+    let core = word.trim_end_matches([',', ';', ':', ')', '.']);
+    let tail = word.get(core.len()..).unwrap_or_default();
+    let digits = |text: &str| !text.is_empty() && text.bytes().all(|b| b.is_ascii_digit());
+    let unit = ["us", "ms", "s"].into_iter().find_map(|unit| core.strip_suffix(unit));
+    let clock = |text: &str| {
+        let (clock, millis) = text.split_once('.').unwrap_or((text, "0"));
+        let mut parts = clock.split(':');
+        parts.clone().count() == 3 && parts.all(digits) && digits(millis)
+    };
+    let name = if clock(core) {
+        "TIME"
+    } else if core.len() == 8
+        && core.contains(|c: char| c.is_ascii_digit())
+        && core.bytes().all(|b| b.is_ascii_hexdigit())
+    {
+        "INCARNATION"
+    } else if core.split_once('.').is_some_and(|(e, v)| digits(e) && digits(v)) {
+        "RECORD"
+    } else if unit.is_some_and(|n| n.split('.').all(digits)) {
+        "SPAN"
+    } else {
+        core
+    };
+    format!("{name}{tail}")
 }

@@ -66,14 +66,17 @@ impl Reader<'_> {
                 numbered.filter_map(|(level, tree)| self.device(tree, &entry.key, level)).collect();
             devices.insert(NodeId::new(&entry.key), methods);
         }
-        let delay = match top.entry("fencing_delay") {
-            Some(entry) => {
-                self.places.note("fencing_delay", &entry.value.at);
-                self.duration(entry).unwrap_or_default()
-            }
-            None => default_delay(&devices),
-        };
-        Fencing::Devices { devices, delay }
+        let written = top.entry("fencing_delay").map(|entry| {
+            self.places.note("fencing_delay", &entry.value.at);
+            self.duration(entry).unwrap_or_default()
+        });
+        let fixed = written.is_some();
+        let mut fencing = Fencing::Devices { devices, delay: written.unwrap_or_default(), fixed };
+        let worst_case = fencing.worst_case();
+        if let Fencing::Devices { delay, fixed: false, .. } = &mut fencing {
+            *delay = worst_case;
+        }
+        fencing
     }
 
     fn device(&mut self, tree: &Tree, node: &str, level: usize) -> Option<FenceDevice> {
@@ -111,6 +114,7 @@ impl Reader<'_> {
                     .error(entry.key_at.clone(), "a password in the configuration")
                     .label("every reader of this file and of `crm config` would see it")
                     .help("put it into a file of mode 0600 on every node and name that with `password_file`");
+                self.findings.hide(&entry.value.at);
                 continue;
             }
             self.places.note(format!("{path}/{}", entry.key), &entry.key_at);
@@ -134,19 +138,4 @@ impl Reader<'_> {
         }
         Some(span)
     }
-}
-
-/// The longest time that all methods of one node take together: the worst case of a request.
-pub(crate) fn worst_case(devices: &BTreeMap<NodeId, Vec<FenceDevice>>) -> Span {
-    devices
-        .values()
-        .map(|methods| methods.iter().fold(Span::ZERO, |sum, method| sum + method.timeout))
-        .max()
-        .unwrap_or_default()
-}
-
-/// A quarter more than the worst case: the side that waits sees that the other was faster.
-fn default_delay(devices: &BTreeMap<NodeId, Vec<FenceDevice>>) -> Span {
-    let worst = worst_case(devices).as_micros();
-    Span::micros(worst.saturating_add(worst / 4))
 }

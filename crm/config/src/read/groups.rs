@@ -30,6 +30,8 @@ pub(crate) const KEYS: &[&str] = &[
     "restart_window",
     "failure_expiry",
     "unsafe_failover",
+    "after_start",
+    "before_stop",
 ];
 
 impl Reader<'_> {
@@ -127,6 +129,7 @@ impl Reader<'_> {
             let path = format!("{path}/resources/{}", resources.len());
             resources.extend(self.resource(item, &path, &mut taken));
         }
+        resources.extend(self.hooks(section, path, &mut taken));
         if items.is_empty() {
             self.wrong(&entry.value, "`resources`", "at least one resource");
         }

@@ -1,9 +1,14 @@
 //! Tree to model, one file a part of the configuration. Everything wrong is noted and reading goes
 //! on with a default, so that one look shows all errors of a file.
 
+mod alerts;
 mod fencing;
 mod groups;
+mod hooks;
+mod managed;
+mod newer;
 mod nodes;
+mod observe;
 mod resource;
 mod section;
 mod services;
@@ -11,6 +16,8 @@ mod timing;
 mod top;
 mod value;
 
+pub use alerts::{AlertKind, AlertSpec, AlertTo, alerts};
+pub(crate) use managed::add_primaries;
 pub(crate) use section::Section;
 pub(crate) use top::read_cluster;
 
@@ -22,19 +29,31 @@ pub const KEYS: &[(&str, &[&str])] = &[
     ("device", fencing::KEYS),
     ("witness", top::WITNESS_KEYS),
     ("tiebreak", top::TIEBREAK_KEYS),
+    ("alerts", alerts::KEYS),
     ("group", groups::KEYS),
     ("resource", resource::RESERVED),
     ("timeouts", resource::TIMEOUT_KEYS),
     ("service", services::KEYS),
+    ("observe", observe::KEYS),
+    ("hook", hooks::KEYS),
     ("witness.yaml", crate::witness::KEYS),
     ("cluster of a witness", crate::witness::CLUSTER_KEYS),
 ];
 
 use crate::diagnostic::Findings;
 use crate::places::Places;
+use crm_core::model::Newer;
 
 /// What every part of the reading carries along.
 pub(crate) struct Reader<'f> {
     pub(crate) findings: &'f mut Findings,
     pub(crate) places: Places,
+    /// A value that older programs refuse, under a key that they know.
+    newer: Option<Newer>,
+}
+
+impl<'f> Reader<'f> {
+    pub(crate) fn new(findings: &'f mut Findings) -> Reader<'f> {
+        Reader { findings, places: Places::default(), newer: None }
+    }
 }

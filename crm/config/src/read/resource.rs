@@ -2,12 +2,12 @@
 
 use super::Reader;
 use super::section::Section;
-use crate::agents::{OWN_AGENTS, own_agent};
-use crate::nearest::nearest;
-use crate::tree::{Entry, Place, Tree, Value, shorten};
+use crate::agents::{HOOK, OWN_AGENTS, OwnAgent, own_agent};
+use crate::tree::{Entry, TextRange, Tree, Value, shorten};
 use crm_core::id::{ResourceId, is_valid_name};
 use crm_core::model::{AgentClass, AgentRef, OnFail, Resource, Timeouts};
 use crm_core::time::Span;
+use crm_text::nearest;
 use std::collections::BTreeMap;
 
 /// Between two polls of `status` if the configuration does not say.
@@ -71,6 +71,7 @@ impl Reader<'_> {
             AgentClass::Own => own_agent(&agent.name),
             _ => None,
         };
+        self.is_no_resource(&agent, own, &agent_at);
         let mut resource = Resource {
             id: ResourceId::new(""),
             params: BTreeMap::new(),
@@ -120,8 +121,23 @@ impl Reader<'_> {
         Some(resource)
     }
 
+    /// Ours that start and stop nothing.
+    fn is_no_resource(&mut self, agent: &AgentRef, own: Option<&OwnAgent>, at: &TextRange) {
+        let help = match own {
+            Some(own) if own.name == HOOK => "write `after_start` or `before_stop` in the group",
+            Some(own) if own.tells.is_some() => {
+                "name it in `services`, and let the group `follow` a role of that service"
+            }
+            _ => return,
+        };
+        self.findings
+            .error(at.clone(), format!("`{agent}` is nothing that a group can run"))
+            .label("it starts and stops nothing")
+            .help(help);
+    }
+
     /// Reads `vip`, `ocf:PROVIDER:NAME`, `systemd:UNIT`, `lsb:SCRIPT` or `heartbeat:SCRIPT`.
-    pub(super) fn agent(&mut self, text: &str, at: &Place) -> Option<AgentRef> {
+    pub(super) fn agent(&mut self, text: &str, at: &TextRange) -> Option<AgentRef> {
         let parsed = match text.split_once(':') {
             None => Some((AgentClass::Own, text)),
             Some(("systemd", unit)) => Some((AgentClass::Systemd, unit)),
@@ -203,7 +219,7 @@ impl Reader<'_> {
         section: &Section<'_>,
         path: &str,
         resource: &mut Resource,
-    ) -> Option<(String, Place)> {
+    ) -> Option<(String, TextRange)> {
         let mut name = None;
         for entry in section.entries {
             match entry.key.as_str() {
@@ -351,11 +367,11 @@ impl Reader<'_> {
     }
 
     /// The name that was given, or one made from the agent's: `vip`, `vip-2`.
-    fn resource_id(
+    pub(super) fn resource_id(
         &mut self,
-        name: Option<(String, Place)>,
+        name: Option<(String, TextRange)>,
         agent: &AgentRef,
-        at: &Place,
+        at: &TextRange,
         taken: &mut Names,
     ) -> ResourceId {
         let id = match name {

@@ -1,14 +1,14 @@
 //! A map with known keys: unknown ones are reported with the nearest known one.
 
-use super::Reader;
-use crate::nearest::nearest;
-use crate::tree::{Entry, Place, Tree, Value, shorten};
+use super::{Reader, timing, top};
+use crate::tree::{Entry, TextRange, Tree, Value, shorten};
+use crm_text::nearest;
 
 /// The entries of one map of the configuration.
 pub(crate) struct Section<'t> {
     /// For messages: "group `db1`".
     pub(crate) what: String,
-    pub(crate) at: Place,
+    pub(crate) at: TextRange,
     pub(crate) entries: &'t [Entry],
 }
 
@@ -43,6 +43,9 @@ impl<'t> Section<'t> {
                 )
                 .label("unknown key");
             match nearest(&entry.key, known.iter().copied()) {
+                _ if known == top::KEYS && timing::KEYS.contains(&entry.key.as_str()) => {
+                    found.help(format!("write `heartbeat: {{{}: …}}`", entry.key))
+                }
                 Some(meant) => found.help(format!("did you mean `{meant}`?")),
                 None => found.help(format!("known keys: {}", known.join(", "))),
             };

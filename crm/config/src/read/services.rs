@@ -3,15 +3,33 @@
 use super::Reader;
 use super::resource::INTERVAL;
 use super::section::Section;
-use crate::agents::own_agent;
+use crate::agents::{OBSERVE, own_agent};
 use crate::tree::{Entry, shorten};
 use crm_core::id::{NodeId, ServiceId};
-use crm_core::model::{AgentClass, Service, ServiceKind};
+use crm_core::model::{AgentClass, Service, ServiceKind, SyncMode};
 use std::collections::BTreeMap;
 
 /// Keys of a service that are not the agent's own parameters.
-pub(crate) const KEYS: &[&str] =
-    &["agent", "nodes", "kind", "timeouts", "interval", "max_lag", "max_lag_age", "params"];
+pub(crate) const KEYS: &[&str] = &[
+    "agent",
+    "observe",
+    "nodes",
+    "kind",
+    "roles",
+    "rise",
+    "fall",
+    "on_stale",
+    "timeouts",
+    "interval",
+    "max_lag",
+    "max_lag_age",
+    "sync",
+    "params",
+];
+
+/// Looks in a row that a new role takes, and that the loss of one takes, if the configuration does not say.
+const LOOKS: u32 = 2;
+const LOOKS_MAX: u32 = 100;
 
 impl Reader<'_> {
     pub(super) fn services(&mut self, top: &Section<'_>) -> Vec<Service> {
@@ -27,8 +45,15 @@ impl Reader<'_> {
         self.places.note(path.as_str(), &entry.key_at);
         self.valid_name(&entry.key, &entry.key_at, "a service");
         let section = Section::open(&entry.value, format!("service `{}`", entry.key), self)?;
-        let agent_entry = section.required("agent", "agent: pgsql", self)?;
-        let agent_text = self.text(&agent_entry.value, "`agent`", "the name of an agent")?;
+        let observe = section.entry("observe");
+        let agent_entry = match observe {
+            Some(entry) => entry,
+            None => section.required("agent", "agent: pgsql-role", self)?,
+        };
+        let agent_text = match observe {
+            Some(_) => OBSERVE,
+            None => self.text(&agent_entry.value, "`agent`", "the name of an agent")?,
+        };
         let agent = self.agent(agent_text, &agent_entry.value.at)?;
         self.places.note(format!("{path}/agent"), &agent_entry.value.at);
         let own = match agent.class {
@@ -46,15 +71,29 @@ impl Reader<'_> {
             agent,
             params: BTreeMap::new(),
             nodes: Vec::new(),
-            kind: ServiceKind::Managed,
+            // What only tells a role can be told none.
+            kind: match own.is_some_and(|own| own.tells.is_some()) {
+                true => ServiceKind::Observed,
+                false => ServiceKind::Managed,
+            },
+            roles: BTreeMap::new(),
+            rise: LOOKS,
+            fall: LOOKS,
+            on_stale: None,
             timeouts: own.map(|own| own.timeouts()).unwrap_or_default(),
             interval: INTERVAL,
             max_lag_bytes: None,
             max_lag_age: None,
+            sync: SyncMode::On,
         };
         for entry in section.entries {
             match entry.key.as_str() {
-                "agent" => {}
+                "agent" => self.beside_observe(observe, entry),
+                "observe" => self.observe(entry, &path, &mut service.params),
+                "roles" => service.roles = self.meanings(entry, &path),
+                "rise" => service.rise = self.looks(entry).unwrap_or(service.rise),
+                "fall" => service.fall = self.looks(entry).unwrap_or(service.fall),
+                "on_stale" => service.on_stale = self.stale_hook(entry, &path),
                 "nodes" => {
                     let names = self.names(entry, &format!("{path}/nodes"));
                     service.nodes = names.iter().map(|name| NodeId::new(name)).collect();
@@ -63,6 +102,7 @@ impl Reader<'_> {
                     let kinds =
                         [("managed", ServiceKind::Managed), ("observed", ServiceKind::Observed)];
                     service.kind = self.choice(entry, &kinds).unwrap_or(service.kind);
+                    self.places.note(format!("{path}/kind"), &entry.value.at);
                 }
                 "timeouts" => self.timeouts(entry, &mut service.timeouts),
                 "interval" => {
@@ -93,6 +133,11 @@ impl Reader<'_> {
                 _ => self.param(entry, &path, &mut service.params),
             }
         }
+        if service.is_managed() {
+            self.managed(&section, &mut service);
+        }
+        // What `observe` lacks has been said with its own words.
+        let own = own.filter(|_| observe.is_none());
         for parameter in own.map_or(&[][..], |own| own.required) {
             if !service.params.contains_key(*parameter) {
                 self.findings
@@ -104,6 +149,16 @@ impl Reader<'_> {
             }
         }
         Some(service)
+    }
+
+    fn looks(&mut self, entry: &Entry) -> Option<u32> {
+        let expected = "a number of looks from 1 to 100";
+        let looks: u32 = self.number(entry, expected)?;
+        if (1..=LOOKS_MAX).contains(&looks) {
+            return Some(looks);
+        }
+        self.wrong(&entry.value, &format!("`{}`", entry.key), expected);
+        None
     }
 
     /// A number of bytes: `4096`, `16KiB`, `16MiB`, `1GiB`, or `KB`, `MB`, `GB` by thousands.

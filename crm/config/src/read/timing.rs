@@ -2,9 +2,9 @@
 
 use super::Reader;
 use super::section::Section;
-use crate::rules::DAEMON_RESTART;
+use crate::rules::{DAEMON_RESTART, KEEPALIVE_MIN};
 use crate::tree::Entry;
-use crm_core::model::Timing;
+use crm_core::model::{Newer, Timing};
 use crm_core::time::Span;
 
 /// Keys of `heartbeat`.
@@ -59,10 +59,31 @@ impl Reader<'_> {
 
     /// Times that were not written follow those that were: somebody who writes Heartbeat's
     /// `keepalive: 2` and `deadtime: 5` gets a warntime and a lease that fit (HB5).
-    fn derive(&self, section: &Section<'_>, timing: &mut Timing) {
+    fn derive(&mut self, section: &Section<'_>, timing: &mut Timing) {
         let free = |key: &str| section.entry(key).is_none();
+        // The first release derives less, and refuses what does not fit then.
+        let mut refused = false;
         if free("deadtime") {
             timing.deadtime = timing.deadtime.max(timing.keepalive * 4);
+            if !free("warntime") && timing.deadtime <= timing.warntime {
+                refused = true;
+                timing.deadtime = timing.warntime * 2;
+            }
+        }
+        if free("keepalive") {
+            let warned = Some(timing.warntime).filter(|_| !free("warntime"));
+            refused |= warned.unwrap_or(timing.deadtime).min(timing.deadtime) <= timing.keepalive;
+            // A text that was accepted before keeps its meaning: these were refused, or warned of.
+            if timing.deadtime < timing.keepalive * 3
+                || warned.is_some_and(|span| span <= timing.keepalive)
+            {
+                let shorter = warned.map_or(timing.deadtime, |span| timing.deadtime.min(span * 2));
+                timing.keepalive = Span::micros(shorter.as_micros() / 5).max(KEEPALIVE_MIN);
+            }
+        }
+        if refused {
+            let key = if free("deadtime") { "warntime" } else { "deadtime" };
+            self.newer = Some(Newer { what: format!("heartbeat/{key}"), minor: 3 });
         }
         let fits = timing.keepalive < timing.warntime && timing.warntime < timing.deadtime;
         if free("warntime") && !fits {

@@ -17,6 +17,8 @@ pub(crate) const KEYS: &[&str] = &[
     "fencing_delay",
     "tiebreak",
     "operators",
+    "operate_only",
+    "alerts",
     "groups",
     "services",
 ];
@@ -29,12 +31,14 @@ pub(crate) const TIEBREAK_KEYS: &[&str] = &["ping"];
 /// Reads a cluster; `None` if the text is not even a map. The result means something only if
 /// `findings` has no errors.
 pub(crate) fn read_cluster(tree: &Tree, findings: &mut Findings) -> Option<(Cluster, Places)> {
-    let mut reader = Reader { findings, places: Places::default() };
+    let mut reader = Reader::new(findings);
     let top =
         Section::open(tree, "the configuration".to_owned(), &mut reader)?.allow(KEYS, &mut reader);
     for entry in top.entries {
         reader.places.note(entry.key.as_str(), &entry.key_at);
     }
+    // Whoever sends them reads them again: see `crate::alerts`.
+    reader.alerts(&top);
     let cluster = Cluster {
         name: reader.cluster_name(&top),
         nodes: reader.nodes(&top),
@@ -44,11 +48,9 @@ pub(crate) fn read_cluster(tree: &Tree, findings: &mut Findings) -> Option<(Clus
         tiebreak_ping: reader.tiebreak(&top),
         groups: reader.groups(&top),
         services: reader.services(&top),
-        operators: top
-            .entry("operators")
-            .filter(|entry| !matches!(entry.value.value, Value::Empty))
-            .map(|entry| reader.names(entry, "operators"))
-            .unwrap_or_default(),
+        operators: reader.users(&top, "operators"),
+        operate_only: reader.users(&top, "operate_only"),
+        newer: super::newer::newest(tree).or(reader.newer),
     };
     Some((cluster, reader.places))
 }
@@ -63,6 +65,11 @@ impl Reader<'_> {
             self.valid_name(name, &entry.value.at, "a cluster");
         }
         name.to_owned()
+    }
+
+    fn users(&mut self, top: &Section<'_>, key: &str) -> Vec<String> {
+        let entry = top.entry(key).filter(|entry| !matches!(entry.value.value, Value::Empty));
+        entry.map(|entry| self.names(entry, key)).unwrap_or_default()
     }
 
     fn witness(&mut self, top: &Section<'_>) -> Option<WitnessSpec> {

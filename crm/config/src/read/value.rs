@@ -2,10 +2,10 @@
 
 use super::Reader;
 use crate::duration::parse_duration;
-use crate::nearest::nearest;
-use crate::tree::{Entry, Place, Tree, Value, shorten};
+use crate::tree::{Entry, TextRange, Tree, Value, shorten};
 use crm_core::id::{NAME_BYTES_MAX, is_valid_name};
 use crm_core::time::Span;
+use crm_text::nearest;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::str::FromStr;
@@ -79,6 +79,12 @@ impl Reader<'_> {
         let text = self.text(tree, what, "an IP address")?;
         match text.parse::<IpAddr>() {
             Ok(address) if !address.is_unspecified() && !address.is_multicast() => {
+                if let Some((found, help)) = unusable(address) {
+                    self.findings
+                        .new_error(tree.at.clone(), format!("{what} cannot be used: {address}"))
+                        .label(found)
+                        .help(help);
+                }
                 Some(address.to_string())
             }
             Ok(_) => {
@@ -90,7 +96,9 @@ impl Reader<'_> {
                     .findings
                     .error(tree.at.clone(), format!("{what} is not an IP address"))
                     .label(format!("expected an IPv4 or IPv6 address, found {}", tree.found()));
-                if text.contains('/') {
+                if text.contains('%') {
+                    found.help(LINK_LOCAL_HELP);
+                } else if text.contains('/') {
                     found.help("leave out the prefix length");
                 } else {
                     found.help("names are not looked up: a cluster must work when DNS does not");
@@ -101,7 +109,7 @@ impl Reader<'_> {
     }
 
     /// A name of a node, group, resource or service, or of the cluster.
-    pub(crate) fn valid_name(&mut self, name: &str, at: &Place, what: &str) -> bool {
+    pub(crate) fn valid_name(&mut self, name: &str, at: &TextRange, what: &str) -> bool {
         if is_valid_name(name) {
             return true;
         }
@@ -161,5 +169,26 @@ impl Reader<'_> {
             found.help(format!("did you mean `{meant}`?"));
         }
         None
+    }
+}
+
+const LINK_LOCAL_HELP: &str = "use an address that does not begin with fe80: such as one of fd00::/8, which `ip address add` gives to \
+     the interface";
+
+/// Why no daemon can bind this address, or send to it, and what to write instead.
+fn unusable(address: IpAddr) -> Option<(&'static str, &'static str)> {
+    match address {
+        IpAddr::V6(six) if six.is_unicast_link_local() => Some((
+            "a link-local address means nothing without its interface, and each node has other interfaces",
+            LINK_LOCAL_HELP,
+        )),
+        IpAddr::V6(six) if six.to_ipv4_mapped().is_some() => Some((
+            "an IPv4 address in the form of IPv6",
+            "write it as IPv4: the part after `::ffff:`",
+        )),
+        IpAddr::V4(four) if four.is_broadcast() || four.octets()[0] == 0 => {
+            Some(("not the address of a machine", "write the address that `ip address` shows"))
+        }
+        _ => None,
     }
 }

@@ -2,18 +2,10 @@
 
 use super::Rulebook;
 use crate::agents::{AgentCatalog, OWN_AGENTS, own_agent};
-use crate::nearest::nearest;
 use crate::tree::shorten;
 use crm_core::model::{AgentClass, AgentRef};
+use crm_text::nearest;
 use std::collections::BTreeMap;
-
-/// What serves instead of one of ours that is not built yet.
-fn substitute(name: &str) -> Option<&'static str> {
-    match name {
-        "pgsql" => Some("`systemd:postgresql`, or `ocf:heartbeat:pgsql` without roles,"),
-        _ => None,
-    }
-}
 
 impl Rulebook<'_> {
     pub(super) fn agents(&mut self, catalog: &dyn AgentCatalog) {
@@ -39,6 +31,14 @@ impl Rulebook<'_> {
         path: &str,
         agent_path: &str,
     ) {
+        for objection in catalog.objections(agent, params) {
+            let at = self.places.find(agent_path);
+            let found = match objection.refuses {
+                true => self.findings.error(at, objection.what).label("it cannot be managed so"),
+                false => self.findings.warning(at, objection.what).label("as this machine has it"),
+            };
+            found.help(objection.instead);
+        }
         if !catalog.knows_class(&agent.class) {
             return;
         }
@@ -103,11 +103,6 @@ impl Rulebook<'_> {
                      `lsb:SCRIPT` or `heartbeat:SCRIPT`",
                 ),
             };
-        } else if let Some(other) = substitute(&agent.name).filter(|_| ours) {
-            self.findings
-                .warning(at, format!("the agent `{agent}` is not built yet"))
-                .label("known by name only")
-                .help(format!("a group with it cannot run; {other} does its work meanwhile"));
         } else {
             self.findings
                 .warning(at, format!("`{agent}` is not installed on this machine"))

@@ -1,12 +1,13 @@
 //! Whether the fence agents are there, take the parameters they are given, and can prove a node off: by what they
-//! say of themselves (`metadata`), as far as this machine can tell. Nothing here is an error: meta-data are often
-//! wrong, and `crm fence-drill` asks the device itself.
+//! say of themselves (`metadata`), as far as this machine can tell. Meta-data are often wrong, and `crm fence-drill` asks
+//! the device itself: so only an agent that cuts something else than the power is an error.
 
 use super::Rulebook;
 use crate::agents::{AgentCatalog, FenceAgent, FenceParameter};
-use crate::nearest::nearest;
+use crate::does_instead_of_power_off;
 use crate::tree::shorten;
 use crm_core::model::{FenceDevice, Fencing};
+use crm_text::nearest;
 use std::collections::BTreeMap;
 
 /// What `crmd` adds to what is written: the order, and the target.
@@ -15,6 +16,11 @@ const GIVEN: [&str; 2] = ["action", "nodename"];
 const SECRET: [&str; 2] = ["passwd", "password"];
 /// What `crmd` tells an agent: without `status`, nothing proves that the power is off (AS3).
 const ORDERS: [&str; 2] = ["off", "status"];
+
+/// What cuts a disk or a network off can do that and undo it, and cannot do both at once.
+fn has_no_reboot(actions: &[String]) -> bool {
+    !actions.is_empty() && !actions.iter().any(|action| action == "reboot")
+}
 
 impl Rulebook<'_> {
     pub(super) fn fence_agents(&mut self, catalog: &dyn AgentCatalog) {
@@ -29,6 +35,10 @@ impl Rulebook<'_> {
             let foreign = |(_, device): &(usize, &FenceDevice)| device.agent.starts_with("fence_");
             for (level, device) in levels.iter().enumerate().filter(foreign) {
                 let path = format!("fencing/{node}/{level}");
+                if let Some(what) = does_instead_of_power_off(&device.agent, &device.params) {
+                    self.cuts_no_power(&path, &format!("`{}` {what}", device.agent));
+                    continue;
+                }
                 let new = !told.contains_key(device.agent.as_str());
                 let agent =
                     told.entry(&device.agent).or_insert_with(|| catalog.fence_agent(&device.agent));
@@ -45,6 +55,13 @@ impl Rulebook<'_> {
                                 .to_owned(),
                         );
                     }
+                    FenceAgent::Told { actions, .. } if has_no_reboot(actions) => {
+                        let message = format!(
+                            "`{}` knows no `reboot`: it cuts something else than the power",
+                            device.agent
+                        );
+                        self.cuts_no_power(&path, &message);
+                    }
                     FenceAgent::Told { parameters, actions } => {
                         self.orders(&path, device, actions);
                         self.parameters(&path, device, parameters);
@@ -52,6 +69,14 @@ impl Rulebook<'_> {
                 }
             }
         }
+    }
+
+    /// The daemon refuses such an agent too, whatever it answers.
+    fn cuts_no_power(&mut self, path: &str, message: &str) {
+        self.findings
+            .new_error(self.places.find(path), message)
+            .label("this does not prove that the machine is off")
+            .help("name a device that switches the machine off, such as `fence_ipmilan`, or a `watchdog` in the machine");
     }
 
     fn device_warning(&mut self, path: &str, message: String, label: &str, help: String) {

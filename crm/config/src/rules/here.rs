@@ -13,10 +13,23 @@ pub struct Here {
     pub gaps: Vec<MeasuredGap>,
     /// Watchdog devices of this node's configuration that are not on this machine.
     pub missing_watchdogs: Vec<String>,
+    /// Those that are there and do not do what is expected of them.
+    pub unfit_watchdogs: Vec<UnfitWatchdog>,
     /// Nodes that are online, and whose watchdog is not armed although the configuration in force names one.
     pub unarmed: Vec<NodeId>,
+    /// This node has no key that it shares with the witness alone.
+    pub witness_has_our_keys: bool,
     /// What init would start on this machine although the cluster is to (AS6).
     pub started_at_boot: Vec<StartedAtBoot>,
+}
+
+/// A watchdog device that cannot be counted on, or has a price.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct UnfitWatchdog {
+    pub device: String,
+    pub reason: String,
+    /// What to do about it.
+    pub instead: &'static str,
 }
 
 /// A resource that somebody else than crm starts.
@@ -67,6 +80,12 @@ impl Rulebook<'_> {
                     "this history supports {supports} and more; `crm status --links` shows it"
                 ));
         }
+        if here.witness_has_our_keys && self.cluster.witness.is_some() {
+            self.findings
+                .warning(self.places.find("witness"), "the witness has the keys of the nodes")
+                .label("whoever controls its machine can run anything as root on every node")
+                .help("`crm keygen --witness` makes it a key that can only vote");
+        }
         for StartedAtBoot { group, resource, by } in &here.started_at_boot {
             let disable = match by.strip_prefix('/') {
                 None => format!(
@@ -105,6 +124,15 @@ impl Rulebook<'_> {
                 )
                 .label(format!("nothing would reset node `{node}`"))
                 .help("load the driver of the board, or softdog");
+        }
+        for UnfitWatchdog { device, reason, instead } in &here.unfit_watchdogs {
+            self.findings
+                .warning(
+                    self.places.find(&format!("nodes/{node}/watchdog")),
+                    format!("{device} is not the watchdog that it should be"),
+                )
+                .label(reason)
+                .help(*instead);
         }
     }
 }

@@ -9,10 +9,13 @@ mod order;
 mod ports;
 mod protection;
 mod references;
+mod secrets;
+mod services;
 mod timing;
 
-pub use here::{Here, MeasuredGap, StartedAtBoot};
-pub(crate) use timing::DAEMON_RESTART;
+pub use here::{Here, MeasuredGap, StartedAtBoot, UnfitWatchdog};
+pub use secrets::{holds_secrets, secrets_in};
+pub(crate) use timing::{DAEMON_RESTART, KEEPALIVE_MIN};
 
 use crate::agents::AgentCatalog;
 use crate::diagnostic::Findings;
@@ -31,19 +34,29 @@ pub(crate) fn judge(
     cluster: &Cluster,
     places: &Places,
     agents: &dyn AgentCatalog,
-    here: &Here,
     findings: &mut Findings,
 ) {
     let mut rules = Rulebook { cluster, places, findings };
     rules.nodes();
     rules.timing();
     rules.references();
+    rules.services();
     rules.order();
     rules.clashes();
     rules.ports();
     rules.agents(agents);
     rules.fence_agents(agents);
-    // What it promises makes sense only for a configuration that stands.
+    rules.secrets();
+}
+
+/// Judges what `cluster` promises. That makes sense only for a configuration without errors.
+pub(crate) fn judge_protection(
+    cluster: &Cluster,
+    places: &Places,
+    here: &Here,
+    findings: &mut Findings,
+) {
+    let mut rules = Rulebook { cluster, places, findings };
     if !rules.findings.has_errors() {
         rules.protection();
         rules.here(here);

@@ -88,6 +88,8 @@ fn port_of(resource: &Resource) -> Option<(u16, bool)> {
             }
             (says("port").is_some() || says("config").is_none()).then_some(MYSQL_PORT)?
         }
+        // Without it, the server's own configuration decides.
+        "pgsql" if says("port").is_some() => PGSQL_PORT,
         "nfs" => NFS_PORT,
         "samba" => SAMBA_PORT,
         _ => return None,
@@ -119,6 +121,7 @@ fn addresses(resource: &Resource) -> Vec<String> {
 }
 
 const MYSQL_PORT: u16 = 3306;
+const PGSQL_PORT: u16 = 5432;
 /// A node has one NFS server, the kernel's.
 const NFS_PORT: u16 = 2049;
 const SAMBA_PORT: u16 = 445;

@@ -65,7 +65,7 @@ impl Rulebook<'_> {
         let path = format!("groups/{}", group.id);
         let nodes = candidates(cluster, group);
         if nodes.len() < 2 {
-            if cluster.nodes.len() > 1 {
+            if cluster.nodes.len() > 1 && cluster.managed_by(&group.id).is_none() {
                 self.findings
                     .warning(
                         self.places.find(&path),
@@ -117,6 +117,16 @@ impl Rulebook<'_> {
     /// A group with data, and a node of it whose silence nothing proves to be its death.
     fn unproved(&mut self, group: &Group, nodes: &[&NodeId]) {
         let cluster = self.cluster;
+        if cluster.managed_by(&group.id).is_some() {
+            self.findings
+                .warning(
+                    self.places.find(&format!("services/{}", group.id)),
+                    format!("service `{}` waits for the operator when its primary falls silent", group.id),
+                )
+                .label("nothing proves a silent node dead")
+                .help("name a fencing device for each node, or a watchdog on each node and a `witness`");
+            return;
+        }
         let at = self.places.find(&format!("groups/{}", group.id));
         let bare = |id: &&&NodeId| cluster.node(id).is_some_and(|node| node.watchdog.is_none());
         if cluster.witness.is_some()

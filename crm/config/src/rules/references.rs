@@ -1,9 +1,9 @@
 //! Names that one part of the configuration uses for another.
 
 use super::Rulebook;
-use crate::nearest::nearest;
 use crate::tree::shorten;
 use crm_core::model::{Fencing, Service};
+use crm_text::nearest;
 
 impl Rulebook<'_> {
     pub(super) fn references(&mut self) {
@@ -63,15 +63,26 @@ impl Rulebook<'_> {
                 self.known(node.as_str(), &nodes, "node", &format!("fencing/{node}"));
             }
         }
-        for (index, operator) in cluster.operators.iter().enumerate() {
-            if operator.is_empty()
-                || operator.len() > 64
-                || operator.contains([':', '/', ' ', '\t', '\n'])
-            {
+        self.users(&cluster.operators, "operators");
+        self.users(&cluster.operate_only, "operate_only");
+        if cluster.operators.iter().any(|name| name != "root") {
+            self.findings
+                .warning(
+                    self.places.find("operators"),
+                    "users under `operators` can run anything as root, on every node",
+                )
+                .label("they may change the configuration, and so what crm starts")
+                .help("put who only starts, stops and moves groups under `operate_only`");
+        }
+    }
+
+    fn users(&mut self, names: &[String], key: &str) {
+        for (index, name) in names.iter().enumerate() {
+            if name.is_empty() || name.len() > 64 || name.contains([':', '/', ' ', '\t', '\n']) {
                 self.findings
                     .error(
-                        self.places.find(&format!("operators/{index}")),
-                        format!("`{}` is not the name of a user", shorten(operator)),
+                        self.places.find(&format!("{key}/{index}")),
+                        format!("`{}` is not the name of a user", shorten(name)),
                     )
                     .label("expected a login name");
             }

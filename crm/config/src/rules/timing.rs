@@ -6,7 +6,7 @@ use crm_core::time::Span;
 /// A daemon that is restarted (at once, by systemd) feeds the watchdog again within this time.
 pub(crate) const DAEMON_RESTART: Span = Span::millis(1500);
 /// More heartbeats than this a second are load, not safety.
-const KEEPALIVE_MIN: Span = Span::millis(10);
+pub(crate) const KEEPALIVE_MIN: Span = Span::millis(10);
 /// Longer ones are certainly slips: nobody waits a day for a failover.
 const SPAN_MAX: Span = Span::secs(24 * 3600);
 
@@ -90,7 +90,7 @@ impl Rulebook<'_> {
     }
 
     /// The first of the keys that was written.
-    pub(super) fn near(&self, key: &str, other: &str) -> crate::tree::Place {
+    pub(super) fn near(&self, key: &str, other: &str) -> crate::tree::TextRange {
         let path = format!("heartbeat/{key}");
         let path = if self.places.has(&path) { path } else { format!("heartbeat/{other}") };
         self.places.find(&path)

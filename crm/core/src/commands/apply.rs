@@ -3,13 +3,15 @@
 use super::carry_out::refused;
 use super::copies::stale_copy_at_stake;
 use super::reach::{CutOff, cut_off};
-use crate::id::{GroupId, ResourceId};
-use crate::model::Cluster;
+use crate::id::{GroupId, NodeId, ResourceId};
+use crate::model::{Cluster, Group, Holders, Newer};
 use crate::node::Node;
-use crate::operator::Outcome;
+use crate::operator::{Command, Outcome};
+use crate::packet::MINOR_LOWEST;
 use crate::plan::retired;
 use crate::record::{ConfigText, Record};
 use crate::rules::Rules;
+use std::collections::BTreeMap;
 
 /// Resources of earlier definitions that are remembered of one group.
 const LEFT_MAX: usize = 64;
@@ -42,6 +44,11 @@ impl<R: Rules> Node<R> {
                 "a cluster keeps its name",
             ));
         }
+        if let Some(newer) = &parsed.newer
+            && let Some((node, shown)) = self.too_old_for(newer.minor)
+        {
+            return Err(too_new(newer, &node, shown));
+        }
         if parsed.node(&self.id).is_none() {
             return Err(refused(
                 format!("node {} coordinates and is not in this configuration", self.id),
@@ -57,10 +64,11 @@ impl<R: Rules> Node<R> {
                 ));
             }
         }
-        if let Some(cut_off) = cut_off(cluster, &parsed) {
+        if let Some(cut_off) = cut_off(cluster, &parsed, |node| self.may_have_joined(next, node)) {
             return Err(refuse_to_cut_off(&cut_off));
         }
-        if let Some((resource, from, to)) = moved_resource(cluster, &parsed, next) {
+        let later = Holders::among(&parsed.groups);
+        if let Some((resource, from, to)) = moved_resource(cluster, &parsed, &later, next) {
             return Err(refused(
                 format!(
                     "resource {resource} would move from group {from} to group {to} while {from} may run"
@@ -68,7 +76,8 @@ impl<R: Rules> Node<R> {
                 &format!("`crm stop {from}`, apply, then `crm start {from}`"),
             ));
         }
-        if let Some((resource, from, to)) = inherited_resource(cluster, &parsed, next) {
+        let had = retired::may_run(next, cluster);
+        if let Some((resource, from, to)) = inherited_resource(&had, &parsed, &later) {
             return Err(refused(
                 format!(
                     "resource {resource}, which group {from} no longer has, would be in group {to} while {from} may still run it"
@@ -88,7 +97,7 @@ impl<R: Rules> Node<R> {
                 ),
             ));
         }
-        if let Some((group, left)) = overfull(cluster, &parsed, next) {
+        if let Some((group, left)) = overfull(had, &parsed, next) {
             return Err(refused(
                 format!(
                     "group {group} may still run {left} resources of earlier definitions, more than are kept"
@@ -100,6 +109,58 @@ impl<R: Rules> Node<R> {
         }
         next.config = new;
         Ok("the configuration is in force".to_owned())
+    }
+
+    /// Whether that node may know a configuration of this cluster: not if it is to vote, has no vote and was never heard with
+    /// a record.
+    fn may_have_joined(&self, record: &Record, node: &NodeId) -> bool {
+        let to_vote = self.config.as_ref().is_some_and(|cluster| cluster.is_voter(node));
+        let heard = self.peers.get(node).and_then(|peer| peer.heartbeat.as_ref());
+        *node == self.id
+            || !to_vote
+            || record.voters.contains_key(node)
+            || record.old_voters.contains_key(node)
+            || self.store.newest.company.contains_key(node)
+            || heard.is_some_and(|beat| beat.stamp != Default::default())
+    }
+}
+
+impl<R: Rules> Node<R> {
+    /// A configuration for which some node is surely too old is refused here: an old coordinator would only call it wrong.
+    pub(super) fn is_surely_too_new(&self, text: &str) -> Option<Outcome> {
+        let newer = (self.parse)(text).ok()?.newer?;
+        let (node, shown) = self.too_old_for(newer.minor)?;
+        shown.is_some().then(|| too_new(&newer, &node, shown))
+    }
+
+    /// A command that came with a later version than the coordinator's.
+    pub(super) fn is_unknown_to(&self, leader: &NodeId, command: &Command) -> Option<Outcome> {
+        let shown = *self.versions.get(leader)?;
+        let needs = crate::encoding::needs(command).unwrap_or(MINOR_LOWEST);
+        (needs > shown).then(|| {
+            refused(
+                format!("node {leader} coordinates and is too old for this command"),
+                &format!("upgrade node {leader}, then ask again"),
+            )
+        })
+    }
+}
+
+fn too_new(newer: &Newer, node: &NodeId, shown: Option<u8>) -> Outcome {
+    let Newer { what, minor } = newer;
+    match shown {
+        Some(shown) => refused(
+            format!(
+                "node {node} is too old for `{what}`: it speaks version {shown} of the protocol, and that takes {minor}"
+            ),
+            &format!("upgrade node {node}, then apply again; or apply without `{what}`"),
+        ),
+        None => refused(
+            format!("node {node} has not been heard yet, so it may be too old for `{what}`"),
+            &format!(
+                "start crmd on node {node} and apply again; or first apply a configuration without that node"
+            ),
+        ),
     }
 }
 
@@ -118,9 +179,12 @@ fn refuse_to_cut_off(cut_off: &CutOff) -> Outcome {
 
 /// A group that was changed again and again while nothing of it could stop: the record has its bounds (I10). What one
 /// change takes out is bounded by the configuration.
-fn overfull(before: &Cluster, after: &Cluster, record: &Record) -> Option<(GroupId, usize)> {
-    let had = retired::may_run(record, before).into_iter();
-    let again = had.filter(|(id, _)| record.retired.contains_key(id));
+fn overfull(
+    had: BTreeMap<GroupId, Group>,
+    after: &Cluster,
+    record: &Record,
+) -> Option<(GroupId, usize)> {
+    let again = had.into_iter().filter(|(id, _)| record.retired.contains_key(id));
     again
         .map(|(id, old)| (retired::left(&old, after.group(&id)).count(), id))
         .find(|(left, _)| *left > LEFT_MAX)
@@ -131,18 +195,16 @@ fn overfull(before: &Cluster, after: &Cluster, record: &Record) -> Option<(Group
 fn moved_resource(
     before: &Cluster,
     after: &Cluster,
+    later: &Holders,
     record: &Record,
 ) -> Option<(ResourceId, GroupId, GroupId)> {
+    let earlier = Holders::among(&before.groups);
     let owned = before.groups.iter().filter(|group| record.grants.contains_key(&group.id));
     owned.filter_map(|old| Some((old, after.group(&old.id)?))).find_map(|(old, new)| {
         retired::left(old, Some(new)).find_map(|resource| {
-            // Who had it before it left here has it by right.
-            let had = |id| before.group(id).is_some_and(|group| group.has_by_any_name(resource));
-            let mut others =
-                after.groups.iter().filter(|group| group.id != old.id && !had(&group.id));
-            others
-                .find(|group| group.has_by_any_name(resource))
-                .map(|group| (resource.id.clone(), old.id.clone(), group.id.clone()))
+            // A group that had it before may keep it.
+            let to = later.new_since(&earlier, resource).pop_first()?;
+            Some((resource.id.clone(), old.id.clone(), to.clone()))
         })
     })
 }
@@ -150,19 +212,16 @@ fn moved_resource(
 /// A resource that a granted group may still run and has no longer, which turns up in another one that is
 /// granted already. One that is granted to nobody waits by itself for the end of it.
 fn inherited_resource(
-    before: &Cluster,
+    had: &BTreeMap<GroupId, Group>,
     after: &Cluster,
-    record: &Record,
+    later: &Holders,
 ) -> Option<(ResourceId, GroupId, GroupId)> {
-    let had = retired::may_run(record, before);
+    let earlier = Holders::among(had.values());
     had.values().find_map(|old| {
         retired::left(old, after.group(&old.id)).find_map(|resource| {
-            let heir = had.iter().find(|(id, had)| {
-                **id != old.id
-                    && !had.has_by_any_name(resource)
-                    && after.group(id).is_some_and(|group| group.has_by_any_name(resource))
-            });
-            heir.map(|(heir, _)| (resource.id.clone(), old.id.clone(), heir.clone()))
+            let to =
+                later.new_since(&earlier, resource).into_iter().find(|id| had.contains_key(id))?;
+            Some((resource.id.clone(), old.id.clone(), to.clone()))
         })
     })
 }

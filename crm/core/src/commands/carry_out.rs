@@ -6,7 +6,7 @@ use crate::id::{GroupId, NodeId};
 use crate::model::Cluster;
 use crate::node::Node;
 use crate::operator::{Command, Outcome};
-use crate::record::{Maintenance, Record};
+use crate::record::Record;
 use crate::rules::{Rule, Rules};
 
 /// What a record keeps of the reason of a ban, in characters.
@@ -39,7 +39,9 @@ impl<R: Rules> Node<R> {
         if *node == self.id {
             return Err(refused(
                 format!("node {node} coordinates and cannot fence itself"),
-                "run `crm standby` for it first, or power it off by hand",
+                &format!(
+                    "after `crm standby {node}` it lets another node do that; or power it off by hand"
+                ),
             ));
         }
         let known = self.config.as_ref().is_some_and(|cluster| cluster.has_device(node));
@@ -73,6 +75,7 @@ impl<R: Rules> Node<R> {
             }
             Command::Restart { group } => {
                 known_group(&cluster, &group)?;
+                not_in_maintenance(next, &format!("group {group} is not restarted now"))?;
                 if next.intents.stopped.contains(&group) {
                     return Err(refused(
                         format!("group {group} is stopped by an operator"),
@@ -98,10 +101,7 @@ impl<R: Rules> Node<R> {
                 Ok(format!("node {node} may run groups"))
             }
             Command::Maintenance { on, lasts } => {
-                next.intents.maintenance = on.then_some(Maintenance { lasts });
-                if let Some(coordinator) = self.coordinating_mut() {
-                    coordinator.maintenance_since = None;
-                }
+                next.intents.maintenance = on.then(|| self.begin_maintenance(lasts));
                 Ok(if on {
                     "hands off: nothing is started, stopped, moved or fenced".to_owned()
                 } else {
@@ -109,22 +109,7 @@ impl<R: Rules> Node<R> {
                 })
             }
             Command::Clear { group, node } => {
-                let mut cleared = 0;
-                for (name, nodes) in &mut next.failures {
-                    if group.as_ref().is_none_or(|wanted| wanted == name) {
-                        let before = nodes.len();
-                        nodes.retain(|on, _| node.as_ref().is_some_and(|wanted| wanted != on));
-                        cleared += before - nodes.len();
-                    }
-                }
-                next.failures.retain(|_, nodes| !nodes.is_empty());
-                // A migrate that holds against `failback: auto` ends by name only.
-                let held = group.as_ref().is_some_and(|group| {
-                    let there = next.owner(group) == next.intents.pins.get(group);
-                    there && next.intents.pins.remove(group).is_some()
-                });
-                let and = if held { "; the migrate holds it no longer" } else { "" };
-                Ok(format!("{cleared} failures cleared{and}"))
+                Ok(self.clear(next, &cluster, group.as_ref(), node.as_ref()))
             }
             Command::Ban { group, node, by, reason } => {
                 known_group(&cluster, &group)?;
@@ -154,6 +139,10 @@ impl<R: Rules> Node<R> {
             }
             Command::PromoteStale { group, node, ban } => {
                 self.promote_stale(next, &cluster, (group, node), ban.as_deref())
+            }
+            Command::Service { group, node, step } => {
+                not_in_maintenance(next, &format!("service {group} is not changed now"))?;
+                self.change_service(next, &cluster, (&group, &node), step)
             }
             Command::ConfirmDead { node } => {
                 // One that was removed from the configuration may still own something.
@@ -225,6 +214,7 @@ impl<R: Rules> Node<R> {
                 &format!("`crm start {group}` first"),
             ));
         }
+        not_in_maintenance(next, &format!("group {group} does not move now"))?;
         let owner = next.owner(&group).cloned();
         if to.is_some() && to == owner {
             // Called back before it went, unless this is what holds it there.
@@ -253,8 +243,13 @@ impl<R: Rules> Node<R> {
                     .iter()
                     .find(|verdict| verdict.possible && Some(&verdict.node) != owner.as_ref());
                 let Some(other) = other else {
+                    let others = verdicts.iter().filter(|one| Some(&one.node) != owner.as_ref());
+                    let why: String = others
+                        .filter(|_| cluster.managed_by(&group).is_some())
+                        .map(|one| format!("; node {} {}", one.node, one.reason))
+                        .collect();
                     return Err(refused(
-                        format!("no other node can run group {group}"),
+                        format!("no other node can run group {group}{why}"),
                         &format!("`crm why {group}` shows every node"),
                     ));
                 };
@@ -268,6 +263,16 @@ impl<R: Rules> Node<R> {
 
 pub(super) fn refused(reason: String, hint: &str) -> Outcome {
     Outcome::Refused { reason, hint: hint.to_owned() }
+}
+
+/// What is asked for once is meant for now, and not for whenever the maintenance ends.
+fn not_in_maintenance(next: &Record, what: &str) -> Result<(), Outcome> {
+    match next.intents.maintenance {
+        None => Ok(()),
+        Some(_) => {
+            Err(refused(format!("maintenance is on: {what}"), "`crm maintenance off` first"))
+        }
+    }
 }
 
 /// Only who serves the data knows what others lack; so two nodes can never ban each other.

@@ -30,7 +30,7 @@ fn may_run(group: &Group, node: &NodeId) -> bool {
 fn changed(old: &Group, new: Option<&Group>) -> Option<ResourceId> {
     let copies = |group: Option<&Group>| -> Vec<Resource> {
         let all = group.into_iter().flat_map(|group| &group.resources);
-        all.filter(|resource| resource.observe_everywhere).cloned().collect()
+        all.filter(|resource| resource.has_copies()).cloned().collect()
     };
     let (old, new) = (copies(Some(old)), copies(new));
     let lacks = |of: &[Resource], one: &Resource| !of.iter().any(|other| other.acts_alike(one));

@@ -10,12 +10,18 @@ pub(super) enum CutOff {
     Node(NodeId),
 }
 
-/// Every node keeps the port, and one of its addresses under the same number.
-pub(super) fn cut_off(before: &Cluster, after: &Cluster) -> Option<CutOff> {
+/// Every node keeps the port, and one of its addresses under the same number; but not one that has not `joined`: it knows
+/// neither configuration, and perhaps for the very address that is to be corrected.
+pub(super) fn cut_off(
+    before: &Cluster,
+    after: &Cluster,
+    joined: impl Fn(&NodeId) -> bool,
+) -> Option<CutOff> {
     if before.timing.port != after.timing.port {
         return Some(CutOff::Everybody);
     }
-    let kept = before.nodes.iter().filter_map(|old| Some((old, after.node(&old.id)?)));
+    let members = before.nodes.iter().filter(|node| joined(&node.id));
+    let kept = members.filter_map(|old| Some((old, after.node(&old.id)?)));
     let mut lost = kept
         .filter(|(old, new)| !old.links.iter().zip(&new.links).any(|(old, new)| old == new))
         .map(|(old, _)| old.id.clone());

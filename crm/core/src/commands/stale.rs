@@ -22,6 +22,10 @@ impl<R: Rules> Node<R> {
     ) -> Result<String, Outcome> {
         known_group(cluster, &group)?;
         known_node(cluster, &node)?;
+        if cluster.managed_by(&group).is_some() {
+            let hint = format!("use `crm service promote {group} {node}`");
+            return Err(refused(format!("{group} is a managed service"), &hint));
+        }
         if let Some(owner) = next.owner(&group) {
             return Err(refused(
                 format!("group {group} is granted to node {owner}"),

@@ -66,38 +66,39 @@ impl<R: Rules> Node<R> {
         let known = if passed { stamp } else { Stamp::default() };
         if runs
             && !self.is_witness()
-            && self.stored.company.insert(name.clone(), known) != Some(known)
+            && self.store.newest.company.insert(name.clone(), known) != Some(known)
         {
-            self.persist(crate::persist::After::Nothing);
+            self.persist(crate::state::After::Nothing);
         }
     }
 
     pub(crate) fn forget_company(&mut self) {
         let Some(cluster) = &self.config else { return };
         let votes = |name: &NodeId| cluster.node(name).is_some_and(|node| node.voter);
-        self.stored.company.retain(|name, _| votes(name));
+        self.store.newest.company.retain(|name, _| votes(name));
     }
 
     fn alone_votes_in(&self, record: &Record) -> bool {
-        let mine =
-            |voters: &Voters| voters.len() == 1 && voters.get(&self.id) == Some(&self.stored.store);
+        let mine = |voters: &Voters| {
+            voters.len() == 1 && voters.get(&self.id) == Some(&self.store.newest.store)
+        };
         mine(&record.voters) && mine(&record.old_voters)
     }
 
     /// R16: of a run that has obeyed nothing yet, and whose record leaves the decision to this node alone.
     fn looks_first(&self, record: &Record) -> bool {
-        !self.joined && R::holds(Rule::AloneLooksFirst) && self.alone_votes_in(record)
+        !self.authority.joined && R::holds(Rule::AloneLooksFirst) && self.alone_votes_in(record)
     }
 
     /// Whose votes are asked for though none is needed.
     pub(super) fn company_to_ask(&self, record: &Record) -> impl Iterator<Item = NodeId> {
         let asks = self.looks_first(record) && R::holds(Rule::CompanyIsAsked);
-        self.stored.company.keys().filter(move |_| asks).cloned()
+        self.store.newest.company.keys().filter(move |_| asks).cloned()
     }
 
     /// Whether it would vote, while that is asked; whether it has, after that.
     fn has_answered(&self, name: &NodeId) -> bool {
-        match &self.role {
+        match &self.standing.role {
             Role::Asking(asking) => asking.yes.contains(name),
             Role::Candidate(candidate) => candidate.votes.contains_key(name),
             Role::Follower | Role::Coordinator(_) => false,
@@ -113,7 +114,7 @@ impl<R: Rules> Node<R> {
     /// It has given it to somebody who does not vote in its record: it looks first before it leads again.
     pub(super) fn gives_its_vote_away(&mut self) {
         if R::holds(Rule::CompanyIsAsked) && self.votes_alone() {
-            self.joined = false;
+            self.authority.joined = false;
         }
     }
 
@@ -129,7 +130,7 @@ impl<R: Rules> Node<R> {
     pub(crate) fn next_epoch(&self) -> Epoch {
         let by_word = !self.commands.words.is_empty();
         let step = if by_word { WORD_STEP } else { 1 };
-        let next = self.highest_epoch.max(self.stored.epoch).0 + step;
+        let next = self.standing.highest_epoch().max(self.store.newest.epoch).0 + step;
         let nodes = self
             .config
             .as_ref()
@@ -152,7 +153,7 @@ impl<R: Rules> Node<R> {
         let (mut silent, mut passed, mut unasked) =
             (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
         let mut from = self.started;
-        for (name, known) in &self.stored.company {
+        for (name, known) in &self.store.newest.company {
             let Some(peer) = self.peers.get(name) else { continue };
             let ahead = *known > self.stamp();
             let obeys = peer.heartbeat.as_ref().map(|beat| beat.obeyed).unwrap_or_default();
@@ -227,7 +228,7 @@ impl<R: Rules> Node<R> {
 
     fn give_up_at(&mut self, until: Time) {
         if self.now >= until {
-            self.role = Role::Follower;
+            self.standing.role = Role::Follower;
             self.cancel_all_fences();
             self.back_off();
         }
@@ -243,7 +244,7 @@ impl<R: Rules> Node<R> {
 
     /// Whom this node waits for though it votes alone.
     pub(crate) fn missing_company(&self) -> Option<(BTreeSet<NodeId>, String)> {
-        if matches!(self.role, Role::Coordinator(_)) || self.fork.is_some() {
+        if matches!(self.standing.role, Role::Coordinator(_)) || self.authority.fork().is_some() {
             return None;
         }
         match self.company(self.record()?) {

@@ -11,6 +11,7 @@ use crate::quorum::{Weight, weigh};
 use crate::record::Record;
 use crate::rules::{Rule, Rules};
 use crate::time::{Span, Time};
+use crate::turns::Turn;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -19,7 +20,7 @@ impl<R: Rules> Node<R> {
     /// that than others: while Vold says more, the record may never have been committed, and whoever else is in
     /// Vold may have been elected since. Once both name this node alone there is no tie.
     pub(crate) fn tie_authority(&self) -> bool {
-        self.joined || !R::holds(Rule::TieNeedsAuthority)
+        self.authority.joined || !R::holds(Rule::TieNeedsAuthority)
     }
 
     /// H30 (i): whether this node may shoot `missing` to win: it has authority, every one of them
@@ -60,7 +61,8 @@ impl<R: Rules> Node<R> {
     /// Without a quorum, the words of an operator that would give one (R20): exactly half of the voters are here, and
     /// nothing but a word can prove the others dead. Less than half cannot go on by anybody's word.
     pub(crate) fn words_that_help(&self) -> Option<String> {
-        let record = self.record().filter(|_| self.fork.is_none() && !self.is_witness())?;
+        let record =
+            self.record().filter(|_| self.authority.fork().is_none() && !self.is_witness())?;
         let missing = match self.only_other_voter(record) {
             Some(only) => self.silent_heirs_and(only, record),
             None if self.missing_company().is_some() => self.missing_company()?.0,
@@ -144,21 +146,16 @@ impl<R: Rules> Node<R> {
         dead: &BTreeSet<NodeId>,
         asked: Time,
     ) {
-        self.joined = true;
+        self.authority.joined = true;
         self.commands.forget_word(None);
         self.prove_by_word(dead);
         self.become_coordinator(epoch, best, &[self.id.clone()].into(), dead, asked);
     }
 
-    /// How long this node waits in a tie before it shoots: the side that hosts less (by the groups' `priority`, then
-    /// their number), by the record and never by volatile state, lets the other go first.
-    pub(crate) fn tie_delay(&self, missing: &BTreeSet<NodeId>) -> Span {
-        let (Some(cluster), Some(record)) = (&self.config, self.record()) else {
-            return Span::ZERO;
-        };
-        let crate::model::Fencing::Devices { delay, .. } = &cluster.fencing else {
-            return Span::ZERO;
-        };
+    /// Whether the others have the first turn in a tie: the side that hosts less (by the groups' `priority`, then their
+    /// number), by the record and never by volatile state, lets the other go first.
+    pub(crate) fn goes_second(&self, missing: &BTreeSet<NodeId>) -> bool {
+        let (Some(cluster), Some(record)) = (&self.config, self.record()) else { return false };
         let stake = |node: &NodeId| {
             let owned = record.grants.iter().filter(|(_, grant)| grant.owner == *node);
             let priority =
@@ -167,36 +164,38 @@ impl<R: Rules> Node<R> {
             (important, record.hosted_by(node))
         };
         let mine = stake(&self.id);
-        let waits = missing.iter().any(|other| {
+        missing.iter().any(|other| {
             let theirs = stake(other);
             theirs > mine || (theirs == mine && self.id > *other)
-        });
-        if waits { *delay } else { Span::ZERO }
+        })
     }
 
     pub(super) fn prepare_tie(&mut self, missing: &BTreeSet<NodeId>) {
-        let delay = self.tie_delay(missing);
+        let turn = self.turn(missing);
+        let are_off = missing.iter().all(|node| self.says_off(node));
         let address = self.config.as_ref().and_then(|cluster| cluster.tiebreak_ping.clone());
         let now = self.now;
-        let Role::Asking(asking) = &mut self.role else { return };
+        let Role::Asking(asking) = &mut self.standing.role else { return };
         let epoch = asking.epoch;
-        let first = asking.shoot_at.is_none();
-        let shoot_at = *asking.shoot_at.get_or_insert(now + delay);
-        asking.until = asking.until.max(shoot_at + Span::millis(1));
-        if first && delay > Span::ZERO {
-            let names = list(missing);
-            self.event(Event::info(
-                "tie-waits",
-                format!(
-                    "{names} hosts more than this node, so this node waits {delay} before it fences"
-                ),
-            ));
-        }
-        if now < shoot_at {
+        if are_off {
+            // Nobody is shot: the candidacy has it proved.
+            self.stand(epoch);
             return;
         }
+        if let Turn::Later { at } = turn {
+            let first = asking.shoot_at.is_none();
+            (asking.shoot_at, asking.pinged) = (Some(at), None);
+            asking.until = asking.until.max(at + Span::millis(1));
+            if first {
+                self.tell_wait(missing, at);
+            }
+            return;
+        }
+        let shoot_at = asking.shoot_at.map_or(now, |at| at.min(now));
+        asking.shoot_at = Some(shoot_at);
+        asking.until = asking.until.max(shoot_at + Span::millis(1));
         // The last look before the shot: who is heard has been checked just now.
-        let Role::Asking(asking) = &mut self.role else { return };
+        let Role::Asking(asking) = &mut self.standing.role else { return };
         match (address, asking.pinged) {
             (Some(address), None) => {
                 asking.pinged = Some(false);
@@ -204,7 +203,7 @@ impl<R: Rules> Node<R> {
                 self.push(Output::Ping { address });
             }
             (Some(_), Some(false)) if now >= asking.until => {
-                self.role = Role::Follower;
+                self.standing.role = Role::Follower;
                 self.back_off();
             }
             (Some(_), Some(false)) => {}
@@ -212,9 +211,22 @@ impl<R: Rules> Node<R> {
         }
     }
 
+    fn tell_wait(&mut self, missing: &BTreeSet<NodeId>, at: Time) {
+        let (names, wait) = (list(missing), crate::node::whole(at.since(self.now)));
+        let text = if self.goes_second(missing) {
+            format!(
+                "{names} hosts more than this node, so this node waits {wait} before it fences, unless a device says that the power is off"
+            )
+        } else {
+            format!("it is the other side's turn to fence: this node waits {wait}")
+        };
+        self.event(Event::info("tie-waits", text));
+    }
+
     pub(crate) fn on_pinged(&mut self, answered: bool) {
         self.on_silence_pinged(answered);
-        if let Role::Asking(asking) = &mut self.role
+        self.on_coordinator_pinged(answered);
+        if let Role::Asking(asking) = &mut self.standing.role
             && asking.pinged == Some(false)
             && answered
         {

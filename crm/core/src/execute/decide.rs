@@ -61,14 +61,18 @@ fn is_blocked(group: &GroupState) -> bool {
 
 /// A failure, or a doubt that a second look confirmed, about which nothing is decided yet.
 fn unjudged(group: &GroupState) -> Option<usize> {
-    group.resources.iter().position(|resource| match resource.phase {
+    // What stands on something that cannot work now is not to blame.
+    let hindered = group.resources.iter().position(|resource| resource.hindered().is_some());
+    let judged = &group.resources[..hindered.unwrap_or(group.resources.len())];
+    judged.iter().position(|resource| match resource.phase {
         ResourcePhase::Failed => resource.verdict == Verdict::Open,
         ResourcePhase::Unknown => resource.doubts >= 2 && resource.is_idle(),
         _ => false,
     })
 }
 
-/// Starts the lowest resource that does not run, once everything after it is down (I2).
+/// Starts the lowest resource that does not run, once everything after it is down (I2). What is put back in place leaves
+/// the rest running.
 fn raise<R: Rules>(group: &GroupState) -> Option<Step> {
     let resources = &group.resources;
     // A later resource that nobody has looked at may run.
@@ -80,21 +84,30 @@ fn raise<R: Rules>(group: &GroupState) -> Option<Step> {
         return next.map(Step::Start);
     }
     let lowest = resources.iter().position(|resource| !resource.is_up())?;
+    if resources[..lowest].iter().any(|resource| resource.hindered().is_some()) {
+        return None;
+    }
+    let in_place = resources[lowest].outside.in_place;
     match resources[lowest].phase {
-        ResourcePhase::Stopped if group.all_stopped_from(lowest + 1) => {
-            // I2: one below that gave no clear answer last is looked at again first.
-            let doubted =
-                |r: &ResourceState| r.phase == ResourcePhase::Running && (r.doubts > 0 || r.unsure);
-            if resources[..lowest].iter().any(doubted) {
-                None
-            } else if group.busy(lowest).is_none() {
-                Some(Step::Start(lowest))
-            } else {
-                free(group, lowest)
-            }
-        }
+        ResourcePhase::Stopped if group.all_stopped_from(lowest + 1) => start(group, lowest),
+        ResourcePhase::Failed if in_place => start(group, lowest),
+        ResourcePhase::Starting if in_place => None,
         ResourcePhase::Failed => lower(group, lowest),
         _ => lower(group, lowest + 1),
+    }
+}
+
+/// Starts a resource as soon as nothing speaks against it.
+fn start(group: &GroupState, i: usize) -> Option<Step> {
+    // I2: one below that gave no clear answer last is looked at again first.
+    let doubted =
+        |r: &ResourceState| r.phase == ResourcePhase::Running && (r.doubts > 0 || r.unsure);
+    if group.resources[i].hindered().is_some() || group.resources[..i].iter().any(doubted) {
+        None
+    } else if group.busy(i).is_none() {
+        Some(Step::Start(i))
+    } else {
+        free(group, i)
     }
 }
 
@@ -106,7 +119,7 @@ fn lower(group: &GroupState, floor: usize) -> Option<Step> {
     match resource.phase {
         ResourcePhase::Starting => free(group, i),
         // First a look; an agent that gives no answer is told to stop.
-        ResourcePhase::Unknown if resource.doubts == 0 || group.is_untouched(resource) => None,
+        ResourcePhase::Unknown if resource.doubts < group.doubts_enough(resource) => None,
         ResourcePhase::Unknown | ResourcePhase::Running | ResourcePhase::Failed => {
             if group.busy(i).is_none() { Some(Step::Stop(i)) } else { free(group, i) }
         }

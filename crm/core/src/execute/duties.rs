@@ -17,7 +17,7 @@ pub(super) struct Duties {
     failures_made: u64,
 }
 
-crate::same::hash_by!(Duties: failures);
+crate::hashing::hash_by!(Duties: failures);
 
 impl Duties {
     pub(super) fn next_op(&mut self) -> OpId {

@@ -28,6 +28,8 @@ pub struct Executor<R: Rules> {
     since_boot: bool,
     /// Restart counters of the record; `None` before the first record was obeyed.
     counters: Option<BTreeMap<GroupId, u64>>,
+    /// Kept from the last settling, because the node asks for it several times after each input.
+    deadline: Option<Time>,
     rules: PhantomData<R>,
 }
 
@@ -53,12 +55,13 @@ impl<R: Rules> Executor<R> {
             maintenance: false,
             since_boot: false,
             counters: None,
+            deadline: None,
             rules: PhantomData,
         }
     }
 
     /// The first run of the daemon since the machine booted: only crm starts what it manages (AS6), so
-    /// what this run has not started does not run, even if its agent cannot say so.
+    /// what this run has not started does not run, even if its agent can neither say so nor stop it.
     pub fn is_first_since_boot(&mut self) {
         self.since_boot = true;
     }
@@ -115,6 +118,7 @@ impl<R: Rules> Executor<R> {
         for (id, state) in &mut self.groups {
             if group.is_none_or(|wanted| wanted == id) {
                 state.clear(now);
+                state.retry = Default::default();
             }
         }
         self.settle(now);
@@ -153,13 +157,18 @@ impl<R: Rules> Executor<R> {
     /// When to call [`Executor::wake`] if nothing else happens before.
     #[must_use]
     pub fn deadline(&self) -> Option<Time> {
+        debug_assert_eq!(self.deadline, self.next_due());
+        self.deadline
+    }
+
+    fn next_due(&self) -> Option<Time> {
         let times = self.groups.values().flat_map(|group| {
             (0..group.resources.len()).filter_map(|i| match &group.resources[i].open {
                 Some(open) => open.overdue_at(),
                 None => group.looks_at(i, self.maintenance),
             })
         });
-        times.min()
+        times.chain(self.groups.values().filter_map(|group| group.retry.at)).min()
     }
 
     /// The next duty, in order.
@@ -180,11 +189,18 @@ impl<R: Rules> Executor<R> {
         self.groups.iter().map(|(id, group)| (id.clone(), group.report::<R>())).collect()
     }
 
-    /// Of each group with a resource that is observed everywhere.
+    /// Of each group of which an agent says whether it could run here.
     #[must_use]
     pub fn eligibility(&self) -> BTreeMap<GroupId, Eligibility> {
         let groups = self.groups.iter();
-        groups.filter_map(|(id, group)| Some((id.clone(), group.eligibility()?))).collect()
+        groups.filter_map(|(id, group)| Some((id.clone(), group.eligibility::<R>()?))).collect()
+    }
+
+    /// Whether a group that was wanted here has failed, or cannot run for a cause outside.
+    #[must_use]
+    pub(crate) fn cannot_run(&self, group: &GroupId) -> bool {
+        let group = self.groups.get(group);
+        group.is_some_and(|group| group.gave_up.is_some() || group.hindered().is_some())
     }
 
     /// In the group's order.
@@ -225,10 +241,11 @@ impl<R: Rules> Executor<R> {
     fn settle(&mut self, now: Time) {
         for group in self.groups.values_mut() {
             group.count_restarts(self.counters.as_ref(), &mut self.duties);
+            group.try_again(now, self.maintenance, &mut self.duties);
             // Each step opens, cancels or judges one thing; the bound is never reached.
             for _ in 0..16 + 8 * group.resources.len() {
                 let Some(step) = decide::next::<R>(group, now, self.maintenance) else { break };
-                group.carry_out(now, step, &mut self.duties);
+                group.take_step(now, step, &mut self.duties);
             }
             let unknown = group.resources.iter().any(|r| r.phase == ResourcePhase::Unknown);
             group.looked |= !unknown;
@@ -249,6 +266,7 @@ impl<R: Rules> Executor<R> {
             }
             !gone
         });
+        self.deadline = self.next_due();
     }
 }
 
@@ -274,7 +292,7 @@ impl GroupState {
         duties.event(Event::info("group-restarting", text).group(&self.id));
     }
 
-    fn carry_out(&mut self, now: Time, step: Step, duties: &mut Duties) {
+    fn take_step(&mut self, now: Time, step: Step, duties: &mut Duties) {
         match step {
             Step::Start(i) => {
                 self.resources[i].set(ResourcePhase::Starting, None);
@@ -300,6 +318,7 @@ impl GroupState {
         let op = duties.next_op();
         let resource = &mut self.resources[i];
         let timeout = resource.timeout(action);
+        let probe = resource.is_probed_by(action);
         resource.touched |= action == Action::Start || action == Action::Promote;
         resource.open = Some(Open {
             op,
@@ -313,7 +332,7 @@ impl GroupState {
         let (group, spec) = (self.id.clone(), resource.spec.clone());
         let resource = spec.id.clone();
         let word = self.word.clone();
-        let operation = Operation { op, group, resource, action, timeout, spec, word };
+        let operation = Operation { op, group, resource, action, timeout, spec, word, probe };
         duties.outputs.push_back(ExecuteOutput::Run(Box::new(operation)));
     }
 }

@@ -1,12 +1,13 @@
 //! What is done about a failure: restart in place up to a limit, then give the group up here.
 
+use super::Want;
 use super::duties::Duties;
 use super::group::{Goal, GroupState};
 use super::resource::{ResourceState, Verdict, cut};
 use crate::event::Event;
-use crate::model::{OnFail, Resource};
+use crate::model::{AgentClass, OnFail, Resource};
 use crate::operation::{Action, OpOutcome, OpResult};
-use crate::packet::FailureKind;
+use crate::packet::{FailureKind, GroupPhase};
 use crate::status::ResourcePhase;
 use crate::time::Time;
 
@@ -30,6 +31,13 @@ impl GroupState {
 
     /// Decides what is done about a failed resource of a group that is wanted here.
     pub(super) fn judge(&mut self, now: Time, i: usize, duties: &mut Duties) {
+        if self.is_untouched(&self.resources[i]) {
+            // Nothing has failed here yet. A stop is harmless where nothing runs, and tells what a look did not.
+            let resource = &mut self.resources[i];
+            resource.set(ResourcePhase::Failed, resource.reason.clone());
+            resource.verdict = Verdict::Recover;
+            return;
+        }
         let may_restart = self.may_restart(now);
         let limit = self.restart;
         let made = self.restarted.len() + 1;
@@ -111,6 +119,25 @@ impl GroupState {
         self.gave_up = Some(reason);
     }
 
+    /// The coordinator takes a group away from where it was given up, within moments. Where there is none, nobody else
+    /// will try.
+    pub(super) fn try_again(&mut self, now: Time, maintenance: bool, duties: &mut Duties) {
+        if self.gave_up.is_none() || self.want != Want::Run || maintenance {
+            self.retry.rests();
+            if self.announced == GroupPhase::Running {
+                self.retry.works(now);
+            }
+        } else if self.all_stopped_from(0) && self.retry.is_due(now) {
+            self.clear(now);
+            let pause = self.retry.pause();
+            let text = format!(
+                "group {} failed here and nobody has moved it: it is tried again; if it fails, the next try is in {pause}",
+                self.id
+            );
+            duties.event(Event::info("trying-again", text).group(&self.id));
+        }
+    }
+
     /// Forgets failures, so that everything is tried again (`crm clear`).
     pub(super) fn clear(&mut self, now: Time) {
         self.gave_up = None;
@@ -124,6 +151,7 @@ impl GroupState {
 impl ResourceState {
     fn clear(&mut self, now: Time) {
         self.restarts = 0;
+        self.outside = Default::default();
         match self.phase {
             ResourcePhase::StopFailed => {
                 self.phase = ResourcePhase::Failed;
@@ -137,12 +165,29 @@ impl ResourceState {
     }
 }
 
+/// Whether an agent that is there says that this node lacks something. A command of the admin's knows no such number.
+pub(super) fn lacks_something(spec: &Resource, action: Action, outcome: OpOutcome) -> bool {
+    const NOT_INSTALLED: i32 = 5;
+    const CHECK: &str = "check";
+    let by_number = matches!(spec.agent.class, AgentClass::Lsb | AgentClass::Heartbeat)
+        && action == Action::Status
+        && spec.params.contains_key(CHECK);
+    outcome == OpOutcome::Failed { code: NOT_INSTALLED } && !by_number
+}
+
 /// What an operation's end means, for people; the agent's own words last.
-pub(super) fn describe(spec: &Resource, action: Action, result: &OpResult) -> String {
-    let (id, agent, action) = (&spec.id, &spec.agent, action.as_str());
+pub(super) fn describe(spec: &Resource, asked: Action, result: &OpResult) -> String {
+    let (id, agent, action) = (&spec.id, &spec.agent, asked.as_str());
     let text = match result.outcome {
         OpOutcome::Done | OpOutcome::RunningPromoted => format!("{action} of {id} succeeded"),
         OpOutcome::NotRunning => format!("{id} ({agent}) is not running"),
+        outcome if lacks_something(spec, asked, outcome) => {
+            format!(
+                "{action} of {id} ({agent}) says that something it needs is not installed on this node"
+            )
+        }
+        // Its own status denies its word.
+        OpOutcome::Failed { code: 0 } => format!("{action} of {id} ({agent}) failed"),
         OpOutcome::Failed { code } => {
             format!("{action} of {id} ({agent}) failed with exit code {code}")
         }

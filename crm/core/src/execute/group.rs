@@ -3,9 +3,10 @@
 use super::Want;
 use super::resource::ResourceState;
 use crate::id::GroupId;
-use crate::model::{Group, Resource, RestartPolicy};
+use crate::model::{Group, OnDiskError, Resource, RestartPolicy};
 use crate::operation::DataWord;
 use crate::packet::GroupPhase;
+use crate::retry::Retry;
 use crate::status::ResourcePhase;
 use crate::time::Time;
 use std::collections::VecDeque;
@@ -15,6 +16,7 @@ use std::sync::Arc;
 pub(super) struct GroupState {
     pub(super) id: GroupId,
     pub(super) restart: RestartPolicy,
+    pub(super) on_disk_error: OnDiskError,
     /// In order; started from the first, stopped from the last (I2).
     pub(super) resources: Vec<ResourceState>,
     pub(super) want: Want,
@@ -23,6 +25,8 @@ pub(super) struct GroupState {
     pub(super) retiring: bool,
     /// Why this node gave the group up; it stays down until it is wanted anew or cleared.
     pub(super) gave_up: Option<String>,
+    /// When it is tried again if nobody decides what becomes of it.
+    pub(super) retry: Retry,
     /// A definition that needs a restart from one resource on; waits until those are down.
     pub(super) incoming: Option<Incoming>,
     /// Restart counter under way: everything goes down once before it comes up.
@@ -65,11 +69,13 @@ impl GroupState {
         GroupState {
             id: group.id.clone(),
             restart: group.restart,
+            on_disk_error: group.on_disk_error,
             resources: resources.map(|spec| ResourceState::unknown(now, spec)).collect(),
             want: Want::Hold,
             word: DataWord::default(),
             retiring: false,
             gave_up: None,
+            retry: Retry::default(),
             incoming: None,
             restart_to: None,
             restarts_done,
@@ -81,9 +87,14 @@ impl GroupState {
         }
     }
 
-    /// Nothing can have started it: what its agent cannot say is looked at again, not stopped (AS6).
+    /// Nothing should have started it (AS6). That proves nothing as long as its agent can be asked, or stop it.
     pub(super) fn is_untouched(&self, resource: &ResourceState) -> bool {
         self.since_boot && !resource.touched
+    }
+
+    /// How many looks without a clear answer lead to a stop.
+    pub(super) fn doubts_enough(&self, resource: &ResourceState) -> u32 {
+        if self.is_untouched(resource) { 2 } else { 1 }
     }
 
     pub(super) fn goal(&self) -> Goal {
@@ -112,7 +123,7 @@ impl GroupState {
     /// are two, the old and the new: one is called at a time.
     pub(super) fn busy(&self, i: usize) -> Option<usize> {
         let name = &self.resources[i].spec.id;
-        self.resources.iter().position(|other| other.spec.id == *name && !other.is_idle())
+        self.resources.iter().position(|other| !other.is_idle() && other.spec.id == *name)
     }
 
     pub(super) fn all_stopped_from(&self, floor: usize) -> bool {
@@ -128,6 +139,7 @@ impl GroupState {
         self.want = want;
         if want == Want::Stop {
             self.gave_up = None;
+            self.retry = Retry::default();
         }
     }
 }

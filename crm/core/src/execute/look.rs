@@ -34,7 +34,8 @@ impl GroupState {
             }
             // What a group that goes had may be another group's by now: it is not looked at again.
             ResourcePhase::Stopped => {
-                resource.spec.observe_everywhere && !(self.retiring && self.all_stopped_from(0))
+                (resource.spec.observe_everywhere || resource.hindered().is_some())
+                    && !(self.retiring && self.all_stopped_from(0))
             }
             ResourcePhase::Starting | ResourcePhase::Stopping => false,
         };

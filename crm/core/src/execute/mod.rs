@@ -11,6 +11,7 @@ mod duties;
 mod executor;
 mod failure;
 mod group;
+mod hindrance;
 mod look;
 mod outcome;
 mod reconfigure;

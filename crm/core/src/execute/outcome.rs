@@ -1,8 +1,9 @@
 //! What the end of an operation proves.
 
 use super::duties::Duties;
-use super::failure::describe;
+use super::failure::{describe, lacks_something};
 use super::group::{Goal, GroupState};
+use super::hindrance;
 use super::resource::{Open, ResourceState, Verdict, cut};
 use crate::event::Event;
 use crate::operation::{Action, OpOutcome, OpResult};
@@ -10,15 +11,12 @@ use crate::packet::{Eligibility, FailureKind};
 use crate::status::ResourcePhase;
 use crate::time::Time;
 
-/// Exit code of OCF for "what this needs is not installed here".
-const NOT_INSTALLED: i32 = 5;
-
 /// What an answer of `status` says.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Answer {
     Running,
     NotRunning,
-    /// The agent is not on this node: it cannot have started anything, and cannot stop anything.
+    /// The agent, or something that it needs, is not on this node: it cannot have started anything.
     Missing,
     /// Neither running nor stopped. Never taken for stopped.
     Unclear,
@@ -37,7 +35,7 @@ impl GroupState {
         match open.action {
             Action::Start | Action::Promote => self.start_ended(now, i, &open, result, duties),
             Action::Stop | Action::Demote => self.stop_ended(now, i, result, duties),
-            Action::Status => self.status_ended(now, i, &open, result, duties),
+            Action::Status | Action::Sync => self.status_ended(now, i, &open, result, duties),
         }
         let resource = &mut self.resources[i];
         let started = open.action == Action::Start && resource.phase == ResourcePhase::Running;
@@ -65,7 +63,7 @@ impl GroupState {
                 resource.spread_looks(now, &self.id);
                 return;
             }
-            // No program, nothing started: there is nothing to stop, and nothing to stop it with.
+            // No agent, nothing started: there is nothing to stop, and nothing to stop it with.
             OpOutcome::Missing => resource.set(ResourcePhase::Stopped, Some(reason.clone())),
             // It may be half started: a stop follows.
             _ => {
@@ -74,8 +72,12 @@ impl GroupState {
             }
         }
         resource.look_at = now + resource.interval();
-        if !open.cancelled {
-            self.give_up(i, FailureKind::Start, reason, duties);
+        if open.cancelled {
+            return;
+        }
+        match hindrance::cause(resource, result) {
+            Some(why) => self.hinder(now, i, why, false, duties),
+            None => self.give_up(i, FailureKind::Start, reason, duties),
         }
     }
 
@@ -88,11 +90,20 @@ impl GroupState {
             return;
         }
         let reason = describe(&resource.spec, Action::Stop, result);
+        if self.is_untouched(&self.resources[i]) {
+            // Nothing says that there was anything to stop. The status has the last word.
+            let resource = &mut self.resources[i];
+            resource.set(ResourcePhase::Unknown, Some(reason));
+            resource.unstoppable = true;
+            resource.look_at = now;
+            return;
+        }
+        let resource = &mut self.resources[i];
         resource.set(ResourcePhase::StopFailed, Some(reason.clone()));
         resource.look_at = now + resource.interval();
         duties.failure(&self.id, &id, FailureKind::Stop, &reason);
         let text = format!(
-            "{reason}; it may still run, nothing more is tried until it is stopped by hand and `crm clear {}`",
+            "{reason}; it may still run: stop {id} by hand on this node, then `crm clear {}`",
             self.id
         );
         duties.event(Event::error("stop-failed", text).group(&self.id).resource(&id));
@@ -102,8 +113,9 @@ impl GroupState {
     fn stopped(&mut self, now: Time, i: usize, duties: &mut Duties) {
         let group = &self.id;
         let resource = &mut self.resources[i];
-        // Why a group was given up stays to be seen.
-        let reason = resource.reason.take().filter(|_| self.gave_up.is_some());
+        // Why a group was given up, or waits, stays to be seen.
+        let stays = self.gave_up.is_some() || resource.hindered().is_some();
+        let reason = resource.reason.take().filter(|_| stays);
         resource.set(ResourcePhase::Stopped, reason);
         if resource.spec.observe_everywhere {
             resource.look_at = now;
@@ -137,7 +149,13 @@ impl GroupState {
         resource.observe(result, &reason);
         // What ran here a moment ago was started by somebody, agent or no agent.
         let unseen = before == ResourcePhase::Unknown && !resource.touched;
-        match (answer(result.outcome, unseen), before) {
+        let lacks = unseen && lacks_something(&resource.spec, Action::Status, result.outcome);
+        let answer = answer(result.outcome, lacks);
+        if self.found_cause(now, i, result, duties) {
+            return;
+        }
+        let resource = &mut self.resources[i];
+        match (answer, before) {
             (Answer::Running, ResourcePhase::Unknown) => {
                 resource.set(ResourcePhase::Running, None);
                 resource.spread_looks(now, &self.id);
@@ -167,9 +185,11 @@ impl GroupState {
             (Answer::Missing, ResourcePhase::Unknown) if !resource.touched => {
                 resource.set(ResourcePhase::Stopped, Some(reason));
             }
-            (Answer::Unclear, ResourcePhase::Unknown) if untouched && resource.doubts >= 1 => {
+            (Answer::Unclear | Answer::Missing, ResourcePhase::Unknown)
+                if untouched && resource.unstoppable =>
+            {
                 resource.set(ResourcePhase::Stopped, Some(reason));
-                let text = "cannot be looked at; nothing can have started it since this machine booted, or since it was stopped here";
+                let text = "can neither be looked at nor stopped; nothing should have started it since this machine booted, or since it was stopped here";
                 self.say(i, "status-unclear", text, duties);
             }
             (Answer::Unclear | Answer::Missing, ResourcePhase::Unknown) => {
@@ -189,6 +209,7 @@ impl GroupState {
             _ => {}
         }
         let resource = &mut self.resources[i];
+        resource.weigh_hindrance(now, result);
         if resource.phase != before {
             resource.false_alarms = 0;
         }
@@ -201,12 +222,12 @@ impl GroupState {
     }
 }
 
-fn answer(outcome: OpOutcome, unseen: bool) -> Answer {
+fn answer(outcome: OpOutcome, lacks_something: bool) -> Answer {
     match outcome {
         OpOutcome::Done | OpOutcome::RunningPromoted => Answer::Running,
         OpOutcome::NotRunning => Answer::NotRunning,
         OpOutcome::Missing => Answer::Missing,
-        OpOutcome::Failed { code: NOT_INSTALLED } if unseen => Answer::Missing,
+        _ if lacks_something => Answer::Missing,
         _ => Answer::Unclear,
     }
 }

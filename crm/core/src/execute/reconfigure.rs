@@ -18,6 +18,7 @@ impl GroupState {
     pub(super) fn define(&mut self, now: Time, group: &Group) {
         self.retiring = false;
         self.restart = group.restart;
+        self.on_disk_error = group.on_disk_error;
         for resource in &mut self.resources {
             let same = group.resources.iter().find(|new| resource.spec.is_same_thing(new));
             if let Some(new) = same.filter(|new| **new != *resource.spec) {
@@ -28,6 +29,13 @@ impl GroupState {
         let pairs = self.resources.iter().zip(&group.resources);
         let kept = |(old, new): &(&ResourceState, &Resource)| old.spec.is_same_thing(new);
         let same = pairs.take_while(kept).count();
+        // While hundreds of groups restart, each record brings the same definitions again.
+        let waiting = self.incoming.as_ref().filter(|incoming| incoming.from == same);
+        if waiting
+            .is_some_and(|it| it.resources.iter().map(Arc::as_ref).eq(&group.resources[same..]))
+        {
+            return;
+        }
         self.incoming = (same < self.resources.len().max(group.resources.len())).then(|| {
             let resources = group.resources[same..].iter().cloned().map(Arc::new).collect();
             Incoming { from: same, resources }

@@ -3,11 +3,15 @@
 use super::group::{Goal, GroupState};
 use super::resource::{Open, ResourceState};
 use crate::event::Event;
+use crate::model::OnDiskError;
 use crate::operation::Action;
 use crate::packet::{Eligibility, GroupPhase, GroupReport};
 use crate::rules::{Rule, Rules};
 use crate::status::{ResourcePhase, ResourceStatus};
 use crate::time::{Span, Time};
+
+/// The attribute by which an agent names them.
+const IN_USE: &str = "in_use";
 
 impl GroupState {
     /// `Stopped` and `Failed` only if every resource is proved stopped and nothing that could
@@ -20,9 +24,15 @@ impl GroupState {
         if self.resources.is_empty() && goal == Goal::Up {
             return GroupPhase::Running;
         }
+        // It waits here for the end of a cause outside.
+        let waits = goal == Goal::Up && self.hindered().is_some();
         if self.resources.iter().all(|resource| self.is_down::<R>(resource)) {
             let failed = self.gave_up.is_some();
-            return if failed { GroupPhase::Failed } else { GroupPhase::Stopped };
+            return match (failed, waits) {
+                (true, _) => GroupPhase::Failed,
+                (false, true) => GroupPhase::Starting,
+                (false, false) => GroupPhase::Stopped,
+            };
         }
         let unknown = self.resources.iter().any(|r| r.phase == ResourcePhase::Unknown);
         let changing = self.resources.iter().any(ResourceState::is_changing);
@@ -32,7 +42,7 @@ impl GroupState {
         let up = self.resources.iter().all(ResourceState::is_up);
         let stopping = self.resources.iter().any(|r| r.phase == ResourcePhase::Stopping);
         match goal {
-            Goal::Up | Goal::Stay if up && self.floor().is_none() => GroupPhase::Running,
+            Goal::Up | Goal::Stay if up && !waits && self.floor().is_none() => GroupPhase::Running,
             Goal::Down => GroupPhase::Stopping,
             Goal::Stay if stopping => GroupPhase::Stopping,
             Goal::Up | Goal::Stay => GroupPhase::Starting,
@@ -54,7 +64,13 @@ impl GroupState {
             reason: self.reason(phase),
             restarts_done: self.restarts_done,
             redefining: self.incoming.is_some(),
+            in_use: self.in_use(),
         }
+    }
+
+    fn in_use(&self) -> Option<String> {
+        let running = self.resources.iter().filter(|one| one.phase == ResourcePhase::Running);
+        running.filter_map(|resource| resource.attributes.get(IN_USE).cloned()).next()
     }
 
     /// Which resource keeps the group from simply running or being stopped, and why.
@@ -69,8 +85,8 @@ impl GroupState {
             GroupPhase::Stopped => worded(),
             GroupPhase::Failed => self.gave_up.clone(),
             GroupPhase::StopFailed => {
-                let reason = first(ResourcePhase::StopFailed)?.reason.clone()?;
-                Some(format!("{reason}; nothing more is tried until `crm clear {}`", self.id))
+                // What follows from that, the cluster knows.
+                first(ResourcePhase::StopFailed)?.reason.clone()
             }
             GroupPhase::Unknown => {
                 let unknown = first(ResourcePhase::Unknown)?;
@@ -95,20 +111,35 @@ impl GroupState {
         Some(format!("{word} of {} is under way", busy.spec.id))
     }
 
-    /// Whether this node could serve the group's data, as its agents say; `None` if no resource is
-    /// observed everywhere. The least favourable answer counts.
-    pub(super) fn eligibility(&self) -> Option<Eligibility> {
+    /// Whether this node could run the group, as its agents say; `None` if none of them has a word. The least
+    /// favourable answer counts. Where data are concerned, no answer is one.
+    pub(super) fn eligibility<R: Rules>(&self) -> Option<Eligibility> {
+        if let Some(why) = self.hindered() {
+            return Some(Eligibility { eligible: Some(false), reason: why.to_owned() });
+        }
         let observed = self.resources.iter().filter(|r| r.spec.observe_everywhere);
-        let answers = observed.map(|resource| {
-            resource.eligible.clone().unwrap_or_else(|| Eligibility {
+        let answers = observed.filter_map(|resource| {
+            let known = resource.eligible.clone();
+            if !resource.spec.has_copies() {
+                return known.filter(|word| word.eligible.is_some());
+            }
+            Some(known.unwrap_or_else(|| Eligibility {
                 eligible: None,
                 reason: format!("{} has not been looked at yet", resource.spec.id),
-            })
+            }))
         });
-        answers.min_by_key(|answer| match answer.eligible {
+        let least = answers.min_by_key(|answer| match answer.eligible {
             Some(false) => 0,
             None => 1,
             Some(true) => 2,
+        });
+        // `on_disk_error: stay` holds as well while something of the group is started again.
+        let stays = self.on_disk_error == OnDiskError::Stay
+            && self.goal() == Goal::Up
+            && self.phase::<R>() == GroupPhase::Starting;
+        least.map(|word| Eligibility {
+            eligible: word.eligible.filter(|yes| *yes || !stays),
+            ..word
         })
     }
 
@@ -140,7 +171,8 @@ impl GroupState {
                 format!("group {id} was found running here and is kept as it is"),
             ),
             (_, GroupPhase::Running) => {
-                Event::info("group-running", format!("group {id} runs here, after {took}"))
+                let text = format!("group {id} runs here, after {took}");
+                Event::info("group-running", text).lasted(took)
             }
             (GroupPhase::Running, GroupPhase::Starting) if self.incoming.is_some() => {
                 let text =
@@ -163,7 +195,8 @@ impl GroupState {
                 return None;
             }
             (_, GroupPhase::Stopped | GroupPhase::Failed) => {
-                Event::info("group-stopped", format!("group {id} is stopped here, after {took}"))
+                let text = format!("group {id} is stopped here, after {took}");
+                Event::info("group-stopped", text).lasted(took)
             }
             (_, GroupPhase::StopFailed | GroupPhase::Unknown) => return None,
         };

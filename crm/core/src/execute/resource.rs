@@ -1,5 +1,6 @@
 //! The state of one resource on this node.
 
+use super::hindrance::Outside;
 use crate::id::OpId;
 use crate::model::Resource;
 use crate::operation::{Action, OpResult};
@@ -41,10 +42,13 @@ pub(super) struct ResourceState {
     pub(super) unsure: bool,
     /// This run of the daemon has tried to start it, or has seen it run.
     pub(super) touched: bool,
+    /// Its stop was called for want of a clear answer, and was not possible either.
+    pub(super) unstoppable: bool,
     /// With phase `Failed`: what is done about it.
     pub(super) verdict: Verdict,
     /// Restarts in place since the last clear.
     pub(super) restarts: u32,
+    pub(super) outside: Outside,
 }
 
 /// An operation under way.
@@ -90,8 +94,10 @@ impl ResourceState {
             doubts: 0,
             unsure: false,
             touched: false,
+            unstoppable: false,
             verdict: Verdict::Open,
             restarts: 0,
+            outside: Outside::default(),
         }
     }
 
@@ -122,15 +128,25 @@ impl ResourceState {
         self.reason = reason;
         self.doubts = 0;
         self.unsure = false;
+        self.outside.in_place &= phase == ResourcePhase::Starting;
         self.touched |= phase == ResourcePhase::Running;
         self.verdict = Verdict::Open;
+    }
+
+    /// Whether this action is about something that nobody has seen run here.
+    pub(super) fn is_probed_by(&self, action: Action) -> bool {
+        match action {
+            Action::Status => !matches!(self.phase, ResourcePhase::Running | ResourcePhase::Failed),
+            Action::Stop => !self.touched,
+            Action::Start | Action::Promote | Action::Demote | Action::Sync => false,
+        }
     }
 
     pub(super) fn timeout(&self, action: Action) -> Span {
         match action {
             Action::Start | Action::Promote => self.spec.timeouts.start,
             Action::Stop | Action::Demote => self.spec.timeouts.stop,
-            Action::Status => self.spec.timeouts.status,
+            Action::Status | Action::Sync => self.spec.timeouts.status,
         }
     }
 

@@ -1,8 +1,8 @@
 //! A group: resources in order, on one node at a time.
 
 use super::Resource;
+use crate::hashing::hash_by;
 use crate::id::{GroupId, NodeId, ServiceId};
-use crate::same::hash_by;
 use crate::time::Span;
 use serde::{Deserialize, Serialize};
 
@@ -44,7 +44,7 @@ pub enum Failback {
 }
 
 /// What a group does that runs where the data are no longer good, while another node has them (HB27).
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum OnDiskError {
     /// It goes to a node that says that it is eligible.
     Move,
@@ -108,12 +108,6 @@ impl Group {
         // What its owner was given without that word is not moved by it.
         let unsafe_failover = self.unsafe_failover && next.unsafe_failover;
         Group { resources, unsafe_failover, ..next.clone() }
-    }
-
-    /// Whether one of its resources would lay hands on the same thing as this one.
-    #[must_use]
-    pub fn has_by_any_name(&self, resource: &Resource) -> bool {
-        self.resources.iter().any(|own| own.clashes_with(resource))
     }
 }
 

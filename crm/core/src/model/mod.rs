@@ -4,14 +4,16 @@
 //! function from its shell and never parses anything itself.
 
 mod group;
+mod holders;
 mod resource;
 mod service;
 mod things;
 mod timing;
 
 pub use group::{Failback, Follow, Group, OnDiskError, RestartPolicy};
+pub(crate) use holders::Holders;
 pub use resource::{AgentClass, AgentRef, OnFail, Resource, Timeouts};
-pub use service::{Service, ServiceKind};
+pub use service::{SERVER, Service, ServiceKind, SyncMode};
 pub use things::{Thing, exclusive, network_address};
 pub use timing::{LeaseTimes, Timing};
 
@@ -41,8 +43,23 @@ pub struct Cluster {
     /// In the order of the file.
     pub groups: Vec<Group>,
     pub services: Vec<Service>,
-    /// Users who may change things, besides root.
+    /// Users who may change things, besides root: also the configuration, by which any program runs as root.
     pub operators: Vec<String>,
+    /// Users who may start, stop and move what there is.
+    #[serde(default)]
+    pub operate_only: Vec<String>,
+    /// What of the text the first release does not know.
+    #[serde(default)]
+    pub newer: Option<Newer>,
+}
+
+/// Something in a configuration that only newer programs know.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Newer {
+    /// The key and its place.
+    pub what: String,
+    /// The version of the protocol that came with it.
+    pub minor: u8,
 }
 
 /// A machine.
@@ -71,9 +88,25 @@ pub enum Fencing {
     Devices {
         /// Methods of each node, tried in order.
         devices: BTreeMap<NodeId, Vec<FenceDevice>>,
-        /// How long the side that hosts less waits in a tie; longer than the device's worst case.
+        /// How long the side that hosts less waits in a tie: as written, or longer than the devices may take at worst.
         delay: Span,
+        /// It was written. Otherwise what the devices were measured to take may shorten it.
+        fixed: bool,
     },
+}
+
+impl Fencing {
+    /// The longest time that all methods of one node may take together, and a quarter more: by then the side that waits has
+    /// seen that the other was faster.
+    #[must_use]
+    pub fn worst_case(&self) -> Span {
+        let Fencing::Devices { devices, .. } = self else { return Span::ZERO };
+        let all = |methods: &Vec<FenceDevice>| {
+            methods.iter().fold(Span::ZERO, |sum, method| sum + method.timeout)
+        };
+        let longest = devices.values().map(all).max().unwrap_or_default();
+        longest + Span(longest.0 / 4)
+    }
 }
 
 /// One method to prove one node dead.
@@ -98,6 +131,21 @@ impl Cluster {
     #[must_use]
     pub fn service(&self, id: &ServiceId) -> Option<&Service> {
         self.services.iter().find(|service| &service.id == id)
+    }
+    /// The services whose primary the cluster chooses.
+    pub fn managed(&self) -> impl Iterator<Item = &Service> {
+        self.services.iter().filter(|service| service.is_managed())
+    }
+    /// The managed service whose primary this group is.
+    #[must_use]
+    pub fn managed_by(&self, group: &GroupId) -> Option<&Service> {
+        self.managed().find(|service| service.id.as_str() == group.as_str())
+    }
+    /// The nodes of a service, each with the address of its first link.
+    #[must_use]
+    pub fn peers_of(&self, service: &Service) -> BTreeMap<NodeId, String> {
+        let link = |id: &NodeId| Some((id.clone(), self.node(id)?.links.first()?.clone()));
+        service.nodes.iter().filter_map(link).collect()
     }
     /// Whether `id` has at least one fencing device.
     #[must_use]

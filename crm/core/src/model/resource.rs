@@ -1,7 +1,7 @@
 //! A resource: one thing that an agent starts, stops and looks at.
 
+use crate::hashing::hash_by;
 use crate::id::ResourceId;
-use crate::same::hash_by;
 use crate::time::Span;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -87,6 +87,12 @@ impl fmt::Display for AgentRef {
 }
 
 impl Resource {
+    /// Whether nodes have copies of its data: who has none that is known to be good does not run it.
+    #[must_use]
+    pub fn has_copies(&self) -> bool {
+        self.observe_everywhere && !self.stateless
+    }
+
     /// Whether two definitions mean the same running thing: no restart is needed between them.
     #[must_use]
     pub fn is_same_thing(&self, other: &Resource) -> bool {

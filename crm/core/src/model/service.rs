@@ -1,10 +1,16 @@
 //! A service with roles: an agent that runs on several nodes and holds a role on each.
 
-use super::{AgentRef, Timeouts};
-use crate::id::{NodeId, ServiceId};
+use super::{AgentClass, AgentRef, OnFail, Resource, Timeouts};
+use crate::id::{GroupId, NodeId, ServiceId};
 use crate::time::Span;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+
+/// The name of the one resource in the group of a managed service.
+pub const SERVER: &str = "server";
+/// How far a standby may lag if the configuration does not say.
+const MAX_LAG: u64 = 16 << 20;
+const MAX_LAG_AGE: Span = Span::secs(30);
 
 /// A PostgreSQL pair, a Data Guard pair, a DRBD resource seen as roles.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -12,15 +18,73 @@ pub struct Service {
     pub id: ServiceId,
     pub agent: AgentRef,
     pub params: BTreeMap<String, String>,
-    /// Where it may run; all nodes if empty.
+    /// Where it may run; all nodes if empty. A managed service always lists them.
     pub nodes: Vec<NodeId>,
     pub kind: ServiceKind,
+    /// The hook that runs on a node whose primary is stale.
+    pub on_stale: Option<Resource>,
     pub timeouts: Timeouts,
     pub interval: Span,
     /// A candidate for promotion may lag this far behind, in bytes.
     pub max_lag_bytes: Option<u64>,
     /// ... and in time.
     pub max_lag_age: Option<Span>,
+    /// What its agent's words and exit codes mean here, where that is not the word itself.
+    pub roles: BTreeMap<String, String>,
+    /// Looks in a row that must say the same before a new role counts.
+    pub rise: u32,
+    /// Looks in a row that must not say the role any more before it is lost.
+    pub fall: u32,
+    pub sync: SyncMode,
+}
+
+impl Service {
+    /// Whether the cluster chooses its primary. Only an agent that keeps our own contract tells enough for that.
+    #[must_use]
+    pub fn is_managed(&self) -> bool {
+        self.kind == ServiceKind::Managed && self.agent.class == AgentClass::Own
+    }
+
+    /// The group that stands for the primary of a managed service.
+    #[must_use]
+    pub fn group_id(&self) -> GroupId {
+        GroupId::new(self.id.as_str())
+    }
+
+    /// The one resource of that group.
+    #[must_use]
+    pub fn server(&self) -> Resource {
+        Resource {
+            id: SERVER.into(),
+            agent: self.agent.clone(),
+            params: self.params.clone(),
+            args: Vec::new(),
+            timeouts: self.timeouts,
+            interval: self.interval,
+            // A promotion is quicker than a recovery, but without `sync` it can lose commits.
+            on_fail: if self.sync == SyncMode::Off { OnFail::Restart } else { OnFail::Move },
+            stateless: false,
+            observe_everywhere: false,
+        }
+    }
+
+    /// How far a standby may lag, in bytes and in time.
+    #[must_use]
+    pub fn lag_limits(&self) -> (u64, Span) {
+        (self.max_lag_bytes.unwrap_or(MAX_LAG), self.max_lag_age.unwrap_or(MAX_LAG_AGE))
+    }
+
+    /// Whether this node reports a role of the service once it has looked.
+    #[must_use]
+    pub fn tells_role_on(&self, node: &NodeId) -> bool {
+        self.is_observed_on(node) || (self.is_managed() && self.nodes.contains(node))
+    }
+
+    /// Whether this node is asked for its role.
+    #[must_use]
+    pub fn is_observed_on(&self, node: &NodeId) -> bool {
+        self.kind == ServiceKind::Observed && (self.nodes.is_empty() || self.nodes.contains(node))
+    }
 }
 
 /// Who decides which node holds which role.
@@ -30,4 +94,29 @@ pub enum ServiceKind {
     Managed,
     /// Somebody else does; the cluster reports the role and lets addresses follow it.
     Observed,
+}
+
+/// When the primary of a managed service acknowledges a commit.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum SyncMode {
+    /// When every standby that is in sync has it. Without such a standby the primary goes on alone.
+    #[default]
+    On,
+    /// Only when a standby has it. Without a standby commits wait.
+    Required,
+    /// At once. A failover can lose what the standby did not have yet.
+    Off,
+}
+
+impl SyncMode {
+    /// As `cluster.yaml` spells it.
+    #[must_use]
+    pub fn as_str(self) -> &'static str {
+        match self {
+            SyncMode::On => "on",
+            SyncMode::Required => "required",
+            SyncMode::Off => "off",
+        }
+    }
 }

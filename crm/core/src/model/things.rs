@@ -99,8 +99,10 @@ pub fn network_address(text: &str) -> Option<IpAddr> {
         Some((address, prefix)) => (address, Some(prefix)),
         None => (text, None),
     };
-    let address: IpAddr = address.parse().ok()?;
-    let longest = if address.is_ipv4() { 32 } else { 128 };
+    let written: IpAddr = address.parse().ok()?;
+    // `::ffff:192.0.2.7` is 192.0.2.7, as programs print it that speak both.
+    let address = written.to_canonical();
+    let longest = if written.is_ipv4() { 32 } else { 128 };
     match prefix {
         Some(prefix) => {
             let digits = !prefix.is_empty() && prefix.bytes().all(|b| b.is_ascii_digit());

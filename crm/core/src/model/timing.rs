@@ -75,6 +75,12 @@ impl Default for Timing {
 }
 
 impl Timing {
+    /// How long the side that hosts less waits in a tie, where devices end a machine within `acting` (R6).
+    #[must_use]
+    pub fn first_turn(&self, acting: Span) -> Span {
+        crate::turns::first_turn(acting, crate::turns::slack(self.keepalive))
+    }
+
     /// What a node that goes by this timing does without a renewal.
     #[must_use]
     pub fn lease_times(&self) -> LeaseTimes {

@@ -1,5 +1,6 @@
 //! Puts unit after unit on a node.
 
+use super::Hindered;
 use super::avoid::Board;
 use super::facts::{Facts, Hold, Stuck};
 use super::obstacle::obstacle;
@@ -60,6 +61,8 @@ pub(super) enum Why {
     Failback,
     /// Its copy of the data there is no longer good, and here is one that is (HB27).
     BetterCopy(usize),
+    /// It cannot work there now, for a cause outside, and here it can.
+    WorksHere(usize),
     /// It makes room for that group.
     GivesWay(usize),
 }
@@ -233,9 +236,29 @@ pub(super) fn lost_its_copy<'a>(
         let group = &facts.groups[*at];
         let moves = group.spec.on_disk_error == OnDiskError::Move
             && group.owned_by() == Some(node)
-            && group.phase != GroupPhase::Unknown;
+            && !matches!(group.phase, GroupPhase::Unknown | GroupPhase::Starting);
         facts.not_good_at(*at, node).filter(|_| moves).map(|why| (*at, why))
     })
+}
+
+/// The nodes that a unit should rather have than its present one, where something outside has kept one of its groups from
+/// working for long enough.
+fn where_it_works(facts: &Facts<'_>, unit: &Unit, present: usize, free: &[bool]) -> Vec<bool> {
+    let waits = |group: &&usize| facts.groups[**group].owned_by() == Some(present);
+    let waiting: Vec<(usize, Hindered)> = unit
+        .core
+        .iter()
+        .filter(waits)
+        .filter_map(|group| Some((*group, facts.groups[*group].hindered?)))
+        .collect();
+    let works = |node: usize| {
+        waiting.iter().all(|(group, how_long)| {
+            let says = facts.word(*group, node).and_then(|word| word.eligible);
+            says == Some(true) || *how_long == Hindered::Long
+        })
+    };
+    let nodes = free.iter().enumerate();
+    nodes.map(|(at, free)| *free && at != present && !waiting.is_empty() && works(at)).collect()
 }
 
 fn place_unit(
@@ -272,6 +295,9 @@ fn place_unit(
             if let Some(other) = best(unit, &elsewhere, &hosts) {
                 return (Some(other), Why::BetterCopy(present));
             }
+        }
+        if let Some(other) = best(unit, &where_it_works(facts, unit, present, &free), &hosts) {
+            return (Some(other), Why::WorksHere(present));
         }
         return match better_than(unit, present, &free).filter(|_| goes_home(facts, unit)) {
             Some(better) => (Some(better), Why::Failback),

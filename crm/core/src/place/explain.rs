@@ -50,7 +50,7 @@ fn sentence(
     match decision.why {
         Why::Maintenance => "maintenance is on: nothing is changed".to_owned(),
         Why::Stopped => stopped(facts, group),
-        Why::Stuck(stuck) => kept(facts, group, stuck, node),
+        Why::Stuck(stuck) => kept(stuck, node),
         Why::MateStuck(mate) if decision.node.is_some() => {
             format!("it stays with {}, which cannot be moved now", facts.group_id(mate))
         }
@@ -60,7 +60,8 @@ fn sentence(
         Why::MateDown(mate) => format!("it must run with {}, which is down", facts.group_id(mate)),
         Why::NoCommonNode => {
             let against = why_nowhere(facts, &[group], Some(unit));
-            format!("no node can run it with those it runs with: {against}")
+            let colon = if against.is_empty() { "" } else { ": " };
+            format!("no node can run it with those it runs with{colon}{against}")
         }
         Why::NobodyTakesOver => {
             let against = why_nowhere(facts, &unit.core, None);
@@ -75,6 +76,11 @@ fn sentence(
         Why::Best => best(facts, unit, group, decision),
         Why::Failback => format!("it prefers node {node} (failback: auto)"),
         Why::BetterCopy(from) => better_copy(facts, unit, group, from, node),
+        Why::WorksHere(from) => {
+            let why = unit.core.iter().find_map(|group| facts.waits_at_owner(*group));
+            let from = facts.nodes[from].id;
+            format!("it leaves {from}, which cannot run it now: {}", why.unwrap_or_default())
+        }
         Why::GivesWay(other) => {
             let from = here.owner().map_or("its node", |from| facts.nodes[from].id.as_str());
             format!("it leaves {from} to {}, which it avoids", facts.group_id(other))
@@ -141,17 +147,15 @@ fn stopped(facts: &Facts<'_>, group: usize) -> String {
 }
 
 /// A group that cannot be taken from its owner.
-fn kept(facts: &Facts<'_>, group: usize, stuck: Stuck, node: &str) -> String {
+fn kept(stuck: Stuck, node: &str) -> String {
     match stuck {
         Stuck::Silent => format!(
             "node {node} is silent and nothing proves it dead, so the group cannot be taken from it"
         ),
         Stuck::Joining => format!("node {node} is coming back with it"),
-        Stuck::StopFailed => format!(
-            "blocked on node {node}: a stop failed there, so it may still run; \
-             repair it, then `crm clear {}`",
-            facts.group_id(group)
-        ),
+        Stuck::StopFailed => {
+            format!("blocked on node {node}: a stop failed there, so it may still run")
+        }
         Stuck::Unconfigured => format!(
             "node {node} is not configured any more and nothing proves it dead, so the group \
              cannot be taken from it; if that machine is certainly off: `crm confirm-dead {node}`"
@@ -163,6 +167,9 @@ fn stays(facts: &Facts<'_>, unit: &Unit, group: usize, decision: &Decision<'_>) 
     let node = decision.node.and_then(|node| facts.node(node));
     if facts.groups[group].owner() != node {
         return "it goes where those are with which it runs".to_owned();
+    }
+    if let Some(why) = facts.waits_at_owner(group) {
+        return format!("it waits where it is for the end of a cause outside: {why}");
     }
     match node.and_then(|node| better_than(unit, node, &unit.possible)) {
         Some(better) => {
@@ -250,7 +257,11 @@ fn why_nowhere(facts: &Facts<'_>, groups: &[usize], beside: Option<&Unit>) -> St
         let _ = write!(text, "; and {} more nodes", facts.nodes.len() - NAMED_MAX);
     }
     if let Some(group) = failed {
-        let _ = write!(text, "; `crm clear {}` lets it try again", facts.group_id(group));
+        let _ = write!(
+            text,
+            "; it is tried again after a while, or at once by `crm clear {}`",
+            facts.group_id(group)
+        );
     }
     if banned {
         text.push_str("; where no better copy will come back, `crm promote --stale NODE GROUP` there serves an older one");

@@ -1,9 +1,9 @@
 //! The situation, indexed by position, so that each rule reads it cheaply.
 
 use super::follow::{Followed, followed};
-use super::{NodeSituation, Situation};
+use super::{Hindered, NodeSituation, Situation};
 use crate::id::{GroupId, NodeId, Stamp};
-use crate::model::{Fencing, Group};
+use crate::model::{Fencing, Group, Resource};
 use crate::packet::{Eligibility, GroupPhase};
 use crate::record::{Failures, GrantState};
 use std::collections::BTreeMap;
@@ -38,8 +38,9 @@ pub(super) struct GroupFacts<'a> {
     pub(super) failures: Option<&'a BTreeMap<NodeId, Failures>>,
     pub(super) bans: Option<&'a BTreeMap<NodeId, String>>,
     pub(super) eligible: Option<&'a BTreeMap<NodeId, Eligibility>>,
-    /// Some resource is observed everywhere: eligibility counts.
+    /// Nodes have copies of its data: who does not say that its own is good has none.
     pub(super) observed: bool,
+    pub(super) hindered: Option<Hindered>,
     pub(super) followed: Option<Followed<'a>>,
 }
 
@@ -123,11 +124,22 @@ impl<'a> Facts<'a> {
         facts.held && facts.phase == GroupPhase::Running
     }
 
+    /// What a node says of whether it could run a group.
+    pub(super) fn word(&self, group: usize, node: usize) -> Option<&'a Eligibility> {
+        self.groups[group].eligible?.get(self.nodes[node].id)
+    }
+
     /// Why a node says that it could not serve the data of a group, if it says so.
     pub(super) fn not_good_at(&self, group: usize, node: usize) -> Option<&'a str> {
-        let group = &self.groups[group];
-        let word = group.eligible.filter(|_| group.observed)?.get(self.nodes[node].id)?;
+        let word = self.word(group, node).filter(|_| self.groups[group].observed)?;
         (word.eligible == Some(false)).then_some(word.reason.as_str())
+    }
+
+    /// Why the owner of a group cannot run it now, though nothing failed there.
+    pub(super) fn waits_at_owner(&self, group: usize) -> Option<&'a str> {
+        let word = self.word(group, self.groups[group].owned_by()?)?;
+        let waits = self.groups[group].phase == GroupPhase::Starting;
+        (waits && word.eligible == Some(false)).then_some(word.reason.as_str())
     }
 
     fn group_facts(&self, spec: &'a Group) -> GroupFacts<'a> {
@@ -144,7 +156,9 @@ impl<'a> Facts<'a> {
             failures: situation.failures.get(&spec.id).filter(|nodes| !nodes.is_empty()),
             bans: situation.bans.get(&spec.id).filter(|nodes| !nodes.is_empty()),
             eligible: situation.eligible.get(&spec.id),
-            observed: spec.resources.iter().any(|resource| resource.observe_everywhere),
+            observed: spec.resources.iter().any(Resource::has_copies)
+                || situation.cluster.managed_by(&spec.id).is_some(),
+            hindered: situation.hindered.get(&spec.id).copied(),
             followed: None,
         }
     }
@@ -164,7 +178,7 @@ impl<'a> Facts<'a> {
         match self.nodes[node].situation {
             NodeSituation::Gone => Hold::Gone(node),
             NodeSituation::Lost | NodeSituation::Awaited => {
-                let left = self.situation.retired.get(&spec.id);
+                let left = self.situation.retired.get(&spec.id).map(AsRef::as_ref);
                 let waived = self.situation.cluster.fencing == Fencing::None
                     && spec.moves_on_silence_with(left);
                 if waived { Hold::Silence(node) } else { stuck(Stuck::Silent) }

@@ -18,7 +18,8 @@ pub(super) struct Followed<'a> {
 }
 
 /// A role that at most one node may hold at a time.
-fn is_exclusive(role: &str) -> bool {
+#[must_use]
+pub fn is_exclusive(role: &str) -> bool {
     ["primary", "master"].iter().any(|name| role.eq_ignore_ascii_case(name))
 }
 

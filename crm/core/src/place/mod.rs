@@ -16,6 +16,7 @@ mod unit;
 mod verdict;
 mod wait;
 
+pub use follow::is_exclusive;
 pub use order::stop_order;
 
 use crate::id::{GroupId, NodeId, ServiceId};
@@ -36,11 +37,13 @@ pub struct Situation<'a> {
     pub bans: &'a BTreeMap<GroupId, BTreeMap<NodeId, String>>,
     pub grants: &'a BTreeMap<GroupId, Grant>,
     /// What a group's owner may still run of earlier definitions.
-    pub retired: &'a BTreeMap<GroupId, Group>,
+    pub retired: &'a BTreeMap<GroupId, std::sync::Arc<Group>>,
     /// Phase of a group on its owner, as last reported.
     pub phases: &'a BTreeMap<GroupId, GroupPhase>,
-    /// Reported eligibility, for groups with a resource that is observed everywhere. Missing is no.
+    /// Which nodes say that they could run a group, or could not. Where nodes have copies of its data, missing is no.
     pub eligible: &'a BTreeMap<GroupId, BTreeMap<NodeId, Eligibility>>,
+    /// Groups that wait on their owner for the end of a cause outside, and have waited for long enough.
+    pub hindered: &'a BTreeMap<GroupId, Hindered>,
     /// Role of each service on each node, as last reported; missing is unknown.
     pub roles: &'a BTreeMap<ServiceId, BTreeMap<NodeId, String>>,
 }
@@ -58,6 +61,15 @@ pub enum NodeSituation {
     Lost,
     /// Proved dead, or left: what it owned is free.
     Gone,
+}
+
+/// For how long a group's owner has been unable to run it, though nothing failed there.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Hindered {
+    /// Long enough to go to a node that says that it could.
+    Awhile,
+    /// Long enough to try a node that says nothing.
+    Long,
 }
 
 /// The answer: every configured group, and where it should be.

@@ -33,6 +33,8 @@ pub(super) enum Obstacle<'a> {
     },
     /// It said that it cannot serve the data, with its reason.
     NotEligible(&'a str),
+    /// Something outside keeps it from running the group now.
+    Hindered(&'a str),
     /// It did not say whether it can serve the data: unknown is no.
     EligibilityUnknown {
         reason: Option<&'a str>,
@@ -104,14 +106,16 @@ pub(super) fn lasting<'a>(facts: &Facts<'a>, group: usize, node: usize) -> Optio
 }
 
 fn eligibility<'a>(facts: &Facts<'a>, group: usize, node: usize) -> Option<Obstacle<'a>> {
+    let word = facts.word(group, node);
     let group = &facts.groups[group];
-    if !group.observed {
-        return None;
-    }
     // An owner is judged by its word alone, and only while it is proved not to run the group:
     // what runs is served, and what it has not looked at yet it keeps.
     let owns = group.owned_by() == Some(node) && (group.held || !group.phase.is_stopped());
-    let word = group.eligible.and_then(|words| words.get(facts.nodes[node].id));
+    if !group.observed {
+        // What waits for the end of a cause outside can do so where it is.
+        let no = word.filter(|word| word.eligible == Some(false) && !owns);
+        return no.map(|word| Obstacle::Hindered(&word.reason));
+    }
     match word.map(|word| (word.eligible, word.reason.as_str())) {
         Some((Some(true), _)) => None,
         Some((Some(false), reason)) => {

@@ -66,9 +66,11 @@ fn merits(facts: &Facts<'_>, settlement: &Settlement<'_>, group: usize, node: us
     if let Some(choice) = unit.prefer.iter().position(|preferred| *preferred == node) {
         let _ = write!(text, ", choice {}", choice + 1);
     }
-    if facts.groups[group].owner() == Some(node)
-        && let Some(why) = facts.not_good_at(group, node)
-    {
+    if facts.groups[group].owner() != Some(node) {
+        // Only the owner has it.
+    } else if let Some(why) = facts.waits_at_owner(group) {
+        let _ = write!(text, ", but cannot run it now: {why}");
+    } else if let Some(why) = facts.not_good_at(group, node) {
         let _ = write!(text, ", but has no good copy any more: {why}");
     }
     if let Some(other) = settlement.board.avoided_on(number, node) {
@@ -126,6 +128,7 @@ pub(super) fn says(facts: &Facts<'_>, group: usize, found: &Obstacle<'_>) -> Str
             format!("is not alone in claiming role {role} of {service}")
         }
         Obstacle::NotEligible(reason) => format!("is not eligible: {reason}"),
+        Obstacle::Hindered(reason) => format!("cannot run it now: {reason}"),
         Obstacle::EligibilityUnknown { reason: Some(reason) } => {
             format!("may be eligible or not: {reason}")
         }

@@ -19,7 +19,7 @@ impl<R: Rules> Node<R> {
             .iter()
             .map(|(name, peer)| (peer.alive, self.evidence_of(name, group)))
             .collect();
-        let own = format!("{}: this node, {}", self.id, reported(&self.report, group));
+        let own = format!("{}: this node, {}", self.id, reported(&self.local.report, group));
         clauses.push((false, own));
         clauses.sort_by_key(|(alive, _)| *alive);
         let more = clauses.len().saturating_sub(NAMED_MAX);

@@ -85,7 +85,11 @@ impl<R: Rules> Node<R> {
             .collect();
         coordinator.failing_since.retain(|key, _| present.contains(key));
         for (group, node) in present {
-            let dropped = next.retired.get(&group).filter(|_| next.grants.contains_key(&group));
+            let dropped = next
+                .retired
+                .get(&group)
+                .map(AsRef::as_ref)
+                .filter(|_| next.grants.contains_key(&group));
             let Some(spec) = cluster.group(&group).or(dropped) else {
                 next.failures.remove(&group);
                 continue;
@@ -114,20 +118,8 @@ impl<R: Rules> Node<R> {
                 next.failures.remove(&group);
             }
         }
-        match next.intents.maintenance {
-            Some(maintenance) => {
-                let since = *coordinator.maintenance_since.get_or_insert(now);
-                if let Some(lasts) = maintenance.lasts {
-                    let ends = since + lasts;
-                    if now >= ends {
-                        next.intents.maintenance = None;
-                        coordinator.maintenance_since = None;
-                    } else {
-                        look_again = Some(look_again.map_or(ends, |at| at.min(ends)));
-                    }
-                }
-            }
-            None => coordinator.maintenance_since = None,
+        if let Some(ends) = self.end_maintenance(next) {
+            look_again = Some(look_again.map_or(ends, |at| at.min(ends)));
         }
         next.intents.pins.retain(|group, _| cluster.group(group).is_some());
         next.intents.stopped.retain(|group| cluster.group(group).is_some());

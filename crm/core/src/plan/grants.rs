@@ -1,102 +1,62 @@
 //! From what placement wants to the grants of the next record, one lawful step at a time (R11).
 
 use super::proof::MayRun;
-use super::retired;
+use super::{ledgers, retired};
 use crate::event::Event;
-use crate::id::{GroupId, Incarnation, NodeId, Stamp};
+use crate::id::{GroupId, Incarnation, NodeId};
 use crate::model::Cluster;
 use crate::node::Node;
-use crate::packet::{Eligibility, GroupPhase};
-use crate::peer::Peer;
-use crate::place::{NodeSituation, Situation, place};
+use crate::packet::GroupPhase;
+use crate::place::{NodeSituation, Placement};
 use crate::record::{Grant, GrantState, Record};
 use crate::rules::{Rule, Rules};
 use std::collections::BTreeMap;
 
 impl<R: Rules> Node<R> {
-    fn situation_of(&self, name: &NodeId, peer: &Peer<R>, record: &Record) -> NodeSituation {
-        if peer.is_proved_dead() || self.is_proved_reset(name) {
-            return NodeSituation::Gone;
+    pub(super) fn change_grants(&mut self, next: &mut Record, cluster: &Cluster) {
+        let nodes = self.situations(next, cluster);
+        let elections = self.elect_primaries(next, cluster, &nodes);
+        let hindered = self.hindered(next);
+        let may_run = self.may_run(&nodes, cluster);
+        let placement = self.placement(next, cluster, &nodes, &elections, &hindered);
+        let stamp = next.stamp;
+        let decided = self.grant_as_placed(next, cluster, &placement, &nodes, &may_run);
+        self.end_dropped_groups(next, cluster, &nodes, &may_run);
+        ledgers::note_grants(next, cluster);
+        for (group, text) in &decided {
+            self.event(Event::info("decided", format!("group {group} {text}")).group(group));
         }
-        let fresh = self.now.since(self.started) < self.timing.initdead;
-        let owns = record.grants.values().any(|grant| grant.owner == *name);
-        if peer.alive {
-            // A report names the record that it was made under, and comes at once.
-            let obeys = peer.report.as_ref().is_some_and(|report| {
-                report.obeyed.epoch == self.stored.epoch && report.obeyed != Stamp::default()
-            });
-            if obeys && !peer.forked {
-                return NodeSituation::Online;
+        let initdead = (self.started + self.timing.initdead).max(self.now + self.timing.keepalive);
+        let awaits = nodes.values().any(|situation| *situation == NodeSituation::Awaited);
+        self.plan_again_at(awaits.then_some(initdead));
+        self.plan_again_when_reset(next);
+        let decided: Vec<(GroupId, String)> = decided
+            .into_iter()
+            .map(|(group, text)| {
+                let evidence = self.evidence(&group);
+                (group, format!("record {stamp}: {text} [{evidence}]"))
+            })
+            .collect();
+        if let Some(coordinator) = self.coordinating_mut() {
+            coordinator.placement = placement;
+            for (group, text) in decided {
+                coordinator.decided(&group, text);
             }
-            let just_elected = self
-                .coordinating()
-                .is_some_and(|c| self.now.since(c.elected) < self.timing.deadtime);
-            let soon = (fresh || just_elected) && !owns && !peer.forked;
-            return if soon { NodeSituation::Awaited } else { NodeSituation::Joining };
-        }
-        if peer.heard.is_none() && fresh && !owns {
-            NodeSituation::Awaited
-        } else {
-            NodeSituation::Lost
         }
     }
 
-    pub(super) fn change_grants(&mut self, next: &mut Record, cluster: &Cluster) {
-        let mut nodes: BTreeMap<NodeId, NodeSituation> = BTreeMap::new();
-        for node in &cluster.nodes {
-            let situation = if node.id == self.id {
-                NodeSituation::Online
-            } else {
-                self.peers
-                    .get(&node.id)
-                    .map_or(NodeSituation::Joining, |peer| self.situation_of(&node.id, peer, next))
-            };
-            nodes.insert(node.id.clone(), situation);
-        }
-        // An owner that the configuration no longer has: its groups end there in order.
-        for owner in next.grants.values().map(|grant| &grant.owner) {
-            if !nodes.contains_key(owner) {
-                let situation = self
-                    .peers
-                    .get(owner)
-                    .map_or(NodeSituation::Lost, |peer| self.situation_of(owner, peer, next));
-                nodes.insert(owner.clone(), situation);
-            }
-        }
-        let may_run = self.may_run(&nodes, cluster);
-        let reports = self.reports();
-        let mut phases = BTreeMap::new();
-        for (group, grant) in &next.grants {
-            let report = reports.get(&grant.owner).and_then(|report| report.groups.get(group));
-            phases.insert(group.clone(), report.map_or(GroupPhase::Unknown, |r| r.phase));
-        }
-        let mut eligible: BTreeMap<GroupId, BTreeMap<NodeId, Eligibility>> = BTreeMap::new();
-        let mut roles: BTreeMap<_, BTreeMap<NodeId, String>> = BTreeMap::new();
-        for (name, report) in &reports {
-            for (group, word) in &report.eligible {
-                eligible.entry(group.clone()).or_default().insert((*name).clone(), word.clone());
-            }
-            for (service, word) in &report.services {
-                if let Some(role) = &word.role {
-                    roles.entry(service.clone()).or_default().insert((*name).clone(), role.clone());
-                }
-            }
-        }
-        let empty = BTreeMap::new();
-        let placement = place(&Situation {
-            cluster,
-            nodes: &nodes,
-            intents: &next.intents,
-            failures: &next.failures,
-            bans: if R::holds(Rule::BanIsHeeded) { &next.bans } else { &empty },
-            grants: &next.grants,
-            retired: &next.retired,
-            phases: &phases,
-            eligible: &eligible,
-            roles: &roles,
-        });
+    /// Takes the next lawful step for each configured group. Returns what was decided, for `crm why`.
+    fn grant_as_placed(
+        &self,
+        next: &mut Record,
+        cluster: &Cluster,
+        placement: &Placement,
+        nodes: &BTreeMap<NodeId, NodeSituation>,
+        may_run: &MayRun,
+    ) -> Vec<(GroupId, String)> {
         let stamp = next.stamp;
         let mut decided: Vec<(GroupId, String)> = Vec::new();
+        let leftovers = retired::Leftovers::default();
         for (group, choice) in &placement.groups {
             let wanted = choice.node.clone();
             let before = next.grants.get(group).cloned();
@@ -106,7 +66,7 @@ impl<R: Rules> Node<R> {
                         && !choice.wait
                         && nodes.get(&node) == Some(&NodeSituation::Online)
                         && !may_run.elsewhere_but(group, &node, &node)
-                        && !retired::may_run_elsewhere(cluster, group, next)
+                        && !leftovers.may_run_elsewhere(cluster, group, next)
                     {
                         decided
                             .push((group.clone(), format!("granted to {node}: {}", choice.reason)));
@@ -126,8 +86,8 @@ impl<R: Rules> Node<R> {
                             grant,
                             wanted,
                             choice.wait,
-                            &nodes,
-                            &may_run,
+                            nodes,
+                            may_run,
                         )
                     } else {
                         None
@@ -141,8 +101,17 @@ impl<R: Rules> Node<R> {
                 next.intents.pins.remove(group);
             }
         }
-        // Groups that the configuration no longer has end like any other, and like the others not
-        // during maintenance.
+        decided
+    }
+
+    /// A group that the configuration has dropped ends like any other, and not during maintenance.
+    fn end_dropped_groups(
+        &self,
+        next: &mut Record,
+        cluster: &Cluster,
+        nodes: &BTreeMap<NodeId, NodeSituation>,
+        may_run: &MayRun,
+    ) {
         let hands_off = next.intents.maintenance.is_some();
         let gone: Vec<GroupId> = next
             .grants
@@ -154,30 +123,10 @@ impl<R: Rules> Node<R> {
             let Some(grant) = next.grants.get(&group).cloned() else { continue };
             // As above. Who is proved dead has no say again while it owns something.
             let in_turn = grant.state != GrantState::Held
-                || !self.stops_later(next, cluster, &group, &nodes)
+                || !self.stops_later(next, cluster, &group, nodes)
                 || self.owner_is_proved_off(next, cluster, &group, &grant).is_some();
             if in_turn {
-                self.change_grant(next, cluster, &group, &grant, None, false, &nodes, &may_run);
-            }
-        }
-        for (group, text) in &decided {
-            self.event(Event::info("decided", format!("group {group} {text}")).group(group));
-        }
-        let initdead = (self.started + self.timing.initdead).max(self.now + self.timing.keepalive);
-        let awaits = nodes.values().any(|situation| *situation == NodeSituation::Awaited);
-        self.plan_again_at(awaits.then_some(initdead));
-        self.plan_again_when_reset(next);
-        let decided: Vec<(GroupId, String)> = decided
-            .into_iter()
-            .map(|(group, text)| {
-                let evidence = self.evidence(&group);
-                (group, format!("record {stamp}: {text} [{evidence}]"))
-            })
-            .collect();
-        if let Some(coordinator) = self.coordinating_mut() {
-            coordinator.placement = placement;
-            for (group, text) in decided {
-                coordinator.decided(&group, text);
+                self.change_grant(next, cluster, &group, &grant, None, false, nodes, may_run);
             }
         }
     }
@@ -236,7 +185,12 @@ impl<R: Rules> Node<R> {
                 && nodes.get(node) == Some(&NodeSituation::Online)
                 && !may_run.elsewhere_but(group, node, owner)
         };
-        if wanted.as_ref() == Some(owner) {
+        // A primary is chosen only while no node has the role, so a stopped one gives it up even if it is wanted back.
+        let vacates = grant.state == GrantState::Ending
+            && free.is_some()
+            && cluster.managed_by(group).is_some()
+            && next.intents.maintenance.is_none();
+        if wanted.as_ref() == Some(owner) && !vacates {
             // Ending and wanted back: only after its stop is proved (R11).
             if grant.state == GrantState::Ending && free.is_some() && goes_to(owner) {
                 next.grants.insert(group.clone(), Grant::held(owner.clone(), stamp));

@@ -4,9 +4,10 @@ use crate::id::{GroupId, NodeId};
 use crate::model::{Cluster, Fencing};
 use crate::node::Node;
 use crate::place::NodeSituation;
+use crate::quorum::{Weight, weigh};
 use crate::record::{Grant, GrantState, Record};
 use crate::rules::{Rule, Rules};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 impl<R: Rules> Node<R> {
     /// Whether the owner is known not to run the group, and how that is known.
@@ -30,7 +31,7 @@ impl<R: Rules> Node<R> {
             );
         }
         let report = if *owner == self.id {
-            Some(&self.report)
+            Some(&self.local.report)
         } else {
             self.peers.get(owner).and_then(|peer| peer.report.as_ref())
         };
@@ -47,19 +48,27 @@ impl<R: Rules> Node<R> {
         if grant.state == GrantState::Ending && reported {
             return Some("whose stop is reported".to_owned());
         }
-        // H36: silence, where the admin said that it is enough.
+        // H36: silence, where the admin said that it is enough. Who could not commit that takes the group without a record
+        // (`silence.rs`): one that nobody else has would outlive the silence, also where nothing came of it.
         let silent = self.peers.get(owner).is_some_and(|peer| {
             !peer.alive && (peer.heard.is_some() || self.listened_long_enough())
         });
         let waived = cluster.fencing == Fencing::None
             && !next.armed.contains_key(owner)
             && cluster.group(group).is_some_and(|spec| next.moves_on_silence(spec));
-        if waived && silent {
+        if waived && silent && self.hears_a_quorum(next) {
             return Some(
                 "which is silent; the configuration lets this group move on silence".to_owned(),
             );
         }
         None
+    }
+
+    /// Whether a record could be committed now, as far as silence tells.
+    pub(crate) fn hears_a_quorum(&self, record: &Record) -> bool {
+        let heard = self.peers.iter().filter(|(_, peer)| peer.alive).map(|(name, _)| name.clone());
+        let present: BTreeSet<NodeId> = heard.chain([self.id.clone()]).collect();
+        weigh::<R>(record, &present, &self.proved(), self.tie_authority()) == Weight::Decisive
     }
 
     /// Which nodes that are heard have not reported each group stopped. One that does not know a

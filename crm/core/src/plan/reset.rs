@@ -96,7 +96,7 @@ impl<R: Rules> Node<R> {
 
     fn report_of(&self, name: &NodeId) -> Option<&Report> {
         if *name == self.id {
-            return Some(&self.report);
+            return Some(&self.local.report);
         }
         self.peers.get(name).and_then(|peer| peer.report.as_ref())
     }

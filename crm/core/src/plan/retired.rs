@@ -5,11 +5,13 @@
 //! that starts meanwhile knows what to look for.
 
 use crate::id::{GroupId, NodeId};
-use crate::model::{Cluster, Group, Resource};
+use crate::model::{Cluster, Group, Holders, Resource};
 use crate::node::Node;
 use crate::record::Record;
 use crate::rules::Rules;
+use std::cell::OnceCell;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 /// Keeps what granted groups had before this change of the configuration.
 pub(super) fn keep(next: &mut Record, before: &Cluster, after: &Cluster) {
@@ -19,6 +21,7 @@ pub(super) fn keep(next: &mut Record, before: &Cluster, after: &Cluster) {
             let new = after.group(id);
             left(group, new).next().is_some() || new.is_some_and(|new| reorders(group, new))
         })
+        .map(|(id, group)| (id, Arc::new(group)))
         .collect();
 }
 
@@ -30,10 +33,11 @@ fn reorders(old: &Group, new: &Group) -> bool {
 
 /// Every granted group with all that its owner may run of it under `cluster`, or still runs of earlier definitions.
 pub(crate) fn may_run(record: &Record, cluster: &Cluster) -> BTreeMap<GroupId, Group> {
-    let definition = |id: &GroupId| match (record.retired.get(id), cluster.group(id)) {
-        (Some(old), Some(new)) => Some(old.followed_by(new)),
-        (one, other) => one.or(other).cloned(),
-    };
+    let definition =
+        |id: &GroupId| match (record.retired.get(id).map(Arc::as_ref), cluster.group(id)) {
+            (Some(old), Some(new)) => Some(old.followed_by(new)),
+            (one, other) => one.or(other).cloned(),
+        };
     let granted = record.grants.keys();
     granted.filter_map(|id| Some((id.clone(), definition(id)?))).collect()
 }
@@ -48,23 +52,42 @@ pub(crate) fn left<'a>(
     })
 }
 
-/// Whether something of this group is still to be stopped by the owner of another one that had it.
-pub(crate) fn may_run_elsewhere(cluster: &Cluster, id: &GroupId, record: &Record) -> bool {
-    cluster.group(id).is_none_or(|group| waits_for(cluster, group, record).is_some())
-}
+/// What groups may still run of their earlier definitions. It is gathered at the first question, so ask it only about one
+/// configuration and one set of such definitions.
+#[derive(Default)]
+pub(crate) struct Leftovers(OnceCell<Holders>);
 
-/// The group, and its owner, which may still run something of this one.
-pub(crate) fn waits_for<'a>(
-    cluster: &Cluster,
-    group: &Group,
-    record: &'a Record,
-) -> Option<(&'a GroupId, &'a NodeId)> {
-    let others = record.retired.iter().filter(|(other, _)| **other != group.id);
-    let mut owned = others.filter_map(|(other, old)| Some((other, old, record.owner(other)?)));
-    let has = |(other, old, _): &(&GroupId, &Group, &NodeId)| {
-        left(old, cluster.group(other)).any(|resource| group.has_by_any_name(resource))
-    };
-    owned.find(has).map(|(other, _, owner)| (other, owner))
+impl Leftovers {
+    /// Whether something of this group is still to be stopped by the owner of another one that had it.
+    pub(crate) fn may_run_elsewhere(
+        &self,
+        cluster: &Cluster,
+        id: &GroupId,
+        record: &Record,
+    ) -> bool {
+        cluster.group(id).is_none_or(|group| self.waits_for(cluster, group, record).is_some())
+    }
+
+    /// The group, and its owner, which may still run something of this one.
+    pub(crate) fn waits_for<'a>(
+        &'a self,
+        cluster: &Cluster,
+        group: &Group,
+        record: &'a Record,
+    ) -> Option<(&'a GroupId, &'a NodeId)> {
+        if record.retired.is_empty() {
+            return None;
+        }
+        let holders = self.0.get_or_init(|| {
+            let all = record.retired.iter();
+            Holders::new(
+                all.flat_map(|(id, old)| left(old, cluster.group(id)).map(move |one| (id, one))),
+            )
+        });
+        let all = group.resources.iter().flat_map(|resource| holders.of(resource));
+        all.filter(|other| **other != group.id)
+            .find_map(|other| Some((other, record.owner(other)?)))
+    }
 }
 
 impl<R: Rules> Node<R> {

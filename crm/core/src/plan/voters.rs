@@ -66,7 +66,7 @@ impl<R: Rules> Node<R> {
             let follows = self.coordinating().and_then(|c| c.committed).is_some_and(|committed| {
                 beat.obeyed == committed
                     && beat.stamp == committed
-                    && beat.epoch == self.stored.epoch
+                    && beat.epoch == self.store.newest.epoch
             });
             let clean = peer.report.as_ref().is_some_and(|report| {
                 report.groups.iter().all(|(group, state)| {

@@ -3,7 +3,7 @@
 use crm_core::id::{Epoch, GroupId, NodeId, ServiceId, Stamp};
 use crm_core::model::*;
 use crm_core::packet::{Eligibility, GroupPhase};
-use crm_core::place::{Choice, NodeSituation, Placement, Situation, place};
+use crm_core::place::{Choice, Hindered, NodeSituation, Placement, Situation, place};
 use crm_core::record::{Failures, Grant, GrantState, Intents, Maintenance};
 use crm_core::time::Span;
 use std::collections::BTreeMap;
@@ -43,6 +43,7 @@ pub(crate) struct World {
     pub(crate) grants: BTreeMap<GroupId, Grant>,
     pub(crate) phases: BTreeMap<GroupId, GroupPhase>,
     pub(crate) eligible: BTreeMap<GroupId, BTreeMap<NodeId, Eligibility>>,
+    patience: Hindered,
     pub(crate) roles: BTreeMap<ServiceId, BTreeMap<NodeId, String>>,
     version: u64,
 }
@@ -61,7 +62,7 @@ impl World {
         let fencing = if dice.one_in(2) {
             Fencing::None
         } else {
-            Fencing::Devices { devices: BTreeMap::new(), delay: Span::ZERO }
+            Fencing::Devices { devices: BTreeMap::new(), delay: Span::ZERO, fixed: true }
         };
         let mut world = World {
             cluster: Cluster {
@@ -82,6 +83,8 @@ impl World {
                 groups: specs,
                 services: vec![],
                 operators: vec![],
+                operate_only: Vec::new(),
+                newer: None,
             },
             nodes: BTreeMap::new(),
             intents: Intents::default(),
@@ -90,6 +93,7 @@ impl World {
             grants: BTreeMap::new(),
             phases: BTreeMap::new(),
             eligible: BTreeMap::new(),
+            patience: if seed.is_multiple_of(2) { Hindered::Awhile } else { Hindered::Long },
             roles: BTreeMap::new(),
             version: 100,
         };
@@ -178,6 +182,7 @@ impl World {
             retired: &BTreeMap::new(),
             phases: &self.phases,
             eligible: &self.eligible,
+            hindered: &self.hindered(),
             roles: &self.roles,
         })
     }
@@ -248,6 +253,21 @@ impl World {
         }
     }
 
+    fn word(&self, group: &GroupId, node: &NodeId) -> Option<bool> {
+        self.eligible.get(group)?.get(node)?.eligible
+    }
+
+    /// Groups that start for long already, and whose owner says that it cannot run them.
+    fn hindered(&self) -> BTreeMap<GroupId, Hindered> {
+        let waits = |(group, grant): &(&GroupId, &Grant)| {
+            grant.state == GrantState::Held
+                && self.phases.get(*group) == Some(&GroupPhase::Starting)
+                && self.word(group, &grant.owner) == Some(false)
+        };
+        let held = self.grants.iter().filter(waits);
+        held.map(|(group, _)| (group.clone(), self.patience)).collect()
+    }
+
     /// What the hard rules have against `group` on `node`, apart from being there already.
     pub(crate) fn forbidden(&self, group: &Group, node: &NodeId) -> Option<&'static str> {
         let at = |map: &BTreeMap<GroupId, BTreeMap<NodeId, Failures>>| {
@@ -267,15 +287,12 @@ impl World {
             Some("failed there")
         } else if group.only_preferred && !group.prefer.contains(node) {
             Some("not preferred")
-        } else if group.resources.iter().any(|r| r.observe_everywhere)
-            && self
-                .eligible
-                .get(&group.id)
-                .and_then(|nodes| nodes.get(node))
-                .and_then(|w| w.eligible)
-                != Some(true)
-        {
+        } else if self.word(&group.id, node) == Some(false) {
             Some("not eligible")
+        } else if group.resources.iter().any(Resource::has_copies)
+            && self.word(&group.id, node).is_none()
+        {
+            Some("not known to be eligible")
         } else {
             let role =
                 |node| self.roles.get(&ServiceId::new("pg")).and_then(|roles| roles.get(node));

@@ -1,13 +1,13 @@
 //! The short configurations of these tests.
 
-use crm_core::id::{GroupId, NodeId};
+use crm_core::id::{GroupId, NodeId, ServiceId};
 use crm_core::model::{
-    AgentClass, AgentRef, Cluster, Failback, FenceDevice, Fencing, Group, NodeSpec, OnDiskError,
-    OnFail, Resource, RestartPolicy, Timeouts, Timing,
+    AgentClass, AgentRef, Cluster, Failback, FenceDevice, Fencing, Follow, Group, Newer, NodeSpec,
+    OnDiskError, OnFail, Resource, RestartPolicy, Service, ServiceKind, SyncMode, Timeouts, Timing,
 };
 use crm_core::time::Span;
 use std::cell::Cell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 thread_local! {
     /// Whether the daemon that reads now is of a version that refuses a configuration that ends in `new-key`.
@@ -16,11 +16,16 @@ thread_local! {
 
 /// The first word of a configuration text: `device` or `none`; then the nodes; then after `|` the
 /// groups, each with its preferred nodes, `:auto` for failback, `:after=GROUP,…`, `:with=GROUP,…`,
-/// `:of=RESOURCE,…`, `:priority=N`, `:block` for what is done about a failure. A resource named `copy…` has one on every node.
+/// `:of=RESOURCE,…`, `:priority=N`, `:follow=SERVICE/ROLE`, `:block` for what is done about a failure. A resource named `copy…`
+/// has one on every node.
+///
+/// `measured` is `device` without a fixed wait in a tie. `:expiry=SECONDS` says when failures are forgotten.
+/// `:sync=on|required|off` makes the group the primary of a managed service on its preferred nodes.
 pub(crate) fn parse(text: &str) -> Result<Cluster, String> {
     if IS_OLD.get() && text.contains("new-key") {
         return Err("unknown key `new-key`".to_owned());
     }
+    let newer = text.contains("new-key").then(|| Newer { what: "new-key".to_owned(), minor: 3 });
     let text = text.trim_end_matches(" new-key");
     let (head, groups) = text.split_once('|').unwrap_or((text, ""));
     let mut words = head.split_whitespace();
@@ -60,14 +65,17 @@ pub(crate) fn parse(text: &str) -> Result<Cluster, String> {
     }
     let device =
         FenceDevice { agent: "command".into(), params: BTreeMap::new(), timeout: Span::secs(10) };
+    let fixed = protection != "measured";
     let fencing = match protection {
-        "device" => Fencing::Devices {
+        "device" | "measured" => Fencing::Devices {
             devices: nodes.iter().map(|n| (n.id.clone(), vec![device.clone()])).collect(),
-            delay: Span::millis(100),
+            delay: if fixed { Span::millis(100) } else { Span::secs(20) },
+            fixed,
         },
         _ => Fencing::None,
     };
-    let groups = groups
+    let mut services = Vec::new();
+    let groups: Vec<Group> = groups
         .split_whitespace()
         .map(|word| {
             let mut options = word.split(':');
@@ -76,6 +84,7 @@ pub(crate) fn parse(text: &str) -> Result<Cluster, String> {
             let (mut failback, mut after, mut with) = (Failback::Manual, vec![], vec![]);
             let mut things = vec!["r"];
             let (mut on_fail, mut priority, mut unsafe_failover) = (OnFail::Restart, 0, false);
+            let (mut follow, mut sync, mut expiry) = (None, None, 3600);
             for option in options {
                 let (key, value) = option.split_once('=').unwrap_or((option, ""));
                 let named = || value.split(',').map(GroupId::new).collect();
@@ -85,12 +94,19 @@ pub(crate) fn parse(text: &str) -> Result<Cluster, String> {
                     "with" => with = named(),
                     "of" => things = value.split(',').collect(),
                     "priority" => priority = value.parse().unwrap_or_else(|_| panic!("{value}")),
+                    "expiry" => expiry = value.parse().expect("seconds"),
+                    "sync" => sync = Some(value),
                     "block" => on_fail = OnFail::Block,
                     "unsafe" => unsafe_failover = true,
+                    "follow" => {
+                        let (service, role) = value.split_once('/').expect("SERVICE/ROLE");
+                        let (service, role) = (service.into(), role.to_owned());
+                        follow = Some(Follow { service, role, otherwise: None });
+                    }
                     other => panic!("unknown option {other}"),
                 }
             }
-            Group {
+            let mut group = Group {
                 id: name.into(),
                 prefer: prefer.split(',').filter(|p| !p.is_empty()).map(NodeId::new).collect(),
                 only_preferred: false,
@@ -103,14 +119,22 @@ pub(crate) fn parse(text: &str) -> Result<Cluster, String> {
                 runs_with: with,
                 avoids: vec![],
                 starts_after: after,
-                follow: None,
+                follow,
                 priority,
                 restart: RestartPolicy { count: 3, window: Span::secs(600) },
-                failure_expiry: Span::secs(3600),
+                failure_expiry: Span::secs(expiry),
                 unsafe_failover,
+            };
+            if let Some(sync) = sync {
+                let service = managed(&group, sync);
+                group.resources = vec![service.server()];
+                services.push(service);
             }
+            group
         })
         .collect();
+    let followed: BTreeSet<_> =
+        groups.iter().filter_map(|group| Some(group.follow.as_ref()?.service.clone())).collect();
     Ok(Cluster {
         name: "test".into(),
         nodes,
@@ -119,12 +143,45 @@ pub(crate) fn parse(text: &str) -> Result<Cluster, String> {
         fencing,
         tiebreak_ping,
         groups,
-        services: vec![],
+        services: followed.into_iter().map(observed).chain(services).collect(),
         operators: vec![],
+        operate_only: Vec::new(),
+        newer,
     })
 }
 
-/// `x` is something of that name, `data…` always of data; `x#1` and `x#2` are one mount with two sets of options.
+/// The database whose primary this group is.
+fn managed(group: &Group, sync: &str) -> Service {
+    let modes = [SyncMode::On, SyncMode::Required, SyncMode::Off];
+    Service {
+        nodes: group.prefer.clone(),
+        kind: ServiceKind::Managed,
+        sync: modes.into_iter().find(|mode| mode.as_str() == sync).expect("a mode"),
+        ..observed(group.id.as_str().into())
+    }
+}
+
+/// A database whose roles somebody else manages.
+fn observed(id: ServiceId) -> Service {
+    Service {
+        id,
+        agent: AgentRef { class: AgentClass::Own, name: "observe".into() },
+        params: BTreeMap::new(),
+        nodes: vec![],
+        kind: ServiceKind::Observed,
+        sync: Default::default(),
+        timeouts: Timeouts::default(),
+        interval: Span::secs(5),
+        max_lag_bytes: None,
+        max_lag_age: None,
+        roles: BTreeMap::new(),
+        rise: 2,
+        fall: 2,
+        on_stale: None,
+    }
+}
+
+/// `x` is something of that name, `data…` always of data, `copy…` and `port…` observed everywhere; `x#1` and `x#2` are one mount with two sets of options.
 fn resource(word: &str, protection: &str) -> Resource {
     let (name, options) = word.split_once('#').unwrap_or((word, ""));
     let (agent, params) = if options.is_empty() {
@@ -141,6 +198,6 @@ fn resource(word: &str, protection: &str) -> Resource {
         interval: Span::secs(10),
         on_fail: OnFail::Restart,
         stateless: protection == "stateless" && !name.starts_with("data"),
-        observe_everywhere: name.starts_with("copy"),
+        observe_everywhere: name.starts_with("copy") || name.starts_with("port"),
     }
 }

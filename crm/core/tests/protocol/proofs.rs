@@ -258,3 +258,16 @@ fn r20_why_names_the_operators_word_only_where_it_decides() {
         assert_eq!(reason.contains("confirm-dead"), !words.is_empty(), "{config}: {reason}");
     }
 }
+
+#[test]
+fn p10_p41_in_a_tie_not_even_the_coordinator_shoots_until_the_tiebreak_address_answers() {
+    let mut lab = Lab::new("device ping a b | db@b");
+    lab.run(Span::secs(5));
+    assert_eq!(lab.coordinators(), ["b".to_owned()].into());
+    lab.cut("a", "b");
+    lab.run(Span::millis(1500));
+    assert!(lab.fenced.is_empty(), "{}", lab.log.join("\n"));
+    lab.handle(&"b".into(), crm_core::Input::Pinged { answered: true });
+    lab.run(Span::secs(5));
+    assert_eq!((lab.fenced.len(), lab.holders("db")), (1, vec!["b".into()]));
+}

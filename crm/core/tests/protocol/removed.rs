@@ -15,7 +15,7 @@ fn record_of(lab: &Lab, node: &str) -> crm_core::record::Record {
 
 fn knows(lab: &Lab, node: &str) -> bool {
     let status = lab.status(node);
-    status.warnings.iter().any(|line| line.contains("this node was removed from the cluster"))
+    status.warnings.iter().any(|line| line.contains("and not this node"))
 }
 
 /// The pair's b leaves in order, and is taken out while it is off.
@@ -51,7 +51,7 @@ fn r19_who_was_removed_while_it_was_off_is_told_and_takes_no_word() {
         lab.run(Span::secs(5));
         assert!(knows(&lab, "b"), "{:?}\n{}", lab.status("b").warnings, lab.log.join("\n"));
         let why = lab.status("b").groups[0].reason.clone();
-        assert!(why.contains("this node was removed from the cluster"), "{why}");
+        assert!(why.contains("and not this node"), "{why}");
         lab.crash(&"a".into());
         // Nor after a boot of its own, when nobody is there to tell it again.
         for boots in [false, true] {
@@ -64,7 +64,7 @@ fn r19_who_was_removed_while_it_was_off_is_told_and_takes_no_word() {
             ask(&mut lab, "b", 7, Command::ConfirmDead { node: "a".into() });
             lab.run(Span::secs(20));
             let told = format!("{:?}", lab.replies.last());
-            assert!(told.contains("removed from the cluster"), "{told}");
+            assert!(told.contains("and not this node"), "{told}");
             assert!(lab.holders("web").is_empty(), "{}", lab.log.join("\n"));
             assert_eq!(lab.coordinators(), ["-".to_owned()].into());
         }

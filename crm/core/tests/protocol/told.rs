@@ -2,6 +2,7 @@
 //! the operator, that it was a lie.
 
 use crate::cluster::Lab;
+use crate::steps::ask;
 use crm_core::Input;
 use crm_core::id::{NodeId, RequestId};
 use crm_core::operation::DataWord;
@@ -121,4 +122,15 @@ fn as3_a_device_that_lied_is_told_whatever_the_returning_node_says_first() {
         let told = lab.log.iter().any(|line| line.contains("proof-refuted"));
         assert!(told, "{after} and {later} ms after it lied\n{}", lab.log.join("\n"));
     }
+}
+
+#[test]
+fn i8_a_group_that_is_started_after_the_fence_is_told_of_the_death() {
+    let mut lab = after_the_death_of("device a b c | db@a,c", "a", Span::secs(4));
+    ask(&mut lab, "b", 1, Command::Stop { group: "db".into() });
+    lab.run(Span::secs(1));
+    lab.told.clear();
+    ask(&mut lab, "b", 2, Command::Start { group: "db".into() });
+    lab.run(Span::secs(1));
+    assert_eq!(dead(&lab, "c"), "a");
 }

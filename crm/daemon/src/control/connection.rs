@@ -6,20 +6,26 @@ use super::peer::Peer;
 use crate::happening::Happening;
 use crm_api::{
     ApiError, LINE_BYTES_MAX, Problem, REPLY_BYTES_MAX, Refusal, Reply, ReplyLine, Request,
-    RequestLine, StampedEvent, decode, encode,
+    RequestLine, Right, StampedEvent, decode, encode,
 };
+use crm_core::id::NodeId;
+use std::collections::BTreeMap;
 use std::io;
 use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::UnixStream;
 use tokio::net::unix::{OwnedReadHalf, OwnedWriteHalf};
-use tokio::sync::{broadcast, oneshot};
+use tokio::sync::{broadcast, mpsc, oneshot};
 use tokio::time::timeout;
 
 /// Without a request for so long a connection is closed.
 const IDLE: Duration = Duration::from_secs(60);
 /// A client that does not take its answer for so long is dropped.
 const SLOW: Duration = Duration::from_secs(10);
+/// Entries of the history that are read before the client has taken those before.
+const HISTORY_AHEAD: usize = 64;
+/// How long a reader of the history waits for what was just said.
+const HISTORY_PATIENCE: Duration = Duration::from_secs(1);
 /// The event loop answers before this; see the deadlines there.
 const ANSWER: Duration = Duration::from_secs(40);
 
@@ -72,15 +78,31 @@ async fn answer(
             return writer.problem(Refusal::BadRequest, error.to_string(), hint).await;
         }
     };
-    let operators = shared.operators.borrow().clone();
-    if request.changes() && !peer.may_change(shared.own_uid, &operators) {
-        let reason = format!("{peer} may read, not change");
-        let hint = "root may, and the users under `operators:` in cluster.yaml";
+    if let Some(name) = request.impossible_name() {
+        let reason =
+            format!("expected a name without blanks and control characters, found {name:?}");
+        return writer.problem(Refusal::BadRequest, reason, "").await;
+    }
+    let users = shared.users.borrow().clone();
+    if !peer.has(request.right(), shared.own_uid, &users) {
+        let operates = peer.has(Right::Operate, shared.own_uid, &users);
+        let may = if operates { "start, stop and move, not configure" } else { "read, not change" };
+        let reason = format!("{peer} may {may}");
+        let hint = match request.right() {
+            Right::Operate => {
+                "root may, and the users under `operate_only:` or `operators:` in cluster.yaml"
+            }
+            _ => "root may, and the users under `operators:` in cluster.yaml",
+        };
         return writer.problem(Refusal::NotPermitted, reason, hint).await;
     }
     if let Request::Events { since, follow } = request {
         return events(since, follow, shared, reader, writer).await;
     }
+    if let Request::History { since, follow } = request {
+        return history(since, follow, shared, reader, writer).await;
+    }
+    let _unanswered = Unanswered::count(shared);
     let (sender, receiver) = oneshot::channel();
     let question = Question { request, who: peer.to_string(), answer: sender };
     shared.tell.tell(Happening::Question(question));
@@ -97,6 +119,22 @@ async fn answer(
     }
 }
 
+/// A request of which the daemon waits for the answer to be written, before it ends.
+struct Unanswered<'a>(&'a Shared);
+
+impl<'a> Unanswered<'a> {
+    fn count(shared: &'a Shared) -> Unanswered<'a> {
+        shared.unanswered.set(shared.unanswered.get() + 1);
+        Unanswered(shared)
+    }
+}
+
+impl Drop for Unanswered<'_> {
+    fn drop(&mut self) {
+        self.0.unanswered.set(self.0.unanswered.get().saturating_sub(1));
+    }
+}
+
 /// Those that are kept, then those to come until the client goes.
 async fn events(
     since: Option<u64>,
@@ -107,12 +145,7 @@ async fn events(
 ) -> io::Result<()> {
     // Counted before the first answer is waited for; no longer when this ends, however it does.
     let _follower = match follow.then(|| Follower::count(shared)) {
-        Some(None) => {
-            let reason = format!("too many followers: {FOLLOWERS_MAX} follow the events already");
-            let hint =
-                "end one of `crm events --follow`; without it the events are told all the same";
-            return writer.problem(Refusal::Limit, reason, hint).await;
-        }
+        Some(None) => return writer.too_many_followers().await,
         counted => counted.flatten(),
     };
     let (listener, (kept, gone)) = {
@@ -126,7 +159,48 @@ async fn events(
         writer.reply(Reply::Event(event)).await?;
     }
     if follow {
-        return follow_on(listener, reader, writer).await;
+        return follow_on(listener, &BTreeMap::new(), reader, writer).await;
+    }
+    writer.reply(Reply::End).await
+}
+
+/// The history of the cluster: what its files hold, then what is added until the client goes.
+async fn history(
+    since: Option<u64>,
+    follow: bool,
+    shared: &Shared,
+    reader: &mut BufReader<OwnedReadHalf>,
+    writer: &mut Writer,
+) -> io::Result<()> {
+    let _follower = match follow.then(|| Follower::count(shared)) {
+        Some(None) => return writer.too_many_followers().await,
+        counted => counted.flatten(),
+    };
+    let flushed = shared.events.borrow().flushed();
+    if let Some(flushed) = flushed {
+        // A disk that hangs holds nobody up: what is there is told.
+        let _ = timeout(HISTORY_PATIENCE, flushed).await;
+    }
+    let listener = shared.history.listen();
+    let directory = shared.history.directory().to_owned();
+    let (sender, mut entries) = mpsc::channel(HISTORY_AHEAD);
+    // The disk may be slow; who does not take the entries ends this, too.
+    tokio::task::spawn_blocking(move || {
+        let all = crate::history::entries(&directory, since.unwrap_or(0));
+        for entry in all {
+            if sender.blocking_send(entry).is_err() {
+                return;
+            }
+        }
+    });
+    // What is written meanwhile is both in the files and heard.
+    let mut told: BTreeMap<Option<NodeId>, u64> = BTreeMap::new();
+    while let Some(entry) = entries.recv().await {
+        told.insert(entry.on.clone(), entry.number);
+        writer.reply(Reply::Event(entry)).await?;
+    }
+    if follow {
+        return follow_on(listener, &told, reader, writer).await;
     }
     writer.reply(Reply::End).await
 }
@@ -153,6 +227,7 @@ impl Drop for Follower<'_> {
 
 async fn follow_on(
     mut listener: broadcast::Receiver<StampedEvent>,
+    told: &BTreeMap<Option<NodeId>, u64>,
     reader: &mut BufReader<OwnedReadHalf>,
     writer: &mut Writer,
 ) -> io::Result<()> {
@@ -160,6 +235,7 @@ async fn follow_on(
         let mut byte = [0u8; 1];
         tokio::select! {
             event = listener.recv() => match event {
+                Ok(event) if told.get(&event.on).is_some_and(|last| event.number <= *last) => {}
                 Ok(event) => writer.reply(Reply::Event(event)).await?,
                 Err(broadcast::error::RecvError::Lagged(missed)) => {
                     writer.reply(Reply::Missed(missed)).await?;
@@ -190,6 +266,12 @@ impl Writer {
             Ok(result) => result,
             Err(_) => Err(io::ErrorKind::TimedOut.into()),
         }
+    }
+
+    async fn too_many_followers(&mut self) -> io::Result<()> {
+        let reason = format!("too many followers: {FOLLOWERS_MAX} follow the events already");
+        let hint = "end one of `crm events --follow`; without it the events are told all the same";
+        self.problem(Refusal::Limit, reason, hint).await
     }
 
     async fn problem(&mut self, kind: Refusal, reason: String, hint: &str) -> io::Result<()> {

@@ -1,8 +1,9 @@
 //! Binds the socket and takes connections, up to a limit.
 
-use super::connection;
+use super::{Users, connection};
 use crate::events::EventLog;
 use crate::happening::Tell;
+use crate::history::History;
 use crm_api::{Problem, Refusal, Reply, ReplyLine, encode};
 use nix::unistd::{Group, Uid};
 use std::cell::{Cell, RefCell};
@@ -10,7 +11,6 @@ use std::io;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
-use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::AsyncWriteExt;
 use tokio::net::{UnixListener, UnixStream};
@@ -22,6 +22,8 @@ pub(crate) const CONNECTIONS_MAX: usize = 64;
 const KEPT_FREE: usize = 8;
 /// Of these, those that may follow events: they stay for as long as they like, and short requests still find room.
 pub(crate) const FOLLOWERS_MAX: usize = 48;
+/// How long the daemon waits at its end for clients to take their answers.
+const LAST_ANSWERS: Duration = Duration::from_secs(1);
 /// The group that may read.
 const GROUP: &str = "crm";
 
@@ -30,22 +32,49 @@ const GROUP: &str = "crm";
 pub(crate) struct Shared {
     pub(crate) tell: Tell,
     pub(crate) events: Rc<RefCell<EventLog>>,
+    pub(crate) history: History,
     /// Users who may change things besides root, as configured.
-    pub(crate) operators: RefCell<Arc<[String]>>,
+    pub(crate) users: RefCell<Rc<Users>>,
     /// This daemon's own user may change things too: a sandbox runs without root.
     pub(crate) own_uid: Uid,
     pub(crate) connections: Cell<usize>,
     /// Those of them that follow events.
     pub(crate) followers: Cell<usize>,
+    /// Requests that were read and whose answer is not written yet.
+    pub(crate) unanswered: Cell<usize>,
 }
 
 impl Shared {
+    pub(crate) fn new(tell: Tell, events: Rc<RefCell<EventLog>>, history: History) -> Rc<Shared> {
+        Rc::new(Shared {
+            tell,
+            events,
+            history,
+            users: RefCell::default(),
+            own_uid: Uid::effective(),
+            connections: Cell::new(0),
+            followers: Cell::new(0),
+            unanswered: Cell::new(0),
+        })
+    }
+
     fn has_room(&self, stream: &UnixStream) -> bool {
         let trusted = stream.peer_cred().is_ok_and(|peer| {
             let uid = Uid::from_raw(peer.uid());
             uid.is_root() || uid == self.own_uid
         });
         has_room(self.connections.get(), trusted)
+    }
+}
+
+impl Shared {
+    /// At the end of the daemon: lets the answers that are under way reach their clients. One that does not read holds
+    /// nobody up for long.
+    pub(crate) async fn answered(&self) {
+        let until = tokio::time::Instant::now() + LAST_ANSWERS;
+        while self.unanswered.get() > 0 && tokio::time::Instant::now() < until {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
     }
 }
 

@@ -7,6 +7,7 @@ mod peer;
 
 pub(crate) use describe::describe;
 pub(crate) use listener::{Control, Shared};
+pub(crate) use peer::Users;
 
 use crm_api::{Reply, Request};
 use tokio::sync::oneshot;

@@ -1,7 +1,21 @@
 //! Who is at the other end, and what he may.
 
+use crm_api::Right;
+use crm_core::model::Cluster;
 use nix::unistd::{Uid, User};
-use std::sync::Arc;
+
+/// Users who may change things besides root, as configured.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Users {
+    configure: Vec<String>,
+    operate: Vec<String>,
+}
+
+impl Users {
+    pub(crate) fn of(cluster: &Cluster) -> Users {
+        Users { configure: cluster.operators.clone(), operate: cluster.operate_only.clone() }
+    }
+}
 
 /// A user, by the kernel's word.
 #[derive(Clone, Debug)]
@@ -26,10 +40,13 @@ impl Peer {
     }
 
     /// Root, the daemon's own user, and operators change things; who else could connect reads.
-    pub(super) fn may_change(&self, own_uid: Uid, operators: &Arc<[String]>) -> bool {
-        self.uid.is_root()
+    pub(super) fn has(&self, right: Right, own_uid: Uid, users: &Users) -> bool {
+        let is_in = |list: &[String]| self.name.as_ref().is_some_and(|name| list.contains(name));
+        right == Right::Read
+            || self.uid.is_root()
             || self.uid == own_uid
-            || self.name.as_ref().is_some_and(|name| operators.contains(name))
+            || is_in(&users.configure)
+            || right == Right::Operate && is_in(&users.operate)
     }
 }
 
@@ -45,20 +62,24 @@ mod tests {
 
     #[test]
     fn root_the_daemons_user_and_operators_change_others_read() {
-        let operators: Arc<[String]> = Arc::from(["alice".to_owned()]);
+        let users =
+            Users { configure: vec!["alice".to_owned()], operate: vec!["oscar".to_owned()] };
         let peer = |uid, name: Option<&str>| Peer {
             uid: Uid::from_raw(uid),
             name: name.map(str::to_owned),
         };
         let own = Uid::from_raw(500);
         for (who, may) in [
-            (peer(0, Some("root")), true),
-            (peer(500, Some("crm")), true),
-            (peer(1000, Some("alice")), true),
-            (peer(1001, Some("bob")), false),
-            (peer(1002, None), false),
+            (peer(0, Some("root")), Right::Configure),
+            (peer(500, Some("crm")), Right::Configure),
+            (peer(1000, Some("alice")), Right::Configure),
+            (peer(1003, Some("oscar")), Right::Operate),
+            (peer(1001, Some("bob")), Right::Read),
+            (peer(1002, None), Right::Read),
         ] {
-            assert_eq!(who.may_change(own, &operators), may, "{who}");
+            for right in [Right::Read, Right::Operate, Right::Configure] {
+                assert_eq!(who.has(right, own, &users), right <= may, "{who} {right:?}");
+            }
         }
     }
 }

@@ -3,10 +3,11 @@
 
 use super::environment;
 use super::judge::Judge;
-use crm_core::model::AgentClass;
+use crm_agents::init_script::InitScript;
+use crm_agents::is_executable;
+use crm_core::model::{AgentClass, Resource};
 use crm_core::operation::{Action, Operation};
 use std::collections::BTreeMap;
-use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 /// Where agents are, and who calls them.
@@ -22,6 +23,8 @@ pub(crate) struct Places {
     pub(crate) heartbeat_dir: PathBuf,
     /// Where `fence_…` programs are.
     pub(crate) fence_dirs: Vec<PathBuf>,
+    /// How long fencing devices take.
+    pub(crate) device_times: PathBuf,
 }
 
 /// Ready to be run.
@@ -64,9 +67,12 @@ pub(crate) fn call(places: &Places, operation: &Operation, token: &str) -> Resul
     match &spec.agent.class {
         AgentClass::Own => {
             let file = places.agents_dir.join(name);
-            if is_executable(&file) {
+            let builtin = crm_agents::is_builtin(name);
+            // A link to this very program, as the package has them, is no other agent: only the one built in may have a
+            // real-time priority.
+            if is_executable(&file) && !(builtin && leads_to(&file, &places.this_program)) {
                 Ok(call(file, vec![word], Judge::Ocf))
-            } else if crm_agents::is_builtin(name) {
+            } else if builtin {
                 let mut call =
                     call(places.this_program.clone(), vec![name.to_owned(), word], Judge::Ocf);
                 call.own_name = Some(AGENT_NAME);
@@ -93,6 +99,9 @@ pub(crate) fn call(places: &Places, operation: &Operation, token: &str) -> Resul
         }
         AgentClass::Lsb => {
             let file = places.lsb_dir.join(name);
+            if let Some(unit) = answered_by(&file, &spec.args) {
+                return Ok(ask_systemd(call, word, &unit, places));
+            }
             let mut arguments = spec.args.clone();
             arguments.push(word);
             found(&file).map(|()| call(file, arguments, Judge::Lsb))
@@ -102,20 +111,58 @@ pub(crate) fn call(places: &Places, operation: &Operation, token: &str) -> Resul
             let second = places.lsb_dir.join(name);
             let mut arguments = spec.args.clone();
             arguments.push(word);
-            match [&first, &second].into_iter().find(|file| is_executable(file)) {
-                Some(file) => Ok(call(file.clone(), arguments, Judge::Words)),
-                None => Err(missing(&[&first, &second], "install the script")),
-            }
+            let Some(file) = [&first, &second].into_iter().find(|file| is_executable(file)) else {
+                return Err(missing(&[&first, &second], "install the script"));
+            };
+            Ok(match answered_by(file, &spec.args) {
+                Some(unit) => ask_systemd(call, action.as_str().to_owned(), &unit, places),
+                None => call(file.clone(), arguments, Judge::Words),
+            })
         }
-        AgentClass::Systemd => {
-            // Ours, which speaks to systemd itself: jobs have results, and states have names.
-            let agent = crm_agents::systemd::NAME.to_owned();
-            let mut call = call(places.this_program.clone(), vec![agent, word], Judge::Ocf);
-            call.own_name = Some(AGENT_NAME);
-            call.environment.insert("CRM_UNIT".to_owned(), name.to_owned());
-            Ok(call)
-        }
+        AgentClass::Systemd => Ok(ask_systemd(call, word, name, places)),
     }
+}
+
+/// What an init script needs and this node has not. Such a script most often ends with 0, whatever it is asked.
+pub(super) fn lacks(places: &Places, operation: &Operation) -> Option<String> {
+    let spec = &operation.spec;
+    let directories = match spec.agent.class {
+        _ if operation.action == Action::Status && spec.params.contains_key(CHECK) => return None,
+        AgentClass::Lsb => vec![&places.lsb_dir],
+        AgentClass::Heartbeat => vec![&places.heartbeat_dir, &places.lsb_dir],
+        _ => return None,
+    };
+    let mut files = directories.into_iter().map(|directory| directory.join(&spec.agent.name));
+    let file = files.find(|file| is_executable(file))?;
+    let lacks = InitScript::read(&file)?.lacks()?;
+    Some(format!("{} does nothing without {}", file.display(), lacks.display()))
+}
+
+/// The unit that answers in place of an init script, on this machine.
+fn answered_by(file: &Path, arguments: &[String]) -> Option<String> {
+    InitScript::read(file)?.unit(Path::new("/"), arguments)
+}
+
+/// By our own agent, which speaks to systemd itself: jobs have results, and states have names.
+fn ask_systemd(
+    call: impl FnOnce(PathBuf, Vec<String>, Judge) -> Call,
+    action: String,
+    unit: &str,
+    places: &Places,
+) -> Call {
+    let agent = crm_agents::systemd::NAME.to_owned();
+    let mut call = call(places.this_program.clone(), vec![agent, action], Judge::Ocf);
+    call.own_name = Some(AGENT_NAME);
+    call.environment.insert("CRM_UNIT".to_owned(), unit.to_owned());
+    call
+}
+
+/// Whether the state of this resource can be asked at all.
+pub(super) fn knows_status(places: &Places, spec: &Resource) -> bool {
+    let script = || InitScript::read(&places.lsb_dir.join(&spec.agent.name));
+    spec.agent.class != AgentClass::Lsb
+        || spec.params.contains_key(CHECK)
+        || script().is_none_or(|script| script.knows_status())
 }
 
 fn found(file: &Path) -> Result<(), String> {
@@ -128,8 +175,12 @@ fn missing(files: &[&Path], hint: &str) -> String {
     format!("expected an executable at {}; {hint}", places.join(" or "))
 }
 
-fn is_executable(file: &Path) -> bool {
-    file.metadata().is_ok_and(|meta| meta.is_file() && meta.permissions().mode() & 0o111 != 0)
+fn leads_to(link: &Path, program: &Path) -> bool {
+    let Ok(own) = program.read_link().or_else(|_| program.canonicalize()) else { return false };
+    // An upgrade has put another file in its place, and this daemon runs on.
+    let own = own.to_string_lossy();
+    let own = Path::new(own.strip_suffix(" (deleted)").unwrap_or(&own));
+    link.canonicalize().is_ok_and(|file| file == own)
 }
 
 impl Places {
@@ -145,6 +196,7 @@ impl Places {
             lsb_dir: PathBuf::from("/etc/init.d"),
             heartbeat_dir: PathBuf::from("/etc/ha.d/resource.d"),
             fence_dirs: ["/usr/sbin", "/usr/local/sbin", "/sbin"].map(PathBuf::from).to_vec(),
+            device_times: options.state.join("devices"),
         }
     }
 }
@@ -192,6 +244,24 @@ mod tests {
         assert_eq!(call.arguments, ["systemd", "status"]);
         assert_eq!(call.own_name, Some(AGENT_NAME));
         assert_eq!((call.environment["CRM_UNIT"].as_str(), call.judge), ("nginx", Judge::Ocf));
+    }
+
+    #[test]
+    fn a_link_to_this_program_is_the_agent_that_is_built_in() {
+        let dir = crate::testing::Dir::new();
+        let program = std::env::current_exe().expect("a program");
+        let link = dir.path().join("vip");
+        std::os::unix::fs::symlink(program, &link).expect("link");
+        let of =
+            || call(&places(dir.path()), &operation("vip", Action::Start), "t").expect("found");
+        assert_eq!(
+            (of().own_name, of().arguments),
+            (Some(AGENT_NAME), vec!["vip".into(), "start".into()])
+        );
+        // Somebody's own agent of this name comes first.
+        std::fs::remove_file(&link).expect("removed");
+        script(dir.path(), "vip", "exit 0");
+        assert_eq!((of().own_name, of().program), (None, link));
     }
 
     #[test]

@@ -5,7 +5,7 @@
 //! cgroup is the parent. Without a writable cgroup the daemon works without.
 
 use super::{procfs, room};
-use crate::sys::is_shortage;
+use crate::sys::{SpawnCgroup, is_shortage, lives_where_born};
 use std::fs::{self, File};
 use std::future::pending;
 use std::io;
@@ -19,13 +19,18 @@ const PATIENCE: Duration = Duration::from_millis(500);
 #[derive(Clone, Debug)]
 pub(crate) struct Parent {
     directory: PathBuf,
+    /// Whether a call may be born in its cgroup, or has to enter by itself.
+    births: bool,
     /// Names of this daemon's cgroups start so; two daemons below one parent differ in it.
     prefix: String,
 }
 
 /// The cgroup of one call.
 #[derive(Clone, Debug)]
-pub(crate) struct Cgroup(PathBuf);
+pub(crate) struct Cgroup {
+    path: PathBuf,
+    births: bool,
+}
 
 impl Parent {
     /// Finds the cgroup of this process, also if there is no room to look for a moment: what is not found now is missed
@@ -55,12 +60,18 @@ impl Parent {
         let mounts = procfs::read("/proc/self/mountinfo")?;
         let own = procfs::read("/proc/self/cgroup")?;
         let Some(directory) = own_directory(&mounts, &own) else { return Ok(None) };
-        let parent = Parent { directory, prefix: prefix.to_owned() };
+        let mut parent = Parent { directory, births: true, prefix: prefix.to_owned() };
         // A daemon that was killed in this moment has left its own.
-        let _ = Cgroup(parent.path("probe")).remove();
+        let _ = Cgroup::at(&parent.path("probe")).remove();
         let probe = parent.make("probe")?;
-        let usable = probe.0.join("cgroup.kill").exists();
+        let usable = probe.path.join("cgroup.kill").exists();
+        let births = probe.directory().and_then(|inside| lives_where_born(&inside));
         probe.remove()?;
+        match births {
+            Err(error) if is_shortage(&error) => return Err(error),
+            // An older kernel, which is asked again at each call.
+            births => parent.births = births.unwrap_or(true),
+        }
         Ok(usable.then_some(parent))
     }
 
@@ -68,7 +79,7 @@ impl Parent {
     pub(crate) fn make(&self, name: &str) -> io::Result<Cgroup> {
         let path = self.path(name);
         fs::create_dir(&path)?;
-        Ok(Cgroup(path))
+        Ok(Cgroup { path, births: self.births })
     }
 
     fn path(&self, name: &str) -> PathBuf {
@@ -91,27 +102,31 @@ impl Parent {
 impl Cgroup {
     /// One that a former daemon made.
     pub(crate) fn at(path: &Path) -> Cgroup {
-        Cgroup(path.to_owned())
+        Cgroup { path: path.to_owned(), births: true }
     }
 
     pub(crate) fn path(&self) -> &Path {
-        &self.0
+        &self.path
     }
 
-    /// Its directory, for a child that is to be born inside.
-    pub(crate) fn directory(&self) -> io::Result<File> {
-        File::open(&self.0)
+    fn directory(&self) -> io::Result<File> {
+        File::open(&self.path)
+    }
+
+    /// For a child that is to be inside from its first instruction.
+    pub(crate) fn place(&self) -> io::Result<SpawnCgroup> {
+        Ok(SpawnCgroup { directory: self.directory()?, births: self.births })
     }
 
     /// Kills every process inside, also those that are just being forked.
     pub(crate) fn kill(&self) {
-        let _ = fs::write(self.0.join("cgroup.kill"), "1");
+        let _ = fs::write(self.path.join("cgroup.kill"), "1");
     }
 
     /// Whether a living process is inside, at any depth. A cgroup that is gone holds none; one
     /// that cannot be read may.
     pub(crate) fn is_populated(&self) -> bool {
-        match fs::read_to_string(self.0.join("cgroup.events")) {
+        match fs::read_to_string(self.path.join("cgroup.events")) {
             Ok(text) => !text.lines().any(|line| line == "populated 0"),
             Err(error) => error.kind() != io::ErrorKind::NotFound,
         }
@@ -119,7 +134,7 @@ impl Cgroup {
 
     /// Gone, or refused because somebody is inside.
     pub(crate) fn remove(&self) -> io::Result<()> {
-        match fs::remove_dir(&self.0) {
+        match fs::remove_dir(&self.path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
             other => other,
         }

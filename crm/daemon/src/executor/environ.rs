@@ -85,7 +85,7 @@ async fn read(
     let (sender, receiver) = oneshot::channel();
     readers().insert(who, Instant::now());
     let thread = std::thread::Builder::new().name("crmd-proc".to_owned()).stack_size(STACK_BYTES);
-    let reader = thread.spawn(move || {
+    let reader = crate::realtime::spawn(thread, move || {
         let bytes = look();
         readers().remove(&who);
         // Who asked may have had enough.

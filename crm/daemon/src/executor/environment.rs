@@ -3,7 +3,7 @@
 use super::call::Places;
 use crm_core::id::NodeId;
 use crm_core::model::AgentClass;
-use crm_core::operation::{Action, Operation};
+use crm_core::operation::{Action, Operation, RoleOrder};
 use std::collections::BTreeMap;
 
 /// Marks every process of one call, so that a daemon that restarts can find what is left (H15).
@@ -47,7 +47,7 @@ pub(crate) fn environment(
     let instance = format!("{}.{}", operation.group, operation.resource);
     let mut set = |name: &str, value: &str| all.insert(name.to_owned(), value.to_owned());
     if let AgentClass::Ocf { provider } = &spec.agent.class {
-        let probe = operation.action == Action::Status;
+        let looks = operation.action == Action::Status;
         set("OCF_ROOT", &places.ocf_root.display().to_string());
         set("OCF_RA_VERSION_MAJOR", "1");
         set("OCF_RA_VERSION_MINOR", "0");
@@ -56,10 +56,15 @@ pub(crate) fn environment(
         set("OCF_RESOURCE_PROVIDER", provider);
         set("OCF_CHECK_LEVEL", "0");
         set("OCF_RESKEY_CRM_meta_timeout", &timeout);
-        set("OCF_RESKEY_CRM_meta_name", if probe { "monitor" } else { operation.action.as_str() });
-        let interval = if probe { spec.interval.as_millis() } else { 0 };
+        set("OCF_RESKEY_CRM_meta_name", if looks { "monitor" } else { operation.action.as_str() });
+        // 0 is a probe, which many agents answer otherwise: where nothing runs, nothing needs to be ready for it.
+        let polls = looks && !operation.probe;
+        let interval = if polls { spec.interval.as_millis() } else { 0 };
         set("OCF_RESKEY_CRM_meta_interval", &interval.to_string());
         set("OCF_RESKEY_CRM_meta_on_node", &places.node);
+    }
+    if spec.agent.class == AgentClass::Own && spec.agent.name == crm_agents::ocf::promotable::NAME {
+        set("OCF_ROOT", &places.ocf_root.display().to_string());
     }
     set("CRM_GROUP", operation.group.as_str());
     set("CRM_RESOURCE", operation.resource.as_str());
@@ -73,6 +78,7 @@ pub(crate) fn environment(
         let names: Vec<&str> = operation.word.peers_dead.iter().map(NodeId::as_str).collect();
         set(PEERS_DEAD, &names.join(","));
     }
+    all.extend(operation.word.roles.iter().flat_map(RoleOrder::variables));
     // Last: no parameter can replace these.
     all.extend(clean(token));
     // A variable cannot hold a zero byte; the configuration refuses it, and so would exec.
@@ -103,9 +109,13 @@ mod tests {
             ("OCF_RESKEY_CRM_meta_timeout", "5000"),
             ("LC_ALL", "C"),
             ("CRM_OPERATION", "token"),
+            ("OCF_RESKEY_CRM_meta_interval", "10000"),
         ] {
             assert_eq!(all.get(name).map(String::as_str), Some(value), "{name}");
         }
+        operation.probe = true;
+        let all = environment(&places(dir.path()), &operation, "token");
+        assert_eq!(all["OCF_RESKEY_CRM_meta_interval"], "0", "a first look");
     }
 
     #[test]

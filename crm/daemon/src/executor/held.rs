@@ -108,7 +108,7 @@ impl Held {
                 && match operation.action {
                     Action::Stop | Action::Demote => false,
                     Action::Status => left.action != Action::Stop,
-                    Action::Start | Action::Promote => true,
+                    Action::Start | Action::Promote | Action::Sync => true,
                 }
         };
         self.failure(journal, is_meant).await

@@ -94,6 +94,7 @@ impl What {
                     },
                     spec: Arc::new((**spec).clone()),
                     word: Default::default(),
+                    probe: false,
                 })
             }
             _ => None,

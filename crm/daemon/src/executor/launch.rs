@@ -131,7 +131,7 @@ impl Launch {
             input,
             output,
             channel,
-            cgroup: self.cgroup.as_ref().map(Cgroup::directory).transpose()?,
+            cgroup: self.cgroup.as_ref().map(Cgroup::place).transpose()?,
             priority: self.priority,
         };
         let child = spawn.start()?;
@@ -214,6 +214,7 @@ impl Running {
     }
 
     fn forget(&self) {
+        super::tree::forget(self.tree.leader);
         self.awaited.borrow_mut().remove(&self.tree.leader);
     }
 }

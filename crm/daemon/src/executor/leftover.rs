@@ -6,7 +6,7 @@ use super::environment::TOKEN;
 use super::journal::Entry;
 use super::procfs::{self, Stat};
 use super::tree::STARTING;
-use super::{Surroundings, carry_out};
+use super::{Surroundings, call_agent};
 use crm_core::event::Event;
 use crm_core::operation::OpOutcome;
 use futures_util::future::join_all;
@@ -53,7 +53,7 @@ pub(crate) async fn settle(surroundings: &Surroundings) -> Result<Vec<Event>, St
     for (number, entry) in (0u64..).zip(&entries) {
         if let Some(stop) = entry.what.undo(u64::MAX - number) {
             let (_keep, never) = oneshot::channel();
-            let (result, _) = carry_out(surroundings, &stop, never).await;
+            let (result, _) = call_agent(surroundings, &stop, never).await;
             if result.outcome != OpOutcome::Done {
                 let reason = result.reason.unwrap_or_else(|| format!("{:?}", result.outcome));
                 let text = format!("stop after a start that was cut off failed: {reason}");

@@ -4,6 +4,7 @@
 //! of its own, and is reported when none of its processes is left, except those that a start or promotion
 //! that succeeded left running on purpose, and those that the kernel does not let die (see `held`).
 
+mod blanks;
 mod call;
 mod cgroup;
 mod environ;
@@ -11,23 +12,30 @@ mod environment;
 #[cfg(fuzzing)]
 pub(crate) mod fuzzing;
 mod held;
+mod hook;
 mod journal;
 mod judge;
 mod launch;
 mod leftover;
+mod listen;
 mod procfs;
 mod reaper;
+mod remarks;
 pub(crate) mod room;
 mod second_look;
 mod speech;
 mod started;
+mod survey;
 mod tail;
 #[cfg(test)]
 pub(crate) mod testing;
 #[cfg(test)]
 mod tests;
 mod tree;
+mod turns;
+mod words;
 
+pub(crate) use blanks::Blanks;
 pub(crate) use call::{AGENT_NAME, Places};
 pub(crate) use cgroup::Parent as CgroupParent;
 pub(crate) use environment::clean as clean_environment;
@@ -35,11 +43,12 @@ pub(crate) use held::Held;
 pub(crate) use journal::{Entry, Journal, What};
 pub(crate) use launch::{Awaited, End, Launch};
 pub(crate) use leftover::settle;
-pub(crate) use reaper::Reaper;
+pub(crate) use listen::{Attribute, listen};
+pub(crate) use reaper::{Reaped, Reaper};
 pub(crate) use tail::last_line;
+pub(crate) use turns::Turns;
 
 use self::room::Refused;
-use self::second_look::Look;
 use crate::happening::{Happening, Tell};
 use crate::timing::mark;
 use crate::watches::Watch;
@@ -58,6 +67,8 @@ pub(crate) struct Surroundings {
     pub(crate) journal: Journal,
     pub(crate) cgroups: Option<CgroupParent>,
     pub(crate) awaited: Awaited,
+    pub(crate) turns: Turns,
+    pub(crate) survey: survey::Survey,
     /// What could not be killed.
     pub(crate) held: Held,
     /// Real-time priority of the agents built in, if this daemon may give one.
@@ -69,14 +80,15 @@ pub(crate) struct Surroundings {
 
 /// The calls that are open.
 #[derive(Debug)]
-pub(crate) struct Executor {
+pub(crate) struct AgentCalls {
     surroundings: Rc<Surroundings>,
     open: Rc<RefCell<BTreeMap<OpId, oneshot::Sender<()>>>>,
+    degraded: remarks::Degraded,
 }
 
-impl Executor {
-    pub(crate) fn new(surroundings: Rc<Surroundings>) -> Executor {
-        Executor { surroundings, open: Rc::default() }
+impl AgentCalls {
+    pub(crate) fn new(surroundings: Rc<Surroundings>) -> AgentCalls {
+        AgentCalls { surroundings, open: Rc::default(), degraded: remarks::Degraded::default() }
     }
 
     /// Begins a call; it ends with [`Happening::Finished`].
@@ -84,9 +96,11 @@ impl Executor {
         let (cancel, cancelled) = oneshot::channel();
         self.open.borrow_mut().insert(operation.op, cancel);
         let (surroundings, open) = (self.surroundings.clone(), self.open.clone());
+        let degraded = self.degraded.clone();
         tokio::task::spawn_local(async move {
-            let (result, watches) = carry_out(&surroundings, &operation, cancelled).await;
+            let (result, watches) = call_agent(&surroundings, &operation, cancelled).await;
             open.borrow_mut().remove(&operation.op);
+            degraded.note(&surroundings.tell, &operation, &result);
             let operation = Box::new(operation);
             surroundings.tell.tell(Happening::Finished { operation, result, watches });
         });
@@ -101,7 +115,7 @@ impl Executor {
 }
 
 /// The call, and what its word is worth.
-pub(crate) async fn carry_out(
+pub(crate) async fn call_agent(
     surroundings: &Surroundings,
     operation: &Operation,
     cancelled: oneshot::Receiver<()>,
@@ -122,23 +136,44 @@ async fn call_and_look(
     mut cancelled: oneshot::Receiver<()>,
 ) -> (OpResult, Vec<Watch>) {
     let token = format!("{}.{}", surroundings.run, operation.op);
+    if let Some(result) = survey::answer(surroundings, operation, &token).await {
+        return (result, Vec::new());
+    }
     let begun = Instant::now();
-    let (result, watches) = one_call(surroundings, operation, &token, &mut cancelled).await;
-    if !second_look::is_due(operation, result.outcome) {
-        return (result, watches);
-    }
-    match second_look::look(surroundings, operation, &token, begun, &mut cancelled).await {
-        Look::Agrees => (result, watches),
-        Look::Denies(reason) => (with_reason(OpOutcome::Failed { code: 0 }, reason), watches),
-        Look::Cancelled => (OpResult::of(OpOutcome::Cancelled), watches),
-    }
+    let (result, watches) = second_look::ask(surroundings, operation, &token, &mut cancelled).await;
+    let result =
+        second_look::weigh(surroundings, operation, result, &token, begun, &mut cancelled).await;
+    (result, watches)
 }
 
-/// One call from the journal entry to the proof that nothing of it is left, or the note of what is.
+/// One call, when its turn has come.
 async fn one_call(
     surroundings: &Surroundings,
     operation: &Operation,
     token: &str,
+    cancelled: &mut oneshot::Receiver<()>,
+) -> (OpResult, Vec<Watch>) {
+    let turn = tokio::select! {
+        biased;
+        () = wish(cancelled) => return (OpResult::of(OpOutcome::Cancelled), Vec::new()),
+        turn = surroundings.turns.wait(operation.action) => turn,
+    };
+    // Hundreds of real-time calls in a row would keep the services and the kernel's own threads from every processor.
+    let priority = surroundings.priority.filter(|_| !turn.queued);
+    // On the heap, so that the hundreds of calls that wait have no buffers yet.
+    turn.during(
+        turns::busy_for(operation),
+        Box::pin(call_now(surroundings, operation, token, priority, cancelled)),
+    )
+    .await
+}
+
+/// From the journal entry to the proof that nothing of the call is left, or the note of what is.
+async fn call_now(
+    surroundings: &Surroundings,
+    operation: &Operation,
+    token: &str,
+    priority: Option<i32>,
     cancelled: &mut oneshot::Receiver<()>,
 ) -> (OpResult, Vec<Watch>) {
     let action = operation.action;
@@ -150,6 +185,10 @@ async fn one_call(
         Ok(call) => call,
         Err(reason) => return (with_reason(OpOutcome::Missing, reason), Vec::new()),
     };
+    if let Some(reason) = call::lacks(&surroundings.places, operation) {
+        let outcome = OpOutcome::Failed { code: judge::NOT_INSTALLED };
+        return (with_reason(outcome, reason), Vec::new());
+    }
     let cgroup = surroundings.cgroups.as_ref().and_then(|parent| parent.make(token).ok());
     let mut entry = Entry {
         token: token.to_owned(),
@@ -159,7 +198,7 @@ async fn one_call(
     };
     let noted = surroundings.journal.note_start(operation);
     if let Err(error) = noted.and_then(|()| surroundings.journal.begin(&entry))
-        && !matches!(action, Action::Stop | Action::Demote | Action::Status)
+        && !matches!(action, Action::Stop | Action::Demote | Action::Status | Action::Sync)
     {
         // Without the entry a restarted daemon would not know of the call (H15). But a full run directory is no reason
         // to call what runs failed, and its stop too: that would end the machine (R21).
@@ -177,7 +216,7 @@ async fn one_call(
         cgroup: cgroup.clone(),
         // Ours are short and fork nothing that keeps it. On a busy machine an agent that waits for
         // its turn is an outage; what others do with such a priority is not known.
-        priority: call.own_name.and(surroundings.priority),
+        priority: call.own_name.and(priority),
     };
     let program = launch.program.display().to_string();
     let timeout = Duration::from_micros(operation.timeout.as_micros());
@@ -189,13 +228,7 @@ async fn one_call(
             if let Some(cgroup) = cgroup {
                 let _ = cgroup.remove();
             }
-            let result = match refused {
-                Refused::Cancelled => OpResult::of(OpOutcome::Cancelled),
-                Refused::Error(error) => {
-                    let reason = format!("no process can be made for {program}: {error}");
-                    with_reason(OpOutcome::Failed { code: 126 }, reason)
-                }
-            };
+            let result = not_started(refused, &program);
             return (result, Vec::new());
         }
     };
@@ -204,27 +237,30 @@ async fn one_call(
     let _ = surroundings.journal.begin(&entry);
 
     step("is spawned");
+    let _reporter = remarks::report(&surroundings.tell, operation, &running.heard.speech.progress);
     let ended = running.wait(timeout, wish(cancelled));
     let (end, mut left) = match ended.await {
         Ok(ended) => (Some(ended.end), ended.left),
         Err(_) => (None, running.tree.end(tree::DEATH_PATIENCE).await.err()),
     };
     step("has exited");
-    let output = running.heard.tail.text();
-    log(operation, &output, running.heard.tail.dropped());
-    let speech = std::mem::take(&mut running.heard.speech);
-    let (outcome, words) = match end {
-        Some(End::Exited(status)) => judge::judge(judge, action, status, &output),
-        Some(End::NotExecuted(number)) => {
-            let error = std::io::Error::from_raw_os_error(number);
-            let text = format!("{program} cannot be executed: {error}");
-            (OpOutcome::Failed { code: 126 }, Some(text))
-        }
-        // That it did not end in time, the outcome says.
-        Some(End::TimedOut) => (OpOutcome::TimedOut, None),
-        Some(End::Cancelled) => (OpOutcome::Cancelled, None),
-        None => (OpOutcome::Failed { code: 1 }, Some("its exit cannot be known".to_owned())),
-    };
+    let (said, dropped) = (running.heard.tail.text(), running.heard.tail.dropped());
+    let blanks = Blanks::of(&operation.spec.params);
+    let output = blanks.hide(said.clone(), dropped > 0);
+    log(operation, &output, dropped);
+    let mut speech = std::mem::take(&mut running.heard.speech);
+    blanks.hide_in(&mut speech);
+    if let Some(event) = hook::event(operation, &speech, &output) {
+        surroundings.tell.event(event);
+    }
+    if let Some(End::Exited(status)) = end
+        && action == Action::Status
+        && let Some(why) = judge::degraded(judge, status, &output)
+    {
+        speech.attributes.entry("degraded".to_owned()).or_insert(why);
+    }
+    let (outcome, words) =
+        outcome_of(end.as_ref(), &program, |status| judge::judge(judge, action, status, &said));
     let keeps = outcome == OpOutcome::Done
         && matches!(action, Action::Start | Action::Promote | Action::Demote);
     if matches!(end, Some(End::Exited(_))) && !keeps && !running.tree.is_empty().await {
@@ -244,6 +280,36 @@ async fn one_call(
     }
     let result = OpResult { outcome, reason, attributes: speech.attributes };
     (result, speech.watches)
+}
+
+fn not_started(refused: Refused, program: &str) -> OpResult {
+    match refused {
+        Refused::Cancelled => OpResult::of(OpOutcome::Cancelled),
+        Refused::Error(error) => {
+            let reason = format!("no process can be made for {program}: {error}");
+            with_reason(OpOutcome::Failed { code: 126 }, reason)
+        }
+    }
+}
+
+/// What the end of a call means, and the daemon's own words for it. `exited` judges a program that ended by itself.
+fn outcome_of(
+    end: Option<&End>,
+    program: &str,
+    exited: impl FnOnce(std::process::ExitStatus) -> (OpOutcome, Option<String>),
+) -> (OpOutcome, Option<String>) {
+    match end {
+        Some(End::Exited(status)) => exited(*status),
+        Some(End::NotExecuted(number)) => {
+            let error = std::io::Error::from_raw_os_error(*number);
+            let text = format!("{program} cannot be executed: {error}");
+            (OpOutcome::Failed { code: 126 }, Some(text))
+        }
+        // That it did not end in time, the outcome says.
+        Some(End::TimedOut) => (OpOutcome::TimedOut, None),
+        Some(End::Cancelled) => (OpOutcome::Cancelled, None),
+        None => (OpOutcome::Failed { code: 1 }, Some("its exit cannot be known".to_owned())),
+    }
 }
 
 /// Ends when somebody cancels the call.

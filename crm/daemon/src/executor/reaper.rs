@@ -1,14 +1,21 @@
 //! Reaps the processes that became children of this daemon because whoever started them ended.
 
 use super::launch::Awaited;
-use super::procfs;
-use nix::sys::wait::{WaitPidFlag, waitpid};
-use nix::unistd::Pid;
+use nix::sys::wait::{Id, WaitPidFlag, WaitStatus, waitid, waitpid};
 
 /// Reaps orphans, never a child that somebody waits for.
 #[derive(Debug)]
 pub(crate) struct Reaper {
     awaited: Awaited,
+}
+
+/// Whether all orphans are reaped that had ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Reaped {
+    All,
+    /// The kernel shows one child that has ended at a time, and somebody is about to take this one: there may be more
+    /// behind it.
+    UpToAwaited,
 }
 
 impl Reaper {
@@ -21,15 +28,18 @@ impl Reaper {
         Ok(Reaper { awaited })
     }
 
-    /// After each `SIGCHLD`.
-    pub(crate) fn reap(&self) {
-        let me = std::process::id().cast_signed();
-        // Who cannot be seen now is reaped with the next one.
-        for pid in procfs::children(me).unwrap_or_default() {
-            let is_orphan = !self.awaited.borrow().contains(&pid);
-            if is_orphan && procfs::stat(pid).is_ok_and(|stat| stat.is_some_and(|s| s.zombie)) {
-                let _ = waitpid(Pid::from_raw(pid), Some(WaitPidFlag::WNOHANG));
+    /// After each `SIGCHLD`. Costs nothing for the services that live on, however many.
+    pub(crate) fn reap(&self) -> Reaped {
+        let look = WaitPidFlag::WEXITED | WaitPidFlag::WNOHANG | WaitPidFlag::WNOWAIT;
+        while let Some(pid) = waitid(Id::All, look).ok().as_ref().and_then(WaitStatus::pid) {
+            if self.awaited.borrow().contains(&pid.as_raw()) {
+                return Reaped::UpToAwaited;
+            }
+            super::tree::forget(pid.as_raw());
+            if waitpid(pid, Some(WaitPidFlag::WNOHANG)).is_err() {
+                break;
             }
         }
+        Reaped::All
     }
 }

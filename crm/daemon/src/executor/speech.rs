@@ -11,7 +11,7 @@ const ATTRIBUTES_MAX: usize = 64;
 const WATCHES_MAX: usize = 64;
 
 /// What was said so far.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(crate) struct Speech {
     pub(crate) reason: Option<String>,
     pub(crate) attributes: BTreeMap<String, String>,
@@ -19,9 +19,17 @@ pub(crate) struct Speech {
     /// Lines that were dropped: too many, or not understood.
     pub(crate) dropped: u64,
     /// Newest `progress`, taken by whoever logs it.
-    pub(crate) progress: Option<String>,
+    pub(crate) progress: super::remarks::Progress,
+    /// Hears each attribute as it comes, of an agent that goes on and on.
+    pub(crate) hear: Option<Box<dyn Fn((String, String))>>,
     line: Vec<u8>,
     lines: usize,
+}
+
+impl std::fmt::Debug for Speech {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Speech").field("reason", &self.reason).finish_non_exhaustive()
+    }
 }
 
 impl Speech {
@@ -45,8 +53,15 @@ impl Speech {
 
     fn end_of_line(&mut self) {
         let line = std::mem::take(&mut self.line);
-        self.lines += 1;
         let text = printable(&String::from_utf8_lossy(&line));
+        if let Some(hear) = &self.hear {
+            let attribute = text.trim().strip_prefix("attribute ");
+            if let Some((name, value)) = attribute.and_then(|text| text.trim().split_once(' ')) {
+                hear((name.to_owned(), value.trim().to_owned()));
+            }
+            return;
+        }
+        self.lines += 1;
         if self.lines > LINES_MAX || !self.understand(text.trim()) {
             self.dropped += 1;
         }
@@ -57,7 +72,7 @@ impl Speech {
         let rest = rest.trim();
         match word {
             "reason" => self.reason = Some(rest.to_owned()),
-            "progress" => self.progress = Some(rest.to_owned()),
+            "progress" => self.progress.set(Some(rest.to_owned())),
             "attribute" => {
                 let (name, value) = rest.split_once(' ').unwrap_or((rest, ""));
                 let room =
@@ -80,7 +95,7 @@ impl Speech {
 
 /// Without anything that could confuse a terminal or a log.
 pub(crate) fn printable(text: &str) -> String {
-    text.chars().map(|c| if c.is_control() { ' ' } else { c }).collect()
+    crm_text::printable(text).into_owned()
 }
 
 #[cfg(test)]

@@ -4,13 +4,14 @@
 //! ran before it. But an agent can be taken away under what runs: then its absence proves nothing.
 
 use super::journal::Journal;
+use super::judge::NOT_INSTALLED;
 use crm_core::operation::{Action, OpOutcome, OpResult, Operation};
 use std::fs;
 use std::io;
 use std::path::PathBuf;
 
-/// OCF's "what this needs is not installed here", as an agent says it itself.
-const NOT_INSTALLED: i32 = 5;
+/// In the file of a start that ended so.
+const LACKED: &str = "it lacked something";
 
 impl Journal {
     /// Before a start is called.
@@ -36,12 +37,16 @@ impl Journal {
         if stopped {
             let _ = fs::remove_file(self.note(operation));
         }
-        let gone = matches!(
-            result.outcome,
-            OpOutcome::Missing | OpOutcome::Failed { code: NOT_INSTALLED }
-        );
+        let lacks = result.outcome == OpOutcome::Failed { code: NOT_INSTALLED };
+        if lacks && operation.action == Action::Start {
+            let _ = fs::write(self.note(operation), LACKED);
+        }
+        let gone = lacks || result.outcome == OpOutcome::Missing;
         // One that cannot be looked for may be there.
-        if !(looked && gone) || self.note(operation).try_exists().is_ok_and(|there| !there) {
+        if !(looked && gone)
+            || self.lacked(operation)
+            || self.note(operation).try_exists().is_ok_and(|there| !there)
+        {
             return result;
         }
         let why = result.reason.map(|reason| format!(": {reason}")).unwrap_or_default();
@@ -49,6 +54,11 @@ impl Journal {
             "it was started here and may still run, but its agent is not there or not complete{why}"
         );
         OpResult { outcome: OpOutcome::Failed { code: 1 }, reason: Some(reason), ..result }
+    }
+
+    /// Whether the last start here ended because this node lacks something that the agent needs.
+    pub(super) fn lacked(&self, operation: &Operation) -> bool {
+        fs::read_to_string(self.note(operation)).is_ok_and(|text| text == LACKED)
     }
 
     fn note(&self, operation: &Operation) -> PathBuf {

@@ -22,6 +22,7 @@ pub(crate) fn places(dir: &Path) -> Places {
         lsb_dir: dir.to_owned(),
         heartbeat_dir: dir.to_owned(),
         fence_dirs: vec![dir.to_owned()],
+        device_times: dir.join("devices"),
     }
 }
 
@@ -34,6 +35,8 @@ pub(crate) fn surroundings(dir: &Path) -> (Rc<Surroundings>, UnboundedReceiver<H
         journal: Journal::open(&dir.join("ops")).expect("journal"),
         cgroups: None,
         awaited: Awaited::default(),
+        turns: Default::default(),
+        survey: Default::default(),
         held: Held::default(),
         priority: None,
         run,
@@ -83,5 +86,6 @@ pub(crate) fn operation(agent: &str, action: Action) -> Operation {
             observe_everywhere: false,
         }),
         word: Default::default(),
+        probe: false,
     }
 }

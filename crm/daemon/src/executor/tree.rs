@@ -9,7 +9,7 @@ use super::environ::{self, Environ};
 use super::environment::TOKEN;
 use super::procfs::{self, Stat};
 use std::cell::RefCell;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::rc::Rc;
 use std::time::Duration;
@@ -36,6 +36,13 @@ pub(crate) struct Tree {
 thread_local! {
     /// The first processes of all calls, by number and start: none of them is of another call.
     static LEADERS: RefCell<BTreeSet<(i32, u64)>> = const { RefCell::new(BTreeSet::new()) };
+    /// When the other children of this daemon were started, until they are reaped.
+    static ADOPTED: RefCell<BTreeMap<i32, u64>> = const { RefCell::new(BTreeMap::new()) };
+}
+
+/// A child was reaped, so its number may go to another process.
+pub(super) fn forget(pid: i32) {
+    let _ = ADOPTED.try_with(|all| all.borrow_mut().remove(&pid));
 }
 
 /// As long as a call has a tree, its first process is known as such.
@@ -156,7 +163,15 @@ impl Tree {
     fn orphans(&self) -> io::Result<Vec<Stat>> {
         let mut found = Vec::new();
         for pid in procfs::children(std::process::id().cast_signed())? {
+            // Hundreds of services may live on as children. Their start does not change, so it is read once.
+            let known = ADOPTED.with_borrow(|all| all.get(&pid).copied());
+            if self.cgroup.is_some() && known.is_some_and(|started| Some(started) < self.since) {
+                continue;
+            }
             let stat = procfs::stat(pid)?;
+            if let Some(stat) = stat.as_ref().filter(|stat| !pid_leads(stat)) {
+                ADOPTED.with_borrow_mut(|all| all.insert(pid, stat.started));
+            }
             found.extend(stat.filter(|stat| self.may_have(stat)));
         }
         Ok(found)

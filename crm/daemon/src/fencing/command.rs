@@ -13,7 +13,11 @@ pub(super) async fn power_off(
     let Some(command) = device.params.get("command").filter(|text| !text.trim().is_empty()) else {
         return Err("the device has no `command`".to_owned());
     };
-    let answer = request.run(shell(command, variables(request.target(), device, "off"))).await?;
+    let program = shell(command, variables(request.target(), device, "off"));
+    let Some(answer) = request.run_in_turn(program).await? else {
+        return Err("`command` did not end before it was the other side's turn".to_owned());
+    };
+    let answer = answer.without(&device.params);
     match answer.code {
         Some(0) => Ok(()),
         _ => Err(answer.words()),
@@ -27,11 +31,19 @@ pub(super) async fn check(request: &mut Request<'_>, device: &FenceDevice) -> Re
         return Err("the device has no `check`".to_owned());
     };
     let variables = variables(request.target(), device, "status");
-    let answer = request.run(shell(command, variables)).await?;
+    let answer = request.run(shell(command, variables)).await?.without(&device.params);
     match answer.code {
         Some(0) => Ok(true),
         Some(2) => Ok(false),
         _ => Err(answer.words()),
+    }
+}
+
+/// The same as a question: only "off" is no error.
+pub(super) async fn is_off(request: &mut Request<'_>, device: &FenceDevice) -> Result<(), String> {
+    match check(request, device).await? {
+        true => Err("the power is on".to_owned()),
+        false => Ok(()),
     }
 }
 

@@ -3,9 +3,11 @@
 use super::{command, fence_agent};
 use crate::executor::room::{self, Refused};
 use crate::executor::{
-    CgroupParent, End, Entry, Launch, Surroundings, What, clean_environment, last_line, wish,
+    Blanks, CgroupParent, End, Entry, Launch, Surroundings, What, clean_environment, last_line,
+    wish,
 };
-use crate::random;
+use crate::{clock, random};
+use crm_core::Order;
 use crm_core::id::{FenceId, NodeId};
 use crm_core::model::FenceDevice;
 use std::collections::BTreeMap;
@@ -13,6 +15,8 @@ use std::path::PathBuf;
 use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
+
+const CANCELLED: &str = "cancelled";
 
 /// A program of a device.
 #[derive(Debug)]
@@ -28,9 +32,17 @@ pub(super) struct Program {
 pub(super) struct Answer {
     pub(super) code: Option<i32>,
     pub(super) output: String,
+    /// It said more, before that.
+    is_cut: bool,
 }
 
 impl Answer {
+    /// Without the secrets of the device, which some programs repeat.
+    pub(super) fn without(mut self, secrets: &BTreeMap<String, String>) -> Answer {
+        self.output = Blanks::of(secrets).hide(self.output, self.is_cut);
+        self
+    }
+
     /// For people: the last line, or the number.
     pub(super) fn words(&self) -> String {
         let said = last_line(&self.output).map(|line| format!(": {line}")).unwrap_or_default();
@@ -48,25 +60,52 @@ pub(super) struct Request<'a> {
     target: &'a NodeId,
     token: String,
     deadline: Instant,
+    /// The program that cuts the power is ended then (R6).
+    turn_ends: Option<Instant>,
     cancelled: oneshot::Receiver<()>,
     programs: u32,
+    /// The device said that it had nothing to do.
+    pub(super) was_off: bool,
 }
 
-/// Turns `target` off and proves it.
-pub(super) async fn power_off(
+/// How a machine was proved off.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Proved {
+    /// The time that this took tells how quick the device is.
+    ByCut,
+    ByLook,
+}
+
+/// Proves `target` off, and turns it off first where the order says so.
+pub(super) async fn prove(
     surroundings: &Surroundings,
     request: FenceId,
     target: &NodeId,
     device: &FenceDevice,
+    order: Order,
     cancelled: oneshot::Receiver<()>,
-) -> Result<(), String> {
+) -> Result<Proved, String> {
     let timeout = Duration::from_micros(device.timeout.as_micros());
     let name = format!("fence{request}");
     let mut request = Request::new(surroundings, target, &name, timeout, cancelled);
-    match device.agent.as_str() {
-        "command" => command::power_off(&mut request, device).await,
-        _ => fence_agent::power_off(&mut request, device).await,
+    if let Order::Cut { until: Some(until) } = order {
+        let left = until.since(clock::now()).as_micros();
+        request.turn_ends = Some(Instant::now() + Duration::from_micros(left));
     }
+    let is_command = device.agent == "command";
+    match (order, is_command) {
+        (Order::Cut { .. }, true) => command::power_off(&mut request, device).await,
+        (Order::Cut { .. }, false) => fence_agent::power_off(&mut request, device).await,
+        // Only its exit 0 is a proof, and a machine that is off is not harmed by it.
+        (Order::Confirm, true) => {
+            command::is_off(&mut request, device).await?;
+            command::power_off(&mut request, device).await
+        }
+        (Order::Look, true) => command::is_off(&mut request, device).await,
+        (Order::Confirm | Order::Look, false) => fence_agent::is_off(&mut request, device).await,
+    }?;
+    let cut = matches!(order, Order::Cut { .. }) && !request.was_off;
+    Ok(if cut { Proved::ByCut } else { Proved::ByLook })
 }
 
 /// Whether the device can be asked for the power without being told to change it. A `command` that
@@ -94,10 +133,10 @@ pub(super) async fn look(
     }
 }
 
-/// Switches `target` on, and waits until the device says so.
+/// Switches `target` on, and waits until the device says so. A `command` only powers off, so it is only asked.
 ///
 /// # Errors
-/// It is not on in time, or the device is a `command`, which only powers off.
+/// It is not on in time.
 pub(super) async fn power_on(
     surroundings: &Surroundings,
     target: &NodeId,
@@ -108,7 +147,7 @@ pub(super) async fn power_on(
     let name = format!("on{:x}", random::bits()?);
     let mut request = Request::new(surroundings, target, &name, limit, cancelled);
     match device.agent.as_str() {
-        "command" => Err("a `command` only powers off; switch the node on by hand".to_owned()),
+        "command" => command::check(&mut request, device).await,
         _ => fence_agent::power_on(&mut request, device).await.map(|()| true),
     }
 }
@@ -126,8 +165,10 @@ impl<'a> Request<'a> {
             target,
             token: format!("{}.{name}", surroundings.run),
             deadline: Instant::now() + limit,
+            turn_ends: None,
             cancelled,
             programs: 0,
+            was_off: false,
         }
     }
 }
@@ -145,6 +186,26 @@ impl Request<'_> {
     /// Time that is left.
     pub(super) fn left(&self) -> Duration {
         self.deadline.saturating_duration_since(Instant::now())
+    }
+
+    /// Runs the program that cuts the power. It is not begun after the end of this side's turn, and ended then: `None`.
+    ///
+    /// # Errors
+    /// As [`Request::run`].
+    pub(super) async fn run_in_turn(&mut self, program: Program) -> Result<Option<Answer>, String> {
+        let Some(ends) = self.turn_ends.filter(|ends| *ends < self.deadline) else {
+            return self.run(program).await.map(Some);
+        };
+        if ends <= Instant::now() {
+            return Ok(None);
+        }
+        let deadline = std::mem::replace(&mut self.deadline, ends);
+        let answer = self.run(program).await;
+        self.deadline = deadline;
+        match answer {
+            Err(reason) if reason != CANCELLED && Instant::now() >= ends => Ok(None),
+            answer => answer.map(Some),
+        }
     }
 
     /// Runs one program to its end.
@@ -186,7 +247,7 @@ impl Request<'_> {
             Err(refused) => {
                 self.surroundings.journal.end(&token);
                 return Err(match refused {
-                    Refused::Cancelled => "cancelled".to_owned(),
+                    Refused::Cancelled => CANCELLED.to_owned(),
                     Refused::Error(error) => format!("no process can be made for {name}: {error}"),
                 });
             }
@@ -204,9 +265,10 @@ impl Request<'_> {
                 Err(format!("{name} cannot be executed: {error}"))
             }
             End::TimedOut => Err(format!("{name} did not end in time and was killed")),
-            End::Cancelled => Err("cancelled".to_owned()),
+            End::Cancelled => Err(CANCELLED.to_owned()),
             End::Exited(status) => {
-                Ok(Answer { code: status.code(), output: running.heard.tail.text() })
+                let tail = &mut running.heard.tail;
+                Ok(Answer { code: status.code(), output: tail.text(), is_cut: tail.dropped() > 0 })
             }
         }
     }

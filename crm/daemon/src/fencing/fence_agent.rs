@@ -3,6 +3,8 @@
 
 use super::device::{Answer, Program, Request};
 use crm_core::model::FenceDevice;
+use std::borrow::Cow;
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::Read;
@@ -21,29 +23,73 @@ struct Agent {
     parameters: BTreeMap<String, String>,
 }
 
+thread_local! {
+    /// Whether each program cuts the power, by its own word; that does not change while this daemon runs.
+    static CUTS_POWER: RefCell<BTreeMap<PathBuf, bool>> = RefCell::default();
+}
+
 impl Agent {
-    fn new(request: &Request<'_>, device: &FenceDevice) -> Result<Agent, String> {
-        Ok(Agent {
-            file: find(request.fence_dirs(), &device.agent)?,
+    /// Ready to be told something, if it is one that cuts the power.
+    ///
+    /// # Errors
+    /// It is not there, cuts something else, or a parameter cannot be passed.
+    async fn new(request: &mut Request<'_>, device: &FenceDevice) -> Result<Agent, String> {
+        let name = &device.agent;
+        if let Some(what) = crm_config::does_instead_of_power_off(name, &device.params) {
+            return Err(format!("{name} {what}; that does not prove that the machine is off"));
+        }
+        let mut agent = Agent {
+            file: find(request.fence_dirs(), name)?,
             parameters: parameters(&device.params, request.target())?,
-        })
+        };
+        if name == "fence_ipmilan" {
+            // By default it sleeps for two seconds after its order, and only then asks until the power is off.
+            agent.parameters.entry("power_wait".to_owned()).or_insert_with(|| "0".to_owned());
+        }
+        if agent.cuts_power(request).await {
+            return Ok(agent);
+        }
+        Err(format!(
+            "{name} knows no `reboot`, so it cuts something else than the power; that does not prove that the machine is off"
+        ))
+    }
+
+    /// Programs that cut a disk or a network off have `off` and `on`, and no `reboot`. One that does not say what it can
+    /// do is believed: its administrator has chosen it.
+    async fn cuts_power(&self, request: &mut Request<'_>) -> bool {
+        if let Some(known) = CUTS_POWER.with_borrow(|known| known.get(&self.file).copied()) {
+            return known;
+        }
+        let Ok(said) = self.tell(request, "metadata").await else { return true };
+        let cuts = !said.output.contains("<actions>") || said.output.contains("name=\"reboot\"");
+        CUTS_POWER.with_borrow_mut(|known| known.insert(self.file.clone(), cuts));
+        cuts
     }
 
     async fn tell(&self, request: &mut Request<'_>, action: &str) -> Result<Answer, String> {
-        let program = Program {
+        Ok(request.run(self.program(action)).await?.without(&self.parameters))
+    }
+
+    fn program(&self, action: &str) -> Program {
+        Program {
             file: self.file.clone(),
             arguments: Vec::new(),
             variables: BTreeMap::new(),
             input: Some(input(&self.parameters, action)),
-        };
-        request.run(program).await
+        }
     }
 
     /// "Accepted" is no proof (AS3): the device itself must say how the power is.
     async fn switch(&self, request: &mut Request<'_>, on: bool) -> Result<(), String> {
         let (action, wanted, other) = if on { ("on", 0, 2) } else { ("off", 2, 0) };
-        let answer = self.tell(request, action).await?;
-        if answer.code != Some(0) {
+        // Where its turn ended first, the order may have been given: the device is asked.
+        let answer = match on {
+            true => Some(self.tell(request, action).await?),
+            false => request.run_in_turn(self.program(action)).await?,
+        };
+        let answer = answer.map(|answer| answer.without(&self.parameters));
+        request.was_off = answer.as_ref().is_some_and(|said| said.output.contains("Already OFF"));
+        if let Some(answer) = answer.filter(|answer| answer.code != Some(0)) {
             return Err(format!("{action}: {}", answer.words()));
         }
         loop {
@@ -67,22 +113,32 @@ pub(super) async fn power_off(
     request: &mut Request<'_>,
     device: &FenceDevice,
 ) -> Result<(), String> {
-    Agent::new(request, device)?.switch(request, false).await
+    Agent::new(request, device).await?.switch(request, false).await
 }
 
 pub(super) async fn power_on(
     request: &mut Request<'_>,
     device: &FenceDevice,
 ) -> Result<(), String> {
-    Agent::new(request, device)?.switch(request, true).await
+    Agent::new(request, device).await?.switch(request, true).await
 }
 
 /// `status`: the device is reachable, takes the password, and knows the machine.
 pub(super) async fn check(request: &mut Request<'_>, device: &FenceDevice) -> Result<bool, String> {
-    let status = Agent::new(request, device)?.tell(request, "status").await?;
+    let status = Agent::new(request, device).await?.tell(request, "status").await?;
     match status.code {
         Some(0) => Ok(true),
         Some(2) => Ok(false),
+        _ => Err(format!("status: {}", status.words())),
+    }
+}
+
+/// The same as a proof. The agents end with 2 for "off", and for a wrong parameter as well, so their word is asked for, too.
+pub(super) async fn is_off(request: &mut Request<'_>, device: &FenceDevice) -> Result<(), String> {
+    let status = Agent::new(request, device).await?.tell(request, "status").await?;
+    match status.code {
+        Some(2) if status.output.to_lowercase().contains("status: off") => Ok(()),
+        Some(0) => Err("the power is on".to_owned()),
         _ => Err(format!("status: {}", status.words())),
     }
 }
@@ -115,8 +171,12 @@ fn parameters(
     }
     all.entry("nodename".to_owned()).or_insert_with(|| target.to_owned());
     all.remove("action");
-    match all.iter().find(|(name, value)| name.contains(['\n', '=']) || value.contains('\n')) {
-        Some((name, _)) => Err(format!("parameter {name:?} has a line break or `=` in its name")),
+    // Python, in which the agents are written, ends a line at a carriage return too.
+    let breaks = |text: &str| text.contains(['\n', '\r']);
+    match all.iter().find(|(name, value)| name.contains('=') || breaks(name) || breaks(value)) {
+        Some((name, _)) => Err(format!(
+            "parameter {name:?} has a line break, or `=` in its name: it cannot be told"
+        )),
         None => Ok(all),
     }
 }
@@ -132,17 +192,38 @@ fn password(path: &Path) -> Result<String, String> {
             path.display()
         ));
     }
-    let mut text = String::new();
-    file.take(PASSWORD_BYTES_MAX).read_to_string(&mut text).map_err(failed)?;
-    Ok(text.lines().next().unwrap_or_default().to_owned())
+    let mut bytes = Vec::new();
+    file.take(PASSWORD_BYTES_MAX).read_to_end(&mut bytes).map_err(failed)?;
+    let text = crm_text::decode(&bytes);
+    let password = text.lines().next().unwrap_or_default();
+    if password.contains(crm_text::LOST) {
+        return Err(format!(
+            "{} has a character that is not UTF-8 in its first line; save it as UTF-8",
+            path.display()
+        ));
+    }
+    Ok(password.to_owned())
 }
 
 fn input(parameters: &BTreeMap<String, String>, action: &str) -> Vec<u8> {
     let mut text = format!("action={action}\n");
     for (name, value) in parameters {
-        text.push_str(&format!("{name}={value}\n"));
+        text.push_str(&format!("{name}={}\n", quoted(value)));
     }
     text.into_bytes()
+}
+
+/// The agents cut blanks off the end of a line, and take away a pair of quotes around a value. A value that would
+/// lose something is put into quotes; every other one stays bare, for agents that do not know of quotes.
+fn quoted(value: &str) -> Cow<'_, str> {
+    let loses_quotes = value.len() > 1 && value.starts_with('"') && value.ends_with('"');
+    // Python takes the separators of ASCII for blanks, and Rust does not.
+    let is_blank = |letter: char| letter.is_whitespace() || ('\x1c'..='\x1f').contains(&letter);
+    if loses_quotes || value.ends_with(is_blank) {
+        Cow::Owned(format!("\"{value}\""))
+    } else {
+        Cow::Borrowed(value)
+    }
 }
 
 #[cfg(fuzzing)]
@@ -162,6 +243,8 @@ pub(crate) mod fuzzing {
 mod tests {
     use super::*;
     use std::fs;
+    use std::io::Write;
+    use std::process::{Command, Stdio};
 
     #[test]
     fn a_password_goes_from_its_file_to_the_input_and_nowhere_else() {
@@ -179,6 +262,16 @@ mod tests {
         assert!(text.starts_with("action=off\n"));
         assert!(text.contains("passwd=hunter2\n") && text.contains("ip=192.0.2.1\n"));
         assert!(!text.contains("password_file"));
+        // However an editor saved it.
+        for saved in
+            [&b"\xEF\xBB\xBFhunter2\r\n"[..], b"\xFF\xFEh\0u\0n\0t\0e\0r\x002\0", b"hunter2\r"]
+        {
+            fs::write(&file, saved).expect("write");
+            assert_eq!(parameters(&given, "beta").expect("good"), all, "{saved:?}");
+        }
+        fs::write(&file, b"hunter\xE9\n").expect("write");
+        let error = parameters(&given, "beta").expect_err("nobody knows which letter it is");
+        assert!(error.contains("UTF-8") && !error.contains("hunter"), "{error}");
         fs::set_permissions(&file, fs::Permissions::from_mode(0o644)).expect("chmod");
         let error = parameters(&given, "beta").expect_err("refused");
         assert!(error.contains("644") && !error.contains("hunter2"), "{error}");
@@ -186,11 +279,44 @@ mod tests {
 
     #[test]
     fn a_parameter_cannot_smuggle_in_another_line() {
-        let given: BTreeMap<String, String> = [("ip".to_owned(), "x\naction=on".to_owned())].into();
-        assert!(parameters(&given, "beta").is_err());
+        for smuggled in ["x\naction=on", "x\raction=on"] {
+            let given: BTreeMap<String, String> = [("ip".to_owned(), smuggled.to_owned())].into();
+            assert!(parameters(&given, "beta").is_err(), "{smuggled:?}");
+        }
         let given: BTreeMap<String, String> = [("action".to_owned(), "on".to_owned())].into();
         let all = parameters(&given, "beta").expect("good");
         assert_eq!(input(&all, "off").iter().filter(|b| **b == b'\n').count(), 2);
+    }
+
+    /// Asks the library that the agents of the fence-agents project are made of.
+    #[test]
+    fn a_password_reaches_the_agent_as_it_is() {
+        const LIBRARY: &str = "/usr/share/fence/fencing.py";
+        const READ: &str = "import sys; sys.path.insert(0, '/usr/share/fence'); import fencing; \
+             read = fencing._parse_input_stdin(['passwd', 'action'])['--password']; \
+             print(read.encode('utf-8', 'surrogateescape').hex())";
+        let bare =
+            ["hunter2", "a=b", "#x", "it's", "a \"b\" c", "\"", "\"a", "a\"", " a", "\u{fc}", ""];
+        let wrapped =
+            ["a ", "a\t", "\"a\"", "\"a\" ", "\"\"", "a\u{a0}", "a\u{1f}", " ", "\"a\"b\""];
+        assert!(bare.iter().all(|password| quoted(password) == *password));
+        assert!(wrapped.iter().all(|password| quoted(password) != *password));
+        if !Path::new(LIBRARY).exists() {
+            return;
+        }
+        for password in bare.into_iter().chain(wrapped) {
+            let given = [("password".to_owned(), password.to_owned())].into();
+            let all = parameters(&given, "beta").expect("good");
+            let mut python = Command::new("/usr/bin/python3");
+            let python = python.args(["-c", READ]).stdin(Stdio::piped()).stdout(Stdio::piped());
+            let mut python = python.spawn().expect("python3");
+            let mut pipe = python.stdin.take().expect("a pipe");
+            pipe.write_all(&input(&all, "off")).expect("it reads");
+            drop(pipe);
+            let said = python.wait_with_output().expect("it ends").stdout;
+            let expected: String = password.bytes().map(|byte| format!("{byte:02x}")).collect();
+            assert_eq!(String::from_utf8_lossy(&said).trim(), expected, "{password:?}");
+        }
     }
 
     #[test]

@@ -8,6 +8,7 @@ mod command;
 mod device;
 mod fence_agent;
 mod rounds;
+mod times;
 #[cfg(fuzzing)]
 pub(crate) use fence_agent::fuzzing;
 #[cfg(test)]
@@ -18,7 +19,8 @@ use crate::happening::Tell;
 use crm_api::DevicesReport;
 use crm_core::id::{FenceId, NodeId};
 use crm_core::model::{Cluster, FenceDevice};
-use crm_core::{FenceResult, Input};
+use crm_core::time::Span;
+use crm_core::{FenceResult, Input, Order};
 use rounds::{Pace, Rounds};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -60,7 +62,22 @@ impl Fencing {
     }
 
     /// Begins a request; it ends with [`Input::Fenced`].
-    pub(crate) fn fence(&mut self, request: FenceId, target: NodeId, device: Box<FenceDevice>) {
+    pub(crate) fn fence(
+        &mut self,
+        request: FenceId,
+        target: NodeId,
+        device: Box<FenceDevice>,
+        order: Order,
+    ) {
+        // "Off" of a device that never said "on" may be said of another machine.
+        let known = device.agent == "command" || self.rounds.has_said_on(&target, &device);
+        let cuts = matches!(order, Order::Cut { .. });
+        let tells = known && device::can_be_asked(&device);
+        if !cuts && !tells {
+            let reason = "it is not known to tell the power of that machine".to_owned();
+            self.tell.input(Input::Fenced { request, result: FenceResult::Failed { reason } });
+            return;
+        }
         let (cancel, cancelled) = oneshot::channel();
         self.open.borrow_mut().insert(request, cancel);
         let (surroundings, open) = (self.surroundings.clone(), self.open.clone());
@@ -68,16 +85,28 @@ impl Fencing {
         self.rounds.interrupted();
         let busy = self.rounds.busy.clone();
         busy.set(busy.get() + 1);
+        let times = self.rounds.times();
         tokio::task::spawn_local(async move {
-            let fenced = device::power_off(&surroundings, request, &target, &device, cancelled);
-            let result = match fenced.await {
-                Ok(()) => FenceResult::Off,
+            let begun = tokio::time::Instant::now();
+            let fenced = device::prove(&surroundings, request, &target, &device, order, cancelled);
+            let fenced = fenced.await;
+            if fenced == Ok(device::Proved::ByCut) {
+                times.learn(&target, &device, |times| times.off = Some(begun.elapsed()));
+            }
+            let result = match fenced {
+                Ok(_) => FenceResult::Off,
                 Err(reason) => FenceResult::Failed { reason },
             };
             open.borrow_mut().remove(&request);
             busy.set(busy.get().saturating_sub(1));
             tell.input(Input::Fenced { request, result });
         });
+    }
+
+    /// A node fell silent so long after this device was told to end it.
+    pub(crate) fn acted(&self, target: &NodeId, device: &FenceDevice, took: Span) {
+        let took = std::time::Duration::from_micros(took.as_micros());
+        self.rounds.times().learn(target, device, |times| times.fell_silent(took));
     }
 
     /// Kills the device's program.

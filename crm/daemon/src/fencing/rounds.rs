@@ -2,12 +2,16 @@
 //! not is an alarm before it is needed. Nothing is powered off by it.
 
 use super::device;
+use super::times::{self, Key, Times};
 use crate::executor::Surroundings;
 use crm_api::{DeviceCheck, DevicesReport};
+use crm_core::Input;
 use crm_core::event::Event;
 use crm_core::id::NodeId;
 use crm_core::model::{Cluster, FenceDevice, Fencing};
+use crm_core::time::Span;
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -46,6 +50,16 @@ pub(super) struct Rounds {
     interrupt: Rc<RefCell<Option<oneshot::Sender<()>>>>,
     /// Real requests that are open: the device is theirs.
     pub(super) busy: Rc<std::cell::Cell<usize>>,
+    times: Measured,
+}
+
+/// How long the devices take, and what the core was told of it.
+#[derive(Clone, Debug)]
+pub(super) struct Measured {
+    surroundings: Rc<Surroundings>,
+    known: Rc<RefCell<Vec<Known>>>,
+    times: Rc<RefCell<BTreeMap<Key, Times>>>,
+    told: Rc<std::cell::Cell<Duration>>,
 }
 
 #[derive(Clone, Debug)]
@@ -63,10 +77,19 @@ struct Known {
 
 impl Rounds {
     pub(super) fn new(surroundings: Rc<Surroundings>, pace: Pace) -> Rounds {
+        let known: Rc<RefCell<Vec<Known>>> = Rc::default();
+        let times = Rc::new(RefCell::new(times::recall(&surroundings.places.device_times)));
+        let times = Measured {
+            surroundings: surroundings.clone(),
+            known: known.clone(),
+            times,
+            told: Rc::default(),
+        };
         Rounds {
+            times,
             surroundings,
             pace,
-            known: Rc::default(),
+            known,
             task: None,
             interrupt: Rc::default(),
             busy: Rc::default(),
@@ -99,11 +122,13 @@ impl Rounds {
             }
         }
         *self.known.borrow_mut() = known;
+        self.times.tell();
         self.stop();
         if !self.known.borrow().is_empty() {
             let (surroundings, known, pace) =
                 (self.surroundings.clone(), self.known.clone(), self.pace);
             let (interrupt, busy) = (self.interrupt.clone(), self.busy.clone());
+            let times = self.times.clone();
             let (task, mut ended) = oneshot::channel();
             self.task = Some(task);
             tokio::task::spawn_local(async move {
@@ -112,10 +137,19 @@ impl Rounds {
                         _ = &mut ended => return,
                         () = tokio::time::sleep_until(one.due) => {}
                     }
-                    ask(&surroundings, &known, pace, &one, &interrupt, &busy).await;
+                    ask(&surroundings, &known, pace, &one, &interrupt, &busy, &times).await;
                 }
             });
         }
+    }
+
+    pub(super) fn times(&self) -> Measured {
+        self.times.clone()
+    }
+
+    /// Whether this device has ever said that its machine is on.
+    pub(super) fn has_said_on(&self, node: &NodeId, device: &FenceDevice) -> bool {
+        self.times.of(node, device).is_some_and(|times| times.said_on)
     }
 
     fn stop(&mut self) {
@@ -141,6 +175,8 @@ impl Rounds {
             proved_secs: age(known.proved),
             on: known.on,
             problem: known.problem.clone(),
+            acts_ms: self.times.acts(known).map(|acts| acts.as_millis() as u64),
+            tried: self.times.of(&known.node, &known.device).is_some_and(|times| times.is_tried()),
         };
         DevicesReport { devices: self.known.borrow().iter().map(check).collect() }
     }
@@ -151,6 +187,7 @@ impl Rounds {
         let (surroundings, known, pace) =
             (self.surroundings.clone(), self.known.clone(), self.pace);
         self.interrupted();
+        let times = self.times.clone();
         tokio::task::spawn_local(async move {
             let all: Vec<Known> =
                 known.borrow().iter().filter(|known| known.node == node).cloned().collect();
@@ -159,16 +196,71 @@ impl Rounds {
                 let (_keep, cancelled) = oneshot::channel();
                 let limit = duration(&one.device).min(DRILL_MAX);
                 let (target, device) = (&one.node, &one.device);
+                let begun = Instant::now();
                 let answer = if wanted {
                     device::power_on(&surroundings, target, device, limit, cancelled).await
                 } else {
                     device::look(&surroundings, target, device, limit, cancelled).await
                 };
-                wanted &= answer.is_err();
+                if let (false, Ok(on)) = (wanted, &answer) {
+                    times.learn(target, device, |times| times.answered(begun.elapsed(), *on));
+                }
+                wanted &= answer != Ok(true);
                 learn(&surroundings, &known, pace, &one, answer, true);
             }
             done();
         });
+    }
+}
+
+impl Measured {
+    fn key(&self, node: &NodeId, device: &FenceDevice) -> Option<Key> {
+        let known = self.known.borrow();
+        let one = known.iter().find(|one| one.node == *node && one.device == *device)?;
+        Some(times::key(node, one.level, device))
+    }
+
+    fn of(&self, node: &NodeId, device: &FenceDevice) -> Option<Times> {
+        self.times.borrow().get(&self.key(node, device)?).copied()
+    }
+
+    /// Keeps what was measured, and tells the core where it makes a difference.
+    pub(super) fn learn(
+        &self,
+        node: &NodeId,
+        device: &FenceDevice,
+        change: impl FnOnce(&mut Times),
+    ) {
+        let Some(key) = self.key(node, device) else { return };
+        let mut all = self.times.borrow_mut();
+        change(all.entry(key).or_default());
+        // What the configuration has no more goes with the next one.
+        let known = self.known.borrow();
+        let named = |key: &Key| {
+            known.iter().any(|one| times::key(&one.node, one.level, &one.device) == *key)
+        };
+        all.retain(|key, _| named(key));
+        times::keep(&self.surroundings.places.device_times, &all);
+        drop((all, known));
+        self.tell();
+    }
+
+    /// Within what time a device ends its machine: by its timeout, if it never answered.
+    fn acts(&self, one: &Known) -> Option<Duration> {
+        self.of(&one.node, &one.device).and_then(|times| times.acts())
+    }
+
+    /// Small changes are not worth a report.
+    fn tell(&self) {
+        let known = self.known.borrow().clone();
+        let acts = |one: &Known| self.acts(one).unwrap_or_else(|| duration(&one.device));
+        let Some(slowest) = known.iter().map(acts).max() else { return };
+        let told = self.told.get();
+        if slowest > told + told / 10 || slowest * 4 < told * 3 {
+            self.told.set(slowest);
+            let within = Span::micros(slowest.as_micros() as u64);
+            self.surroundings.tell.input(Input::DevicesAct { within });
+        }
     }
 }
 
@@ -196,6 +288,7 @@ async fn ask(
     one: &Known,
     interrupt: &RefCell<Option<oneshot::Sender<()>>>,
     busy: &std::cell::Cell<usize>,
+    times: &Measured,
 ) {
     if busy.get() > 0 {
         postpone(known, one, pace.again);
@@ -204,11 +297,15 @@ async fn ask(
     let (stop, cancelled) = oneshot::channel();
     *interrupt.borrow_mut() = Some(stop);
     let limit = duration(&one.device);
+    let begun = Instant::now();
     let answer = device::look(surroundings, &one.node, &one.device, limit, cancelled).await;
     if interrupt.borrow_mut().take().is_none() {
         // It was interrupted: that says nothing of the device.
         postpone(known, one, pace.again);
         return;
+    }
+    if let Ok(on) = &answer {
+        times.learn(&one.node, &one.device, |times| times.answered(begun.elapsed(), *on));
     }
     learn(surroundings, known, pace, one, answer, false);
 }

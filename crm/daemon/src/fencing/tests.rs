@@ -8,6 +8,8 @@ use std::fs;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+const CUT: Order = Order::Cut { until: None };
+
 fn device(agent: &str, params: &[(&str, &str)], millis: u64) -> Box<FenceDevice> {
     Box::new(FenceDevice {
         agent: agent.to_owned(),
@@ -24,7 +26,7 @@ fn fence(dir: &Path, device: Box<FenceDevice>, cancel_when: Option<&Path>) -> Fe
     tokio::task::LocalSet::new().block_on(&runtime, async {
         let (surroundings, mut inbox) = surroundings(dir);
         let mut fencing = Fencing::new(surroundings.clone());
-        fencing.fence(FenceId(3), NodeId::new("beta"), device);
+        fencing.fence(FenceId(3), NodeId::new("beta"), device, CUT);
         if let Some(file) = cancel_when {
             while !file.exists() {
                 tokio::time::sleep(Duration::from_millis(5)).await;
@@ -64,6 +66,17 @@ fn as3_a_command_that_fails_proves_nothing_and_its_words_are_kept() {
     let dir = crate::testing::Dir::new();
     let device = device("command", &[("command", "echo no answer from the BMC; exit 1")], 5000);
     assert_eq!(failed(fence(dir.path(), device, None)), "exit 1: no answer from the BMC");
+}
+
+#[test]
+fn a_password_that_a_device_repeats_gets_into_no_reason() {
+    let dir = crate::testing::Dir::new();
+    let params = [
+        ("command", "echo login admin/$CRM_FENCE_PASSWORD refused; exit 1"),
+        ("password", "hunter2"),
+    ];
+    let said = failed(fence(dir.path(), device("command", &params, 5000), None));
+    assert_eq!(said, "exit 1: login admin/*** refused");
 }
 
 #[test]
@@ -113,6 +126,28 @@ fn as3_a_fence_agent_must_say_itself_that_the_power_is_off() {
 }
 
 #[test]
+fn as3_an_agent_that_cuts_a_disk_or_a_network_off_proves_nobody_dead() {
+    let dir = crate::testing::Dir::new();
+    // It answers "off" as soon as the machine has no key on the disk.
+    script(dir.path(), "fence_scsi", &POWER.replace("echo 2 >", "touch $D/told; echo 2 >"));
+    let reason = failed(fence(dir.path(), device("fence_scsi", &[], 5000), None));
+    assert!(reason.contains("disk") && reason.contains("does not prove"), "{reason}");
+    // One that nobody has heard of says by itself that it cannot reboot.
+    let metadata = "action=metadata) echo '<actions><action name=\"off\"/></actions>';;\nesac";
+    let other = POWER.replace("esac", metadata).replace("echo 2 >", "touch $D/told; echo 2 >");
+    script(dir.path(), "fence_port", &other);
+    let reason = failed(fence(dir.path(), device("fence_port", &[], 5000), None));
+    assert!(reason.contains("knows no `reboot`"), "{reason}");
+    assert!(!dir.path().join("told").exists(), "neither was told to cut anything");
+    script(
+        dir.path(),
+        "fence_bar",
+        &other.replace("/></actions>", "/><action name=\"reboot\"/></actions>"),
+    );
+    assert_eq!(fence(dir.path(), device("fence_bar", &[], 5000), None), FenceResult::Off);
+}
+
+#[test]
 fn a_device_that_is_not_installed_says_where_it_was_looked_for() {
     let dir = crate::testing::Dir::new();
     let reason = failed(fence(dir.path(), device("fence_nosuch", &[], 1000), None));
@@ -138,6 +173,7 @@ fn cluster(devices: &[FenceDevice]) -> Cluster {
     cluster.fencing = crm_core::model::Fencing::Devices {
         devices: ["alpha", "beta"].map(|name| (NodeId::new(name), devices.to_vec())).into(),
         delay: Span::ZERO,
+        fixed: true,
     };
     cluster
 }
@@ -163,8 +199,18 @@ fn rounds<F: Future<Output = ()>>(
     });
 }
 
+/// What is told next, but for how long the devices take.
+async fn next(inbox: &mut tokio::sync::mpsc::UnboundedReceiver<Happening>) -> Option<Happening> {
+    loop {
+        match inbox.recv().await {
+            Some(Happening::Input(Input::DevicesAct { .. })) => {}
+            other => return other,
+        }
+    }
+}
+
 async fn next_event(inbox: &mut tokio::sync::mpsc::UnboundedReceiver<Happening>) -> String {
-    match inbox.recv().await {
+    match next(inbox).await {
         Some(Happening::Event(event)) => format!("{} {}", event.kind, event.text),
         other => panic!("expected an event, found {other:?}"),
     }
@@ -196,7 +242,8 @@ fn a_device_that_cannot_be_used_is_an_alarm_before_it_is_needed_and_nothing_is_p
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
         assert!(inbox.try_recv().is_err());
-        assert!(orders().lines().all(|order| order == "action=status"), "{}", orders());
+        let harmless = ["action=status", "action=metadata"];
+        assert!(orders().lines().all(|order| harmless.contains(&order)), "{}", orders());
     });
 }
 
@@ -213,8 +260,8 @@ fn a_look_that_hangs_gives_way_to_a_real_request() {
         }
         fs::write(dir.path().join("code"), "2").expect("write");
         let begun = Instant::now();
-        fencing.fence(FenceId(3), NodeId::new("beta"), same);
-        match inbox.recv().await {
+        fencing.fence(FenceId(3), NodeId::new("beta"), same, CUT);
+        match next(&mut inbox).await {
             Some(Happening::Input(Input::Fenced { result, .. })) => {
                 assert_eq!(result, FenceResult::Off);
             }
@@ -268,4 +315,71 @@ fn a_drill_tells_at_once_and_switches_on_by_the_first_device_that_can() {
     });
     let orders = fs::read_to_string(dir.path().join("orders")).expect("orders");
     assert!(orders.lines().any(|order| order == "action=on"), "{orders}");
+}
+
+/// While it is the other side's turn a device is only asked. Its "off" is a proof if it is the word of a device that knows the
+/// machine: the agents end with the same number for a wrong parameter.
+#[test]
+fn r6_a_look_cuts_no_power_and_believes_only_who_said_on_before() {
+    let dir = crate::testing::Dir::new();
+    let says = ASKED.replace("exit $code;;", "[ $code = 2 ] && cat $D/word; exit $code;;");
+    script(dir.path(), "fence_test", &says);
+    let write = |name: &str, text: &str| fs::write(dir.path().join(name), text).expect("write");
+    write("code", "2");
+    write("word", "Status: OFF");
+    let device = *device("fence_test", &[], 5000);
+    let same = device.clone();
+    rounds(dir.path(), &[device], async |mut fencing, mut inbox| {
+        let mut ask = async |number, order| {
+            let target = NodeId::new("beta");
+            fencing.fence(FenceId(number), target, Box::new(same.clone()), order);
+            loop {
+                if let Some(Happening::Input(Input::Fenced { request, result })) =
+                    inbox.recv().await
+                    && request == FenceId(number)
+                {
+                    return result;
+                }
+            }
+        };
+        assert!(failed(ask(1, Order::Confirm).await).contains("not known to tell"));
+        write("code", "0");
+        while !fs::read_to_string(dir.path().join("devices")).unwrap_or_default().contains(" on") {
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+        assert_eq!(failed(ask(2, Order::Confirm).await), "the power is on");
+        write("code", "2");
+        assert_eq!(ask(3, Order::Look).await, FenceResult::Off);
+        assert_eq!(ask(4, Order::Confirm).await, FenceResult::Off);
+        write("word", "Parse error: unknown option");
+        assert!(failed(ask(5, Order::Confirm).await).contains("Parse error"));
+    });
+    let orders = fs::read_to_string(dir.path().join("orders")).expect("orders");
+    assert!(!orders.contains("action=off"), "{orders}");
+}
+
+#[test]
+fn fence_ipmilan_sleeps_after_its_order_only_if_the_administrator_says_so() {
+    let dir = crate::testing::Dir::new();
+    script(dir.path(), "fence_ipmilan", POWER);
+    for (given, told) in [(&[][..], "power_wait=0"), (&[("power_wait", "4")], "power_wait=4")] {
+        let device = device("fence_ipmilan", given, 15_000);
+        assert_eq!(fence(dir.path(), device, None), FenceResult::Off);
+        let parameters = fs::read_to_string(dir.path().join("parameters")).expect("parameters");
+        assert!(parameters.lines().any(|line| line == told), "{parameters}");
+    }
+}
+
+#[tokio::test]
+async fn r6_a_machine_that_was_off_already_does_not_show_how_quick_its_device_is() {
+    use device::Proved::{ByCut, ByLook};
+    let dir = crate::testing::Dir::new();
+    let (surroundings, _inbox) = surroundings(dir.path());
+    for (name, said, how) in [("fence_a", "Powered", ByCut), ("fence_b", "Already", ByLook)] {
+        script(dir.path(), name, &format!("echo Success: {said} OFF\n{POWER}"));
+        let (beta, board) = (NodeId::new("beta"), device(name, &[], 15_000));
+        let (_cancel, cancelled) = oneshot::channel();
+        let proved = device::prove(&surroundings, FenceId(1), &beta, &board, CUT, cancelled);
+        assert_eq!(proved.await, Ok(how));
+    }
 }

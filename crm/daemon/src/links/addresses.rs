@@ -11,8 +11,8 @@ const LEARNED_MAX: usize = 64;
 #[derive(Debug, Default)]
 pub(crate) struct Addresses {
     configured: BTreeMap<NodeId, Vec<Option<SocketAddr>>>,
-    /// A node that joins is answered where it spoke from.
-    learned: BTreeMap<NodeId, (LinkId, SocketAddr)>,
+    /// A node that no configuration names is spoken to where it spoke from, and whether the core accepted what it said.
+    learned: BTreeMap<NodeId, (LinkId, SocketAddr, bool)>,
     /// Where the witness spoke from on each link, last: it may have an address in that network too.
     witness_seen: BTreeMap<LinkId, SocketAddr>,
 }
@@ -32,18 +32,27 @@ impl Addresses {
         self.learned.retain(|node, _| !configured.contains_key(node));
     }
 
-    /// Only of authentic packets.
-    pub(crate) fn learn(&mut self, node: &NodeId, link: LinkId, from: SocketAddr) {
+    /// Only of authentic packets. One that the core did not accept may be a recorded one: it moves nobody, and shows only
+    /// where to begin with a node that was not heard before.
+    pub(crate) fn learn(&mut self, node: &NodeId, link: LinkId, from: SocketAddr, accepted: bool) {
         if self.configured.contains_key(node) {
-            if node.as_str() == WITNESS {
+            if node.as_str() == WITNESS && accepted {
                 self.witness_seen.insert(link, from);
             }
             return;
         }
-        if !self.learned.contains_key(node) && self.learned.len() >= LEARNED_MAX {
+        let known = self.learned.get(node);
+        if !accepted && known.is_some_and(|(_, _, accepted)| *accepted) {
+            return;
+        }
+        if known.is_none() && self.learned.len() >= LEARNED_MAX {
             self.learned.pop_first();
         }
-        self.learned.insert(node.clone(), (link, from));
+        self.learned.insert(node.clone(), (link, from, accepted));
+    }
+
+    fn learned(&self, node: &NodeId) -> Option<(LinkId, SocketAddr)> {
+        self.learned.get(node).map(|(link, from, _)| (*link, *from))
     }
 
     /// Which link of a configured node speaks from this address.
@@ -51,6 +60,24 @@ impl Addresses {
         let addresses = self.configured.get(node)?;
         let at = addresses.iter().position(|to| to.is_some_and(|to| to.ip() == from.ip()))?;
         u8::try_from(at).ok().map(LinkId)
+    }
+
+    /// The configured node that has this address.
+    pub(crate) fn node_at(&self, address: IpAddr) -> Option<&NodeId> {
+        let has = |all: &[Option<SocketAddr>]| all.iter().flatten().any(|to| to.ip() == address);
+        self.configured.iter().find(|(_, addresses)| has(addresses)).map(|(node, _)| node)
+    }
+
+    /// Whether a configured node other than the witness speaks from an address that is none of its links.
+    pub(crate) fn is_elsewhere(&self, node: &NodeId, from: IpAddr) -> bool {
+        node.as_str() != WITNESS
+            && self.configured.contains_key(node)
+            && self.node_at(from) != Some(node)
+    }
+
+    /// Whether this is a node of the configuration.
+    pub(crate) fn is_node(&self, node: &NodeId) -> bool {
+        node.as_str() != WITNESS && self.configured.contains_key(node)
     }
 
     /// Whether this is the witness of the configuration.
@@ -73,7 +100,7 @@ impl Addresses {
             Some(addresses) => {
                 addresses.get(usize::from(link.0)).copied().flatten().map(|to| (link, to))
             }
-            None => self.learned.get(node).copied(),
+            None => self.learned(node),
         }
     }
 
@@ -85,7 +112,7 @@ impl Addresses {
                 .zip(0u8..)
                 .filter_map(|(to, link)| to.map(|to| (LinkId(link), to)))
                 .collect(),
-            None => self.learned.get(node).copied().into_iter().collect(),
+            None => self.learned(node).into_iter().collect(),
         }
     }
 }
@@ -147,9 +174,10 @@ mod tests {
             |addresses: &Addresses, link| addresses.witness_on(LinkId(link)).collect::<Vec<_>>();
         let named = address("192.0.2.9");
         for _ in 0..2 {
-            addresses.learn(&witness, LinkId(0), named);
-            addresses.learn(&witness, LinkId(1), address("198.51.100.8"));
-            addresses.learn(&witness, LinkId(1), address("198.51.100.9"));
+            addresses.learn(&witness, LinkId(0), named, true);
+            addresses.learn(&witness, LinkId(1), address("198.51.100.8"), true);
+            addresses.learn(&witness, LinkId(1), address("198.51.100.9"), true);
+            addresses.learn(&witness, LinkId(1), address("198.51.100.7"), false);
         }
         assert_eq!(on(&addresses, 0), [named]);
         assert_eq!(on(&addresses, 1), [named, address("198.51.100.9")]);
@@ -162,8 +190,21 @@ mod tests {
         let mut addresses = Addresses::default();
         let from = parse("192.0.2.1", 694).expect("address");
         for number in 0..1000 {
-            addresses.learn(&NodeId::new(&format!("n{number}")), LinkId(0), from);
+            addresses.learn(&NodeId::new(&format!("n{number}")), LinkId(0), from, true);
         }
         assert_eq!(addresses.learned.len(), LEARNED_MAX);
+    }
+
+    #[test]
+    fn i9_a_recorded_packet_moves_nobody() {
+        let mut addresses = Addresses::default();
+        let beta = NodeId::new("beta");
+        let address = |text| parse(text, 694).expect("address");
+        let (real, other) = (address("192.0.2.1"), address("192.0.2.66"));
+        addresses.learn(&beta, LinkId(0), real, false);
+        assert_eq!(addresses.everywhere(&beta), [(LinkId(0), real)], "somewhere it must begin");
+        addresses.learn(&beta, LinkId(0), real, true);
+        addresses.learn(&beta, LinkId(0), other, false);
+        assert_eq!(addresses.everywhere(&beta), [(LinkId(0), real)]);
     }
 }

@@ -2,11 +2,16 @@
 //! wire's endpoint that seals and opens.
 
 mod addresses;
+mod kept;
+mod keyring;
+mod overheard;
 mod receive;
 mod send;
 mod socket;
 
 pub(crate) use addresses::{Addresses, parse as parse_address};
+pub(crate) use keyring::Keyring;
+pub(crate) use receive::Origin;
 pub(crate) use socket::Link;
 
 use crate::happening::Tell;
@@ -14,12 +19,11 @@ use crm_api::{LinkCounters, LinksReport};
 use crm_core::Refused;
 use crm_core::id::{Incarnation, NodeId};
 use crm_core::model::Cluster;
-use crm_core::time::{Span, Time};
+use crm_core::time::Time;
 use crm_wire::{AuthKeys, ClusterId, Endpoint};
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-
-/// Between two tries to bind an address that is not there yet.
-const RETRY: Span = Span::secs(1);
+use overheard::Overheard;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::path::Path;
 
 /// The network side of this node.
 #[derive(Debug)]
@@ -31,10 +35,17 @@ pub(crate) struct Links {
     entered: bool,
     links: Vec<Link>,
     addresses: Addresses,
-    contact: Option<SocketAddr>,
+    keyring: Keyring,
+    kept: kept::Kept,
+    /// Whose packet is being answered that the core did not accept: a Hello goes back on its way.
+    answers: Option<Origin>,
+    /// Addresses of the member that a node without a record asks.
+    contacts: Vec<SocketAddr>,
+    overheard: Overheard,
     next_retry: Option<Time>,
-    buffer: Vec<u8>,
     datagrams: Vec<Vec<u8>>,
+    /// Of the history; they are not for the core.
+    letters: Vec<(NodeId, Vec<u8>)>,
     not_understood: u64,
     no_address: u64,
     /// Told once, not for every packet.
@@ -58,8 +69,9 @@ impl Links {
         me: &NodeId,
         incarnation: Incarnation,
         keys: AuthKeys,
-        contact: Option<SocketAddr>,
+        contacts: impl IntoIterator<Item = SocketAddr>,
     ) -> Result<Links, String> {
+        let keyring = Keyring::new(&keys);
         let endpoint = Endpoint::joining(keys, me.as_str(), incarnation.0)
             .map_err(|error| format!("{me}: {error}"))?;
         Ok(Links {
@@ -69,10 +81,14 @@ impl Links {
             entered: false,
             links: Vec::new(),
             addresses: Addresses::default(),
-            contact,
+            keyring,
+            kept: kept::Kept::default(),
+            answers: None,
+            contacts: contacts.into_iter().collect(),
+            overheard: Overheard::default(),
             next_retry: None,
-            buffer: vec![0; receive::BUFFER_BYTES],
             datagrams: Vec::new(),
+            letters: Vec::new(),
             not_understood: 0,
             no_address: 0,
             send_problem: None,
@@ -82,8 +98,10 @@ impl Links {
     /// Before a configuration names this node: the addresses it was given, or every one it has.
     pub(crate) fn bind_unconfigured(&mut self, now: Time, how: &Unconfigured) {
         if self.links.is_empty() {
-            let any = [IpAddr::V4(Ipv4Addr::UNSPECIFIED)];
-            let given = if how.link.is_empty() { any.as_slice() } else { how.link.as_slice() };
+            let any = [IpAddr::V4(Ipv4Addr::UNSPECIFIED), IpAddr::V6(Ipv6Addr::UNSPECIFIED)];
+            // A kernel without IPv6 has no such file, and no such socket.
+            let kinds = if Path::new("/proc/net/if_inet6").exists() { 2 } else { 1 };
+            let given = if how.link.is_empty() { &any[..kinds] } else { how.link.as_slice() };
             let wanted = given.iter().map(|ip| Ok(SocketAddr::new(*ip, how.port))).collect();
             self.rebind(now, wanted);
         }
@@ -113,7 +131,36 @@ impl Links {
     /// # Errors
     /// The old keys stay.
     pub(crate) fn replace_keys(&mut self, keys: AuthKeys) -> Result<(), String> {
-        self.endpoint.replace_keys(keys).map_err(|error| error.to_string())
+        self.endpoint.replace_keys(keys).map_err(|error| error.to_string())?;
+        self.keyring.replace(self.endpoint.keys());
+        Ok(())
+    }
+
+    /// The keys in use.
+    pub(crate) fn keys(&self) -> &AuthKeys {
+        self.endpoint.keys()
+    }
+
+    /// What this node and the others have in their key files.
+    pub(crate) fn keyring(&self) -> &Keyring {
+        &self.keyring
+    }
+
+    /// The core has looked at a packet and its answers are not sent yet: only what it accepted shows where its sender is and
+    /// which keys that has.
+    pub(crate) fn judged(&mut self, origin: Origin, accepted: bool) {
+        self.addresses.learn(&origin.node, origin.link, origin.from, accepted);
+        self.answers = None;
+        if accepted {
+            self.keyring.heard(&origin);
+        } else {
+            self.answers = Some(origin);
+        }
+    }
+
+    /// What the core said to that packet is sent.
+    pub(crate) fn answered(&mut self) {
+        self.answers = None;
     }
 
     /// Sockets for these addresses; those that are bound already stay.
@@ -135,14 +182,7 @@ impl Links {
 
     /// Binds what could not be bound before: its address may have come up.
     pub(crate) fn bind_missing(&mut self, now: Time) {
-        let mut missing = false;
-        for (number, link) in self.links.iter_mut().enumerate() {
-            if let Some(event) = link.bind(number) {
-                self.tell.event(event);
-            }
-            missing |= link.may_be_bound_later();
-        }
-        self.next_retry = missing.then(|| now + RETRY);
+        self.next_retry = Link::bind_all(&mut self.links, now, &self.tell);
     }
 
     /// For `crm status --links`; what the core refused stands beside what the wire did.

@@ -1,85 +1,148 @@
 //! Datagrams in: in bounded batches, so that a flood cannot keep the loop from its timers.
 
-use super::Links;
+use super::{Keyring, Link, Links};
+use crate::history::is_history;
 use crm_core::Input;
+use crm_core::encoding;
 use crm_core::id::{Incarnation, LinkId, NodeId};
-use crm_core::packet::{Message, Packet};
+use crm_core::model::WITNESS;
+use crm_core::packet::{KeysHeld, Message, Packet};
 use crm_core::time::Time;
-use crm_wire::{ClusterId, Opened};
+use crm_wire::{ClusterId, KeyId, Opened};
 use std::net::SocketAddr;
-use std::task::Poll;
-use tokio::io::Interest;
 
-/// Datagrams taken from one socket at one go.
-const BATCH: usize = 64;
-/// One byte more than any packet of ours, so that a longer one shows.
-pub(super) const BUFFER_BYTES: usize = crm_wire::MAX_DATAGRAM + 1;
+/// Where a packet came from, and what it shows of its sender, should the core accept it.
+#[derive(Clone, Debug)]
+pub(crate) struct Origin {
+    pub(crate) node: NodeId,
+    pub(crate) incarnation: u128,
+    pub(crate) link: LinkId,
+    pub(crate) from: SocketAddr,
+    /// The key that sealed it.
+    pub(crate) key: KeyId,
+    /// What a heartbeat says of its key files.
+    pub(crate) keys: Option<KeysHeld>,
+}
+
+impl Origin {
+    /// An opened packet as the core takes it, and where it came from.
+    pub(crate) fn with_input(
+        opened: &Opened,
+        packet: Packet,
+        link: LinkId,
+        from: SocketAddr,
+    ) -> (Input, Origin) {
+        let keys = match &packet.message {
+            // Empty: it is of an earlier version, which does not say it.
+            Message::Heartbeat(beat) if !beat.keys.accepts.is_empty() => Some(beat.keys.clone()),
+            _ => None,
+        };
+        let origin = Origin {
+            node: NodeId::new(&opened.sender),
+            incarnation: opened.incarnation,
+            link,
+            from,
+            key: opened.key_id,
+            keys,
+        };
+        let (incarnation, counter) = (Incarnation(opened.incarnation), opened.counter);
+        (Input::Packet { link, from: origin.node.clone(), incarnation, counter, packet }, origin)
+    }
+
+    /// Makes a packet ready to be sent: what a heartbeat says of keys, and the key to seal it with. What proves nothing is
+    /// answered on its own way, and with its own key.
+    pub(crate) fn prepare(
+        packet: &mut Packet,
+        keyring: &Keyring,
+        answers: Option<&Origin>,
+        targets: &mut Vec<(LinkId, SocketAddr)>,
+    ) -> Option<KeyId> {
+        if let Message::Heartbeat(beat) = &mut packet.message {
+            beat.keys.clone_from(keyring.own());
+        }
+        let is_answer = matches!(packet.message, Message::Hello | Message::Removed { .. });
+        let Some(asked) = answers.filter(|asked| is_answer && asked.node == packet.to) else {
+            return keyring.for_node(&packet.to);
+        };
+        if !targets.iter().any(|(_, to)| *to == asked.from) {
+            targets.push((asked.link, asked.from));
+        }
+        Some(asked.key)
+    }
+}
 
 impl Links {
     /// Waits until a socket has something, or for ever.
     pub(crate) async fn readable(&self) {
-        std::future::poll_fn(|context| {
-            let mut sockets = self.links.iter().filter_map(|link| link.socket());
-            match sockets.any(|socket| socket.poll_read_ready(context).is_ready()) {
-                true => Poll::Ready(()),
-                false => Poll::Pending,
-            }
-        })
-        .await;
+        Link::any_readable(&self.links).await;
     }
 
-    /// Takes at most [`BATCH`] datagrams a link; the authentic ones become inputs.
-    pub(crate) fn receive(&mut self, now: Time) -> Vec<Input> {
+    /// Takes a batch of datagrams from each link; the authentic ones become inputs. Tell [`Links::judged`] what
+    /// the core did with each.
+    pub(crate) fn receive(&mut self, now: Time) -> Vec<(Input, Origin)> {
         let mut inputs = Vec::new();
-        let mut buffer = std::mem::take(&mut self.buffer);
-        for number in 0..self.links.len() {
-            let mut left = BATCH;
-            while left > 0 {
-                let Some(link) = self.links.get_mut(number) else { break };
-                let Some(socket) = link.socket() else { break };
-                let (length, from) = match socket
-                    .try_io(Interest::READABLE, |socket| socket.recv_from(&mut buffer))
-                {
-                    Ok(received) => received,
-                    Err(error) if error.kind() == std::io::ErrorKind::WouldBlock => break,
-                    Err(_) => {
-                        // An ICMP error of an earlier send: the peer's port is closed.
-                        left -= 1;
-                        link.errors += 1;
-                        continue;
-                    }
-                };
-                left -= 1;
-                link.datagrams_in += 1;
-                let id = LinkId(u8::try_from(number).unwrap_or(u8::MAX));
-                let datagram = buffer.get(..length).unwrap_or_default();
-                inputs.extend(self.open(now, id, from, datagram));
-            }
+        // Opening a datagram needs all of `self` but the sockets.
+        let mut links = std::mem::take(&mut self.links);
+        for (link, number) in links.iter_mut().zip(0..=u8::MAX) {
+            link.receive(|from, bytes| inputs.extend(self.open(now, LinkId(number), from, bytes)));
         }
-        self.buffer = buffer;
+        self.links = links;
         inputs
     }
 
-    fn open(&mut self, now: Time, link: LinkId, from: SocketAddr, bytes: &[u8]) -> Option<Input> {
-        // What is refused is counted by the endpoint.
-        let opened = self.endpoint.open(now.0, bytes).ok()??;
-        let Ok(packet) = postcard::from_bytes::<Packet>(&opened.payload) else {
+    /// What the others told of the history since the last look.
+    pub(crate) fn take_letters(&mut self) -> Vec<(NodeId, Vec<u8>)> {
+        std::mem::take(&mut self.letters)
+    }
+
+    fn is_member(&self, node: &NodeId) -> bool {
+        !self.addresses.is_witness(node) && !self.addresses.everywhere(node).is_empty()
+    }
+
+    fn open(
+        &mut self,
+        now: Time,
+        link: LinkId,
+        from: SocketAddr,
+        bytes: &[u8],
+    ) -> Option<(Input, Origin)> {
+        let opened = match self.endpoint.open(now.0, bytes) {
+            Ok(opened) => opened?,
+            // It is counted by the endpoint.
+            Err(reject) => {
+                self.overheard.refused(now, from, reject);
+                return None;
+            }
+        };
+        if is_history(&opened.payload) {
+            let from = NodeId::new(&opened.sender);
+            if self.entered && opened.cluster != ClusterId::ANY && self.is_member(&from) {
+                self.letters.push((from, opened.payload));
+            }
+            return None;
+        }
+        let Ok(mut packet) = encoding::read_packet(&opened.payload) else {
             self.not_understood += 1;
             return None;
         };
+        let node = NodeId::new(&opened.sender);
         if !self.admits(&opened, &packet) {
+            self.not_understood += 1;
+            if !self.entered && matches!(packet.message, Message::Join { .. }) {
+                self.overheard.joins_too(now, from, node);
+            }
+            return None;
+        }
+        if node.as_str() == WITNESS && !self.judge_record(opened.key_id, &mut packet) {
             self.not_understood += 1;
             return None;
         }
-        let node = NodeId::new(&opened.sender);
-        self.addresses.learn(&node, link, from);
-        Some(Input::Packet {
-            link,
-            from: node,
-            incarnation: Incarnation(opened.incarnation),
-            counter: opened.counter,
-            packet,
-        })
+        if self.addresses.is_elsewhere(&node, from.ip()) {
+            self.overheard.elsewhere(now, from, node.clone());
+        } else {
+            self.overheard.understood(from.ip());
+        }
+        Some(Origin::with_input(&opened, packet, link, from))
     }
 
     /// From a node that does not know the cluster's name nothing is taken but its request to join.

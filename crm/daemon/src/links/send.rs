@@ -1,16 +1,20 @@
 //! Datagrams out. Loss is expected, so nothing waits and nothing is sent twice.
 
-use super::Links;
+use super::{Link, Links, Origin};
+use crate::clock;
 use crm_core::Destination;
+use crm_core::encoding;
 use crm_core::event::Event;
-use crm_core::id::LinkId;
-use crm_core::packet::Packet;
+use crm_core::id::{LinkId, NodeId};
+use crm_core::packet::{Message, Packet};
+use std::io;
 use std::net::SocketAddr;
 
 impl Links {
-    /// Seals a packet and sends it to where it goes.
-    pub(crate) fn send(&mut self, to: &Destination, packet: &Packet) {
-        let targets: Vec<(LinkId, SocketAddr)> = match to {
+    /// Seals a packet, in that version of the protocol, and sends it to where it goes.
+    pub(crate) fn send(&mut self, to: &Destination, packet: &mut Packet, minor: u8) {
+        let now = clock::now();
+        let mut targets: Vec<(LinkId, SocketAddr)> = match to {
             Destination::Link { node, .. } | Destination::Node(node)
                 if self.addresses.is_witness(node) =>
             {
@@ -19,26 +23,60 @@ impl Links {
             Destination::Link { node, link } => {
                 self.addresses.on_link(node, *link).into_iter().collect()
             }
-            Destination::Node(node) => self.addresses.everywhere(node),
-            Destination::Contact => self.contact.map(|to| (LinkId(0), to)).into_iter().collect(),
+            Destination::Node(node) => {
+                let mut all = self.addresses.everywhere(node);
+                // Who is configured at another address than it has does not hear the answers: this one tells it who could.
+                let hello = matches!(packet.message, Message::Hello);
+                let elsewhere = self.overheard.speaks_from(now, node).filter(|_| hello);
+                all.extend(elsewhere.map(|to| (LinkId(0), to)));
+                all
+            }
+            Destination::Contact => self.contacts.iter().map(|to| (LinkId(0), *to)).collect(),
         };
+        let answers = self.answers.as_ref();
+        let key = Origin::prepare(packet, &self.keyring, answers, &mut targets);
         if targets.is_empty() {
             self.no_address += 1;
             return;
         }
-        let payload = match postcard::to_stdvec(packet) {
+        self.seal_record(packet);
+        let payload = match encoding::write_packet(packet, minor) {
             Ok(payload) => payload,
             Err(error) => return self.not_sent(error.to_string()),
         };
         let mut datagrams = std::mem::take(&mut self.datagrams);
         datagrams.clear();
-        match self.endpoint.seal(&payload, &mut datagrams) {
+        match self.endpoint.seal_with(key, &payload, &mut datagrams) {
             // The same datagrams on every link: the copies show one counter, and count once.
-            Ok(()) => targets.iter().for_each(|(link, to)| self.emit(*link, *to, &datagrams)),
+            Ok(()) => {
+                for (link, target) in targets {
+                    let sent = self.emit(link, target, &datagrams);
+                    if matches!(to, Destination::Contact) {
+                        self.overheard.asked(now, target, sent);
+                    }
+                }
+            }
             Err(error) => self.not_sent(error.to_string()),
         }
         datagrams.truncate(1);
         self.datagrams = datagrams;
+    }
+
+    /// Tells another node of the history. What is lost is asked for again.
+    pub(crate) fn send_letter(&mut self, to: &NodeId, payload: &[u8]) {
+        if self.addresses.is_witness(to) {
+            return;
+        }
+        let targets = self.addresses.everywhere(to);
+        let mut datagrams = Vec::new();
+        let key = self.keyring.for_node(to);
+        if targets.is_empty() || self.endpoint.seal_with(key, payload, &mut datagrams).is_err() {
+            return;
+        }
+        for (link, target) in targets {
+            // Who is not there hears of it later.
+            let _ = self.emit(link, target, &datagrams);
+        }
     }
 
     /// Every link of this node that speaks the witness's kind of IP.
@@ -53,16 +91,36 @@ impl Links {
         paths
     }
 
-    fn emit(&mut self, link: LinkId, to: SocketAddr, datagrams: &[Vec<u8>]) {
-        let Some(link) = self.links.get_mut(usize::from(link.0)) else { return };
+    /// # Errors
+    /// Refused, unreachable, buffer full: the core sends again what matters.
+    fn emit(&mut self, link: LinkId, to: SocketAddr, datagrams: &[Vec<u8>]) -> io::Result<()> {
+        let unbound = || io::Error::other("no link of this node is bound that could");
+        let link = self.link_to(link, to).ok_or_else(unbound)?;
+        let mut sent = Ok(());
         for datagram in datagrams {
-            let Some(socket) = link.socket() else { return };
+            let socket = link.socket().ok_or_else(unbound)?;
             match socket.get_ref().send_to(datagram, to) {
                 Ok(_) => link.datagrams_out += 1,
-                // Refused, unreachable, buffer full: the core sends again what matters.
-                Err(_) => link.errors += 1,
+                Err(error) => {
+                    link.errors += 1;
+                    sent = Err(error);
+                }
             }
         }
+        sent
+    }
+
+    /// A daemon that no configuration names listens with one socket for each kind of IP, whichever link is meant.
+    fn link_to(&mut self, link: LinkId, to: SocketAddr) -> Option<&mut Link> {
+        let fits =
+            |link: &Link| link.wanted().as_ref().is_ok_and(|own| own.is_ipv4() == to.is_ipv4());
+        let meant = usize::from(link.0);
+        let is_any =
+            |link: &Link| link.wanted().as_ref().is_ok_and(|own| own.ip().is_unspecified());
+        if self.links.iter().all(is_any) {
+            return self.links.iter_mut().find(|link| fits(link));
+        }
+        self.links.get_mut(meant)
     }
 
     fn not_sent(&mut self, problem: String) {

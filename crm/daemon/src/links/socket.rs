@@ -1,13 +1,22 @@
 //! One link's socket: bound to this node's own address, rebound when the address comes later.
 
+use crate::happening::Tell;
 use crm_api::LinkCounters;
 use crm_core::event::Event;
+use crm_core::time::{Span, Time};
 use socket2::{Domain, Protocol, Socket, Type};
 use std::io;
 use std::net::{SocketAddr, UdpSocket};
+use std::task::Poll;
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 
+/// Between two tries to bind an address that is not there yet.
+pub(super) const RETRY: Span = Span::secs(1);
+/// Datagrams taken from one socket at one go: a flood must not keep the loop from its timers.
+const BATCH: usize = 64;
+/// One byte more than any packet of ours, so that a longer one shows.
+const BUFFER_BYTES: usize = crm_wire::MAX_DATAGRAM + 1;
 /// Room for bursts while the loop is busy, in bytes; the kernel may grant less.
 const RECEIVE_BYTES: usize = 1024 * 1024;
 /// Room for a record in fragments, in bytes.
@@ -40,12 +49,12 @@ impl Link {
     }
 
     /// Not bound, and another try may help.
-    pub(crate) fn may_be_bound_later(&self) -> bool {
+    fn may_be_bound_later(&self) -> bool {
         self.socket.is_none() && self.wanted.is_ok()
     }
 
     /// Binds if need be. An event at the first failure and when it works after all.
-    pub(crate) fn bind(&mut self, number: usize) -> Option<Event> {
+    fn bind(&mut self, number: usize) -> Option<Event> {
         if self.socket.is_some() {
             return None;
         }
@@ -67,6 +76,50 @@ impl Link {
                 );
                 self.problem = Some(problem);
                 (!failed_before).then(|| Event::warning("link-unbound", text))
+            }
+        }
+    }
+
+    /// Binds what is not bound yet, and answers when to try again.
+    pub(crate) fn bind_all(links: &mut [Link], now: Time, tell: &Tell) -> Option<Time> {
+        for (number, link) in links.iter_mut().enumerate() {
+            if let Some(event) = link.bind(number) {
+                tell.event(event);
+            }
+        }
+        links.iter().any(Link::may_be_bound_later).then(|| now + RETRY)
+    }
+
+    /// Waits until a socket has something, or for ever.
+    pub(crate) async fn any_readable(links: &[Link]) {
+        std::future::poll_fn(|context| {
+            let mut sockets = links.iter().filter_map(Link::socket);
+            match sockets.any(|socket| socket.poll_read_ready(context).is_ready()) {
+                true => Poll::Ready(()),
+                false => Poll::Pending,
+            }
+        })
+        .await;
+    }
+
+    /// Hands at most [`BATCH`] datagrams to `take`, each with its sender.
+    pub(crate) fn receive(&mut self, mut take: impl FnMut(SocketAddr, &[u8])) {
+        let Some(socket) = &self.socket else { return };
+        let mut buffer = [0; BUFFER_BYTES];
+        for _ in 0..BATCH {
+            // The kernel is asked. The runtime learns of a datagram only when the loop sleeps, and a busy loop does not.
+            match socket.get_ref().recv_from(&mut buffer) {
+                Ok((length, from)) => {
+                    self.datagrams_in += 1;
+                    take(from, buffer.get(..length).unwrap_or_default());
+                }
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
+                    // So the runtime knows that the socket is empty.
+                    let _ = socket.try_io(Interest::READABLE, |_| Err::<(), _>(error));
+                    break;
+                }
+                // An ICMP error of an earlier send: the peer's port is closed.
+                Err(_) => self.errors += 1,
             }
         }
     }

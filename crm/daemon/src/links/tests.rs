@@ -1,9 +1,11 @@
 //! Real sockets on loopback.
 
 use super::*;
-use crm_core::id::LinkId;
+use crm_core::id::{Epoch, LinkId, Stamp};
 use crm_core::packet::{MINOR_HIGHEST, MINOR_LOWEST, Message, Packet};
+use crm_core::record::Record;
 use crm_core::{Destination, Input};
+use crm_wire::KeyId;
 use std::time::Duration;
 
 fn keys(byte: u8) -> AuthKeys {
@@ -48,7 +50,8 @@ async fn next(links: &mut Links) -> Option<Input> {
     let heard = async {
         loop {
             links.readable().await;
-            if let Some(input) = links.receive(Time(1)).pop() {
+            if let Some((input, origin)) = links.receive(Time(1)).pop() {
+                links.judged(origin, true);
                 return input;
             }
         }
@@ -62,19 +65,23 @@ async fn a_node_that_joins_asks_its_contact_and_is_answered_where_it_spoke_from(
     member.enter(ClusterId::of("shop")).expect("enter");
     let mut joiner = links("beta", "127.0.0.1", 1, Some(address_of(&member)));
     let store = crm_core::id::StoreId(9);
-    joiner.send(&Destination::Contact, &packet("", Message::Join { store }));
+    joiner.send(&Destination::Contact, &mut packet("", Message::Join { store }), MINOR_LOWEST);
     let Some(Input::Packet { from, packet: asked, .. }) = next(&mut member).await else {
         panic!("the member hears nothing")
     };
     assert_eq!(from, NodeId::new("beta"));
     assert_eq!(asked.message, Message::Join { store });
-    member.send(&Destination::Node(from), &packet("beta", Message::Hello));
+    member.send(&Destination::Node(from), &mut packet("beta", Message::Hello), MINOR_LOWEST);
     let Some(Input::Packet { from, link, .. }) = next(&mut joiner).await else {
         panic!("the joiner hears nothing")
     };
     assert_eq!((from, link), (NodeId::new("alpha"), LinkId(0)));
     // Now it knows the cluster, and is heard as any other node.
-    joiner.send(&Destination::Node(NodeId::new("alpha")), &packet("alpha", Message::Hello));
+    joiner.send(
+        &Destination::Node(NodeId::new("alpha")),
+        &mut packet("alpha", Message::Hello),
+        MINOR_LOWEST,
+    );
     assert!(matches!(next(&mut member).await, Some(Input::Packet { .. })));
 }
 
@@ -83,10 +90,42 @@ async fn from_a_node_outside_nothing_is_taken_but_its_request_to_join() {
     let mut member = links("alpha", "127.0.0.1", 1, None);
     member.enter(ClusterId::of("shop")).expect("enter");
     let mut stranger = links("beta", "127.0.0.1", 1, Some(address_of(&member)));
-    stranger.send(&Destination::Contact, &packet("alpha", Message::Hello));
+    stranger.send(&Destination::Contact, &mut packet("alpha", Message::Hello), MINOR_LOWEST);
     arrival(&member).await;
     assert!(member.receive(Time(1)).is_empty());
     assert_eq!(member.report(&Default::default()).not_understood, 1);
+}
+
+/// Whoever controls the witness could name any program there, to be run as root.
+#[test]
+fn i9_a_record_that_no_node_sealed_is_not_taken_from_the_witness() {
+    let own = crm_wire::AuthKey::new(KeyId(255), &mut std::array::from_fn(|at| at as u8 ^ 99));
+    let voter = AuthKeys::parse("witness.authkeys", &crm_wire::file_with(&own)).expect("keys");
+    let both = keys(1).with_keys_for("witness", &voter).expect("keys");
+    let (tell, _) = Tell::channel();
+    let mut links =
+        Links::new(tell, &NodeId::new("alpha"), Incarnation(7), both, None).expect("links");
+    let (epoch, store) = (Epoch(9), crm_core::id::StoreId(9));
+    let stamp = Stamp { epoch, version: 9 };
+    let record = Box::new(Record { stamp, ..Record::default() });
+    // What became of the record in a vote; `None`: the vote does not count.
+    let voted = |links: &mut Links, with: u8, record: &Record| {
+        let record = Some(Box::new(record.clone()));
+        let mut vote = packet("alpha", Message::Vote { epoch, store, record });
+        links.judge_record(KeyId(with), &mut vote).then(|| match vote.message {
+            Message::Vote { record, .. } => record.is_some(),
+            _ => false,
+        })
+    };
+    assert_eq!(voted(&mut links, 255, &record), None);
+    assert_eq!(voted(&mut links, 1, &record), Some(true), "an older set-up goes on to work");
+    let mut given = packet("witness", Message::Propose { epoch, record: record.clone() });
+    links.seal_record(&mut given);
+    let Message::Propose { record: sealed, .. } = given.message else { panic!("another message") };
+    assert_eq!(voted(&mut links, 255, &sealed), Some(true));
+    // What is known here anyway is not needed, and the vote counts.
+    links.knows(stamp);
+    assert_eq!(voted(&mut links, 255, &record), Some(false));
 }
 
 #[tokio::test(flavor = "current_thread")]
@@ -95,7 +134,7 @@ async fn hb4_another_key_is_refused_and_counted_by_reason() {
     member.enter(ClusterId::of("shop")).expect("enter");
     let mut stranger = links("beta", "127.0.0.1", 2, Some(address_of(&member)));
     let store = crm_core::id::StoreId(9);
-    stranger.send(&Destination::Contact, &packet("", Message::Join { store }));
+    stranger.send(&Destination::Contact, &mut packet("", Message::Join { store }), MINOR_LOWEST);
     arrival(&member).await;
     assert!(member.receive(Time(1)).is_empty());
     let report = member.report(&Default::default());
@@ -125,7 +164,7 @@ async fn an_address_that_is_not_there_yet_is_told_once_and_bound_when_it_comes()
         Links::new(tell, &NodeId::new("alpha"), Incarnation(7), keys(1), None).expect("links");
     // Documentation addresses are never this machine's.
     links.rebind(Time(0), vec![Ok("192.0.2.77:0".parse().expect("address"))]);
-    assert_eq!(links.deadline(), Some(Time(0) + RETRY));
+    assert_eq!(links.deadline(), Some(Time(0) + socket::RETRY));
     links.bind_missing(Time(1));
     links.bind_missing(Time(2));
     let first = inbox.try_recv().expect("an event");
@@ -134,4 +173,19 @@ async fn an_address_that_is_not_there_yet_is_told_once_and_bound_when_it_comes()
     assert!(links.report(&Default::default()).links[0].problem.is_some());
     links.rebind(Time(3), vec![Ok("127.0.0.1:0".parse().expect("address"))]);
     assert_eq!(links.deadline(), None);
+}
+
+/// A loop with much to do never sleeps, so the runtime never tells it of a datagram.
+#[tokio::test(flavor = "current_thread")]
+async fn a_loop_that_never_sleeps_still_hears() {
+    use nix::poll::{PollFd, PollFlags, poll};
+    use std::os::fd::AsFd;
+    let mut member = links("alpha", "127.0.0.1", 1, None);
+    member.enter(ClusterId::of("shop")).expect("enter");
+    let mut joiner = links("beta", "127.0.0.1", 1, Some(address_of(&member)));
+    let store = crm_core::id::StoreId(9);
+    joiner.send(&Destination::Contact, &mut packet("", Message::Join { store }), MINOR_LOWEST);
+    let socket = member.links[0].socket().expect("bound").get_ref().as_fd();
+    assert_eq!(poll(&mut [PollFd::new(socket, PollFlags::POLLIN)], 5000_u16), Ok(1));
+    assert_eq!(member.receive(Time(1)).len(), 1);
 }

@@ -1,50 +1,33 @@
 //! Bytes of the state file: a mark, the version of the format, the length, the payload, a SHA-256 of
 //! everything before it, and zeros up to whole blocks of the disk.
 
-use crm_core::id::{Epoch, NodeId, Stamp, StoreId};
-use crm_core::record::{Record, Stored};
+use crm_core::encoding;
+use crm_core::packet::MINOR_LOWEST;
+use crm_core::record::Stored;
 use ring::digest::{SHA256, SHA256_OUTPUT_LEN, digest};
-use serde::Deserialize;
 use std::io;
 
 const MARK: &[u8; 8] = b"crmstate";
-/// Version of the format of [`Stored`]; another one is refused, not guessed at.
-const VERSION: u32 = 3;
+/// Format 3 holds what version 2 of the protocol knows, so the first release reads it. Format 4 begins with the version that
+/// it takes to understand the rest, and is written only while something newer is stored. Format 2 is read.
+const FIRST: u32 = 2;
+const PLAIN: u32 = 3;
+const GROWING: u32 = 4;
 const HEAD: usize = 8 + 4 + 8;
 /// What a file takes of a disk anyway.
 const BLOCK: usize = 4096;
 /// What the next one may be longer by without another block.
 const ROOM: usize = 512;
 
-/// What format 2 held.
-#[derive(Deserialize)]
-#[cfg_attr(test, derive(serde::Serialize))]
-struct Second {
-    store: StoreId,
-    writes: u64,
-    epoch: Epoch,
-    vote: Option<NodeId>,
-    record: Option<Record>,
-    committed: Option<(Stamp, u64)>,
-}
-
-impl From<Second> for Stored {
-    /// Its fingerprints were of another kind, so what they said of forks is forgotten, once.
-    fn from(old: Second) -> Stored {
-        let Second { store, writes, epoch, vote, record, committed: _forgotten } = old;
-        let mut stored = Stored { writes, epoch, vote, record, ..Stored::new(store) };
-        if let Some(record) = &mut stored.record {
-            record.history.clear();
-        }
-        stored
-    }
-}
-
 pub(super) fn encode(stored: &Stored) -> io::Result<Vec<u8>> {
-    let payload = postcard::to_stdvec(stored).map_err(io::Error::other)?;
+    let (minor, mut payload) = encoding::write_stored(stored).map_err(io::Error::other)?;
+    let version = if minor == MINOR_LOWEST { PLAIN } else { GROWING };
+    if version == GROWING {
+        payload.insert(0, minor);
+    }
     let mut bytes = Vec::with_capacity(HEAD + payload.len() + SHA256_OUTPUT_LEN);
     bytes.extend_from_slice(MARK);
-    bytes.extend_from_slice(&VERSION.to_le_bytes());
+    bytes.extend_from_slice(&version.to_le_bytes());
     bytes.extend_from_slice(&(payload.len() as u64).to_le_bytes());
     bytes.extend_from_slice(&payload);
     let sum = digest(&SHA256, &bytes);
@@ -65,9 +48,9 @@ pub(super) fn decode(bytes: &[u8]) -> Result<Stored, String> {
         return Err("is cut off".to_owned());
     };
     let version = u32::from_le_bytes(*version);
-    if version != VERSION && version != 2 {
+    if !(FIRST..=GROWING).contains(&version) {
         return Err(format!(
-            "has format {version}, this program reads {VERSION}: it was written by another version"
+            "has format {version}, this program reads {FIRST} to {GROWING}: it was written by another version"
         ));
     }
     let Some((length, rest)) = rest.split_first_chunk::<8>() else {
@@ -88,16 +71,24 @@ pub(super) fn decode(bytes: &[u8]) -> Result<Stored, String> {
         return Err("is damaged: its checksum is wrong".to_owned());
     }
     let payload = head_and_payload.get(HEAD..).unwrap_or_default();
-    let read = if version == 2 {
-        postcard::take_from_bytes::<Second>(payload).map(|(old, left)| (old.into(), left))
-    } else {
-        postcard::take_from_bytes(payload)
-    };
-    let (stored, left) = read.map_err(|error| format!("cannot be understood: {error}"))?;
-    if !left.is_empty() {
-        return Err(format!("has {} bytes too many", left.len()));
+    read(version, payload).map_err(|error| format!("cannot be understood: {error}"))
+}
+
+fn read(version: u32, payload: &[u8]) -> Result<Stored, encoding::Error> {
+    match (version, payload.split_first()) {
+        (GROWING, Some((minor, payload))) => encoding::read_stored(*minor, payload),
+        (FIRST, _) => {
+            // It had no `company`, which came last: nobody is in it.
+            let mut stored = encoding::read_stored(MINOR_LOWEST, &[payload, &[0]].concat())?;
+            // Its fingerprints were of another kind, so what they said of forks is forgotten, once.
+            stored.committed = None;
+            if let Some(record) = &mut stored.record {
+                record.history.clear();
+            }
+            Ok(stored)
+        }
+        _ => encoding::read_stored(MINOR_LOWEST, payload),
     }
-    Ok(stored)
 }
 
 #[cfg(fuzzing)]
@@ -118,28 +109,42 @@ pub(crate) mod fuzzing {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crm_core::id::{Epoch, NodeId, Stamp, StoreId};
+    use crm_core::record::Record;
 
-    #[test]
-    fn a_store_of_format_2_is_read_without_its_fingerprints() {
+    fn stored() -> Stored {
         let name = NodeId::new("alpha");
         let mut record = Record::founding("cluster: x\n", &name, StoreId(5));
         record.history.push_back((Stamp::default(), 9));
-        let payload = postcard::to_stdvec(&Second {
-            store: StoreId(5),
+        Stored {
             writes: 4,
             epoch: Epoch(2),
             vote: Some(name),
             record: Some(record),
             committed: Some((Stamp::default(), 8)),
-        });
-        let payload = payload.expect("it is written");
+            ..Stored::new(StoreId(5))
+        }
+    }
+
+    fn file(version: u32, payload: &[u8]) -> Vec<u8> {
         let mut bytes = MARK.to_vec();
-        bytes.extend_from_slice(&2u32.to_le_bytes());
+        bytes.extend_from_slice(&version.to_le_bytes());
         bytes.extend_from_slice(&(payload.len() as u64).to_le_bytes());
-        bytes.extend_from_slice(&payload);
+        bytes.extend_from_slice(payload);
         let sum = digest(&SHA256, &bytes);
         bytes.extend_from_slice(sum.as_ref());
-        let read = decode(&bytes).expect("it is read");
+        bytes
+    }
+
+    fn format_of(bytes: &[u8]) -> u8 {
+        bytes[MARK.len()]
+    }
+
+    #[test]
+    fn a_store_of_format_2_is_read_without_its_fingerprints() {
+        let (_, mut payload) = encoding::write_stored(&stored()).expect("it is written");
+        payload.pop();
+        let read = decode(&file(FIRST, &payload)).expect("it is read");
         assert_eq!((read.store, read.writes, read.epoch), (StoreId(5), 4, Epoch(2)));
         assert_eq!(
             (&read.vote, read.committed, read.company.len()),
@@ -147,5 +152,25 @@ mod tests {
         );
         assert!(read.record.as_ref().is_some_and(|record| record.history.is_empty()));
         assert_eq!(decode(&encode(&read).expect("it is written anew")), Ok(read));
+    }
+
+    /// So the former program can be put back as long as nothing newer is in use.
+    #[test]
+    fn a_newer_format_is_written_only_for_what_is_newer() {
+        let mut stored = stored();
+        assert_eq!(format_of(&encode(&stored).expect("written")), 3);
+        stored.record.as_mut().expect("a record").needs = 3;
+        let bytes = encode(&stored).expect("written");
+        assert_eq!((format_of(&bytes), decode(&bytes)), (4, Ok(stored.clone())));
+        stored.record.as_mut().expect("a record").needs = 0;
+        assert_eq!(format_of(&encode(&stored).expect("written")), 3);
+    }
+
+    #[test]
+    fn a_store_of_a_later_version_says_that_this_program_is_too_old() {
+        let error = decode(&file(GROWING, &[99, 1, 2, 3])).expect_err("refused");
+        assert!(error.contains("version 99") && error.contains("upgrade it"), "{error}");
+        let error = decode(&file(7, &[])).expect_err("refused");
+        assert!(error.contains("has format 7, this program reads 2 to 4"), "{error}");
     }
 }

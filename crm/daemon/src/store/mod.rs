@@ -10,6 +10,7 @@ mod format;
 pub(crate) use format::fuzzing;
 #[cfg(test)]
 mod power_cut;
+pub(crate) mod versions;
 mod writer;
 
 pub(crate) use disk::{Disk, SystemDisk};

@@ -48,6 +48,7 @@ impl Writer {
             .name("crmd-store".to_owned())
             .stack_size(STACK_BYTES)
             .spawn(move || {
+                crate::realtime::share();
                 work(&store, &theirs, &tell);
                 drop(lock);
                 let (slot, bell) = &*theirs;

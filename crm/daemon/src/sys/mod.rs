@@ -3,7 +3,7 @@
 
 mod spawn;
 
-pub(crate) use spawn::{Child, Spawn};
+pub(crate) use spawn::{Child, Spawn, SpawnCgroup, lives_where_born};
 
 use nix::libc;
 use std::fs::File;
@@ -57,13 +57,65 @@ pub(crate) fn round_robin(pid: i32, priority: i32) -> io::Result<()> {
     }))
 }
 
+/// What `make` creates inherits the real-time priority of this thread, if it has one.
+pub(crate) fn passing_on_priority<T>(make: impl FnOnce() -> T) -> T {
+    let mut parameters = libc::sched_param { sched_priority: 0 };
+    // SAFETY: the structure is valid for both calls. The second one refuses the 0 of an ordinary thread.
+    let passes = unsafe {
+        libc::sched_getparam(0, &raw mut parameters) == 0
+            && libc::sched_setscheduler(0, libc::SCHED_RR, &parameters) == 0
+    };
+    let made = make();
+    if passes {
+        let _ = round_robin(0, parameters.sched_priority);
+    }
+    made
+}
+
+/// How many seconds the local time of this machine is ahead of UTC at that moment.
+#[must_use]
+pub fn utc_offset(seconds_since_1970: u64) -> i64 {
+    let Ok(moment) = libc::time_t::try_from(seconds_since_1970) else { return 0 };
+    // SAFETY: all zeros is a valid `tm`: numbers, and a null pointer that nobody follows.
+    let mut fields: libc::tm = unsafe { std::mem::zeroed() };
+    // SAFETY: both pointers are valid for the call, and this variant keeps nothing of them.
+    let filled = unsafe { libc::localtime_r(&raw const moment, &raw mut fields) };
+    if filled.is_null() { 0 } else { fields.tm_gmtoff }
+}
+
+/// The keys of the cluster are in the memory of this process: it leaves no core behind, and no other process of its user reads
+/// it. What it starts is not concerned: that ends with the start of another program.
+pub(crate) fn keep_memory_private() {
+    // Never refused for a number that the kernel knows.
+    let _ = nix::sys::prctl::set_dumpable(false);
+}
+
+#[cfg(test)]
+#[test]
+fn keys_are_in_no_core_dump() {
+    keep_memory_private();
+    assert_eq!(nix::sys::prctl::get_dumpable(), Ok(false));
+}
+
 /// One heap for all threads, which keeps what it once had from the kernel.
+///
+/// To grow, the heap must lock the daemon's memory, and waits for whoever reads `/proc/PID/environ` just then. So it takes many
+/// addresses at once. They cost no memory until they are used.
 #[cfg(target_env = "gnu")]
 pub(crate) fn keep_one_heap() {
-    // SAFETY: plain numbers; what is not taken changes nothing.
+    const STEP: libc::c_int = 64 << 20;
+    const PAGE_MAX: usize = 64 << 10;
+    // SAFETY: plain numbers; what is not taken changes nothing. The advice changes no contents.
     unsafe {
         libc::mallopt(libc::M_ARENA_MAX, 1);
         libc::mallopt(libc::M_TRIM_THRESHOLD, libc::c_int::MAX);
+        libc::mallopt(libc::M_MMAP_MAX, 0);
+        libc::mallopt(libc::M_TOP_PAD, STEP);
+        let before = libc::sbrk(0).map_addr(|at| at.next_multiple_of(PAGE_MAX));
+        drop(std::hint::black_box(Vec::<u8>::with_capacity(1 << 20)));
+        // Huge pages would make megabytes of the first byte that is used.
+        let grown = libc::sbrk(0).addr().saturating_sub(before.addr());
+        libc::madvise(before, grown, libc::MADV_NOHUGEPAGE);
     }
 }
 
@@ -93,6 +145,34 @@ pub(crate) fn watchdog_margin(device: &File, seconds: i32) -> io::Result<i32> {
     // SAFETY: WDIOC_SETTIMEOUT reads and writes one int, which `margin` is.
     unsafe { watchdog_set_timeout(device.as_raw_fd(), &raw mut margin) }?;
     Ok(margin)
+}
+
+/// What a driver says of itself (`struct watchdog_info` of the kernel).
+#[repr(C)]
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct WatchdogInfo {
+    /// `WDIOF_…` flags.
+    pub(crate) options: u32,
+    firmware: u32,
+    identity: [u8; 32],
+}
+
+impl WatchdogInfo {
+    /// The driver's name of the device.
+    pub(crate) fn identity(&self) -> String {
+        let name = self.identity.split(|byte| *byte == 0).next().unwrap_or_default();
+        String::from_utf8_lossy(name).into_owned()
+    }
+}
+
+nix::ioctl_read!(watchdog_get_support, b'W', 0, WatchdogInfo);
+
+/// Asks a watchdog's driver what it can do.
+pub(crate) fn watchdog_info(device: &File) -> io::Result<WatchdogInfo> {
+    let mut info = WatchdogInfo::default();
+    // SAFETY: WDIOC_GETSUPPORT fills in one structure of this very layout.
+    unsafe { watchdog_get_support(device.as_raw_fd(), &raw mut info) }?;
+    Ok(info)
 }
 
 /// Types that own one descriptor and never change or close it before they are dropped.

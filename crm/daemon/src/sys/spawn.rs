@@ -1,15 +1,17 @@
-//! Starts a child without ever waiting for it, and inside its cgroup from its first instruction.
+//! Starts a child without waiting for its program, and inside its cgroup from its first instruction.
 //!
 //! The standard library waits until the child has executed its program, which on a busy machine
 //! takes as long as the child waits for a processor; the event loop has no such time. And a process
 //! that moves itself into a cgroup makes the kernel wait for all processors (some ten milliseconds);
 //! one that is born there does not.
 
+mod shared;
+
 use super::raw;
 use nix::fcntl::{FcntlArg, OFlag, fcntl};
 use nix::libc;
 use nix::sys::signal::{SigSet, SigmaskHow, Signal, kill, killpg, sigprocmask};
-use nix::sys::wait::{Id, WaitPidFlag, WaitStatus, waitid};
+use nix::sys::wait::{Id, WaitPidFlag, WaitStatus, waitid, waitpid};
 use nix::unistd::Pid;
 use std::ffi::{CStr, CString};
 use std::fs::File;
@@ -17,6 +19,7 @@ use std::io::{self, Read};
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, FromRawFd, OwnedFd, RawFd};
 use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
+use std::sync::Arc;
 
 /// What to start. Everything that needs memory is made before the child is.
 #[derive(Debug)]
@@ -32,11 +35,18 @@ pub(crate) struct Spawn {
     pub(crate) output: OwnedFd,
     /// Descriptor 3.
     pub(crate) channel: OwnedFd,
-    /// The directory of the cgroup.
-    pub(crate) cgroup: Option<File>,
+    pub(crate) cgroup: Option<SpawnCgroup>,
     /// Real-time priority for the program itself; whatever it forks starts without it. Where it is
     /// not permitted, the program runs without it too.
     pub(crate) priority: Option<i32>,
+}
+
+/// The cgroup of a child.
+#[derive(Debug)]
+pub(crate) struct SpawnCgroup {
+    pub(crate) directory: File,
+    /// Whether the kernel lets a child live that is born inside: see [`lives_where_born`].
+    pub(crate) births: bool,
 }
 
 /// A child in a session of its own.
@@ -48,7 +58,15 @@ pub(crate) struct Child {
     problem: File,
 }
 
+/// What a child executes.
+struct Image {
+    program: CString,
+    arguments: Vec<CString>,
+    environment: Vec<CString>,
+}
+
 /// The descriptors of a child while it becomes the program.
+#[derive(Clone, Copy)]
 struct Ends {
     input: RawFd,
     output: RawFd,
@@ -74,7 +92,7 @@ impl Spawn {
         let (problem, their_problem) = nix::unistd::pipe2(OFlag::O_CLOEXEC | OFlag::O_NONBLOCK)?;
         let (input, output) = (above(&self.input)?, above(&self.output)?);
         let (channel, their_problem) = (above(&self.channel)?, above(&their_problem)?);
-        let cgroup = self.cgroup.as_ref().map(above).transpose()?;
+        let cgroup = self.cgroup.as_ref().map(|place| above(&place.directory)).transpose()?;
         let ends = Ends {
             input: input.as_raw_fd(),
             output: output.as_raw_fd(),
@@ -82,34 +100,51 @@ impl Spawn {
             problem: their_problem.as_raw_fd(),
             cgroup: cgroup.as_ref().map(AsRawFd::as_raw_fd),
         };
-        let (arguments, environment) = (pointers(&self.arguments), pointers(&self.environment));
+        let Spawn { program, arguments, environment, priority, .. } = self;
+        let image = Arc::new(Image { program, arguments, environment });
         // fork(2) gives no descriptor of the child: a place for it is taken before.
         let place = above(&problem)?;
         let before = blocked()?;
-        let cloned = clone_into(ends.cgroup);
-        let born_inside = cloned.is_ok();
-        let cloned = match cloned {
-            // An older kernel, or one that does not let us: the child enters by itself.
-            // SAFETY: the child makes only async-signal-safe calls until it executes or ends.
-            Err(error) if !super::is_shortage(&error) => {
-                forked(unsafe { libc::fork() }).map(|pid| (pid, None))
-            }
-            cloned => cloned,
+        let births = self.cgroup.as_ref().is_none_or(|place| place.births);
+        let cloned = match shared::start(image.clone(), ends, births, priority) {
+            Err(error) if !super::is_shortage(&error) => copied(&image, ends, births, priority),
+            started => started.map(|(pid, pidfd)| (pid, Some(pidfd))),
         };
-        if let Ok((0, _)) = cloned {
-            become_program(&self.program, &arguments, &environment, &ends, born_inside);
-        }
         // With these it cannot fail; and one that has begun must not be told as an error.
         let _ = sigprocmask(SigmaskHow::SIG_SETMASK, Some(&before), None);
         let (pid, pidfd) = cloned?;
-        if let Some(priority) = self.priority {
-            // From here, not by the child: on a busy machine it would wait for its turn to do so.
-            let _ = super::round_robin(pid, priority);
-        }
         drop(place);
         let pidfd = pidfd.map_or_else(|| late_pidfd(pid), Ok)?;
         Ok(Child { pid, pidfd, problem: File::from(problem) })
     }
+}
+
+/// A child with a copy of the daemon's memory, where it cannot share it. The caller has blocked all signals.
+fn copied(
+    image: &Image,
+    ends: Ends,
+    births: bool,
+    priority: Option<i32>,
+) -> io::Result<(i32, Option<OwnedFd>)> {
+    let (arguments, environment) = (pointers(&image.arguments), pointers(&image.environment));
+    let cloned = clone_into(ends.cgroup.filter(|_| births));
+    let born_inside = births && cloned.is_ok();
+    let cloned = match cloned {
+        // An older kernel, or one that does not let us: the child enters by itself.
+        // SAFETY: the child makes only async-signal-safe calls until it executes or ends.
+        Err(error) if !super::is_shortage(&error) => {
+            forked(unsafe { libc::fork() }).map(|pid| (pid, None))
+        }
+        cloned => cloned,
+    };
+    if let Ok((0, _)) = cloned {
+        become_program(&image.program, &arguments, &environment, &ends, born_inside);
+    }
+    if let (Ok((pid, _)), Some(priority)) = (&cloned, priority) {
+        // From here, not by the child: on a busy machine it would wait for its turn to do so.
+        let _ = super::round_robin(*pid, priority);
+    }
+    cloned
 }
 
 impl Child {
@@ -213,6 +248,24 @@ fn clone_into(cgroup: Option<RawFd>) -> io::Result<(i32, Option<OwnedFd>)> {
     // SAFETY: to the parent the kernel has just given this descriptor, nobody else owns it.
     let pidfd = (pid > 0).then(|| unsafe { OwnedFd::from_raw_fd(pidfd) });
     Ok((i32::try_from(pid).map_err(io::Error::other)?, pidfd))
+}
+
+/// Whether a child that is born in this cgroup lives. Where the cgroup of this process was killed as a whole
+/// (`cgroup.kill`, as `systemctl kill -s KILL` does it) and goes on to be used, Linux 6.18 kills whoever is born from it
+/// in a younger one below. Who enters by itself lives.
+///
+/// # Errors
+/// No child can be born there, or seen to end.
+pub(crate) fn lives_where_born(cgroup: &File) -> io::Result<bool> {
+    let before = blocked()?;
+    let cloned = clone_into(Some(cgroup.as_raw_fd()));
+    if let Ok((0, _)) = cloned {
+        // SAFETY: ends this process without running anything of the parent's.
+        unsafe { libc::_exit(0) }
+    }
+    let _ = sigprocmask(SigmaskHow::SIG_SETMASK, Some(&before), None);
+    let (pid, _pidfd) = cloned?;
+    Ok(matches!(waitpid(Pid::from_raw(pid), None)?, WaitStatus::Exited(..)))
 }
 
 fn forked(pid: i32) -> io::Result<i32> {

@@ -160,9 +160,9 @@ impl Watched {
         let Some((name, owners)) = name.and_then(|name| self.carriers.get_key_value(name)) else {
             return;
         };
-        // The kernel repeats itself: only a change counts. Before the first word it was up, for
-        // the agent that asked had just found it well.
-        if self.up.insert(name.clone(), up).unwrap_or(true) != up {
+        // The kernel repeats itself: only a change counts. The first word is one: the agent that asked may have found it
+        // well or not.
+        if self.up.insert(name.clone(), up) != Some(up) {
             let what = format!("carrier of {name} is {}", if up { "up" } else { "down" });
             owners.iter().for_each(|owner| changed(tell, owner, what.clone()));
         }

@@ -20,14 +20,14 @@ pub(super) type Changed = (usize, Result<Box<AuthKeys>, String>);
 /// No thread can be made.
 pub(super) fn watch(files: Vec<PathBuf>) -> io::Result<UnboundedReceiver<Changed>> {
     let (sender, receiver) = unbounded_channel();
-    let mut files: Vec<KeyFile> = files.into_iter().map(KeyFile::new).collect();
+    let mut files: Vec<KeyFile> = files.into_iter().map(|file| KeyFile::new(file, None)).collect();
     std::thread::Builder::new().name("witness-keys".to_owned()).stack_size(STACK_BYTES).spawn(
         move || {
             loop {
                 std::thread::sleep(EVERY);
                 for (seat, file) in files.iter_mut().enumerate() {
                     if let Some(changed) = file.changed()
-                        && sender.send((seat, changed.map(Box::new))).is_err()
+                        && sender.send((seat, changed.map(|(keys, _)| Box::new(keys)))).is_err()
                     {
                         // The loop has ended.
                         return;

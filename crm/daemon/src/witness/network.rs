@@ -4,18 +4,9 @@
 use crate::happening::Tell;
 use crate::links::Link;
 use crm_api::LinkCounters;
-use crm_core::time::{Span, Time};
+use crm_core::time::Time;
 use crm_wire::{ClusterId, named_cluster};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
-use std::task::Poll;
-use tokio::io::Interest;
-
-/// Between two tries to bind an address that is not there yet.
-const RETRY: Span = Span::secs(1);
-/// Datagrams taken from one socket at one go: a flood must not keep the loop from its timers.
-const BATCH: usize = 64;
-/// One byte more than any packet of ours, so that a longer one shows.
-const BUFFER_BYTES: usize = crm_wire::MAX_DATAGRAM + 1;
 
 /// What came in.
 pub(super) struct Received {
@@ -52,55 +43,22 @@ impl Network {
 
     /// Binds what could not be bound before: its address may have come up.
     pub(super) fn bind_missing(&mut self, now: Time) {
-        let mut missing = false;
-        for (number, socket) in self.sockets.iter_mut().enumerate() {
-            if let Some(event) = socket.bind(number) {
-                self.tell.event(event);
-            }
-            missing |= socket.may_be_bound_later();
-        }
-        self.next_retry = missing.then(|| now + RETRY);
+        self.next_retry = Link::bind_all(&mut self.sockets, now, &self.tell);
     }
 
     /// Waits until a socket has something, or for ever.
     pub(super) async fn readable(&self) {
-        std::future::poll_fn(|context| {
-            let mut sockets = self.sockets.iter().filter_map(Link::socket);
-            match sockets.any(|socket| socket.poll_read_ready(context).is_ready()) {
-                true => Poll::Ready(()),
-                false => Poll::Pending,
-            }
-        })
-        .await;
+        Link::any_readable(&self.sockets).await;
     }
 
-    /// At most [`BATCH`] datagrams a socket.
+    /// A batch of datagrams from each socket.
     pub(super) fn receive(&mut self) -> Vec<Received> {
         let mut received = Vec::new();
-        let mut buffer = [0; BUFFER_BYTES];
         for link in &mut self.sockets {
-            for _ in 0..BATCH {
-                let Some(socket) = link.socket() else { break };
-                let read =
-                    socket.try_io(Interest::READABLE, |socket| socket.recv_from(&mut buffer));
-                let (length, from) = match read {
-                    Ok(read) => read,
-                    Err(error) if error.kind() == std::io::ErrorKind::WouldBlock => break,
-                    Err(_) => {
-                        // An ICMP error of an earlier send: the node's port is closed.
-                        link.errors += 1;
-                        continue;
-                    }
-                };
-                link.datagrams_in += 1;
-                let bytes = buffer.get(..length).unwrap_or_default();
-                match named_cluster(bytes) {
-                    Ok(cluster) => {
-                        received.push(Received { cluster, from, bytes: bytes.to_vec() });
-                    }
-                    Err(_) => self.strange += 1,
-                }
-            }
+            link.receive(|from, bytes| match named_cluster(bytes) {
+                Ok(cluster) => received.push(Received { cluster, from, bytes: bytes.to_vec() }),
+                Err(_) => self.strange += 1,
+            });
         }
         received
     }

@@ -2,7 +2,7 @@
 //! What is wrong with one cluster's files never stops another's vote.
 
 use super::network::Network;
-use super::voter::{Files, Place, Voter, Wish, state_file};
+use super::voter::{Files, Voter, VoterHome, Wish, state_file};
 use crate::happening::Happening;
 use crm_api::WitnessCluster;
 use crm_core::event::{Event, Severity};
@@ -23,7 +23,7 @@ const STACK_BYTES: usize = 256 * 1024;
 
 pub(super) struct Seat {
     pub(super) id: ClusterId,
-    place: Place,
+    place: VoterHome,
     holds: Holds,
     /// Told once, not at every try.
     problem: Option<String>,
@@ -51,7 +51,7 @@ pub(super) enum Said {
 }
 
 impl Seat {
-    pub(super) fn new(now: Time, place: Place) -> Seat {
+    pub(super) fn new(now: Time, place: VoterHome) -> Seat {
         Seat {
             id: ClusterId::of(&place.cluster),
             place,
@@ -146,15 +146,18 @@ impl Seat {
         network: &mut Network,
     ) -> Vec<Event> {
         let Holds::Voter(voter) = &mut self.holds else { return Vec::new() };
-        match voter.open(now, from, bytes) {
-            Some(input) => self.input(now, input, network),
-            None => Vec::new(),
-        }
+        let Some(packet) = voter.open(now, from, bytes) else { return Vec::new() };
+        let wishes = voter.packet(now, packet, network);
+        self.fulfil(now, wishes)
     }
 
     fn input(&mut self, now: Time, input: Input, network: &mut Network) -> Vec<Event> {
         let Holds::Voter(voter) = &mut self.holds else { return Vec::new() };
         let wishes = voter.input(now, input, network);
+        self.fulfil(now, wishes)
+    }
+
+    fn fulfil(&mut self, now: Time, wishes: Vec<Wish>) -> Vec<Event> {
         let mut events = Vec::new();
         for wish in wishes {
             match wish {
@@ -260,7 +263,7 @@ impl Seat {
         let text = format!("cluster {}: {}", self.place.cluster, event.text);
         // What a node must be told twice is not worth a warning on a machine that runs nothing.
         let severity = match event.kind.as_str() {
-            "lease-lapsed" | "peer-late" => Severity::Info,
+            "lease-lapsed" | "peer-late" | "near-miss" => Severity::Info,
             _ => event.severity,
         };
         Event { text, severity, ..event }
@@ -297,7 +300,8 @@ mod tests {
         let mode = std::fs::Permissions::from_mode(0o600);
         std::fs::set_permissions(&authkeys, mode).expect("mode");
         let state = dir.path().join("state");
-        let place = Place { cluster: "shop".to_owned(), authkeys, state: state.clone(), port: 0 };
+        let place =
+            VoterHome { cluster: "shop".to_owned(), authkeys, state: state.clone(), port: 0 };
         let (tell, _inbox) = crate::happening::Tell::channel();
         let now = Time(1_000_000);
         let network = Network::new(now, tell, &["127.0.0.1".parse().expect("address")], 0);

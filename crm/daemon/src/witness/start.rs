@@ -4,24 +4,22 @@ use super::event_loop::{Ears, Witness};
 use super::network::Network;
 use super::options::WitnessOptions;
 use super::seat::Seat;
-use super::voter::Place;
+use super::voter::VoterHome;
 use super::{NAME, keys};
 use crate::control::{Control, Shared};
 use crate::events::EventLog;
-use crate::founding::{make_directory, read_limited};
+use crate::founding::{make_directory, make_run_directory, read_limited};
 use crate::happening::Tell;
+use crate::history::History;
 use crate::{clock, lock, logging, random};
 use crm_config::WitnessConfig;
 use crm_core::event::Event;
 use crm_core::id::Incarnation;
 use nix::fcntl::Flock;
-use nix::unistd::Uid;
-use std::cell::{Cell, RefCell};
-use std::fs::{DirBuilder, File};
-use std::os::unix::fs::DirBuilderExt;
+use std::cell::RefCell;
+use std::fs::File;
 use std::path::Path;
 use std::rc::Rc;
-use std::sync::Arc;
 
 /// Runs the witness until it is told to end.
 ///
@@ -30,13 +28,10 @@ use std::sync::Arc;
 /// is no such reason: it is told, and the others are served.
 pub fn serve(options: &WitnessOptions) -> Result<(), String> {
     logging::install(options.log)?;
+    crate::sys::keep_memory_private();
     let config = read(options)?;
     make_directory(&options.state)?;
-    DirBuilder::new()
-        .recursive(true)
-        .mode(0o755)
-        .create(&options.run)
-        .map_err(|error| format!("{} cannot be made: {error}", options.run.display()))?;
+    make_run_directory(&options.run)?;
     let lock = lock(&options.state)?;
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
@@ -87,19 +82,12 @@ async fn run(options: &WitnessOptions, config: &WitnessConfig) -> Result<(), Str
     let now = clock::now();
     let (tell, inbox) = Tell::channel();
     let events = Rc::new(RefCell::new(EventLog::new()));
-    let shared = Rc::new(Shared {
-        tell: tell.clone(),
-        events: events.clone(),
-        operators: RefCell::new(Arc::from([])),
-        own_uid: Uid::effective(),
-        connections: Cell::new(0),
-        followers: Cell::new(0),
-    });
-    let control = Control::serve(&options.socket(), shared)?;
-    let places: Vec<Place> = config
+    let shared = Shared::new(tell.clone(), events.clone(), History::new(&options.state));
+    let control = Control::serve(&options.socket(), shared.clone())?;
+    let places: Vec<VoterHome> = config
         .clusters
         .iter()
-        .map(|cluster| Place {
+        .map(|cluster| VoterHome {
             cluster: cluster.name.clone(),
             authkeys: options.authkeys(&cluster.name, cluster.authkeys.as_deref()),
             state: options.state_of(&cluster.name),
@@ -119,6 +107,7 @@ async fn run(options: &WitnessOptions, config: &WitnessConfig) -> Result<(), Str
         started: now,
     };
     let ended = witness.run(Ears { tell, inbox, keys }).await;
+    shared.answered().await;
     drop(control);
     ended
 }

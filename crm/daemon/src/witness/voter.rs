@@ -4,10 +4,11 @@
 use super::network::Network;
 use crate::happening::{Happening, Tell};
 use crate::keys;
-use crate::links::Addresses;
+use crate::links::{Addresses, Keyring, Origin};
 use crate::lock;
 use crate::random;
 use crate::store::{Store, Writer};
+use crm_core::encoding;
 use crm_core::event::Event;
 use crm_core::id::{Incarnation, LinkId, NodeId, StoreId};
 use crm_core::model::{Cluster, WITNESS};
@@ -26,7 +27,7 @@ use tokio::sync::mpsc::UnboundedReceiver;
 
 /// Where a voter's things are, and under which port its cluster must speak.
 #[derive(Clone, Debug)]
-pub(super) struct Place {
+pub(super) struct VoterHome {
     pub(super) cluster: String,
     pub(super) authkeys: PathBuf,
     pub(super) state: PathBuf,
@@ -39,7 +40,10 @@ pub(super) struct Voter {
     store: StoreId,
     endpoint: Endpoint,
     addresses: Addresses,
+    keyring: Keyring,
     writer: Writer,
+    /// Whose packet is being answered that the core did not accept.
+    answers: Option<Origin>,
     /// What the writer's thread has to say to this run, and to no other.
     inbox: UnboundedReceiver<Happening>,
     port: u16,
@@ -79,7 +83,7 @@ impl Files {
     ///
     /// # Errors
     /// What is wrong with a file, with the way out.
-    pub(super) fn read(place: &Place) -> Result<Files, String> {
+    pub(super) fn read(place: &VoterHome) -> Result<Files, String> {
         let keys = keys::load(&place.authkeys).map_err(|error| {
             let (reason, _) = error.split_once("\nhint: ").unwrap_or((&error, ""));
             format!("{reason}\nhint: copy the cluster's authkeys there with mode 600")
@@ -108,7 +112,7 @@ impl Voter {
     /// The kernel has no thread or no random number to give.
     pub(super) fn begin(
         now: Time,
-        place: &Place,
+        place: &VoterHome,
         files: Files,
     ) -> Result<(Voter, Vec<Event>), String> {
         let Files { keys, lock, store, loaded } = files;
@@ -128,6 +132,7 @@ impl Voter {
         };
         let incarnation = Incarnation(random::bits()?);
         let cluster = ClusterId::of(&place.cluster);
+        let keyring = Keyring::new(&keys);
         let endpoint = Endpoint::new(keys, cluster, WITNESS, incarnation.0)
             .map_err(|error| error.to_string())?;
         let (tell, inbox) = Tell::channel();
@@ -142,6 +147,7 @@ impl Voter {
                 seed: random::bits()? as u64,
                 joining: stored.record.is_none(),
                 first_since_boot: false,
+                maintenance_seen: None,
                 watchdog_left_armed: false,
                 stored,
                 parse: crm_config::parse_for_core,
@@ -152,7 +158,9 @@ impl Voter {
             store: id,
             endpoint,
             addresses: Addresses::default(),
+            keyring,
             writer,
+            answers: None,
             inbox,
             port: place.port,
             not_understood: 0,
@@ -197,35 +205,61 @@ impl Voter {
     /// # Errors
     /// The old keys stay.
     pub(super) fn replace_keys(&mut self, keys: AuthKeys) -> Result<(), String> {
-        self.endpoint.replace_keys(keys).map_err(|error| error.to_string())
+        self.endpoint.replace_keys(keys).map_err(|error| error.to_string())?;
+        self.keyring.replace(self.endpoint.keys());
+        Ok(())
     }
 
     /// A datagram that names this cluster. What is refused is counted.
-    pub(super) fn open(&mut self, now: Time, from: SocketAddr, bytes: &[u8]) -> Option<Input> {
+    pub(super) fn open(
+        &mut self,
+        now: Time,
+        from: SocketAddr,
+        bytes: &[u8],
+    ) -> Option<(Input, Origin)> {
         let opened = self.endpoint.open(now.0, bytes).ok()??;
-        let Ok(packet) = postcard::from_bytes::<Packet>(&opened.payload) else {
+        let Ok(packet) = encoding::read_packet(&opened.payload) else {
             self.not_understood += 1;
             return None;
         };
         let node = NodeId::new(&opened.sender);
         let link = self.addresses.link_of(&node, from).unwrap_or(LinkId(0));
-        self.addresses.learn(&node, link, from);
-        Some(Input::Packet {
-            link,
-            from: node,
-            incarnation: Incarnation(opened.incarnation),
-            counter: opened.counter,
-            packet,
-        })
+        Some(Origin::with_input(&opened, packet, link, from))
+    }
+
+    /// A packet, and everything that follows from it.
+    pub(super) fn packet(
+        &mut self,
+        now: Time,
+        (input, origin): (Input, Origin),
+        network: &mut Network,
+    ) -> Vec<Wish> {
+        self.node.handle(now, input);
+        let accepted = self.node.accepted();
+        self.addresses.learn(&origin.node, origin.link, origin.from, accepted);
+        if accepted {
+            self.keyring.heard(&origin);
+        } else {
+            self.answers = Some(origin);
+        }
+        let wishes = self.drain_core(network);
+        self.answers = None;
+        wishes
     }
 
     /// One input, and everything that follows from it.
     pub(super) fn input(&mut self, now: Time, input: Input, network: &mut Network) -> Vec<Wish> {
         self.node.handle(now, input);
+        self.drain_core(network)
+    }
+
+    fn drain_core(&mut self, network: &mut Network) -> Vec<Wish> {
         let mut wishes = Vec::new();
         while let Some(output) = self.node.poll_output() {
             match output {
-                Output::Send { to, packet } => self.send(&to, &packet, network, &mut wishes),
+                Output::Send { to, mut packet, minor } => {
+                    self.send(&to, &mut packet, minor, network, &mut wishes);
+                }
                 Output::Write { write, stored } => self.writer.write(write, stored),
                 Output::Event(event) => wishes.push(Wish::Event(event)),
                 Output::Configured { cluster, .. } => self.configured(&cluster, &mut wishes),
@@ -238,8 +272,13 @@ impl Voter {
                 }
                 // Nobody asks these of a witness's core; its questions come from the loop itself.
                 Output::Reply { .. } | Output::Status { .. } | Output::Unwatch { .. } => {}
+                // It has no file that nodes could change.
+                Output::ChangeKeys { .. } => {}
                 Output::Cancel { .. } | Output::CancelFence { .. } | Output::Ping { .. } => {}
-                Output::Run(_) | Output::Fence { .. } | Output::Watchdog(_) => {
+                Output::Run(_)
+                | Output::Fence { .. }
+                | Output::Acted { .. }
+                | Output::Watchdog(_) => {
                     if !std::mem::replace(&mut self.told.strange_duty, true) {
                         let text = "a witness runs nothing and fences nobody, and was asked to; \
                                     it did not (please report this)";
@@ -254,7 +293,8 @@ impl Voter {
     fn send(
         &mut self,
         to: &Destination,
-        packet: &Packet,
+        packet: &mut Packet,
+        minor: u8,
         network: &mut Network,
         wishes: &mut Vec<Wish>,
     ) {
@@ -264,11 +304,14 @@ impl Voter {
             // The nodes speak first: their configuration says where this witness is.
             Destination::Contact => return,
         };
-        let targets = self.addresses.everywhere(node);
+        let mut targets = self.addresses.everywhere(node);
+        let key = Origin::prepare(packet, &self.keyring, self.answers.as_ref(), &mut targets);
         let mut datagrams = Vec::new();
-        let sealed =
-            postcard::to_stdvec(packet).map_err(|error| error.to_string()).and_then(|payload| {
-                self.endpoint.seal(&payload, &mut datagrams).map_err(|error| error.to_string())
+        let sealed = encoding::write_packet(packet, minor)
+            .map_err(|error| error.to_string())
+            .and_then(|payload| {
+                let sealed = self.endpoint.seal_with(key, &payload, &mut datagrams);
+                sealed.map_err(|error| error.to_string())
             });
         match sealed {
             Ok(()) => targets.iter().for_each(|(_, to)| network.send(*to, &datagrams)),

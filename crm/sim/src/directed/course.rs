@@ -1,7 +1,7 @@
 //! The directed plans by name.
 
 use super::driver::Driver;
-use super::{alone, authority, bans, chain, feeding, forks, proofs, reports, stall};
+use super::{alone, authority, bans, chain, cuts, feeding, forks, proofs, reports, stall};
 use crm_core::rules::Rules;
 
 /// A directed plan.
@@ -45,6 +45,8 @@ pub enum Course {
     BesideARestart,
     /// I6: both have gone on, and both are elected above the same epoch.
     OneEpochEach,
+    /// R6: nothing passes between two nodes any more, and each has a device for the other.
+    Cut,
 }
 
 /// Every directed plan: name, plan, layout.
@@ -68,6 +70,7 @@ pub const COURSES: &[(&str, Course, &str)] = &[
     ("late-lift", Course::LateLift, "pair"),
     ("beside-a-restart", Course::BesideARestart, "pair"),
     ("one-epoch-each", Course::OneEpochEach, "pair"),
+    ("cut", Course::Cut, "pair-measured"),
 ];
 
 impl Course {
@@ -106,6 +109,7 @@ impl Course {
             Course::LateLift => bans::late_lift(driver),
             Course::BesideARestart => alone::beside_a_restart(driver),
             Course::OneEpochEach => alone::one_epoch_each(driver),
+            Course::Cut => cuts::cut(driver),
             Course::BackTooSoon => authority::back_too_soon(driver),
         }
     }

@@ -4,6 +4,8 @@ use crate::layouts::{Layout, Shape};
 
 const DB: Shape = Shape { name: "db", prefer: &[], resources: &[], stateless: false, ties: &[] };
 
+const WEB: Shape = Shape { name: "web", ..DB };
+
 /// L is longer than W: only there may a chain of two leases outlast T_out, which has W to spare.
 const LONG_LEASES: &str = "\
 cluster: rehearsal
@@ -46,6 +48,27 @@ groups:
     resources:
       - ocf:rehearsal:disk: {name: disk, interval: 5s, timeouts: {start: 8s, stop: 8s, status: 4s}}
       - ocf:rehearsal:mysql: {name: mysql, interval: 5s, timeouts: {start: 8s, stop: 8s, status: 4s}}
+";
+
+/// What the devices take is measured, so how long a node waits in a tie follows from that.
+const MEASURED: &str = "\
+cluster: rehearsal
+nodes:
+  alpha: {links: [10.0.0.1, 10.0.1.1]}
+  beta: {links: [10.0.0.2, 10.0.1.2]}
+heartbeat: {initdead: 5s}
+fencing:
+  alpha: {agent: fence_ipmilan, ip: 10.1.0.1}
+  beta: {agent: fence_ipmilan, ip: 10.1.0.2}
+groups:
+  db:
+    prefer: [alpha, beta]
+    resources:
+      - ocf:rehearsal:disk: {name: disk, interval: 60s, timeouts: {start: 8s, stop: 8s, status: 4s}}
+  web:
+    prefer: [beta, alpha]
+    resources:
+      - ocf:rehearsal:ip: {name: ip, interval: 60s, timeouts: {start: 8s, stop: 8s, status: 4s}}
 ";
 
 const FOUR: &str = "\
@@ -97,6 +120,17 @@ const DIRECTED: &[Layout] = &[
         &["alpha", "beta", "gamma", "delta"],
         FOUR,
     ),
+    Layout {
+        watchdog: false,
+        device: true,
+        groups: &[DB, WEB],
+        ..layout(
+            "pair-measured",
+            "two machines, fencing devices that were measured",
+            &["alpha", "beta"],
+            MEASURED,
+        )
+    },
     Layout {
         watchdog: false,
         device: true,

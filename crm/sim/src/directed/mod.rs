@@ -11,6 +11,7 @@ mod authority;
 mod bans;
 mod chain;
 mod course;
+mod cuts;
 mod driver;
 mod feeding;
 mod forks;
@@ -20,6 +21,7 @@ mod reports;
 mod stall;
 
 pub use course::{COURSES, Course};
+pub use cuts::{Cuts, Tally};
 
 use crate::clock::{Micros, SECOND};
 use crate::layouts::Layout;

@@ -55,6 +55,7 @@ const OTHER: Kind = Kind {
     start: (50 * MILLI, 5 * SECOND),
     stop: (50 * MILLI, 5 * SECOND),
 };
+const CHANGE_OF_ROLE: (Micros, Micros) = (100 * MILLI, 2 * SECOND);
 const STATUS: (Micros, Micros) = (5 * MILLI, 200 * MILLI);
 
 /// Shortest and longest time of a call that goes well; never beyond four fifths of its timeout.
@@ -62,9 +63,11 @@ const STATUS: (Micros, Micros) = (5 * MILLI, 200 * MILLI);
 pub(super) fn of(resource: &Resource, action: Action) -> (Micros, Micros) {
     let kind = kind(resource);
     let ((low, high), timeout) = match action {
-        Action::Status => (STATUS, resource.timeouts.status),
-        Action::Start | Action::Promote => (kind.start, resource.timeouts.start),
-        Action::Stop | Action::Demote => (kind.stop, resource.timeouts.stop),
+        Action::Status | Action::Sync => (STATUS, resource.timeouts.status),
+        Action::Start => (kind.start, resource.timeouts.start),
+        Action::Promote => (CHANGE_OF_ROLE, resource.timeouts.start),
+        Action::Stop => (kind.stop, resource.timeouts.stop),
+        Action::Demote => (CHANGE_OF_ROLE, resource.timeouts.stop),
     };
     let most = timeout.as_micros() / 5 * 4;
     (low.min(most), high.min(most))

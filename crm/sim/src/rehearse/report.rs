@@ -4,6 +4,7 @@ use super::subject::start_time;
 use super::{Assumption, Case, End, Fault, GroupOutcome, Subject, Token, Trial, assumed};
 use crate::clock::Micros;
 use crm_config::budget;
+use crm_core::model::{Service, SyncMode};
 use serde::Serialize;
 use std::collections::BTreeMap;
 
@@ -16,6 +17,9 @@ pub struct Report {
     /// What the runs take for granted.
     pub assumed: Vec<String>,
     pub budgets: Vec<Budget>,
+    /// What a failover of each managed service can lose.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub losses: Vec<String>,
     /// Single faults, one row for each group that something happened to.
     pub rows: Vec<Row>,
     /// Single faults under which every group served all the time.
@@ -247,6 +251,7 @@ impl<'a> Ledger<'a> {
             kept: !self.failed,
             assumed: taken_for_granted(subject),
             budgets: self.budgets(faults),
+            losses: subject.cluster.managed().map(loss).collect(),
             rows,
             harmless,
             singles,
@@ -379,10 +384,31 @@ fn taken_for_granted(subject: &Subject) -> Vec<String> {
         "our own agents' resources are seen to die at once, others at the next status".to_owned(),
         "the wall clock is read by nothing here, so its steps are no fault".to_owned(),
     ];
-    if subject.cluster.groups.iter().any(|group| group.follow.is_some()) {
-        all.push("no agent has roles yet: groups that follow one stay down".to_owned());
+    if subject.cluster.managed().next().is_some() {
+        all.push("clients write to each managed service all the time; a promotion or a demotion takes 0.1 to 2 s".to_owned());
+    }
+    if subject.layout.roles {
+        all.push(
+            "of each service one node is primary, the others standby; 2 s after it has lost its power another one is promoted"
+                .to_owned(),
+        );
     }
     all
+}
+
+fn loss(service: &Service) -> String {
+    const SAFE: &str = "no acknowledged write, unless its client cancelled the commit while it waited (checked in every run)";
+    let (bytes, age) = service.lag_limits();
+    let what = match service.sync {
+        SyncMode::On => format!(
+            "{SAFE}; a primary without a standby in sync goes on alone, and no node takes over from it"
+        ),
+        SyncMode::Required => format!("{SAFE}; without a standby, commits wait"),
+        SyncMode::Off => format!(
+            "acknowledged writes, up to {bytes} bytes of log and {age}, and what was written since the last look"
+        ),
+    };
+    format!("{} (sync: {}): {what}", service.id, service.sync.as_str())
 }
 
 fn seconds(time: Micros) -> f64 {

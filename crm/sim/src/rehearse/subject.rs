@@ -4,7 +4,7 @@ use super::pace;
 use crate::clock::{Micros, SECOND};
 use crate::layouts::{self, Layout, Shape};
 use crm_config::{Protection, budget};
-use crm_core::model::{Cluster, Group};
+use crm_core::model::{Cluster, Group, ServiceKind};
 use crm_core::operation::Action;
 
 /// A configuration to rehearse.
@@ -109,7 +109,7 @@ fn layout(text: &str, cluster: &Cluster) -> Layout {
         device: cluster.nodes.iter().any(|node| cluster.has_device(&node.id)),
         groups: Vec::leak(groups),
         file: Some(kept(text)),
-        roles: false,
+        roles: cluster.services.iter().any(|service| service.kind == ServiceKind::Observed),
         survives_one: false,
     }
 }

@@ -176,6 +176,7 @@ fn words(what: &str, rest: &str, packets: bool) -> Option<(String, bool)> {
         "thaws" => plain("crmd gets time again".to_owned()),
         "stands still" | "goes on" => plain(format!("the machine {what}")),
         "fence" => plain(format!("asks the device to switch off {rest}")),
+        "looks" => plain(format!("asks the device whether the power is on: {rest}")),
         "fenced" => plain(format!("the device answers {rest}")),
         "start" | "stop" | "cancels" => plain(format!("{what} {rest}")),
         "ended" => plain(format!("ended: {rest}")),

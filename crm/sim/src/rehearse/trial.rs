@@ -183,7 +183,9 @@ impl Stage {
     /// Boots, until every group runs or nothing more is to be expected.
     pub(super) fn warm_up(&mut self) {
         self.until_quiet(self.quiet, self.longest, |stage| {
-            stage.watch.all_up() && stage.everybody_votes()
+            stage.watch.all_up()
+                && stage.everybody_votes()
+                && stage.world.lacking_standby().is_none()
         });
         self.until(self.world.now + SETTLED);
         let now = self.world.now;
@@ -218,7 +220,9 @@ impl Stage {
     fn settle_healed(&mut self) {
         self.until(self.world.now + 3 * SECOND);
         self.until_quiet(self.quiet, self.longest, |stage| {
-            stage.watch.all_up() && stage.everybody_votes()
+            stage.watch.all_up()
+                && stage.everybody_votes()
+                && stage.world.lacking_standby().is_none()
         });
         self.settle(SETTLED, self.longest);
     }

@@ -6,8 +6,8 @@ use crate::clock::Micros;
 use crate::machine::Machine;
 use crate::queue::{Datagram, Happening};
 use crate::world::World;
+use crm_core::hashing::{EPOCHS, VERSIONS};
 use crm_core::rules::Rules;
-use crm_core::same::{EPOCHS, VERSIONS};
 use std::hash::{Hash, Hasher};
 
 /// The digest of a state. Two different states share one by chance once in 2^64 pairs.
@@ -194,6 +194,7 @@ fn happening<R: Rules>(world: &World<R>, at: Micros, what: &Happening, hasher: &
         | Happening::TidiesUp
         | Happening::Phase
         | Happening::RolesTurn
+        | Happening::DatabasesTurn
         | Happening::Weighs => {}
     }
 }

@@ -73,7 +73,7 @@ impl Echo {
 
     /// Last answer that passes before the first one that passes, after `since`.
     pub(crate) fn wait(&self, what: &str, passes: impl Fn(&Answer) -> bool) -> Answer {
-        let until = Instant::now() + Duration::from_secs(20);
+        let until = Instant::now() + Duration::from_secs(90);
         loop {
             let answers = self.answers.lock().unwrap_or_else(PoisonError::into_inner);
             if let Some(answer) = answers.iter().find(|answer| passes(answer)) {

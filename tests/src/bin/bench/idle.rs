@@ -8,9 +8,10 @@ use std::time::Duration;
 
 /// Longer than the ten seconds between two looks of the safety net.
 const FOR: Duration = Duration::from_secs(60);
-const CPU_GOAL: f64 = 0.09;
+/// Seconds a minute.
+const CPU_GOALS: [(&str, f64); 2] = [("runs a group of 3", 0.11), ("runs nothing", 0.06)];
 const RSS_GOAL_MB: f64 = 12.0;
-const PSS_GOAL_MB: f64 = 8.0;
+const PSS_GOAL_MB: f64 = 5.0;
 
 pub(crate) fn measure(_rounds: usize, table: &mut Table) {
     // As in life: nothing more is logged than usual.
@@ -37,17 +38,10 @@ pub(crate) fn measure(_rounds: usize, table: &mut Table) {
     let bare = bare_loop(FOR);
     let after: Vec<(f64, f64)> = nodes.iter().map(|node| cpu_seconds(|f| read(node, f))).collect();
     let minutes = FOR.as_secs_f64() / 60.0;
-    for ((node, before), after) in
-        ["runs a group of 3", "runs nothing"].iter().zip(&before).zip(&after)
-    {
+    for (((node, goal), before), after) in CPU_GOALS.iter().zip(&before).zip(&after) {
         let own = (after.0 - before.0) / minutes;
         let agents = (after.1 - before.1) / minutes;
-        table.values(
-            &format!("idle CPU, node that {node}"),
-            &[own + agents],
-            "s/min",
-            Some(CPU_GOAL),
-        );
+        table.values(&format!("idle CPU, node that {node}"), &[own + agents], "s/min", Some(*goal));
         table.values("  of that, its agents' looks", &[agents], "s/min", None);
     }
     table.values(

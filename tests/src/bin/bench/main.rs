@@ -1,16 +1,25 @@
 //! Measures what a user waits for, on real daemons in namespaces, and prints tables. Needs root and a quiet machine.
 //!
-//!     cargo run --release -p crm-tests --bin bench [-- [--rounds N] [SECTION...]]
+//! ```text
+//! cargo run --release -p crm-tests --bin bench [-- [--rounds N] [SECTION...]]
+//! ```
 //!
-//! Sections: takeover, migration, repair, idle, placement, simulation. Nothing it starts outlives it: every
+//! Sections: takeover, defaults, migration, repair, idle, scale, placement, simulation; when named also pair, postgresql and hour.
+//! Nothing it starts outlives it: every
 //! namespace ends with the process that keeps it, and that one ends with this one.
 
+mod defaults;
 mod echo;
+mod hour;
 mod idle;
 mod machine;
 mod migration;
+mod pacemaker;
+mod pair;
 mod placement;
+mod postgresql;
 mod repair;
+mod scale;
 mod scene;
 mod simulation;
 mod table;
@@ -22,14 +31,21 @@ mod watch;
 use table::Table;
 
 const ROUNDS: usize = 11;
-const SECTIONS: [(&str, fn(usize, &mut Table)); 6] = [
+const SECTIONS: [(&str, fn(usize, &mut Table)); 11] = [
     ("takeover", takeover::measure),
+    ("defaults", defaults::measure),
     ("migration", migration::measure),
     ("repair", repair::measure),
     ("idle", idle::measure),
+    ("scale", scale::measure),
     ("placement", placement::measure),
     ("simulation", simulation::measure),
+    ("pair", pair::measure),
+    ("postgresql", postgresql::measure),
+    ("hour", hour::measure),
 ];
+/// Two need the peers, and one takes an hour.
+const ONLY_WHEN_NAMED: [&str; 3] = ["pair", "postgresql", "hour"];
 
 fn main() -> std::process::ExitCode {
     let (mut rounds, mut wanted) = (ROUNDS, Vec::new());
@@ -47,7 +63,8 @@ fn main() -> std::process::ExitCode {
     println!("{}\n", machine::description());
     let mut table = Table::default();
     for (name, measure) in SECTIONS {
-        if wanted.is_empty() || wanted.iter().any(|word| word == name) {
+        let usual = wanted.is_empty() && !ONLY_WHEN_NAMED.contains(&name);
+        if usual || wanted.iter().any(|word| word == name) {
             eprintln!("measuring: {name}");
             measure(rounds, &mut table);
         }

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::{Duration, Instant};
 
-const GOAL: Duration = Duration::from_millis(10);
+const GOAL: Duration = Duration::from_millis(5);
 
 pub(crate) fn measure(rounds: usize, table: &mut Table) {
     for nodes in [&["alpha", "beta"][..], &["alpha", "beta", "gamma"]] {
@@ -19,9 +19,7 @@ pub(crate) fn measure(rounds: usize, table: &mut Table) {
 
 fn moves(rounds: usize, table: &mut Table, nodes: &[&str]) {
     let mut lab = scene::laboratory(nodes);
-    let groups = format!(
-        "  address:\n    prefer: [alpha, beta]\n    resources:\n      - vip: {ADDRESS}/24\n"
-    );
+    let groups = scene::address_group("address");
     let config = scene::configuration(&lab, SLOW, "300ms", &groups);
     lab.found(&config);
     let _servers: Vec<scene::Server> = nodes.iter().map(|node| scene::serve(&lab, node)).collect();

@@ -47,11 +47,13 @@ pub(crate) fn measure(_rounds: usize, table: &mut Table) {
         nodes,
         witness: None,
         timing: Timing::default(),
-        fencing: Fencing::Devices { devices: BTreeMap::new(), delay: Span::ZERO },
+        fencing: Fencing::Devices { devices: BTreeMap::new(), delay: Span::ZERO, fixed: true },
         tiebreak_ping: None,
         groups,
         services: vec![],
         operators: vec![],
+        operate_only: Vec::new(),
+        newer: None,
     };
     let situations = (0..NODES)
         .map(|at| (node(at), if at == 5 { NodeSituation::Gone } else { NodeSituation::Online }))
@@ -70,6 +72,7 @@ pub(crate) fn measure(_rounds: usize, table: &mut Table) {
         grants: &grants,
         retired: &BTreeMap::new(),
         phases: &phases,
+        hindered: &BTreeMap::new(),
         eligible: &BTreeMap::new(),
         roles: &BTreeMap::new(),
     };

@@ -10,9 +10,9 @@ use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::{Duration, Instant};
 
-const ADDRESS_GOAL: Duration = Duration::from_millis(20);
+const ADDRESS_GOAL: Duration = Duration::from_millis(10);
 const MOUNT_GOAL: Duration = Duration::from_millis(50);
-const PROCESS_GOAL: Duration = Duration::from_millis(50);
+const PROCESS_GOAL: Duration = Duration::from_millis(19);
 /// A repair counts against the group's limit; enough of them must be allowed.
 const RESTARTS: usize = 1000;
 

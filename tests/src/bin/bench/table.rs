@@ -82,3 +82,9 @@ fn line(row: &Row) -> String {
         row.what, row.median, row.least, row.most, row.count, row.unit
     )
 }
+
+pub(crate) fn median(times: &[Duration]) -> Duration {
+    let mut sorted = times.to_vec();
+    sorted.sort();
+    sorted.get(sorted.len() / 2).copied().unwrap_or_default()
+}

@@ -1,11 +1,10 @@
 //! Node death until its address answers elsewhere.
 
 use crate::echo::Echo;
-use crate::scene::{self, ADDRESS, Beat, FAST, PORT, SERVICE_PORT, SLOW};
+use crate::scene::{self, Beat, FAST, PORT, SERVICE_PORT, SLOW, asked};
 use crate::table::Table;
 use crate::timeline::{self, Timeline};
 use std::collections::BTreeMap;
-use std::net::{Ipv4Addr, SocketAddr};
 use std::time::{Duration, Instant};
 
 /// What the goal grants beyond the deadtime.
@@ -48,7 +47,6 @@ fn death(
     lab.found(&config);
     let mut servers: BTreeMap<String, scene::Server> =
         nodes.iter().map(|node| ((*node).to_owned(), scene::serve(&lab, node))).collect();
-    let asked = |port| SocketAddr::from((ADDRESS.parse::<Ipv4Addr>().expect("an address"), port));
     let address = Echo::start(lab.client_process(), asked(PORT));
     let service = Echo::start(lab.client_process(), asked(SERVICE_PORT));
     let (mut outages, mut services, mut beyond) = (Vec::new(), Vec::new(), Vec::new());

@@ -1,9 +1,9 @@
 //! Faults: which there are, how each begins and ends.
 
-use crate::chance::Chance;
 use crate::host::{self, Process};
 use crate::scene::{LINKS, NODES};
-use crm_tests::namespaces::{FenceMode, Laboratory, Rule};
+use crm_tests::chance::Chance;
+use crm_tests::namespaces::{FenceMode, Laboratory, Part, Rule, switch_restarts};
 use nix::sys::signal::Signal;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 /// A fault that lasts.
 enum Fault {
     Network(Vec<Rule>),
-    Cable { node: String, link: u8 },
+    Away(Part),
     Halted(Process),
     Frozen(String),
     Device,
@@ -26,10 +26,11 @@ pub(crate) struct Faults {
 }
 
 /// Faults after which every daemon lives on.
-const MILD: [&str; 9] = [
+const MILD: [&str; 10] = [
     "link cut one way",
     "link cut both ways",
     "cable pulled",
+    "switch restarted",
     "weather",
     "machine frozen shortly",
     "daemon stopped shortly",
@@ -95,8 +96,16 @@ impl Faults {
                 [one_way(&[link], any, other), one_way(&[link], other, any)].concat(),
             )),
             "cable pulled" => {
-                lab.try_cable(any, link, false);
-                Some(Fault::Cable { node: any.to_owned(), link })
+                let port = Part::Port { node: any.to_owned(), link };
+                lab.set_part(&port, false);
+                Some(Fault::Away(port))
+            }
+            "switch restarted" => {
+                for outage in switch_restarts(chance, &NODES, link, Duration::ZERO, lasts) {
+                    lab.set_part(&outage.part, false);
+                    self.active.push((Instant::now() + outage.ends, Fault::Away(outage.part)));
+                }
+                None
             }
             "weather" => {
                 let loss = |link| Rule::Loss { link, from: any.to_owned(), per_cent };
@@ -169,7 +178,7 @@ impl Faults {
         for (_, fault) in &over {
             match fault {
                 Fault::Network(_) => {}
-                Fault::Cable { node, link } => lab.try_cable(node, *link, true),
+                Fault::Away(part) => lab.set_part(part, true),
                 Fault::Halted(process) => process.resume(),
                 Fault::Frozen(node) => lab.freeze(node, false),
                 Fault::Device => lab.set_fencing(FenceMode::Works),

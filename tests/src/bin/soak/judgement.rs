@@ -3,7 +3,7 @@
 use crate::host::{self, Process, Size};
 use crate::interrupted;
 use crate::life::Life;
-use crate::scene::NODES;
+use crate::scene::{GROUPS, NODES};
 use crate::story::Story;
 use crate::summary::{least, say};
 use serde_json::Value;
@@ -96,7 +96,7 @@ impl Story<'_> {
             let arp = number(counts, "arp_answered") / seconds;
             let what = |kind: &str| format!("{kind} answers of {service}");
             rate(what("ARP"), arp, ARP_PER_SECOND, &mut probe.arp_per_second_least);
-            if service != "front" {
+            if GROUPS.iter().any(|(name, ..)| name == service) {
                 let http = number(counts, "answered") / seconds;
                 rate(what("HTTP"), http, HTTP_PER_SECOND, &mut probe.http_per_second_least);
             }

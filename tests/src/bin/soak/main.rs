@@ -7,13 +7,13 @@
 //! `DIR` keeps a line a minute (`log`), the figures so far (`summary.json`), what the probe saw (`probe.log`) and, after a
 //! failure, the nodes' logs.
 
-mod chance;
 mod faults;
 mod host;
 mod judgement;
 mod life;
 mod operators;
 mod outside;
+mod roles;
 mod scene;
 mod story;
 mod summary;

@@ -1,7 +1,7 @@
 //! Operators: random commands on random nodes, some at the same time.
 
-use crate::chance::Chance;
 use crate::scene::{GROUPS, NODES};
+use crm_tests::chance::Chance;
 use crm_tests::namespaces::Laboratory;
 use std::collections::BTreeMap;
 use std::process::{Child, Stdio};

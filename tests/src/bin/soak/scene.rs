@@ -1,6 +1,7 @@
 //! What runs on the three nodes.
 
 use crate::Plan;
+use crate::roles::{WRITER, service_yaml};
 use crm_tests::namespaces::{Laboratory, Options};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
@@ -45,7 +46,7 @@ esac
 "#;
 
 /// The laboratory with a founded cluster, and every deadline above what a busy machine delays.
-pub(crate) fn build(plan: &Plan, programs: &Path) -> Laboratory {
+pub(crate) fn build(programs: &Path) -> Laboratory {
     let mut options = Options::new(&NODES, LINKS);
     options.program = Some(programs.join("crm"));
     let mut lab = Laboratory::new(options);
@@ -55,7 +56,6 @@ pub(crate) fn build(plan: &Plan, programs: &Path) -> Laboratory {
         std::fs::write(&path, MOODY).expect("the agent");
         std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o755)).expect("its mode");
     }
-    let _ = plan;
     lab
 }
 
@@ -95,5 +95,6 @@ pub(crate) fn configuration(
     text.push_str(&format!(
         "  front:\n    runs_with: [web]\n    starts_after: [web]\n    resources:\n      - vip: {FRONT}/24\n"
     ));
-    text
+    text.push_str(&format!("  writer: {{follow: db primary, resources: [vip: {WRITER}/24]}}\n"));
+    text + &service_yaml(lab)
 }

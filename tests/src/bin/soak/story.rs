@@ -1,15 +1,16 @@
 //! The course of a run: storms, healing, quiet.
 
-use crate::chance::Chance;
 use crate::faults::Faults;
 use crate::host;
 use crate::life::Life;
 use crate::operators::Operators;
 use crate::outside::Outside;
+use crate::roles::{self, WRITER};
 use crate::scene::{self, FRONT, GROUPS, LINKS, NODES};
 use crate::summary::{Summary, say};
 use crate::wellness::lacking;
 use crate::{Plan, interrupted};
+use crm_tests::chance::Chance;
 use crm_tests::namespaces::{FenceMode, Laboratory};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -20,6 +21,8 @@ use std::time::{Duration, Instant};
 const FILL: &str =
     "for n in $(seq 1100); do crm maintenance on --for 60s; crm maintenance off; done";
 const FILLING_MAX: Duration = Duration::from_secs(600);
+/// In a storm.
+const SWITCHOVER_EVERY: Duration = Duration::from_secs(7);
 
 /// What the daemons say when they, or their peers, were not given a processor for long.
 const STALLED: &str = "kind=\"stalled\"";
@@ -40,6 +43,8 @@ pub(crate) struct Story<'a> {
     pub(crate) lives: Vec<Life>,
     pub(crate) summary: Summary,
     pub(crate) said: Instant,
+    /// Of the observed service, as an index of `NODES`.
+    primary: usize,
 }
 
 /// Runs the plan; whether nothing was found.
@@ -68,13 +73,15 @@ impl Story<'_> {
         let text = |error: std::io::Error| error.to_string();
         let own = std::env::current_exe().map_err(text)?;
         let programs = own.parent().ok_or("the own program has no directory")?.to_path_buf();
-        let mut lab = scene::build(plan, &programs);
+        let mut lab = scene::build(&programs);
         let mut outside = Outside::start(&programs, &plan.out).map_err(text)?;
         outside.tell(&format!("client {}", lab.client_process()))?;
         for (name, _, address) in GROUPS {
             outside.ask(&format!("service {name} {address} 80 /run/lock/{name}"), "service")?;
         }
         outside.ask(&format!("service front {FRONT} - - follows web"), "service")?;
+        outside.ask(&format!("service writer {WRITER} - -"), "service")?;
+        roles::switch_over(&lab, NODES[0])?;
         for node in NODES {
             outside.ask(&format!("node {node} {}", lab.process_of(node)), "node")?;
         }
@@ -99,6 +106,7 @@ impl Story<'_> {
             lives: Vec::new(),
             summary,
             said,
+            primary: 0,
         })
     }
 
@@ -177,7 +185,15 @@ impl Story<'_> {
         let until = Instant::now() + Duration::from_secs(self.chance.between(least, most));
         let link = u8::try_from(self.chance.between(0, u64::from(LINKS) - 1)).unwrap_or(0);
         let victims = self.victims();
+        let mut switchover = Instant::now() + SWITCHOVER_EVERY;
         while Instant::now() < until && !interrupted() {
+            if Instant::now() >= switchover {
+                switchover += SWITCHOVER_EVERY;
+                self.primary = (self.primary + 1) % NODES.len();
+                roles::switch_over(&self.lab, NODES[self.primary])?;
+                *self.faults.counts.entry("switchover").or_default() += 1;
+                self.note(Some(format!("switchover to {}", NODES[self.primary])));
+            }
             let victim = *self.chance.pick(victims);
             if self.chance.between(0, 2) == 0 {
                 let on = *self.chance.pick(&NODES);
@@ -348,7 +364,7 @@ impl Story<'_> {
             }
         }
         self.sample(&sizes);
-        Ok(())
+        roles::judge(&self.lab, NODES[self.primary])
     }
 
     fn rest(&mut self, time: Duration) -> Result<(), String> {

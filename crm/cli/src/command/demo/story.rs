@@ -159,7 +159,7 @@ impl Story<'_> {
         ));
         self.wait("beta answers the client", |_| client.answered("beta", killed).is_some())?;
         let outage = client.longest_gap(killed - Duration::from_millis(50));
-        self.say(&format!("beta serves: nobody was answered for {} ms", outage.as_millis()));
+        self.say(&format!("beta serves: the client got no answer for {} ms", outage.as_millis()));
 
         let [alpha, _] = &self.nodes;
         alpha.power_on()?;
@@ -172,7 +172,7 @@ impl Story<'_> {
         if !self.runs_on("beta") {
             return Err(Failure::failed("the group did not stay on beta when alpha came back"));
         }
-        self.say("alpha came back, joined, and took nothing: an old owner never wins by being old");
+        self.say("alpha came back, joined, and took nothing: groups stay where they run");
         let moved = self.migrate_back()?;
         self.wait("alpha answers the client", |_| client.answered("alpha", moved).is_some())?;
         let gap = client.longest_gap(moved);

@@ -1,44 +1,57 @@
 //! `crm drbd check`: what in DRBD's configuration breaks promises.
 
-use crate::args::Place;
+use crate::args;
 use crate::output::{Failure, Output, Tone, counted, read_file};
-use crm_agents::drbd::Files;
+use crm_agents::drbd::{Files, judgement};
 use crm_api::Exit;
 use crm_core::model::{AgentClass, Cluster};
-use crm_drbd::conf::{Configuration, Context, Severity, check, read};
+use crm_drbd::conf::{
+    Configuration, Context, Era, Finding, Place, Severity, SyntaxError, check, read,
+};
+use std::collections::BTreeSet;
 use std::path::Path;
+use std::time::Duration;
 
 /// Agents whose data must survive to the last acknowledged write.
 const DATABASES: &[&str] = &["mysql", "oracle", "pgsql"];
+/// The longest that DRBD's own tool may take to read the file.
+const DRBDADM: Duration = Duration::from_secs(10);
 
 pub(super) fn run(
-    place: &Place,
+    place: &args::NodePaths,
     file: &Path,
     json: bool,
     output: &mut Output,
 ) -> Result<Exit, Failure> {
-    let text = read_file(file)?;
-    let configuration = read(&file.display().to_string(), &text, &mut Files)
-        .map_err(|error| Failure::failed(error.to_string()))?;
-    let cluster = std::fs::read_to_string(place.cluster_file())
-        .ok()
-        .and_then(|text| crm_config::check("cluster.yaml", &text, &crm_config::NoCatalog).cluster);
-    let findings = check(&configuration, &context(cluster.as_ref()));
+    let bytes = std::fs::read(file)
+        .map_err(|error| Failure::failed(format!("{} cannot be read: {error}", file.display())))?;
+    let cluster =
+        read_file(&place.cluster_file()).ok().and_then(|text| crm_config::parse(&text).ok());
+    let whole = read(&file.display().to_string(), &bytes, &mut Files);
+    let (configuration, findings, missing) = match whole {
+        Ok(configuration) => {
+            let mut findings = check(&configuration, &context(cluster.as_ref()));
+            if configuration.resources.is_empty() && findings.is_empty() {
+                findings.push(nothing_there(file));
+            }
+            let missing = missing(&configuration, cluster.as_ref());
+            (configuration, findings, missing)
+        }
+        Err(error) => (Configuration::default(), vec![unreadable(error)], Vec::new()),
+    };
+    let findings = beside_drbdadm(file, &configuration, findings);
     let mut lines: Vec<(Severity, String)> =
         findings.iter().map(|finding| (finding.severity, finding.to_string())).collect();
-    lines.extend(
-        missing(&configuration, cluster.as_ref()).into_iter().map(|line| (Severity::Error, line)),
-    );
+    lines.extend(missing.into_iter().map(|line| (Severity::Error, line)));
     let errors = lines.iter().filter(|(severity, _)| *severity == Severity::Error).count();
     let warnings = lines.len() - errors;
     if json {
-        let said: Vec<&str> = lines.iter().map(|(_, line)| line.as_str()).collect();
         output.json(&serde_json::json!({
             "file": file.display().to_string(),
             "resources": configuration.resources.iter().map(|one| &one.name).collect::<Vec<_>>(),
             "errors": errors,
             "warnings": warnings,
-            "findings": said,
+            "findings": lines.iter().map(|(_, line)| line).collect::<Vec<_>>(),
         }))?;
     } else {
         for (severity, line) in &lines {
@@ -57,8 +70,103 @@ pub(super) fn run(
     Ok(if errors == 0 { Exit::Done } else { Exit::Failed })
 }
 
+fn unreadable(error: SyntaxError) -> Finding {
+    Finding {
+        severity: Severity::Error,
+        resource: String::new(),
+        place: error.place,
+        what: error.what,
+        hint: "nothing after this place was read".to_owned(),
+    }
+}
+
+/// An empty file, as an export leaves that has failed; or an `include` that finds none.
+fn nothing_there(file: &Path) -> Finding {
+    Finding {
+        severity: Severity::Warning,
+        resource: String::new(),
+        place: Place { file: file.display().to_string().into(), line: 1, column: 1 },
+        what: "no resource is described here, nor in what it includes".to_owned(),
+        hint: "`crm drbd config RESOURCE` writes one".to_owned(),
+    }
+}
+
+/// DRBD's own tool has the last word on what it takes, where it is installed: a newer one may know more words than we do, and
+/// refuse what we overlook.
+fn beside_drbdadm(
+    file: &Path,
+    configuration: &Configuration,
+    findings: Vec<Finding>,
+) -> Vec<Finding> {
+    let regular = file.metadata().is_ok_and(|file| file.is_file());
+    let era = configuration.era.or_else(loaded).unwrap_or(Era::Eight);
+    match regular.then(|| judgement(file, era, DRBDADM)).flatten() {
+        Some(judgement) => compared(configuration, findings, judgement),
+        None => findings,
+    }
+}
+
+fn compared(
+    configuration: &Configuration,
+    mut findings: Vec<Finding>,
+    judgement: Result<String, String>,
+) -> Vec<Finding> {
+    let names = |all: &Configuration| -> BTreeSet<String> {
+        all.resources.iter().map(|resource| resource.name.clone()).collect()
+    };
+    let ours = names(configuration);
+    let what = match judgement {
+        Ok(dump) => {
+            let theirs = read("drbdadm dump", dump.as_bytes(), &mut ())
+                .map(|dump| names(&dump))
+                .unwrap_or_default();
+            if theirs == ours {
+                let taken = |finding: &&mut Finding| configuration.faults.contains(finding);
+                for finding in findings.iter_mut().filter(taken) {
+                    finding.severity = Severity::Warning;
+                    finding.hint.push_str("; the drbdadm of this machine takes it");
+                }
+                return findings;
+            }
+            let list = |names: BTreeSet<String>| match names.is_empty() {
+                true => "no resource".to_owned(),
+                false => names.into_iter().collect::<Vec<_>>().join(", "),
+            };
+            format!("drbdadm reads {} here, and this command {}", list(theirs), list(ours))
+        }
+        Err(words) => {
+            let said: Vec<&str> =
+                words.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
+            format!("drbdadm refuses the file: {}", said.join(" "))
+        }
+    };
+    // What we found is said in clearer words, and drbdadm stops at the first error.
+    if findings.iter().all(|finding| finding.severity == Severity::Warning)
+        && let Some(resource) = configuration.resources.first()
+    {
+        findings.push(Finding {
+            severity: Severity::Error,
+            resource: String::new(),
+            place: resource.place.clone(),
+            what,
+            hint: "`drbdadm dump` succeeds when the file is correct".to_owned(),
+        });
+    }
+    findings
+}
+
+/// The DRBD in this machine's kernel.
+fn loaded() -> Option<Era> {
+    let version =
+        crm_drbd::proc_drbd::read(&read_file(Path::new("/proc/drbd")).ok()?).ok()?.version;
+    match version.split('.').next()? {
+        "9" => Some(Era::Nine),
+        _ => Some(Era::Eight),
+    }
+}
+
 fn context(cluster: Option<&Cluster>) -> Context {
-    let Some(cluster) = cluster else { return Context::default() };
+    let Some(cluster) = cluster else { return Context { loaded: loaded(), ..Context::default() } };
     let has_database = |group: &&crm_core::model::Group| {
         group.resources.iter().any(|resource| {
             resource.agent.class == AgentClass::Own
@@ -69,6 +177,7 @@ fn context(cluster: Option<&Cluster>) -> Context {
     Context {
         nodes: cluster.nodes.iter().map(|node| node.id.as_str().to_owned()).collect(),
         databases: groups.flat_map(names).collect(),
+        loaded: loaded(),
     }
 }
 

@@ -23,9 +23,9 @@ pub(super) fn run(
         Failure::usage(format!("expected two nodes, found {found}"), "give --node twice")
     })?;
     let usual = u16::try_from(minor).ok().and_then(|minor| FIRST_PORT.checked_add(minor));
-    let port = port.or(usual).ok_or_else(|| {
-        Failure::usage("no usual port belongs to a device with this number", "give --port")
-    })?;
+    let port = port
+        .or(usual)
+        .ok_or_else(|| Failure::usage("this device number has no default port", "give --port"))?;
     let pair = Pair { name: resource, minor, port, sides, era, handlers: HANDLERS.to_owned() };
     let text = write(&pair).map_err(|error| Failure::usage(error.to_string(), ""))?;
     output.text(&text)?;

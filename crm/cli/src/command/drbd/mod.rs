@@ -5,11 +5,11 @@ mod config;
 mod resolve;
 mod status;
 
-use crate::args::{Drbd, DrbdCommand, Place};
+use crate::args::{Drbd, DrbdCommand, NodePaths};
 use crate::output::{Failure, Output};
 use crm_api::Exit;
 
-pub(crate) fn run(place: &Place, args: Drbd, output: &mut Output) -> Result<Exit, Failure> {
+pub(crate) fn run(place: &NodePaths, args: Drbd, output: &mut Output) -> Result<Exit, Failure> {
     match args.command {
         DrbdCommand::Status { resource, other, json } => {
             status::run(resource.as_deref(), other.as_deref(), json, output)

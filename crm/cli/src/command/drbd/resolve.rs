@@ -27,7 +27,10 @@ pub(super) fn run(
     output: &mut Output,
 ) -> Result<Exit, Failure> {
     let other = Generation::read(other).map_err(|error| {
-        Failure::usage(error.to_string(), "give what `drbdadm get-gi RESOURCE` printed there")
+        Failure::usage(
+            error.to_string(),
+            "pass the output of `drbdadm get-gi RESOURCE` from the other node",
+        )
     })?;
     let picture = crm_agents::drbd::picture(TIME).map_err(Failure::failed)?;
     let resource = picture.get(name).ok_or_else(|| {
@@ -139,7 +142,7 @@ fn copies(
                 directory.display(),
                 Amount(room / 1024)
             ),
-            "name a file where there is room, or say --keep-nothing",
+            "name a file where there is room, or pass --keep-nothing",
         ));
     }
     Ok(devices.into_iter().zip(files).collect())
@@ -200,7 +203,7 @@ fn certainty(name: &str, given: Option<&str>, nothing_kept: bool) -> Result<(), 
     if !std::io::stdin().is_terminal() {
         return Err(Failure::usage(
             "nobody can be asked here",
-            format!("say --i-am-certain {name} if you are"),
+            format!("to confirm, pass --i-am-certain {name}"),
         ));
     }
     let kept = if nothing_kept { "No copy is kept. " } else { "" };

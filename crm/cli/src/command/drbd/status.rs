@@ -30,7 +30,10 @@ pub(super) fn run(
         }
     }
     let other = other.map(Generation::read).transpose().map_err(|error| {
-        Failure::usage(error.to_string(), "give what `drbdadm get-gi RESOURCE` printed there")
+        Failure::usage(
+            error.to_string(),
+            "pass the output of `drbdadm get-gi RESOURCE` from the other node",
+        )
     })?;
     let all: Vec<Seen> = picture.values().map(|resource| look(resource, other)).collect();
     if json {

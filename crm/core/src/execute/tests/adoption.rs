@@ -1,6 +1,6 @@
 //! What is found running is looked at first, and adopted (R17).
 
-use super::script::check;
+use super::script::{UP, check};
 
 #[test]
 fn r17_a_running_group_that_is_wanted_is_adopted_untouched() {
@@ -141,4 +141,72 @@ fn something_started_behind_our_back_is_seen_and_stopped() {
          a status done => !found-running, a stop, !group-stopping
          a stop done => a status, !group-stopped [stopped]",
     );
+}
+
+/// AS6 is a promise of the administrator's. An upgrade that enables a unit again is enough to break it.
+#[test]
+fn as6_what_gives_no_clear_answer_after_a_boot_is_stopped_before_it_is_started() {
+    let mut bench = check(
+        "boot =>
+         groups g: a=ignore b => a status, b status
+         b status not-running =>
+         a status failed:no_answer => a status [unknown]
+         a status failed:no_answer => [unknown]
+         want run => a stop, !group-starting
+         a stop done => unwatch a, a start
+         a start done => b start
+         b start done => !group-running [running]",
+    );
+    let restarts = bench.executor.resources(&"g".into())[0].restarts;
+    assert_eq!(restarts, 0, "nothing has failed here");
+    bench.check("want stop => b stop, !group-stopping");
+}
+
+#[test]
+fn as6_what_gives_no_clear_answer_after_a_boot_is_stopped_where_it_is_not_wanted() {
+    check(
+        "boot =>
+         groups g: a => a status
+         want stop =>
+         a status timeout => a status [unknown]
+         a status failed => a stop, !group-stopping
+         a stop done => unwatch a, !group-stopped [stopped]",
+    );
+}
+
+/// A node that lacks the volume of a script can neither look nor stop. It is not shot for that (R21).
+#[test]
+fn as6_only_what_can_neither_be_looked_at_nor_stopped_counts_as_never_started() {
+    const UNSTOPPABLE: &str = "
+         boot =>
+         groups g: a => a status
+         a status failed => a status
+         a status failed =>
+         want stop => a stop, !group-stopping
+         a stop failed => a status";
+    let mut bench = check(UNSTOPPABLE);
+    bench.check(
+        "a status failed => !status-unclear [stopped]
+         want run => a start, !group-starting",
+    );
+    assert!(bench.executor.failures().is_empty(), "nobody is told of a failed stop");
+    check(UNSTOPPABLE).check(
+        "a status done => a stop, !group-stopping
+         a stop failed => !stop-failed [stopfailed]",
+    );
+}
+
+/// What the answer of a first look may be is not what it is of something that runs: many OCF agents ask which it is.
+#[test]
+fn a_look_at_what_was_not_seen_to_run_is_a_probe() {
+    let mut bench = check(UP);
+    assert_eq!(bench.probes, ["a status", "b status", "c status"]);
+    bench.probes.clear();
+    bench.check(
+        "changed c => c status
+         c status not-running => !resource-failed, !resource-restarting, c stop
+         c stop failed => !stop-failed
+         changed c => c status",
+    );
+    assert_eq!(bench.probes, ["c status"], "the one after the stop that failed");
 }

@@ -4,7 +4,7 @@ use super::script::{UP, check};
 use crate::packet::FailureKind;
 
 #[test]
-fn a_failed_start_stops_what_was_started_and_is_not_retried() {
+fn a_failed_start_stops_what_was_started_and_leaves_the_rest_to_the_coordinator() {
     let mut bench = check(
         "groups g: a b c => a status, b status, c status
          a status not-running =>
@@ -17,7 +17,9 @@ fn a_failed_start_stops_what_was_started_and_is_not_retried() {
          a stop done => unwatch a, !group-stopped [failed]
          want run => [failed]
          want hold => [failed]
-         +1000s => [failed]",
+         +1000s => [failed]
+         want run =>
+         +4s => [failed]",
     );
     let failures = bench.executor.failures().to_vec();
     assert_eq!(failures.len(), 1);
@@ -259,4 +261,76 @@ fn o18_steady_state_says_nothing_and_polls_are_spread() {
     assert!((8..=10).contains(&moments.len()), "{moments:?}");
     moments.dedup();
     assert!(moments.len() >= 8, "not all in the same instant: {moments:?}");
+}
+
+/// An agent that is there, and says that it lacks something, may have begun: an address is up, a mount is there.
+#[test]
+fn a_start_that_lacks_something_is_stopped_and_told_as_what_it_is() {
+    let mut bench = check(
+        "groups g: a => a status
+         a status not-running =>
+         want run => a start, !group-starting
+         a start not-installed:no_foo => !start-failed, a stop, !group-stopping
+         a stop done => unwatch a, !group-stopped [failed]",
+    );
+    assert_eq!(
+        bench.reason(),
+        "start of a (a-agent) says that something it needs is not installed on this node: no_foo"
+    );
+    bench.check("want run => [failed]");
+}
+
+/// Alone, or while nobody leads: nobody else would ever try.
+#[test]
+fn what_nobody_moves_is_tried_again_after_growing_pauses() {
+    check(
+        "groups g: a => a status
+         a status not-running =>
+         want run => a start, !group-starting
+         a start failed => !start-failed, a stop, !group-stopping
+         a stop done => unwatch a, !group-stopped [failed]
+         +4s => [failed]
+         +1s => !trying-again, a start, !group-starting
+         a start failed => !start-failed, a stop, !group-stopping
+         a stop done => unwatch a, !group-stopped [failed]
+         maintenance on =>
+         +100s =>
+         maintenance off => [failed]
+         +10s => !trying-again, a start, !group-starting
+         a start failed => !start-failed, a stop, !group-stopping
+         a stop done => unwatch a, !group-stopped [failed]
+         +19s =>
+         want stop => [stopped]
+         +100s =>",
+    );
+}
+
+/// The failed start may have left something running.
+#[test]
+fn r21_a_failed_stop_counts_after_the_first_start_since_boot_has_failed() {
+    check(
+        "boot =>
+         groups g: a => a status
+         a status not-running =>
+         want run => a start, !group-starting
+         a start failed => !start-failed, a stop, !group-stopping
+         a stop failed => !stop-failed [stopfailed]",
+    );
+}
+
+#[test]
+fn a_group_that_was_given_up_keeps_its_reason_until_that_group_is_cleared() {
+    let mut bench = check(
+        "groups g: a => a status
+         a status not-running =>
+         want run => a start, !group-starting
+         a start failed:full => !start-failed, a stop, !group-stopping
+         a stop done => unwatch a, !group-stopped [failed]",
+    );
+    let group = "g".into();
+    bench.executor.clear(bench.now, Some(&"other".into()));
+    assert!(bench.executor.cannot_run(&group));
+    assert_eq!(bench.executor.resources(&group)[0].reason, Some(bench.reason()));
+    bench.executor.clear(bench.now, Some(&group));
+    assert!(!bench.executor.cannot_run(&group));
 }

@@ -2,9 +2,12 @@
 
 mod adoption;
 mod failures;
+mod looks;
 mod order;
+mod outside;
 mod random;
 mod reconfiguration;
+mod reports;
 mod script;
 mod shared;
 mod world;

@@ -332,3 +332,27 @@ fn i10_a_group_that_goes_during_maintenance_does_not_spin() {
     );
     bench.check("+11s =>");
 }
+
+#[test]
+fn a_restart_counter_that_falls_restarts_nothing() {
+    check(UP).check(
+        "restart 5 =>
+         restart 2 => [running]
+         restart 3 => !group-restarting, c stop",
+    );
+}
+
+#[test]
+fn what_went_down_with_its_dropped_twin_is_started_without_counting_a_restart() {
+    check(
+        "groups g: a c@a => a status, c status
+         a status done =>
+         c status done => !adopted
+         want run =>
+         groups g: a => c stop, !group-restarting
+         changed a => a status
+         a status not-running => !resource-failed
+         c stop done => unwatch c, unwatch c, a status
+         a status not-running => a start",
+    );
+}

@@ -1,8 +1,8 @@
 //! Scenarios as text: one input a line, and everything the executor makes of it.
 //!
 //! `INPUT => OUTPUT, OUTPUT [phase]`. Inputs: `groups g: a b=move c#2 d*` (on_fail after `=`,
-//! a parameter after `#`, `*` observed everywhere), `want run|stop|hold`, `a start done`,
-//! `changed a`, `+30ms`, `clear`, `maintenance on|off`, `restart 3`. Outputs: `a start`,
+//! a parameter after `#`, `*` observed everywhere, `+` the same without data), `want run|stop|hold`, `a start done`,
+//! `changed a`, `+30ms`, `clear`, `maintenance on|off`, `restart 3`, `boot` (first of all). Outputs: `a start`,
 //! `cancel a start`, `unwatch a`, `!event-kind`.
 
 use crate::execute::{ExecuteInput, ExecuteOutput, Executor, Want};
@@ -22,6 +22,8 @@ pub(super) struct Bench<R: Rules> {
     pub(super) now: Time,
     /// Open operations by `resource action`.
     open: BTreeMap<String, OpId>,
+    /// Those that were probes, in order.
+    pub(super) probes: Vec<String>,
 }
 
 /// Runs a script from a fresh executor; each line must give exactly what it says.
@@ -44,7 +46,8 @@ pub(super) const UP: &str = "
 
 impl<R: Rules> Bench<R> {
     pub(super) fn new() -> Bench<R> {
-        Bench { executor: Executor::new(), now: Time(1_000_000_000), open: BTreeMap::new() }
+        let (open, probes) = (BTreeMap::new(), Vec::new());
+        Bench { executor: Executor::new(), now: Time(1_000_000_000), open, probes }
     }
 
     pub(super) fn check(&mut self, script: &str) {
@@ -91,6 +94,7 @@ impl<R: Rules> Bench<R> {
                 self.executor.want(now, &[("g".into(), want)].into());
             }
             ["want"] => self.executor.want(now, &BTreeMap::new()),
+            ["boot"] => self.executor.is_first_since_boot(),
             ["clear"] => self.executor.clear(now, None),
             ["maintenance", on] => self.executor.maintenance(now, *on == "on"),
             ["restart", counter] => {
@@ -140,6 +144,9 @@ impl<R: Rules> Bench<R> {
                     let call = format!("{} {}", operation.resource, operation.action.as_str());
                     assert!(!self.open.keys().any(|open| open.split(' ').next()
                         == Some(operation.resource.as_str())), "two operations on one resource");
+                    if operation.probe {
+                        self.probes.push(call.clone());
+                    }
                     self.open.insert(call, operation.op);
                     format!("{}{mark} {}", operation.resource, operation.action.as_str())
                 }
@@ -201,6 +208,8 @@ pub(super) fn cluster(text: &str) -> Arc<Cluster> {
         groups,
         services: Vec::new(),
         operators: Vec::new(),
+        operate_only: Vec::new(),
+        newer: None,
     })
 }
 
@@ -224,8 +233,9 @@ fn group(name: &str, resources: &str) -> Group {
 }
 
 fn resource(word: &str) -> Resource {
-    let observe_everywhere = word.ends_with('*');
-    let word = word.trim_end_matches('*');
+    let stateless = word.ends_with('+');
+    let observe_everywhere = word.ends_with(['*', '+']);
+    let word = word.trim_end_matches(['*', '+']);
     let (word, on_fail) = match word.split_once('=') {
         Some((word, "move")) => (word, OnFail::Move),
         Some((word, "ignore")) => (word, OnFail::Ignore),
@@ -244,7 +254,7 @@ fn resource(word: &str) -> Resource {
         timeouts: Timeouts::default(),
         interval: Span::secs(10),
         on_fail,
-        stateless: false,
+        stateless,
         observe_everywhere,
     }
 }

@@ -48,6 +48,8 @@ fn cluster(groups: &[(&str, &[&str])]) -> Arc<Cluster> {
         groups: groups.iter().map(group).collect(),
         services: vec![],
         operators: vec![],
+        operate_only: Vec::new(),
+        newer: None,
     })
 }
 

@@ -2,6 +2,7 @@
 
 mod heartbeat_scripts;
 mod hiding;
+mod init_scripts;
 mod launching;
 
 use super::testing::{operation, script, surroundings};
@@ -32,7 +33,7 @@ fn run(dir: &Path, operation: &Operation, cancel_when: Option<&Path>) -> (OpResu
             std::future::pending::<()>().await;
         };
         let result = tokio::select! {
-            result = carry_out(&surroundings, operation, cancelled) => result,
+            result = call_agent(&surroundings, operation, cancelled) => result,
             () = canceller => unreachable!("it waits for ever"),
             () = tokio::time::sleep(PATIENCE) => panic!("the call does not end"),
         };
@@ -114,6 +115,19 @@ fn the_last_line_of_the_output_is_the_reason_where_the_agent_gives_none() {
     assert_eq!(result.reason.as_deref(), Some("cannot do it"));
 }
 
+#[test]
+fn a_secret_that_an_agent_repeats_gets_into_no_reason() {
+    let dir = crate::testing::Dir::new();
+    let repeats = "echo \"attribute login $CRM_PASSWD\" >&3; echo \"login with $CRM_PASSWD failed\" >&2; exit 1";
+    script(dir.path(), "agent", repeats);
+    let mut operation = operation("agent", Action::Start);
+    let spec = std::sync::Arc::make_mut(&mut operation.spec);
+    spec.params.insert("passwd".to_owned(), "hunter2".to_owned());
+    let (result, _) = run(dir.path(), &operation, None);
+    assert_eq!(result.reason.as_deref(), Some("login with *** failed"));
+    assert_eq!(result.attributes["login"], "***");
+}
+
 /// A file system that does not answer any more: who writes to it cannot be killed.
 pub(super) struct DeadStorage(crate::testing::Dir);
 
@@ -170,7 +184,7 @@ fn h15_r21_what_cannot_be_killed_is_reported_and_held_against_every_word_of_a_st
             number.set(number.get() + 1);
             let op = OpId(number.get());
             let operation = Operation { op, ..with_timeout("agent", action, millis) };
-            let call = carry_out(&surroundings, &operation, never);
+            let call = call_agent(&surroundings, &operation, never);
             tokio::time::timeout(PATIENCE, call).await.expect("it ends").0.outcome
         };
         let held = &surroundings.held;
@@ -226,7 +240,7 @@ fn r21_without_a_journal_nothing_is_started_and_what_runs_is_looked_at_and_stopp
             (Action::Stop, OpOutcome::Done),
         ] {
             let (_keep, never) = oneshot::channel();
-            let (result, _) = carry_out(&surroundings, &operation("agent", action), never).await;
+            let (result, _) = call_agent(&surroundings, &operation("agent", action), never).await;
             assert_eq!(result.outcome, outcome, "{action:?}");
         }
     });
@@ -249,7 +263,7 @@ fn i1_an_agent_that_is_gone_proves_nothing_of_what_it_started() {
     assert_eq!(outcome(Action::Stop), OpOutcome::Missing);
     assert_eq!(outcome(Action::Status), unclear, "nothing was stopped");
     script(dir.path(), "agent", "exit 5");
-    assert_eq!(outcome(Action::Stop), OpOutcome::Missing);
+    assert_eq!(outcome(Action::Stop), OpOutcome::Failed { code: 5 });
     assert_eq!(outcome(Action::Status), unclear, "nor by an agent that lacks something");
     fs::rename(dir.path().join("away"), &agent).expect("rename");
     assert_eq!(outcome(Action::Status), OpOutcome::Done);
@@ -383,7 +397,7 @@ fn where_there_is_a_cgroup_it_holds_what_left_its_session_and_its_environment() 
         with_cgroups.cgroups = Some(cgroups.clone());
         let (_keep, cancelled) = oneshot::channel();
         let operation = operation("agent", Action::Start);
-        let call = carry_out(&with_cgroups, &operation, cancelled);
+        let call = call_agent(&with_cgroups, &operation, cancelled);
         let (result, _) = tokio::time::timeout(PATIENCE, call).await.expect("it ends");
         assert_eq!(result.outcome, OpOutcome::Failed { code: 1 });
         assert!(!lives(&pid));
@@ -414,7 +428,7 @@ fn h15_what_a_former_daemon_left_open_is_killed_and_a_cut_off_start_is_stopped()
         let start = with_timeout("agent", Action::Start, 60_000);
         // The former daemon dies in the middle of the call: its future is dropped.
         tokio::select! {
-            _ = carry_out(&former, &start, cancelled) => panic!("it hangs"),
+            _ = call_agent(&former, &start, cancelled) => panic!("it hangs"),
             () = wait_for(|| pid.exists() && fs::read_to_string(&pid).is_ok_and(|t| !t.is_empty())) => {}
         }
         assert!(lives(&pid), "the agent outlives its daemon");

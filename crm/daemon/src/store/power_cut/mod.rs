@@ -120,7 +120,7 @@ fn add_rare(
 ) {
     let group = &cluster.groups[0];
     if version.is_multiple_of(2) {
-        record.retired.insert(group.id.clone(), group.clone());
+        record.retired.insert(group.id.clone(), group.clone().into());
     } else {
         record.retired.clear();
     }

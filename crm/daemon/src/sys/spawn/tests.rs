@@ -37,3 +37,34 @@ fn h15_a_child_without_a_descriptor_is_killed_and_left_to_be_reaped() {
     assert_eq!(error.raw_os_error(), None, "{error}");
     assert_eq!(child.wait().expect("still to be reaped").signal(), Some(libc::SIGKILL));
 }
+
+/// After a fork every page would fault at its next write.
+#[cfg(target_arch = "x86_64")]
+#[test]
+fn a_start_leaves_the_pages_of_the_daemon_writable() {
+    use nix::sys::resource::{UsageWho, getrusage};
+    const PAGES: usize = 256;
+    let faults = || getrusage(UsageWho::RUSAGE_THREAD).expect("usage").minor_page_faults();
+    let nothing = || OwnedFd::from(File::open("/dev/null").expect("null"));
+    let mut memory = vec![1_u8; PAGES * 4096];
+    // Another test of this program may fork meanwhile.
+    let untouched = (0..100).any(|round| {
+        let spawn = Spawn {
+            program: c"/bin/true".into(),
+            arguments: vec![c"true".into()],
+            environment: Vec::new(),
+            input: nothing(),
+            output: nothing(),
+            channel: nothing(),
+            cgroup: None,
+            priority: None,
+        };
+        let child = spawn.start().expect("a child");
+        let before = faults();
+        std::hint::black_box(&mut memory).chunks_mut(4096).for_each(|page| page[0] = round);
+        let made = faults() - before;
+        let _ = waitid(Id::PIDFd(child.pidfd.as_fd()), WaitPidFlag::WEXITED);
+        made < PAGES as i64 / 2
+    });
+    assert!(untouched);
+}

@@ -1,0 +1,46 @@
+//! One thing that people are told.
+
+use crm_config::AlertKind;
+use crm_core::id::{GroupId, NodeId};
+use std::time::Duration;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Alert {
+    pub kind: AlertKind,
+    /// Stands in the history once it was sent, so that nobody sends it again.
+    pub key: String,
+    pub cluster: String,
+    pub group: Option<GroupId>,
+    pub node: Option<NodeId>,
+    /// One or two sentences.
+    pub text: String,
+    /// When it happened, after 1970 began.
+    pub at: Duration,
+}
+
+impl Alert {
+    /// For `crm alerts test`.
+    #[must_use]
+    pub fn test(cluster: &str, node: Option<NodeId>, at: Duration) -> Alert {
+        Alert {
+            kind: AlertKind::Repaired,
+            key: "test".to_owned(),
+            cluster: cluster.to_owned(),
+            group: None,
+            node,
+            text: "this is a test of the alerts; nothing has happened".to_owned(),
+            at,
+        }
+    }
+
+    /// One line: for the subject of a mail.
+    #[must_use]
+    pub fn subject(&self) -> String {
+        let about = match (&self.group, &self.node) {
+            (Some(group), _) => format!(" {group}"),
+            (None, Some(node)) => format!(" {node}"),
+            (None, None) => String::new(),
+        };
+        format!("cluster {}:{about} {}", self.cluster, self.kind)
+    }
+}

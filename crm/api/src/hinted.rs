@@ -1,0 +1,38 @@
+//! An error for people: what is wrong, and what to do about it.
+
+use std::fmt;
+
+const HINT: &str = "\nhint: ";
+
+/// The caller decides how the two parts are shown.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Hinted {
+    /// What was expected, and what was found.
+    pub reason: String,
+    /// What to do; may be empty.
+    pub hint: String,
+}
+
+impl Hinted {
+    /// An error with both parts.
+    pub fn new(reason: impl Into<String>, hint: impl Into<String>) -> Hinted {
+        Hinted { reason: reason.into(), hint: hint.into() }
+    }
+}
+
+impl fmt::Display for Hinted {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.write_str(&self.reason)?;
+        if self.hint.is_empty() { Ok(()) } else { write!(out, "{HINT}{}", self.hint) }
+    }
+}
+
+impl std::error::Error for Hinted {}
+
+/// The reverse of `Display`, for errors that arrive as text: those of key files, the store and the simulator.
+impl From<String> for Hinted {
+    fn from(text: String) -> Hinted {
+        let (reason, hint) = text.split_once(HINT).unwrap_or((&text, ""));
+        Hinted::new(reason, hint)
+    }
+}

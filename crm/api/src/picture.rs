@@ -1,0 +1,51 @@
+//! Everything that a reader of the cluster's state wants at once: asked over one connection.
+
+use crate::{
+    ApiError, Background, Client, ClusterProblem, DeviceCheck, DownSince, Reply, Request, Seen,
+    problems,
+};
+use crm_core::status::Status;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+/// The state of the cluster, as one node knows it.
+#[derive(Clone, Debug)]
+pub struct Picture {
+    pub status: Status,
+    /// What the fencing devices answered to that node. Empty where the daemon is too old to be asked.
+    pub devices: Vec<DeviceCheck>,
+    /// Likewise.
+    pub down_since: DownSince,
+    /// Likewise.
+    pub background: Background,
+    /// When it was asked.
+    pub now: Duration,
+}
+
+impl Picture {
+    /// # Errors
+    /// The daemon cannot be asked.
+    pub fn ask(client: &mut Client) -> Result<Picture, ApiError> {
+        let status = match client.request(Request::Status)? {
+            Reply::Status(status) => *status,
+            other => return Err(ApiError::Protocol(format!("expected a status, found {other:?}"))),
+        };
+        let devices = match client.request(Request::Devices) {
+            Ok(Reply::Devices(report)) => report.devices,
+            _ => Vec::new(),
+        };
+        let down_since = match client.request(Request::DownSince) {
+            Ok(Reply::DownSince(since)) => since,
+            _ => DownSince::new(),
+        };
+        let background = client.background();
+        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        Ok(Picture { status, devices, down_since, background, now })
+    }
+
+    /// Worst first.
+    #[must_use]
+    pub fn problems(&self) -> Vec<ClusterProblem> {
+        let Picture { status, devices, down_since, background, now } = self;
+        problems(Seen { status, devices, down_since, background, now: *now })
+    }
+}

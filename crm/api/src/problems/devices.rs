@@ -1,0 +1,31 @@
+//! Fencing devices that this node could not use now.
+
+use super::{ClusterProblem, Gravity, Seen, WHY_CHARS};
+use crate::words::clause;
+use std::time::Duration;
+
+pub(super) fn problems(seen: Seen<'_>) -> Vec<ClusterProblem> {
+    let broken = seen.devices.iter().filter_map(|device| Some((device, device.problem.as_ref()?)));
+    broken
+        .map(|(device, problem)| {
+            let node = &device.node;
+            let what = format!("{} cannot fence node {node} from here", device.agent);
+            let since =
+                device.proved_secs.map(|secs| seen.now.saturating_sub(Duration::from_secs(secs)));
+            let found = ClusterProblem::new(Gravity::Risk, what)
+                .why(clause(problem, WHY_CHARS))
+                .next(format!("repair the device, then `crm fence-drill {node}`"));
+            ClusterProblem { node: Some(node.clone()), ..found }.since(since, seen.now)
+        })
+        .chain(seen.status.warnings.iter().filter_map(|warning| failed_fencing(warning)))
+        .collect()
+}
+
+/// The core warns of it as long as the node is silent.
+fn failed_fencing(warning: &str) -> Option<ClusterProblem> {
+    let (node, _) = warning.strip_prefix("fencing of node ")?.split_once(" failed")?;
+    let found = ClusterProblem::new(Gravity::Risk, warning).next(format!(
+        "after you have looked at {node}, repair the device or the network to it; if {node} is still silent then, the cluster switches it off and takes over by itself"
+    ));
+    Some(ClusterProblem { node: Some(node.into()), ..found })
+}

@@ -1,0 +1,94 @@
+//! Nodes that are silent, off, away, or there without a part in the cluster.
+
+use super::{ClusterProblem, Gravity, Seen};
+use crate::words::left;
+use crm_core::status::{NodeState, NodeStatus};
+use std::time::Duration;
+
+/// An older `crm fence` does not explain a silence.
+const FENCING_TAKES: Duration = Duration::from_secs(60);
+
+pub(super) fn problems(seen: Seen<'_>) -> Vec<ClusterProblem> {
+    seen.status.nodes.iter().filter_map(|node| problem(node, seen)).collect()
+}
+
+fn problem(node: &NodeStatus, seen: Seen<'_>) -> Option<ClusterProblem> {
+    let id = &node.id;
+    let silent = node.silent_for.map(|span| Duration::from_micros(span.as_micros()));
+    let since = silent.map(|silent| seen.now.saturating_sub(silent));
+    let risk = |what: String| ClusterProblem::new(Gravity::Risk, what);
+    let found = match node.state {
+        NodeState::Lost => {
+            let mut lost = risk(format!("node {id} is silent"))
+                .why("the machine, its network or its `crmd` has failed, and this node cannot tell which")
+                .next("look at the machine, its network and `systemctl status crmd` there");
+            let failed = node.fencing.as_ref().is_some_and(|last| last.starts_with("failed"));
+            let step = if failed { "fencing is tried again" } else { "its fencing device switches it off" };
+            lost.awaits = node
+                .switched_off_in
+                .map(|span| format!("{step} in {}", left(span.as_micros())));
+            lost
+        }
+        NodeState::Dead => risk(format!("node {id} is off"))
+            .why(why_off(node, since, seen))
+            .next(format!("check its hardware, switch it on, and read `journalctl -b -1` there; {id} rejoins by itself when `crmd` starts")),
+        NodeState::Unseen => risk(format!("node {id} has not been heard yet"))
+            .next("`systemctl start crmd` there, or look at its network"),
+        NodeState::Left => risk(format!("node {id} has left the cluster"))
+            .why(match seen.background.order("leave", id.as_str()) {
+                Some(order) if order.by.contains('(') => format!("{} ran `crm leave` there; nothing failed", order.by),
+                _ => "its `crmd` was stopped in order, as at a shutdown; nothing failed".to_owned(),
+            })
+            .next(format!("when the work on {id} is done, `systemctl start crmd` there brings it back")),
+        NodeState::Joining => {
+            risk(format!("node {id} is heard but has not joined yet"))
+                .next("if that lasts: `crm status` there says what it waits for")
+        }
+        NodeState::Online if !node.voter && votes_elsewhere(seen) => {
+            risk(format!("node {id} does not vote yet"))
+                .why("it came back a while ago, and votes again after `rejoin_after`")
+        }
+        NodeState::Online if node.standby => return Some(standby(node, seen)),
+        NodeState::Online => return None,
+    };
+    let mut found = found.since(since, seen.now);
+    found.node = Some(id.clone());
+    Some(found)
+}
+
+fn standby(node: &NodeStatus, seen: Seen<'_>) -> ClusterProblem {
+    let id = &node.id;
+    let order = seen.background.order("standby", id.as_str());
+    let by = order.map_or("an operator", |order| &order.by);
+    let found = ClusterProblem::new(Gravity::Note, format!("node {id} is in standby"))
+        .why(format!(
+            "{by} ran `crm standby {id}`, so it takes no groups; that does not end by itself"
+        ))
+        .next(format!("when the work on {id} is done: `crm online {id}`"));
+    ClusterProblem { node: Some(id.clone()), ..found }.since(order.map(|order| order.at), seen.now)
+}
+
+fn why_off(node: &NodeStatus, silent_since: Option<Duration>, seen: Seen<'_>) -> String {
+    let id = &node.id;
+    let ran = |verb: &str, ahead: Duration| {
+        let order = seen.background.order(verb, id.as_str())?;
+        (order.at.saturating_add(ahead) >= silent_since.unwrap_or(seen.now))
+            .then(|| format!("{} ran `crm {verb} {id}`", order.by))
+    };
+    ran("confirm-dead", Duration::ZERO).or_else(|| ran("fence", FENCING_TAKES)).unwrap_or_else(
+        || {
+            match node.fencing.as_deref() {
+                Some("proved dead") => {
+                    "it stopped answering, so the cluster switched it off with its fencing device"
+                }
+                _ => "it stopped answering and is proved dead",
+            }
+            .to_owned()
+        },
+    )
+}
+
+/// Where nobody votes the record is not known yet, which is another problem.
+fn votes_elsewhere(seen: Seen<'_>) -> bool {
+    seen.status.quorum && seen.status.nodes.iter().any(|node| node.voter)
+}

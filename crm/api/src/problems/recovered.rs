@@ -1,0 +1,66 @@
+//! Faults that the cluster has repaired by itself. The person who was woken by one finds it in the status.
+
+use super::{ClusterProblem, Gravity, Seen, WHY_CHARS, is_served, subject};
+use crate::Interruption;
+use crate::words::{clause, lasting};
+use std::time::Duration;
+
+/// How long a repaired fault is shown.
+const SHOWN: Duration = Duration::from_secs(3600);
+/// A shorter time would be rounded to none.
+const SHORTEST: Duration = Duration::from_millis(100);
+/// `crm events` has the others.
+const LINES_MAX: usize = 3;
+
+pub(super) fn problems(seen: Seen<'_>) -> Vec<ClusterProblem> {
+    let served = seen.status.groups.iter().filter(|group| is_served(group, seen.status));
+    let mut recent: Vec<&Interruption> = served
+        .filter_map(|group| seen.background.recovered.get(&group.id))
+        .filter(|past| past.ended.is_some_and(|ended| seen.now.saturating_sub(ended) < SHOWN))
+        .collect();
+    recent.sort_by_key(|past| std::cmp::Reverse(past.ended));
+    let mut lines = Vec::new();
+    while let Some(newest) = recent.first().copied().filter(|_| lines.len() < LINES_MAX) {
+        let (same, others): (Vec<_>, _) = recent.into_iter().partition(|past| {
+            (&past.cause, &past.from, &past.to) == (&newest.cause, &newest.from, &newest.to)
+        });
+        lines.extend(line(newest, &same, seen.now));
+        recent = others;
+    }
+    lines
+}
+
+fn line(newest: &Interruption, same: &[&Interruption], now: Duration) -> Option<ClusterProblem> {
+    let (from, to) = (newest.from.as_ref()?, newest.to.as_ref()?);
+    let mut groups: Vec<_> = same.iter().map(|past| past.group.clone()).collect();
+    groups.sort();
+    let longest = lasting(same.iter().map(|past| past.lasted(now)).max()?.max(SHORTEST));
+    let what = subject(
+        &groups,
+        &format!("was down for {longest} and runs again"),
+        &format!("were down for up to {longest} and run again"),
+    );
+    let cause = clause(&newest.cause, WHY_CHARS).replace("is not running", "stopped unexpectedly");
+    let repair = match from == to {
+        true => format!(
+            "the cluster restarted it on {to}{}",
+            restarts_left(&newest.cause).unwrap_or_default()
+        ),
+        false => format!("{to} took over"),
+    };
+    let problem = ClusterProblem::new(Gravity::Note, what)
+        .why(format!("{cause}, and {repair}"))
+        .next(format!("no command is needed for this; look for the cause in the logs of {from}"));
+    Some(ClusterProblem { groups, ..problem }.since(newest.ended, now))
+}
+
+/// What the next crash does. The event of a restart ends with `(1 of 3 within 10m)`.
+fn restarts_left(cause: &str) -> Option<String> {
+    let (_, count) = cause.strip_suffix(')')?.rsplit_once('(')?;
+    let [used, "of", most, "within", window] = count.split(' ').collect::<Vec<_>>()[..] else {
+        return None;
+    };
+    Some(format!(
+        "; that was restart {used} of {most} allowed within {window}, after which a crash stops the group on that node"
+    ))
+}

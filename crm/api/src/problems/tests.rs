@@ -1,0 +1,201 @@
+use super::*;
+use crm_core::packet::GroupPhase;
+use crm_core::status::{GroupStatus, NodeState, NodeStatus, Verdict};
+use crm_core::time::Span;
+
+fn node(id: &str, state: NodeState) -> NodeStatus {
+    NodeStatus::new(id.into(), state)
+}
+
+fn verdict(node: &str, possible: bool, reason: &str) -> Verdict {
+    Verdict { node: node.into(), possible, reason: reason.to_owned() }
+}
+
+fn running(id: &str, on: &str, other: Verdict) -> GroupStatus {
+    GroupStatus {
+        owner: Some(on.into()),
+        phase: GroupPhase::Running,
+        verdicts: vec![verdict(on, true, "it has the group"), other],
+        ..GroupStatus::new(id.into())
+    }
+}
+
+fn status(groups: Vec<GroupStatus>) -> Status {
+    Status {
+        quorum: true,
+        complete: true,
+        nodes: vec![node("alpha", NodeState::Online), node("beta", NodeState::Online)],
+        groups,
+        ..Status::default()
+    }
+}
+
+fn lines(status: &Status) -> Vec<String> {
+    let seen = Seen {
+        status,
+        devices: &[],
+        down_since: &DownSince::from([("db".into(), Duration::from_secs(880))]),
+        background: &Background::default(),
+        now: Duration::from_secs(1000),
+    };
+    problems(seen).iter().map(|problem| problem.line(None)).collect()
+}
+
+#[test]
+fn a_cluster_that_is_well_has_no_problems() {
+    let groups = vec![running("web", "alpha", verdict("beta", true, "it could"))];
+    assert_eq!(lines(&status(groups)), [""; 0]);
+}
+
+#[test]
+fn a_group_that_follows_a_role_is_at_risk_only_when_the_other_node_has_none() {
+    let with = |reason| status(vec![running("writers", "alpha", verdict("beta", false, reason))]);
+    assert_eq!(lines(&with("it has role standby of pg, not primary")), [""; 0]);
+    assert_eq!(lines(&with("it has no known role of pg, and the group follows primary")).len(), 1);
+}
+
+#[test]
+fn what_is_down_comes_first_with_its_cause_its_age_and_what_to_do() {
+    let mut down = GroupStatus::new("db".into());
+    let reason =
+        "1 times, last: pg: start of pg (ocf:heartbeat:pgsql) failed with exit code 1: no space";
+    down.failures = [("alpha".into(), reason.to_owned())].into();
+    down.tries_again_in = Some(Span::millis(19_500));
+    let alone = running("web", "alpha", verdict("beta", false, "it is in standby"));
+    let mut status = status(vec![alone, down]);
+    status.nodes[1].standby = true;
+    assert_eq!(
+        lines(&status),
+        [
+            "db is down for 2 min: on alpha start of pg failed with exit code 1: no space; tries again in 20 s. \
+             Next: `crm why db`; repair what the error names, then `crm clear db` tries again at once",
+            "web has no other node to go to: beta is in standby. Next: `crm online beta`",
+            "node beta is in standby: an operator ran `crm standby beta`, so it takes no groups; that does not end by itself. \
+             Next: when the work on beta is done: `crm online beta`",
+        ]
+    );
+}
+
+#[test]
+fn groups_of_which_the_same_is_to_be_said_share_a_line() {
+    let groups = (0..200).map(|number| {
+        running(&format!("g{number}"), "alpha", verdict("beta", false, "it is proved dead"))
+    });
+    let mut status = status(groups.collect());
+    status.nodes[1].state = NodeState::Dead;
+    let lines = lines(&status);
+    assert_eq!(lines.len(), 2, "{lines:?}");
+    assert!(
+        lines[0]
+            .starts_with("g0, g1 and 198 more have no other node to go to: beta is proved dead")
+    );
+}
+
+#[test]
+fn a_silent_owner_is_switched_off_soon_or_needs_a_word() {
+    let mut status = status(vec![running("web", "beta", verdict("alpha", true, "it could"))]);
+    status.nodes[1].state = NodeState::Lost;
+    status.nodes[1].switched_off_in = Some(Span::millis(2_400));
+    assert!(
+        lines(&status)[0]
+            .starts_with("web may be down: beta ran it and is silent; beta is switched off in 3 s"),
+        "{:?}",
+        lines(&status)
+    );
+    status.nodes[1].switched_off_in = None;
+    status.protection = "none: nothing proves a silent node dead".to_owned();
+    let told = "web may be down: beta ran it and is silent; no fencing device is configured to switch beta off, so the cluster \
+                waits for you. Next: first look at beta (console, network). If it lives, repair \
+                its network or `crmd`. Only if it is dead: cut its power, then `crm confirm-dead beta`, after which \
+                alpha starts web. DANGER: if beta still runs then, both run web";
+    assert_eq!(lines(&status)[0], told);
+}
+
+#[test]
+fn of_several_failures_the_latest_is_told_or_no_order() {
+    let mut down = GroupStatus::new("db".into());
+    let failure = |why: &str| format!("1 times, last: pg: {why}");
+    down.failures =
+        [("alpha".into(), failure("no space")), ("beta".into(), failure("no key"))].into();
+    let told = |down: &GroupStatus| lines(&status(vec![down.clone()])).remove(0);
+    assert!(
+        told(&down).contains("it failed on alpha and beta, on beta: no key"),
+        "{}",
+        told(&down)
+    );
+    down.decisions = vec![
+        "record 1.9: taken from alpha, after alpha reported it stopped: no node can run it: alpha saw db fail".to_owned(),
+    ];
+    assert!(told(&down).contains("last on alpha: no space"), "{}", told(&down));
+}
+
+#[test]
+fn a_failed_stop_names_the_resource_the_node_and_what_follows() {
+    let mut blocked = running("web", "alpha", verdict("beta", true, "it could"));
+    blocked.phase = GroupPhase::StopFailed;
+    // A stop that an operator asked for is a problem too when it fails.
+    blocked.stopped_by_operator = true;
+    blocked.failures =
+        [("alpha".into(), "1 times, last: disk: stop of disk failed".to_owned())].into();
+    let told = lines(&status(vec![blocked])).remove(0);
+    let next = "Next: stop disk by hand on alpha, then `crm clear web`: alpha repeats the stop, and if that succeeds web stays stopped until `crm start`";
+    assert!(told.ends_with(next), "{told}");
+}
+
+#[test]
+fn what_an_operator_stopped_is_no_problem_and_a_single_home_by_configuration_neither() {
+    let mut stopped = GroupStatus::new("db".into());
+    stopped.stopped_by_operator = true;
+    let home = "it is not in prefer of web, which runs nowhere else";
+    let groups = vec![stopped, running("web", "alpha", verdict("beta", false, home))];
+    assert_eq!(lines(&status(groups)), [""; 0]);
+}
+
+#[test]
+fn without_a_quorum_the_word_that_helps_is_the_next_command() {
+    let mut status = status(Vec::new());
+    status.quorum = false;
+    status.warnings = vec![
+        "no quorum: not heard: beta".to_owned(),
+        "nothing proves who is silent dead; if that machine is certainly off: `crm confirm-dead beta`".to_owned(),
+    ];
+    let lines = lines(&status);
+    assert!(
+        lines[0].ends_with("Only if it is dead: cut its power, then `crm confirm-dead beta`"),
+        "{lines:?}"
+    );
+}
+
+#[test]
+fn two_primaries_come_before_what_follows_from_them() {
+    let other = verdict("beta", false, "it is not alone in claiming role primary of db");
+    let mut status = status(vec![running("writer", "alpha", other)]);
+    status.warnings = vec!["alpha and beta all claim to be primary of service db: more".to_owned()];
+    let first = &lines(&status)[0];
+    assert!(first.starts_with("alpha and beta all") && first.contains("Next: stop"), "{first}");
+}
+
+#[test]
+fn a_group_that_has_not_started_says_what_it_waits_for() {
+    let line = |change: fn(&mut GroupStatus)| {
+        let mut group = GroupStatus::new("web".into());
+        change(&mut group);
+        let mut status = status(vec![group]);
+        status.services.push(crm_core::status::ServiceStatus {
+            id: "db".into(),
+            roles: [("beta".into(), "standby".to_owned())].into(),
+            reason: String::new(),
+            answers: Default::default(),
+            managed: None,
+        });
+        lines(&status).concat()
+    };
+    assert!(line(|group| group.owner = Some("alpha".into())).contains("alpha has not begun"));
+    let unseen = line(|group| group.elsewhere = [("beta".into(), GroupPhase::Unknown)].into());
+    assert!(unseen.contains("until node beta reports"), "{unseen}");
+    let follower = line(|group| {
+        let (service, role) = ("db".into(), "primary".to_owned());
+        group.follows = Some(crm_core::model::Follow { service, role, otherwise: None });
+    });
+    assert!(follower.contains("no node has role primary of service db"), "{follower}");
+}

@@ -1,0 +1,104 @@
+//! Short words for people: lengths of time, lists of names, and the first clause of a long reason.
+
+use std::fmt::Display;
+use std::time::Duration;
+
+/// Rounded to what a person wants to know: `0.4 s`, `12 s`, `3 min`, `5 h`, `4 days`.
+#[must_use]
+pub fn lasting(time: Duration) -> String {
+    match time.as_secs() {
+        0..=1 => format!("{:.1} s", time.as_secs_f64()),
+        secs @ 2..=119 => format!("{secs} s"),
+        secs @ 120..=7199 => format!("{} min", secs / 60),
+        secs @ 7200..=172_799 => format!("{} h", secs / 3600),
+        secs => format!("{} days", secs / 86_400),
+    }
+}
+
+/// For what is still to come, rounded up: it does not end before.
+#[must_use]
+pub fn left(micros: u64) -> String {
+    let secs = micros.div_ceil(1_000_000);
+    if secs >= 120 { format!("{} min", secs.div_ceil(60)) } else { format!("{secs} s") }
+}
+
+/// `a`, `a and b`, `a, b and 7 more`.
+#[must_use]
+pub fn names<T: Display>(all: &[T], most: usize) -> String {
+    let shown = if all.len() <= most { all.len() } else { most.saturating_sub(1).max(1) };
+    let mut parts: Vec<String> = all.iter().take(shown).map(ToString::to_string).collect();
+    if all.len() > shown {
+        parts.push(format!("{} more", all.len() - shown));
+    }
+    match parts.pop() {
+        Some(last) if !parts.is_empty() => format!("{} and {last}", parts.join(", ")),
+        last => last.unwrap_or_default(),
+    }
+}
+
+/// The first clause of a reason, without what stands in brackets, at most so many characters long. The whole
+/// reason stands in `crm why`.
+#[must_use]
+pub fn clause(reason: &str, most: usize) -> String {
+    let first = reason.lines().next().unwrap_or_default();
+    let first = first.split("; ").next().unwrap_or_default();
+    let text = without_brackets(first);
+    let text = text.trim().trim_end_matches('.');
+    if text.chars().count() <= most {
+        return text.to_owned();
+    }
+    let end = text.char_indices().nth(most.saturating_sub(2)).map_or(text.len(), |(at, _)| at);
+    let start = text.get(..end).unwrap_or(text);
+    // A cause says enough without its details; else the sentence is cut at a word.
+    match start.rfind(": ").filter(|at| *at * 2 > most) {
+        Some(at) => start.get(..at).unwrap_or(start).to_owned(),
+        None => format!("{} …", start.rsplit_once(' ').map_or(start, |(words, _)| words)),
+    }
+}
+
+/// `start of db (ocf:heartbeat:pgsql) failed`: the agent's name is for `crm why`.
+fn without_brackets(text: &str) -> String {
+    let mut kept = String::new();
+    let mut rest = text;
+    while let Some((before, after)) = rest.split_once(" (") {
+        let Some((_, after)) = after.split_once(')') else { break };
+        kept.push_str(before);
+        rest = after;
+    }
+    kept + rest
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn times_are_rounded_to_what_matters() {
+        let said = |secs| lasting(Duration::from_secs(secs));
+        assert_eq!(
+            [said(12), said(200), said(7300), said(200_000)],
+            ["12 s", "3 min", "2 h", "2 days"]
+        );
+        assert_eq!(lasting(Duration::from_millis(412)), "0.4 s");
+        assert_eq!([left(2_100_000), left(121_000_000)], ["3 s", "3 min"]);
+    }
+
+    #[test]
+    fn long_lists_are_counted() {
+        assert_eq!(names(&["a"], 3), "a");
+        assert_eq!(names(&["a", "b", "c"], 3), "a, b and c");
+        assert_eq!(names(&["a", "b", "c", "d"], 3), "a, b and 2 more");
+        assert_eq!(names::<String>(&[], 3), "");
+    }
+
+    #[test]
+    fn a_clause_is_short_and_keeps_the_cause() {
+        let reason = "start of db (ocf:test:db) failed with exit code 1: the disk is on fire; it is tried again";
+        assert_eq!(clause(reason, 80), "start of db failed with exit code 1: the disk is on fire");
+        assert_eq!(clause(reason, 50), "start of db failed with exit code 1");
+        assert_eq!(clause("one two three four", 12), "one two …");
+        assert_eq!(clause("ä".repeat(90).as_str(), 20).chars().count(), 20);
+        assert_eq!(clause("open (bracket", 40), "open (bracket");
+        assert_eq!(clause("", 40), "");
+    }
+}

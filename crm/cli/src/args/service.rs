@@ -1,0 +1,53 @@
+//! `crm service`: the commands for a managed service.
+
+use clap::{Args as ClapArgs, Subcommand};
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum ServiceCommand {
+    /// Make this node's running server the primary, and copy its data to the other nodes
+    Init {
+        service: String,
+        #[command(flatten)]
+        consent: Consent,
+    },
+    /// Show roles, lag, which standby is in sync, and the last promotions
+    Status {
+        service: String,
+        /// Print JSON
+        #[arg(long)]
+        json: bool,
+    },
+    /// Set a node's data aside and make it a standby with a new copy
+    Rejoin {
+        service: String,
+        node: String,
+        #[command(flatten)]
+        consent: Consent,
+    },
+    /// List the transactions that only an old primary had
+    Lost {
+        service: String,
+        /// The old primary [default: this node]
+        node: Option<String>,
+        /// Print the rows that they inserted or updated, one line of JSON each
+        #[arg(long)]
+        export: bool,
+    },
+    /// Make a node the primary although it may lack commits, when the old primary's data are gone
+    Promote {
+        service: String,
+        node: String,
+        #[command(flatten)]
+        consent: Consent,
+    },
+}
+
+#[derive(Clone, Copy, Debug, ClapArgs)]
+pub(crate) struct Consent {
+    /// Do not ask
+    #[arg(short, long)]
+    pub(crate) yes: bool,
+    /// Return once the change is committed
+    #[arg(long)]
+    pub(crate) no_wait: bool,
+}

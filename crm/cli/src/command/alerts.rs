@@ -1,0 +1,44 @@
+//! `crm alerts`: the service that tells people what happened, and a test of it.
+
+use crate::args::{Alerts as Args, AlertsCommand, NodePaths};
+use crate::clock;
+use crate::output::{Failure, Output, Tone};
+use crate::session::Session;
+use crm_alerts::{Alert, deliver, serve};
+use crm_api::Exit;
+
+pub(crate) fn run(place: &NodePaths, args: &Args, output: &mut Output) -> Result<Exit, Failure> {
+    match args.command {
+        AlertsCommand::Serve => {
+            serve(&place.socket());
+            Ok(Exit::Done)
+        }
+        AlertsCommand::Test => test(place, output),
+    }
+}
+
+/// Tells every recipient now, from this node, and says who took it.
+fn test(place: &NodePaths, output: &mut Output) -> Result<Exit, Failure> {
+    let mut session = Session::open(place)?;
+    let recipients = crm_config::alerts(&session.config()?.unwrap_or_default());
+    if recipients.is_empty() {
+        let hint = "write `alerts:` with `- mail: you@example.org` below it, then `crm apply`";
+        return Err(Failure::refused("the configuration in force has no alert recipients", hint));
+    }
+    let status = session.status()?;
+    let alert = Alert::test(&status.cluster, status.node, clock::now());
+    let mut exit = Exit::Done;
+    for recipient in &recipients {
+        match deliver(recipient, &alert) {
+            Ok(()) => {
+                output.line(format!("{} {}", output.tone(Tone::Good, "told:"), recipient.to))?
+            }
+            Err(problem) => {
+                let mark = output.tone(Tone::Bad, "NOT told:");
+                output.line(format!("{mark} {}: {problem}", recipient.to))?;
+                exit = Exit::Failed;
+            }
+        }
+    }
+    Ok(exit)
+}

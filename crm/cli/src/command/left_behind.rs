@@ -1,0 +1,63 @@
+//! What an apply leaves behind: the way back, and keys on machines that are no nodes any more.
+
+use crm_core::model::Cluster;
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+
+/// Keeps the configuration that was in force, open to nobody to whom `cluster.yaml` is not.
+pub(super) fn keep(previous: &Path, file: &Path, text: &str) -> std::io::Result<()> {
+    let mode = std::fs::metadata(file).map_or(0o600, |file| file.permissions().mode() & 0o777);
+    // What is replaced keeps its mode, and an older one may be open to more.
+    match std::fs::remove_file(previous) {
+        Err(error) if error.kind() != std::io::ErrorKind::NotFound => return Err(error),
+        _ => {}
+    }
+    crm_daemon::replace_file(previous, text.as_bytes(), mode)
+}
+
+/// A machine that is no node any more still has the key file: what to do about it.
+pub(super) fn who_keeps_keys(old: &Cluster, new: &Cluster) -> Option<String> {
+    let gone = old.nodes.iter().filter(|node| new.node(&node.id).is_none());
+    let gone: Vec<&str> = gone.map(|node| node.id.as_str()).collect();
+    (!gone.is_empty()).then(|| {
+        format!(
+            "{} still has the keys of this cluster, and may speak for any node of it: `crm keygen --rotate` ends that",
+            gone.join(", ")
+        )
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_copy_of_a_closed_file_is_closed() {
+        let dir = nix::unistd::mkdtemp(&std::env::temp_dir().join("crm-apply-XXXXXX")).expect("a");
+        let (file, old) = (dir.join("cluster.yaml"), dir.join("cluster.yaml.old"));
+        for path in [&file, &old] {
+            std::fs::write(path, "old").expect("write");
+        }
+        let open = std::fs::Permissions::from_mode(0o644);
+        std::fs::set_permissions(&old, open).expect("mode");
+        std::fs::set_permissions(&file, std::fs::Permissions::from_mode(0o600)).expect("mode");
+        keep(&old, &file, "password: x").expect("kept");
+        let mode = std::fs::metadata(&old).expect("there").permissions().mode() & 0o777;
+        let text = std::fs::read_to_string(&old).expect("read");
+        std::fs::remove_dir_all(dir).expect("removed");
+        assert_eq!((mode, text.as_str()), (0o600, "password: x"));
+    }
+
+    #[test]
+    fn who_leaves_the_cluster_is_said_to_keep_its_keys() {
+        let cluster = |nodes: &str| {
+            let text = format!("cluster: x\nnodes: {{{nodes}}}\nfencing: none\ngroups: {{}}\n");
+            crm_config::parse(&text).expect("it reads")
+        };
+        let (a, b) = ("a: {links: [192.0.2.1]}", "b: {links: [192.0.2.2]}");
+        let (two, one) = (cluster(&format!("{a}, {b}")), cluster(a));
+        let said = who_keeps_keys(&two, &one).expect("b is gone");
+        assert!(said.starts_with("b still has") && said.contains("crm keygen --rotate"), "{said}");
+        assert_eq!(who_keeps_keys(&one, &two), None);
+    }
+}

@@ -1,0 +1,46 @@
+//! `crm plan`: what a configuration, a standby or the loss of a node would do. Nothing is changed.
+
+use super::apply;
+use super::events::history;
+use crate::args::{NodePaths, Plan};
+use crate::draw::plan::{Loss, Pace, draw_moves};
+use crate::output::{Failure, Output};
+use crate::session::Session;
+use crm_api::Exit;
+
+pub(crate) fn run(place: &NodePaths, args: &Plan, output: &mut Output) -> Result<Exit, Failure> {
+    let (node, loss) = match (&args.standby, &args.without) {
+        (Some(node), _) => (node, Loss::Standby),
+        (None, Some(node)) => (node, Loss::Death),
+        (None, None) => return apply::show(place, args.file.as_deref(), output),
+    };
+    let mut session = Session::open(place)?;
+    let status = session.status()?;
+    if !status.nodes.iter().any(|other| other.id.as_str() == node) {
+        let names: Vec<&str> = status.nodes.iter().map(|node| node.id.as_str()).collect();
+        let hint = format!("nodes: {}", names.join(", "));
+        return Err(Failure::refused(format!("there is no node {node}"), hint));
+    }
+    if !status.quorum {
+        let hint = "`crm status` says what is missing";
+        return Err(Failure::new(
+            Exit::NoQuorum,
+            "there is no coordinator, so no plan can be made",
+            hint,
+        ));
+    }
+    let config = session.config()?.unwrap_or_default();
+    let cluster = crm_config::parse(&config).map_err(|error| Failure::failed(error.one_line()))?;
+    let pace = pace(place)?;
+    output.text(&draw_moves(&status, &cluster, &node.as_str().into(), loss, &pace))?;
+    Ok(Exit::Done)
+}
+
+/// How long groups took the last time.
+pub(super) fn pace(place: &NodePaths) -> Result<Pace, Failure> {
+    let mut pace = Pace::default();
+    for event in history(place, None, false)? {
+        pace.tell(&event?);
+    }
+    Ok(pace)
+}

@@ -1,0 +1,39 @@
+//! Calls the service's built-in agent on this node, with the rights of the operator.
+
+use super::subject::Subject;
+use crate::output::Failure;
+use crm_core::operation::RoleOrder;
+use std::os::unix::process::CommandExt;
+use std::process::{Command, Stdio};
+use std::time::Duration;
+
+/// What the agent prints.
+pub(super) fn ask(subject: &Subject, action: &str) -> Result<String, Failure> {
+    call(subject, action, Stdio::piped(), Duration::from_secs(60))
+}
+
+/// Lets the agent print by itself. It may have to recover a large database first.
+pub(super) fn stream(subject: &Subject, action: &str) -> Result<(), Failure> {
+    call(subject, action, Stdio::inherit(), Duration::from_secs(24 * 3600)).map(|_| ())
+}
+
+fn call(subject: &Subject, action: &str, out: Stdio, limit: Duration) -> Result<String, Failure> {
+    let Subject { service, cluster, own, .. } = subject;
+    if !nix::unistd::geteuid().is_root() {
+        return Err(Failure::refused("only root may read the files of the database", "use sudo"));
+    }
+    let failed =
+        |error| Failure::failed(format!("cannot call the agent {}: {error}", service.agent));
+    let mut command = Command::new(std::env::current_exe().map_err(failed)?);
+    command.arg0("crm-agent").args([&service.agent.name, action]).stdout(out);
+    command.env_clear().env("PATH", std::env::var_os("PATH").unwrap_or_default());
+    command.envs(service.params.iter().map(|(name, value)| (format!("OCF_RESKEY_{name}"), value)));
+    command
+        .envs(RoleOrder { peers: cluster.peers_of(service), ..RoleOrder::default() }.variables());
+    command.env("CRM_NODE", own.as_str()).env("CRM_TIMEOUT_MS", limit.as_millis().to_string());
+    let ended = command.output().map_err(failed)?;
+    match ended.status.success() {
+        true => Ok(String::from_utf8_lossy(&ended.stdout).into_owned()),
+        false => Err(Failure::failed(String::from_utf8_lossy(&ended.stderr).trim())),
+    }
+}

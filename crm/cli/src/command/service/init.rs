@@ -1,0 +1,108 @@
+//! `crm service init`: checks both sides, names this node as the first primary, and waits for its standbys.
+
+use super::subject::{Subject, agree};
+use super::{agent, progress};
+use crate::args::Consent;
+use crate::output::{Failure, Output, say};
+use crm_core::id::NodeId;
+use crm_core::managed::{Data, Server};
+use crm_core::operator::ServiceStep;
+use crm_core::status::ManagedStatus;
+use std::time::{Duration, Instant};
+
+pub(super) fn run(
+    mut subject: Subject,
+    consent: Consent,
+    output: &mut Output,
+) -> Result<(), Failure> {
+    let own = subject.node(subject.own.clone().as_str())?;
+    let others: Vec<NodeId> =
+        subject.service.nodes.iter().filter(|node| **node != own).cloned().collect();
+    if subject.managed()?.ledger.is_none() {
+        let mut faults = check_here(&subject, consent, true)?;
+        faults.extend(check_others(&mut subject, &others)?);
+        refuse(&faults, "the cluster has not taken the server over")?;
+    }
+    let seen = subject.managed()?;
+    let system = |node: &NodeId| seen.copies.get(node).and_then(|copy| copy.system.as_ref());
+    let differs = |node: &&NodeId| system(node).zip(system(&own)).is_some_and(|(a, b)| a != b);
+    let foreign: Vec<&NodeId> = others.iter().filter(differs).collect();
+    for node in &foreign {
+        say(format!(
+            "{node} has another database in the data directory; it will keep that beside the copy"
+        ));
+        agree(consent, "set it aside?")?;
+    }
+    output.line(subject.change(&own, ServiceStep::Init)?)?;
+    for node in foreign {
+        output.line(subject.change(node, ServiceStep::Renew)?)?;
+    }
+    if consent.no_wait {
+        return Ok(());
+    }
+    progress::until_ready(&mut subject, &others, output)?;
+    // Only now the other nodes have servers at which this one can try its login.
+    let faults = check_here(&subject, consent, false)?;
+    refuse(&faults, "the service runs, but this node could not become a standby")
+}
+
+/// Offers the settings that the agent proposes. Returns what the operator has to mend.
+fn check_here(subject: &Subject, consent: Consent, first: bool) -> Result<Vec<String>, Failure> {
+    if !crm_agents::is_builtin(&subject.service.agent.name) {
+        return Ok(Vec::new());
+    }
+    let of = |found: &str, kind: &str| -> Vec<String> {
+        found.lines().filter_map(|line| line.strip_prefix(kind)).map(str::to_owned).collect()
+    };
+    let mut found = agent::ask(subject, "inspect")?;
+    let settings = of(&found, "set: ");
+    if first && !settings.is_empty() {
+        say("the server needs these settings; a new standby gets them with its copy:");
+        settings.iter().for_each(|setting| say(format!("  {setting}")));
+        agree(consent, "set them with ALTER SYSTEM?")?;
+        agent::ask(subject, "adjust")?;
+        say("they are set");
+        found = agent::ask(subject, "inspect")?;
+    }
+    of(&found, "note: ").iter().filter(|_| first).for_each(|note| say(format!("note: {note}")));
+    Ok(of(&found, "fix: ").iter().map(|fault| format!("{}: {fault}", subject.own)).collect())
+}
+
+/// A report may be older than what the operator has just mended, so a fault counts only if it outlasts the next look.
+fn check_others(subject: &mut Subject, others: &[NodeId]) -> Result<Vec<String>, Failure> {
+    let interval = Duration::from_micros(subject.service.interval.as_micros());
+    let deadline = Instant::now() + interval + A_LOOK;
+    loop {
+        let seen = subject.managed()?;
+        let fault = |node| Some(format!("{node}: {}", fault_of(&seen, node)?));
+        let faults: Vec<String> = others.iter().filter_map(fault).collect();
+        let known = seen.copies.get(&subject.own).is_some_and(|copy| copy.data == Data::Primary);
+        if (known && faults.is_empty()) || Instant::now() >= deadline {
+            return Ok(faults);
+        }
+        std::thread::sleep(progress::BETWEEN_LOOKS);
+    }
+}
+
+fn fault_of<'a>(seen: &'a ManagedStatus, node: &NodeId) -> Option<&'a str> {
+    match seen.copies.get(node) {
+        None => Some("the node has not reported; start crmd there"),
+        Some(copy) if copy.server == Server::Primary => {
+            Some("a server that takes writes runs there; stop it")
+        }
+        Some(copy) => copy.unfit.as_deref().or(copy.problem.as_deref()),
+    }
+}
+
+fn refuse(faults: &[String], reason: &str) -> Result<(), Failure> {
+    faults.iter().for_each(say);
+    match faults {
+        [] => Ok(()),
+        _ => {
+            Err(Failure::refused(reason, "mend what is listed above, then run this command again"))
+        }
+    }
+}
+
+/// How long a node is given for one look.
+const A_LOOK: Duration = Duration::from_secs(3);

@@ -1,0 +1,123 @@
+//! `crm service`: sets up a managed service, shows it, and repairs its copies.
+
+mod agent;
+mod init;
+mod progress;
+mod subject;
+
+use self::subject::{Subject, agree};
+use crate::args::{Consent, NodePaths, ServiceCommand};
+use crate::draw::services::managed;
+use crate::output::{Failure, Output, say};
+use crate::wait::{Progress, wait};
+use crm_api::Exit;
+use crm_api::replication::state;
+use crm_core::managed::PRIMARY;
+use crm_core::operator::ServiceStep;
+use std::time::Duration;
+
+/// A standby replays all that it has before it becomes the primary.
+const PROMOTION: Duration = Duration::from_secs(600);
+
+pub(crate) fn run(
+    place: &NodePaths,
+    command: ServiceCommand,
+    output: &mut Output,
+) -> Result<Exit, Failure> {
+    let open = |name: &str| Subject::open(place, name);
+    match command {
+        ServiceCommand::Init { service, consent } => init::run(open(&service)?, consent, output),
+        ServiceCommand::Status { service, json: true } => output.json(&open(&service)?.status()?),
+        ServiceCommand::Status { service, json: false } => {
+            output.text(&managed(&open(&service)?.status()?))
+        }
+        ServiceCommand::Rejoin { service, node, consent } => {
+            rejoin(open(&service)?, &node, consent, output)
+        }
+        ServiceCommand::Lost { service, node, export } => {
+            lost(open(&service)?, node.as_deref(), export, output)
+        }
+        ServiceCommand::Promote { service, node, consent } => {
+            promote(open(&service)?, &node, consent, output)
+        }
+    }?;
+    Ok(Exit::Done)
+}
+
+fn rejoin(
+    mut subject: Subject,
+    node: &str,
+    consent: Consent,
+    output: &mut Output,
+) -> Result<(), Failure> {
+    let (node, seen) = (subject.node(node)?, subject.managed()?);
+    say(format!("{node}: {}", state(&seen, &node)));
+    if let Some(copy) = seen.copies.get(&node) {
+        copy.problem.iter().for_each(|problem| say(format!("{node}: {problem}")));
+        say(format!("transactions that are known to be only on {node}: {}", copy.lost));
+    }
+    say(format!(
+        "{node} keeps its old data beside the new copy, and cannot take over until it has caught up"
+    ));
+    agree(consent, "take a new copy?")?;
+    output.line(subject.change(&node, ServiceStep::Renew)?)?;
+    if consent.no_wait { Ok(()) } else { progress::until_ready(&mut subject, &[node], output) }
+}
+
+fn lost(
+    mut subject: Subject,
+    node: Option<&str>,
+    export: bool,
+    output: &mut Output,
+) -> Result<(), Failure> {
+    let node = node.map_or(Ok(subject.own.clone()), |node| subject.node(node))?;
+    if node != subject.own {
+        let count = subject.managed()?.copies.get(&node).map(|copy| copy.lost);
+        let told = count.map(|count| format!(", and has {count} of them")).unwrap_or_default();
+        return Err(Failure::refused(
+            format!("node {node} keeps its lost transactions on its own disk{told}"),
+            format!("run this command on {node}"),
+        ));
+    }
+    if export {
+        return agent::stream(&subject, "export");
+    }
+    let list = agent::ask(&subject, "lost")?;
+    if list.is_empty() {
+        return output.line(format!("node {node} keeps no lost transactions"));
+    }
+    output.text(&list)?;
+    say(format!(
+        "`crm service lost {} --export` prints the rows of listed transactions",
+        subject.service.id
+    ));
+    Ok(())
+}
+
+fn promote(
+    mut subject: Subject,
+    node: &str,
+    consent: Consent,
+    output: &mut Output,
+) -> Result<(), Failure> {
+    let (node, seen, id) = (subject.node(node)?, subject.managed()?, subject.service.id.clone());
+    let ledger = seen.ledger.as_ref().filter(|ledger| ledger.primary != node);
+    if let Some(old) = ledger.map(|ledger| &ledger.primary) {
+        say(format!("{node}: {}", state(&seen, &node)));
+        say(format!(
+            "clients lose every commit that {old} has and {node} lacks; if {old} returns, it keeps them aside"
+        ));
+        agree(consent, "give those commits up?")?;
+    }
+    output.line(subject.change(&node, ServiceStep::Promote)?)?;
+    if consent.no_wait {
+        return Ok(());
+    }
+    wait(&mut subject.session, PROMOTION, &format!("`crm why {id}`"), |status| {
+        let service = status.services.iter().find(|service| service.id == id);
+        match service.and_then(|service| service.roles.get(&node)) {
+            Some(role) if role == PRIMARY => Progress::Done,
+            _ => Progress::Waiting(format!("{node} is not the primary yet")),
+        }
+    })
+}

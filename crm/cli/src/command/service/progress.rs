@@ -1,0 +1,79 @@
+//! Waits until new standbys can take over, and tells how their copies go on.
+
+use super::subject::Subject;
+use crate::output::{Failure, Output, say};
+use crm_api::Exit;
+use crm_api::replication::{bytes, can_take_over, state, stream};
+use crm_api::words::lasting;
+use crm_core::id::NodeId;
+use crm_core::managed::{Server, Stream};
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+pub(super) const BETWEEN_LOOKS: Duration = Duration::from_millis(200);
+/// The command gives up when nothing has changed for this long, or when a node has failed for this long.
+const STANDSTILL: Duration = Duration::from_secs(600);
+const FAILING: Duration = Duration::from_secs(15);
+
+/// What was seen of one node so far.
+#[derive(Default)]
+struct Watched {
+    told: String,
+    /// When its copy was first seen, and how far it was then.
+    copy_began: Option<(Instant, u64)>,
+    fails_since: Option<Instant>,
+}
+
+pub(super) fn until_ready(
+    subject: &mut Subject,
+    nodes: &[NodeId],
+    output: &mut Output,
+) -> Result<(), Failure> {
+    let hint = format!("the nodes keep trying; see `crm service status {}`", subject.service.id);
+    let mut watched: BTreeMap<&NodeId, Watched> = BTreeMap::new();
+    let mut deadline = Instant::now() + STANDSTILL;
+    while Instant::now() < deadline {
+        let seen = subject.managed()?;
+        if nodes.iter().all(|node| can_take_over(&seen, node)) {
+            return nodes.iter().try_for_each(|node| {
+                output.line(format!("{node} is a standby: {}", state(&seen, node)))
+            });
+        }
+        for node in nodes {
+            let (watched, text) = (watched.entry(node).or_default(), state(&seen, node));
+            if watched.told != text {
+                let pace = stream(&seen, node).and_then(|stream| watched.pace(stream));
+                say(format!("  {node}: {text}{}", pace.unwrap_or_default()));
+                (watched.told, deadline) = (text, Instant::now() + STANDSTILL);
+            }
+            let stopped = seen.copies.get(node).filter(|copy| copy.server == Server::Stopped);
+            if let Some(why) = stopped.and_then(|copy| copy.problem.as_ref())
+                && watched.fails_since.get_or_insert_with(Instant::now).elapsed() > FAILING
+            {
+                return Err(Failure::new(Exit::Failed, format!("{node}: {why}"), hint));
+            }
+        }
+        std::thread::sleep(BETWEEN_LOOKS);
+    }
+    Err(Failure::new(
+        Exit::TimedOut,
+        format!("nothing has changed for {}", lasting(STANDSTILL)),
+        hint,
+    ))
+}
+
+impl Watched {
+    /// The rate of a copy and the time that is left.
+    fn pace(&mut self, stream: &Stream) -> Option<String> {
+        self.copy_began.take_if(|(_, first)| stream.copied < *first);
+        let left = stream.to_copy.checked_sub(stream.copied).filter(|left| *left > 0)?;
+        let (since, first) = *self.copy_began.get_or_insert((Instant::now(), stream.copied));
+        let rate = ((stream.copied - first) as f64 / since.elapsed().as_secs_f64()) as u64;
+        let seconds = left.checked_div(rate)?;
+        Some(format!(
+            ", {}/s, about {} left",
+            bytes(rate),
+            lasting(Duration::from_secs(seconds + 1))
+        ))
+    }
+}

@@ -1,0 +1,69 @@
+//! `crm top`: the live view. Problems, nodes, groups, and the events as they come; until interrupted.
+
+use super::events::{history, line};
+use crate::args::NodePaths;
+use crate::draw;
+use crate::output::{Failure, Output};
+use crate::session::Session;
+use crm_api::{Exit, StampedEvent};
+use std::collections::VecDeque;
+use std::sync::mpsc::channel;
+use std::time::Duration;
+
+/// Between two drawings.
+const AGAIN: Duration = Duration::from_secs(1);
+/// Events below the picture.
+const EVENTS: usize = 8;
+/// To the upper left corner; to the end of a line; to the end of the screen: what stays the same does not flicker.
+const HOME: &str = "\x1b[H";
+const REST_OF_LINE: &str = "\x1b[K\n";
+const REST: &str = "\x1b[J";
+
+pub(crate) fn run(place: &NodePaths, output: &mut Output) -> Result<Exit, Failure> {
+    if !output.is_terminal() {
+        let hint = "`crm status` prints one picture, `crm events --follow` the events";
+        return Err(Failure::usage("this needs a terminal", hint));
+    }
+    let mut last: VecDeque<StampedEvent> = VecDeque::new();
+    let mut since = None;
+    for event in history(place, None, false)? {
+        let event = event?;
+        since = since.max(Some(event.number));
+        push(&mut last, event);
+    }
+    let (sender, events) = channel();
+    let coming = history(place, since, true)?;
+    std::thread::spawn(move || {
+        for event in coming {
+            if sender.send(event).is_err() {
+                return;
+            }
+        }
+    });
+    output.text("\x1b[2J")?;
+    loop {
+        while let Ok(event) = events.try_recv() {
+            push(&mut last, event?);
+        }
+        let text = match Session::open(place).and_then(|mut session| session.picture()) {
+            Ok(picture) => {
+                let problems = picture.problems();
+                let mut text = draw::status::draw(&picture, &problems, false, output);
+                text.push('\n');
+                last.iter().for_each(|event| text.push_str(&format!("{}\n", line(event, output))));
+                text
+            }
+            Err(failure) => format!("{}\n", failure.reason),
+        };
+        let lines: String = text.lines().map(|line| format!("{line}{REST_OF_LINE}")).collect();
+        output.text(&format!("{HOME}{lines}{REST}"))?;
+        std::thread::sleep(AGAIN);
+    }
+}
+
+fn push(last: &mut VecDeque<StampedEvent>, event: StampedEvent) {
+    last.push_back(event);
+    if last.len() > EVENTS {
+        last.pop_front();
+    }
+}

@@ -1,0 +1,79 @@
+//! Why a group is not on a node.
+
+use super::status::state;
+use crm_core::status::{GroupStatus, NodeState, NodeStatus, Status};
+
+pub(crate) fn draw(group: &GroupStatus, node: &NodeStatus, status: &Status) -> String {
+    let (id, name) = (&group.id, &node.id);
+    if group.owner.as_ref() == Some(name) {
+        return format!("{id} is on {name}\n  {}\n", group.reason);
+    }
+    let verdict = group.verdicts.iter().find(|verdict| verdict.node == *name);
+    match verdict {
+        Some(verdict) if verdict.possible => {
+            let place = match &group.owner {
+                Some(owner) => format!("{id} is on {owner}, and {name} could run it too"),
+                None => format!("{id} runs nowhere, though {name} could run it"),
+            };
+            let next = match group.owner {
+                Some(_) => format!("  `crm migrate {id} {name}` moves it there\n"),
+                None => String::new(),
+            };
+            format!("{place}\n  of {name}: {}\n  of {id}: {}\n{next}", verdict.reason, group.reason)
+        }
+        Some(verdict) => {
+            let next = next(group, node).map(|next| format!("  next: {next}\n"));
+            let reason = verdict.reason.strip_prefix("it ").unwrap_or(&verdict.reason);
+            format!("{id} cannot run on {name}: {name} {reason}\n{}", next.unwrap_or_default())
+        }
+        None if !status.complete => {
+            let hint = "`crm status` says what is missing";
+            format!("no coordinator answers, so nobody decides where {id} goes; {hint}\n")
+        }
+        None => format!("{id} is not on {name}, which is {}: {}\n", state(node), group.reason),
+    }
+}
+
+/// What would let it run there.
+fn next(group: &GroupStatus, node: &NodeStatus) -> Option<String> {
+    let (id, name) = (&group.id, &node.id);
+    if node.standby {
+        return Some(format!("`crm online {name}`"));
+    }
+    if group.failures.contains_key(name) {
+        return Some(format!("repair the cause, then `crm clear {id} --node {name}`"));
+    }
+    match node.state {
+        NodeState::Online | NodeState::Joining => None,
+        NodeState::Left | NodeState::Unseen => Some(format!("`systemctl start crmd` on {name}")),
+        NodeState::Lost | NodeState::Dead => Some(format!("bring {name} back")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crm_core::status::Verdict;
+
+    #[test]
+    fn the_reason_is_that_node_s_and_the_way_out_is_a_command() {
+        let verdict = |possible, reason: &str| Verdict {
+            node: "beta".into(),
+            possible,
+            reason: reason.to_owned(),
+        };
+        let mut group = GroupStatus {
+            owner: Some("alpha".into()),
+            verdicts: vec![verdict(false, "it is in standby")],
+            ..GroupStatus::new("web".into())
+        };
+        let mut beta =
+            NodeStatus { standby: true, ..NodeStatus::new("beta".into(), NodeState::Online) };
+        let status = Status::default();
+        let said = draw(&group, &beta, &status);
+        assert_eq!(said, "web cannot run on beta: beta is in standby\n  next: `crm online beta`\n");
+        beta.standby = false;
+        group.verdicts = vec![verdict(true, "it could, choice 2")];
+        assert!(draw(&group, &beta, &status).ends_with("`crm migrate web beta` moves it there\n"));
+    }
+}

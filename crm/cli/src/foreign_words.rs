@@ -1,0 +1,144 @@
+//! Words of Heartbeat, Pacemaker and their tools: who types them is told ours.
+
+/// Their words, and our command. The longest match counts.
+const WORDS: &[(&str, &str)] = &[
+    ("cl_status", "crm status"),
+    ("cleanup", "crm clear [GROUP]"),
+    ("cluster destroy", "crm leave"),
+    ("cluster health", "crm status"),
+    ("cluster init", "crm init"),
+    ("cluster join", "crm join NODE"),
+    ("cluster remove", "crm standby NODE, then take the node out of cluster.yaml and `crm apply`"),
+    ("cluster setup", "crm init"),
+    ("cluster standby", "crm standby NODE"),
+    ("cluster start", "systemctl start crmd"),
+    ("cluster status", "crm status"),
+    ("cluster stop", "crm leave"),
+    ("cluster unstandby", "crm online NODE"),
+    ("cib", "crm config"),
+    ("colocation", "`runs_with` of a group in cluster.yaml, then crm apply"),
+    ("config show", "crm config"),
+    ("configure", "an editor on /etc/crm/cluster.yaml, then crm apply"),
+    ("configure show", "crm config"),
+    ("configure verify", "crm check"),
+    (
+        "constraint",
+        "`prefer`, `runs_with`, `starts_after` and `avoids` of a group in cluster.yaml, then crm apply",
+    ),
+    ("crm_mon", "crm status --watch"),
+    ("crm_resource", "crm migrate, crm clear, crm why"),
+    ("crm_simulate", "crm simulate"),
+    ("crm_standby", "crm standby NODE"),
+    ("crm_verify", "crm check"),
+    ("failcount", "crm why GROUP"),
+    ("failover", "crm migrate GROUP [NODE]"),
+    ("ha", "crm status"),
+    ("hb_standby", "crm standby NODE"),
+    ("hb_takeover", "crm migrate GROUP NODE"),
+    ("history", "crm events"),
+    ("maintenance-mode", "crm maintenance on"),
+    ("mon", "crm status --watch"),
+    ("monitor", "crm status --watch"),
+    ("move", "crm migrate GROUP [NODE]"),
+    ("node", "crm status"),
+    ("node fence", "crm fence NODE"),
+    ("node maintenance", "crm maintenance on"),
+    ("node online", "crm online NODE"),
+    ("node ready", "crm maintenance off"),
+    ("node standby", "crm standby NODE"),
+    ("node unstandby", "crm online NODE"),
+    ("order", "`starts_after` of a group in cluster.yaml, then crm apply"),
+    ("property", "an editor on /etc/crm/cluster.yaml, then crm apply"),
+    ("property maintenance-mode", "crm maintenance on"),
+    ("ra", "crm agents list"),
+    ("ra info", "crm agents info AGENT"),
+    ("ra list", "crm agents list"),
+    ("refresh", "crm clear [GROUP]"),
+    ("relocate", "crm migrate GROUP [NODE]"),
+    ("reload", "crm apply"),
+    ("report", "crm status, crm events and journalctl -u crmd"),
+    ("resource", "crm status"),
+    ("resource agents", "crm agents list"),
+    ("resource ban", "crm migrate GROUP"),
+    ("resource cleanup", "crm clear [GROUP]"),
+    ("resource clear", "crm clear GROUP"),
+    ("resource constraints", "crm why GROUP"),
+    ("resource create", "a group in cluster.yaml, then crm apply"),
+    ("resource debug-start", "crm agents test AGENT"),
+    ("resource describe", "crm agents info AGENT"),
+    ("resource disable", "crm stop GROUP"),
+    ("resource enable", "crm start GROUP"),
+    ("resource failcount", "crm why GROUP"),
+    ("resource locate", "crm status"),
+    ("resource maintenance", "crm maintenance on"),
+    ("resource manage", "crm maintenance off"),
+    ("resource migrate", "crm migrate GROUP [NODE]"),
+    ("resource move", "crm migrate GROUP [NODE]"),
+    ("resource refresh", "crm clear [GROUP]"),
+    ("resource relocate", "crm migrate GROUP [NODE]"),
+    ("resource restart", "crm restart GROUP"),
+    ("resource start", "crm start GROUP"),
+    ("resource status", "crm status"),
+    ("resource stop", "crm stop GROUP"),
+    ("resource unmanage", "crm maintenance on"),
+    ("resource unmigrate", "crm clear GROUP"),
+    ("resource unmove", "crm clear GROUP"),
+    ("show", "crm config"),
+    ("stonith", "crm fence-drill NODE"),
+    ("stonith confirm", "crm confirm-dead NODE"),
+    ("stonith fence", "crm fence NODE"),
+    ("stonith history", "crm events"),
+    ("stonith_admin", "crm fence NODE"),
+    ("switchover", "crm migrate GROUP [NODE]"),
+    ("takeover", "crm migrate GROUP [NODE]"),
+    ("unmigrate", "crm clear GROUP"),
+    ("unmove", "crm clear GROUP"),
+    ("unstandby", "crm online NODE"),
+];
+
+/// What somebody meant who typed these words behind `crm`, and the words that were understood.
+pub(crate) fn ours(typed: &[String]) -> Option<(String, &'static str)> {
+    let mut words: Vec<String> = typed
+        .iter()
+        .filter(|word| !word.starts_with('-'))
+        .map(|word| word.to_lowercase())
+        .collect();
+    // `crm pcs status`, copied with its program.
+    if words.len() > 1 && matches!(words.first().map(String::as_str), Some("pcs" | "crm" | "crmsh"))
+    {
+        words.remove(0);
+        if words.first().is_some_and(|word| word == "status") {
+            return Some((typed.join(" "), "crm status"));
+        }
+    }
+    (1..=words.len().min(2)).rev().find_map(|count| {
+        let theirs = words.get(..count)?.join(" ");
+        let known = |(word, _): &&(&str, &str)| *word == theirs;
+        WORDS.iter().find(known).map(|(_, ours)| (theirs, *ours))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_others_call_it_is_understood() {
+        for (typed, expected) in [
+            ("resource move web beta", "crm migrate GROUP [NODE]"),
+            ("resource", "crm status"),
+            ("crm_mon -1", "crm status --watch"),
+            ("cleanup web", "crm clear [GROUP]"),
+            ("failover", "crm migrate GROUP [NODE]"),
+            ("pcs status", "crm status"),
+            ("pcs resource move web", "crm migrate GROUP [NODE]"),
+            ("configure edit", "an editor on /etc/crm/cluster.yaml, then crm apply"),
+            ("node standby alpha", "crm standby NODE"),
+        ] {
+            let words: Vec<String> = typed.split(' ').map(str::to_owned).collect();
+            assert_eq!(ours(&words).map(|(_, ours)| ours), Some(expected), "{typed}");
+        }
+        assert_eq!(ours(&["frobnicate".to_owned()]), None);
+        assert_eq!(ours(&[]), None);
+    }
+}

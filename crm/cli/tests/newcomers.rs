@@ -1,0 +1,126 @@
+//! Who comes from another tool: his files, his words, and the names that his shell completes.
+
+use std::fs;
+use std::path::PathBuf;
+use std::process::{Command, Output, Stdio};
+
+/// A directory that is gone after the test.
+struct Home(PathBuf);
+
+impl Home {
+    fn new(name: &str) -> Home {
+        let home = std::env::temp_dir().join(format!("crm-newcomer-{}-{name}", std::process::id()));
+        let _ = fs::remove_dir_all(&home);
+        fs::create_dir_all(home.join("etc")).expect("a directory");
+        Home(home)
+    }
+
+    fn write(&self, file: &str, text: &str) -> String {
+        let path = self.0.join(file);
+        fs::create_dir_all(path.parent().expect("a directory")).expect("a directory");
+        fs::write(&path, text).expect("a file");
+        path.display().to_string()
+    }
+
+    fn command(&self, program: &str) -> Command {
+        let mut command = Command::new(program);
+        command
+            .env("CRM_CONFIG_DIR", self.0.join("etc"))
+            .env("CRM_RUN", self.0.join("run"))
+            .stdin(Stdio::null());
+        command
+    }
+
+    fn crm(&self, arguments: &[&str]) -> Output {
+        self.command(env!("CARGO_BIN_EXE_crm")).args(arguments).output().expect("crm")
+    }
+}
+
+impl Drop for Home {
+    fn drop(&mut self) {
+        let _ = fs::remove_dir_all(&self.0);
+    }
+}
+
+fn text(bytes: &[u8]) -> String {
+    String::from_utf8_lossy(bytes).into_owned()
+}
+
+#[test]
+fn what_is_imported_passes_the_check() {
+    let home = Home::new("import");
+    let hosts = home.write("hosts", "10.9.0.1 alpha\n10.9.0.2 beta\n");
+    home.write("ha.d/alpha/ha.cf", "node alpha beta\nhopfudge 1\n");
+    home.write("ha.d/alpha/haresources", "alpha 10.9.0.100/24 mine::x\n");
+    home.write("ha.d/alpha/resource.d/mine", "#!/bin/sh\n");
+    let heartbeat = home.0.join("ha.d").display().to_string();
+    let keepalived = home.write(
+        "keepalived.conf",
+        "vrrp_instance web {\n state MASTER\n interface lo\n virtual_ipaddress {\n 10.9.0.100/24\n }\n}\n",
+    );
+    let pacemaker =
+        home.write("cib.txt", "node alpha\nnode beta\nprimitive ip IPaddr2 params ip=10.9.0.100\n");
+    for (tool, file) in
+        [("heartbeat", &heartbeat), ("keepalived", &keepalived), ("pacemaker", &pacemaker)]
+    {
+        let imported = home.crm(&["import", tool, file, "--hosts", &hosts]);
+        let said = text(&imported.stderr);
+        assert!(imported.status.success(), "{tool}: {said}");
+        assert!(said.contains("not carried over, "), "{said}");
+        let yaml = home.write("etc/cluster.yaml", &text(&imported.stdout));
+        let checked = home.crm(&["check", &yaml]);
+        assert!(checked.status.success(), "{tool}: {}", text(&checked.stdout));
+    }
+    let refused = home.crm(&["import", "heartbeat", &home.0.join("etc").display().to_string()]);
+    assert_eq!(refused.status.code(), Some(1));
+    assert!(text(&refused.stderr).contains("has no ha.cf\n\nhint: "), "{}", text(&refused.stderr));
+}
+
+#[test]
+fn words_of_other_tools_are_answered_with_ours() {
+    let home = Home::new("words");
+    for (typed, expected) in [
+        ("resource move web beta", "here it is crm migrate GROUP [NODE]"),
+        ("crm_mon -1", "here it is crm status --watch"),
+        ("pcs status", "here it is crm status"),
+        ("--run /x node standby alpha", "here it is crm standby NODE"),
+    ] {
+        let answer = home.crm(&typed.split(' ').collect::<Vec<_>>());
+        assert_eq!(answer.status.code(), Some(2), "{typed}");
+        assert!(text(&answer.stderr).contains(expected), "{typed}: {}", text(&answer.stderr));
+    }
+    // A slip of the hand is still met by the nearest command.
+    assert!(text(&home.crm(&["stauts"]).stderr).contains("'status'"));
+}
+
+#[test]
+fn the_shell_completes_groups_and_nodes() {
+    let home = Home::new("completion");
+    home.write(
+        "etc/cluster.yaml",
+        "cluster: x\nfencing: none\nnodes: {alpha: {links: [10.0.0.1]}, beta: {links: [10.0.0.2]}}\n\
+         groups: {web: {resources: [vip: 10.0.0.3]}, wiki: {resources: [vip: 10.0.0.4]}}\n",
+    );
+    let script = home.write("crm.bash", &text(&home.crm(&["generate", "bash"]).stdout));
+    let complete = |words: &str, at: usize, word: &str| {
+        let program = env!("CARGO_BIN_EXE_crm");
+        let ask = format!(
+            "crm() {{ {program} \"$@\"; }}; . {script}; COMP_WORDS=(crm {words}); COMP_CWORD={at}; \
+             _crm_names crm '{word}' x; echo \"${{COMPREPLY[*]}}\""
+        );
+        text(&home.command("bash").args(["-c", &ask]).output().expect("bash").stdout)
+            .trim()
+            .to_owned()
+    };
+    assert_eq!(complete("migrate ''", 2, ""), "web wiki");
+    assert_eq!(complete("migrate we", 2, "we"), "web");
+    assert_eq!(complete("migrate web ''", 3, ""), "alpha beta");
+    assert_eq!(complete("standby b", 2, "b"), "beta");
+    assert!(complete("migrate --no", 2, "--no").contains("--no-wait"));
+    assert!(complete("mig", 1, "mig").contains("migrate"));
+    for (shell, expected) in
+        [("zsh", ":_crm_groups'"), ("fish", "-a \"(crm generate nodes 2>/dev/null)\"")]
+    {
+        assert!(text(&home.crm(&["generate", shell]).stdout).contains(expected), "{shell}");
+    }
+}

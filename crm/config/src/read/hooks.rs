@@ -1,0 +1,103 @@
+//! `after_start` and `before_stop` of a group: a command when it has arrived, and one when it is about to leave.
+//!
+//! They become a last resource of the group. So they come when everything runs, and before anything is stopped.
+
+use super::Reader;
+use super::resource::Names;
+use super::section::Section;
+use crate::agents::HOOK;
+use crate::tree::{Entry, Value};
+use crm_core::id::ResourceId;
+use crm_core::model::{AgentClass, AgentRef, OnFail, Resource, Timeouts};
+use crm_core::time::Span;
+use std::collections::BTreeMap;
+
+/// Keys of a hook.
+pub(crate) const KEYS: &[&str] = &["command", "user", "timeout"];
+
+/// The hooks of a group.
+pub(super) const HOOKS: [&str; 2] = ["after_start", "before_stop"];
+
+/// How long a command may take if the configuration does not say.
+const TIMEOUT: Span = Span::secs(30);
+/// What its agent needs besides, to say how it ended.
+const BESIDES: Span = Span::secs(5);
+/// Its status only reads a note.
+const INTERVAL: Span = Span::secs(60);
+
+impl Reader<'_> {
+    /// The resource that runs the hooks of a group, if it has any.
+    pub(super) fn hooks(
+        &mut self,
+        section: &Section<'_>,
+        path: &str,
+        taken: &mut Names,
+    ) -> Option<Resource> {
+        let mut params = BTreeMap::new();
+        let mut longest = [TIMEOUT; 2];
+        for (hook, longest) in HOOKS.into_iter().zip(&mut longest) {
+            if let Some(entry) = section.entry(hook) {
+                *longest = self.hook(entry, path, &mut params)?;
+            }
+        }
+        if params.is_empty() {
+            return None;
+        }
+        Some(resource(self.resource_id(None, &agent(), &section.at, taken), params, longest))
+    }
+
+    /// `on_stale` of a service, which is written like a hook of a group.
+    pub(super) fn stale_hook(&mut self, entry: &Entry, path: &str) -> Option<Resource> {
+        let mut params = BTreeMap::new();
+        let longest = self.hook(entry, path, &mut params)?;
+        Some(resource(ResourceId::new(HOOK), params, [longest, TIMEOUT]))
+    }
+
+    /// Reads `after_start: COMMAND` or `after_start: {command: COMMAND, user: oracle, timeout: 1m}`.
+    fn hook(
+        &mut self,
+        entry: &Entry,
+        path: &str,
+        params: &mut BTreeMap<String, String>,
+    ) -> Option<Span> {
+        let name = &entry.key;
+        self.places.note(format!("{path}/{name}"), &entry.key_at);
+        if let Value::Scalar(command) = &entry.value.value {
+            params.insert(name.clone(), command.clone());
+            return Some(TIMEOUT);
+        }
+        let section = Section::open(&entry.value, format!("`{name}`"), self)?.allow(KEYS, self);
+        let example = format!("{name}: {{command: /usr/local/bin/restart-listener}}");
+        let command = section.required("command", &example, self)?;
+        let command = self.text(&command.value, "`command`", "a command")?.to_owned();
+        params.insert(name.clone(), command);
+        if let Some(user) = section.entry("user") {
+            let user = self.text(&user.value, "`user`", "the name of a user")?.to_owned();
+            params.insert(format!("{name}_user"), user);
+        }
+        let timeout = section.entry("timeout").and_then(|entry| self.positive_duration(entry));
+        let timeout = timeout.unwrap_or(TIMEOUT);
+        params.insert(format!("{name}_timeout"), format!("{}ms", timeout.as_millis()));
+        Some(timeout)
+    }
+}
+
+fn agent() -> AgentRef {
+    AgentRef { class: AgentClass::Own, name: HOOK.to_owned() }
+}
+
+/// `longest` are the times of the commands at its start and at its stop.
+fn resource(id: ResourceId, params: BTreeMap<String, String>, longest: [Span; 2]) -> Resource {
+    let [start, stop] = longest.map(|span| span + BESIDES);
+    Resource {
+        id,
+        agent: agent(),
+        params,
+        args: Vec::new(),
+        timeouts: Timeouts { start, stop, ..Timeouts::default() },
+        interval: INTERVAL,
+        on_fail: OnFail::Ignore,
+        stateless: true,
+        observe_everywhere: false,
+    }
+}

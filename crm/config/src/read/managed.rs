@@ -1,0 +1,57 @@
+//! What a managed service has besides: `sync`, defaults of its own, and the group that stands for its primary.
+
+use super::Reader;
+use super::groups::{FAILURE_EXPIRY, RESTARTS};
+use super::section::Section;
+use crate::tree::Value;
+use crm_core::model::{Cluster, Failback, Group, OnDiskError, Service, SyncMode};
+use crm_core::time::Span;
+
+/// Between two looks. Commits wait for a standby that has gone until a look has seen it.
+const INTERVAL: Span = Span::secs(2);
+/// A start may have to recover from a crash, or to copy the whole database.
+const START: Span = Span::secs(3600);
+
+impl Reader<'_> {
+    pub(super) fn managed(&mut self, section: &Section<'_>, service: &mut Service) {
+        if let Some(entry) = section.entry("sync") {
+            service.params.remove("sync");
+            let modes = [SyncMode::On, SyncMode::Required, SyncMode::Off];
+            let chosen = self.choice(entry, &modes.map(|mode| (mode.as_str(), mode)));
+            service.sync = chosen.unwrap_or_default();
+        }
+        if section.entry("interval").is_none() {
+            service.interval = INTERVAL;
+        }
+        let timeouts = section.entry("timeouts").map(|entry| &entry.value.value);
+        if !matches!(timeouts, Some(Value::Map(all)) if all.iter().any(|one| one.key == "start")) {
+            service.timeouts.start = START;
+        }
+    }
+}
+
+/// Gives each managed service its list of nodes and its group.
+pub(crate) fn add_primaries(cluster: &mut Cluster) {
+    let Cluster { services, nodes, groups, .. } = cluster;
+    for service in services.iter_mut().filter(|service| service.is_managed()) {
+        if service.nodes.is_empty() {
+            service.nodes = nodes.iter().map(|node| node.id.clone()).collect();
+        }
+        groups.push(Group {
+            id: service.group_id(),
+            prefer: service.nodes.clone(),
+            only_preferred: true,
+            failback: Failback::Manual,
+            on_disk_error: OnDiskError::Stay,
+            resources: vec![service.server()],
+            runs_with: Vec::new(),
+            avoids: Vec::new(),
+            starts_after: Vec::new(),
+            follow: None,
+            priority: 0,
+            restart: RESTARTS,
+            failure_expiry: FAILURE_EXPIRY,
+            unsafe_failover: false,
+        });
+    }
+}

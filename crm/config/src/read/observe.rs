@@ -1,0 +1,70 @@
+//! `observe` and `roles` of a service: how any program tells which role a node holds.
+
+use super::Reader;
+use super::section::Section;
+use crate::tree::{Entry, Value, shorten};
+use crm_core::id::is_valid_name;
+use std::collections::BTreeMap;
+
+/// Keys of `observe`.
+pub(crate) const KEYS: &[&str] = &["command", "user", "events"];
+
+impl Reader<'_> {
+    /// Reads `observe: COMMAND` or `observe: {command: COMMAND, user: oracle}` into the parameters of the agent behind it.
+    pub(super) fn observe(
+        &mut self,
+        entry: &Entry,
+        path: &str,
+        params: &mut BTreeMap<String, String>,
+    ) {
+        if let Value::Scalar(command) = &entry.value.value {
+            self.places.note(format!("{path}/command"), &entry.value.at);
+            params.insert("command".to_owned(), command.clone());
+            return;
+        }
+        let Some(section) = Section::open(&entry.value, "`observe`".to_owned(), self) else {
+            return;
+        };
+        let section = section.allow(KEYS, self);
+        if section.required("command", "observe: {command: /usr/local/bin/db-role}", self).is_none()
+        {
+            return;
+        }
+        for entry in section.entries.iter().filter(|entry| KEYS.contains(&entry.key.as_str())) {
+            self.param(entry, path, params);
+        }
+    }
+
+    /// An agent and a command would be two that tell the role.
+    pub(super) fn beside_observe(&mut self, observe: Option<&Entry>, agent: &Entry) {
+        if let Some(observe) = observe {
+            self.findings
+                .error(agent.key_at.clone(), "a service has either `agent` or `observe`")
+                .label("a second one that would tell the role")
+                .also(observe.key_at.clone(), "the first one")
+                .help("remove one of the two");
+        }
+    }
+
+    /// Reads `roles: {"SNAPSHOT STANDBY": none, 0: primary}`: a word or an exit code, and the role that it means.
+    pub(super) fn meanings(&mut self, entry: &Entry, path: &str) -> BTreeMap<String, String> {
+        let mut roles = BTreeMap::new();
+        let Some(section) = Section::open(&entry.value, "`roles`".to_owned(), self) else {
+            return roles;
+        };
+        self.places.note(format!("{path}/roles"), &entry.key_at);
+        for entry in section.entries {
+            let what = format!("the role for `{}`", shorten(&entry.key));
+            let Some(role) = self.text(&entry.value, &what, "a role, such as `primary`, or `none`")
+            else {
+                continue;
+            };
+            if is_valid_name(role) {
+                roles.insert(entry.key.clone(), role.to_owned());
+            } else {
+                self.wrong(&entry.value, &what, "a word such as `primary`, `standby` or `none`");
+            }
+        }
+        roles
+    }
+}

@@ -1,0 +1,153 @@
+//! Secrets in parameters: the configuration is read by more people than the services' own files, and every node keeps copies.
+
+use super::Rulebook;
+use crate::tree::shorten;
+use crm_core::model::{Cluster, Fencing};
+use std::collections::BTreeMap;
+
+/// Parts of a name that say that the value is a secret.
+const SECRET: [&str; 11] = [
+    "pass",
+    "passwd",
+    "password",
+    "passphrase",
+    "pwd",
+    "secret",
+    "token",
+    "psk",
+    "credential",
+    "credentials",
+    "community",
+];
+/// Parts of a name that say that the value only tells where it is.
+const ELSEWHERE: [&str; 5] = ["file", "path", "script", "dir", "command"];
+
+/// Whether a secret stands in any parameter: then copies of the text are for root only.
+#[must_use]
+pub fn holds_secrets(cluster: &Cluster) -> bool {
+    parameters(cluster)
+        .iter()
+        .any(|(_, params)| params.iter().any(|(name, value)| is_secret(name, value)))
+}
+
+/// The secrets themselves, to be kept out of what programs print.
+#[must_use]
+pub fn secrets_in(params: &BTreeMap<String, String>) -> Vec<String> {
+    let mut all = Vec::new();
+    for (name, value) in params {
+        if says_secret(name) && !value.starts_with('/') {
+            all.push(value.as_str());
+        }
+        for word in words(value) {
+            all.extend(
+                word.split_once('=').filter(|_| assigns_one(word)).map(|(_, secret)| secret),
+            );
+            all.extend(password_of(word));
+        }
+    }
+    all.into_iter().filter(|secret| !secret.is_empty()).map(str::to_owned).collect()
+}
+
+impl Rulebook<'_> {
+    pub(super) fn secrets(&mut self) {
+        for (path, params) in parameters(self.cluster) {
+            for (name, _) in params.iter().filter(|(name, value)| is_secret(name, value)) {
+                let at = self.places.find(&format!("{path}/{name}"));
+                self.findings.hide(&at);
+                self.findings
+                    .warning(at, format!("a secret in `{}`", shorten(name)))
+                    .label("every reader of this file and of `crm config` sees it")
+                    .help("put it into a file of mode 0600 on every node and have the service read that");
+            }
+        }
+    }
+}
+
+/// All parameters, by the path of their owner.
+fn parameters(cluster: &Cluster) -> Vec<(String, &BTreeMap<String, String>)> {
+    let mut all = Vec::new();
+    for group in &cluster.groups {
+        for (index, resource) in group.resources.iter().enumerate() {
+            all.push((format!("groups/{}/resources/{index}", group.id), &resource.params));
+        }
+    }
+    for service in &cluster.services {
+        all.push((format!("services/{}", service.id), &service.params));
+    }
+    if let Fencing::Devices { devices, .. } = &cluster.fencing {
+        for (node, levels) in devices {
+            for (level, device) in levels.iter().enumerate() {
+                all.push((format!("fencing/{node}/{level}"), &device.params));
+            }
+        }
+    }
+    all
+}
+
+fn is_secret(name: &str, value: &str) -> bool {
+    says_secret(name) && !value.is_empty() && !value.starts_with('/')
+        || words(value).any(|word| assigns_one(word) || password_of(word).is_some())
+}
+
+fn words(value: &str) -> impl Iterator<Item = &str> {
+    value.split([' ', ',', ';', '&', '"', '\''])
+}
+
+/// `test_passwd`, `PGPASSWORD`, `--api-token`
+fn says_secret(name: &str) -> bool {
+    let name = name.to_lowercase();
+    let parts = || name.split(|letter: char| !letter.is_ascii_alphanumeric());
+    !parts().any(|part| ELSEWHERE.contains(&part))
+        && parts().any(|part| {
+            SECRET.contains(&part) || part.ends_with("password") || part.ends_with("passwd")
+        })
+}
+
+/// `password=...` among mount options, variables or arguments.
+fn assigns_one(word: &str) -> bool {
+    let Some((name, value)) = word.split_once('=') else { return false };
+    says_secret(name) && !value.is_empty() && !value.starts_with(['/', '$'])
+}
+
+/// `http://user:password@host`
+fn password_of(word: &str) -> Option<&str> {
+    let (_, rest) = word.split_once("://")?;
+    let host = rest.split(['/', '?', '#']).next().unwrap_or_default();
+    let (login, _) = host.rsplit_once('@')?;
+    login.split_once(':').map(|(_, password)| password).filter(|password| !password.is_empty())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn secrets_are_told_from_what_only_names_them() {
+        for (name, value) in [
+            ("test_passwd", "hunter2"),
+            ("PGPASSWORD", "hunter2"),
+            ("api-token", "abc"),
+            ("community", "private"),
+            ("options", "username=web,password=hunter2,uid=0"),
+            ("environment", "A=1 PGPASSWORD=hunter2"),
+            ("command", "/usr/bin/server --password=hunter2"),
+            ("check", "http://web:hunter2@10.0.0.1/health"),
+        ] {
+            assert!(is_secret(name, value), "{name}: {value}");
+        }
+        for (name, value) in [
+            ("password_file", "hunter2"),
+            ("passwd", "/etc/secret"),
+            ("password", ""),
+            ("options", "credentials=/etc/cifs,ro"),
+            ("command", "/usr/bin/server --password-file=/etc/secret"),
+            ("command", "/usr/bin/server --password=$PASSWORD"),
+            ("check", "http://10.0.0.1:80/a@b"),
+            ("bypass", "yes"),
+            ("compassion", "yes"),
+            ("unit", "keytokend"),
+        ] {
+            assert!(!is_secret(name, value), "{name}: {value}");
+        }
+    }
+}

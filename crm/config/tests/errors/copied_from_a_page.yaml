@@ -1,0 +1,3 @@
+```yaml
+cluster: shop
+```

@@ -1,0 +1,3 @@
+cluster: shop
+heartbeat:
+	deadtime: 1s

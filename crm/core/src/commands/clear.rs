@@ -1,0 +1,71 @@
+//! `crm clear`: failures are forgotten, and so is how often a group was restarted where it is.
+
+use crate::id::{GroupId, NodeId};
+use crate::model::Cluster;
+use crate::node::Node;
+use crate::record::Record;
+use crate::rules::Rules;
+
+/// Since when a record can say whose restarts are to be forgotten.
+const KNOWS_FORGET: u8 = 3;
+
+impl<R: Rules> Node<R> {
+    pub(super) fn clear(
+        &mut self,
+        next: &mut Record,
+        cluster: &Cluster,
+        group: Option<&GroupId>,
+        node: Option<&NodeId>,
+    ) -> String {
+        let mut cleared = 0;
+        for (name, nodes) in &mut next.failures {
+            if group.is_none_or(|wanted| wanted == name) {
+                let before = nodes.len();
+                nodes.retain(|on, _| node.is_some_and(|wanted| wanted != on));
+                cleared += before - nodes.len();
+            }
+        }
+        next.failures.retain(|_, nodes| !nodes.is_empty());
+        if let Some(coordinator) = self.coordinating_mut() {
+            let other = |name: &GroupId| group.is_some_and(|group| group != name);
+            coordinator.retries.retain(|name, _| other(name));
+        }
+        if self.all_understand(KNOWS_FORGET) {
+            let named = cluster.groups.iter().map(|spec| &spec.id);
+            let named = named.filter(|id| group.is_none_or(|wanted| wanted == *id));
+            let there = |id: &&GroupId| {
+                next.owner(id).is_some_and(|owner| node.is_none_or(|wanted| wanted == owner))
+            };
+            let owned: Vec<GroupId> = named.filter(there).cloned().collect();
+            next.intents.forget.extend(owned);
+        }
+        // A migrate that holds against `failback: auto` ends by name only.
+        let held = group.is_some_and(|group| {
+            let there = next.owner(group) == next.intents.pins.get(group);
+            there && next.intents.pins.remove(group).is_some()
+        });
+        let and = if held { "; the migrate holds it no longer" } else { "" };
+        format!("{cleared} failures cleared{and}")
+    }
+
+    /// Who obeys the record that said it has forgotten.
+    pub(crate) fn settle_forgotten(&self, next: &mut Record) {
+        let Some(current) = self.record() else { return };
+        let obeys = |node: &NodeId| match *node == self.id {
+            true => self
+                .authority
+                .obeyed
+                .as_ref()
+                .is_some_and(|obeyed| obeyed.record.stamp == current.stamp),
+            false => {
+                let beat = self.peers.get(node).and_then(|peer| peer.heartbeat.as_ref());
+                beat.is_some_and(|beat| beat.obeyed == current.stamp)
+            }
+        };
+        let Record { intents, grants, .. } = next;
+        intents.forget.retain(|group| {
+            let told = current.intents.forget.contains(group);
+            grants.get(group).is_some_and(|grant| !(told && obeys(&grant.owner)))
+        });
+    }
+}

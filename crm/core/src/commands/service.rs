@@ -1,0 +1,115 @@
+//! What an operator can ask of a managed service, besides what every group allows.
+
+use super::carry_out::refused;
+use crate::id::{GroupId, NodeId};
+use crate::managed::{CopyReport, Data, Ledger, Server, Standby, Standing};
+use crate::model::{Cluster, Service};
+use crate::node::Node;
+use crate::operator::{Outcome, ServiceStep};
+use crate::record::Record;
+use crate::rules::Rules;
+
+/// The version of the protocol that knows ledgers.
+const MINOR: u8 = 3;
+
+impl<R: Rules> Node<R> {
+    pub(super) fn change_service(
+        &self,
+        next: &mut Record,
+        cluster: &Cluster,
+        (id, node): (&GroupId, &NodeId),
+        step: ServiceStep,
+    ) -> Result<String, Outcome> {
+        let Some(service) = cluster.managed_by(id) else {
+            return Err(refused(format!("there is no managed service {id}"), "see `crm status`"));
+        };
+        let Some(copy) = self.copy_on(service, node) else {
+            return Err(refused(
+                format!("node {node} has not reported a copy of service {id}"),
+                &format!("`crm service status {id}` shows its nodes"),
+            ));
+        };
+        let (stamp, owner) = (next.stamp, next.owner(id).cloned());
+        match (step, next.ledgers.get_mut(&service.id)) {
+            (ServiceStep::Init, None) => {
+                next.ledgers.insert(service.id.clone(), self.first_ledger(service, node, copy)?);
+                Ok(format!("node {node} is the first primary of service {id}"))
+            }
+            (_, None) => Err(refused(
+                format!("service {id} has no primary yet"),
+                &format!("run `crm service init {id}` on the node that has the data"),
+            )),
+            (ServiceStep::Init | ServiceStep::Promote, Some(ledger)) if ledger.primary == *node => {
+                Ok(format!("the data of service {id} on node {node} count already"))
+            }
+            (ServiceStep::Init, Some(ledger)) => Err(refused(
+                format!("service {id} is set up, and its primary is node {}", ledger.primary),
+                &format!("`crm migrate {id} {node}` switches over"),
+            )),
+            (ServiceStep::Renew, Some(ledger)) => {
+                if ledger.primary == *node || !(ledger.is_served() || ledger.promotions.is_empty())
+                {
+                    return Err(refused(
+                        format!("no other node than {node} is a running primary of service {id}"),
+                        &format!("a new copy needs one; see `crm service status {id}`"),
+                    ));
+                }
+                ledger.renew.insert(node.clone(), stamp);
+                if let Some(standby) = ledger.standbys.get_mut(node) {
+                    *standby = Standby { standing: Standing::Joining, since: stamp };
+                }
+                Ok(format!("node {node} sets its data of service {id} aside and takes a new copy"))
+            }
+            (ServiceStep::Promote, Some(ledger)) => {
+                if let Some(owner) = owner {
+                    return Err(refused(
+                        format!("node {owner} may still be the primary of service {id}"),
+                        &format!(
+                            "`crm migrate {id} {node}` switches over; if {owner} is off, `crm confirm-dead {owner}`"
+                        ),
+                    ));
+                }
+                if let Some(why) = ledger.defect(copy) {
+                    let reason =
+                        format!("node {node} cannot be the primary of service {id}: {why}");
+                    return Err(refused(reason, "choose another node, or restore a backup there"));
+                }
+                ledger.hand_to(node, service, stamp);
+                Ok(format!("the data of service {id} on node {node} count from now on"))
+            }
+        }
+    }
+
+    /// What a node that is heard has last reported.
+    pub(crate) fn copy_on(&self, service: &Service, node: &NodeId) -> Option<&CopyReport> {
+        let heard = self.peers.get(node).filter(|peer| peer.alive);
+        let report = if *node == self.id { &self.local.report } else { heard?.report.as_ref()? };
+        report.copies.get(&service.id).filter(|_| service.nodes.contains(node))
+    }
+
+    fn first_ledger(
+        &self,
+        service: &Service,
+        node: &NodeId,
+        copy: &CopyReport,
+    ) -> Result<Ledger, Outcome> {
+        if let Some((old, _)) = self.too_old_for(MINOR) {
+            let reason = format!("node {old} has not shown that it knows managed services");
+            return Err(refused(reason, "start crmd there, in this version"));
+        }
+        let Some(system) = copy.system.as_ref().filter(|_| copy.data == Data::Primary) else {
+            let reason = format!("expected the data of a primary on node {node}, found none");
+            return Err(refused(reason, "run this on the node whose server takes writes"));
+        };
+        for other in service.nodes.iter().filter(|other| *other != node) {
+            let server = self.copy_on(service, other).map(|copy| copy.server);
+            if !matches!(server, Some(Server::Stopped | Server::Standby)) {
+                return Err(refused(
+                    format!("a second primary of service {} may run on node {other}", service.id),
+                    &format!("on {other}, stop the database server and let crmd run"),
+                ));
+            }
+        }
+        Ok(Ledger::new(node.clone(), system))
+    }
+}

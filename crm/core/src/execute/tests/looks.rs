@@ -1,0 +1,78 @@
+//! When a resource is looked at, and what follows from the answer.
+
+use super::script::{UP, check, cluster};
+use crate::model::AgentClass;
+use std::sync::Arc;
+
+#[test]
+fn maintenance_goes_on_looking_at_what_is_to_stop() {
+    check(UP).check(
+        "maintenance on =>
+         want stop => !group-stopping
+         changed b => b status",
+    );
+}
+
+#[test]
+fn clear_asks_again_at_once_where_the_answer_was_unclear() {
+    check(
+        "groups g: a => a status
+         a status failed => [unknown]
+         clear => a status",
+    );
+}
+
+#[test]
+fn a_good_look_does_not_make_up_for_a_failed_start() {
+    check(
+        "groups g: a => a status
+         a status not-running =>
+         want run => a start, !group-starting
+         want hold =>
+         a start failed => !start-failed
+         +10s => a status
+         a status done => [starting]",
+    );
+}
+
+#[test]
+fn i2_what_is_found_running_above_a_start_is_stopped_at_once() {
+    check(
+        "groups g: a b* => a status, b status
+         a status not-running =>
+         b status not-running =>
+         want run => a start, !group-starting
+         changed b => b status
+         b status done => !found-running, b stop",
+    );
+}
+
+#[test]
+fn a_stopped_address_is_looked_at_often_only_where_it_could_not_run() {
+    check(
+        "groups g: v+ => v status
+         v status not-running/eligible=no =>
+         +3s => v status
+         v status not-running/eligible=yes =>
+         +59s =>
+         +1s => v status",
+    );
+}
+
+/// From an agent, exit code 5 means that nothing is installed. From the admin's command it can mean anything.
+#[test]
+fn h15_exit_code_5_of_a_check_command_proves_no_stop() {
+    for (class, parameter, phase) in [
+        (AgentClass::Lsb, "check", "unknown"),
+        (AgentClass::Lsb, "other", "stopped"),
+        (AgentClass::Own, "check", "stopped"),
+    ] {
+        let mut cluster = cluster("g: a");
+        let resource = &mut Arc::make_mut(&mut cluster).groups[0].resources[0];
+        resource.agent.class = class;
+        resource.params.insert(parameter.into(), "x".into());
+        let mut bench = check("");
+        bench.executor.configure(bench.now, &cluster);
+        bench.check(&format!("want hold => a#x status\na status not-installed => [{phase}]"));
+    }
+}

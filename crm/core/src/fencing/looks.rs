@@ -1,0 +1,180 @@
+//! What a node does about silent ones in a tie while it is not its turn (R6): it asks their devices for the power. A machine
+//! without power whose board still answers is the most common death, and then nobody has to wait.
+
+use super::Request;
+use crate::election::Role;
+use crate::hashing::hash_by;
+use crate::id::{FenceId, NodeId};
+use crate::model::Fencing;
+use crate::node::Node;
+use crate::quorum::{Weight, weigh};
+use crate::rules::Rules;
+use crate::time::{Span, Time};
+use crate::turns::Turn;
+use crate::{FenceResult, Order, Output};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Between the end of one look and the next.
+const AGAIN: Span = Span::secs(1);
+
+/// What the devices of one silent node say of its power.
+#[derive(Clone, Debug)]
+pub(crate) struct Look {
+    /// Which devices are being asked.
+    open: BTreeMap<FenceId, usize>,
+    /// The one that said "off". It proves nothing yet: the proof belongs to a candidacy, or a coordinatorship (H5).
+    off: Option<usize>,
+    /// They are asked again after this, also if the shell never answers.
+    pub(super) again: Time,
+}
+
+hash_by!(Look: open off again);
+
+impl<R: Rules> Node<R> {
+    /// Asks from the first silence on, so that the answer is there when the dead time is over.
+    pub(crate) fn look_while_waiting(&mut self) {
+        if self.is_witness() || self.peers.values().all(|peer| peer.alive && !peer.late) {
+            return;
+        }
+        for node in self.to_be_looked_at() {
+            let Some(cluster) = self.config.clone() else { return };
+            let Fencing::Devices { devices, .. } = &cluster.fencing else { return };
+            let Some(devices) = devices.get(&node) else { continue };
+            let longest = devices.iter().map(|device| device.timeout).max().unwrap_or_default();
+            let again = self.now + longest + AGAIN;
+            let mut look = Look { open: BTreeMap::new(), off: None, again };
+            for (number, device) in devices.iter().enumerate() {
+                self.fences.next += 1;
+                let request = FenceId(self.fences.next);
+                look.open.insert(request, number);
+                let (target, device) = (node.clone(), Box::new(device.clone()));
+                self.push(Output::Fence { request, target, device, order: Order::Look });
+            }
+            self.fences.looks.insert(node, look);
+        }
+    }
+
+    /// The silent half of a tie, as long as this node's own turn is not near.
+    fn to_be_looked_at(&self) -> Vec<NodeId> {
+        let Some(record) = self.record() else { return Vec::new() };
+        let heard = self.peers.iter().filter(|(_, peer)| peer.alive && !peer.late);
+        let here: BTreeSet<NodeId> =
+            heard.map(|(name, _)| name.clone()).chain([self.id.clone()]).collect();
+        let intents = &record.intents;
+        if intents.cluster_stopped || intents.maintenance.is_some() || !self.tie_authority() {
+            return Vec::new();
+        }
+        let Weight::Tie(missing) = weigh::<R>(record, &here, &self.proved(), true) else {
+            return Vec::new();
+        };
+        let Turn::Later { at } = self.turn(&missing) else { return Vec::new() };
+        if at.since(self.now) <= self.timing.deadtime {
+            return Vec::new();
+        }
+        let due = |node: &NodeId| {
+            let look = self.fences.looks.get(node);
+            let asked = self.fences.open.contains_key(node);
+            !asked && look.is_none_or(|look| look.off.is_none() && look.again <= self.now)
+        };
+        missing.into_iter().filter(due).collect()
+    }
+
+    /// An answer to a look; another one that is not awaited any more says nothing.
+    pub(super) fn on_looked(&mut self, id: FenceId, result: &FenceResult) {
+        let now = self.now;
+        let mut looks = self.fences.looks.iter_mut();
+        let Some((node, look)) = looks.find(|(_, look)| look.open.contains_key(&id)) else {
+            return;
+        };
+        let Some(device) = look.open.remove(&id) else { return };
+        if *result == FenceResult::Off {
+            look.off = Some(device);
+            let node = node.clone();
+            self.end_looks(&node);
+            self.coordinator_dirty();
+        } else if look.open.is_empty() {
+            look.again = now + AGAIN;
+        }
+    }
+
+    /// Whether a device of that silent node says that its power is off.
+    pub(crate) fn says_off(&self, node: &NodeId) -> bool {
+        self.fences.looks.get(node).is_some_and(|look| look.off.is_some())
+    }
+
+    /// What may be asked of which device of `target` now, in a tie.
+    pub(super) fn order_in_tie(&self, target: &NodeId) -> Option<(usize, Order)> {
+        if let Some(device) = self.fences.looks.get(target).and_then(|look| look.off) {
+            return Some((device, Order::Confirm));
+        }
+        let next = self.fences.next_device.get(target).copied().unwrap_or_default();
+        match self.turn(&self.silent_voters()) {
+            Turn::Mine { until } => Some((next, Order::Cut { until })),
+            Turn::Later { .. } => None,
+        }
+    }
+
+    /// Whether no device is asked about them, nor may be before this node's next turn.
+    pub(crate) fn waits_for_its_turn(&self, missing: &BTreeSet<NodeId>) -> bool {
+        let idle = |node: &NodeId| !self.fences.open.contains_key(node) && !self.says_off(node);
+        missing.iter().all(idle) && matches!(self.turn(missing), Turn::Later { .. })
+    }
+
+    /// Who votes and is silent.
+    pub(crate) fn silent_voters(&self) -> BTreeSet<NodeId> {
+        let Some(record) = self.record() else { return BTreeSet::new() };
+        let voters = record.voters.keys().chain(record.old_voters.keys());
+        let silent = |node: &&NodeId| self.peers.get(*node).is_some_and(|peer| !peer.alive);
+        voters.filter(silent).cloned().collect()
+    }
+
+    /// The device took its word back: the machine is starting, or the look was wrong. A candidate asks anew, with the last
+    /// look before a shot.
+    pub(super) fn is_on_after_all(&mut self, target: &NodeId) {
+        if let Some(look) = self.fences.looks.get_mut(target) {
+            (look.off, look.again) = (None, self.now + AGAIN);
+        }
+        if matches!(self.standing.role, Role::Candidate(_)) {
+            self.ask_anew();
+        }
+        self.coordinator_dirty();
+    }
+
+    /// What is asked about that node is not wanted any more; what is known stays.
+    pub(super) fn end_looks(&mut self, node: &NodeId) {
+        let Some(look) = self.fences.looks.get_mut(node) else { return };
+        let open = std::mem::take(&mut look.open);
+        look.again = self.now + AGAIN;
+        for request in open.into_keys() {
+            self.push(Output::CancelFence { request });
+        }
+    }
+
+    /// Whether a device's answer would make this node decisive: a new election would only ask it again.
+    pub(crate) fn awaits_proof(&self) -> bool {
+        let Some(record) = self.record() else { return false };
+        let heard = self.peers.iter().filter(|(_, peer)| peer.alive).map(|(name, _)| name);
+        let here: BTreeSet<NodeId> = heard.chain([&self.id]).cloned().collect();
+        let mut dead = self.proved();
+        dead.extend(self.fences.open.keys().cloned());
+        !self.fences.open.is_empty()
+            && !self.lease_protects()
+            && weigh::<R>(record, &here, &dead, self.tie_authority()) == Weight::Decisive
+    }
+
+    /// A node that was heard when the device was asked fell silent soon after: so long does it take. Of a silent one the
+    /// shell knows only when the device said so.
+    pub(super) fn remember_how_long(&mut self, target: &NodeId, request: &Request) {
+        let heard = self.peers.get(target).and_then(|peer| peer.heard);
+        let Some(heard) = heard.filter(|heard| *heard > request.issued) else { return };
+        let cluster = self.config.as_ref();
+        let Some(Fencing::Devices { devices, .. }) = cluster.map(|cluster| &cluster.fencing) else {
+            return;
+        };
+        let device = devices.get(target).and_then(|list| list.get(request.device));
+        if let Some(device) = device.cloned().map(Box::new) {
+            let took = heard.since(request.issued) + self.timing.keepalive;
+            self.push(Output::Acted { target: target.clone(), device, took });
+        }
+    }
+}

@@ -1,0 +1,26 @@
+//! Managed services: the cluster decides which node is the primary of a replicated database.
+//!
+//! The role of the primary is a group with the service's name. So one node holds it, and it moves only after a reported stop or
+//! a proved death, by the same rules as every group. This module adds what a database needs besides:
+//!
+//! - `ledger`: what the record says of the service.
+//! - `copy`: what each node reports of its copy of the data.
+//! - `elect`: which node may be granted the role.
+//! - `settle`: which standby is in sync.
+//! - `keeper`: the calls of the agent on one node. It also runs the standby, which needs no grant.
+//! - `feed`: what a primary knows of its standbys.
+
+mod copy;
+pub(crate) mod elect;
+mod feed;
+pub(crate) mod keeper;
+mod ledger;
+pub(crate) mod settle;
+
+pub use copy::{CopyReport, Data, Position, Server, Stream};
+pub use ledger::{Ledger, Promotion, Standby, Standing};
+
+/// The role of the node that takes writes.
+pub const PRIMARY: &str = "primary";
+/// The role of a node that follows the primary within the limits of lag.
+pub const STANDBY: &str = "standby";

@@ -1,0 +1,60 @@
+//! How long the side that hosts less waits in a tie (R6): as long as the devices take by what the nodes measured.
+
+use crate::model::{Cluster, Fencing, WITNESS};
+use crate::node::Node;
+use crate::record::{Record, TieWait};
+use crate::rules::Rules;
+use crate::time::Span;
+
+/// Since when a record can say it.
+const KNOWS_TIE_WAIT: u8 = 3;
+/// What is written is a multiple of this.
+const STEP: u64 = 100_000;
+
+impl<R: Rules> Node<R> {
+    /// In two versions each time, and never more than half or double: the nodes of a tie may hold neighbouring records, and
+    /// the turns by both values must overlap (see `turns.rs`).
+    pub(super) fn measure_tie_wait(&self, next: &mut Record, cluster: &Cluster) {
+        let Fencing::Devices { delay, fixed, .. } = &cluster.fencing else {
+            next.tie_wait = TieWait::default();
+            return;
+        };
+        if *fixed || !may_tie(cluster) {
+            next.tie_wait = TieWait::default();
+            return;
+        }
+        if !self.all_understand(KNOWS_TIE_WAIT) {
+            return;
+        }
+        let TieWait { now, before } = next.tie_wait;
+        let now = if now == Span::ZERO { *delay } else { now };
+        if next.tie_wait != TieWait::default() && now != before {
+            next.tie_wait.before = now;
+            return;
+        }
+        let Some(wanted) = self.wanted_tie_wait(cluster, *delay) else { return };
+        // A little shorter is not worth a record.
+        if wanted > now || wanted.0 < now.0 / 4 * 3 {
+            let wanted = wanted.clamp(Span(now.0 / 2), now * 2);
+            next.tie_wait = TieWait { now: wanted, before: now };
+        }
+    }
+
+    /// By the slowest device; `None` until every node that may have to use one has said what it knows.
+    fn wanted_tie_wait(&self, cluster: &Cluster, bound: Span) -> Option<Span> {
+        let reports = self.reports();
+        let mut slowest = Span::ZERO;
+        for node in cluster.nodes.iter().filter(|node| node.voter) {
+            let act = reports.get(&node.id)?.devices_act;
+            slowest = slowest.max(if act == Span::ZERO { bound } else { act });
+        }
+        let wait = cluster.timing.first_turn(slowest);
+        Some(Span(wait.0.next_multiple_of(STEP)).min(bound))
+    }
+}
+
+/// Whether half of the voters can lose the other half.
+fn may_tie(cluster: &Cluster) -> bool {
+    let witness = cluster.witness.iter().filter(|_| cluster.is_voter(&WITNESS.into())).count();
+    (cluster.nodes.iter().filter(|node| node.voter).count() + witness).is_multiple_of(2)
+}

@@ -1,0 +1,85 @@
+//! The agent of a managed service, and a database to which no client writes.
+
+use super::Lab;
+use crm_core::id::{NodeId, Stamp};
+use crm_core::operation::{Action, OpOutcome, OpResult, Operation, RoleOrder};
+use std::collections::BTreeSet;
+
+/// Where every log ends.
+const POSITION: &str = "0/100";
+
+/// One machine's copy of the database.
+#[derive(Default)]
+pub(crate) struct Database {
+    /// `None`: the data are those of a primary.
+    follows: Option<NodeId>,
+    /// The standbys for which commits wait.
+    pub(crate) awaits: BTreeSet<NodeId>,
+    /// The last request for a new copy that was carried out.
+    pub(crate) renewed: Option<Stamp>,
+}
+
+impl Lab {
+    /// The machines on which the server takes writes.
+    pub(crate) fn primaries(&self, service: &str) -> Vec<String> {
+        let writes = |name: &String| self.machines[&NodeId::new(name)].database.follows.is_none();
+        self.holders(service).into_iter().filter(writes).collect()
+    }
+
+    pub(super) fn call_database(
+        &mut self,
+        name: &NodeId,
+        op: &Operation,
+        roles: &RoleOrder,
+    ) -> OpResult {
+        let service = op.group.as_str();
+        let machine = self.machines.get_mut(name).expect("a machine");
+        let database = &mut machine.database;
+        match op.action {
+            Action::Start if self.refuses.contains(name) => {
+                return OpResult::of(OpOutcome::Failed { code: 1 });
+            }
+            Action::Start => {
+                machine.running.insert(service.to_owned());
+                if roles.primary.as_ref() != Some(name) {
+                    database.follows.clone_from(&roles.primary);
+                    database.renewed = roles.renew.or(database.renewed);
+                }
+            }
+            Action::Promote => (database.follows, database.awaits) = (None, roles.sync.clone()),
+            Action::Sync => database.awaits.clone_from(&roles.sync),
+            Action::Stop | Action::Demote => drop(machine.running.remove(service)),
+            Action::Status => {}
+        }
+        let primaries = self.primaries(service);
+        if primaries.len() > 1 {
+            self.twice.push(format!("{} {service} on {primaries:?}", self.now));
+        }
+        self.look_at_database(name, service)
+    }
+
+    fn look_at_database(&self, name: &NodeId, service: &str) -> OpResult {
+        let database = &self.machines[name].database;
+        let runs = |node: &NodeId| self.machines[node].running.contains(service);
+        let source = |node: &NodeId| {
+            self.machines[node].database.follows.as_ref().filter(|from| runs(node) && runs(from))
+        };
+        let standbys = self.machines.keys().filter(|node| source(node) == Some(name));
+        let standbys: Vec<_> = standbys.map(|node| format!("{node}={POSITION}")).collect();
+        let awaits: Vec<_> = database.awaits.iter().map(NodeId::as_str).collect();
+        let attributes = [
+            ("data", if database.follows.is_some() { "standby" } else { "primary" }),
+            ("system", "1"),
+            ("timeline", "1"),
+            ("position", POSITION),
+            ("streams", if source(name).is_some() { "yes" } else { "no" }),
+            ("standbys", &standbys.join(" ")),
+            ("awaits", &awaits.join(" ")),
+            ("renewed", &database.renewed.unwrap_or_default().to_string()),
+        ];
+        OpResult {
+            attributes: attributes.map(|(key, value)| (key.to_owned(), value.to_owned())).into(),
+            ..OpResult::of(if runs(name) { OpOutcome::Done } else { OpOutcome::NotRunning })
+        }
+    }
+}

@@ -1,0 +1,82 @@
+//! What becomes of a packet between two machines.
+
+use super::{Lab, Machine, Sent};
+use crm_core::encoding::{read_packet, write_packet};
+use crm_core::id::{LinkId, NodeId};
+use crm_core::packet::{Message, Packet};
+use crm_core::time::Span;
+use crm_core::{Destination, Input};
+
+impl Machine {
+    /// Whether what this machine sends to `name` comes in there. Who is in no configuration is answered where it
+    /// spoke from.
+    fn reaches(&self, name: &NodeId, there: &Machine) -> bool {
+        let (Some(mine), Some(theirs)) = (&self.cluster, &there.cluster) else { return true };
+        let (Some(to), Some(at)) = (mine.node(name), theirs.node(name)) else { return true };
+        mine.timing.port == theirs.timing.port && to.links.iter().any(|to| at.links.contains(to))
+    }
+}
+
+impl Lab {
+    /// What arrives of a packet where versions differ, if anything does.
+    fn translate(
+        &mut self,
+        from: &NodeId,
+        to: &NodeId,
+        packet: Packet,
+        minor: u8,
+    ) -> Option<Packet> {
+        let mut packet = packet;
+        if self.former.contains(from) {
+            packet.minor_highest = 2;
+        }
+        let (lowest, highest) = (packet.minor_lowest, packet.minor_highest);
+        if self.former.contains(to) && lowest > 2 {
+            let text = format!("{to} refuses {from}, which speaks protocol {lowest} to {highest}");
+            self.log.push(text);
+            return None;
+        }
+        let minor = if self.former.contains(from) { 2 } else { minor };
+        read_packet(&write_packet(&packet, minor).ok()?).ok()
+    }
+
+    pub(super) fn send(&mut self, from: NodeId, to: Destination, packet: Packet, minor: u8) {
+        let target = match &to {
+            Destination::Link { node, .. } | Destination::Node(node) => node.clone(),
+            Destination::Contact => match &self.contact {
+                Some(contact) => contact.clone(),
+                None => return,
+            },
+        };
+        let packet = match self.former.is_empty() {
+            true => Some(packet),
+            false => self.translate(&from, &target, packet, minor),
+        };
+        let Some(packet) = packet else { return };
+        let Some(machine) = self.machines.get_mut(&from) else { return };
+        machine.counter += 1;
+        if self.watching && !matches!(packet.message, Message::Heartbeat(_)) {
+            let (from, to, message) = (from.clone(), target.clone(), packet.message.clone());
+            let disks = self.disks();
+            self.sent.push(Sent { from, to, message, disks });
+        }
+        if self.loses.is_some_and(|loses| loses(&from, &packet)) {
+            return;
+        }
+        let (here, there) = (self.machines.get(&from), self.machines.get(&target));
+        if here.zip(there).is_some_and(|(here, there)| !here.reaches(&target, there)) {
+            return;
+        }
+        let Some(machine) = self.machines.get_mut(&from) else { return };
+        let input = Input::Packet {
+            link: LinkId(0),
+            from: from.clone(),
+            incarnation: machine.incarnation,
+            counter: machine.counter,
+            packet,
+        };
+        if !self.cut.contains(&(from.clone(), target.clone())) {
+            self.flight.push_back((self.now + Span::millis(1), from, target, input));
+        }
+    }
+}

@@ -1,0 +1,58 @@
+//! The wait in a tie follows what the nodes measured of their devices (R6).
+
+use crate::cluster::Lab;
+use crate::steps::settled;
+use crm_core::Input;
+use crm_core::time::Span;
+
+/// Each of these nodes measures a time. Returns the waits that are recorded for it, as (before, now). All are milliseconds.
+fn measure(lab: &mut Lab, times: &[(&str, u64)]) -> Vec<(u64, u64)> {
+    let mut waits = vec![lab.record().tie_wait];
+    for (node, millis) in times {
+        lab.handle(&(*node).into(), Input::DevicesAct { within: Span::millis(*millis) });
+    }
+    for _ in 0..2000 {
+        lab.run(Span::millis(1));
+        waits.push(lab.record().tie_wait);
+    }
+    waits.dedup();
+    waits[1..].iter().map(|wait| (wait.before.as_millis(), wait.now.as_millis())).collect()
+}
+
+#[test]
+fn r6_the_wait_is_at_most_halved_or_doubled_in_two_records() {
+    let mut lab = settled("measured a b");
+    assert_eq!(
+        measure(&mut lab, &[("a", 1000), ("b", 1500)]),
+        [(20_000, 10_000), (10_000, 10_000), (10_000, 6000), (6000, 6000)]
+    );
+    assert_eq!(
+        measure(&mut lab, &[("a", 9000)]),
+        [(6000, 12_000), (12_000, 12_000), (12_000, 20_000), (20_000, 20_000)]
+    );
+}
+
+#[test]
+fn r6_the_wait_stays_until_every_voter_has_measured() {
+    assert_eq!(measure(&mut settled("measured a b"), &[("a", 1000)]), []);
+}
+
+#[test]
+fn r6_the_wait_shrinks_only_by_more_than_a_quarter_and_grows_by_any_amount() {
+    let mut lab = settled("measured a b");
+    assert_eq!(measure(&mut lab, &[("a", 1000), ("b", 3750)]), []);
+    assert_eq!(measure(&mut lab, &[("b", 3725)]), [(20_000, 14_900), (14_900, 14_900)]);
+    assert_eq!(measure(&mut lab, &[("b", 3726)]), [(14_900, 15_000), (15_000, 15_000)]);
+}
+
+#[test]
+fn r6_a_wait_is_recorded_only_where_a_tie_is_possible() {
+    for (config, may_tie) in [
+        ("measured a b c", false),
+        ("measured a b witness", false),
+        ("measured a b c witness", true),
+    ] {
+        let waits = measure(&mut settled(config), &[("a", 1000), ("b", 1000), ("c", 1000)]);
+        assert_eq!(!waits.is_empty(), may_tie, "{config}");
+    }
+}

@@ -1,0 +1,147 @@
+//! Init scripts and OCF agents that say what is not so.
+
+use super::*;
+
+fn outcome(dir: &Path, operation: &Operation) -> OpOutcome {
+    run(dir, operation, None).0.outcome
+}
+
+/// As Debian's skeleton had it: the last line is `:`.
+const SKELETON: &str = "d=$(dirname $0); case $1 in
+    start) [ -e $d/broken ] || touch $d/runs ;;
+    stop) [ -e $d/broken ] || rm -f $d/runs ;;
+    status) [ -e $d/runs ]; exit $(($? * 3)) ;;
+esac
+:";
+
+#[test]
+fn i1_an_init_script_that_always_ends_with_0_is_believed_only_after_a_look() {
+    let dir = crate::testing::Dir::new();
+    let dir = dir.path();
+    script(dir, "shop", SKELETON);
+    let call = |action, millis| run(dir, &with_timeout("lsb:shop", action, millis), None).0;
+    assert_eq!(call(Action::Start, 5000).outcome, OpOutcome::Done);
+    fs::write(dir.join("broken"), "").expect("file");
+    let stop = call(Action::Stop, 1000);
+    assert_eq!(stop.outcome, OpOutcome::Failed { code: 0 });
+    assert!(stop.reason.is_some_and(|reason| reason.contains("by its own status it runs")));
+    fs::remove_file(dir.join("broken")).expect("file");
+    assert_eq!(call(Action::Stop, 5000).outcome, OpOutcome::Done);
+    fs::write(dir.join("broken"), "").expect("file");
+    assert_eq!(call(Action::Start, 1000).outcome, OpOutcome::Failed { code: 0 });
+}
+
+/// One that takes no `status` ends with 0 for it too. That is no word against its stop.
+#[test]
+fn an_init_script_without_a_status_is_believed() {
+    let dir = crate::testing::Dir::new();
+    script(dir.path(), "mute", "case $1 in\nstart) ;;\nstop) ;;\nesac\nexit 0");
+    let stop = with_timeout("lsb:mute", Action::Stop, 1000);
+    assert_eq!(outcome(dir.path(), &stop), OpOutcome::Done);
+}
+
+/// Its package was removed, or its volume is not mounted here: 0 is the answer to everything then.
+#[test]
+fn i1_an_init_script_without_its_program_is_not_believed() {
+    let dir = crate::testing::Dir::new();
+    script(
+        dir.path(),
+        "shop",
+        "DAEMON=/no/such/shopd\n[ -x $DAEMON ] || exit 0\ncase $1 in\nstatus) ;; esac",
+    );
+    for agent in ["lsb:shop", "heartbeat:shop"] {
+        for (action, expected) in [
+            (Action::Status, OpOutcome::Failed { code: 5 }),
+            (Action::Start, OpOutcome::Failed { code: 5 }),
+            (Action::Stop, OpOutcome::Done),
+        ] {
+            let (result, _) = run(dir.path(), &operation(agent, action), None);
+            assert_eq!(result.outcome, expected, "{agent} {action:?}");
+            assert!(result.reason.is_some_and(|reason| reason.contains("/no/such/shopd")));
+        }
+    }
+}
+
+/// A service that needs longer to end than its script: the stop has its whole time for that.
+#[test]
+fn a_stop_that_ends_before_the_service_is_waited_for() {
+    let dir = crate::testing::Dir::new();
+    let body = "d=$(dirname $0); case $1 in stop) ;; status) echo >>$d/asked; \
+        [ $(wc -l <$d/asked) -le 4 ] || exit 3 ;; esac";
+    script(dir.path(), "slow", body);
+    let stop = with_timeout("lsb:slow", Action::Stop, 20_000);
+    assert_eq!(outcome(dir.path(), &stop), OpOutcome::Done);
+    let asked = fs::read_to_string(dir.path().join("asked")).expect("asked");
+    assert_eq!(asked.lines().count(), 5);
+}
+
+/// Of what nobody has seen run here a stop alone shows that it does not: a state that stays unknown has its time.
+#[test]
+fn a_stop_for_want_of_an_answer_waits_for_one() {
+    let dir = crate::testing::Dir::new();
+    script(dir.path(), "db", "case $1 in status) exit 4 ;; esac");
+    let mut stop = with_timeout("lsb:db", Action::Stop, 1500);
+    let begun = Instant::now();
+    assert_eq!(outcome(dir.path(), &stop), OpOutcome::Done);
+    let counts_at_once = begun.elapsed();
+    stop.probe = true;
+    let begun = Instant::now();
+    assert_eq!(outcome(dir.path(), &stop), OpOutcome::Done);
+    // Looks after 0.2, 0.5 and 0.95 s.
+    assert!(begun.elapsed() > Duration::from_millis(900), "{counts_at_once:?}");
+}
+
+/// The shell in `$(...)` cannot fork, and what it was to find is not found.
+#[test]
+fn i1_what_had_no_room_is_asked_again() {
+    let dir = crate::testing::Dir::new();
+    let body = "d=$(dirname $0); echo >>$d/asked; [ $(wc -l <$d/asked) -gt 2 ] && exit 0
+        echo 'Cannot fork' >&2; exit $1";
+    for (agent, code) in [("lsb:shop", "3"), ("ocf:x:shop", "7")] {
+        let _ = fs::remove_file(dir.path().join("asked"));
+        let place = dir.path().join("resource.d/x");
+        fs::create_dir_all(&place).expect("directory");
+        let place = if agent.starts_with("ocf") { place } else { dir.path().to_owned() };
+        let _ = fs::remove_file(place.join("asked"));
+        script(&place, "shop", &format!("set {code}; {body}"));
+        assert_eq!(outcome(dir.path(), &operation(agent, Action::Status)), OpOutcome::Done);
+    }
+    script(dir.path(), "shop", "echo 'Cannot fork'; exit 3");
+    let (result, _) = run(dir.path(), &with_timeout("lsb:shop", Action::Status, 600), None);
+    assert_eq!(result.outcome, OpOutcome::Failed { code: 126 });
+    assert_eq!(result.reason.as_deref(), Some("it found no room for a process"));
+}
+
+/// An agent that finds in the middle of its start that a program is missing, and says so to a stop as well.
+#[test]
+fn a_stop_after_a_start_that_lacked_something_may_lack_it_too() {
+    let dir = crate::testing::Dir::new();
+    let place = dir.path().join("resource.d/x");
+    fs::create_dir_all(&place).expect("directory");
+    let of = |action| outcome(dir.path(), &operation("ocf:x:web", action));
+    let lacks = OpOutcome::Failed { code: 5 };
+    script(&place, "web", "exit 5");
+    assert_eq!(of(Action::Start), lacks);
+    assert_eq!(of(Action::Status), lacks, "it was never started: that holds no later daemon up");
+    assert_eq!(of(Action::Stop), OpOutcome::Done, "there is nothing to stop");
+    // What ran is not proved to be gone by that.
+    script(&place, "web", "exit 0");
+    assert_eq!(of(Action::Start), OpOutcome::Done);
+    script(&place, "web", "exit 5");
+    assert_eq!(of(Action::Stop), lacks);
+    // Nor what its status sees.
+    assert_eq!(of(Action::Start), lacks);
+    script(&place, "web", "[ $1 = monitor ] || exit 5");
+    assert_eq!(of(Action::Stop), lacks);
+}
+
+#[test]
+fn an_ocf_agent_that_is_degraded_runs_and_says_why() {
+    let dir = crate::testing::Dir::new();
+    let place = dir.path().join("resource.d/x");
+    fs::create_dir_all(&place).expect("directory");
+    script(&place, "disk", "echo 'one of two paths is left'; exit 190");
+    let (result, _) = run(dir.path(), &operation("ocf:x:disk", Action::Status), None);
+    assert_eq!(result.outcome, OpOutcome::Done);
+    assert_eq!(result.attributes["degraded"], "one of two paths is left");
+}

@@ -1,0 +1,128 @@
+//! How long fencing devices take, remembered over restarts: how long a node waits in a tie follows from it (R6).
+
+use crate::store::replace_file;
+use crm_core::id::NodeId;
+use crm_core::model::FenceDevice;
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::time::Duration;
+
+/// A device that was only ever asked for the power is taken to need at least this to cut it: the first turn then lasts five
+/// seconds, and many boards press the power button for four.
+const UNTRIED: Duration = Duration::from_millis(1_250);
+
+/// What was measured of one device.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Times {
+    /// The longest answer to a question for the power.
+    pub(super) status: Option<Duration>,
+    /// From the order until the machine was heard no more.
+    pub(super) silenced: Option<Duration>,
+    /// From the order until the device said that the machine is off: it was off by then.
+    pub(super) off: Option<Duration>,
+    /// It has said of its machine that it is on. One that never did may belong to another machine.
+    pub(super) said_on: bool,
+}
+
+/// Node, level and a digest of the device's parameters.
+pub(super) type Key = (NodeId, u32, String);
+
+pub(super) fn key(node: &NodeId, level: u32, device: &FenceDevice) -> Key {
+    let text = format!("{} {:?}", device.agent, device.params);
+    (node.clone(), level, crm_core::digest::digest(text.as_bytes()).to_string())
+}
+
+impl Times {
+    /// Within what time it ends its machine, as far as is known; `None`: it never answered.
+    pub(super) fn acts(&self) -> Option<Duration> {
+        let guess = self.status.map(|status| (status * 2).max(UNTRIED));
+        self.silenced.or_else(|| [guess, self.off].into_iter().flatten().min())
+    }
+
+    /// Whether a power-off was ever measured.
+    pub(super) fn is_tried(&self) -> bool {
+        self.silenced.or(self.off).is_some()
+    }
+
+    /// The machine was heard no more so long after the last order. Heartbeats tell that only roughly, and the device may have
+    /// proved it off sooner.
+    pub(super) fn fell_silent(&mut self, took: Duration) {
+        self.silenced = Some(self.off.map_or(took, |off| off.min(took)));
+    }
+
+    pub(super) fn answered(&mut self, took: Duration, on: bool) {
+        // A single slow answer is forgotten in time.
+        let before = self.status.unwrap_or_default();
+        self.status = Some(took.max(before - before / 8));
+        self.said_on |= on;
+    }
+}
+
+/// What was kept; of a file that is missing or damaged, the lines that can be read.
+pub(super) fn recall(file: &Path) -> BTreeMap<Key, Times> {
+    let text = std::fs::read_to_string(file).unwrap_or_default();
+    let line = |line: &str| {
+        let mut words = line.split_whitespace();
+        let mut word = || words.next();
+        let key = (NodeId::new(word()?), word()?.parse().ok()?, word()?.to_owned());
+        let mut time =
+            || word()?.parse().ok().map(|ms: u64| (ms > 0).then(|| Duration::from_millis(ms)));
+        let (status, silenced, off) = (time()?, time()?, time()?);
+        Some((key, Times { status, silenced, off, said_on: word()? == "on" }))
+    };
+    text.lines().filter_map(line).collect()
+}
+
+/// Written beside the loop, which does not wait for a disk. Losing it costs a longer wait in a tie until it is measured anew.
+pub(super) fn keep(file: &Path, times: &BTreeMap<Key, Times>) {
+    let ms = |time: Option<Duration>| time.map_or(0, |time| time.as_millis().max(1));
+    let line = |((node, level, device), times): (&Key, &Times)| {
+        let Times { status, silenced, off, said_on } = times;
+        let on = if *said_on { "on" } else { "-" };
+        format!("{node} {level} {device} {} {} {} {on}\n", ms(*status), ms(*silenced), ms(*off))
+    };
+    let text: String = times.iter().map(line).collect();
+    let file = file.to_owned();
+    tokio::task::spawn_blocking(move || replace_file(&file, text.as_bytes(), 0o600));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_was_measured_counts_before_what_is_guessed() {
+        let ms = Duration::from_millis;
+        let mut times = Times::default();
+        assert_eq!(times.acts(), None);
+        times.answered(ms(400), true);
+        assert_eq!(times.acts(), Some(UNTRIED), "no power-off was seen yet");
+        times.answered(ms(900), true);
+        assert_eq!(times.acts(), Some(ms(1_800)));
+        times.off = Some(ms(2_800));
+        assert_eq!(times.acts(), Some(ms(1_800)), "it says so late");
+        times.off = Some(ms(20));
+        assert_eq!(times.acts(), Some(ms(20)));
+        times.silenced = Some(ms(700));
+        assert_eq!(times.acts(), Some(ms(700)));
+        times.fell_silent(ms(205));
+        assert_eq!(times.acts(), Some(ms(20)), "it was proved off by then");
+    }
+
+    #[tokio::test]
+    async fn what_was_kept_is_recalled_as_far_as_it_can_be_read() {
+        let dir = crate::testing::Dir::new();
+        let file = dir.path().join("devices");
+        assert!(recall(&file).is_empty());
+        let status = Some(Duration::from_millis(300));
+        let times = Times { status, said_on: true, ..Times::default() };
+        let all: BTreeMap<Key, Times> = [((NodeId::new("beta"), 1, "x".to_owned()), times)].into();
+        keep(&file, &all);
+        while !file.exists() {
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+        assert_eq!(recall(&file), all);
+        std::fs::write(&file, "beta 1 x 300 0 0 on\nnonsense\ngamma 1 y z\n").expect("write");
+        assert_eq!(recall(&file), all);
+    }
+}

@@ -1,0 +1,94 @@
+//! Reads the files of all nodes as one history, in the order of time, a line at a time: its length costs no memory.
+
+use super::file::{is_fit, old, path};
+use crm_api::StampedEvent;
+use crm_core::id::NodeId;
+use std::fs::File;
+use std::io::{BufRead, BufReader, Seek, SeekFrom};
+use std::iter::Peekable;
+use std::path::Path;
+
+/// Of one node, from `since` on.
+type OneNode = Box<dyn Iterator<Item = StampedEvent> + Send>;
+
+/// The entries of all nodes.
+pub(crate) struct Entries(Vec<Peekable<OneNode>>);
+
+impl Iterator for Entries {
+    type Item = StampedEvent;
+
+    fn next(&mut self) -> Option<StampedEvent> {
+        let heads = self.0.iter_mut().enumerate();
+        let first = heads.filter_map(|(at, node)| Some((node.peek()?.number, at))).min()?;
+        self.0.get_mut(first.1)?.next()
+    }
+}
+
+/// Those after that moment. What cannot be read is not in it.
+pub(crate) fn entries(directory: &Path, after: u64) -> Entries {
+    let nodes = nodes(directory).into_iter();
+    Entries(nodes.map(|node| of_node(directory, &node, after).peekable()).collect())
+}
+
+/// Of whom there are entries.
+pub(super) fn nodes(directory: &Path) -> Vec<NodeId> {
+    let files = std::fs::read_dir(directory).into_iter().flatten().flatten();
+    let names = files.filter_map(|file| file.file_name().into_string().ok());
+    let mut nodes: Vec<NodeId> = names
+        .filter_map(|name| Some(NodeId::new(name.trim_end_matches(".old").strip_suffix(".log")?)))
+        .filter(is_fit)
+        .collect();
+    nodes.sort();
+    nodes.dedup();
+    nodes
+}
+
+pub(super) fn of_node(directory: &Path, node: &NodeId, after: u64) -> OneNode {
+    let new = path(directory, node);
+    // Both are opened now: a file that is full meanwhile stays readable under its next name.
+    let files = [File::open(old(&new)), File::open(&new)].into_iter().flatten();
+    let lines = files.flat_map(move |file| near(file, after).split(b'\n').map_while(Result::ok));
+    // The moment stands first in a line: what is too old need not be read whole.
+    let fresh = lines.filter(move |line| number(line).is_some_and(|number| number > after));
+    Box::new(fresh.filter_map(|line| serde_json::from_slice(&line).ok()))
+}
+
+/// Skips most of a file where only its end is wanted, as when a node lacks the last few entries.
+fn near(file: File, after: u64) -> BufReader<File> {
+    const END_BYTES: i64 = 32 * 1024;
+    let mut reader = BufReader::new(file);
+    let is_near = reader.seek(SeekFrom::End(-END_BYTES)).is_ok() && {
+        let first_whole = (&mut reader).split(b'\n').nth(1).and_then(Result::ok);
+        first_whole.and_then(|line| number(&line)).is_some_and(|number| number <= after)
+    };
+    if !is_near {
+        let _ = reader.rewind();
+    }
+    reader
+}
+
+fn number(line: &[u8]) -> Option<u64> {
+    let digits = line.strip_prefix(b"{\"number\":")?;
+    let end = digits.iter().position(|byte| !byte.is_ascii_digit())?;
+    std::str::from_utf8(digits.get(..end)?).ok()?.parse().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_entries_that_are_too_old_are_skipped() {
+        let path = std::env::temp_dir().join(format!("crm-history-end-{}", std::process::id()));
+        let line = |number: u64| format!("{{\"number\":{number},{:1000}}}\n", "");
+        std::fs::write(&path, (1..=100).map(line).collect::<String>()).expect("a file");
+        let first = |after: u64| {
+            let mut lines = near(File::open(&path).expect("a file"), after).split(b'\n');
+            lines.next().and_then(|line| number(&line.ok()?)).expect("a whole line")
+        };
+        let found: Vec<u64> = (0..100).map(first).collect();
+        std::fs::remove_file(&path).expect("removed");
+        assert!(found.iter().zip(1..).all(|(first, wanted)| *first <= wanted), "{found:?}");
+        assert!(found[99] > 50, "{found:?}");
+    }
+}

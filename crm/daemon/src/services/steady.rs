@@ -1,0 +1,124 @@
+//! From looks that may fail once to a role that holds: `rise` looks in a row for a new one, `fall` for the loss of one.
+
+use crm_core::model::Service;
+
+/// What one look said: the role, or why it is unknown.
+pub(super) type Answer = Result<String, String>;
+
+/// What is believed of one service on this node.
+#[derive(Debug, Default)]
+pub(super) struct Steady {
+    role: Option<String>,
+    /// Enough looks were made to say anything at all.
+    settled: bool,
+    /// Looks in a row that did not say the role.
+    misses: u32,
+    /// Another role, and how many looks in a row have said it.
+    next: Option<(String, u32)>,
+}
+
+impl Steady {
+    pub(super) fn role(&self) -> Option<&str> {
+        self.role.as_deref()
+    }
+
+    pub(super) fn is_settled(&self) -> bool {
+        self.settled
+    }
+
+    /// Whether another role was told, and not often enough yet: the next look should come soon.
+    pub(super) fn is_in_doubt(&self) -> bool {
+        self.next.is_some()
+    }
+
+    /// Whether this changes what is believed.
+    pub(super) fn look(&mut self, service: &Service, answer: &Answer) -> bool {
+        if answer.is_ok() && answer.as_deref().ok() == self.role() {
+            (self.misses, self.next) = (0, None);
+            return false;
+        }
+        // Where there is no role to lose, one that is told again and again contradicts nothing.
+        let goes_on = match (answer, &self.next) {
+            (Ok(role), Some((next, _))) => role == next,
+            (answer, _) => answer.is_ok(),
+        };
+        if self.role.is_some() || !goes_on {
+            self.misses = self.misses.saturating_add(1);
+        }
+        self.next = match (answer, self.next.take()) {
+            (Ok(role), Some((next, count))) if *role == next => Some((next, count + 1)),
+            (Ok(role), _) => Some((role.clone(), 1)),
+            (Err(_), _) => None,
+        };
+        if let Some((role, _)) = self.next.take_if(|(_, count)| *count >= service.rise) {
+            return self.becomes(Some(role));
+        }
+        let lost = self.misses >= service.fall && (self.role.is_some() || !self.settled);
+        lost && self.becomes(None)
+    }
+
+    /// An event of an agent that has seen the change itself counts at once.
+    pub(super) fn event(&mut self, role: &str) -> bool {
+        (self.misses, self.next) = (0, None);
+        self.role() != Some(role) && self.becomes(Some(role.to_owned()))
+    }
+
+    fn becomes(&mut self, role: Option<String>) -> bool {
+        (self.role, self.settled, self.misses) = (role, true, 0);
+        true
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::services::tests::service;
+
+    /// What is believed after each look: a letter a role, `?` unknown, `-` not settled.
+    fn after(rise: u32, fall: u32, looks: &str) -> String {
+        let service = Service { rise, fall, ..service() };
+        let mut steady = Steady::default();
+        let mut all = String::new();
+        for look in looks.chars() {
+            let answer = if look == '?' { Err("why".to_owned()) } else { Ok(look.to_string()) };
+            let before = (steady.role().map(str::to_owned), steady.is_settled());
+            let changed = steady.look(&service, &answer);
+            let now = (steady.role().map(str::to_owned), steady.is_settled());
+            assert_eq!(changed, before != now, "{looks}: {all}");
+            all.push_str(match steady.role() {
+                Some(role) => role,
+                None if steady.is_settled() => "?",
+                None => "-",
+            });
+        }
+        all
+    }
+
+    #[test]
+    fn o6_one_look_that_fails_moves_nothing_and_one_that_succeeds_brings_nothing_back() {
+        assert_eq!(after(2, 2, "ppp?pp?pp"), "-pppppppp");
+        assert_eq!(after(2, 2, "pp??p?p?pp"), "-pp??????p");
+        assert_eq!(after(2, 2, "pspsp"), "--???");
+    }
+
+    #[test]
+    fn o5_unknown_is_lost_after_fall_looks_and_never_gained() {
+        assert_eq!(after(2, 2, "??"), "-?");
+        assert_eq!(after(1, 3, "p???pp"), "ppp?pp");
+        assert_eq!(after(2, 1, "pp?p"), "-p??");
+    }
+
+    #[test]
+    fn another_role_takes_the_place_of_the_first_after_rise_looks() {
+        assert_eq!(after(2, 2, "ppss"), "-pps");
+        assert_eq!(after(3, 2, "pppsss"), "--pp?s");
+        assert_eq!(after(1, 1, "psp"), "psp");
+    }
+
+    #[test]
+    fn an_event_counts_at_once() {
+        let mut steady = Steady::default();
+        assert!(steady.event("p") && !steady.event("p") && steady.event("s"));
+        assert_eq!(steady.role(), Some("s"));
+    }
+}

@@ -1,0 +1,111 @@
+//! Services whose agents are shell scripts.
+
+use super::Services;
+use crate::executor::testing::{script, surroundings};
+use crate::happening::Happening;
+use crate::testing::Dir;
+use crm_core::Input;
+use crm_core::id::{NodeId, ServiceId};
+use crm_core::model::{
+    AgentClass, AgentRef, Cluster, Fencing, Service, ServiceKind, Timeouts, Timing,
+};
+use crm_core::time::Span;
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::Path;
+use std::time::Duration;
+
+/// A service that a program answers for.
+pub(super) fn service() -> Service {
+    Service {
+        id: ServiceId::new("db"),
+        agent: AgentRef { class: AgentClass::Own, name: "observe".to_owned() },
+        params: BTreeMap::new(),
+        nodes: Vec::new(),
+        kind: ServiceKind::Observed,
+        sync: Default::default(),
+        timeouts: Timeouts::default(),
+        interval: Span::millis(50),
+        max_lag_bytes: None,
+        max_lag_age: None,
+        roles: BTreeMap::new(),
+        rise: 2,
+        fall: 2,
+        on_stale: None,
+    }
+}
+
+fn cluster(services: Vec<Service>) -> Cluster {
+    Cluster {
+        name: "x".to_owned(),
+        nodes: Vec::new(),
+        witness: None,
+        timing: Timing::default(),
+        fencing: Fencing::None,
+        tiebreak_ping: None,
+        groups: Vec::new(),
+        services,
+        operators: Vec::new(),
+        operate_only: Vec::new(),
+        newer: None,
+    }
+}
+
+/// What the core is told of a service until `enough`, by an agent with this body.
+fn told(dir: &Path, body: &str, service: Service, enough: usize) -> Vec<Option<String>> {
+    script(dir, "observe", body);
+    nix::sys::prctl::set_child_subreaper(true).expect("subreaper");
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    tokio::task::LocalSet::new().block_on(&runtime.expect("runtime"), async {
+        let (surroundings, mut inbox) = surroundings(dir);
+        let mut services = Services::new(surroundings);
+        let own = NodeId::new("alpha");
+        services.configure(&own, &cluster(vec![service]));
+        let mut roles = Vec::new();
+        while roles.len() < enough {
+            let next = tokio::time::timeout(Duration::from_secs(60), inbox.recv()).await;
+            if let Happening::Input(Input::RoleSeen { report, .. }) =
+                next.expect("in time").expect("told")
+            {
+                roles.push(report.role);
+            }
+        }
+        services.configure(&own, &cluster(Vec::new()));
+        roles
+    })
+}
+
+/// A look that hangs is killed at its timeout and tells nothing, and no second one runs beside it.
+#[test]
+fn o7_a_look_that_hangs_is_killed_and_never_overlapped() {
+    let dir = Dir::new();
+    let log = dir.path().join("log");
+    // The first two answer; from then on each hangs, and would see another one that lives.
+    let body = format!(
+        "log={}; echo look >>$log; for pid in $(cat $log.pids 2>/dev/null); do \
+         kill -0 $pid 2>/dev/null && echo overlap >>$log; done; echo $$ >>$log.pids; \
+         [ $(grep -c look $log) -le 2 ] || exec sleep 600; echo attribute role primary >&3",
+        log.display()
+    );
+    let timeouts = Timeouts { status: Span::millis(1500), ..Timeouts::default() };
+    let roles = told(dir.path(), &body, Service { timeouts, ..service() }, 3);
+    // The second report says that the role is not confirmed any more.
+    let primary = Some("primary".to_owned());
+    assert_eq!(roles, [primary.clone(), primary, None]);
+    let log = fs::read_to_string(log).expect("log");
+    assert!(!log.contains("overlap") && log.lines().count() >= 4, "{log}");
+}
+
+/// Steady state tells nothing, however many looks there are.
+#[test]
+fn o18_only_a_change_is_told() {
+    let dir = Dir::new();
+    let log = dir.path().join("log");
+    let body = format!(
+        "echo look >>{0}; [ $(wc -l <{0}) -le 10 ] && echo attribute role standby >&3 || \
+         echo attribute role primary >&3",
+        log.display()
+    );
+    let roles = told(dir.path(), &body, service(), 2);
+    assert_eq!(roles, ["standby", "primary"].map(|role| Some(role.to_owned())));
+}

@@ -1,0 +1,105 @@
+//! Which watchdog drivers can be counted on (AS4), by what the kernel says of them.
+
+use crm_config::UnfitWatchdog;
+use std::fs;
+use std::os::unix::fs::{FileTypeExt, MetadataExt};
+use std::path::{Path, PathBuf};
+
+/// `WDIOF_MAGICCLOSE`: only a `V` before the close disarms it. Without it any close does, also that of a daemon that dies.
+const MAGIC_CLOSE: u32 = 0x0100;
+/// `WDIOF_ALARMONLY`: it tells somebody, and resets nothing.
+const ALARM_ONLY: u32 = 0x0400;
+
+/// Where the kernel describes its watchdogs.
+const CLASS: &str = "/sys/class/watchdog";
+
+/// Why a device with these options does not prove that a silent machine was reset.
+pub(super) fn misfit(options: u32) -> Option<&'static str> {
+    if options & ALARM_ONLY != 0 {
+        Some("raises an alarm only and never resets the machine")
+    } else if options & MAGIC_CLOSE == 0 {
+        Some(
+            "stops when its device is closed, so that it does not reset a machine whose crmd has died",
+        )
+    } else {
+        None
+    }
+}
+
+/// Whether the kernel goes on counting also after a disarming close.
+pub(super) fn cannot_be_disarmed(device: &Path) -> bool {
+    described(device, Path::new(CLASS)).is_some_and(|folder| attribute(&folder, "nowayout") == "1")
+}
+
+/// Why the watchdog at this path cannot be counted on, or has a price, told without opening it: opening starts its clock.
+#[must_use]
+pub fn unfit(device: &Path) -> Option<UnfitWatchdog> {
+    let (reason, instead) = judge(&described(device, Path::new(CLASS))?)?;
+    Some(UnfitWatchdog { device: device.display().to_string(), reason, instead })
+}
+
+/// What is wrong, and what to do.
+fn judge(folder: &Path) -> Option<(String, &'static str)> {
+    let options = attribute(folder, "options");
+    let options = u32::from_str_radix(options.trim_start_matches("0x"), 16).ok();
+    let identity = attribute(folder, "identity");
+    if let Some(reason) = options.and_then(misfit) {
+        let reason = format!("its driver ({identity}) {reason}");
+        return Some((
+            reason,
+            "crmd refuses it: name another watchdog of this machine, or load softdog",
+        ));
+    }
+    (attribute(folder, "nowayout") == "1").then(|| {
+        let reason = format!("its driver ({identity}) has nowayout=1: the machine is reset also after a clean stop of crmd");
+        (reason, "load the driver with nowayout=0")
+    })
+}
+
+/// The kernel's folder for a device: `/dev/watchdog` is the first one, the others have numbers of their own.
+fn described(device: &Path, class: &Path) -> Option<PathBuf> {
+    let file = fs::metadata(device).ok().filter(|file| file.file_type().is_char_device())?;
+    let (major, minor) = (nix::sys::stat::major(file.rdev()), nix::sys::stat::minor(file.rdev()));
+    if (major, minor) == (10, 130) {
+        return Some(class.join("watchdog0")).filter(|folder| folder.exists());
+    }
+    let number = format!("{major}:{minor}");
+    let folders = fs::read_dir(class).ok()?.flatten().map(|entry| entry.path());
+    folders.into_iter().find(|folder| attribute(folder, "dev") == number)
+}
+
+fn attribute(folder: &Path, name: &str) -> String {
+    fs::read_to_string(folder.join(name)).unwrap_or_default().trim().to_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn as4_only_a_driver_that_resets_whatever_becomes_of_its_user_counts() {
+        // softdog, iTCO_wdt and i6300esb: SETTIMEOUT, MAGICCLOSE, KEEPALIVEPING.
+        assert_eq!(misfit(0x8180), None);
+        assert!(
+            misfit(0x8080).expect("no magic close").contains("stops when its device is closed")
+        );
+        // mei_wdt.
+        assert!(misfit(0x8480).expect("alarm only").contains("never resets"));
+    }
+
+    #[test]
+    fn as4_what_the_kernel_says_of_a_driver_is_read_without_opening_its_device() {
+        let dir = crate::testing::Dir::new();
+        let say = |options: &str, nowayout: &str| {
+            for (name, text) in [("options", options), ("nowayout", nowayout), ("identity", "x")] {
+                fs::write(dir.path().join(name), format!("{text}\n")).expect("write");
+            }
+            judge(dir.path())
+        };
+        assert_eq!(say("0x8180", "0"), None);
+        assert!(say("0x8480", "0").expect("unfit").0.contains("alarm only"));
+        assert!(say("0x8180", "1").expect("a price").0.contains("after a clean stop"));
+        // An older kernel has no such attribute: the driver itself is asked when it is armed.
+        assert_eq!(say("", "0"), None);
+    }
+}

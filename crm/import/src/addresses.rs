@@ -1,0 +1,173 @@
+//! The nodes' addresses: from the old files, from `hosts`, or still to be filled in.
+
+use crate::draft::Node;
+use crate::finding::{Finding, Origin};
+use crate::{File, Known};
+use std::net::IpAddr;
+use std::sync::Arc;
+
+/// A network that the nodes share, as an old file tells of it.
+#[derive(Debug)]
+pub(crate) struct Network {
+    pub(crate) at: Origin,
+    /// Addresses that are the nodes', in the order of the file.
+    pub(crate) addresses: Vec<Address>,
+}
+
+/// An address of a node; which node's need not be said.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Address {
+    pub(crate) address: IpAddr,
+    pub(crate) node: Option<String>,
+}
+
+/// A name and its address in `hosts`.
+struct Host {
+    name: String,
+    address: IpAddr,
+    at: Origin,
+}
+
+fn hosts(file: &File) -> Vec<Host> {
+    let name = Arc::from(file.name.as_str());
+    let mut hosts = Vec::new();
+    for (line, text) in (1..).zip(file.text.lines()) {
+        let mut words = text.split('#').next().unwrap_or_default().split_whitespace();
+        let Some(address) = words.next().and_then(|word| word.parse::<IpAddr>().ok()) else {
+            continue;
+        };
+        if is_of_a_machine(address) {
+            let host = |name: &str| name.split('.').next().unwrap_or_default().to_lowercase();
+            let at = Origin::new(&name, line, text);
+            hosts.extend(words.map(|word| Host { name: host(word), address, at: at.clone() }));
+        }
+    }
+    hosts
+}
+
+/// An address by which another machine can be reached.
+pub(crate) fn is_of_a_machine(address: IpAddr) -> bool {
+    let link_local = matches!(address, IpAddr::V6(six) if six.is_unicast_link_local());
+    !(address.is_loopback() || address.is_unspecified() || address.is_multicast() || link_local)
+}
+
+/// The nodes with one link in each network whose addresses are known, and what there is to say about the others. `at` is
+/// where the files name the nodes.
+pub(crate) fn nodes(
+    names: &[String],
+    networks: &[Network],
+    at: &Origin,
+    known: &Known,
+) -> (Vec<Node>, Vec<Finding>) {
+    let hosts = known.hosts.as_ref().map(hosts).unwrap_or_default();
+    let mut notes = Vec::new();
+    let node = |name: &String| Node {
+        name: name.clone(),
+        links: Vec::new(),
+        watchdog: None,
+        notes: Vec::new(),
+    };
+    let mut nodes: Vec<Node> = names.iter().map(node).collect();
+    let mut by_name = false;
+    for network in networks {
+        let column = match network.addresses.as_slice() {
+            [] if !by_name => {
+                by_name = true;
+                by_hosts(names, &hosts, &nodes, &mut notes)
+            }
+            addresses => assigned(names, &hosts, addresses, network, &mut notes),
+        };
+        match column {
+            Some(column) => add(&mut nodes, &column),
+            None if networks.len() > 1 => notes.push(network.at.left(
+                "these files do not say which address each node has there: add it to `links` of every node, as a further link",
+            )),
+            None => {}
+        }
+    }
+    if nodes.iter().any(|node| node.links.is_empty()) {
+        match by_hosts(names, &hosts, &nodes, &mut notes) {
+            Some(column) => add(&mut nodes, &column),
+            None => fill_in(&mut nodes, at),
+        }
+    }
+    (nodes, notes)
+}
+
+fn add(nodes: &mut [Node], column: &[IpAddr]) {
+    for (node, address) in nodes.iter_mut().zip(column) {
+        node.links.push(address.to_string());
+    }
+}
+
+fn of_host<'h>(hosts: &'h [Host], name: &str) -> impl Iterator<Item = &'h Host> {
+    let short = name.split('.').next().unwrap_or_default().to_lowercase();
+    hosts.iter().filter(move |host| host.name == short)
+}
+
+/// One address for each node by its name, if all have one that is not a link already.
+fn by_hosts(
+    names: &[String],
+    hosts: &[Host],
+    nodes: &[Node],
+    notes: &mut Vec<Finding>,
+) -> Option<Vec<IpAddr>> {
+    let used = |address: IpAddr| nodes.iter().any(|node| node.links.contains(&address.to_string()));
+    let mut found: Vec<&Host> = Vec::new();
+    for name in names {
+        let other = |host: &&Host| {
+            !used(host.address) && !found.iter().any(|one| one.address == host.address)
+        };
+        let host = of_host(hosts, name).find(other)?;
+        found.push(host);
+    }
+    notes.extend(names.iter().zip(&found).map(|(name, host)| {
+        host.at.changed(format!("taken as the address of `{name}` for heartbeats"))
+    }));
+    Some(found.iter().map(|host| host.address).collect())
+}
+
+/// Whose each of these addresses is.
+fn assigned(
+    names: &[String],
+    hosts: &[Host],
+    addresses: &[Address],
+    network: &Network,
+    notes: &mut Vec<Finding>,
+) -> Option<Vec<IpAddr>> {
+    if addresses.len() != names.len() {
+        return None;
+    }
+    let named = |name: &String| {
+        let said = addresses.iter().find(|address| address.node.as_ref() == Some(name));
+        let by_host = |host: &Host| addresses.iter().any(|known| known.address == host.address);
+        let by_host = || of_host(hosts, name).find(|host| by_host(host)).map(|host| host.address);
+        said.map(|address| address.address).or_else(by_host)
+    };
+    let mut column: Vec<Option<IpAddr>> = names.iter().map(named).collect();
+    let sure = column.iter().filter(|address| address.is_some()).count() + 1 >= names.len();
+    for Address { address, .. } in addresses {
+        if !column.contains(&Some(*address))
+            && let Some(free) = column.iter_mut().find(|place| place.is_none())
+        {
+            *free = Some(*address);
+        }
+    }
+    if !sure {
+        notes.push(network.at.changed(
+            "the addresses are given to the nodes in the order in which both are written: compare them with `ip address`",
+        ));
+    }
+    column.into_iter().collect()
+}
+
+/// Addresses that no machine has, so that the file can be read, each marked.
+fn fill_in(nodes: &mut [Node], at: &Origin) {
+    for (number, node) in (1..).zip(nodes.iter_mut()).filter(|(_, node)| node.links.is_empty()) {
+        node.links.push(format!("203.0.113.{number}"));
+        node.notes.push(at.to_fill_in(format!(
+            "the address of `{}` in each network, as `ip address` shows it there; 203.0.113.{number} stands for it",
+            node.name
+        )));
+    }
+}

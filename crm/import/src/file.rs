@@ -1,0 +1,109 @@
+//! A file that somebody brings along, and why it may be no use.
+
+use std::fmt;
+
+/// A file: what it is called in messages, and its text.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct File {
+    pub name: String,
+    pub text: String,
+}
+
+/// Why there is nothing to import.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Refused {
+    /// With file and line, if one is to blame.
+    pub reason: String,
+    /// What to do.
+    pub hint: String,
+}
+
+impl fmt::Display for Refused {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}; {}", self.reason, self.hint)
+    }
+}
+
+impl std::error::Error for Refused {}
+
+impl File {
+    #[must_use]
+    pub fn new(name: impl Into<String>, text: impl Into<String>) -> File {
+        File { name: name.into(), text: text.into() }
+    }
+
+    /// A refusal because of this line.
+    pub(crate) fn refuse(&self, line: usize, reason: &str, hint: &str) -> Refused {
+        Refused { reason: format!("{}:{line}: {reason}", self.name), hint: hint.to_owned() }
+    }
+
+    /// Refuses what is no configuration at all: too large, empty, binary, or a template that another program fills in.
+    /// `comments` are the characters that begin a comment.
+    pub(crate) fn usable(&self, comments: &[char]) -> Result<(), Refused> {
+        let name = &self.name;
+        let refused = |reason: String, hint: &str| Err(Refused { reason, hint: hint.to_owned() });
+        if self.text.len() > BYTES_MAX {
+            return refused(
+                format!("{name} has {} bytes", self.text.len()),
+                "is it the right file?",
+            );
+        }
+        if self.text.contains('\0') {
+            return refused(format!("{name} is not a text"), "is it the right file?");
+        }
+        let said =
+            |line: &&str| !line.trim().is_empty() && !line.trim_start().starts_with(comments);
+        if !self.text.lines().any(|line| said(&line)) {
+            return refused(
+                format!("{name} says nothing: every line is empty or a comment"),
+                "name the file that the running cluster uses",
+            );
+        }
+        for (line, text) in (1..).zip(self.text.lines()).filter(|(_, text)| said(text)) {
+            if let Some(mark) = template_mark(text) {
+                return Err(self.refuse(
+                    line,
+                    &format!("this is a template: `{mark}` is still to be filled in"),
+                    "import the file that it becomes on a node",
+                ));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// What Ansible, Puppet and their like leave to be filled in. Docker's `{{.Name}}` is an argument.
+fn template_mark(line: &str) -> Option<&'static str> {
+    if line.contains("{%") && line.contains("%}") {
+        return Some("{% … %}");
+    }
+    if line.contains("<%") && line.contains("%>") {
+        return Some("<% … %>");
+    }
+    let (_, inside) = line.split_once("{{")?;
+    let inside = inside.split_once("}}")?.0.trim_start();
+    inside.starts_with(|letter: char| letter.is_alphabetic() || letter == '_').then_some("{{ … }}")
+}
+
+/// Larger than any configuration of a cluster that this product can run.
+const BYTES_MAX: usize = 4 * 1024 * 1024;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_is_no_configuration_is_refused_with_its_cause() {
+        let refused = |text: &str| File::new("x", text).usable(&['#']).unwrap_err().reason;
+        assert_eq!(
+            refused("\n# node a\n  #b\n"),
+            "x says nothing: every line is empty or a comment"
+        );
+        assert!(refused("a\nnode {{ name }}\n").starts_with("x:2: this is a template: `{{ … }}`"));
+        assert!(refused("<% if x %>\n").contains("template"));
+        assert!(refused("a\0b").contains("not a text"));
+        for text in ["# {{ x }}\na\n", "format={{.Name}}\n", "a {{ \n"] {
+            assert_eq!(File::new("x", text).usable(&['#']), Ok(()), "{text}");
+        }
+    }
+}

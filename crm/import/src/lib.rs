@@ -1,0 +1,55 @@
+//! `crm-import`: the files of Heartbeat, keepalived and Pacemaker to a first `cluster.yaml`.
+//!
+//! Text goes in and text comes out; nothing here asks the machine. What the machine knows besides (names and addresses of its
+//! `hosts` file, DRBD's resources) is handed in as [`Known`].
+//!
+//! Three rules hold for each tool. The text that comes out is one that [`crm_config::check`] accepts. Nothing is dropped in
+//! silence: what was not carried over stands in it as a comment and in the [`Finding`]s, with file and line. Nothing is invented:
+//! what the files do not say is marked `TO FILL IN`.
+
+// No panic on any input.
+#![cfg_attr(not(test), warn(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
+
+mod accept;
+mod addresses;
+mod agents;
+mod corosync;
+mod devices;
+mod draft;
+mod file;
+mod finding;
+mod heartbeat;
+mod keepalived;
+mod names;
+mod pacemaker;
+mod shell;
+mod time;
+mod yaml;
+
+pub use file::{File, Refused};
+pub use finding::{Finding, Kind};
+pub use heartbeat::{Files as HeartbeatFiles, import as heartbeat};
+pub use keepalived::import as keepalived;
+pub use pacemaker::import as pacemaker;
+
+/// What this machine knows besides the files themselves; everything may be missing.
+#[derive(Clone, Debug, Default)]
+pub struct Known {
+    /// `/etc/hosts`: the addresses of the nodes.
+    pub hosts: Option<File>,
+    /// `corosync.conf`: the links of the nodes.
+    pub corosync: Option<File>,
+    /// The resources that DRBD is configured with.
+    pub drbd_resources: Vec<String>,
+    /// The scripts in Heartbeat's `resource.d`.
+    pub heartbeat_scripts: Vec<String>,
+}
+
+/// A configuration that `crm check` accepts, and what the administrator must know of it.
+#[derive(Clone, Debug)]
+pub struct Imported {
+    /// The text of `cluster.yaml`.
+    pub yaml: String,
+    /// In the order of the files.
+    pub findings: Vec<Finding>,
+}

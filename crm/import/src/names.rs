@@ -1,0 +1,47 @@
+//! Names that a configuration takes.
+
+use crm_core::id::{NAME_BYTES_MAX, is_valid_name};
+
+/// `wish` as a valid name that is not `taken` yet, which it then is.
+pub(crate) fn free_name(wish: &str, taken: &mut Vec<String>) -> String {
+    let base = valid_name(wish);
+    let mut name = base.clone();
+    let mut number = 2;
+    while taken.contains(&name) {
+        let end = format!("-{number}");
+        name = base.chars().take(NAME_BYTES_MAX - end.len()).chain(end.chars()).collect();
+        number += 1;
+    }
+    taken.push(name.clone());
+    name
+}
+
+/// `wish` with `-` for every letter that cannot stand in a name.
+pub(crate) fn valid_name(wish: &str) -> String {
+    let letters = wish.chars().map(|letter| match letter {
+        'a'..='z' | 'A'..='Z' | '0'..='9' | '.' | '_' | '-' => letter,
+        _ => '-',
+    });
+    let name: String =
+        letters.skip_while(|letter| !letter.is_ascii_alphanumeric()).take(NAME_BYTES_MAX).collect();
+    if is_valid_name(&name) { name } else { "unnamed".to_owned() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_wish_becomes_a_name_of_its_own() {
+        let mut taken = Vec::new();
+        assert_eq!(free_name("web", &mut taken), "web");
+        assert_eq!(free_name("web", &mut taken), "web-2");
+        assert_eq!(free_name("my web!", &mut taken), "my-web-");
+        assert_eq!(free_name("", &mut taken), "unnamed");
+        let long = "x".repeat(200);
+        for _ in 0..3 {
+            assert!(is_valid_name(&free_name(&long, &mut taken)));
+        }
+        assert_eq!(taken.len(), 7);
+    }
+}

@@ -1,0 +1,48 @@
+//! Lengths of time as others write them.
+
+use crm_config::parse_duration;
+
+/// `20`, `20000msec`, `1min`, `PT30S` in our letters, exactly (HB6).
+///
+/// # Errors
+/// It is no time.
+pub(crate) fn ours(text: &str) -> Result<String, String> {
+    let text = text.trim();
+    let iso = text.strip_prefix("PT").map(str::to_lowercase);
+    let text = iso.as_deref().unwrap_or(text);
+    let end =
+        text.find(|letter: char| !letter.is_ascii_digit() && letter != '.').unwrap_or(text.len());
+    let (number, unit) = text.split_at(end);
+    let unit = match unit.trim().to_lowercase().as_str() {
+        "usec" | "usecs" => "us".to_owned(),
+        "msec" | "msecs" => "ms".to_owned(),
+        "sec" | "secs" | "second" | "seconds" => "s".to_owned(),
+        "min" | "mins" | "minute" | "minutes" => "m".to_owned(),
+        "hr" | "hour" | "hours" => "h".to_owned(),
+        other => other.to_owned(),
+    };
+    let ours = format!("{number}{unit}");
+    parse_duration(&ours).map(|_| ours)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_spelling_is_understood_and_nonsense_is_not() {
+        for (theirs, expected) in [
+            ("2", "2"),
+            ("500ms", "500ms"),
+            ("20000msec", "20000ms"),
+            ("1min", "1m"),
+            ("PT30S", "30s"),
+            ("1.5s", "1.5s"),
+        ] {
+            assert_eq!(ours(theirs).as_deref(), Ok(expected));
+        }
+        for theirs in ["", "soon", "-1", "5 parsecs", "1d"] {
+            assert!(ours(theirs).is_err(), "{theirs}");
+        }
+    }
+}

@@ -1,0 +1,112 @@
+//! What is promised of a managed service, judged by the model's truth.
+
+use super::Database;
+use crate::queue::Seat;
+use crate::world::World;
+use crm_core::managed::{PRIMARY, STANDBY, Standing};
+use crm_core::model::{Follow, SyncMode};
+use crm_core::rules::Rules;
+
+impl<R: Rules> World<R> {
+    /// After every event.
+    pub(crate) fn check_databases(&mut self) {
+        self.notice_dead_servers();
+        let broken = self.databases.iter().find_map(|database| {
+            let lost = self.lost_write(database).map(|why| ("no_acknowledged_write_is_lost", why));
+            lost.or_else(|| Some(("an_address_answers_in_its_role", self.wrong_role(database)?)))
+                .or_else(|| Some(("a_standby_in_sync_has_every_write", self.false_sync(database)?)))
+        });
+        if let Some((promise, detail)) = broken {
+            self.blame(promise, detail);
+        }
+    }
+
+    /// I8: a primary has every write that a client was told is safe. With `sync: off` a failover may lose some.
+    fn lost_write(&self, database: &Database) -> Option<String> {
+        let promised = database.service.sync != SyncMode::Off;
+        let mut primaries =
+            database.copies.iter().filter(|(_, copy)| promised && copy.is_primary());
+        primaries.find_map(|(seat, copy)| {
+            let mut all = database.acknowledged.iter();
+            let (line, position) =
+                all.find(|(line, position)| !copy.log.has(**line, **position))?;
+            let node = &self.machines[*seat].id;
+            Some(format!(
+                "{node} is the primary and lacks {position} of history {line}: {:?}",
+                copy.log
+            ))
+        })
+    }
+
+    /// A standby that the record on the primary's disk calls in sync could take over without a loss.
+    fn false_sync(&self, database: &Database) -> Option<String> {
+        let (primary, _) = database.copies.iter().find(|(_, copy)| copy.is_primary())?;
+        let record = self.machines[*primary].disk.durable().record.as_ref()?;
+        record.ledgers.get(&database.service.id)?.all(Standing::InSync).find_map(|node| {
+            let log = &database.copies.get(&self.seat_of(node)?)?.log;
+            let lacks = database.acknowledged.iter().any(|(line, at)| !log.has(*line, *at));
+            lacks.then(|| format!("record {} calls {node} in sync: {log:?}", record.stamp))
+        })
+    }
+
+    /// I7: no server answers at an address that is for another role.
+    fn wrong_role(&self, database: &Database) -> Option<String> {
+        self.cluster.groups.iter().find_map(|group| {
+            let follow = group.follow.as_ref().filter(|one| one.service == database.service.id)?;
+            database.copies.keys().find_map(|seat| {
+                let (role, machine) = (database.role(*seat)?, &self.machines[*seat]);
+                let fits = role == follow.role || follow.otherwise.as_deref() == Some(role);
+                let wrong = !fits && machine.agents.holds_group(&group.id);
+                wrong
+                    .then(|| format!("{} has {}, and its server is a {role}", machine.id, group.id))
+            })
+        })
+    }
+
+    /// Judged when a healed cluster has lost a machine, because then every other standby can be reached.
+    pub(super) fn the_latest_standby_is_promoted(&mut self, number: usize, seat: Seat) {
+        let copies = &self.databases[number].copies;
+        let end = copies[&seat].log.end;
+        let later = copies.values().any(|copy| copy.is_standby() && copy.log.end > end);
+        if later && self.healed && self.machines.iter().any(|machine| machine.lost) {
+            let detail = format!("{} is promoted, and another has more", self.machines[seat].id);
+            self.blame("the_latest_standby_is_promoted", detail);
+        }
+    }
+
+    /// I4: a node of a managed service that is neither its primary nor ready to take over.
+    pub(crate) fn lacking_standby(&self) -> Option<String> {
+        self.databases.iter().find_map(|database| {
+            let id = &database.service.id;
+            let ledger = self.newest_committed().and_then(|(_, record)| record.ledgers.get(id));
+            database.copies.iter().find_map(|(seat, copy)| {
+                let machine = &self.machines[*seat];
+                let standing = ledger.and_then(|ledger| ledger.standing(&machine.id));
+                // A standby that still catches up may yet pass the limits of lag.
+                let source = copy.follows.and_then(|seat| database.copies.get(&seat));
+                let near =
+                    source.is_some_and(|source| source.log.end <= copy.log.end + super::NEAR);
+                let ready =
+                    copy.streams && near && standing.is_some_and(|it| it != Standing::Joining);
+                let lacks = !machine.lost && !copy.is_primary() && !ready;
+                lacks.then(|| format!("{} is no standby of {id}: {copy:?}, {ledger:?}", machine.id))
+            })
+        })
+    }
+
+    /// Whether a group that follows a managed service belongs on this machine; `None` for any other service.
+    pub(crate) fn managed_role_fits(&self, follow: &Follow, seat: Seat) -> Option<bool> {
+        let database = self.databases.iter().find(|one| one.service.id == follow.service)?;
+        let wanted = Some(follow.role.as_str());
+        let held = database.copies.keys().any(|other| database.role(*other) == wanted);
+        let wanted = if held { wanted } else { follow.otherwise.as_deref() };
+        Some(wanted.is_some() && database.role(seat) == wanted)
+    }
+}
+
+impl Database {
+    fn role(&self, seat: Seat) -> Option<&'static str> {
+        let copy = self.copies.get(&seat)?;
+        copy.runs.map(|_| if copy.is_primary() { PRIMARY } else { STANDBY })
+    }
+}

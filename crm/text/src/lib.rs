@@ -1,0 +1,24 @@
+//! Files that people edit: from bytes to text, and what is wrong with a word that looks right.
+//!
+//! - [`decode`] undoes what editors, Windows and old systems do to a file without being asked.
+//! - [`lookalike`] names a character that is not the one it looks like.
+//! - [`microseconds`] reads a length of time.
+//! - [`nearest`] says which known word was probably meant.
+//! - [`printable`] takes out what steers a terminal, on the way back to people.
+//!
+//! Every reader of such a file begins here, so that the same file is understood, or refused with the same cause, by all.
+
+// No panic on any input.
+#![cfg_attr(not(test), warn(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
+
+mod decode;
+mod duration;
+mod lookalike;
+mod nearest;
+mod printable;
+
+pub use decode::{LOST, Saved, decode, saved};
+pub use duration::{Spelling, microseconds};
+pub use lookalike::{Lookalike, find_lookalike, lookalike};
+pub use nearest::nearest;
+pub use printable::{is_printable, printable};

@@ -1,0 +1,74 @@
+//! `/health`: 200 or 503, for load balancers and simple monitors.
+//!
+//! `/health` is about the cluster, `/health/GROUP` asks whether this node serves that group, so that a balancer sends its
+//! clients to the right one. With `?anywhere` any node will do.
+
+use crate::http::Response;
+use crm_api::{Gravity, Picture, is_served};
+
+pub(crate) fn answer(rest: &str, query: &str, picture: &Picture) -> Response {
+    let status = &picture.status;
+    let name = match rest.strip_prefix('/') {
+        None if rest.is_empty() => return cluster(picture),
+        Some("") => return cluster(picture),
+        Some(name) => name,
+        None => return Response::text(404, "expected /health or /health/GROUP\n"),
+    };
+    let Some(group) = status.groups.iter().find(|group| group.id.as_str() == name) else {
+        return Response::text(404, "there is no such group\n");
+    };
+    let owner = group.owner.as_ref();
+    let runs = is_served(group, status);
+    let here = owner.is_some() && owner == status.node.as_ref();
+    let place = owner.map_or("nowhere".to_owned(), |node| format!("on {node}"));
+    let code = if runs && (here || query == "anywhere") { 200 } else { 503 };
+    Response::text(code, format!("{name} {} {place}\n", if runs { "runs" } else { "does not run" }))
+}
+
+fn cluster(picture: &Picture) -> Response {
+    match picture.problems().iter().find(|problem| problem.gravity == Gravity::Down) {
+        Some(problem) => Response::text(503, format!("{}\n", problem.line(None))),
+        None => Response::text(200, "all groups are served\n"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crm_api::DownSince;
+    use crm_core::packet::GroupPhase;
+    use crm_core::status::{GroupStatus, NodeState, NodeStatus, Status};
+    use std::time::Duration;
+
+    #[test]
+    fn a_balancer_finds_the_node_that_serves_a_group() {
+        let group = GroupStatus {
+            owner: Some("beta".into()),
+            phase: GroupPhase::Running,
+            ..GroupStatus::new("web".into())
+        };
+        let mut picture = Picture {
+            status: Status {
+                node: Some("beta".into()),
+                quorum: true,
+                nodes: vec![NodeStatus::new("beta".into(), NodeState::Online)],
+                groups: vec![group],
+                ..Status::default()
+            },
+            devices: Vec::new(),
+            down_since: DownSince::new(),
+            background: crm_api::Background::default(),
+            now: Duration::ZERO,
+        };
+        let code = |picture: &Picture, rest, query| answer(rest, query, picture).status;
+        assert_eq!(code(&picture, "/web", ""), 200);
+        assert_eq!(code(&picture, "", ""), 200);
+        assert_eq!(code(&picture, "/wob", ""), 404);
+        assert_eq!(code(&picture, "y", ""), 404);
+        picture.status.node = Some("alpha".into());
+        assert_eq!((code(&picture, "/web", ""), code(&picture, "/web", "anywhere")), (503, 200));
+        // The last report of a node that is silent says nothing of now.
+        picture.status.nodes[0].state = NodeState::Lost;
+        assert_eq!((code(&picture, "/web", "anywhere"), code(&picture, "", "")), (503, 503));
+    }
+}

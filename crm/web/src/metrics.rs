@@ -1,0 +1,234 @@
+//! `/metrics` in the text format of Prometheus.
+
+use crate::source::Snapshot;
+use crm_api::{Gravity, Story, is_served};
+use crm_core::status::{NodeState, NodeStatus, Status};
+use crm_core::time::Span;
+use std::fmt::Write;
+
+/// The text, and which names have their heading.
+#[derive(Default)]
+struct Page {
+    text: String,
+    last: &'static str,
+}
+
+impl Page {
+    /// One value. All of one name follow each other.
+    fn put(&mut self, name: &'static str, help: &str, labels: &[(&str, &str)], value: f64) {
+        if self.last != name {
+            let kind = if name.ends_with("_total") { "counter" } else { "gauge" };
+            let _ = write!(self.text, "# HELP {name} {help}\n# TYPE {name} {kind}\n");
+            self.last = name;
+        }
+        let labels: Vec<String> =
+            labels.iter().map(|(name, value)| format!("{name}=\"{}\"", escaped(value))).collect();
+        let labels =
+            if labels.is_empty() { String::new() } else { format!("{{{}}}", labels.join(",")) };
+        let _ = writeln!(self.text, "{name}{labels} {value}");
+    }
+}
+
+fn escaped(value: &str) -> String {
+    value.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n")
+}
+
+pub(crate) fn draw(snapshot: Option<&Snapshot>, story: &Story) -> String {
+    let mut page = Page::default();
+    let is_up = f64::from(u8::from(snapshot.is_some()));
+    page.put("crm_up", "Whether the daemon of this node answers.", &[], is_up);
+    if let Some(snapshot) = snapshot {
+        let status = &snapshot.picture.status;
+        cluster(&mut page, snapshot);
+        nodes(&mut page, status);
+        links(&mut page, status);
+        groups(&mut page, snapshot, story);
+        devices(&mut page, snapshot);
+        own(&mut page, snapshot);
+    }
+    if let Some(bytes) = resident() {
+        page.put("crm_web_resident_bytes", "Memory of this service.", &[], bytes);
+    }
+    page.text
+}
+
+fn flag(value: bool) -> f64 {
+    f64::from(u8::from(value))
+}
+
+fn cluster(page: &mut Page, snapshot: &Snapshot) {
+    let status = &snapshot.picture.status;
+    page.put(
+        "crm_quorum",
+        "Whether a coordinator with a quorum is known.",
+        &[],
+        flag(status.quorum),
+    );
+    let on = flag(status.maintenance.is_some());
+    page.put("crm_maintenance", "Whether maintenance is on.", &[], on);
+    let problems = snapshot.picture.problems();
+    for (gravity, word) in
+        [(Gravity::Down, "down"), (Gravity::Risk, "risk"), (Gravity::Note, "note")]
+    {
+        let count = problems.iter().filter(|problem| problem.gravity == gravity).count();
+        let help = "Problems as crm status lists them.";
+        page.put("crm_problems", help, &[("gravity", word)], count as f64);
+    }
+    let epoch = status.epoch.0 as f64;
+    page.put("crm_epoch", "Number of the last election; it grows with each.", &[], epoch);
+}
+
+fn nodes(page: &mut Page, status: &Status) {
+    let all: Vec<&NodeStatus> = status.nodes.iter().chain(&status.witness).collect();
+    for node in &all {
+        let online = flag(node.state == NodeState::Online);
+        page.put(
+            "crm_node_online",
+            "Whether a node is heard and has its part.",
+            &[("node", node.id.as_str())],
+            online,
+        );
+    }
+    for node in &all {
+        page.put(
+            "crm_node_votes",
+            "Whether a node votes.",
+            &[("node", node.id.as_str())],
+            flag(node.voter),
+        );
+    }
+}
+
+fn links(page: &mut Page, status: &Status) {
+    let seconds = |span: Span| span.as_secs_f64();
+    type Value = fn(&crm_core::status::LinkStatus) -> Option<f64>;
+    let values: [(&'static str, &str, Value); 5] = [
+        ("crm_link_up", "Whether a link to a node is heard.", |link| Some(flag(link.up))),
+        ("crm_link_loss_ratio", "Lost heartbeats of the last thousand.", |link| {
+            Some(f64::from(link.loss_per_mille) / 1000.0)
+        }),
+        ("crm_link_round_trip_seconds", "Median of the recent round trips.", |link| {
+            link.round_trip.map(|span| span.as_secs_f64())
+        }),
+        (
+            "crm_link_longest_gap_seconds",
+            "Longest time between two heartbeats of a live node.",
+            |link| Some(link.longest_gap.as_secs_f64()),
+        ),
+        (
+            "crm_link_supported_deadtime_seconds",
+            "The shortest deadtime that this history supports.",
+            |link| Some(link.supported_deadtime.as_secs_f64()),
+        ),
+    ];
+    for (name, help, value) in values {
+        for node in status.nodes.iter().chain(&status.witness) {
+            for link in &node.links {
+                let labels = [("node", node.id.as_str()), ("link", &*link.link.to_string())];
+                if let Some(value) = value(link) {
+                    page.put(name, help, &labels, value);
+                }
+            }
+        }
+    }
+    let silent = status.nodes.iter().filter_map(|node| Some((node, node.silent_for?)));
+    for (node, span) in silent {
+        let help = "How long a node has not been heard.";
+        page.put("crm_node_silent_seconds", help, &[("node", node.id.as_str())], seconds(span));
+    }
+}
+
+fn groups(page: &mut Page, snapshot: &Snapshot, story: &Story) {
+    let picture = &snapshot.picture;
+    for group in &picture.status.groups {
+        let owner = group.owner.as_ref().map_or("", |owner| owner.as_str());
+        let labels = [("group", group.id.as_str()), ("node", owner)];
+        let runs = flag(is_served(group, &picture.status));
+        page.put("crm_group_running", "Whether a group runs, and where.", &labels, runs);
+    }
+    for group in &picture.status.groups {
+        let since =
+            picture.down_since.get(&group.id).filter(|_| !is_served(group, &picture.status));
+        let secs = since.map_or(0.0, |since| picture.now.saturating_sub(*since).as_secs_f64());
+        let help = "For how long nobody has served a group.";
+        page.put("crm_group_down_seconds", help, &[("group", group.id.as_str())], secs);
+    }
+    for (group, totals) in story.totals() {
+        let help = "Moves to another node in the history that is kept.";
+        page.put("crm_group_moves_total", help, &[("group", group.as_str())], totals.moves as f64);
+    }
+    for (group, totals) in story.totals() {
+        let help = "Time without service in the history that is kept.";
+        let secs = totals.down.as_secs_f64();
+        page.put("crm_group_outage_seconds_total", help, &[("group", group.as_str())], secs);
+    }
+    let cluster = snapshot.config.as_deref().and_then(|text| crm_config::parse(text).ok());
+    for budget in cluster.iter().flat_map(crm_config::budget) {
+        if let Some(span) = budget.failover {
+            let help = "From the death of a node to the start of its group elsewhere, at worst.";
+            let labels = [("group", budget.group.as_str())];
+            page.put("crm_failover_budget_seconds", help, &labels, span.as_secs_f64());
+        }
+    }
+}
+
+fn devices(page: &mut Page, snapshot: &Snapshot) {
+    let devices = &snapshot.picture.devices;
+    for device in devices {
+        let (level, ok) = (device.level.to_string(), flag(device.problem.is_none()));
+        let labels =
+            [("node", device.node.as_str()), ("level", &*level), ("agent", &*device.agent)];
+        page.put(
+            "crm_fence_device_usable",
+            "Whether this node could use a fencing device.",
+            &labels,
+            ok,
+        );
+    }
+    for device in devices {
+        let level = device.level.to_string();
+        let labels =
+            [("node", device.node.as_str()), ("level", &*level), ("agent", &*device.agent)];
+        if let Some(secs) = device.proved_secs {
+            let help = "Age of the last proof that a fencing device can be used.";
+            page.put("crm_fence_proof_age_seconds", help, &labels, secs as f64);
+        }
+    }
+}
+
+fn own(page: &mut Page, snapshot: &Snapshot) {
+    let Some(version) = &snapshot.version else { return };
+    let labels = [("version", &*version.version), ("node", version.node.as_str())];
+    page.put("crm_daemon_info", "The daemon of this node.", &labels, 1.0);
+    page.put("crm_daemon_uptime_seconds", "Since its start.", &[], version.uptime_secs as f64);
+    if let Some(bytes) = version.heap_bytes {
+        page.put("crm_daemon_heap_bytes", "Memory that the daemon uses.", &[], bytes as f64);
+    }
+    if let Some(turn) = version.longest_turn_us {
+        let help = "The longest time that the daemon did not look at its links.";
+        page.put("crm_daemon_longest_turn_seconds", help, &[], turn as f64 / 1e6);
+    }
+}
+
+fn resident() -> Option<f64> {
+    let status = std::fs::read_to_string("/proc/self/status").ok()?;
+    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
+    Some(line.trim().trim_end_matches(" kB").parse::<f64>().ok()? * 1024.0)
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_sample_dashboard_and_rules_name_only_metrics_of_this_file() {
+        let dashboard = include_str!("../../../dist/monitoring/grafana.json");
+        serde_json::from_str::<serde_json::Value>(dashboard).expect("JSON");
+        for sample in [dashboard, include_str!("../../../dist/monitoring/alerts.yml")] {
+            let words = sample.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
+            let names: Vec<&str> = words.filter(|word| word.starts_with("crm_")).collect();
+            assert!(!names.is_empty());
+            for name in names {
+                assert!(include_str!("metrics.rs").contains(&format!("\"{name}\"")), "{name}");
+            }
+        }
+    }
+}

@@ -1,0 +1,17 @@
+cluster: shop
+nodes:
+  alpha: {links: [192.0.2.11, 10.0.0.1]}
+  beta: {links: [192.0.2.12, 10.0.0.2]}
+fencing:
+  alpha: {agent: fence_ipmilan, ip: 10.1.0.1, username: crm, password_file: /etc/crm/alpha.ipmi}
+  beta: {agent: fence_ipmilan, ip: 10.1.0.2, username: crm, password_file: /etc/crm/beta.ipmi}
+services:
+  pg:
+    agent: pgsql
+    datadir: /var/lib/postgresql/15/main
+    replicator: replicator
+    passfile: /var/lib/postgresql/.pgpass
+    sync: on
+groups:
+  writers: {follow: pg primary, resources: [vip: 192.0.2.100/24]}
+  readers: {follow: pg standby, otherwise: primary, resources: [vip: 192.0.2.101/24]}

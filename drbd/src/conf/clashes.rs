@@ -1,0 +1,126 @@
+//! What no two volumes may have both on one host: a device, a disk, a place for metadata, an address.
+
+use std::collections::BTreeMap;
+
+use super::finding::{Finding, Severity};
+use super::hosts;
+use super::model::{Address, Configuration, Host, Resource};
+
+/// What a thing is used for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Use<'a> {
+    /// Whoever it is, nobody else has it.
+    Own,
+    Data,
+    /// On the whole device, or at one place on it: `/dev/vdc[0]`.
+    Metadata(Option<&'a str>),
+}
+
+#[derive(Clone, Copy)]
+struct Taken<'a> {
+    resource: &'a Resource,
+    host: &'a Host,
+    what: Use<'a>,
+}
+
+pub(super) fn check(configuration: &Configuration, findings: &mut Vec<Finding>) {
+    let mut seen: BTreeMap<(String, String), Vec<Taken<'_>>> = BTreeMap::new();
+    for resource in &configuration.resources {
+        for host in &resource.hosts {
+            let mut take = |on: &str, thing: String, what| {
+                let taken = seen.entry((on.to_owned(), thing.clone())).or_default();
+                let this = Taken { resource, host, what };
+                if let Some(other) = taken.iter().find(|other| clash(other.what, what)) {
+                    findings.push(finding(on, &thing, this, *other));
+                }
+                taken.push(this);
+            };
+            // A stacked resource is on every host of the one below.
+            let names =
+                if host.names.is_empty() { vec![hosts::name(host)] } else { host.names.clone() };
+            for name in &names {
+                for (thing, what) in storage(host) {
+                    take(name, thing, what);
+                }
+            }
+            for address in addresses(resource, host) {
+                // The same address of this machine's own is another one on the next.
+                let on = if address.ip.is_loopback() { names.join(" ") } else { String::new() };
+                take(&on, format!("address {address}"), Use::Own);
+            }
+        }
+    }
+}
+
+fn storage(host: &Host) -> Vec<(String, Use<'_>)> {
+    let mut things = Vec::new();
+    for volume in host.volumes.values() {
+        let device =
+            volume.minor.map(|minor| format!("/dev/drbd{minor}")).or(volume.device.clone());
+        things.extend(device.map(|device| (format!("device {device}"), Use::Own)));
+        if host.on_top_of.is_some() {
+            continue;
+        }
+        let real = |place: &&str| !matches!(*place, "none" | "internal");
+        if let Some(disk) = volume.disk.as_deref().filter(real) {
+            things.push((format!("disk {disk}"), Use::Data));
+        }
+        if let Some(place) = volume.meta_disk.as_deref().filter(real) {
+            let (disk, index) =
+                place.split_once('[').map_or((place, None), |(disk, index)| (disk, Some(index)));
+            things.push((format!("disk {disk}"), Use::Metadata(index)));
+        }
+    }
+    things
+}
+
+/// Where this host listens, for whichever peer; each once.
+fn addresses<'a>(resource: &'a Resource, host: &'a Host) -> Vec<&'a Address> {
+    let said = resource.connections.iter().flat_map(|connection| &connection.addresses);
+    let said = said.filter(|(name, _)| host.names.contains(name)).map(|(_, address)| address);
+    let mut all: Vec<&Address> = host.address.iter().chain(said).collect();
+    all.sort();
+    all.dedup();
+    all
+}
+
+fn clash(one: Use<'_>, other: Use<'_>) -> bool {
+    match (one, other) {
+        (Use::Metadata(Some(one)), Use::Metadata(Some(other))) => one == other,
+        _ => true,
+    }
+}
+
+fn finding(on: &str, thing: &str, this: Taken<'_>, other: Taken<'_>) -> Finding {
+    let on = if on.is_empty() { String::new() } else { format!(" on {on}") };
+    let by = &other.resource.name;
+    let use_of = |taken: Taken<'_>| match taken.what {
+        Use::Metadata(_) => format!("the metadata of {}", taken.resource.name),
+        _ => format!("the data of {}", taken.resource.name),
+    };
+    let (what, hint) = match (this.what, other.what) {
+        (Use::Metadata(_), Use::Data) | (Use::Data, Use::Metadata(_)) => (
+            format!(
+                "{thing}{on} holds {} and {}: one destroys the other",
+                use_of(other),
+                use_of(this)
+            ),
+            "give the metadata a device of their own, or say `meta-disk internal;`",
+        ),
+        (Use::Metadata(_), _) => (
+            format!("{thing}{on} holds the metadata of {by} at the same place"),
+            "each volume needs its own: say `[0]`, `[1]`, ... behind the device",
+        ),
+        _ if thing.starts_with("address") => {
+            (format!("{thing} is taken by {by} already"), "each resource needs a port of its own")
+        }
+        _ => (format!("{thing}{on} is taken by {by} already"), "each volume needs its own"),
+    };
+    Finding {
+        severity: Severity::Error,
+        resource: this.resource.name.clone(),
+        place: this.host.place.clone(),
+        what,
+        hint: hint.to_owned(),
+    }
+}

@@ -1,0 +1,70 @@
+//! What is wrong with a configuration, for people.
+
+use std::fmt;
+use std::rc::Rc;
+
+/// Where something stands.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Place {
+    /// The file, as it was named.
+    pub file: Rc<str>,
+    /// From 1.
+    pub line: u32,
+    /// In characters, from 1.
+    pub column: u32,
+}
+
+impl fmt::Display for Place {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(out, "{}:{}:{}", self.file, self.line, self.column)
+    }
+}
+
+/// How bad it is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Severity {
+    /// It works, and could be safer.
+    Warning,
+    /// Data can be lost, two nodes may serve, or DRBD refuses the file.
+    Error,
+}
+
+/// One thing that should be otherwise.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Finding {
+    /// How bad it is.
+    pub severity: Severity,
+    /// The resource; empty for what belongs to none.
+    pub resource: String,
+    /// Where.
+    pub place: Place,
+    /// What is so, and what may come of it.
+    pub what: String,
+    /// What to write instead.
+    pub hint: String,
+}
+
+impl fmt::Display for Finding {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let severity = match self.severity {
+            Severity::Error => "error",
+            Severity::Warning => "warning",
+        };
+        let Finding { place, resource, what, hint, .. } = self;
+        write!(out, "{place}: {severity}: ")?;
+        if !resource.is_empty() {
+            write!(out, "{resource}: ")?;
+        }
+        write!(out, "{what}; {hint}")
+    }
+}
+
+/// Text in which the sections cannot be told apart.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{place}: {what}")]
+pub struct SyntaxError {
+    /// Where.
+    pub place: Place,
+    /// What was expected and what was found.
+    pub what: String,
+}

@@ -1,0 +1,195 @@
+//! What may stand where, for either generation of DRBD: drbdadm refuses a whole configuration for one unknown word.
+
+use crm_text::nearest;
+
+use super::finding::{Finding, Place, Severity};
+use super::sections::{Inside, SECTIONS};
+use super::takes::{Era, Known, Takes};
+use super::tree::{Item, Section, Statement};
+use crate::clip;
+
+/// How far these items are of a generation's grammar.
+pub(super) struct Judged {
+    /// What it does not take.
+    pub(super) findings: Vec<Finding>,
+    /// Words that only this generation knows where they stand.
+    pub(super) only: usize,
+}
+
+/// Holds the items against the grammar of one generation.
+pub(super) fn judge(items: &[Item], era: Era) -> Judged {
+    let mut judge = Judge { era, resource: String::new(), findings: Vec::new(), only: 0 };
+    judge.items(items, Inside::File, "the file");
+    Judged { findings: judge.findings, only: judge.only }
+}
+
+struct Judge {
+    era: Era,
+    resource: String,
+    findings: Vec<Finding>,
+    only: usize,
+}
+
+impl Judge {
+    fn add(&mut self, severity: Severity, place: &Place, what: String, hint: String) {
+        if self.findings.len() < MOST_FINDINGS {
+            let resource = self.resource.clone();
+            self.findings.push(Finding { severity, resource, place: place.clone(), what, hint });
+        }
+    }
+
+    fn items(&mut self, items: &[Item], inside: Inside, name: &str) {
+        // The lines of a plugin are the proxy's own.
+        if inside == Inside::Plugin {
+            return;
+        }
+        let mut single: Vec<&Section> = Vec::new();
+        for item in items {
+            match item {
+                Item::Statement(statement) => self.statement(statement, inside, name),
+                Item::Section(section) => {
+                    if inside == Inside::File && section.keyword == "resource" {
+                        self.resource = clip(section.words.first().map_or("", |name| &name.text));
+                    }
+                    self.section(section, inside, name);
+                    match single.iter().find(|one| one.keyword == section.keyword) {
+                        Some(first) => {
+                            let what = format!("a second `{}` in {name}", section.keyword);
+                            let hint = format!("put it into the one at {}", first.place);
+                            self.add(Severity::Error, &section.place, what, hint);
+                        }
+                        None if ONCE.contains(&section.keyword.as_str()) => single.push(section),
+                        None => {}
+                    }
+                }
+            }
+        }
+        if inside == Inside::File {
+            self.resource.clear();
+        }
+    }
+
+    fn statement(&mut self, statement: &Statement, inside: Inside, name: &str) {
+        let keyword = statement.keyword.as_str();
+        let era = self.era;
+        let place = &statement.place;
+        if let Some((word, takes, known)) = inside.statement(keyword, era) {
+            if let Known::Before(today) = known {
+                let what = format!("`{word}` is a word of DRBD 8.3 and before");
+                self.add(Severity::Warning, place, what, format!("8.4 has {today}"));
+            }
+            self.only += usize::from(*known != Known::Always);
+            if let Some(refused) = takes.refuses(word, &statement.words) {
+                self.add(Severity::Error, place, refused.what, refused.hint);
+            }
+            return;
+        }
+        // `no-tcp-cork`: 8.3 has no `tcp-cork no`.
+        let negated = keyword.strip_prefix("no-").and_then(|word| inside.statement(word, era));
+        if let Some((_, Takes::YesNo, _)) = negated
+            && (era == Era::Nine || NEGATED.contains(&keyword))
+        {
+            return;
+        }
+        self.unknown(keyword, place, inside, name);
+    }
+
+    fn section(&mut self, section: &Section, inside: Inside, name: &str) {
+        let keyword = section.keyword.as_str();
+        let Some((_, kind, known, _)) = inside.section(keyword, self.era) else {
+            return self.unknown_section(section, inside, name);
+        };
+        self.only += usize::from(*known != Known::Always);
+        let words = section.words.len();
+        let expected = match (keyword, kind) {
+            ("resource", _) if words != 1 => "one name",
+            ("stacked-on-top-of", _) if words != 1 => "the name of one resource",
+            ("volume", _) if words != 1 || number(section).is_none() => "a number",
+            ("on", _) if words == 0 => "the name of a host",
+            ("connection", _) if words > 1 => "`{`",
+            (_, Inside::Host | Inside::ProxyHost) => "",
+            ("resource" | "stacked-on-top-of" | "volume" | "connection", _) => "",
+            _ if words > 0 => "`{`",
+            _ => "",
+        };
+        if !expected.is_empty() {
+            let what = format!("expected {expected} after `{keyword}`");
+            self.add(
+                Severity::Error,
+                &section.place,
+                what,
+                "`man drbd.conf` shows examples".to_owned(),
+            );
+        }
+        let name = match section.words.as_slice() {
+            [one] if *kind != Inside::Resource => format!("`{keyword} {}`", clip(&one.text)),
+            _ => format!("`{keyword}`"),
+        };
+        self.items(&section.items, *kind, &name);
+    }
+
+    fn unknown_section(&mut self, section: &Section, inside: Inside, name: &str) {
+        // A line without an end takes the next section with it.
+        let swallowed = section.words.windows(2).find_map(|pair| match pair {
+            [keyword, name] if keyword.text == "resource" => Some((keyword.line, &name.text)),
+            _ => None,
+        });
+        match swallowed {
+            Some((line, resource)) if inside == Inside::File => {
+                let what = format!(
+                    "expected `resource`, `common`, `global`, `include` or `skip`, found `{}`, and `resource {}` in line {line} becomes a part of it",
+                    clip(&section.keyword),
+                    clip(resource)
+                );
+                self.add(
+                    Severity::Error,
+                    &section.place,
+                    what,
+                    "remove that line, or begin it with `#`".to_owned(),
+                );
+            }
+            _ => self.unknown(&section.keyword, &section.place, inside, name),
+        }
+    }
+
+    /// With what was probably meant: another word, another place, another DRBD.
+    fn unknown(&mut self, keyword: &str, place: &Place, inside: Inside, name: &str) {
+        let era = self.era;
+        let here = |era| {
+            inside.statement(keyword, era).is_some() || inside.section(keyword, era).is_some()
+        };
+        let other = if era == Era::Nine { Era::Eight } else { Era::Nine };
+        let elsewhere = SECTIONS.iter().find(|(_, kind, known, _)| {
+            known.to(era)
+                && (inside == Inside::File || !matches!(kind, Inside::Common | Inside::Resource))
+                && (kind.statement(keyword, era).is_some() || kind.section(keyword, era).is_some())
+        });
+        let word = clip(keyword);
+        let hint = match (nearest(keyword, inside.words(era)), elsewhere) {
+            _ if inside == Inside::File
+                && elsewhere.is_some_and(|part| part.1 == Inside::Resource) =>
+            {
+                format!("put `{word}` into a `resource`")
+            }
+            (_, Some((home, ..))) => format!("put `{word}` into `{home}`"),
+            _ if here(other) => {
+                format!("only DRBD {} knows it here", if other == Era::Nine { "9" } else { "8.4" })
+            }
+            (Some(meant), _) => format!("did you mean `{meant}`?"),
+            (None, None) => "check its spelling; `man drbd.conf` lists what there is".to_owned(),
+        };
+        self.add(Severity::Error, place, format!("{name} takes no `{word}`"), hint);
+    }
+}
+
+fn number(section: &Section) -> Option<u32> {
+    section.words.first().and_then(|word| crate::fields::number(&word.text))
+}
+
+/// Sections of which drbdadm takes one.
+const ONCE: [&str; 9] =
+    ["common", "disk", "global", "handlers", "net", "options", "proxy", "startup", "syncer"];
+/// 8.4 knows these, and no others with `no-`.
+const NEGATED: [&str; 5] =
+    ["no-disk-barrier", "no-disk-drain", "no-disk-flushes", "no-md-flushes", "no-tcp-cork"];
+const MOST_FINDINGS: usize = 100;

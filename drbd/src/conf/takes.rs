@@ -1,0 +1,134 @@
+//! What an option takes, and which DRBD knows it.
+
+use super::lex::Word;
+use crate::clip;
+
+/// The generations of DRBD, as far as their configuration differs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Era {
+    /// 8.4, the module in mainline kernels.
+    Eight,
+    /// 9.
+    Nine,
+}
+
+/// Who knows a word.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Known {
+    Always,
+    /// Up to 8.3; 8.4 has another word.
+    Before(&'static str),
+    Eight,
+    Nine,
+}
+
+impl Known {
+    pub(super) fn to(self, era: Era) -> bool {
+        match self {
+            Known::Always => true,
+            Known::Before(_) | Known::Eight => era == Era::Eight,
+            Known::Nine => era == Era::Nine,
+        }
+    }
+}
+
+/// What an option takes.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Takes {
+    /// Nothing.
+    Nothing,
+    /// `yes`, `no`, or nothing for `yes`; the name may begin with `no-` instead.
+    YesNo,
+    /// One of these.
+    One(&'static [&'static str]),
+    /// From, to, and the bytes that a number without a unit counts; 0 for what is no amount of data.
+    Number(u64, u64, u64),
+    /// A number from 1, or one of these.
+    NumberOr(&'static [&'static str]),
+    /// At most as many letters.
+    Text(usize),
+    /// Several words.
+    Words,
+}
+
+/// What an option does not take, and what to do.
+pub(super) struct Refused {
+    pub(super) what: String,
+    pub(super) hint: String,
+}
+
+impl Takes {
+    /// What is wrong with the values of an option; `None` if they are good.
+    pub(super) fn refuses(self, option: &str, values: &[Word]) -> Option<Refused> {
+        let expected = match (self, values) {
+            (Takes::Words, [_, ..]) | (Takes::Nothing | Takes::YesNo, []) => return None,
+            (Takes::Words, []) => "a value".to_owned(),
+            (Takes::Nothing, _) => "`;`".to_owned(),
+            (_, [first, second, ..]) => {
+                let hint = match second.line > first.line {
+                    true => "is one missing at the end of the line?",
+                    false => "a text of several words stands in quotes",
+                };
+                let what = format!(
+                    "expected `;` after `{option} {}`, found `{}`",
+                    clip(&first.text),
+                    clip(&second.text)
+                );
+                return Some(Refused { what, hint: hint.to_owned() });
+            }
+            (_, [value]) => self.expected(&value.text)?,
+            (_, []) => self.expected("").unwrap_or_else(|| "a value".to_owned()),
+        };
+        let found =
+            values.first().map_or("`;`".to_owned(), |value| format!("`{}`", clip(&value.text)));
+        let what = format!("expected {expected} for `{option}`, found {found}");
+        Some(Refused { what, hint: format!("`man drbd.conf` tells what `{option}` does") })
+    }
+
+    /// What should stand there instead of this value.
+    fn expected(self, value: &str) -> Option<String> {
+        let one_of = |words: &[&str]| format!("one of {}", words.join(", "));
+        let (good, expected) = match self {
+            Takes::Nothing | Takes::Words => (true, String::new()),
+            Takes::YesNo => (matches!(value, "yes" | "no"), "`yes` or `no`".to_owned()),
+            Takes::One(words) => (words.iter().any(|word| is_one(word, value)), one_of(words)),
+            Takes::Number(from, to, unit) => {
+                let good = number(value, unit).is_some_and(|number| (from..=to).contains(&number));
+                let expected = match unit {
+                    0 => format!("a number from {from} to {to}"),
+                    _ => "an amount such as 512K or 10M, within DRBD's limits".to_owned(),
+                };
+                (good, expected)
+            }
+            Takes::NumberOr(words) => {
+                let good =
+                    words.contains(&value) || number(value, 0).is_some_and(|number| number > 0);
+                (good, format!("a number or {}", one_of(words)))
+            }
+            Takes::Text(most) => {
+                (!value.is_empty() && value.len() < most, format!("1 to {} letters", most - 1))
+            }
+        };
+        (!good).then_some(expected)
+    }
+}
+
+/// `protocol c` is C; a word that ends in `-` goes on as it likes.
+fn is_one(word: &str, value: &str) -> bool {
+    word.eq_ignore_ascii_case(value) || word.ends_with('-') && value.starts_with(word)
+}
+
+/// `20`, and for amounts `10M`, in the unit that the option counts.
+fn number(text: &str, unit: u64) -> Option<u64> {
+    let digits = text.trim_end_matches(|letter: char| letter.is_ascii_alphabetic());
+    let number: u64 = crate::fields::number(digits)?;
+    let factor = match text.get(digits.len()..)? {
+        "" => return Some(number),
+        "s" => 512,
+        "K" | "k" => 1 << 10,
+        "M" | "m" => 1 << 20,
+        "G" | "g" => 1 << 30,
+        _ => return None,
+    };
+    number.checked_mul(factor)?.checked_div(unit.max(1))
+}

@@ -1,0 +1,55 @@
+//! Which machine a host name means. Some say `alpha`, some `alpha.example.com`, and capitals make no difference to a resolver;
+//! `uname -n`, DRBD's configuration and the cluster's may each have another form of the same name.
+
+/// The one of `names` that a machine with this host name goes by: the very name if it is there, else the only one that differs
+/// by capitals or by a domain that one of the two does not say. Two names of one machine that both fit are none.
+#[must_use]
+pub fn called<'a>(names: impl IntoIterator<Item = &'a str>, host: &str) -> Option<&'a str> {
+    let mut found = None;
+    let mut several = false;
+    for name in names {
+        if name == host {
+            return Some(name);
+        }
+        if is_same(name, host) {
+            several |= found.is_some();
+            found = Some(name);
+        }
+    }
+    found.filter(|_| !several)
+}
+
+/// Whether two host names may be those of one machine: where one ends, the other may go on with a domain.
+fn is_same(one: &str, other: &str) -> bool {
+    let plain = |name: &str| name.trim_end_matches('.').to_ascii_lowercase();
+    let (one, other) = (plain(one), plain(other));
+    one.split('.').zip(other.split('.')).all(|(one, other)| one == other)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_machine_is_known_with_and_without_its_domain_and_by_any_capitals() {
+        for (names, host, expected) in [
+            ("alpha beta", "alpha", Some("alpha")),
+            ("alpha beta", "alpha.example.com", Some("alpha")),
+            ("alpha beta", "ALPHA.Example.com.", Some("alpha")),
+            ("alpha.example.com beta.example.com", "beta", Some("beta.example.com")),
+            ("alpha.example.com beta.example.com", "Beta.example.COM", Some("beta.example.com")),
+            ("db.one db.two", "db.two", Some("db.two")),
+            ("db.one db.two", "db.three", None),
+            ("db.one db.two", "db", None),
+            ("db db.one", "db.one", Some("db.one")),
+            ("Alpha alpha", "alpha", Some("alpha")),
+            ("Alpha alpha", "ALPHA", None),
+            ("alpha beta", "alphabet", None),
+            ("alpha beta", "gamma", None),
+            ("alpha beta", "", None),
+            ("", "alpha", None),
+        ] {
+            assert_eq!(called(names.split_whitespace(), host), expected, "{host} among {names}");
+        }
+    }
+}

@@ -1,0 +1,67 @@
+//! The mount point as the kernel names it: without links. What is mounted there is not looked into, because a dead
+//! network filesystem may hang.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use super::mountinfo::Table;
+use crate::contract::Failure;
+
+/// Follows every link, also one in the last place: the kernel mounts where it leads.
+pub(super) fn resolve(named: &Path, table: &Table) -> Result<PathBuf, Failure> {
+    let refused =
+        || Failure::configured(format!("nothing can be mounted at {named:?} by an agent"));
+    let mut path = below_whole_parent(named).ok_or_else(refused)?;
+    for _ in 0..MOST_LINKS {
+        // A link cannot be mounted upon, so this is none.
+        if table.mounts.iter().any(|mount| mount.at == path) {
+            return Ok(path);
+        }
+        let Ok(target) = fs::read_link(&path) else { return Ok(path) };
+        let target = path.parent().unwrap_or(Path::new("/")).join(target);
+        path = below_whole_parent(&target).ok_or_else(refused)?;
+    }
+    Err(Failure::configured(format!("the mount point {named:?} is a link that leads in a circle")))
+}
+
+/// The path with the links above its last part resolved; none for the root directory.
+fn below_whole_parent(path: &Path) -> Option<PathBuf> {
+    let (Some(parent), Some(name)) = (path.parent(), path.file_name()) else {
+        // It ends in `..`.
+        return fs::canonicalize(path).ok().filter(|whole| whole.parent().is_some());
+    };
+    match fs::canonicalize(parent) {
+        Ok(parent) => Some(parent.join(name)),
+        // A parent that is missing is an error of `start` only.
+        Err(_) => Some(path.to_owned()),
+    }
+}
+
+/// As many as the kernel follows.
+const MOST_LINKS: usize = 40;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::os::unix::fs::symlink;
+
+    #[test]
+    fn links_are_followed_to_the_end() {
+        let base = std::env::temp_dir().join(format!("crm-links-{}", std::process::id()));
+        fs::create_dir_all(base.join("deep/volume")).expect("directory");
+        let base = fs::canonicalize(&base).expect("base");
+        symlink("deep/volume", base.join("data")).expect("link");
+        symlink("data/", base.join("twice")).expect("link");
+        symlink("missing", base.join("dangling")).expect("link");
+        symlink("circle", base.join("circle")).expect("link");
+        let find = |name: &str| resolve(&base.join(name), &Table::default());
+        assert_eq!(find("data"), Ok(base.join("deep/volume")));
+        assert_eq!(find("twice"), Ok(base.join("deep/volume")));
+        assert_eq!(find("twice/x"), Ok(base.join("deep/volume/x")));
+        assert_eq!(find("dangling"), Ok(base.join("missing")));
+        assert_eq!(find("deep/volume/.."), Ok(base.join("deep")));
+        assert!(find("circle").expect_err("refused").reason.contains("in a circle"));
+        assert!(resolve(Path::new("/"), &Table::default()).is_err());
+        fs::remove_dir_all(&base).expect("removed");
+    }
+}

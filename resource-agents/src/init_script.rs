@@ -1,0 +1,213 @@
+//! What an init script is, by its text: it is not called for that.
+//!
+//! Where systemd runs, the functions that most scripts load hand the call over to the unit of the same name, and end the
+//! script with 0 at once if that unit is masked, whatever it was asked. Then the unit is what counts, and not the script.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::Read;
+use std::path::{Path, PathBuf};
+
+/// Longest script that is read, in bytes.
+const LONGEST: u64 = 1024 * 1024;
+/// The only place from which systemd takes over.
+const SCRIPTS: &str = "/etc/init.d";
+/// The functions that ask systemd, and what must be there for it.
+const FUNCTIONS: [(&str, &str); 3] = [
+    ("/lib/lsb/init-functions", "lib/lsb/init-functions.d/40-systemd"),
+    ("/etc/init.d/functions", "etc/init.d/functions"),
+    ("/etc/rc.d/init.d/functions", "etc/rc.d/init.d/functions"),
+];
+/// An interpreter of init scripts; it loads the functions, and knows `status`.
+const INTERPRETER: &str = "init-d-script";
+/// Where an administrator, or a program until the next boot, masks units.
+const MASKS: [&str; 2] = ["etc/systemd/system", "run/systemd/system"];
+
+/// A script of `/etc/init.d`.
+#[derive(Debug, Clone)]
+pub struct InitScript {
+    text: String,
+    path: PathBuf,
+}
+
+impl InitScript {
+    /// `None`: it cannot be read.
+    pub fn read(path: &Path) -> Option<InitScript> {
+        let mut bytes = Vec::new();
+        File::open(path).ok()?.take(LONGEST).read_to_end(&mut bytes).ok()?;
+        let text = String::from_utf8_lossy(&bytes).into_owned();
+        Some(InitScript { text, path: path.to_owned() })
+    }
+
+    /// False if it is plain that it takes no `status`: it tells its actions apart, and that is not among them.
+    pub fn knows_status(&self) -> bool {
+        let tells_apart = self.lines().any(|line| {
+            let label = line.trim_start_matches(['(', '"', '\'']);
+            label.strip_prefix("start").is_some_and(|rest| {
+                rest.trim_start_matches(['"', '\'', ' ']).starts_with([')', '|'])
+            })
+        });
+        self.text.contains("status") || self.is_interpreted() || !tells_apart
+    }
+
+    /// The file without which the script ends with 0 whatever it is asked, if it is missing: `test -x $DAEMON || exit 0`.
+    pub fn lacks(&self) -> Option<PathBuf> {
+        let mut variables: BTreeMap<&str, String> = BTreeMap::new();
+        let lines: Vec<&str> = self.lines().take_while(|line| !line.starts_with("case ")).collect();
+        for (at, line) in lines.iter().enumerate() {
+            if let Some((name, value)) = line.split_once('=')
+                && name.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'_')
+            {
+                let value = value.split_whitespace().next().unwrap_or_default();
+                variables.extend(expand(value, &variables).map(|value| (name, value)));
+                continue;
+            }
+            let Some((file, is_denied)) = tested(line) else { continue };
+            let next = lines.get(at + 1).copied().unwrap_or_default();
+            let gives_up = match is_denied {
+                true => line.contains("exit 0") || line.ends_with("then") && next == "exit 0",
+                false => line.contains("|| exit 0"),
+            };
+            let file =
+                expand(file, &variables).map(PathBuf::from).filter(|file| file.is_absolute());
+            if let Some(file) = file.filter(|file| gives_up && !file.exists()) {
+                return Some(file);
+            }
+        }
+        None
+    }
+
+    /// The unit that answers for it when it is called with these arguments before the action: systemd runs the machine
+    /// below `root`, and the script loads the functions that ask it.
+    pub fn unit(&self, root: &Path, arguments: &[String]) -> Option<String> {
+        let is_there = |path: &str| root.join(path).exists();
+        let name = self.path.file_name()?.to_str()?;
+        let unit = format!("{}.service", name.strip_suffix(".sh").unwrap_or(name));
+        let loads = FUNCTIONS.iter().any(|(functions, hook)| {
+            let loads = |line: &str| {
+                let file = line.strip_prefix(". ").or_else(|| line.strip_prefix("source "));
+                file.is_some_and(|file| file.trim_start().starts_with(functions))
+            };
+            is_there(hook) && (self.lines().any(loads) || self.is_interpreted())
+        });
+        let scripts = fs::canonicalize(SCRIPTS).ok()?;
+        let is_one = fs::canonicalize(&self.path).is_ok_and(|real| real.starts_with(scripts));
+        // With another word before the action only the mask is looked at.
+        let is_asked = arguments.is_empty() || is_masked(root, &unit);
+        (loads && is_asked && is_one && is_there("run/systemd/system")).then_some(unit)
+    }
+
+    fn is_interpreted(&self) -> bool {
+        self.text
+            .lines()
+            .next()
+            .is_some_and(|line| line.starts_with("#!") && line.trim_end().ends_with(INTERPRETER))
+    }
+
+    fn lines(&self) -> impl Iterator<Item = &str> {
+        self.text.lines().map(str::trim_start)
+    }
+}
+
+/// The file of `test -x FILE` or `[ -x FILE ]`, and whether that is asked the other way round.
+fn tested(line: &str) -> Option<(&str, bool)> {
+    let line = line.strip_prefix("if ").unwrap_or(line);
+    let mut words =
+        line.strip_prefix("test ").or_else(|| line.strip_prefix("[ "))?.split_whitespace();
+    let mut word = words.next()?;
+    let is_denied = word == "!";
+    if is_denied {
+        word = words.next()?;
+    }
+    matches!(word, "-e" | "-f" | "-r" | "-s" | "-x").then_some(())?;
+    Some((words.next()?.trim_end_matches(';'), is_denied))
+}
+
+/// A word with the values of its variables; `None` if it takes a shell to know it.
+fn expand(word: &str, variables: &BTreeMap<&str, String>) -> Option<String> {
+    let mut out = String::new();
+    let mut rest = word.trim_matches(['"', '\'']);
+    while let Some((before, after)) = rest.split_once('$') {
+        out.push_str(before);
+        let after = after.strip_prefix('{').unwrap_or(after);
+        let is_end = |c: char| !c.is_ascii_alphanumeric() && c != '_';
+        let (name, behind) = after.split_at(after.find(is_end).unwrap_or(after.len()));
+        out.push_str(variables.get(name)?);
+        rest = behind.strip_prefix('}').unwrap_or(behind);
+    }
+    out.push_str(rest);
+    (!out.contains(['`', '*', '?', '(', ')', '{', '}'])).then_some(out)
+}
+
+/// Whether the unit is masked on the machine below `root`, by its files: systemd need not run.
+pub fn is_masked(root: &Path, unit: &str) -> bool {
+    MASKS.iter().any(|directory| {
+        let file = root.join(directory).join(unit);
+        let empty = || file.metadata().is_ok_and(|meta| meta.is_file() && meta.len() == 0);
+        fs::read_link(&file).is_ok_and(|target| target == Path::new("/dev/null")) || empty()
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn script(text: &str) -> InitScript {
+        InitScript { text: text.to_owned(), path: "/etc/init.d/shop".into() }
+    }
+
+    #[test]
+    fn a_script_without_a_status_is_known_by_its_actions() {
+        for (text, knows) in [
+            ("case $1 in\n  start) x ;;\n  stop) y ;;\nesac\n", false),
+            ("case \"$1\" in\n'start')\n x;;\n 'stop')\n y;;\nesac\n", false),
+            ("case $1 in start|restart) x;; stop) y;; esac", true),
+            ("case $1 in\n(start | restart) x;;\n(stop) y;;\nesac", false),
+            ("case $1 in\nstart) x ;;\nstatus) y ;;\nesac\n", true),
+            ("exec /opt/shop/control \"$@\"\n", true),
+            ("#!/lib/init/init-d-script\nDAEMON=/x\n", true),
+            ("#!/usr/bin/env /lib/init/init-d-script\nDAEMON=/x\n", true),
+        ] {
+            assert_eq!(script(text).knows_status(), knows, "{text}");
+        }
+    }
+
+    #[test]
+    fn a_script_that_gives_up_for_want_of_its_program_is_seen() {
+        let lacks = |text: &str| script(text).lacks().map(|file| file.display().to_string());
+        let missing = Some("/no/such/shopd".to_owned());
+        for text in [
+            "test -x /no/such/shopd || exit 0\ncase $1 in",
+            "NAME=shopd\nDAEMON=\"/no/such/$NAME\"\n[ -x \"$DAEMON\" ] || exit 0\n",
+            "DIR=/no/such # there\n  [ -f ${DIR}/shopd ] || exit 0\n",
+            "if [ ! -x /no/such/shopd ]; then\n    exit 0\nfi\n",
+            "[ ! -e /no/such/shopd ] && exit 0\n",
+        ] {
+            assert_eq!(lacks(text), missing, "{text}");
+        }
+        for text in [
+            "test -x /bin/sh || exit 0\n",
+            "test -x /no/such/shopd || exit 5\n",
+            "[ -r /no/such/defaults ] && . /no/such/defaults\n",
+            "[ -x $(which shopd) ] || exit 0\n",
+            "[ -x $UNKNOWN ] || exit 0\n",
+            "case $1 in\nstart)\n[ -x /no/such/shopd ] || exit 0\n",
+            "if [ ! -d /no/such ]; then\n mkdir /no/such\nfi\n",
+        ] {
+            assert_eq!(lacks(text), None, "{text}");
+        }
+    }
+
+    #[test]
+    fn a_masked_unit_is_seen_in_the_files() {
+        let root = std::env::temp_dir().join(format!("crm-masked-{}", std::process::id()));
+        let units = root.join("etc/systemd/system");
+        fs::create_dir_all(&units).expect("directory");
+        std::os::unix::fs::symlink("/dev/null", units.join("a.service")).expect("link");
+        fs::write(units.join("b.service"), "").expect("file");
+        fs::write(units.join("c.service"), "[Service]\n").expect("file");
+        let masked = ["a", "b", "c", "d"].map(|name| is_masked(&root, &format!("{name}.service")));
+        let _ = fs::remove_dir_all(&root);
+        assert_eq!(masked, [true, true, false, false]);
+    }
+}

@@ -1,0 +1,172 @@
+//! Calls an OCF agent as the only instance of a promotable clone, with the variables and tools that Pacemaker gives it.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::process::Command;
+
+use super::{OCF_ROOT, agent_path, environment, tools};
+use crate::child::{self, Finished};
+use crate::contract::{Call, Exit, Failure, Outcome};
+use crate::state;
+
+/// Agents check these before they do anything.
+const CLONE: [(&str, &str); 10] = [
+    ("clone", "0"),
+    ("clone_max", "2"),
+    ("clone_node_max", "1"),
+    ("globally_unique", "false"),
+    ("master_max", "1"),
+    ("master_node_max", "1"),
+    ("notify", "true"),
+    ("promotable", "true"),
+    ("promoted_max", "1"),
+    ("promoted_node_max", "1"),
+];
+
+/// PAF refuses older versions of Pacemaker's interface.
+const FEATURE_SET: &str = "3.0.14";
+/// Any interval but 0 tells an agent that a `monitor` is no first probe.
+const INTERVAL_MS: &str = "10000";
+
+pub(super) struct Instance<'a> {
+    call: &'a Call,
+    pub(super) agent: &'a str,
+    program: PathBuf,
+    variables: BTreeMap<String, String>,
+    /// Holds the tools and their attributes.
+    directory: PathBuf,
+}
+
+impl<'a> Instance<'a> {
+    pub(super) fn new(call: &'a Call) -> Result<Instance<'a>, Failure> {
+        let agent = call.parameters.required("agent")?;
+        let root = std::env::var("OCF_ROOT").unwrap_or_else(|_| OCF_ROOT.to_owned());
+        let wrong =
+            || Failure::configured(format!("`agent`: expected ocf:PROVIDER:NAME, found {agent:?}"));
+        let (provider, name) =
+            agent.strip_prefix("ocf:").and_then(|rest| rest.split_once(':')).ok_or_else(wrong)?;
+        let program = agent_path(&root, provider, name).ok_or_else(wrong)?;
+        if !program.is_file() {
+            return Err(Failure::installed(format!(
+                "expected an executable at {}; install the agent",
+                program.display()
+            )));
+        }
+        let directory = link_tools(call)
+            .map_err(|error| Failure::system("cannot prepare the agent's tools", &error))?;
+        // The agent inherits its parameters from this process.
+        let variables =
+            environment(&root, provider, name, &call.context.instance, 0, &BTreeMap::new());
+        Ok(Instance { call, agent, program, variables, directory })
+    }
+
+    /// Exists from the first start in this boot until a stop has succeeded.
+    pub(super) fn start_note(&self) -> PathBuf {
+        self.directory.join("started")
+    }
+
+    /// Whether the agent's last `crm_master` allows a promotion here.
+    pub(super) fn has_score(&self) -> bool {
+        let score = state::load(&tools::file(&self.directory, tools::SCORE)).ok().flatten();
+        // `INFINITY` reads as a number too.
+        score.and_then(|score| score.trim().parse::<f64>().ok()).is_some_and(|score| score > 0.0)
+    }
+
+    pub(super) fn monitor(&self) -> Result<Finished, Failure> {
+        let interval = if self.start_note().exists() { INTERVAL_MS } else { "0" };
+        self.run(self.command("monitor").env(meta("interval"), interval))
+    }
+
+    /// An action that must succeed.
+    pub(super) fn act(&self, action: &str) -> Outcome {
+        let finished = self.run(&mut self.command(action))?;
+        if finished.succeeded() { Ok(()) } else { Err(self.failure(action, &finished)) }
+    }
+
+    /// A change of role between its notifications. Only an instance that runs is notified.
+    pub(super) fn change(&self, action: &str) -> Outcome {
+        self.step(action, &[action])
+    }
+
+    /// The same for an instance that has failed. Agents repair a crash only if they are told that a restart is planned.
+    pub(super) fn recover(&self, action: &str) -> Outcome {
+        self.step(action, &["demote", "stop", "start", "promote"])
+    }
+
+    fn step(&self, action: &str, planned: &[&str]) -> Outcome {
+        self.call.channel.progress(format!("{action} of {}", self.agent));
+        if action != "start" {
+            self.notify("pre", action, planned);
+        }
+        self.act(action)?;
+        if action != "stop" {
+            self.notify("post", action, planned);
+        }
+        Ok(())
+    }
+
+    pub(super) fn failure(&self, action: &str, finished: &Finished) -> Failure {
+        let exit = finished.code.and_then(Exit::from_code);
+        let exit = exit.filter(|exit| !matches!(exit, Exit::Ok | Exit::NotRunning));
+        Failure::new(
+            exit.unwrap_or(Exit::Generic),
+            format!("{action} of {}: {}", self.agent, finished.summary()),
+        )
+    }
+
+    /// OCF gives the result of a notification no meaning.
+    fn notify(&self, when: &str, action: &str, planned: &[&str]) {
+        let mut command = self.command("notify");
+        command.env(meta("notify_type"), when).env(meta("notify_operation"), action);
+        let before: &[&str] = match action {
+            "start" => &[],
+            "demote" => &["active", "master", "promoted"],
+            _ => &["active", "slave", "unpromoted"],
+        };
+        for list in before.iter().chain(planned) {
+            command.env(meta(&format!("notify_{list}_uname")), tools::host());
+            command.env(meta(&format!("notify_{list}_resource")), &self.call.context.instance);
+        }
+        let _ = self.run(&mut command);
+    }
+
+    fn command(&self, action: &str) -> Command {
+        let path =
+            std::env::var("PATH").unwrap_or_else(|_| "/usr/sbin:/usr/bin:/sbin:/bin".to_owned());
+        let mut command = Command::new(&self.program);
+        command
+            .arg(action)
+            .envs(&self.variables)
+            .envs(CLONE.map(|(name, value)| (meta(name), value)))
+            .env("OCF_RESKEY_crm_feature_set", FEATURE_SET)
+            .env(meta("name"), action)
+            .env(meta("on_node"), tools::host())
+            .env(meta("timeout"), self.call.context.deadline.remaining().as_millis().to_string())
+            .env(tools::DIRECTORY, &self.directory)
+            .env("HA_SBIN_DIR", &self.directory)
+            .env("PATH", format!("{}:{path}", self.directory.display()));
+        command
+    }
+
+    fn run(&self, command: &mut Command) -> Result<Finished, Failure> {
+        child::run(command, self.call.context.deadline)
+            .map_err(|error| Failure::system(format!("cannot run {}", self.agent), &error))
+    }
+}
+
+fn meta(name: &str) -> String {
+    format!("OCF_RESKEY_CRM_meta_{name}")
+}
+
+/// Links to the running program work where `/run` is `noexec`, and after an upgrade has replaced the program's file.
+fn link_tools(call: &Call) -> std::io::Result<PathBuf> {
+    let directory = state::path(&call.context, "ocf")?;
+    std::fs::create_dir_all(&directory)?;
+    let program = std::fs::canonicalize("/proc/self")?.join("exe");
+    for tool in tools::TOOLS {
+        let link = directory.join(tool);
+        state::remove(&link)?;
+        std::os::unix::fs::symlink(&program, &link)?;
+    }
+    Ok(directory)
+}

@@ -1,0 +1,150 @@
+//! The agent `promotable`: an OCF agent with roles is promoted where its group runs, and demoted when the group stops.
+
+use super::instance::Instance;
+use crate::contract::{Action, Call, Failure, Outcome};
+use crate::deadline::Pause;
+use crate::metadata::{Kind, MetaData, Parameter};
+use crate::state;
+
+/// Its name in `cluster.yaml`.
+pub const NAME: &str = "promotable";
+/// The value of `copies` for data that the service replicates itself.
+pub(super) const EACH_NODE: &str = "each-node";
+
+pub(crate) fn meta_data() -> MetaData {
+    let copies = "`one`: the data move with the group, and a stop ends the service. `each-node`: the service replicates, \
+                  a promotion needs the agent's score, and a stop leaves a replica running";
+    MetaData {
+        name: NAME.to_owned(),
+        short_description: "An OCF agent with roles, promoted where its group runs".to_owned(),
+        long_description: "All other parameters are passed to the OCF agent.".to_owned(),
+        parameters: vec![
+            Parameter::new("agent", Kind::String, "ocf:PROVIDER:NAME").required(),
+            Parameter::new("copies", Kind::String, copies).values(&["one", EACH_NODE]).required(),
+        ],
+        ..MetaData::usual()
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Role {
+    Stopped,
+    Replica,
+    Promoted,
+}
+
+pub(crate) fn run(call: &Call) -> Outcome {
+    let replicates = call.parameters.text("copies") == Some(EACH_NODE);
+    let service = Service { call, instance: Instance::new(call)?, replicates };
+    match call.action {
+        Action::Start => service.start(),
+        Action::Stop => service.stop(),
+        Action::Status => service.status(),
+        Action::Validate | Action::MetaData => service.instance.act("validate-all"),
+    }
+}
+
+struct Service<'a> {
+    call: &'a Call,
+    instance: Instance<'a>,
+    replicates: bool,
+}
+
+impl Service<'_> {
+    fn role(&self) -> Result<Role, Failure> {
+        let finished = self.instance.monitor()?;
+        match finished.code {
+            Some(0 | 190) => Ok(Role::Replica),
+            Some(7) => Ok(Role::Stopped),
+            Some(8) => Ok(Role::Promoted),
+            Some(191) => {
+                self.call.channel.attribute("degraded", finished.summary());
+                Ok(Role::Promoted)
+            }
+            // Agents call their parameters wrong where the group's volume is not mounted.
+            Some(2 | 5 | 6) if !self.replicates && !self.instance.start_note().exists() => {
+                Ok(Role::Stopped)
+            }
+            _ => Err(self.instance.failure("monitor", &finished)),
+        }
+    }
+
+    fn status(&self) -> Outcome {
+        let agent = self.instance.agent;
+        let replica = format!("{agent} runs as a replica and is not promoted");
+        match self.role()? {
+            Role::Promoted => Ok(()),
+            Role::Stopped => Err(Failure::not_running(format!("{agent} is stopped"))),
+            Role::Replica if self.replicates => Err(Failure::not_running(replica)),
+            // It holds the only copy open, so it has to be stopped before the group moves.
+            Role::Replica => Err(Failure::generic(replica)),
+        }
+    }
+
+    fn start(&self) -> Outcome {
+        // After a crash an agent reports a failure until it has been demoted and stopped.
+        let role = self.role().or_else(|_| self.stop().and_then(|()| self.role()))?;
+        if role == Role::Stopped {
+            // Wrong parameters must fail before the note: with it, the stop that follows would fail too.
+            let refused = self.instance.monitor()?;
+            if matches!(refused.code, Some(2 | 5 | 6)) {
+                return Err(self.instance.failure("monitor", &refused));
+            }
+        }
+        state::store(&self.instance.start_note(), "")
+            .map_err(|error| Failure::system("cannot note the start", &error))?;
+        match role {
+            Role::Promoted => return Ok(()),
+            Role::Stopped => self.instance.change("start")?,
+            Role::Replica => {}
+        }
+        if self.replicates {
+            self.wait_for_score()?;
+        }
+        self.instance.change("promote")?;
+        self.status().map_err(|failure| Failure::generic(format!("after the promotion, {failure}")))
+    }
+
+    /// Only the agent knows whether this copy is good. Half of the time is kept for the promotion.
+    fn wait_for_score(&self) -> Outcome {
+        let deadline = self.call.context.deadline;
+        let (until, mut pause) = (deadline.at_most(deadline.remaining() / 2), Pause::slow());
+        while self.role()? == Role::Stopped || !self.instance.has_score() {
+            if !pause.sleep(until) {
+                return Err(Failure::generic(format!(
+                    "{} gives this node no promotion score above 0, so its copy may be stale; check the replication",
+                    self.instance.agent
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    fn stop(&self) -> Outcome {
+        let at_rest = |role: &Result<Role, Failure>| {
+            *role == Ok(Role::Stopped) || self.replicates && *role == Ok(Role::Replica)
+        };
+        // A recovery starts the server. On shared storage, data that another node serves look like a crash too.
+        let is_ours = self.call.action == Action::Start || self.instance.start_note().exists();
+        let change = |action, role: &Result<Role, Failure>| match role {
+            Err(_) if is_ours => self.instance.recover(action),
+            _ => self.instance.change(action),
+        };
+        let mut role = self.role();
+        if matches!(role, Ok(Role::Promoted) | Err(_)) {
+            // A demotion that fails is followed by a full stop.
+            role = change("demote", &role).and_then(|()| self.role());
+        }
+        if !at_rest(&role) {
+            change("stop", &role)?;
+            if self.role()? != Role::Stopped {
+                return Err(Failure::generic(format!(
+                    "{} still runs after its stop",
+                    self.instance.agent
+                )));
+            }
+        }
+        state::remove(&self.instance.start_note())
+            .map_err(|error| Failure::system("cannot note the stop", &error))
+    }
+}

@@ -1,0 +1,30 @@
+//! What the daemon tells an agent whose service has roles.
+
+/// From `CRM_ROLE_PRIMARY` and its siblings. Without them the agent serves by itself.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Roles {
+    /// The node that holds the role of the primary.
+    pub(crate) primary: Option<String>,
+    /// Every node of the service as `NODE=ADDRESS`. The daemon sets it in each call for a managed service.
+    pub(crate) peers: Option<String>,
+    /// A standby is not in sync yet, so `sync` has to prove that commits wait for it.
+    pub(crate) joining: bool,
+    /// Names an operator's request for a new copy on this node.
+    pub(crate) renew: Option<String>,
+    /// The nodes for which the primary's commits wait.
+    pub(crate) sync: Vec<String>,
+}
+
+impl Roles {
+    pub(crate) fn read(variable: impl Fn(&str) -> Option<String>) -> Roles {
+        let given = |name: &str| variable(name).filter(|text| !text.is_empty());
+        let sync = given("CRM_ROLE_SYNC").unwrap_or_default();
+        Roles {
+            primary: given("CRM_ROLE_PRIMARY"),
+            peers: given("CRM_ROLE_PEERS"),
+            joining: given("CRM_ROLE_JOINING").is_some(),
+            renew: given("CRM_ROLE_RENEW"),
+            sync: sync.split(',').filter(|name| !name.is_empty()).map(str::to_owned).collect(),
+        }
+    }
+}

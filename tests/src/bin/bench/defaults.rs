@@ -1,0 +1,70 @@
+//! The serving node of an active/passive pair dies: with a device that answers at once and no `fencing_delay`, and without
+//! fencing.
+
+use crate::echo::Echo;
+use crate::scene::{self, Beat, FAST, PORT, QUICK, SHORTEST, SLOW, TWO};
+use crate::table::Table;
+use crm_tests::namespaces::{Laboratory, Options};
+use std::time::{Duration, Instant};
+
+pub(crate) fn measure(rounds: usize, table: &mut Table) {
+    let goal = |ms| Some(Duration::from_millis(ms));
+    for (beat, most) in [(SLOW, 1_030), (FAST, 330)] {
+        let what = format!("pair, the device says off, deadtime {} ms", beat.deadtime);
+        table.times(&what, &deaths(with_device(beat, true), beat, rounds), goal(most));
+    }
+    let times = deaths(with_device(SLOW, false), SLOW, rounds);
+    table.times("pair, a device without `check`, used once before", &times, goal(2_000));
+    for (beat, most) in [(SLOW, 1_030), (QUICK, 130), (SHORTEST, 44)] {
+        let mut lab = Laboratory::new(Options::new(TWO, 1));
+        scene::found_unfenced(&mut lab, beat);
+        let what = format!("pair, no fencing, deadtime {} ms", beat.deadtime);
+        table.times(&what, &deaths(lab, beat, rounds), goal(most));
+    }
+}
+
+/// `tells`: the device can be asked for the power.
+fn with_device(beat: Beat, tells: bool) -> Laboratory {
+    let mut lab = Laboratory::new(Options::new(TWO, 1));
+    let mut text = format!("cluster: bench\n{}{}fencing:\n", lab.nodes_yaml(), beat.yaml());
+    for node in TWO {
+        let (switch, off) = (crm_sandbox::script(&lab.directory), lab.node(node).disk.join("off"));
+        let check = format!(", check: 'test ! -e {} || exit 2'", off.display());
+        let check = if tells { check.as_str() } else { "" };
+        text += &format!("  {node}: {{agent: command, command: {}{check}}}\n", switch.display());
+    }
+    lab.found(&format!("{text}groups:\n{}", scene::address_group("web")));
+    for node in TWO.iter().filter(|_| !tells) {
+        scene::make_follower(&mut lab, node);
+        lab.node(scene::other(node)).crm(&["fence", node, "--yes"]);
+        lab.wait("it is off", Duration::from_secs(40), |lab| !lab.node(node).is_up());
+        lab.wait_running("web", scene::other(node));
+        lab.power_on(node);
+        lab.node_mut(node).start_daemon(&[]);
+        scene::wait_until_well(&lab, "web");
+    }
+    lab
+}
+
+fn deaths(mut lab: Laboratory, beat: Beat, rounds: usize) -> Vec<Duration> {
+    let mut servers: Vec<_> = TWO.iter().map(|node| scene::serve(&lab, node)).collect();
+    let echo = Echo::start(lab.client_process(), scene::asked(PORT));
+    let mut times = Vec::new();
+    for round in 0..rounds as u64 {
+        scene::wait_until_well(&lab, "web");
+        // Anywhere between two heartbeats.
+        std::thread::sleep(Duration::from_millis(400 + beat.keepalive * round / rounds as u64));
+        echo.clear();
+        let owner = echo.wait("the address", |_| true).from;
+        let off = lab.node(&owner).disk.join("off");
+        std::fs::write(&off, "").expect("a file");
+        let killed = Instant::now();
+        lab.power_off(&owner);
+        times.push(echo.wait("the address", |answer| answer.from != owner).at - killed);
+        std::fs::remove_file(off).expect("the file");
+        lab.power_on(&owner);
+        lab.node_mut(&owner).start_daemon(&[]);
+        servers.push(scene::serve(&lab, &owner));
+    }
+    times
+}

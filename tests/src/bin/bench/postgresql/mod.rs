@@ -1,0 +1,128 @@
+//! A PostgreSQL pair under crm, under Patroni with etcd, and under Pacemaker with PAF: for how long no write is acknowledged,
+//! and how many acknowledged rows are lost. The pairs run at the same time, so each meets the same load.
+
+mod ours;
+mod paf;
+mod patroni;
+
+use crate::scene::{TWO, other};
+use crate::table::{Table, median};
+use crm_tests::namespaces::{IpmiBoards, Options};
+use crm_tests::postgresql::{Load, Pair, WRITERS};
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+/// What the bench needs of a cluster manager.
+#[derive(Clone, Copy)]
+struct Manager {
+    name: &'static str,
+    /// Where clients write. After an error they try the next address.
+    addresses: &'static [&'static str],
+    /// Takes over the server that runs on alpha, and makes a standby on beta.
+    found: fn(&mut Pair, &IpmiBoards),
+    /// Waits until a standby could take over, and returns the primary.
+    wait_whole: fn(&Pair) -> &'static str,
+    switch_to: fn(&Pair, &str),
+    /// Brings the old primary back as a standby, once its machine has power.
+    boot: fn(&mut Pair, &str),
+}
+
+const MANAGERS: [Manager; 3] = [ours::MANAGER, patroni::MANAGER, paf::MANAGER];
+const ONE_ADDRESS: &[&str] = &[WRITERS];
+const FAULTS: [&str; 3] = ["switchover", "server killed", "machine lost"];
+/// Between two questions to the peers' tools, which are costly.
+const PAUSE: Duration = Duration::from_secs(1);
+
+pub(crate) fn measure(rounds: usize, table: &mut Table) {
+    let needed = [
+        "/usr/bin/patroni",
+        "/usr/bin/tini",
+        "/usr/bin/etcd",
+        "/usr/lib/ocf/resource.d/heartbeat/pgsqlms",
+    ];
+    assert!(
+        crate::pacemaker::is_installed() && needed.iter().all(|path| Path::new(path).exists()),
+        "expected the peers: apt-get install patroni tini python3-etcd etcd-server pacemaker pacemaker-cli-utils resource-agents-paf"
+    );
+    let pairs = MANAGERS.map(|manager| std::thread::spawn(move || outages(manager, rounds)));
+    let pairs = pairs
+        .map(std::thread::JoinHandle::join)
+        .map(|pair| pair.expect("a pair that comes through"));
+    for (at, fault) in FAULTS.into_iter().enumerate() {
+        for (manager, (gaps, _)) in MANAGERS.iter().zip(&pairs) {
+            table.times(&format!("PostgreSQL, {fault}: {}", manager.name), &gaps[at], None);
+        }
+        let [ours, patroni, paf] = pairs.each_ref().map(|(gaps, _)| median(&gaps[at]));
+        table.values(
+            "  crm / the quicker peer",
+            &[ours.div_duration_f64(patroni.min(paf))],
+            "",
+            Some(1.0),
+        );
+    }
+    for (manager, (_, lost)) in MANAGERS.iter().zip(&pairs) {
+        table.values(
+            &format!("PostgreSQL, acknowledged and lost: {}", manager.name),
+            &[*lost as f64],
+            "rows",
+            Some(0.0),
+        );
+    }
+}
+
+/// The gaps for each fault, and the rows that were lost in all.
+fn outages(manager: Manager, rounds: usize) -> ([Vec<Duration>; 3], usize) {
+    let mut pair = Pair::machines(Options { beside: vec!["etcd".into()], ..Options::new(TWO, 1) });
+    let boards = IpmiBoards::start(&pair.lab, TWO);
+    pair.install("--data-checksums");
+    // All get the settings that `crm service init` proposes.
+    pair.shell("alpha", "printf '%s\\n' wal_keep_size=256MB wal_retrieve_retry_interval=200ms wal_sender_timeout=5s \
+        wal_receiver_timeout=5s >>main/postgresql.conf; pg_ctl reload");
+    (manager.found)(&mut pair, &boards);
+    let (mut gaps, mut lost): ([Vec<Duration>; 3], usize) = Default::default();
+    for at in (0..FAULTS.len()).cycle().take(rounds * FAULTS.len()) {
+        let primary = (manager.wait_whole)(&pair);
+        let load = Load::start(&pair.lab, manager.addresses);
+        load.wait_for(&pair.lab, 300);
+        let since = Instant::now();
+        match at {
+            0 => (manager.switch_to)(&pair, other(primary)),
+            1 => pair.servers.kill(pair.lab.node(primary)),
+            _ => {
+                boards.set_power(primary, false);
+                pair.lab.power_off(primary);
+            }
+        }
+        load.wait_for(&pair.lab, 600);
+        let gap = load.gap(since);
+        eprintln!("  {}, {}: {gap:.2?}", manager.name, FAULTS[at]);
+        gaps[at].push(gap);
+        let serves = TWO.iter().find(|node| is_primary(&pair, node)).expect("a primary");
+        lost += load.end(&pair.lab, &pair.lab.address(serves, 0)).1.len();
+        if !pair.lab.node(primary).is_up() {
+            boards.set_power(primary, true);
+            (manager.boot)(&mut pair, primary);
+        }
+    }
+    (gaps, lost)
+}
+
+fn is_primary(pair: &Pair, node: &str) -> bool {
+    let answer = crm_tests::postgresql::ask(
+        &pair.lab,
+        &pair.lab.address(node, 0),
+        "SELECT pg_is_in_recovery()",
+    );
+    answer.is_ok_and(|rows| rows == ["f"])
+}
+
+/// Waits until a node is the primary and `ready` holds for it.
+fn wait_primary(pair: &Pair, ready: impl Fn(&str) -> bool) -> &'static str {
+    let mut found = None;
+    pair.lab.wait("the pair is whole", crm_tests::postgresql::LIMIT, |_| {
+        std::thread::sleep(PAUSE);
+        found = TWO.iter().copied().find(|node| is_primary(pair, node) && ready(node));
+        found.is_some()
+    });
+    found.expect("a primary")
+}

@@ -1,0 +1,121 @@
+//! Where commits can be lost, the operator is told, and they are kept.
+
+use crm_tests::postgresql::{LIMIT, Load, Pair, WRITERS, ask};
+use std::collections::BTreeSet;
+
+/// The numbers in the rows that `crm service lost` exports.
+fn exported(pair: &Pair, name: &str) -> BTreeSet<u64> {
+    let rows = pair.lab.node(name).crm(&["service", "lost", "pg", name, "--export"]);
+    let number = |line| serde_json::from_str::<serde_json::Value>(line).ok()?["row"]["n"].as_u64();
+    rows.lines().map(|line| number(line).unwrap_or_else(|| panic!("no row: {line}"))).collect()
+}
+
+#[test]
+fn w10_w17_p6_without_sync_the_missing_rows_are_those_that_the_old_primary_exports() {
+    let mut pair = Pair::new(&["sync: off", "max_lag_age: 10m"]);
+    let load = Load::start(&pair.lab, &[WRITERS]);
+    let mut named = BTreeSet::new();
+    for (primary, standby) in [("alpha", "beta"), ("beta", "alpha")] {
+        load.wait_for(&pair.lab, 700);
+        let sender = pair.sql(primary, "SELECT pid FROM pg_stat_replication");
+        pair.shell(primary, &format!("kill -STOP {sender}"));
+        load.wait_for(&pair.lab, 30);
+        pair.lab.power_off(primary);
+        pair.wait_alone(standby);
+        pair.boot(primary);
+        assert_eq!(pair.wait_whole(), (standby, primary));
+        let rows = exported(&pair, primary);
+        pair.wait_told(
+            standby,
+            &["status"],
+            &format!("transactions of service pg are only on {primary}"),
+        );
+        pair.wait_told(primary, &["service", "lost", "pg"], "desc: COMMIT");
+        named.extend(rows);
+    }
+    load.wait_for(&pair.lab, 3000_usize.saturating_sub(load.count()));
+    let (written, missing) = load.end(&pair.lab, WRITERS);
+    // A commit whose answer never reached its client is kept too.
+    named.retain(|number| written.contains_key(number));
+    assert!(missing.len() >= 40, "{missing:?}");
+    assert_eq!(named.into_iter().collect::<Vec<_>>(), missing);
+}
+
+#[test]
+fn p14_p42_p47_w2_w6_w13_w25_a_copy_that_lacks_commits_is_promoted_only_by_the_operator() {
+    let mut pair = Pair::new(&[]);
+    pair.lab.node("alpha").crm(&["standby", "beta"]);
+    pair.wait_told("alpha", &["status"], "service pg has no standby that can take over");
+    assert_eq!(pair.lab.node("alpha").run("crm", &["status", "--check"]).code, 1);
+    pair.wait_told("alpha", &["status"], "commits wait for no standby");
+    pair.sql("alpha", "INSERT INTO t VALUES (1)");
+    pair.lab.power_off("alpha");
+    pair.wait_told("beta", &["status"], "service pg has no primary");
+    pair.lab.node("beta").crm(&["online", "beta", "--no-wait"]);
+    pair.wait_told("beta", &["why", "pg"], "may lack acknowledged commits");
+    pair.lab.wait("beta's server answers", LIMIT, |_| {
+        pair.shell("beta", "if pg_isready -q; then echo ready; fi") == "ready"
+    });
+    assert_eq!(pair.sql("beta", "SELECT pg_is_in_recovery()"), "t");
+    assert_eq!(pair.lab.node("beta").run("crm", &["service", "promote", "pg", "beta"]).code, 3);
+    pair.lab.node("beta").crm(&["service", "promote", "pg", "beta", "--yes"]);
+    pair.wait_alone("beta");
+
+    // Init opens the old primary at boot.
+    pair.power_on("alpha");
+    pair.shell("alpha", "rm -f main/postmaster.pid .s.PGSQL.*; pg_ctl start -l log");
+    pair.lab.node_mut("alpha").start_daemon(&[]);
+    assert_eq!(pair.wait_whole(), ("beta", "alpha"));
+    assert_eq!(exported(&pair, "alpha"), [1].into());
+
+    // A rewind was cut off, and has left a ruin.
+    pair.lab.power_off("alpha");
+    pair.wait_alone("beta");
+    pair.power_on("alpha");
+    pair.shell("alpha", "touch main.crm/rewinding; rm -r main/base");
+    pair.lab.node_mut("alpha").start_daemon(&[]);
+    assert_eq!(pair.wait_whole(), ("beta", "alpha"));
+
+    // The cluster promotes alpha, and somebody promotes beta by hand: both are on timeline 3.
+    pair.lab.power_off("beta");
+    pair.wait_alone("alpha");
+    pair.power_on("beta");
+    pair.shell("beta", "rm -f main/postmaster.pid .s.PGSQL.*; touch main/standby.signal; \
+        pg_ctl start -l log -o '-c primary_conninfo= -c synchronous_standby_names='; pg_ctl promote; \
+        psql -c 'INSERT INTO t VALUES (2)'; test -e main/pg_wal/00000003.history");
+    pair.lab.node_mut("beta").start_daemon(&[]);
+    assert_eq!(pair.wait_whole(), ("alpha", "beta"));
+    assert_eq!(pair.sql("beta", "SELECT count(*) FROM t"), "0");
+    pair.wait_told("beta", &["service", "lost", "pg"], "kept-1");
+}
+
+#[test]
+fn w22_with_sync_required_commits_wait_and_a_cancelled_one_raises_an_alarm() {
+    let mut pair = Pair::new(&["sync: required"]);
+    // The agent reads the log of a server that it has started itself.
+    pair.lab.node("alpha").crm(&["migrate", "pg"]);
+    assert_eq!(pair.wait_whole(), ("beta", "alpha"));
+    pair.lab.power_off("alpha");
+    pair.wait_told("beta", &["status"], "the commits of service pg wait for a standby");
+    assert!(ask(&pair.lab, WRITERS, "INSERT INTO t VALUES (1)").is_err());
+    let cancel = "SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND usename = 'client'";
+    assert_eq!(pair.sql("beta", cancel), "t");
+    pair.wait_told(
+        "beta",
+        &["status"],
+        "1 commits of service pg were acknowledged without the standby",
+    );
+    // The operator goes on without the standby, and then asks for it again.
+    let file = pair.lab.directory.join("next.yaml");
+    let required = pair.lab.node("beta").crm(&["config"]);
+    for (mode, names) in [("on", ""), ("required", "FIRST 1 (\"alpha\")")] {
+        std::fs::write(&file, required.replace("required", mode)).expect("a file");
+        pair.lab.node("beta").crm(&["apply", "--yes", &file.to_string_lossy()]);
+        pair.lab.wait("the server follows", LIMIT, |_| {
+            pair.sql("beta", "SHOW synchronous_standby_names") == names
+        });
+    }
+    pair.boot("alpha");
+    pair.lab
+        .wait("commits go on", LIMIT, |lab| ask(lab, WRITERS, "INSERT INTO t VALUES (2)").is_ok());
+}

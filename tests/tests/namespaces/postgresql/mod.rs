@@ -1,0 +1,7 @@
+//! A managed PostgreSQL pair with real servers, under clients that write and ask all the time.
+
+mod disks;
+mod failover;
+mod loss;
+mod operator;
+mod traffic;

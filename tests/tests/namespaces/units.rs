@@ -1,0 +1,130 @@
+//! A node with systemd, as every real one has it: what it does with units and scripts that crm manages.
+
+use crm_tests::namespaces::crm_program;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
+
+/// Units and init scripts. No unit wants `sysinit.target`: it would empty the `/tmp` of this machine. The functions that Debian's scripts load ask systemd for the unit of the same name.
+const FILES: &[(&str, &str)] = &[
+    (
+        "units/web.service",
+        "[Unit]\nDefaultDependencies=no\n[Service]\nExecStartPre=/bin/sleep 1\nExecStart=/bin/sleep 6301\n",
+    ),
+    (
+        "units/slow.service",
+        "[Unit]\nDefaultDependencies=no\n[Service]\nKillMode=mixed\n\
+         ExecStart=/bin/bash -c 'trap \"sleep 6; exit\" TERM; while :; do sleep 0.2; done'\n",
+    ),
+    (
+        "units/shut.service",
+        "[Unit]\nDefaultDependencies=no\n[Service]\nExecStart=/bin/sleep 6303\n",
+    ),
+    ("scripts/slow", "#!/bin/sh\n. /lib/lsb/init-functions\nexit 9\n"),
+    ("scripts/shut", "#!/bin/sh\n. /lib/lsb/init-functions\nexit 9\n"),
+    (
+        "etc/cluster.yaml",
+        "cluster: one\nnodes: {n: {links: [127.0.0.1]}}\nfencing: none\ngroups:\n\
+         \x20 web: {resources: [\"systemd:web\"]}\n\
+         \x20 slow: {resources: [{\"lsb:slow\": {interval: 1s, timeouts: {stop: 2s}}}]}\n\
+         \x20 shut: {resources: [{\"lsb:shut\": {interval: 1s}}]}\n",
+    ),
+    (
+        "units/test.service",
+        "[Unit]\nDefaultDependencies=no\n[Service]\nExecStart=/bin/bash PLACE/test\nStandardOutput=file:PLACE/said\n",
+    ),
+    // One word a line for the test to judge.
+    (
+        "test",
+        r#"export CRM_NODE=n CRM_CONFIG_DIR=PLACE/etc CRM_STATE=PLACE/state CRM_RUN=/run/crm PATH=PLACE/bin:$PATH
+state() { crm status 2>/dev/null | sed -n "s/^ *$1  *\(stop failed\|[a-z]*\).*/\1/p"; }
+until_is() { for _ in {1..300}; do [ "$(state $1)" = "$2" ] && break; sleep 0.1; done; echo "$1: $(state $1)"; }
+{ crm keygen; crm init; } >/dev/null
+ln -sf /dev/null /etc/systemd/system/shut.service; systemctl daemon-reload
+crm check | grep -c 'shut.service is masked'
+crmd >PLACE/log 2>&1 &
+until_is web running; until_is slow running; until_is shut stopped
+systemctl restart web; echo "restart: $?"; sleep 1
+echo "failures: $(grep -c 'resource-failed.*web' PLACE/log)"
+timeout 1 crm stop slow >/dev/null 2>&1; until_is slow 'stop failed'
+echo "the unit is $(systemctl is-active slow)"; until_is slow stopped; echo "the unit is $(systemctl is-active slow)"
+echo end
+"#,
+    ),
+];
+
+const BOOT: &str = r#"set -e
+cd "$1"; ip link set lo up
+mount -t cgroup2 cgroup2 /sys/fs/cgroup
+for place in /run /etc/systemd/system /etc/init.d; do mount -t tmpfs tmpfs $place; done
+for unit in tmpfiles-setup tmpfiles-setup-dev tmpfiles-clean sysctl remount-fs modules-load; do
+    # They would empty the real /tmp and set the real kernel's values.
+    ln -s /dev/null /etc/systemd/system/systemd-$unit.service
+done
+cp units/* /etc/systemd/system; cp scripts/* /etc/init.d; chmod +x /etc/init.d/*
+exec env -i container=lab PATH=/usr/sbin:/usr/bin:/sbin:/bin \
+    /lib/systemd/systemd --system --unit=test.service --log-target=null --show-status=0
+"#;
+
+/// Gone with the test.
+struct Scratch(PathBuf);
+
+impl Drop for Scratch {
+    fn drop(&mut self) {
+        let _ = std::fs::remove_dir_all(&self.0);
+    }
+}
+
+#[test]
+fn a_unit_in_transition_is_waited_for_and_never_called_stopped() {
+    let place = Scratch(std::env::temp_dir().join(format!("crm-units-{}", std::process::id())));
+    let path = place.0.display().to_string();
+    for (name, text) in FILES {
+        let file = place.0.join(name);
+        std::fs::create_dir_all(file.parent().expect("a parent")).expect("directory");
+        std::fs::write(file, text.replace("PLACE", &path)).expect("file");
+    }
+    let programs = place.0.join("bin");
+    std::fs::create_dir(&programs).expect("directory");
+    for name in ["crm", "crmd", "crm-agent"] {
+        std::os::unix::fs::symlink(crm_program(), programs.join(name)).expect("link");
+    }
+    std::fs::write(place.0.join("boot"), BOOT).expect("file");
+    let mut machine = Command::new("unshare")
+        .args(["-m", "-p", "-C", "-u", "-i", "-n", "--fork", "--kill-child", "--mount-proc"])
+        .args(["bash", &format!("{path}/boot"), &path])
+        .stdout(Stdio::null())
+        .spawn()
+        .expect("unshare");
+    let said = |place: &Path| std::fs::read_to_string(place.join("said")).unwrap_or_default();
+    let until = Instant::now() + Duration::from_secs(150);
+    while !said(&place.0).ends_with("end\n") && Instant::now() < until {
+        std::thread::sleep(Duration::from_millis(50));
+    }
+    // Its first process ends with it, and so does the machine.
+    machine.kill().expect("kill");
+    machine.wait().expect("its end");
+    let log = std::fs::read_to_string(place.0.join("log")).unwrap_or_default();
+    let expected = [
+        "1",
+        "web: running",
+        "slow: running",
+        "shut: stopped",
+        "restart: 0",
+        "failures: 0",
+        "slow: stop failed",
+        "the unit is deactivating",
+        "slow: stopped",
+        "the unit is inactive",
+        "end",
+    ];
+    assert_eq!(said(&place.0).lines().collect::<Vec<_>>(), expected, "{log}");
+}
+
+#[test]
+fn the_unit_of_the_witness_is_as_confined_as_systemd_asks() {
+    let unit = Path::new(env!("CARGO_MANIFEST_DIR")).join("../dist/crm-witness.service");
+    let judge = ["security", "--offline=true", "--no-pager", "--threshold=25"];
+    let judged = Command::new("systemd-analyze").args(judge).arg(unit).output().expect("systemd");
+    assert!(judged.status.success(), "{}", String::from_utf8_lossy(&judged.stdout));
+}

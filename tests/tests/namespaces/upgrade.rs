@@ -1,0 +1,179 @@
+//! From the first release to the present program and back, one node after the other, while the groups run. `tests/run upgrade`
+//! builds that release and names it in `CRM_RELEASED`.
+
+use super::support::{
+    THREE, TWO, WEB, bring_back, patient, pids, wait_whole, web_group, with_device,
+};
+use crm_core::packet::{MINOR_HIGHEST, MINOR_LOWEST};
+use crm_tests::namespaces::{Answer, Holding, Laboratory, Metronome, Options, crm_program};
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+const MAIL: &str = "10.77.0.101";
+
+fn released() -> PathBuf {
+    let path = std::env::var_os("CRM_RELEASED").map(PathBuf::from);
+    path.expect("CRM_RELEASED names the first release's program: use `tests/run upgrade`")
+}
+
+/// A cluster of the first release, with a group on each of two nodes.
+fn found(names: &[&str]) -> Laboratory {
+    let mut options = Options::new(names, 1);
+    options.program = Some(released());
+    let mut lab = Laboratory::new(options);
+    let groups =
+        web_group("web", "alpha, beta", WEB, 80) + &web_group("mail", "beta, alpha", MAIL, 80);
+    let config = patient(&with_device(&lab, &groups));
+    lab.found(&config);
+    lab.wait_running("web", "alpha");
+    lab.wait_running("mail", "beta");
+    lab
+}
+
+/// Who serves what, by the numbers of the processes: the same before and after, or something was started anew.
+fn serving(lab: &Laboratory) -> Vec<(String, Vec<String>)> {
+    lab.nodes.keys().map(|name| (name.clone(), pids(lab, name, "lab-web"))).collect()
+}
+
+/// Which format the file of a node's store has.
+fn format(lab: &Laboratory, name: &str) -> u8 {
+    let state = std::fs::read(lab.node(name).disk.join("state/state")).expect("the store");
+    assert_eq!(&state[..8], b"crmstate");
+    state[8]
+}
+
+/// Takes one node to another program. Nothing that runs there may notice.
+fn take_over(lab: &mut Laboratory, name: &str, program: &Path) {
+    let before = serving(lab);
+    lab.node_mut(name).upgrade(program);
+    wait_whole(lab);
+    assert_eq!(serving(lab), before, "{name} started something anew\n{}", lab.logs());
+    assert_eq!(format(lab, name), 3, "the former program could not read it any more");
+}
+
+/// An operator's changes, given on one node: a line in the configuration, a group that is moved there and back.
+fn change(lab: &Laboratory, on: &str, number: usize) {
+    let node = lab.node(on);
+    let old = node.crm(&["config"]);
+    let lines: Vec<&str> = old.lines().filter(|line| !line.starts_with("operators")).collect();
+    let new = format!("{}\noperators: [somebody-{number}]\n", lines.join("\n"));
+    let path = lab.directory.join("new.yaml");
+    std::fs::write(&path, &new).expect("the new file");
+    node.crm(&["apply", "--yes", &path.display().to_string()]);
+    for name in lab.nodes.keys() {
+        lab.wait("every node has the new configuration", Duration::from_secs(20), |lab| {
+            lab.node(name).run("crm", &["config"]).stdout == new
+        });
+    }
+    for to in ["beta", "alpha"] {
+        node.crm(&["migrate", "web", to]);
+        lab.wait_running("web", to);
+    }
+}
+
+fn versions(lab: &Laboratory, on: &str) -> Vec<u8> {
+    lab.node(on).status().versions.into_values().collect()
+}
+
+fn there_and_back(names: &[&str]) {
+    let mut lab = found(names);
+    let metronome = Metronome::start();
+    let probe = lab.probe(&format!("{MAIL}:80"), Duration::from_millis(5));
+    probe.wait_for("beta", Instant::now(), Duration::from_secs(10));
+    let begun = Instant::now();
+    let address = Holding::start(lab.process_of("beta"), MAIL.parse().expect("an address"));
+    let mail = pids(&lab, "beta", "lab-web");
+    let present = crm_program();
+    for (number, name) in names.iter().enumerate() {
+        take_over(&mut lab, name, &present);
+        if number + 1 < names.len() {
+            assert!(versions(&lab, name).contains(&MINOR_LOWEST), "{}", lab.logs());
+            let drawn = lab.node(name).crm(&["status"]);
+            assert!(drawn.contains("versions differ"), "{drawn}");
+        }
+        // Asked on the first node that is new, and on the last one, which is old for long.
+        change(&lab, names[0], number * 2);
+        change(&lab, names[names.len() - 1], number * 2 + 1);
+    }
+    lab.wait("every node has shown that it is new", Duration::from_secs(10), |lab| {
+        versions(lab, "alpha") == vec![MINOR_HIGHEST; names.len()]
+    });
+    assert!(!lab.node("alpha").crm(&["status"]).contains("versions differ"));
+    // Nothing newer was used, so the way back is open.
+    for name in names.iter().rev() {
+        take_over(&mut lab, name, &released());
+        change(&lab, name, 100);
+    }
+    assert_eq!(pids(&lab, "beta", "lab-web"), mail, "mail was started anew");
+    assert!(lab.fence_requests().is_empty(), "{:?}\n{}", lab.fence_requests(), lab.logs());
+    // The first sight of the address counts as one arrival.
+    let kept = address.came_back(begun) == 1 && address.gone_for_good(begun).is_none();
+    assert!(kept, "mail's address was away for a moment\n{}", lab.logs());
+    let answers = probe.answers();
+    // A question times out when this machine stands still. A refusal comes at once, and counts.
+    let slow = Duration::from_millis(100);
+    let stall = slow..slow + metronome.longest_stall();
+    let stalled =
+        |answer: &Answer| answer.from.is_none() && stall.contains(&(answer.done - answer.at));
+    // One stall costs one question.
+    let twice = answers.windows(2).any(|two| two[0].at >= begun && two.iter().all(stalled));
+    assert!(!twice, "mail left two questions in a row unanswered\n{}", lab.logs());
+    let seen = answers.iter().filter(|answer| answer.at >= begun && !stalled(answer));
+    let silent = seen.filter(|answer| answer.from.as_deref() != Some("beta")).count();
+    assert_eq!(
+        silent,
+        0,
+        "mail was away for {silent} of {} questions\n{}",
+        answers.len(),
+        lab.logs()
+    );
+}
+
+#[test]
+#[ignore = "needs the first release: tests/run upgrade"]
+fn upgrade_of_two_nodes_there_and_back_while_their_groups_run() {
+    there_and_back(TWO);
+}
+
+#[test]
+#[ignore = "needs the first release: tests/run upgrade"]
+fn upgrade_of_three_nodes_there_and_back_while_their_groups_run() {
+    there_and_back(THREE);
+}
+
+/// Old or new, coordinator or not: the other one takes over, and who comes back may be of either version.
+fn one_dies_in_the_middle(names: &[&str]) {
+    let mut lab = found(names);
+    let present = crm_program();
+    take_over(&mut lab, "beta", &present);
+    for dies in ["alpha", "beta"] {
+        let lives = if dies == "alpha" { "beta" } else { "alpha" };
+        lab.power_off(dies);
+        for group in ["web", "mail"] {
+            lab.wait("the others serve", Duration::from_secs(60), |lab| {
+                lab.place(group).is_some_and(|(on, running)| on != dies && running)
+            });
+        }
+        // It is upgraded while it is down, or goes back to the first release.
+        let next = if dies == "alpha" { present.clone() } else { released() };
+        lab.node_mut(dies).install(&next);
+        bring_back(&mut lab, dies);
+        assert_eq!(format(&lab, dies), 3);
+        lab.node(lives).crm(&["migrate", "web", dies]);
+        lab.wait_running("web", dies);
+        change(&lab, lives, 0);
+    }
+    assert!(lab.fenced().is_empty(), "{:?}\n{}", lab.fenced(), lab.logs());
+}
+
+#[test]
+#[ignore = "needs the first release: tests/run upgrade"]
+fn upgrade_of_two_nodes_goes_on_when_one_dies_in_the_middle() {
+    one_dies_in_the_middle(TWO);
+}
+
+#[test]
+#[ignore = "needs the first release: tests/run upgrade"]
+fn upgrade_of_three_nodes_goes_on_when_one_dies_in_the_middle() {
+    one_dies_in_the_middle(THREE);
+}
