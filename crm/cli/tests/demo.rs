@@ -26,7 +26,10 @@ impl DemoHome {
             std::fs::set_permissions(path, PermissionsExt::from_mode(0o777)).expect("permissions");
         }
         // The build directory may be out of an ordinary user's reach.
-        std::fs::copy(env!("CARGO_BIN_EXE_crm"), directory.join("crm")).expect("the program");
+        // Another process copies it: a fork of this one would keep it open for writing (ETXTBSY).
+        let mut copy = Command::new("install");
+        copy.arg(env!("CARGO_BIN_EXE_crm")).arg(directory.join("crm"));
+        assert!(copy.status().expect("install").success());
         DemoHome(directory)
     }
 

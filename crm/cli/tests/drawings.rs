@@ -4,7 +4,8 @@
 mod support;
 
 use std::path::Path;
-use support::{Machine, normal, said};
+use std::time::Instant;
+use support::{Machine, PATIENCE, normal, said};
 
 const GROUPS: &str = "  web:\n    resources:\n      - ocf:test:switch\n";
 
@@ -21,6 +22,23 @@ fn compare(name: &str, seen: &str) {
     assert_eq!(wanted, seen, "{}; UPDATE=1 rewrites it", file.display());
 }
 
+/// Waits until a drawing matches its file. It is made of the status and of the history, which another thread keeps.
+fn wait_for_drawing(machine: &Machine, name: &str, drawing: impl Fn() -> String) {
+    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/drawings/{name}.txt"));
+    let wanted = std::fs::read_to_string(file).unwrap_or_default();
+    let updates = std::env::var_os("UPDATE").is_some();
+    // Ends before `wait` does, so that a failure shows the difference.
+    let until = Instant::now() + PATIENCE / 2;
+    machine.wait(name, |_| {
+        let seen = drawing();
+        let is_over = seen == wanted || updates || Instant::now() > until;
+        if is_over {
+            compare(name, &seen);
+        }
+        is_over
+    });
+}
+
 fn draw(machine: &Machine, arguments: &[&str]) -> String {
     normal(machine, &said(&machine.crm(arguments)))
 }
@@ -29,27 +47,31 @@ fn draw(machine: &Machine, arguments: &[&str]) -> String {
 fn status_and_why_of_a_group_in_each_of_its_states() {
     let machine = Machine::start(GROUPS);
     machine.wait_for("web", "running");
-    compare("status-running", &draw(&machine, &["status"]));
-    compare("why-running", &draw(&machine, &["why", "web"]));
+    wait_for_drawing(&machine, "status-running", || draw(&machine, &["status"]));
+    wait_for_drawing(&machine, "why-running", || draw(&machine, &["why", "web"]));
     assert!(machine.crm(&["stop", "web"]).status.success());
-    compare("status-stopped", &draw(&machine, &["status"]));
+    wait_for_drawing(&machine, "status-stopped", || draw(&machine, &["status"]));
     machine.write("broken", "");
     assert_eq!(machine.crm(&["start", "web"]).status.code(), Some(1));
     machine.wait("the next try has its time", |machine| {
         said(&machine.crm(&["status"])).contains("tries again")
     });
-    compare("status-failed", &draw(&machine, &["status"]));
+    wait_for_drawing(&machine, "status-failed", || draw(&machine, &["status"]));
     // The resource's last words stay until somebody looks at it again, which may be by now.
-    let why = draw(&machine, &["why", "web"]);
-    let why = why.split_inclusive('\n').filter(|line| !line.starts_with("  switch "));
-    compare("why-failed", &why.collect::<String>());
+    wait_for_drawing(&machine, "why-failed", || {
+        let why = draw(&machine, &["why", "web"]);
+        let why = why.split_inclusive('\n').filter(|line| !line.starts_with("  switch "));
+        why.collect::<String>()
+    });
     compare("why-unknown", &draw(&machine, &["why", "wob"]));
     let on = machine.crm(&["maintenance", "on", "--for", "1h"]);
     assert!(on.status.success(), "{}", said(&on));
     machine.wait("the order is in the history", |machine| {
         said(&machine.crm(&["status"])).contains("has had it on")
     });
-    compare("maintenance", draw(&machine, &["status"]).split("\n\n").next().unwrap_or_default());
+    wait_for_drawing(&machine, "maintenance", || {
+        draw(&machine, &["status"]).split("\n\n").next().unwrap_or_default().to_owned()
+    });
 }
 
 #[test]
@@ -58,14 +80,14 @@ fn hb27_what_serves_but_not_as_it_should_says_so_in_status_and_why() {
     let reason = "volume 0 has lost its disk and is served through the peer beta";
     machine.write("degraded", &format!("attribute degraded {reason}\n"));
     machine.wait_for("web", "running");
-    let deadline = std::time::Instant::now() + std::time::Duration::from_secs(30);
+    let deadline = Instant::now() + std::time::Duration::from_secs(30);
     let told = format!("degraded: switch: {reason}.");
     loop {
         let status = said(&machine.crm(&["status"]));
         if status.contains(&told) {
             break;
         }
-        assert!(std::time::Instant::now() < deadline, "expected {told}found {status}");
+        assert!(Instant::now() < deadline, "expected {told}found {status}");
         std::thread::sleep(std::time::Duration::from_millis(50));
     }
     let why = said(&machine.crm(&["why", "web"]));
@@ -77,7 +99,7 @@ fn events_tell_a_life_in_order() {
     let machine = Machine::start(GROUPS);
     machine.wait_for("web", "running");
     assert!(machine.crm(&["stop", "web"]).status.success());
-    compare("events", &draw(&machine, &["events"]));
+    wait_for_drawing(&machine, "events", || draw(&machine, &["events"]));
     let last = draw(&machine, &["events", "-n", "1"]);
     let all = draw(&machine, &["events"]);
     assert_eq!(all.lines().last(), last.lines().last(), "-n 1 is the last one");

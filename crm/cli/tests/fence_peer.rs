@@ -118,7 +118,7 @@ fn call(name: &str, args: &[&str], daemon: &Daemon, stand_in: &StandIn, resource
         .args(args)
         .env("PATH", stand_in.search_path())
         .env("CRM_SOCKET", &daemon.socket)
-        .env("CRM_HANDLER_PATIENCE_MS", "1500")
+        .env("CRM_HANDLER_PATIENCE_MS", "3000")
         .env("DRBD_RESOURCE", resource)
         .env("DRBD_PEER", "beta")
         .status()

@@ -167,8 +167,9 @@ fn during_maintenance_nothing_is_waited_for() {
 #[test]
 fn maintenance_does_not_begin_anew_with_the_daemon() {
     let mut machine = up();
-    let begun = Instant::now();
     assert!(machine.crm(&["maintenance", "on", "--for", "100s"]).status.success());
+    // Only now has it surely begun.
+    let begun = Instant::now();
     while begun.elapsed().as_secs() < 3 {
         std::thread::sleep(std::time::Duration::from_millis(50));
     }

@@ -154,6 +154,10 @@ fn a_witness_votes_where_it_can_and_says_what_is_wrong_elsewhere() {
     witness.node.wait("the witness's vote", |node| {
         said(&node.crm(&["status"])).contains("witness  online  votes only")
     });
+    // The files of each cluster are read by a thread of their own.
+    witness.wait("both refusals", |witness| {
+        ["mail", "open"].iter().all(|name| witness.cluster(name).problem.is_some())
+    });
     let shown = witness.run(&["status"]);
     assert_eq!(shown.status.code(), Some(5), "one cluster has no vote of it");
     let text = said(&shown);
@@ -203,7 +207,7 @@ fn h22_a_damaged_state_is_refused_with_the_way_out_and_a_missing_one_is_a_new_vo
     witness.wait("another identity", |witness| {
         witness.cluster("shop").store.is_some_and(|now| now != store)
     });
-    assert!(witness.log().contains("begins as a new voter"), "{}", witness.log());
+    witness.wait("the line in its log", |witness| witness.log().contains("begins as a new voter"));
 }
 
 #[test]
@@ -228,6 +232,10 @@ fn i9_strangers_forgeries_and_replays_change_nothing_at_a_witness() {
     let mut witness = shop_with("");
     witness.serve(false);
     witness.wait("its vote", Witness::votes);
+    // It shows its vote before that is on its disk, and its epoch only afterwards.
+    witness.node.wait("the witness's vote", |node| {
+        said(&node.crm(&["status"])).contains("witness  online  votes only")
+    });
     let before = witness.cluster("shop");
     let stranger = UdpSocket::bind("127.0.0.1:0").expect("a socket");
     let target = format!("{}:{PORT}", witness.address());

@@ -90,7 +90,7 @@ fn call(handler: &Path, socket: &Path, group: &GroupId) -> io::Result<Child> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::os::unix::fs::PermissionsExt;
+    use crate::executor::testing::script;
     use std::time::{Duration, Instant};
 
     /// A handler that hangs is called once, and ended.
@@ -99,8 +99,7 @@ mod tests {
         let directory = std::env::temp_dir().join(format!("crm-hung-bans-{}", std::process::id()));
         std::fs::create_dir_all(&directory).expect("directory");
         let handler = directory.join("crm-unfence-peer");
-        std::fs::write(&handler, "#!/bin/sh\nexec sleep 600\n").expect("script");
-        std::fs::set_permissions(&handler, std::fs::Permissions::from_mode(0o755)).expect("mode");
+        script(&directory, "crm-unfence-peer", "exec sleep 600");
         let start = Time(1);
         let mut bans = OwnBans::new(start, PathBuf::from("/run/crm/crm.sock"));
         bans.handler = handler;
@@ -142,12 +141,8 @@ mod tests {
         std::fs::create_dir_all(&directory).expect("directory");
         let handler = directory.join("crm-unfence-peer");
         let note = directory.join("note");
-        let script = format!(
-            "#!/bin/sh\necho \"$@ $CRM_SOCKET\" >{0}.new && mv {0}.new {0}\n",
-            note.display()
-        );
-        std::fs::write(&handler, script).expect("script");
-        std::fs::set_permissions(&handler, std::fs::Permissions::from_mode(0o755)).expect("mode");
+        let body = format!("echo \"$@ $CRM_SOCKET\" >{0}.new && mv {0}.new {0}\n", note.display());
+        script(&directory, "crm-unfence-peer", &body);
         let start = Time(1);
         let mut bans = OwnBans::new(start, PathBuf::from("/run/crm/crm.sock"));
         bans.handler = handler;

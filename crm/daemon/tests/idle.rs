@@ -47,6 +47,9 @@ fn i10_an_idle_pair_neither_grows_nor_talks() {
     beta.wait_for("both vote", done);
     // Its last lines may be on their way to the log.
     std::thread::sleep(Duration::from_millis(500));
+    let last = alpha.client().stream(None, false).expect("events").last();
+    let last = last.expect("an event").expect("readable");
+    support::wait_until("the last event in the log", || alpha.log().contains(&last.event.text));
     let (lines, before) = (alpha.log().lines().count(), cost(alpha.pid()));
     std::thread::sleep(Duration::from_secs(seconds));
     let after = cost(alpha.pid());

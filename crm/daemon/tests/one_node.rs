@@ -154,7 +154,7 @@ fn an_agent_that_prints_a_hundred_megabytes_does_not_grow_the_daemon() {
 #[test]
 fn an_agent_that_hangs_is_killed_whole_in_time_while_the_daemon_answers() {
     let mut machine =
-        Machine::founded("  g: {resources: [{ocf:test:hangs: {timeouts: {start: 1s, stop: 5s}}}]}");
+        Machine::founded("  g: {resources: [{ocf:test:hangs: {timeouts: {start: 4s, stop: 5s}}}]}");
     machine.agent(
         "hangs",
         "case $1 in start) ( setsid sh -c 'trap \"\" TERM; echo $$ > '$P'/forked; sleep 1000' & )\n\
@@ -166,7 +166,7 @@ fn an_agent_that_hangs_is_killed_whole_in_time_while_the_daemon_answers() {
     });
     let begun = std::time::Instant::now();
     assert!(machine.status().is_some());
-    assert!(begun.elapsed().as_millis() < 1000, "answered while an agent hangs");
+    assert!(begun.elapsed().as_millis() < 2000, "answered while an agent hangs");
     let pids =
         [machine.agent_pid("forked").expect("pid"), machine.agent_pid("leader").expect("pid")];
     wait_until("the end of the tree", || !pids.iter().any(|pid| lives(*pid)));

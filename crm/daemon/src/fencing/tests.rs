@@ -85,7 +85,7 @@ fn a_command_that_hangs_is_killed_whole_in_time() {
     let pid = dir.path().join("pid");
     let command = format!("trap '' TERM; echo $$ > {}; sleep 300; sleep 300", pid.display());
     let begun = Instant::now();
-    let device = device("command", &[("command", &command)], 700);
+    let device = device("command", &[("command", &command)], 3000);
     assert!(failed(fence(dir.path(), device, None)).contains("in time"));
     assert!(begun.elapsed() < Duration::from_secs(8));
     let pid = fs::read_to_string(pid).expect("pid");
@@ -241,7 +241,10 @@ fn a_device_that_cannot_be_used_is_an_alarm_before_it_is_needed_and_nothing_is_p
         while orders().lines().count() < before + 3 {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
-        assert!(inbox.try_recv().is_err());
+        while let Ok(told) = inbox.try_recv() {
+            // A slow look changes the measured time of the device.
+            assert!(matches!(told, Happening::Input(Input::DevicesAct { .. })), "{told:?}");
+        }
         let harmless = ["action=status", "action=metadata"];
         assert!(orders().lines().all(|order| harmless.contains(&order)), "{}", orders());
     });

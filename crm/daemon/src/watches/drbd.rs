@@ -175,13 +175,13 @@ fn pass_on(tell: &Tell, watched: &Watched, changes: &[Change]) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::executor::testing::script;
     use crate::happening::Happening;
     use crm_core::id::{GroupId, ResourceId};
-    use std::os::unix::fs::PermissionsExt;
 
     /// A stand-in for drbdsetup: it prints what it finds in a file, and more as the file grows. It
     /// is not DRBD.
-    const STAND_IN: &str = "#!/bin/sh\nhere=$(dirname \"$0\")\necho $$ >>\"$here/pids\"\n\
+    const STAND_IN: &str = "here=$(dirname \"$0\")\necho $$ >>\"$here/pids\"\n\
         exec tail -n +1 -f \"$here/says\"\n";
 
     const DUMP: &str = "exists resource name:r0 role:Secondary suspended:no\n\
@@ -194,9 +194,7 @@ mod tests {
             let directory =
                 std::env::temp_dir().join(format!("crm-watch-{name}-{}", std::process::id()));
             std::fs::create_dir_all(&directory).expect("directory");
-            let tool = directory.join(TOOL);
-            std::fs::write(&tool, STAND_IN).expect("stand-in");
-            std::fs::set_permissions(&tool, std::fs::Permissions::from_mode(0o755)).expect("mode");
+            script(&directory, TOOL, STAND_IN);
             std::fs::write(directory.join("says"), DUMP).expect("dump");
             Stage(directory)
         }

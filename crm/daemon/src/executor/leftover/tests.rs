@@ -131,8 +131,11 @@ fn r17_a_status_that_hangs_keeps_no_daemon_from_starting() {
         let Some(storage) = DeadStorage::new() else { return };
         assert!(storage.sh("fsfreeze -f $D/at"));
         let mut hung = Command::new("sh");
-        hung.args(["-c", "echo x >$AT/file"]).env("AT", storage.at()).env(TOKEN, "hung.1");
-        let mut hung = hung.spawn().expect("child");
+        hung.args(["-c", "echo; echo x >$AT/file"]).env("AT", storage.at()).env(TOKEN, "hung.1");
+        let mut hung = hung.stdout(Stdio::piped()).spawn().expect("child");
+        // A shell that is still being loaded from a slow disk is in state D too.
+        let said = hung.stdout.take().expect("a pipe");
+        BufReader::new(said).read_line(&mut String::new()).expect("it is loaded");
         let state = format!("/proc/{}/status", hung.id());
         let begun = std::time::Instant::now();
         while !procfs::read(&state).is_ok_and(|text| text.contains("State:\tD")) {

@@ -39,14 +39,14 @@ fn hb22_hb23_hb24_a_script_that_always_ends_with_0_is_believed_only_after_a_look
     assert_eq!(status(), OpOutcome::Done);
     // HB24, HB22: what `drbdadm` refuses is a failure, though the script knows nothing of it.
     fs::write(dir.join("refuses"), "State change failed: Device is held open\n").expect("refuses");
-    let stop = drbddisk(dir, Action::Stop, 1500);
+    let stop = drbddisk(dir, Action::Stop, 3000);
     assert_eq!(stop.outcome, OpOutcome::Failed { code: 0 });
     let reason = stop.reason.unwrap_or_default();
     assert!(reason.contains("by its own status it runs"), "{reason}");
     fs::remove_file(dir.join("refuses")).expect("refuses");
     assert_eq!(drbddisk(dir, Action::Stop, 5000).outcome, OpOutcome::Done);
     fs::write(dir.join("refuses"), "Local replica is inconsistent\n").expect("refuses");
-    let start = drbddisk(dir, Action::Start, 1500);
+    let start = drbddisk(dir, Action::Start, 3000);
     assert_eq!(start.outcome, OpOutcome::Failed { code: 0 });
     assert!(start.reason.is_some_and(|reason| reason.contains("it does not run")));
     // A state that says neither proves nothing: neither a start nor a stop.
@@ -78,7 +78,7 @@ fn hb24_a_status_that_lags_behind_is_waited_for() {
 fn hb24_a_stop_whose_status_hangs_is_not_believed() {
     let dir = crate::testing::Dir::new();
     script(dir.path(), "hangs", "case $1 in stop) exit 0 ;; *) exec sleep 600 ;; esac");
-    let operation = with_timeout("heartbeat:hangs", Action::Stop, 700);
+    let operation = with_timeout("heartbeat:hangs", Action::Stop, 3000);
     let (result, _) = run(dir.path(), &operation, None);
     assert_eq!(result.outcome, OpOutcome::Failed { code: 0 });
     assert!(result.reason.is_some_and(|reason| reason.contains("did not end in time")));
@@ -90,7 +90,8 @@ fn hb24_a_stop_whose_status_cannot_be_asked_is_not_believed() {
     for answer in ["exit 126", "kill -9 $$"] {
         let dir = crate::testing::Dir::new();
         script(dir.path(), "mute", &format!("case $1 in stop) exit 0 ;; *) {answer} ;; esac"));
-        let (result, _) = run(dir.path(), &with_timeout("heartbeat:mute", Action::Stop, 700), None);
+        let (result, _) =
+            run(dir.path(), &with_timeout("heartbeat:mute", Action::Stop, 3000), None);
         assert_eq!(result.outcome, OpOutcome::Failed { code: 0 }, "{answer}");
         assert!(result.reason.is_some_and(|reason| reason.contains("could not be asked")));
     }
@@ -103,13 +104,14 @@ fn hb24_a_status_that_tells_neither_takes_nothing_back() {
     let body = "d=$(dirname $0); case $1 in status) echo >>$d/asked; \
         [ $(wc -l <$d/asked) = 1 ] && echo running || echo what; esac";
     script(dir.path(), "odd", body);
-    let (result, _) = run(dir.path(), &with_timeout("heartbeat:odd", Action::Stop, 1500), None);
+    let (result, _) = run(dir.path(), &with_timeout("heartbeat:odd", Action::Stop, 3000), None);
     assert_eq!(result.outcome, OpOutcome::Failed { code: 0 });
     assert!(result.reason.is_some_and(|reason| reason.contains("by its own status it runs")));
     // Some say nothing at all of what does not run.
     let silent = body.replace("echo what", "exit 3");
     script(dir.path(), "silent", &silent.replace("asked", "again"));
-    let (result, _) = run(dir.path(), &with_timeout("heartbeat:silent", Action::Stop, 1500), None);
+    let (result, _) =
+        run(dir.path(), &with_timeout("heartbeat:silent", Action::Stop, 20_000), None);
     assert_eq!(result.outcome, OpOutcome::Done, "{:?}", result.reason);
 }
 

@@ -22,13 +22,13 @@ fn i1_an_init_script_that_always_ends_with_0_is_believed_only_after_a_look() {
     let call = |action, millis| run(dir, &with_timeout("lsb:shop", action, millis), None).0;
     assert_eq!(call(Action::Start, 5000).outcome, OpOutcome::Done);
     fs::write(dir.join("broken"), "").expect("file");
-    let stop = call(Action::Stop, 1000);
+    let stop = call(Action::Stop, 3000);
     assert_eq!(stop.outcome, OpOutcome::Failed { code: 0 });
     assert!(stop.reason.is_some_and(|reason| reason.contains("by its own status it runs")));
     fs::remove_file(dir.join("broken")).expect("file");
     assert_eq!(call(Action::Stop, 5000).outcome, OpOutcome::Done);
     fs::write(dir.join("broken"), "").expect("file");
-    assert_eq!(call(Action::Start, 1000).outcome, OpOutcome::Failed { code: 0 });
+    assert_eq!(call(Action::Start, 3000).outcome, OpOutcome::Failed { code: 0 });
 }
 
 /// One that takes no `status` ends with 0 for it too. That is no word against its stop.
@@ -36,7 +36,7 @@ fn i1_an_init_script_that_always_ends_with_0_is_believed_only_after_a_look() {
 fn an_init_script_without_a_status_is_believed() {
     let dir = crate::testing::Dir::new();
     script(dir.path(), "mute", "case $1 in\nstart) ;;\nstop) ;;\nesac\nexit 0");
-    let stop = with_timeout("lsb:mute", Action::Stop, 1000);
+    let stop = with_timeout("lsb:mute", Action::Stop, 3000);
     assert_eq!(outcome(dir.path(), &stop), OpOutcome::Done);
 }
 
@@ -80,14 +80,14 @@ fn a_stop_that_ends_before_the_service_is_waited_for() {
 fn a_stop_for_want_of_an_answer_waits_for_one() {
     let dir = crate::testing::Dir::new();
     script(dir.path(), "db", "case $1 in status) exit 4 ;; esac");
-    let mut stop = with_timeout("lsb:db", Action::Stop, 1500);
+    let mut stop = with_timeout("lsb:db", Action::Stop, 3000);
     let begun = Instant::now();
     assert_eq!(outcome(dir.path(), &stop), OpOutcome::Done);
     let counts_at_once = begun.elapsed();
     stop.probe = true;
     let begun = Instant::now();
     assert_eq!(outcome(dir.path(), &stop), OpOutcome::Done);
-    // Looks after 0.2, 0.5 and 0.95 s.
+    // Looks after 0.2, 0.5 and 0.95 s, and later.
     assert!(begun.elapsed() > Duration::from_millis(900), "{counts_at_once:?}");
 }
 

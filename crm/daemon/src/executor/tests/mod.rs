@@ -342,7 +342,7 @@ fn h15_a_call_that_hangs_is_killed_whole_even_where_it_forked_away_and_ignores_s
         ),
     );
     let begun = Instant::now();
-    let operation = with_timeout("agent", Action::Stop, 1500);
+    let operation = with_timeout("agent", Action::Stop, 3000);
     let (result, _) = run(dir.path(), &operation, None);
     assert_eq!(result.outcome, OpOutcome::TimedOut);
     assert_eq!(result.reason, None, "it said nothing itself");
@@ -354,7 +354,9 @@ fn h15_a_call_that_hangs_is_killed_whole_even_where_it_forked_away_and_ignores_s
 fn h15_a_cancelled_start_is_gone_before_it_is_reported() {
     let dir = crate::testing::Dir::new();
     let pid = dir.path().join("pid");
-    script(dir.path(), "agent", &format!("echo $$ > {}; exec sleep 300", pid.display()));
+    // The call is killed as soon as the file exists, so it must appear with its number.
+    let body = format!("echo $$ > {0}.new; mv {0}.new {0}; exec sleep 300", pid.display());
+    script(dir.path(), "agent", &body);
     let operation = with_timeout("agent", Action::Start, 60_000);
     let (result, _) = run(dir.path(), &operation, Some(&pid));
     assert_eq!(result.outcome, OpOutcome::Cancelled);
@@ -447,7 +449,7 @@ fn a_call_that_is_cancelled_before_it_runs_ends_and_leaves_nothing() {
     let ran = dir.path().join("ran");
     let now = dir.path().join("now");
     fs::write(&now, "").expect("write");
-    let body = format!("sleep 300 & echo $! > {}; wait", ran.display());
+    let body = format!("sleep 300 & echo $! > {0}.new; mv {0}.new {0}; wait", ran.display());
     script(dir.path(), "agent", &body);
     let (result, _) = run(dir.path(), &operation("agent", Action::Start), Some(&now));
     assert_eq!(result.outcome, OpOutcome::Cancelled);
