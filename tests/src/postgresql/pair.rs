@@ -95,11 +95,21 @@ impl Pair {
             let both = [("alpha", "beta"), ("beta", "alpha")].into_iter();
             found = { both }.find(|(_, standby)| can_take_over(&service, &(*standby).into()));
             let obey = |status: Status| {
-                status.nodes.iter().all(|node| node.voter && node.obeyed == Some(status.stamp))
+                status.nodes.iter().all(|node| {
+                    // The view may still show the run before a restart, so the node is asked too.
+                    let agrees = |own: Status| {
+                        node.incarnation == Some(own.incarnation) && own.obeyed == status.stamp
+                    };
+                    node.voter
+                        && node.obeyed == Some(status.stamp)
+                        && lab.node(node.id.as_str()).try_status().is_some_and(agrees)
+                })
             };
             found.is_some_and(|(primary, _)| lab.node(primary).has_address(WRITERS))
                 && self.view().is_some_and(obey)
         });
+        // A new vote counts from the record after the one that shows it. This changes nothing and is committed no sooner.
+        self.lab.node("alpha").crm(&["online", "alpha"]);
         found.expect("a primary")
     }
 

@@ -1,6 +1,6 @@
 //! A fencing device that is slow, loses requests, acts late, lies, or hits the wrong machine.
 
-use super::support::{A_WHILE, HEARTBEAT, THREE, WEB, say, wait_whole, web_group};
+use super::support::{A_WHILE, HEARTBEAT, THREE, WEB, holds, say, wait_votes, web_group};
 use crm_tests::namespaces::{FenceMode, Laboratory, Options, Rule};
 use std::time::{Duration, Instant};
 
@@ -15,7 +15,7 @@ fn found(timeout: &str) -> Laboratory {
     );
     lab.found(&config);
     lab.wait_running("web", "alpha");
-    wait_whole(&lab);
+    wait_votes(&lab);
     lab
 }
 
@@ -27,7 +27,7 @@ fn cut_alpha_off(lab: &Laboratory) {
 
 /// The others that have the address.
 fn others_hold(lab: &Laboratory) -> bool {
-    ["beta", "gamma"].iter().any(|name| lab.node(name).is_up() && lab.node(name).has_address(WEB))
+    ["beta", "gamma"].iter().any(|name| holds(lab.node(name), WEB))
 }
 
 /// Waits until another node serves; before alpha is off nobody may.
@@ -109,8 +109,7 @@ fn as3_a_device_that_lies_makes_two_holders_until_the_link_is_back_and_is_told()
         ["beta", "gamma"].iter().any(|name| lab.node(name).log().contains("proof-refuted"))
     });
     lab.wait("one holds it", Duration::from_secs(30), |lab| {
-        let holds = |name: &&&str| lab.node(name).is_up() && lab.node(name).has_address(WEB);
-        THREE.iter().filter(holds).count() == 1
+        THREE.iter().filter(|name| holds(lab.node(name), WEB)).count() == 1
     });
     lab.wait("it runs", Duration::from_secs(30), |lab| lab.place("web").is_some_and(|(_, r)| r));
     say(format!("a device lied: one holder again {:?} after the link was whole", back.elapsed()));

@@ -34,7 +34,11 @@ fn wait_told(lab: &Laboratory, used: bool) {
     lab.wait("its users are known on both nodes", PATIENCE, |lab| {
         let told = |name: &&&str| {
             let status = lab.node(name).status();
-            status.groups.iter().any(|group| group.in_use.is_some() == used)
+            status.groups.iter().any(|group| match &group.in_use {
+                // An early look finds only the shell that starts the program.
+                Some(users) => used && users.contains("(sleep)"),
+                None => !used,
+            })
         };
         TWO.iter().filter(told).count() == 2
     });

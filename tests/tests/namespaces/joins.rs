@@ -1,6 +1,6 @@
 //! Nodes that cannot join, each for a reason of its own: it is told why, on both sides, and gets in once that is mended.
 
-use super::support::{HEARTBEAT, TWO, wait_whole};
+use super::support::{HEARTBEAT, TWO, wait_logged, wait_whole};
 use crm_tests::namespaces::{Laboratory, Options};
 use std::time::Duration;
 
@@ -52,7 +52,7 @@ fn a_node_that_is_not_named_yet_is_told_so_and_let_in_by_an_apply() {
     lab.node_mut("beta").start_daemon(&[]);
     wait_told(&lab, "beta", "names alpha, and not this node, beta");
     wait_told(&lab, "alpha", "node beta has the key of this cluster");
-    assert!(lab.node("beta").log().contains("and not this node, beta"), "{}", lab.logs());
+    wait_logged(&lab, "beta", "and not this node, beta");
     std::fs::write(lab.node("alpha").etc("cluster.yaml"), config(&lab, TWO)).expect("a file");
     lab.node("alpha").crm(&["apply", "--yes"]);
     wait_whole(&lab);

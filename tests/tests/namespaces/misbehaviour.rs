@@ -230,7 +230,10 @@ fn a_hanging_stop_without_a_device(nodes: &[&str]) {
     lab.wait_running("stop-hangs", "alpha");
     lab.node("alpha").run("crm", &["migrate", "stop-hangs", "beta", "--no-wait"]);
     lab.wait("its stop has failed", Duration::from_secs(30), |lab| {
-        lab.view().is_some_and(|s| s.groups.iter().any(|g| g.phase == GroupPhase::StopFailed))
+        // The owner reports the phase, and a later record has the failure.
+        lab.view().is_some_and(|s| {
+            s.groups.iter().any(|g| g.phase == GroupPhase::StopFailed && !g.failures.is_empty())
+        })
     });
     assert_eq!(count(&lab, "alpha", "sleep 4244"), 0, "the hung stop was ended");
     let said = why(&lab, "stop-hangs");

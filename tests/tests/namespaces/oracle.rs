@@ -1,6 +1,6 @@
 //! Two Oracle instances on two nodes that back each other up, with a stand-in for `sqlplus`: no Oracle was at hand.
 
-use super::support::{TWO, bring_back, wait_whole, with_device};
+use super::support::{TWO, bring_back, bring_home, wait_possible, wait_whole, with_device};
 use crm_tests::namespaces::{Laboratory, Options};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
@@ -56,7 +56,7 @@ fn hb48_of_two_instances_the_survivor_runs_both_and_each_goes_alone() {
     lab.found(&config);
     // It may have started before its home had joined.
     wait_whole(&lab);
-    lab.node("alpha").crm(&["migrate", "two", "beta"]);
+    bring_home(&lab, "two", "beta");
     lab.wait_running("one", "alpha");
     assert_eq!(
         (instances(&lab, "alpha"), instances(&lab, "beta")),
@@ -72,6 +72,7 @@ fn hb48_of_two_instances_the_survivor_runs_both_and_each_goes_alone() {
     assert_eq!(instances(&lab, "beta"), ["TEST01", "TEST02"]);
 
     bring_back(&mut lab, "alpha");
+    wait_possible(&lab, "one", "alpha");
     lab.node("beta").crm(&["migrate", "one", "alpha"]);
     lab.wait_running("one", "alpha");
     assert_eq!(

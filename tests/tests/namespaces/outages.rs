@@ -1,10 +1,10 @@
 //! Switches that restart, ports that flap, interfaces that are set down, in any order: when the network is back, so are the
 //! groups, and no operator was needed.
 
-use super::support::{HEARTBEAT, THREE, TWO, WEB, say, web_group};
+use super::support::{HEARTBEAT, THREE, TWO, WEB, bring_home, holds, say, web_group};
 use crm_core::packet::GroupPhase;
 use crm_tests::chance::Chance;
-use crm_tests::namespaces::{Answer, Laboratory, Node, Options, Outage, Part, Probe, draw_outages};
+use crm_tests::namespaces::{Answer, Laboratory, Options, Outage, Part, Probe, draw_outages};
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
@@ -36,7 +36,7 @@ fn found(names: &[&str], device: bool) -> Laboratory {
     );
     lab.found(&config);
     lab.wait_running("web", "alpha");
-    lab.wait_running("mail", "beta");
+    bring_home(&lab, "mail", "beta");
     lab
 }
 
@@ -119,12 +119,6 @@ fn come_back(names: &[&str], device: bool, seed: u64) {
         took.get(took.len() / 2).copied().unwrap_or_default(),
         lab.fenced().len(),
     ));
-}
-
-/// A device may still switch a node off when the network is back. That node holds nothing.
-fn holds(node: &Node, address: &str) -> bool {
-    let seen = node.try_run("ip", &["-o", "addr", "show"]);
-    seen.is_some_and(|seen| seen.stdout.contains(&format!(" {address}/")))
 }
 
 /// Each group runs on one node, and nothing is held against any.

@@ -1,6 +1,6 @@
 //! Machines that come back with an old record: at once, alone, one after the other.
 
-use super::support::{TWO, WEB, pids, say, wait_whole, web_group};
+use super::support::{TWO, WEB, bring_home, pids, say, wait_votes, wait_whole, web_group};
 use crm_tests::namespaces::{Laboratory, Options, Rule};
 use std::time::{Duration, Instant};
 
@@ -20,6 +20,8 @@ fn found() -> Laboratory {
     );
     lab.found(&config);
     lab.wait_running("web", "alpha");
+    bring_home(&lab, "mail", "beta");
+    wait_votes(&lab);
     lab
 }
 
@@ -82,8 +84,8 @@ fn starts_after_who_boots_within_the_deadtime_starts_its_groups_again_in_order()
         .replace("initdead: 5s", "initdead: 10s");
     lab.found(&config);
     lab.wait_running("front", "alpha");
-    let before = lab.node("alpha").log().len();
     lab.power_off("alpha");
+    let before = lab.node("alpha").log().len();
     boot(&mut lab, "alpha");
     // Beta may still show what alpha reported before the power cut.
     lab.wait("front starts again", Duration::from_secs(40), |lab| {

@@ -1,6 +1,6 @@
 //! Addresses that follow the roles of a database that others switch over.
 
-use super::support::{HEARTBEAT, TWO, bring_back, say, wait_whole};
+use super::support::{HEARTBEAT, TWO, bring_back, holds, say, wait_logged, wait_votes, wait_whole};
 use crm_tests::namespaces::{Answer, Laboratory, Metronome, Options, Probe};
 use std::os::unix::fs::PermissionsExt;
 use std::process::{Child, Stdio};
@@ -42,6 +42,7 @@ impl Pair {
         pair.database(standby, STANDBY);
         let config = pair.config(service, writer);
         pair.lab.found(&config);
+        wait_votes(&pair.lab);
         for node in TWO {
             pair.serve(node);
         }
@@ -96,11 +97,7 @@ impl Pair {
 
     /// The nodes that have power and this address.
     fn holders(&self, address: &str) -> Vec<&str> {
-        let holds = |name: &&str| {
-            let seen = self.lab.node(name).try_run("ip", &["-o", "addr", "show"]);
-            seen.is_some_and(|seen| seen.stdout.contains(&format!(" {address}/")))
-        };
-        TWO.iter().copied().filter(holds).collect()
+        TWO.iter().copied().filter(|name| holds(self.lab.node(name), address)).collect()
     }
 
     fn ask(&self, address: &str) -> Probe {
@@ -188,9 +185,8 @@ fn o10_o12_a_stale_primary_gets_no_address_and_is_an_alarm() {
     let mut pair = Pair::new("", hook, "alpha", "beta");
     // O10: the hook failed, and the address is there.
     assert!(pair.lab.node("alpha").has_address(WRITER));
-    let log = pair.lab.node("alpha").log();
     for words in ["Z nobody", "Z listener started", "exit code 3"] {
-        assert!(log.contains(words), "{words}\n{log}");
+        wait_logged(&pair.lab, "alpha", words);
     }
     pair.lab.power_off("alpha");
     pair.database("beta", PRIMARY);
@@ -293,7 +289,9 @@ fn o13_two_claimants_that_do_not_hear_each_other_have_one_address() {
     pair.lab.isolate("beta", 0, true);
     pair.database("beta", PRIMARY);
     pair.lab.wait("one is switched off", Duration::from_secs(40), |lab| {
-        assert!(pair.holders(WRITER).len() < 2, "{}", lab.logs());
+        // Beta first: the address may pass from alpha to beta between the two looks.
+        let both = holds(lab.node("beta"), WRITER) && holds(lab.node("alpha"), WRITER);
+        assert!(!both, "{}", lab.logs());
         !lab.fenced().is_empty()
     });
     let fenced = pair.lab.fenced();

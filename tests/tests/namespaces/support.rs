@@ -1,7 +1,7 @@
 //! Configurations and waits that several tests share.
 
 use crm_core::status::{NodeState, Status};
-use crm_tests::namespaces::Laboratory;
+use crm_tests::namespaces::{Laboratory, Node};
 use std::fmt::Display;
 use std::io::Write;
 use std::time::Duration;
@@ -65,6 +65,14 @@ pub(crate) fn stateless_group(name: &str, prefer: &str, address: &str) -> String
 pub(crate) fn bring_back(lab: &mut Laboratory, name: &str) {
     lab.power_on(name);
     lab.node_mut(name).start_daemon(&[]);
+    wait_votes(lab);
+}
+
+/// Waits until the cluster can lose any node. A new vote takes two records, and the status shows it after the first; until
+/// the second, a quorum also needs the old voters. A command that changes nothing is committed no sooner than that one.
+pub(crate) fn wait_votes(lab: &Laboratory) {
+    wait_whole(lab);
+    lab.node("alpha").crm(&["online", "alpha"]);
     wait_whole(lab);
 }
 
@@ -73,10 +81,48 @@ pub(crate) fn wait_whole(lab: &Laboratory) {
     lab.wait("every node votes and obeys", Duration::from_secs(60), |lab| {
         lab.view().is_some_and(|status| {
             status.nodes.iter().all(|node| {
-                node.voter && node.state == NodeState::Online && node.obeyed == Some(status.stamp)
+                // The view may still show the run before a restart, so the node is asked too.
+                let agrees = |own: Status| {
+                    node.incarnation == Some(own.incarnation) && own.obeyed == status.stamp
+                };
+                node.voter
+                    && node.state == NodeState::Online
+                    && node.obeyed == Some(status.stamp)
+                    && lab.node(node.id.as_str()).try_status().is_some_and(agrees)
             })
         })
     });
+}
+
+/// Waits until `crm migrate` would accept this node. A node obeys before it has looked at its resources.
+pub(crate) fn wait_possible(lab: &Laboratory, group: &str, node: &str) {
+    lab.wait(&format!("{node} can run {group}"), Duration::from_secs(60), |lab| {
+        let groups = lab.view().map(|status| status.groups).unwrap_or_default();
+        groups.iter().filter(|found| found.id.as_str() == group).any(|found| {
+            found.owner.as_ref().is_some_and(|owner| owner.as_str() == node)
+                || found.verdicts.iter().any(|it| it.node.as_str() == node && it.possible)
+        })
+    });
+}
+
+/// Has a group run on the node that it prefers. It starts elsewhere if that node joins later than `initdead`.
+pub(crate) fn bring_home(lab: &Laboratory, group: &str, home: &str) {
+    wait_possible(lab, group, home);
+    lab.node(home).crm(&["migrate", group, home]);
+    lab.wait_running(group, home);
+}
+
+/// Waits for words in a node's log. A thread of its own writes the log, so the status can be ahead of it.
+pub(crate) fn wait_logged(lab: &Laboratory, node: &str, words: &str) {
+    lab.wait(&format!("{node} logs {words:?}"), Duration::from_secs(30), |lab| {
+        lab.node(node).log().contains(words)
+    });
+}
+
+/// Whether a node has power and this address. A device may switch it off at any moment.
+pub(crate) fn holds(node: &Node, address: &str) -> bool {
+    let seen = node.try_run("ip", &["-o", "addr", "show"]);
+    seen.is_some_and(|seen| seen.stdout.contains(&format!(" {address}/")))
 }
 
 /// A configuration for a test that restarts daemons within the deadtime: on a busy machine a start takes a while.

@@ -1,6 +1,6 @@
 //! What an operator was told holds, whoever dies meanwhile; and what is lost without being needed moves nothing.
 
-use super::support::{A_WHILE, THREE, decisions, say, wait_whole, with_device};
+use super::support::{A_WHILE, THREE, decisions, say, wait_possible, wait_whole, with_device};
 use crm_tests::namespaces::{FenceMode, Laboratory, Options};
 use std::os::unix::fs::PermissionsExt;
 use std::process::{Child, Stdio};
@@ -43,10 +43,12 @@ fn cast(lab: &Laboratory) -> [String; 3] {
     let others: Vec<&str> =
         THREE.iter().copied().filter(|name| *name != coordinator.as_str()).collect();
     let (from, third) = (others[0], others[1]);
+    wait_possible(lab, "job", from);
     if lab.place("job").is_none_or(|(on, _)| on != from) {
         lab.node(third).crm(&["migrate", "job", from]);
     }
     lab.wait_running("job", from);
+    wait_possible(lab, "job", third);
     wait_whole(lab);
     [coordinator.to_string(), from.to_owned(), third.to_owned()]
 }

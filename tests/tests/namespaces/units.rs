@@ -38,7 +38,7 @@ const FILES: &[(&str, &str)] = &[
         "test",
         r#"export CRM_NODE=n CRM_CONFIG_DIR=PLACE/etc CRM_STATE=PLACE/state CRM_RUN=/run/crm PATH=PLACE/bin:$PATH
 state() { crm status 2>/dev/null | sed -n "s/^ *$1  *\(stop failed\|[a-z]*\).*/\1/p"; }
-until_is() { for _ in {1..300}; do [ "$(state $1)" = "$2" ] && break; sleep 0.1; done; echo "$1: $(state $1)"; }
+until_is() { for _ in {1..300}; do seen=$(state $1); [ "$seen" = "$2" ] && break; sleep 0.1; done; echo "$1: $seen"; }
 { crm keygen; crm init; } >/dev/null
 ln -sf /dev/null /etc/systemd/system/shut.service; systemctl daemon-reload
 crm check | grep -c 'shut.service is masked'
@@ -46,7 +46,7 @@ crmd >PLACE/log 2>&1 &
 until_is web running; until_is slow running; until_is shut stopped
 systemctl restart web; echo "restart: $?"; sleep 1
 echo "failures: $(grep -c 'resource-failed.*web' PLACE/log)"
-timeout 1 crm stop slow >/dev/null 2>&1; until_is slow 'stop failed'
+crm stop slow --no-wait >/dev/null 2>&1; until_is slow 'stop failed'
 echo "the unit is $(systemctl is-active slow)"; until_is slow stopped; echo "the unit is $(systemctl is-active slow)"
 echo end
 "#,

@@ -2,7 +2,7 @@
 //! builds that release and names it in `CRM_RELEASED`.
 
 use super::support::{
-    THREE, TWO, WEB, bring_back, patient, pids, wait_whole, web_group, with_device,
+    THREE, TWO, WEB, bring_back, patient, pids, wait_possible, wait_whole, web_group, with_device,
 };
 use crm_core::packet::{MINOR_HIGHEST, MINOR_LOWEST};
 use crm_tests::namespaces::{Answer, Holding, Laboratory, Metronome, Options, crm_program};
@@ -66,6 +66,7 @@ fn change(lab: &Laboratory, on: &str, number: usize) {
         });
     }
     for to in ["beta", "alpha"] {
+        wait_possible(lab, "web", to);
         node.crm(&["migrate", "web", to]);
         lab.wait_running("web", to);
     }
@@ -159,6 +160,7 @@ fn one_dies_in_the_middle(names: &[&str]) {
         lab.node_mut(dies).install(&next);
         bring_back(&mut lab, dies);
         assert_eq!(format(&lab, dies), 3);
+        wait_possible(&lab, "web", dies);
         lab.node(lives).crm(&["migrate", "web", dies]);
         lab.wait_running("web", dies);
         change(&lab, lives, 0);

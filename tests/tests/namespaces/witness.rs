@@ -1,6 +1,7 @@
 //! A third machine that votes and runs nothing: what its vote decides, and what its loss does not.
 
 use super::support::{A_WHILE, HEARTBEAT, WEB, decisions, pids, rest, say, web_group};
+use crm_core::packet::GroupPhase;
 use crm_core::status::NodeState;
 use crm_tests::namespaces::{FenceMode, Laboratory, Options};
 use std::io::Read;
@@ -130,6 +131,9 @@ fn w9_one_witness_of_two_clusters_decides_in_each_and_its_loss_moves_nothing() {
     wait_vote(&lab, &lab_pair);
     wait_vote(&lab, &shop_pair);
     lab.wait_running("web", "alpha");
+    lab.wait("mail runs", Duration::from_secs(40), |lab| {
+        lab.node("gamma").status().groups.iter().all(|group| group.phase == GroupPhase::Running)
+    });
     lab.wait("the witness knows of both votes", Duration::from_secs(20), |lab| {
         let said = lab.node(WITNESS).run("crm", &["witness", "status"]);
         said.code == 0 && said.stdout.matches("votes").count() == 2

@@ -1,7 +1,7 @@
 //! The primary's disk fills up, and then hangs. Its server still answers for a while.
 
 use super::traffic::Traffic;
-use crate::namespaces::support::TWO;
+use crate::namespaces::support::{TWO, wait_possible};
 use crm_tests::namespaces::{Disk, Options};
 use crm_tests::postgresql::{LIMIT, Pair};
 use std::process::{Command, Stdio};
@@ -27,6 +27,7 @@ fn p50_a_full_disk_and_a_hanging_disk_move_the_primary() {
     traffic.goes_on(&pair, "the primary's disk is full");
     pair.shell("alpha", "rm filler");
     assert_eq!(pair.wait_whole(), ("beta", "alpha"));
+    wait_possible(&pair.lab, "pg", "alpha");
     pair.lab.node("alpha").crm(&["migrate", "pg"]);
     assert_eq!(pair.wait_whole(), ("alpha", "beta"));
     traffic.goes_on(&pair, "switchover");

@@ -2,6 +2,7 @@
 
 use super::traffic::Traffic;
 use crate::namespaces::support::{A_WHILE, TWO};
+use crm_core::status::NodeState;
 use crm_tests::namespaces::{FenceMode, Options, Rule};
 use crm_tests::postgresql::{LIMIT, Pair, WRITERS};
 
@@ -127,8 +128,10 @@ fn w1_w9_w18_w19_w20_w23_a_witness_decides_and_its_loss_stops_nothing() {
         pair.lab.node_mut("witness").start_witness();
         pair.lab.wait("the witness votes", LIMIT, |lab| {
             lab.view().is_some_and(|status| {
-                let votes =
-                    status.witness.is_some_and(|it| it.voter && it.obeyed == Some(status.stamp));
+                // A witness that is gone keeps its vote and its last heartbeat.
+                let votes = status.witness.is_some_and(|it| {
+                    it.voter && it.state == NodeState::Online && it.obeyed == Some(status.stamp)
+                });
                 votes && status.protection.starts_with("armed watchdogs")
             })
         });

@@ -45,6 +45,8 @@ fn w10_w17_p6_without_sync_the_missing_rows_are_those_that_the_old_primary_expor
 fn p14_p42_p47_w2_w6_w13_w25_a_copy_that_lacks_commits_is_promoted_only_by_the_operator() {
     let mut pair = Pair::new(&[]);
     pair.lab.node("alpha").crm(&["standby", "beta"]);
+    // The command ends when beta is empty. The check also judges whether readers are served.
+    pair.lab.wait_running("readers", "alpha");
     pair.wait_told("alpha", &["status"], "service pg has no standby that can take over");
     assert_eq!(pair.lab.node("alpha").run("crm", &["status", "--check"]).code, 1);
     pair.wait_told("alpha", &["status"], "commits wait for no standby");

@@ -1,7 +1,7 @@
 //! Setting up, switching over, stopping and upgrading.
 
 use super::traffic::Traffic;
-use crate::namespaces::support::TWO;
+use crate::namespaces::support::{TWO, wait_possible};
 use crm_tests::namespaces::{Options, crm_program};
 use crm_tests::postgresql::{LIMIT, PASSWORD, Pair};
 
@@ -80,6 +80,7 @@ fn p23_p30_p31_p43_w5_w12_w14_a_switchover_copies_nothing_and_is_refused_while_t
     // A copy or a rewind would remove this file.
     TWO.iter().for_each(|name| drop(pair.shell(name, &format!("touch main/{name}"))));
     for roles in [("beta", "alpha"), ("alpha", "beta")] {
+        wait_possible(&pair.lab, "pg", roles.0);
         pair.lab.node("alpha").crm(&["migrate", "pg"]);
         assert_eq!(pair.wait_whole(), roles);
         traffic.goes_on(&pair, "switchover");
