@@ -248,7 +248,7 @@ mod tests {
 
     #[test]
     fn a_tool_that_hangs_is_killed_with_its_children() {
-        let deadline = Deadline::after(Duration::from_millis(300));
+        let deadline = Deadline::after(Duration::from_secs(3));
         let mut command = Command::new("/bin/sh");
         command.args(["-c", "echo $$; sleep 600 & sleep 600"]);
         let finished = run(&mut command, deadline).expect("started");
@@ -261,8 +261,10 @@ mod tests {
                 .filter_map(crate::procfs::Stat::of)
                 .any(|stat| stat.group == group && !stat.is_dead())
         };
-        wait_briefly(|| !lives());
-        assert!(!lives(), "children are left");
+        let (deadline, mut pause) = (Deadline::after(Duration::from_secs(60)), Pause::new());
+        while lives() {
+            assert!(pause.sleep(deadline), "children are left");
+        }
     }
 
     #[test]
@@ -273,11 +275,9 @@ mod tests {
         })
         .expect("fork");
         let mut patience = Patience::with(child);
-        let sleeps = (0..).take_while(|_| {
-            let runs = waitpid(child, Some(WaitPidFlag::WNOHANG)) == Ok(WaitStatus::StillAlive);
-            runs && patience.sleep(Deadline::after(Duration::from_secs(20)))
-        });
-        assert_eq!(sleeps.count(), 1, "it was asked whether it has ended");
+        assert!(patience.sleep(Deadline::after(Duration::from_secs(20))));
+        let status = waitpid(child, Some(WaitPidFlag::WNOHANG));
+        assert_eq!(status, Ok(WaitStatus::Exited(child, 0)), "one sleep lasts until its end");
         // A kernel that does not tell.
         let child = syscall::fork(|| 0).expect("fork");
         let mut patience = Patience { end: None, pause: Pause::new() };

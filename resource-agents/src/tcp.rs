@@ -80,8 +80,8 @@ mod tests {
     #[test]
     fn an_answer_that_trickles_is_given_up_at_the_deadline() {
         let address = trickle(Duration::from_millis(50)).to_string();
+        let stream = connect(&address, Deadline::after(Duration::from_secs(20))).expect("connect");
         let deadline = Deadline::after(Duration::from_millis(600));
-        let stream = connect(&address, deadline).expect("connect");
         let begun = Instant::now();
         let error = exchange(stream, b"?", deadline, 4096, |_| false).expect_err("no end");
         assert!(matches!(error.kind(), ErrorKind::TimedOut | ErrorKind::WouldBlock), "{error}");

@@ -141,7 +141,6 @@ fn each_flaw_is_caught_by_name() {
     isolated("each_flaw_is_caught_by_name", |directory| {
         let mut options = options(directory, &[("what", "x")]);
         passes(&run(&Agent::Executable(script(directory, "")), &options));
-        options.timeout = Duration::from_secs(2);
         for (flaw, check, why) in [
             ("[ $1 = meta-data ] && echo hello && exit 0", "meta-data can be read", "hello"),
             ("[ $1 = no-such-action ] && exit 0", "an unknown action is refused", "code 3"),
@@ -159,6 +158,7 @@ fn each_flaw_is_caught_by_name() {
             ("[ $1 = status ] && [ -e $state ] && echo hi >&3", "status of what runs", "\"hi\""),
             ("[ $1 = validate ] && exit 1", "the parameters of this test", "code 0"),
         ] {
+            options.timeout = Duration::from_secs(if why == "hung" { 2 } else { 10 });
             let _ = fs::remove_file(directory.join("runs"));
             let report = run(&Agent::Executable(script(directory, flaw)), &options);
             let found = report.failures().any(|failed| {
@@ -173,14 +173,15 @@ fn each_flaw_is_caught_by_name() {
 /// An agent that keeps a process running, and does so rightly but for one thing. `NAME` is its parameter.
 fn keeper(directory: &Path, from: &str, to: &str) -> PathBuf {
     let text = r#"#!/bin/sh
+started() { until grep -qa ^sleep /proc/$1/cmdline; do :; done; }
 pids() { pgrep -f "^sleep 61[0-9]*$NAME\$"; }
 case "$1" in
 meta-data) echo '{"name":"t","parameters":[{"name":"name","required":true,"unique":true}],
   "actions":[{"name":"start"},{"name":"stop"},{"name":"status"},{"name":"meta-data"}]}' ;;
 start) [ -n "$NAME" ] || exit 6
   pids >/dev/null && exit 0
-  setsid sleep 611$NAME </dev/null >/dev/null 2>&1 3>&- &
-  setsid sleep 612$NAME </dev/null >/dev/null 2>&1 3>&- &
+  setsid sleep 611$NAME </dev/null >/dev/null 2>&1 3>&- & started $!
+  setsid sleep 612$NAME </dev/null >/dev/null 2>&1 3>&- & started $!
   touch "$CRM_STATE_DIR/note"; sleep 0.1 ;;
 stop) kill $(pids) 2>/dev/null; while pids >/dev/null; do sleep 0.01; done
   rm -f "$CRM_STATE_DIR/note" ;;

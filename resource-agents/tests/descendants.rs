@@ -7,7 +7,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use common::{Answer, Resource, isolated, may_run, tool, wait_for};
+use common::{Answer, Resource, isolated, may_run, sleepers, tool, wait_for};
 
 /// As in a container that may not write to cgroups; of this test's mount namespace only.
 fn without_cgroups() {
@@ -88,8 +88,9 @@ fn i1_whoever_changes_user_session_and_environment_ends_with_the_stop() {
 /// As nginx does: to the background, a session of its own, titles over the environment.
 const WITH_TITLES: &str = r#"use POSIX; exit if fork; setsid;
 if (!fork) { $0 = "worker 6411 " . " " x 4000; sleep 99; exit }
-open F, ">$ARGV[0]"; print F "$$\n"; close F; $0 = "master 6412 " . " " x 4000;
-$SIG{USR1} = sub { if (!fork) { $0 = "worker 6413 " . " " x 4000; sleep 99; exit } }; sleep 99 while 1;
+$0 = "master 6412 " . " " x 4000;
+$SIG{USR1} = sub { if (!fork) { $0 = "worker 6413 " . " " x 4000; sleep 99; exit } };
+open F, ">$ARGV[0]"; print F "$$\n"; close F; sleep 1 while 1;
 "#;
 
 fn ends_workers_of_a_killed_master(directory: &Path) {
@@ -103,7 +104,11 @@ fn ends_workers_of_a_killed_master(directory: &Path) {
     tool(&format!("kill -USR1 {master}"));
     wait_for("a new worker", || !living("worker 6413").is_empty());
     tool(&format!("kill -9 {master}"));
-    wait_for("its end", || living("master").is_empty());
+    // A dying process loses its command line before it has ended.
+    wait_for("its end", || {
+        let stat = fs::read_to_string(format!("/proc/{master}/stat")).unwrap_or_default();
+        stat.is_empty() || stat.contains(") Z ")
+    });
     service.run("status").code(1).because("left");
     service.run("start").code(1).because("stop it first");
     service.run("stop").ok();
@@ -132,6 +137,7 @@ fn i1_a_late_job_without_parent_session_and_environment_ends_with_the_stop() {
         let service =
             Resource::new("process", directory, &[("command", command), ("shell", "true")]);
         let main = pid(&service.run("start").ok());
+        wait_for("the loop after the trap", || sleepers("0.05") > 0);
         tool(&format!("kill -USR1 {main}"));
         let leads = |pid: &i32| {
             let stat = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
@@ -147,7 +153,7 @@ fn finds_what_runs_without_its_note(directory: &Path, command: &str) {
     let state = directory.join("state");
     let service = Resource::new("process", directory, &[("command", command), ("shell", "true")]);
     let main = pid(&service.run("start").ok());
-    wait_for("the server", || !living("6431").is_empty());
+    wait_for("the server", || sleepers("6431") > 0);
     fs::remove_dir_all(&state).expect("lost");
     assert_eq!(pid(&service.run("status").ok()), main, "{command}");
     fs::remove_dir_all(&state).expect("lost");
@@ -192,6 +198,7 @@ fn i1_the_service_of_another_daemon_is_neither_reported_nor_ended() {
             there.run("status").ok();
             here.run("start").ok();
             there.run("stop").ok();
+            wait_for("the server", || sleepers("6441") > 0);
             assert_eq!(living("6441").len(), 1);
             here.run("stop").ok();
         }

@@ -9,7 +9,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use common::{Answer, Resource, isolated, tool, wait_for};
+use common::{Answer, Resource, isolated, tool, wait_for, wait_until_asleep};
 use mounts::{User, device, directory_in, filesystem, is_mounted};
 
 #[test]
@@ -184,6 +184,9 @@ fn hb35_every_kind_of_user_is_found_and_ended() {
                 .is_ok_and(|text| text.contains(&file_mapped))
         };
         wait_for("the mapping", || maps(&users[3].1));
+        for (_, user) in &users {
+            wait_until_asleep(user.0.id());
+        }
         let answer = data.run("stop").ok();
         assert!(!is_mounted(&at));
         for (kind, user) in &mut users {
@@ -221,6 +224,7 @@ fn hb37_only_users_of_this_mount_are_ended() {
         let mut beside = User::sleeping(&source);
         let reader = format!("exec sleep 600 3< {}/file", source.display());
         let mut reader = User::new(&reader, Path::new("/"));
+        wait_until_asleep(reader.0.id());
         let mut above = User::sleeping(&parent);
         let mut root = User::sleeping(Path::new("/"));
         data.run("status").ok();
@@ -281,7 +285,7 @@ fn who_would_keep_a_stop_from_succeeding_is_told_before() {
         // What the group runs is stopped before its mounts.
         let server = format!("CRM_PROCESS=group.server.1 exec sleep 600 3>{}/log", at.display());
         let server = User::new(&server, Path::new("/"));
-        wait_for("the server", || at.join("log").exists());
+        wait_until_asleep(server.0.id());
         data.run("can-stop").ok();
         let user = User::sleeping(&at);
         let answer = data.run("can-stop").code(1).because("is in use");
@@ -406,14 +410,15 @@ fn hb26_a_filesystem_that_takes_no_writes_any_more_is_not_well() {
 fn the_caller_is_named_and_not_ended() {
     isolated("the_caller_is_named_and_not_ended", |directory| {
         let at = directory.join("data");
-        let data = filesystem(directory, "tmpfs", &at, "tmpfs").timeout(Duration::from_secs(1));
+        let data = filesystem(directory, "tmpfs", &at, "tmpfs");
         data.run("start").ok();
+        let data = data.timeout(Duration::from_secs(1));
         std::env::set_current_dir(&at).expect("enter");
         let answer = data.run("stop").code(1).because("is still in use");
         let own = format!("{} (", std::process::id());
         assert!(answer.reason().contains(&own), "{answer:#?}");
         std::env::set_current_dir("/").expect("leave");
         // The agent itself, called from there, is in nobody's way.
-        data.within(&at).run("stop").ok();
+        data.timeout(Duration::from_secs(20)).within(&at).run("stop").ok();
     });
 }

@@ -308,7 +308,8 @@ fn hb35_what_the_kernel_holds_on_it_is_named_or_let_go() {
     isolated("hb35_what_the_kernel_holds_on_it_is_named_or_let_go", |directory| {
         let at = directory_in(directory, "data");
         let other = directory_in(directory, "other");
-        let data = filesystem(directory, "tmpfs", &at, "tmpfs").timeout(Duration::from_secs(2));
+        let data = filesystem(directory, "tmpfs", &at, "tmpfs");
+        let short = filesystem(directory, "tmpfs", &at, "tmpfs").timeout(Duration::from_secs(2));
         data.run("start").ok();
         let Some(on_it) = device(&at, "image", "mkfs.ext4 -q") else { return };
         // Nobody uses it.
@@ -316,7 +317,7 @@ fn hb35_what_the_kernel_holds_on_it_is_named_or_let_go() {
         data.run("start").ok();
         let on_it = device(&at, "image", "mkfs.ext4 -q").unwrap_or(on_it);
         tool(&format!("mount {on_it} {}", other.display()));
-        data.run("stop").code(1).because(&format!("loop device {}", &on_it["/dev/".len()..]));
+        short.run("stop").code(1).because(&format!("loop device {}", &on_it["/dev/".len()..]));
         tool(&format!("umount {}", other.display()));
         data.run("stop").ok();
     });

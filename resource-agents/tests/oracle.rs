@@ -56,20 +56,20 @@ fn hb42_to_hb48_only_a_probe_counts_and_two_instances_stay_apart() {
         one.run("status").code(7);
         fs::remove_file(directory.join("TEST01.broken")).expect("flag");
         fs::write(directory.join("TEST01.opens"), "MOUNTED").expect("state");
-        let quick = instance("TEST01").timeout(Duration::from_secs(2));
+        let quick = instance("TEST01").timeout(Duration::from_secs(4));
         quick.run("start").code(1).because("to be OPEN after `startup`, found MOUNTED");
         one.run("status").code(1).because("found MOUNTED");
         // What is half started is ended before the next start.
         fs::remove_file(directory.join("TEST01.opens")).expect("state");
         one.run("start").ok();
 
-        // A stop that `immediate`, and then `abort`, does not bring about.
+        // A stop that `immediate`, and then `abort`, does not bring about. A fifth of the time is left for the kill.
         flag("TEST01.busy");
-        let answer = instance("TEST01").timeout(Duration::from_secs(3)).run("stop").ok();
+        let answer = instance("TEST01").timeout(Duration::from_secs(8)).run("stop").ok();
         assert!(answer.stderr.contains("did not end it"), "{answer:#?}");
         flag("TEST01.stuck");
         one.run("start").ok();
-        instance("TEST01").timeout(Duration::from_secs(3)).run("stop").ok();
+        instance("TEST01").timeout(Duration::from_secs(8)).run("stop").ok();
         one.run("status").code(7);
         two.run("status").ok();
         two.run("stop").ok();

@@ -6,7 +6,7 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
-use common::{Answer, Resource, isolated, wait_for};
+use common::{Answer, Resource, isolated, sleepers, wait_for, wait_until_asleep};
 
 fn process(directory: &Path, parameters: &[(&str, &str)]) -> Resource {
     Resource::new("process", directory, parameters)
@@ -40,6 +40,7 @@ fn starts_stops_and_tells() {
         let first = pid(&sleep.run("start").ok());
         assert_eq!(pid(&sleep.run("start").ok()), first, "a second start starts nothing");
         assert_eq!(pid(&sleep.run("status").ok()), first);
+        wait_until_asleep(first.cast_unsigned());
         assert_eq!(living("sleep 6001"), 1);
         sleep.run("stop").ok();
         assert_eq!(living("sleep 6001"), 0);
@@ -62,7 +63,7 @@ fn a_start_that_cannot_be_remembered_leaves_nothing() {
         sleep.run("start").code(1).because("cannot write to the state directory");
         assert_eq!(living("sleep 6003"), 0);
         common::tool(&format!("umount {}", state.display()));
-        sleep.run("start").ok();
+        wait_until_asleep(pid(&sleep.run("start").ok()).cast_unsigned());
         assert_eq!(living("sleep 6003"), 1);
         sleep.run("stop").ok();
     });
@@ -76,6 +77,7 @@ fn nothing_of_the_agent_is_inherited() {
             .with("environment", "COLOUR='dark blue'")
             .with("check", &format!("readlink /proc/$$/fd/3 > {}/three", directory.display()));
         let pid = pid(&shell.run("start").ok());
+        wait_until_asleep(pid.cast_unsigned());
         let links = fs::read_dir(format!("/proc/{pid}/fd")).expect("fds").flatten();
         let mut open: Vec<String> = links
             .map(|link| fs::read_link(link.path()).expect("link").display().to_string())
@@ -156,7 +158,7 @@ fn stop_ends_the_whole_family_even_those_who_left() {
         let family = process(directory, &[("command", command), ("shell", "true")])
             .with("stop_timeout", "200ms");
         family.run("start").ok();
-        wait_for("the family", || living("sleep 6005") >= 4);
+        wait_for("the family", || sleepers("6005") >= 4);
         let answer = family.run("stop").ok();
         assert_eq!(living("sleep 6005"), 0, "{answer:#?}");
         assert!(answer.lines.iter().any(|line| line.contains("killing")), "{answer:#?}");
@@ -175,6 +177,7 @@ fn the_stop_signal_is_the_one_that_was_asked_for() {
         let service = process(directory, &[("command", &command), ("shell", "true")])
             .with("stop_signal", "INT");
         service.run("start").ok();
+        wait_for("the loop after the trap", || sleepers("0.05") > 0);
         service.run("stop").ok();
         assert_eq!(fs::read_to_string(&told).expect("told"), "int\n");
         process(directory, &[("command", "sleep 1"), ("stop_signal", "DANCE")]).run("stop").code(6);
@@ -193,7 +196,7 @@ fn a_killed_process_is_not_running_and_what_it_left_is_an_error() {
         let command = "sleep 6007 & exec sleep 6008";
         let parent = process(directory, &[("command", command), ("shell", "true")]);
         let main = pid(&parent.run("start").ok());
-        wait_for("the child", || living("sleep 6007") == 1);
+        wait_for("the child", || sleepers("6007") == 1);
         kill(main, "KILL");
         wait_for("the end", || parent.run("status").code == 1);
         parent.run("status").code(1).because("(sleep)");
@@ -215,7 +218,7 @@ fn a_pid_that_was_given_to_another_is_neither_reported_nor_killed() {
         // As if the kernel had given the number to an innocent process.
         let mut innocent =
             std::process::Command::new("setsid").args(["sleep", "6010"]).spawn().expect("sleep");
-        wait_for("the innocent", || living("sleep 6010") == 1);
+        wait_for("the innocent", || sleepers("6010") == 1);
         let other = innocent.id().to_string();
         let mut forged = text.replace(&format!("pid {first} "), &format!("pid {other} "));
         forged = forged.replace(&format!("session {first} "), &format!("session {other} "));
@@ -350,11 +353,11 @@ fn i1_a_service_that_was_started_again_by_hand_is_the_one() {
 fn i1_a_stop_is_not_done_while_somebody_answers_in_its_place() {
     isolated("i1_a_stop_is_not_done_while_somebody_answers_in_its_place", |directory| {
         common::tool("ip link set lo up");
-        let engine = "import signal, socket\nheld = []\ndef run(*_):\n s = socket.socket()\n \
+        let engine = "import signal, socket\nheld = []\ndef run():\n s = socket.socket()\n \
             s.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)\n s.bind(('127.0.0.1', 4713))\n \
-            s.listen()\n held.append(s)\nsignal.signal(signal.SIGUSR1, run)\n\
-            signal.signal(signal.SIGUSR2, lambda *_: held.pop().close())\nopen('ready', 'w')\n\
-            while True: signal.pause()\n";
+            s.listen()\n held.append(s)\nboth = [signal.SIGUSR1, signal.SIGUSR2]\n\
+            signal.pthread_sigmask(signal.SIG_BLOCK, both)\nopen('ready', 'w')\n\
+            while True: run() if signal.sigwait(both) == signal.SIGUSR1 else held.pop().close()\n";
         let mut engine = std::process::Command::new("python3")
             .args(["-c", engine])
             .current_dir(directory)
@@ -363,14 +366,14 @@ fn i1_a_stop_is_not_done_while_somebody_answers_in_its_place() {
         wait_for("the engine", || directory.join("ready").exists());
         let command = format!("kill -USR1 {}; exec sleep 6017", engine.id());
         let client = process(directory, &[("command", &command), ("shell", "true")])
-            .with("ready_tcp", "127.0.0.1:4713")
-            .timeout(Duration::from_secs(2));
+            .with("ready_tcp", "127.0.0.1:4713");
         client.run("start").ok();
         client.run("status").ok();
+        let client = client.timeout(Duration::from_secs(2));
         client.run("stop").code(1).because("still answers at 127.0.0.1:4713 in its place");
         client.run("start").code(1);
         kill(engine.id().cast_signed(), "USR2");
-        client.run("stop").ok();
+        client.timeout(Duration::from_secs(20)).run("stop").ok();
         assert!(engine.try_wait().expect("wait").is_none(), "the engine is not ours");
         engine.kill().expect("kill");
         engine.wait().expect("its end");

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use common::{Resource, isolated, tool, wait_for};
+use common::{Resource, isolated, sleepers, tool, wait_for};
 
 /// Nobody's own directory, and one that only root may look into.
 fn homes(directory: &Path) -> [PathBuf; 2] {
@@ -32,7 +32,6 @@ fn as_nobody(command: &str) {
 fn service(directory: &Path, command: &str) -> Resource {
     Resource::new("process", directory, &[("command", command), ("shell", "true")])
         .with("user", "nobody")
-        .timeout(Duration::from_secs(3))
 }
 
 #[test]
@@ -77,7 +76,8 @@ fn a_pid_file_that_names_somebody_elses_process_has_nobody_ended() {
         // It is younger than the start.
         let file = home.join("pid").display().to_string();
         let late = format!("sleep 0.2; pgrep -nx sleep -u root >{file}; exec sleep 6512");
-        let service = service(directory, &late).with("pid_file", &file);
+        let service =
+            service(directory, &late).with("pid_file", &file).timeout(Duration::from_secs(3));
         let begun = service.begin("start");
         let mut young = Command::new("setsid").args(["sleep", "6513"]).spawn().expect("sleep");
         let output = begun.wait_with_output().expect("its end");
@@ -178,6 +178,7 @@ fn a_forged_mark_has_nobody_else_ended() {
         let worker =
             format!("setpriv --reuid=nobody env CRM_PROCESS={mark} CRM_NODE=here sleep 6542");
         for loses in [false, true] {
+            let earlier = sleepers("6543");
             let mut server = Command::new("setsid")
                 .args(["sh", "-c", &format!("{worker} & sleep 6543; :")])
                 .spawn()
@@ -189,7 +190,7 @@ fn a_forged_mark_has_nobody_else_ended() {
                         && !line.contains("sh -c")
                 })
             };
-            wait_for("its worker", || lives("6542") && lives("6543"));
+            wait_for("its worker", || sleepers("6542") == 1 && sleepers("6543") > earlier);
             if loses {
                 fs::remove_dir_all(directory.join("state")).expect("lost");
             }

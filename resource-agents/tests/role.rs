@@ -81,11 +81,14 @@ fn o10_a_hook_runs_as_its_user_with_the_time_of_each_step_and_blocks_nothing() {
                 Resource::new("hook", directory, &[("after_start_user", "nobody")])
                     .with("after_start", command)
                     .with("before_stop", "echo about to leave")
-                    .with("after_start_timeout", "1s")
+                    .with("after_start_timeout", if command == "sleep 600" { "1s" } else { "15s" })
                     .timeout(Duration::from_secs(20))
             };
             hooks("true").run("status").code(7);
-            let started = hooks("id -un; sleep 0.3; echo listener started").run("start").ok();
+            // The first line wakes the agent. When it sleeps again, it has given that line its time.
+            let steps = "id -un; until grep -q ') S ' /proc/$PPID/stat; do :; done; \
+                sleep 0.3; echo listener started";
+            let started = hooks(steps).run("start").ok();
             let step = |text: &str| {
                 let line = started.stderr.lines().find(|line| line.ends_with(text));
                 let time = line.and_then(|line| line.split('Z').next()).expect("a step");

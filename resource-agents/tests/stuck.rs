@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
-use common::{Resource, isolated, may_run, wait_for};
+use common::{Resource, isolated, may_run, wait_for, wait_until_asleep};
 
 const HANG: &str = include_str!("common/hang.py");
 
@@ -151,6 +151,7 @@ fn i1_a_process_of_oracle_that_hangs_without_words_is_not_stopped() {
             &hang,
             "exec -a ora_pmon_TEST01 sleep 6406",
         );
+        wait_until_asleep(child.id());
         let oracle = Resource::new("oracle", directory, &[("sid", "TEST01"), ("user", "nobody")])
             .with("environment_file", "/no/such/file")
             .timeout(short(3));

@@ -36,7 +36,12 @@ impl Neighbour {
         tool("ip address add 2001:db8:9::1/64 dev eth0 nodad");
         neighbour.tool("ip address add 10.9.0.2/24 dev eth0");
         neighbour.tool("ip address add 2001:db8:9::2/64 dev eth0 nodad");
-        wait_for("carrier", || tool("ip link show eth0").contains("LOWER_UP"));
+        // The kernel activates a link, and joins the multicast group of an address, in the background.
+        wait_for("a link that is up at both ends", || {
+            tool("ip link show eth0").contains("state UP")
+                && neighbour.tool("ip link show eth0").contains("state UP")
+                && neighbour.tool("ip maddress show dev eth0").contains("ff02::1:ff00:2")
+        });
         neighbour
     }
 

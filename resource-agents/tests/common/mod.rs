@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 const INSIDE: &str = "CRM_TEST_INSIDE";
 const DIRECTORY: &str = "CRM_TEST_DIRECTORY";
 
-/// Runs `body` as root in new network, mount and process namespaces, with a directory of its own.
+/// Runs `body` as root in new network, mount, IPC and process namespaces, with a directory of its own.
 /// Skips where that is not possible, unless `CRM_TEST_REQUIRE_ALL=1`.
 pub fn isolated(test: &str, body: impl FnOnce(&Path)) {
     if std::env::var(INSIDE).is_ok_and(|name| name == test) {
@@ -30,6 +30,7 @@ pub fn isolated(test: &str, body: impl FnOnce(&Path)) {
             "--net",
             "--mount",
             "--uts",
+            "--ipc",
             "--pid",
             "--fork",
             "--kill-child",
@@ -215,20 +216,19 @@ impl Resource {
     pub fn run(&self, action: &str) -> Answer {
         let (mut reader, writer) = std::io::pipe().expect("pipe");
         let mut command = Command::new("/bin/bash");
-        // The shell, which must know numbers above 9, moves the pipe to descriptor 3; 9 is one that somebody forgot to close.
-        let number = std::os::fd::AsRawFd::as_raw_fd(&writer);
+        // The shell moves the pipe to descriptor 3; 9 is one that somebody forgot to close.
         command
             .arg0("bash")
-            .args(["-c", &format!("exec 3>&{number} {number}>&- 9</dev/zero; exec \"$0\" \"$@\"")])
+            .args(["-c", "exec 3>&0 </dev/null 9</dev/zero; exec \"$0\" \"$@\""])
             .arg(env!("CARGO_BIN_EXE_crm-agent"))
             .args([self.agent, action]);
         self.surround(&mut command);
-        nix::fcntl::fcntl(&writer, nix::fcntl::FcntlArg::F_SETFD(nix::fcntl::FdFlag::empty()))
-            .expect("inherit");
+        // Passed as standard input, so that the children of other threads do not inherit it.
+        command.stdin(writer);
         let began = Instant::now();
         let Output { status, stdout, stderr } = command.output().expect("runs");
         let took = began.elapsed();
-        drop(writer);
+        drop(command);
         // Ends only if nothing that was started still holds the pipe.
         let mut lines = String::new();
         reader.read_to_string(&mut lines).expect("lines");
@@ -253,6 +253,25 @@ pub fn tool(words: &str) -> String {
         .unwrap_or_else(|error| panic!("{words}: {error}"));
     assert!(output.status.success(), "{words}: {}", String::from_utf8_lossy(&output.stderr));
     String::from_utf8_lossy(&output.stdout).into_owned()
+}
+
+/// How many processes run `sleep` with this argument. A shell or wrapper that has yet to execute it does not count.
+pub fn sleepers(seconds: &str) -> usize {
+    let wanted = format!("sleep\0{seconds}\0");
+    let entries = fs::read_dir("/proc").expect("/proc").flatten();
+    entries
+        .filter_map(|entry| fs::read_to_string(entry.path().join("cmdline")).ok())
+        .filter(|line| line.trim_start_matches("/bin/") == wanted.as_str())
+        .count()
+}
+
+/// Waits until the process has executed `sleep`, loaded its libraries and begun to sleep.
+#[track_caller]
+pub fn wait_until_asleep(pid: u32) {
+    wait_for("a process that sleeps", || {
+        fs::read_to_string(format!("/proc/{pid}/stat"))
+            .is_ok_and(|stat| stat.contains("(sleep) S "))
+    });
 }
 
 /// Waits until `done`, at most a minute: a busy machine is no fault.

@@ -5,7 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
-use crate::common::{Resource, may_run, tool};
+use crate::common::{Resource, may_run, tool, wait_until_asleep};
 
 pub fn filesystem(directory: &Path, device: &str, at: &Path, kind: &str) -> Resource {
     let at = at.display().to_string();
@@ -45,7 +45,9 @@ impl User {
     }
 
     pub fn sleeping(directory: &Path) -> User {
-        User::new("exec sleep 600", directory)
+        let user = User::new("exec sleep 600", directory);
+        wait_until_asleep(user.0.id());
+        user
     }
 
     pub fn lives(&mut self) -> bool {

@@ -149,7 +149,8 @@ fn i1_the_answer_of_another_server_counts_for_nothing() {
     isolated("apache::i1_the_answer_of_another_server_counts_for_nothing", |directory| {
         tool("ip link set lo up");
         let site = |name: &'static str, listen: &str| {
-            let config = configure(directory, name, listen, "");
+            let config =
+                configure(directory, name, listen, "StartServers 5\nMaxRequestWorkers 5\n");
             Resource::new("apache", directory, &[("config", &config)]).named(name)
         };
         let (one, two) = (site("one", "127.0.0.1:80"), site("two", "127.0.0.2:80"));
@@ -157,6 +158,8 @@ fn i1_the_answer_of_another_server_counts_for_nothing() {
         // Where nobody has said which page, each is asked where it listens.
         let second = main_process(&two.run("start").ok());
         two.run("status").ok();
+        // A child that is forked after the signal would answer.
+        wait_for("both servers and all their children", || apaches() >= 12);
         tool(&format!("pkill -STOP -P {second}"));
         two.run("status").code(1).because("does not serve");
         one.run("status").ok();

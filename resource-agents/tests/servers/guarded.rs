@@ -1,6 +1,7 @@
 //! A server that the distribution's unit runs and starts again, under a systemd of its own.
 
 use std::fs;
+use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
@@ -70,7 +71,7 @@ fn i1_a_unit_does_not_bring_back_what_a_stop_has_ended() {
 fn inside() {
     let Ok(place) = std::env::var("CRM_TEST_GUARDED") else { return };
     let directory = Path::new(&place);
-    wait_for("systemd", || Path::new("/run/systemd/private").exists());
+    wait_for("systemd", || UnixStream::connect("/run/systemd/private").is_ok());
     let systemctl = |words: &[&str]| {
         let output = Command::new("systemctl").args(words).output().expect("systemctl");
         String::from_utf8_lossy(&output.stdout).trim().to_owned()

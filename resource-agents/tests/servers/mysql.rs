@@ -1,11 +1,13 @@
 //! `mysql` with real MariaDB: two instances on one node.
 
 use std::fs;
+use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use crate::common::{Answer, Resource, isolated, may_run, tool, wait_for};
+use crate::pgsql::freeze;
 
 /// Two databases, each on a filesystem of its own, as an administrator makes them once.
 fn databases(directory: &Path) -> [PathBuf; 2] {
@@ -59,6 +61,16 @@ fn sql(volume: &Path, statement: &str) -> String {
     String::from_utf8_lossy(&output.stdout).trim().to_owned()
 }
 
+/// Until the file is closed, a server that starts waits for its lock (30 s at most) and makes no socket.
+fn hold_back(volume: &Path) -> fs::File {
+    let path = volume.join("db/aria_log_control");
+    let file = fs::File::options().write(true).open(path).expect("control file");
+    let l_type = nix::libc::F_WRLCK as nix::libc::c_short;
+    let whole = nix::libc::flock { l_type, l_whence: 0, l_start: 0, l_len: 0, l_pid: 0 };
+    nix::fcntl::fcntl(&file, nix::fcntl::FcntlArg::F_SETLK(&whole)).expect("lock");
+    file
+}
+
 fn lives(pid: &str) -> bool {
     // Not before its last thread has ended its sockets are closed.
     let threads = fs::read_dir(format!("/proc/{pid}/task")).map_or(0, Iterator::count);
@@ -109,7 +121,7 @@ fn hb14_hb17_two_instances_start_answer_recover_and_stop_apart() {
         assert!(!format!("{answer:?}").contains("very-secret"), "{answer:#?}");
 
         // A server that hangs runs and does not serve; it is not one that starts.
-        tool(&format!("kill -STOP {own}"));
+        freeze(&own);
         let quick = instance(directory, "one", first, "3311", "").timeout(Duration::from_secs(1));
         let answer = quick.run("status").code(1).because("does not serve");
         assert!(answer.has_line("attribute state failed"), "{answer:#?}");
@@ -164,6 +176,7 @@ fn a_server_that_starts_is_told_apart_and_one_of_somebody_else_is_stopped_too() 
             fs::write(&init, "DO SLEEP(2);\n").expect("init");
             let options = format!("--init-file={}", init.display());
             let slow = instance(directory, "one", &volumes[0], "3311", &options);
+            let lock = hold_back(&volumes[0]);
             let mut start = slow.begin("start");
             let mut seen = slow.run("status");
             wait_for("a server that starts", || {
@@ -172,6 +185,7 @@ fn a_server_that_starts_is_told_apart_and_one_of_somebody_else_is_stopped_too() 
             });
             assert!(seen.has_line("attribute state starting"), "{seen:#?}");
             seen.because("is starting");
+            drop(lock);
             assert!(start.wait().expect("its end").success());
             slow.run("status").ok();
             slow.run("stop").ok();
@@ -213,7 +227,7 @@ fn i1_a_guardian_does_not_bring_back_what_a_stop_has_ended() {
                 .expect("a guardian");
             wait_for("its server", || one.run("status").code == 0);
             // It hangs, so it has to be killed.
-            tool(&format!("kill -STOP {}", pid(&one.run("status").ok())));
+            freeze(&pid(&one.run("status").ok()));
             let answer = one.run("stop");
             std::thread::sleep(Duration::from_secs(3));
             let later = one.run("status").code;
@@ -257,7 +271,7 @@ fn i1_another_server_at_the_socket_is_not_taken_for_ours() {
             .stderr(Stdio::null())
             .spawn()
             .expect("mariadbd");
-        wait_for("the other one", || Path::new(&socket).exists());
+        wait_for("the other one", || UnixStream::connect(&socket).is_ok());
         one.run("status").code(1).because("another server answers at the socket");
         one.run("stop").ok();
         assert!(other.try_wait().expect("wait").is_none(), "the other one was ended");

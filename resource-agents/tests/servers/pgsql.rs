@@ -40,8 +40,10 @@ pub(crate) fn database(directory: &Path, name: &str, settings: &str) -> PathBuf 
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     let config = datadir.join("postgresql.conf");
     let text = fs::read_to_string(&config).expect("configuration");
+    // System V memory goes with the test's IPC namespace. A killed server would leave POSIX memory in /dev/shm.
     let own = format!(
-        "unix_socket_directories='{}'\nlisten_addresses=''\nshared_buffers=16MB\n{settings}\n",
+        "unix_socket_directories='{}'\nlisten_addresses=''\nshared_buffers=16MB\n\
+         dynamic_shared_memory_type=sysv\n{settings}\n",
         sockets.display()
     );
     fs::write(&config, text + &own).expect("configuration");
@@ -211,6 +213,11 @@ fn i1_a_server_of_somebody_else_is_found_told_from_others_and_stopped() {
             let own = pid(&one.run("start").ok());
             let child =
                 tool(&format!("pgrep -P {own}")).lines().next().expect("a child").to_owned();
+            // Without its title it would be taken for the server.
+            wait_for("the child's title", || {
+                fs::read(format!("/proc/{child}/cmdline"))
+                    .is_ok_and(|line| line.starts_with(b"postgres: "))
+            });
             freeze(&child);
             tool(&format!("kill -9 {own}"));
             wait_for("its end", || !lives(&own));

@@ -21,8 +21,9 @@ struct Pair<'a> {
 impl<'a> Pair<'a> {
     fn new(directory: &'a Path) -> Pair<'a> {
         tool("ip link set lo up");
+        // An automatic ANALYZE would count as one more lost transaction.
         let settings = "listen_addresses='127.0.0.1'\nwal_log_hints=on\nwal_retrieve_retry_interval=500ms\n\
-                        wal_keep_size=256MB";
+                        wal_keep_size=256MB\nautovacuum=off";
         let datadir = database(directory, "a", settings);
         let rules = "local all postgres trust\nhost all all 127.0.0.1/32 scram-sha-256\n\
                      host replication all 127.0.0.1/32 scram-sha-256\n";

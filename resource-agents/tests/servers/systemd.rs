@@ -1,6 +1,7 @@
 //! `systemd:` with the real systemd, which runs a process namespace of its own.
 
 use std::fs;
+use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
@@ -11,7 +12,7 @@ use crate::common::{Resource, isolated, may_run, wait_for};
 const UNITS: [(&str, &str); 22] = [
     ("good.service", "[Service]\nExecStart=/bin/sleep 6200"),
     ("bad.service", "[Service]\nExecStart=/bin/false\nType=oneshot"),
-    ("slow.service", "[Service]\nExecStart=/bin/sleep 6201\nExecStartPost=/bin/sleep 4"),
+    ("slow.service", "[Service]\nExecStart=/bin/sleep 6201\nExecStartPost=/bin/sleep 13"),
     ("short.service", "[Service]\nExecStart=/bin/true"),
     // As containerd, libvirtd and cron have it.
     (
@@ -117,7 +118,7 @@ mod inside {
     /// The agent for one of the units; none outside.
     fn unit(name: &str) -> Option<Resource> {
         let place = std::env::var("CRM_TEST_SYSTEMD").ok()?;
-        wait_for("systemd", || Path::new("/run/systemd/private").exists());
+        wait_for("systemd", || UnixStream::connect("/run/systemd/private").is_ok());
         let resource = Resource::new("systemd", Path::new(&place), &[("unit", name)]);
         // A name of its own, so that each has its own note.
         let name: &'static str = Box::leak(name.to_owned().into_boxed_str());
@@ -168,13 +169,10 @@ mod inside {
 
         // A job that outlasts the action, and a unit that is between two states meanwhile.
         let slow = unit("slow");
-        let quick = unit("slow").timeout(Duration::from_secs(1));
+        let quick = unit("slow").timeout(Duration::from_secs(2));
         quick.run("start").code(1).because("did not end");
-        unit("slow")
-            .timeout(Duration::from_millis(300))
-            .run("status")
-            .code(1)
-            .because("activating");
+        // The agent keeps a tenth of its time for the last look, which has to outlast a stall.
+        unit("slow").timeout(Duration::from_secs(8)).run("status").code(1).because("activating");
         slow.run("status").ok();
         slow.run("start").ok();
         slow.run("stop").ok();
@@ -194,6 +192,7 @@ mod inside {
         leaves.run("status").code(7);
         let deaf = unit("deaf").expect("inside");
         deaf.run("start").ok();
+        wait_for("the loop after the trap", || sleeps(1));
         deaf.run("stop").ok();
         deaf.run("status").code(7);
         assert!(!tool("ps -eo args").contains("trap"), "it is killed");
@@ -222,7 +221,7 @@ mod inside {
         assert!(TcpStream::connect("127.0.0.1:7007").is_ok(), "what the stop took is back");
         knock.run("stop").ok();
 
-        let upheld = unit("upheld").expect("inside").timeout(Duration::from_secs(3));
+        let upheld = unit("upheld").expect("inside").timeout(Duration::from_secs(8));
         upheld.run("start").ok();
         upheld.run("stop").ok();
         tool("systemctl start holder");
