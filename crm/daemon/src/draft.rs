@@ -13,6 +13,11 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::time::SystemTime;
 
+/// Holds the digest of the text that the file last had from us.
+const APPLIED: &str = "applied";
+/// Holds the digest of the text that is being written to it.
+const APPLYING: &str = "applying";
+
 /// The file and what is known of it.
 #[derive(Debug)]
 pub(crate) struct Draft {
@@ -55,8 +60,13 @@ impl Draft {
         };
         match found {
             Some((found, _)) if crm_text::decode(&found) == wanted => {}
-            Some((found, _)) if Some(digest_of(&found)) != self.applied() => return Ok(()),
+            Some((found, _)) if !self.is_ours(digest_of(&found)) => return Ok(()),
             Some((found, mode)) => {
+                // A daemon that dies from here on must find either text to be its own.
+                if self.noted(APPLIED) != Some(digest_of(&found)) {
+                    remember_applied(&self.state, &crm_text::decode(&found))?;
+                }
+                self.announce(wanted)?;
                 let old = self.file.with_extension("yaml.old");
                 // What is replaced keeps its mode, and an older one may be open to more.
                 match fs::remove_file(&old) {
@@ -70,17 +80,31 @@ impl Draft {
                 }
                 replace_file(&self.file, wanted.as_bytes(), mode)?;
             }
-            None => replace_file(&self.file, wanted.as_bytes(), mode_of_a_new_one(wanted))?,
+            None => {
+                self.announce(wanted)?;
+                replace_file(&self.file, wanted.as_bytes(), mode_of_a_new_one(wanted))?;
+            }
         }
-        if self.applied() != Some(digest(wanted.as_bytes())) {
+        if self.noted(APPLIED) != Some(digest(wanted.as_bytes())) {
             remember_applied(&self.state, wanted)?;
         }
+        // Most often there is none.
+        let _ = fs::remove_file(self.state.join(APPLYING));
         Ok(())
     }
 
-    /// Digest of the text that the file last had from us.
-    fn applied(&self) -> Option<Digest> {
-        let text = fs::read_to_string(self.state.join("applied")).ok()?;
+    fn announce(&self, text: &str) -> io::Result<()> {
+        let line = format!("{:032x}\n", digest(text.as_bytes()).0);
+        replace_file(&self.state.join(APPLYING), line.as_bytes(), 0o600)
+    }
+
+    /// Whether a daemon wrote this text, and no admin.
+    fn is_ours(&self, text: Digest) -> bool {
+        [APPLIED, APPLYING].into_iter().any(|name| self.noted(name) == Some(text))
+    }
+
+    fn noted(&self, name: &str) -> Option<Digest> {
+        let text = fs::read_to_string(self.state.join(name)).ok()?;
         u128::from_str_radix(text.trim(), 16).ok().map(Digest)
     }
 
@@ -125,6 +149,19 @@ mod tests {
     }
     fn read(dir: &crate::testing::Dir, name: &str) -> Option<String> {
         fs::read_to_string(dir.path().join(name)).ok()
+    }
+
+    #[test]
+    fn a_file_still_follows_after_the_daemon_died_while_it_wrote_it() {
+        let dir = crate::testing::Dir::new();
+        // The last step fails: nothing can take the place of a directory.
+        let in_the_way = dir.path().join(APPLIED);
+        fs::create_dir(&in_the_way).expect("a directory");
+        draft(&dir).in_force("one").expect_err("cut short");
+        assert_eq!(read(&dir, "cluster.yaml").as_deref(), Some("one"));
+        fs::remove_dir(&in_the_way).expect("removed");
+        draft(&dir).in_force("two").expect("written");
+        assert_eq!(read(&dir, "cluster.yaml").as_deref(), Some("two"));
     }
 
     #[test]

@@ -29,10 +29,12 @@ use crm_core::id::{Incarnation, NodeId};
 use crm_core::operation::{Action, OpOutcome};
 use crm_core::time::{Span, Time};
 use crm_core::{Input, Node, Shutdown};
+use crm_wire::KeyId;
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::mpsc::UnboundedReceiver;
 
@@ -46,6 +48,8 @@ const HISTORY_SINCE: u8 = 3;
 const KEEP_PATIENCE: Span = Span::secs(5);
 /// A core that leaves has its own limit (the longest stop and some); this is above every one.
 const LEAVE_PATIENCE: Span = Span::secs(900);
+/// How long a node that has left waits for the thread that keeps the history.
+const LETTERS_PATIENCE: Duration = Duration::from_secs(2);
 
 /// The outside of the daemon.
 #[derive(Debug)]
@@ -85,6 +89,8 @@ pub(crate) struct Daemon {
     pub(crate) called_otherwise: bool,
     /// Why the last question to the tie-break address could not be asked.
     pub(crate) ping_problem: Rc<RefCell<Option<String>>>,
+    /// Numbers of the keys that this run has made and has not read back from its key file yet.
+    pub(crate) keys_under_way: BTreeSet<KeyId>,
     /// What the other nodes have shown to speak, as it was last written down.
     versions: BTreeMap<NodeId, u8>,
     service_watchdog: ServiceWatchdog,
@@ -139,6 +145,7 @@ impl Daemon {
             joins_as: None,
             called_otherwise: false,
             ping_problem: Rc::default(),
+            keys_under_way: BTreeSet::new(),
             versions,
             service_watchdog: ServiceWatchdog::new(),
             longest_turn: Span::ZERO,
@@ -151,7 +158,7 @@ impl Daemon {
     /// The core's reason, if it halts because something failed.
     pub(crate) async fn run(
         &mut self,
-        mut inbox: UnboundedReceiver<Happening>,
+        inbox: &mut UnboundedReceiver<Happening>,
     ) -> Result<(), String> {
         let mut signals =
             Signals::new().map_err(|error| format!("signals cannot be caught: {error}"))?;
@@ -194,7 +201,7 @@ impl Daemon {
             let ended = asked.map_or(Ok(Flow::Go), |how| self.end(how, "a signal"))? == Flow::End
                 // Whatever woke it: nobody's flood keeps the others waiting.
                 || self.take_packets()? == Flow::End
-                || self.take_batch(first, &mut inbox)? == Flow::End;
+                || self.take_batch(first, inbox)? == Flow::End;
             if ended {
                 return Ok(());
             }
@@ -300,6 +307,7 @@ impl Daemon {
             }
             Happening::Event(event) => self.record(event),
             Happening::Keys(keys) => {
+                self.keys_under_way.retain(|number| keys.find(*number).is_none());
                 let event = match self.parts.links.replace_keys(*keys) {
                     Ok(()) => Event::info("keys-changed", "the key file was read again"),
                     Err(problem) => Event::error("keys-refused", problem),
@@ -312,7 +320,17 @@ impl Daemon {
         Ok(Flow::Go)
     }
 
-    /// To those who understand it.
+    /// Tells the other nodes the last events of a daemon that ends, such as who asked for that.
+    pub(crate) async fn send_last_letters(&mut self, mut inbox: UnboundedReceiver<Happening>) {
+        let _ = tokio::time::timeout(LETTERS_PATIENCE, self.parts.files.flushed()).await;
+        while let Ok(happening) = inbox.try_recv() {
+            if let Happening::Letter((to, payload)) = happening {
+                self.send_letter(to, &payload);
+            }
+        }
+    }
+
+    /// To the nodes that understand it.
     fn send_letter(&mut self, to: Option<NodeId>, payload: &[u8]) {
         let shown = self.node.versions().iter();
         let newer = shown.filter(|(_, minor)| **minor >= HISTORY_SINCE).map(|(node, _)| node);

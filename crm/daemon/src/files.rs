@@ -114,10 +114,14 @@ impl Thread {
             while let Ok(note) = receiver.try_recv() {
                 self.take(note);
             }
-            if let Some(letter) = self.keeper.letters() {
-                self.tell.tell(Happening::Letter(letter));
-            }
+            self.send_letters();
             self.look();
+        }
+    }
+
+    fn send_letters(&mut self) {
+        if let Some(letter) = self.keeper.letters() {
+            self.tell.tell(Happening::Letter(letter));
         }
     }
 
@@ -139,7 +143,8 @@ impl Thread {
                 self.not_kept(written);
             }
             Note::Flush(done) => {
-                // Who asked may have gone.
+                self.send_letters();
+                // The client may have gone.
                 let _ = done.send(());
             }
             Note::Letter(from, payload) => {
@@ -156,6 +161,8 @@ impl Thread {
                     );
                     self.tell.event(Event::error("keys-refused", text.replace('\n', "; ")));
                 }
+                // The same order keeps coming until the daemon has the new keys.
+                self.look();
             }
         }
     }

@@ -90,12 +90,17 @@ fn change(path: &Path, witness: &Path, change: &KeyChange) -> Result<(), String>
     }
     let refused = |error: crm_wire::RotationError| error.to_string();
     let accepted = crm_wire::accept_key(&name, &text, &key).map_err(refused)?;
+    let before = text.clone();
     let mut text = accepted.unwrap_or(text);
     if matches!(change.step, KeyStep::SendWith | KeyStep::DropOthers) {
         text = crm_wire::switch_sending(&name, &text, key.id()).map_err(refused)?;
     }
     if change.step == KeyStep::DropOthers {
         text = crm_wire::drop_others(&name, &text).map_err(refused)?;
+    }
+    // A step is ordered again until it is reported, and a slow disk must not fall behind.
+    if text == before {
+        return Ok(());
     }
     crate::replace_file(path, text.as_bytes(), 0o600)
         .map_err(|error| format!("{name} cannot be written: {error}"))

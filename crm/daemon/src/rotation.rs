@@ -1,6 +1,6 @@
 //! A change of keys on all nodes: every node accepts the new key, then every node sends with it, then all others are dropped.
 //!
-//! Nothing is remembered between two steps. Each node says in its heartbeats which keys it has, and the next step follows from
+//! No progress is remembered between two steps. Each node says in its heartbeats which keys it has, and the next step follows from
 //! that alone; so it may be interrupted anywhere and begun anew. A new beginning takes a new key: who was a node while an
 //! earlier one was handed out may have that one.
 
@@ -53,7 +53,8 @@ impl Daemon {
                 None => return Ok(report(number.0, first, vec![self.id.clone()])),
             },
             None => {
-                let key = new_key(&held, whose, self.parts.links.keys())?;
+                let key = new_key(&held, whose, self.parts.links.keys(), &self.keys_under_way)?;
+                self.keys_under_way.insert(key.id());
                 let of = if whose == Whose::Nodes { "the nodes" } else { "the witness" };
                 let text = format!("{who}: changes the keys of {of}, to key {}", key.id());
                 self.record(Event::info("operator", text));
@@ -182,8 +183,13 @@ fn next_step(
     (!more.is_empty()).then_some((KeyStep::DropOthers, more))
 }
 
-/// One whose number no node uses. Those for the witness are counted from the other end.
-fn new_key(held: &Held, whose: Whose, own: &AuthKeys) -> Result<AuthKey, Outcome> {
+/// A key whose number no node uses or is about to use. Those for the witness are counted from the other end.
+fn new_key(
+    held: &Held,
+    whose: Whose,
+    own: &AuthKeys,
+    under_way: &BTreeSet<KeyId>,
+) -> Result<AuthKey, Outcome> {
     if let Some((node, _)) = held.iter().find(|(_, keys)| keys.accepts.len() >= MAX_KEYS) {
         return Err(refused(
             format!("the key file of node {node} is full"),
@@ -192,6 +198,7 @@ fn new_key(held: &Held, whose: Whose, own: &AuthKeys) -> Result<AuthKey, Outcome
     }
     let mut taken: BTreeSet<KeyId> = own.keys().iter().map(AuthKey::id).collect();
     taken.extend(held.values().flat_map(|keys| keys.accepts.keys().copied().map(KeyId)));
+    taken.extend(under_way);
     let number = match whose {
         Whose::Witness => (1..=u8::MAX).rev().map(KeyId).find(|id| !taken.contains(id)),
         Whose::Nodes => {
@@ -217,6 +224,18 @@ mod tests {
     fn holds(keys: &[u8], sends_with: u8) -> KeysHeld {
         let accepts = keys.iter().map(|key| (*key, u32::from(*key))).collect();
         KeysHeld { accepts, sends_with, witness: None }
+    }
+
+    #[test]
+    fn a_key_that_is_still_being_written_keeps_its_number() {
+        let text = crm_wire::generate(std::array::from_fn(|place| place as u8));
+        let own = AuthKeys::parse("authkeys", &text).expect("keys");
+        let held = Held::from([(NodeId::new("alpha"), holds(&[1], 1))]);
+        for (whose, first, second) in [(Whose::Nodes, 2, 3), (Whose::Witness, 255, 254)] {
+            let next = |under_way| new_key(&held, whose, &own, &under_way).expect("a key").id();
+            assert_eq!(next(BTreeSet::new()), KeyId(first));
+            assert_eq!(next([KeyId(first)].into()), KeyId(second));
+        }
     }
 
     /// From any state that an interruption may leave, the steps lead to one key on all nodes, and no node ever sends with

@@ -239,7 +239,7 @@ async fn run(
     options: &Options,
     checked: Checked,
     mut parts: Parts,
-    inbox: UnboundedReceiver<Happening>,
+    mut inbox: UnboundedReceiver<Happening>,
 ) -> Result<Ended, String> {
     let now = clock::now();
     let unconfigured = Unconfigured { link: options.link.clone(), port: options.port };
@@ -264,7 +264,13 @@ async fn run(
     }
     let mut daemon = Daemon::new(node, checked.id, checked.incarnation, parts, unconfigured);
     daemon.joins_as = Some(checked.own_name).filter(|_| !founded);
-    let ended = daemon.run(inbox).await;
+    let ended = daemon.run(&mut inbox).await;
+    // In every other case the next daemon has to begin at once, and it tells the rest.
+    if ended.is_ok() && daemon.asked == Some(Shutdown::Leave) {
+        daemon.send_last_letters(inbox).await;
+    } else {
+        drop(inbox);
+    }
     systemd::stopping("ending");
     // Who still waits for an answer is told by this that the daemon ends.
     drop(daemon.questions);

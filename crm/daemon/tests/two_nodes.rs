@@ -31,9 +31,15 @@ fn pair() -> (Machine, Machine) {
     alpha.start();
     alpha.wait_for("a group on alpha", |s| runs_on(s, "alpha"));
     beta.start();
-    alpha.wait_for("both online", both_online);
-    beta.wait_for("both online", both_online);
+    for machine in [&alpha, &beta] {
+        machine.wait_for("two voters", |s| both_online(s) && s.nodes.iter().all(|node| node.voter));
+    }
     (alpha, beta)
+}
+
+/// In one step, so that the daemon reads it once and whole.
+fn write_keys(machine: &Machine, text: &str) {
+    crm_daemon::replace_file(&machine.dir("etc/authkeys"), text.as_bytes(), 0o600).expect("write");
 }
 
 #[test]
@@ -54,8 +60,6 @@ fn a_node_joins_with_nothing_but_the_keys_and_takes_part() {
 #[test]
 fn r14_a_node_that_is_told_to_end_moves_its_group_in_order_and_comes_back() {
     let (mut alpha, beta) = pair();
-    // A node votes some time after it joined; before that nobody could go on without the first.
-    beta.wait_for("two voters", |s| s.nodes.iter().all(|node| node.voter));
     alpha.signal(nix::sys::signal::Signal::SIGTERM);
     assert_eq!(alpha.ended().code(), Some(0), "{}", alpha.log());
     assert!(alpha.log().contains("left in order"), "{}", alpha.log());
@@ -82,7 +86,7 @@ fn keys_rotate_while_the_nodes_hear_each_other() {
     let dropped = crm_wire::drop_key("authkeys", &switched, first).expect("dropped");
     for (step, text) in [added, switched, dropped].iter().enumerate() {
         for machine in [&alpha, &beta] {
-            fs::write(path(machine), text.as_bytes()).expect("write");
+            write_keys(machine, text);
             wait_until("the new keys", || times_heard(machine) == step + 1);
         }
     }
@@ -90,7 +94,7 @@ fn keys_rotate_while_the_nodes_hear_each_other() {
     assert!(!lost(&alpha) && !lost(&beta), "{}\n{}", alpha.log(), beta.log());
     assert!(alpha.status().is_some_and(|status| both_online(&status)));
     // A bad file is reported and changes nothing.
-    fs::write(path(&alpha), "auth 3\n").expect("write");
+    write_keys(&alpha, "auth 3\n");
     wait_until("the refusal", || {
         let mut events = alpha.client().stream(None, false).expect("events");
         events.any(|event| event.is_ok_and(|e| e.event.kind == "keys-refused"))
@@ -107,7 +111,7 @@ fn nobody_is_lost_by_a_key_that_only_one_node_has() {
     let random = std::array::from_fn(|place| 200 - place as u8);
     let (id, added) = crm_wire::add_key("authkeys", &old, random).expect("added");
     let switched = crm_wire::switch_sending("authkeys", &added, id).expect("switched");
-    fs::write(&path, switched.as_bytes()).expect("write");
+    write_keys(&alpha, &switched);
     let warns = |status: &Status, text: &str| status.warnings.iter().any(|w| w.contains(text));
     alpha.wait_for("the warning there", |s| warns(s, "node beta does not have key 2"));
     beta.wait_for("the warning here", |s| {
@@ -121,7 +125,7 @@ fn nobody_is_lost_by_a_key_that_only_one_node_has() {
     alpha.wait_for("both online", both_online);
     assert!(!alpha.log().contains("key that this node does not have"), "{}", alpha.log());
     // The copy that was forgotten.
-    fs::write(beta.dir("etc/authkeys"), switched.as_bytes()).expect("write");
+    write_keys(&beta, &switched);
     let is_told = |s: &Status| s.warnings.iter().any(|warning| warning.contains("key 2"));
     beta.wait_for("nothing left to say", |s| both_online(s) && !is_told(s));
     alpha.wait_for("nothing left to say", |s| both_online(s) && !is_told(s));
@@ -134,11 +138,8 @@ fn one_request_after_the_other_rotates_the_keys_of_all_nodes() {
     let old = read(&alpha);
     let ask =
         |to| alpha.client().request(Request::RotateKeys { to, witness: false }).expect("answered");
-    // Begun, and never gone on with: the next beginning takes another key.
+    // Begun, and never gone on with: the next beginning takes another key, however soon it comes.
     let Reply::Rotation(first) = ask(None) else { panic!("refused") };
-    wait_until("a second key on both", || {
-        [&alpha, &beta].iter().all(|m| read(m).contains("\n2 aead"))
-    });
     let key = std::cell::Cell::new(None);
     wait_until("the end of the rotation", || {
         let reply = ask(key.get());

@@ -4,7 +4,9 @@ use crate::store::replace_file;
 use crm_core::id::NodeId;
 use crm_core::model::FenceDevice;
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 /// A device that was only ever asked for the power is taken to need at least this to cut it: the first turn then lasts five
@@ -75,6 +77,8 @@ pub(super) fn recall(file: &Path) -> BTreeMap<Key, Times> {
 
 /// Written beside the loop, which does not wait for a disk. Losing it costs a longer wait in a tie until it is measured anew.
 pub(super) fn keep(file: &Path, times: &BTreeMap<Key, Times>) {
+    static NEXT: AtomicU64 = AtomicU64::new(0);
+    static WRITTEN: Mutex<BTreeMap<PathBuf, u64>> = Mutex::new(BTreeMap::new());
     let ms = |time: Option<Duration>| time.map_or(0, |time| time.as_millis().max(1));
     let line = |((node, level, device), times): (&Key, &Times)| {
         let Times { status, silenced, off, said_on } = times;
@@ -83,7 +87,15 @@ pub(super) fn keep(file: &Path, times: &BTreeMap<Key, Times>) {
     };
     let text: String = times.iter().map(line).collect();
     let file = file.to_owned();
-    tokio::task::spawn_blocking(move || replace_file(&file, text.as_bytes(), 0o600));
+    let number = NEXT.fetch_add(1, Ordering::Relaxed);
+    tokio::task::spawn_blocking(move || {
+        // One write at a time, and never an older text over a newer one.
+        let mut written = WRITTEN.lock().unwrap_or_else(PoisonError::into_inner);
+        if written.get(&file).is_none_or(|last| *last < number) {
+            let _ = replace_file(&file, text.as_bytes(), 0o600);
+            written.insert(file, number);
+        }
+    });
 }
 
 #[cfg(test)]
