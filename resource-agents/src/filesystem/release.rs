@@ -25,8 +25,8 @@ pub(super) trait InTheWay {
     fn name(&self) -> String;
     /// The processes that keep it.
     fn users(&self) -> Result<Vec<i32>, Failure>;
-    /// True once it is gone.
-    fn end(&self, deadline: Deadline) -> Result<bool, Failure>;
+    /// True once it is gone. `step` limits a try that can be repeated, `deadline` one that cannot.
+    fn end(&self, step: Deadline, deadline: Deadline) -> Result<bool, Failure>;
     fn failure(&self, never: bool) -> Failure;
     /// What somebody has set up on it and nobody uses.
     fn let_go_of_idle(&self, _: Deadline) {}
@@ -37,13 +37,13 @@ pub(super) trait InTheWay {
 /// Ends it; ends its users in steps as long as it is busy (HB35, HB37).
 pub(super) fn release(call: &Call, wanted: &Wanted, thing: &impl InTheWay) -> Outcome {
     let deadline = call.context.deadline;
-    if thing.end(deadline)? {
+    if thing.end(deadline, deadline)? {
         return Ok(());
     }
     let all = steps::fit(&wanted.steps, deadline.remaining().mul_f64(SHARE_OF_STEPS));
     for step in &all {
         end_users(call, thing, *step)?;
-        if end_until(thing, deadline.at_most(step.wait))? {
+        if end_within(thing, step.wait, deadline)? {
             return Ok(());
         }
     }
@@ -52,7 +52,7 @@ pub(super) fn release(call: &Call, wanted: &Wanted, thing: &impl InTheWay) -> Ou
         thing.give_up_on_servers(deadline);
         while !deadline.passed() {
             end_users(call, thing, *last)?;
-            if end_until(thing, deadline.at_most(AGAIN))? {
+            if end_within(thing, AGAIN, deadline)? {
                 return Ok(());
             }
         }
@@ -80,13 +80,18 @@ fn end_users(call: &Call, thing: &impl InTheWay, step: steps::Step) -> Outcome {
     Ok(())
 }
 
-pub(super) fn end_until(thing: &impl InTheWay, deadline: Deadline) -> Result<bool, Failure> {
+pub(super) fn end_within(
+    thing: &impl InTheWay,
+    wait: Duration,
+    deadline: Deadline,
+) -> Result<bool, Failure> {
+    let step = deadline.at_most(wait);
     let mut pause = Pause::new();
     loop {
-        if thing.end(deadline)? {
+        if thing.end(step, deadline)? {
             return Ok(true);
         }
-        if !pause.sleep(deadline) {
+        if !pause.sleep(step) {
             return Ok(false);
         }
     }
@@ -104,8 +109,8 @@ impl InTheWay for Tree<'_> {
         users::find(&Table::read()?.tree(self.0))
     }
 
-    fn end(&self, deadline: Deadline) -> Result<bool, Failure> {
-        unmount_tree(self.0, deadline)
+    fn end(&self, step: Deadline, deadline: Deadline) -> Result<bool, Failure> {
+        unmount_tree(self.0, step, deadline)
     }
 
     fn failure(&self, never: bool) -> Failure {
@@ -142,8 +147,13 @@ impl InTheWay for Tree<'_> {
     }
 }
 
-/// Unmounts what is mounted below, then the mount itself; false if something is busy.
-pub(super) fn unmount_tree(ours: &Mount, deadline: Deadline) -> Result<bool, Failure> {
+/// Unmounts what is mounted below, then the mount itself; false if something is busy. A local disk may take until `deadline`:
+/// it can have much to write, and a stop that gives up has the node switched off.
+pub(super) fn unmount_tree(
+    ours: &Mount,
+    step: Deadline,
+    deadline: Deadline,
+) -> Result<bool, Failure> {
     // Stacks may be deep; each round takes at least one off or ends.
     for _ in 0..MOST_MOUNTS {
         let table = Table::read()?;
@@ -159,7 +169,7 @@ pub(super) fn unmount_tree(ours: &Mount, deadline: Deadline) -> Result<bool, Fai
             )));
         }
         let remote = is_remote(&last.kind);
-        let patience = if remote { deadline.at_most(deadline.remaining() / 4) } else { deadline };
+        let patience = if remote { step.at_most(step.remaining() / 4) } else { deadline };
         match child::call(patience.at_least(SHORTEST), || unmount(&last.at)) {
             Ok(Some(Ok(()))) => {}
             Ok(Some(Err(error))) if error.raw_os_error() == Some(libc::EBUSY) => return Ok(false),

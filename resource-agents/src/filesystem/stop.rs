@@ -9,7 +9,7 @@ use super::mountinfo::Table;
 use super::noted::{Claims, Noted};
 use super::ours::Found;
 use super::release::{
-    InTheWay, MOST_MOUNTS, SHORTEST, Tree, busy, end_until, release, unmount_tree,
+    InTheWay, MOST_MOUNTS, SHORTEST, Tree, busy, end_within, release, unmount_tree,
 };
 use super::{Wanted, mount, users};
 use crate::contract::{Call, Failure, Outcome};
@@ -60,7 +60,7 @@ fn end_at_mount_point(
             }
             // Nobody is ended for what may be somebody else's.
             Found::Unclear(other, why) => {
-                if unmount_tree(other, call.context.deadline)? {
+                if unmount_tree(other, call.context.deadline, call.context.deadline)? {
                     return Ok(false);
                 }
                 let reason = busy(other, false).reason;
@@ -91,18 +91,18 @@ impl InTheWay for Rest<'_> {
         Ok(Left::of(self.disks)?.users)
     }
 
-    fn end(&self, deadline: Deadline) -> Result<bool, Failure> {
+    fn end(&self, step: Deadline, deadline: Deadline) -> Result<bool, Failure> {
         if self.disks.are_free(&self.claims)? {
             return Ok(true);
         }
         let left = Left::of(self.disks)?;
         for mount in &left.mounts {
-            unmount_tree(mount, deadline)?;
+            unmount_tree(mount, step, deadline)?;
         }
         for (pid, mounts) in &left.elsewhere {
             // The last one first: it may lie on another.
             for mount in mounts.iter().rev() {
-                unmount_elsewhere(*pid, mount, deadline.at_least(SHORTEST));
+                unmount_elsewhere(*pid, mount, step.at_least(SHORTEST));
             }
         }
         self.disks.are_free(&self.claims)
@@ -130,7 +130,7 @@ impl InTheWay for Unseen<'_> {
         users::of_unseen(self.0)
     }
 
-    fn end(&self, _: Deadline) -> Result<bool, Failure> {
+    fn end(&self, _: Deadline, _: Deadline) -> Result<bool, Failure> {
         Ok(self.users()?.is_empty())
     }
 
@@ -166,7 +166,7 @@ fn free(
             at.display()
         )));
     }
-    if !end_until(&rest, call.context.deadline.at_most(RELEASE))? {
+    if !end_within(&rest, RELEASE, call.context.deadline)? {
         // Only a disk that was the resource's alone when it started.
         if noted.is_some_and(|noted| !noted.is_shared) {
             release(call, wanted, &rest)?;
