@@ -147,7 +147,8 @@ impl<R: Rules> Node<R> {
         NodeStatus {
             id: spec.id.clone(),
             state,
-            // Of the committed record: one that is only proposed may still be lost.
+            // Of the committed record: one that is only proposed may still be lost. A new vote counts fully only when the old
+            // voters have it too (H10).
             voter: self
                 .authority
                 .obeyed
@@ -155,6 +156,7 @@ impl<R: Rules> Node<R> {
                 .map(|obeyed| obeyed.record.as_ref())
                 .or(record)
                 .is_some_and(|r| match r.voters.get(&spec.id) {
+                    Some(store) if r.old_voters.get(&spec.id) != Some(store) => false,
                     // With another disk it is another voter (R18).
                     Some(store) => spec.id != self.id || *store == self.store.newest.store,
                     None => false,

@@ -217,11 +217,14 @@ fn restart(
     if waiting.no_wait {
         return done(output, &said);
     }
-    // A restart can be over between two looks; that it begins is given a moment to be seen.
+    // A restart can be over between two looks. It is given a moment to be seen, from when the owner has the order.
+    let ordered = session.status()?.stamp;
     let mut looks = 0;
     let mut left = false;
     wait(session, limit(waiting), &why(group), |status| {
-        looks += 1;
+        let owner = find(status, group).and_then(|found| found.owner.as_ref());
+        let owner = status.nodes.iter().find(|node| Some(&node.id) == owner);
+        looks += u32::from(owner.is_some_and(|node| node.obeyed >= Some(ordered)));
         let progress = runs(status, group, None);
         left |= !matches!(progress, Progress::Done);
         if matches!(progress, Progress::Done) && !left && looks < 10 {

@@ -47,7 +47,13 @@ pub(super) async fn ask(
         tokio::time::sleep(AGAIN_AFTER).await;
         number += 1;
         let again = Operation { timeout: until(end), ..operation.clone() };
-        answer = one_call(surroundings, &again, &format!("{token}.again{number}"), cancelled).await;
+        let next =
+            one_call(surroundings, &again, &format!("{token}.again{number}"), cancelled).await;
+        // It had only the rest of the time, so the lack of room is still the cause. A reason tells of processes that are left.
+        if next.0.outcome == OpOutcome::TimedOut && next.0.reason.is_none() {
+            break;
+        }
+        answer = next;
     }
     answer
 }

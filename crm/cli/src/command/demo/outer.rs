@@ -5,6 +5,7 @@ use crate::args::Demo;
 use crate::output::{Failure, say};
 use crm_api::Exit;
 use nix::sys::signal::{SigSet, Signal};
+use std::io::ErrorKind;
 use std::path::Path;
 use std::process::{Child, Command};
 use std::sync::mpsc;
@@ -21,10 +22,25 @@ pub(super) fn run(args: &Demo) -> Result<Exit, Failure> {
     let directory = directory::make()?;
     let ended = play(args, namespaces, &directory, ending);
     // Mounts were private to the namespaces, so only files are left.
-    if let Err(error) = std::fs::remove_dir_all(&directory) {
+    if let Err(error) = remove(&directory) {
         say(format!("warning: {} could not be removed: {error}", directory.display()));
     }
     ended
+}
+
+/// The kernel ends the processes inside a moment after their parent, and they may write until then.
+fn remove(directory: &Path) -> std::io::Result<()> {
+    let until = Instant::now() + Duration::from_secs(5);
+    loop {
+        match std::fs::remove_dir_all(directory) {
+            Err(error)
+                if error.kind() == ErrorKind::DirectoryNotEmpty && Instant::now() < until =>
+            {
+                std::thread::sleep(Duration::from_millis(20));
+            }
+            removed => return removed,
+        }
+    }
 }
 
 /// The signals that end the demo.

@@ -4,7 +4,9 @@ use super::*;
 use crate::executor::testing::{operation, script, surroundings};
 use crate::executor::{Entry, What};
 use crm_core::operation::Action;
+use std::io::{BufRead, BufReader};
 use std::process::Command;
+use std::process::Stdio;
 
 /// The former daemon ended, the agent did so by itself, and what it left has cleared its environment.
 #[test]
