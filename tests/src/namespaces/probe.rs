@@ -35,6 +35,12 @@ impl Probe {
     /// Connects to `address` from the network namespace of process `pid`, every `period`.
     #[must_use]
     pub fn start(pid: i32, address: SocketAddr, period: Duration) -> Probe {
+        Probe::patient(pid, address, period, Duration::from_millis(150))
+    }
+
+    /// The same, waiting `limit` for a connection and for its answer.
+    #[must_use]
+    pub fn patient(pid: i32, address: SocketAddr, period: Duration, limit: Duration) -> Probe {
         let answers = Arc::new(Mutex::new(Vec::new()));
         let stop = Arc::new(AtomicBool::new(false));
         let (kept, stopped) = (answers.clone(), stop.clone());
@@ -44,7 +50,7 @@ impl Probe {
             assert!(entered.is_ok(), "the probe cannot enter the client's network: {entered:?}");
             while !stopped.load(Ordering::Relaxed) {
                 let at = Instant::now();
-                let from = ask(address);
+                let from = ask(address, limit);
                 let answer = Answer { at, done: Instant::now(), from };
                 let mut kept = kept.lock().unwrap_or_else(PoisonError::into_inner);
                 if kept.len() < ANSWERS_MAX {
@@ -106,8 +112,7 @@ impl Drop for Probe {
     }
 }
 
-fn ask(address: SocketAddr) -> Option<String> {
-    let limit = Duration::from_millis(150);
+fn ask(address: SocketAddr, limit: Duration) -> Option<String> {
     let mut stream = TcpStream::connect_timeout(&address, limit).ok()?;
     stream.set_read_timeout(Some(limit)).ok()?;
     stream.write_all(b"GET / HTTP/1.0\r\n\r\n").ok()?;

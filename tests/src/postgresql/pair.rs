@@ -108,8 +108,6 @@ impl Pair {
             found.is_some_and(|(primary, _)| lab.node(primary).has_address(WRITERS))
                 && self.view().is_some_and(obey)
         });
-        // A new vote counts from the record after the one that shows it. This changes nothing and is committed no sooner.
-        self.lab.node("alpha").crm(&["online", "alpha"]);
         found.expect("a primary")
     }
 

@@ -1,8 +1,8 @@
 //! The record is the truth, the file is the draft.
 
 use super::support::{
-    A_WHILE, THREE, TWO, WEB, bring_back, decisions, patient, pids, rest, say, wait_votes,
-    wait_whole, web_group, with_device,
+    A_WHILE, THREE, TWO, WEB, bring_back, decisions, patient, pids, rest, say, wait_whole,
+    web_group, with_device,
 };
 use crm_core::status::{NodeState, Status};
 use crm_tests::namespaces::{Laboratory, Options};
@@ -211,7 +211,7 @@ fn all_or_none(names: &[&str], deaths: &[Death]) {
     let mut lab = Laboratory::new(Options::new(names, 1));
     let config = with_device(&lab, &web_group("web", &names.join(", "), WEB, 80));
     lab.found(&config);
-    wait_votes(&lab);
+    wait_whole(&lab);
     lab.wait_running("web", "alpha");
     for (number, death) in deaths.iter().enumerate() {
         apply_while_one_dies(&mut lab, number, *death);

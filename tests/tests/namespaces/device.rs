@@ -1,6 +1,6 @@
 //! A fencing device that is slow, loses requests, acts late, lies, or hits the wrong machine.
 
-use super::support::{A_WHILE, HEARTBEAT, THREE, WEB, holds, say, wait_votes, web_group};
+use super::support::{A_WHILE, HEARTBEAT, THREE, WEB, holds, say, wait_whole, web_group};
 use crm_tests::namespaces::{FenceMode, Laboratory, Options, Rule};
 use std::time::{Duration, Instant};
 
@@ -15,7 +15,7 @@ fn found(timeout: &str) -> Laboratory {
     );
     lab.found(&config);
     lab.wait_running("web", "alpha");
-    wait_votes(&lab);
+    wait_whole(&lab);
     lab
 }
 

@@ -1,8 +1,8 @@
 //! A node that does not run for a while, and comes back late.
 
 use super::support::{
-    A_WHILE, THREE, TWO, WEB, pids, say, stateless_group, wait_votes, wait_whole, web_group,
-    with_device, without_device,
+    A_WHILE, THREE, TWO, WEB, pids, say, stateless_group, wait_whole, web_group, with_device,
+    without_device,
 };
 use crm_tests::namespaces::{FenceMode, Holding, Laboratory, Options, Probe};
 use std::time::{Duration, Instant};
@@ -83,12 +83,12 @@ fn a_thawed_node_stops_answering(names: &[&str]) {
     let mut lab = Laboratory::new(Options::new(names, 1));
     let config = without_device(&lab, &stateless_group("web", &names.join(", "), WEB));
     lab.found(&config);
-    wait_votes(&lab);
+    wait_whole(&lab);
     lab.wait_running("web", "alpha");
     let mut owner = "alpha".to_owned();
     for _ in 0..3 {
         owner = freeze_and_thaw(&lab, &owner);
-        wait_votes(&lab);
+        wait_whole(&lab);
     }
 }
 
@@ -107,7 +107,7 @@ fn nobody_has_what_a_frozen_nodes_kernel_answers_for(names: &[&str]) {
     let mut lab = Laboratory::new(Options::new(names, 1));
     let group = stateless_group("web", &names.join(", "), WEB).replace(", dad: false", "");
     lab.found(&without_device(&lab, &group));
-    wait_votes(&lab);
+    wait_whole(&lab);
     lab.wait_running("web", "alpha");
     let holding = Holding::start(lab.process_of("alpha"), WEB.parse().expect("an address"));
     let probe = lab.probe(&format!("{WEB}:80"), Duration::from_millis(5));
@@ -157,7 +157,7 @@ fn with_a_device_nothing_is_left_to_thaw(names: &[&str]) {
     let mut lab = Laboratory::new(Options::new(names, 1));
     let config = with_device(&lab, &web_group("web", &names.join(", "), WEB, 80));
     lab.found(&config);
-    wait_votes(&lab);
+    wait_whole(&lab);
     lab.wait_running("web", "alpha");
     let probe = lab.probe(&format!("{WEB}:80"), Duration::from_millis(5));
     probe.wait_for("alpha", Instant::now(), Duration::from_secs(5));
@@ -191,7 +191,7 @@ fn while_the_device_fails_nobody_takes_over(names: &[&str]) {
     let mut lab = Laboratory::new(Options::new(names, 1));
     let config = with_device(&lab, &web_group("web", &names.join(", "), WEB, 80));
     lab.found(&config);
-    wait_votes(&lab);
+    wait_whole(&lab);
     lab.wait_running("web", "alpha");
     let server = pids(&lab, "alpha", "lab-web");
     let probe = lab.probe(&format!("{WEB}:80"), Duration::from_millis(5));

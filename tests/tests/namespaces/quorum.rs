@@ -1,7 +1,7 @@
 //! Cut links and majorities.
 
 use super::support::{
-    A_WHILE, THREE, TWO, WEB, decisions, pids, say, wait_votes, web_group, with_device,
+    A_WHILE, THREE, TWO, WEB, decisions, pids, say, wait_whole, web_group, with_device,
 };
 use crm_tests::namespaces::{FenceMode, Laboratory, Options};
 use std::time::{Duration, Instant};
@@ -19,7 +19,7 @@ fn h30_the_majority_fences_who_is_cut_off_and_serves_and_the_minority_starts_not
         + &web_group("news", "gamma, alpha", NEWS, 80);
     let config = with_device(&lab, &groups);
     lab.found(&config);
-    wait_votes(&lab);
+    wait_whole(&lab);
     for (group, node) in [("web", "alpha"), ("mail", "beta"), ("news", "gamma")] {
         if lab.place(group).is_none_or(|(on, _)| on != node) {
             lab.node("alpha").crm(&["migrate", group, node]);
@@ -77,7 +77,7 @@ fn h30_who_is_cut_off_is_fenced_at_once_where_the_device_works() {
     let mut lab = Laboratory::new(Options::new(THREE, 1));
     let config = with_device(&lab, &web_group("web", "alpha, beta, gamma", WEB, 80));
     lab.found(&config);
-    wait_votes(&lab);
+    wait_whole(&lab);
     lab.wait_running("web", "alpha");
     let probe = lab.probe(&format!("{WEB}:80"), Duration::from_millis(5));
     probe.wait_for("alpha", Instant::now(), Duration::from_secs(5));
@@ -99,7 +99,7 @@ fn one_silent_link_moves_nothing(names: &[&str]) {
     let config = with_device(&lab, &web_group("web", &names.join(", "), WEB, 80));
     lab.found(&config);
     lab.wait_running("web", "alpha");
-    super::support::wait_whole(&lab);
+    wait_whole(&lab);
     super::support::rest(&lab);
     let servers = pids(&lab, "alpha", "lab-web");
     let before = decisions(&lab.node("alpha").status());

@@ -1,6 +1,6 @@
 //! Two nodes, a device for each, and nothing between them any more: both want to shoot.
 
-use super::support::{TWO, WEB, say, wait_votes, wait_whole, web_group};
+use super::support::{TWO, WEB, say, wait_whole, web_group};
 use crm_tests::namespaces::{FenceMode, Laboratory, Options, Rule};
 use std::time::{Duration, Instant};
 
@@ -39,7 +39,7 @@ fn round(lab: &mut Laboratory, number: usize) -> (&'static str, Duration) {
         }
         lab.wait_running(group, node);
     }
-    wait_votes(lab);
+    wait_whole(lab);
     // Within the delay, as `fencing_delay` asks for.
     let quick = number % 3 != 2;
     lab.set_fencing(if quick {

@@ -1,6 +1,6 @@
 //! Machines that come back with an old record: at once, alone, one after the other.
 
-use super::support::{TWO, WEB, bring_home, pids, say, wait_votes, wait_whole, web_group};
+use super::support::{TWO, WEB, bring_home, pids, say, wait_whole, web_group};
 use crm_tests::namespaces::{Laboratory, Options, Rule};
 use std::time::{Duration, Instant};
 
@@ -21,7 +21,7 @@ fn found() -> Laboratory {
     lab.found(&config);
     lab.wait_running("web", "alpha");
     bring_home(&lab, "mail", "beta");
-    wait_votes(&lab);
+    wait_whole(&lab);
     lab
 }
 

@@ -1,6 +1,6 @@
 //! A disk that neither writes nor fails, under a daemon whose heartbeats go on.
 
-use super::support::{TWO, WEB, say, wait_votes, wait_whole, web_group, with_device};
+use super::support::{TWO, WEB, say, wait_whole, web_group, with_device};
 use crm_core::packet::GroupPhase;
 use crm_tests::namespaces::{Laboratory, Options};
 use std::time::{Duration, Instant};
@@ -14,7 +14,7 @@ fn as1_a_coordinator_whose_disk_hangs_says_so_and_loses_its_group_to_the_other()
     let config = with_device(&lab, &web_group("web", "alpha, beta", WEB, 80));
     lab.found(&config);
     lab.wait_running("web", "alpha");
-    wait_votes(&lab);
+    wait_whole(&lab);
     let leader = lab.view().and_then(|status| status.coordinator).expect("a coordinator");
     let other = if leader.as_str() == "alpha" { "beta" } else { "alpha" };
     lab.node(leader.as_str()).crm(&["migrate", "web", leader.as_str()]);

@@ -65,14 +65,6 @@ pub(crate) fn stateless_group(name: &str, prefer: &str, address: &str) -> String
 pub(crate) fn bring_back(lab: &mut Laboratory, name: &str) {
     lab.power_on(name);
     lab.node_mut(name).start_daemon(&[]);
-    wait_votes(lab);
-}
-
-/// Waits until the cluster can lose any node. A new vote takes two records, and the status shows it after the first; until
-/// the second, a quorum also needs the old voters. A command that changes nothing is committed no sooner than that one.
-pub(crate) fn wait_votes(lab: &Laboratory) {
-    wait_whole(lab);
-    lab.node("alpha").crm(&["online", "alpha"]);
     wait_whole(lab);
 }
 

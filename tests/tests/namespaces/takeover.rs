@@ -1,7 +1,7 @@
 //! A node dies, another one serves.
 
 use super::support::{
-    A_WHILE, THREE, TWO, WEB, bring_back, say, wait_votes, web_group, with_device,
+    A_WHILE, THREE, TWO, WEB, bring_back, say, wait_whole, web_group, with_device,
 };
 use crm_tests::namespaces::{Laboratory, Options};
 use std::time::{Duration, Instant};
@@ -10,7 +10,7 @@ fn a_killed_nodes_group_runs_on_the_other(names: &[&str]) {
     let mut lab = Laboratory::new(Options::new(names, 1));
     let config = with_device(&lab, &web_group("web", &names.join(", "), WEB, 80));
     lab.found(&config);
-    wait_votes(&lab);
+    wait_whole(&lab);
     lab.wait_running("web", "alpha");
     let probe = lab.probe(&format!("{WEB}:80"), Duration::from_millis(5));
     probe.wait_for("alpha", Instant::now(), Duration::from_secs(5));

@@ -5,7 +5,7 @@ use super::support::{
     THREE, TWO, WEB, bring_back, patient, pids, wait_possible, wait_whole, web_group, with_device,
 };
 use crm_core::packet::{MINOR_HIGHEST, MINOR_LOWEST};
-use crm_tests::namespaces::{Answer, Holding, Laboratory, Metronome, Options, crm_program};
+use crm_tests::namespaces::{Holding, Laboratory, Options, Probe, crm_program};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -27,6 +27,8 @@ fn found(names: &[&str]) -> Laboratory {
     lab.found(&config);
     lab.wait_running("web", "alpha");
     lab.wait_running("mail", "beta");
+    // That release shows a vote one record before it counts. This changes nothing, and is committed no sooner.
+    lab.node("alpha").crm(&["online", "alpha"]);
     lab
 }
 
@@ -78,8 +80,10 @@ fn versions(lab: &Laboratory, on: &str) -> Vec<u8> {
 
 fn there_and_back(names: &[&str]) {
     let mut lab = found(names);
-    let metronome = Metronome::start();
-    let probe = lab.probe(&format!("{MAIL}:80"), Duration::from_millis(5));
+    // The kernel repeats a lost request for a connection after a second. So a lost one counts, and a slow server does not.
+    let (period, limit) = (Duration::from_millis(5), Duration::from_millis(950));
+    let service = format!("{MAIL}:80").parse().expect("an address");
+    let probe = Probe::patient(lab.client_process(), service, period, limit);
     probe.wait_for("beta", Instant::now(), Duration::from_secs(10));
     let begun = Instant::now();
     let address = Holding::start(lab.process_of("beta"), MAIL.parse().expect("an address"));
@@ -111,15 +115,7 @@ fn there_and_back(names: &[&str]) {
     let kept = address.came_back(begun) == 1 && address.gone_for_good(begun).is_none();
     assert!(kept, "mail's address was away for a moment\n{}", lab.logs());
     let answers = probe.answers();
-    // A question times out when this machine stands still. A refusal comes at once, and counts.
-    let slow = Duration::from_millis(100);
-    let stall = slow..slow + metronome.longest_stall();
-    let stalled =
-        |answer: &Answer| answer.from.is_none() && stall.contains(&(answer.done - answer.at));
-    // One stall costs one question.
-    let twice = answers.windows(2).any(|two| two[0].at >= begun && two.iter().all(stalled));
-    assert!(!twice, "mail left two questions in a row unanswered\n{}", lab.logs());
-    let seen = answers.iter().filter(|answer| answer.at >= begun && !stalled(answer));
+    let seen = answers.iter().filter(|answer| answer.at >= begun);
     let silent = seen.filter(|answer| answer.from.as_deref() != Some("beta")).count();
     assert_eq!(
         silent,
