@@ -1,0 +1,31 @@
+//! Relations that a configuration must keep, by the acceptance rows and rules they come from.
+
+mod agents;
+mod groups;
+mod here;
+mod nodes;
+mod protection;
+mod times;
+
+use crm_config::{NoCatalog, Severity, check};
+
+const NODES: &str = "nodes: {a: {links: [10.0.0.1, 10.1.0.1]}, b: {links: [10.0.0.2, 10.1.0.2]}}\n";
+const ARMED: &str = "nodes:\n  a: {links: [10.0.0.1, 10.1.0.1], watchdog: /dev/watchdog}\n  \
+                     b: {links: [10.0.0.2, 10.1.0.2], watchdog: /dev/watchdog}\n";
+
+fn messages(text: &str, severity: Severity) -> Vec<String> {
+    check("x", text, &NoCatalog)
+        .diagnostics
+        .into_iter()
+        .filter(|found| found.severity == severity)
+        .map(|found| found.message)
+        .collect()
+}
+
+fn errors(rest: &str) -> Vec<String> {
+    messages(&format!("cluster: x\n{rest}"), Severity::Error)
+}
+
+fn warnings(rest: &str) -> Vec<String> {
+    messages(&format!("cluster: x\n{rest}"), Severity::Warning)
+}
