@@ -10,6 +10,8 @@ mod proof;
 mod reset;
 pub(crate) mod retired;
 mod situation;
+#[cfg(test)]
+mod tests;
 mod tie_wait;
 mod voters;
 
