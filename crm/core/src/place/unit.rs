@@ -63,14 +63,15 @@ pub(super) fn units(facts: &Facts<'_>) -> Vec<Unit> {
         let leader = facts.groups[members[0]].spec;
         (std::cmp::Reverse(leader.priority), members.iter().min().copied())
     });
-    members.into_iter().map(|members| unit(facts, members)).collect()
+    members.into_iter().flat_map(|members| units_of(facts, members)).collect()
 }
 
 fn mates<'f>(facts: &'f Facts<'_>, group: usize) -> impl Iterator<Item = usize> + 'f {
     facts.groups[group].spec.runs_with.iter().filter_map(|mate| facts.group(mate))
 }
 
-fn unit(facts: &Facts<'_>, mut core: Vec<usize>) -> Unit {
+/// One unit, or several where a dependent that is down was all that tied them.
+fn units_of(facts: &Facts<'_>, mut core: Vec<usize>) -> Vec<Unit> {
     let mut apart: Vec<(usize, Apart)> = Vec::new();
     let members = core.clone();
     core.retain(|group| {
@@ -98,7 +99,14 @@ fn unit(facts: &Facts<'_>, mut core: Vec<usize>) -> Unit {
     }
     let mut possible = possible_for(facts, &core);
     // A group that can run nowhere does not take those down that it only runs with.
+    let mut others = Vec::new();
     while core.len() > 1 && !possible.contains(&true) {
+        if let Some(part) = loose_part(facts, &core) {
+            core.retain(|group| !part.contains(group));
+            others.extend(units_of(facts, part));
+            possible = possible_for(facts, &core);
+            continue;
+        }
         let Some(leaf) = core.iter().rposition(|group| {
             let leans = mates(facts, *group).any(|mate| core.contains(&mate) && mate != *group);
             let carries = core
@@ -113,7 +121,29 @@ fn unit(facts: &Facts<'_>, mut core: Vec<usize>) -> Unit {
     }
     let preferring = core.iter().chain(&members).find(|at| !facts.groups[**at].prefer.is_empty());
     let prefer = preferring.map(|at| facts.groups[*at].prefer.clone()).unwrap_or_default();
-    Unit { core, apart, possible, prefer }
+    others.insert(0, Unit { core, apart, possible, prefer });
+    others
+}
+
+/// Groups of `core` that nothing ties to its rest. The rest is a part that can run nowhere, if there is one: the
+/// dependents that are down name it as their reason.
+fn loose_part(facts: &Facts<'_>, core: &[usize]) -> Option<Vec<usize>> {
+    let names = |one: usize, other: usize| mates(facts, one).any(|mate| mate == other);
+    let (first, rest) = core.split_first()?;
+    let (mut tied, mut rest) = (vec![*first], rest.to_vec());
+    let mut at = 0;
+    while let Some(group) = tied.get(at).copied() {
+        tied.extend(rest.extract_if(.., |other| names(group, *other) || names(*other, group)));
+        at += 1;
+    }
+    if rest.is_empty() {
+        return None;
+    }
+    let can_run = |part: &[usize]| possible_for(facts, part).contains(&true);
+    if can_run(&tied) && !can_run(&rest) {
+        return Some(core.iter().copied().filter(|group| tied.contains(group)).collect());
+    }
+    Some(rest)
 }
 
 fn possible_for(facts: &Facts<'_>, core: &[usize]) -> Vec<bool> {
