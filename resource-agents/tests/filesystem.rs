@@ -422,3 +422,29 @@ fn the_caller_is_named_and_not_ended() {
         data.timeout(Duration::from_secs(20)).within(&at).run("stop").ok();
     });
 }
+
+#[test]
+fn hb37_a_disk_that_writes_for_longer_than_a_step_is_waited_for() {
+    isolated("hb37_a_disk_that_writes_for_longer_than_a_step_is_waited_for", |directory| {
+        let Some(outer) = device(directory, "outer", "mke2fs -q -t ext4") else { return };
+        let below = directory_in(directory, "below");
+        tool(&format!("mount {outer} {}", below.display()));
+        let inner = device(&below, "inner", "mke2fs -q -t ext4").expect("a loop device");
+        let at = directory.join("data");
+        let data = filesystem(directory, &inner, &at, "ext4").with("force_unmount", "term=100ms");
+        data.run("start").ok();
+        // When it is told to end, the user holds the disk up for two seconds and leaves the directory.
+        let leave = format!(
+            "trap \"\" TERM; : > last; fsfreeze -f {0}; cd /; sleep 2; fsfreeze -u {0}; exit",
+            below.display()
+        );
+        let mut user =
+            User::new(&format!("trap '{leave}' TERM; : > ready; while :; do sleep 1; done"), &at);
+        wait_for("the trap", || at.join("ready").exists());
+        let answer = data.run("stop");
+        wait_for("the disk", || !user.lives());
+        tool(&format!("losetup -d {outer} {inner}"));
+        answer.ok();
+        assert!(!is_mounted(&at));
+    });
+}
