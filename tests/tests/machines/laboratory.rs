@@ -13,6 +13,7 @@ fn ping(to: &str) -> String {
 }
 
 #[test]
+#[ignore = "tests the laboratory, and nothing of the product; tests/run machines-long"]
 fn frames_pass_until_a_direction_is_cut_or_a_cable_is_pulled() {
     let mut lab = Laboratory::new().unwrap();
     let mut alpha = lab.machine(&Specification::bare("alpha")).unwrap();
@@ -83,6 +84,7 @@ fn frames_pass_until_a_direction_is_cut_or_a_cable_is_pulled() {
 }
 
 #[test]
+#[ignore = "tests the laboratory, and nothing of the product; tests/run machines-long"]
 fn a_machine_without_power_is_gone_and_a_frozen_one_is_late() {
     let mut lab = Laboratory::new().unwrap();
     let disk = lab.blank_disk("alpha", 8 << 20).unwrap();

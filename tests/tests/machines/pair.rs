@@ -137,8 +137,13 @@ impl Pair {
     }
 
     fn install(&mut self) {
+        let package = &self.package;
+        std::thread::scope(|scope| {
+            for node in [&mut self.alpha, &mut self.beta] {
+                scope.spawn(move || package.install(node, "/dev/vdc").unwrap());
+            }
+        });
         for node in [&mut self.alpha, &mut self.beta] {
-            self.package.install(node, "/dev/vdc").unwrap();
             // Enabled, so that it comes with the next boot, but a machine without keys has nothing to run.
             assert_eq!(node.ok("systemctl is-enabled crmd").unwrap().trim(), "enabled");
             assert_ne!(node.run("systemctl is-active crmd").unwrap().code, 0);

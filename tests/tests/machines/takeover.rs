@@ -32,6 +32,7 @@ while steps:
 
 /// HB15, HB41, I8 on DRBD with a database and the agent `mysql`.
 #[test]
+#[ignore = "long: two minutes; tests/run machines-long"]
 fn hb15_i8_a_database_on_drbd_loses_its_machine_and_no_acknowledged_row() {
     let client = &Specification::light("client").with_memory(192);
     let configuration = &layout::database(HEARTBEAT, DEVICE);
