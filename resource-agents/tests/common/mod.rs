@@ -78,10 +78,12 @@ impl Directory {
 
 impl Drop for Directory {
     fn drop(&mut self) {
+        // Once the test's mounts are gone, the kernel gives a path from the root of its filesystem.
+        let name = format!("/{}/", self.0.file_name().unwrap_or_default().display());
         let list = Command::new("losetup").args(["-n", "-O", "NAME,BACK-FILE"]).output();
         if let Ok(list) = list {
             for line in String::from_utf8_lossy(&list.stdout).lines() {
-                if line.contains(&*self.0.to_string_lossy())
+                if line.contains(&name)
                     && let Some(device) = line.split_whitespace().next()
                 {
                     let _ = Command::new("losetup").args(["-d", device]).output();
