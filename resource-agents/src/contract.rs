@@ -181,8 +181,6 @@ pub(crate) struct Context {
     pub(crate) freshest: bool,
     /// Nodes that the cluster has proved dead.
     pub(crate) peers_dead: BTreeSet<String>,
-    /// Another node has stopped the group a moment ago.
-    pub(crate) handed_over: bool,
     pub(crate) roles: Roles,
 }
 
@@ -227,7 +225,6 @@ impl Context {
                 .filter(|name| !name.is_empty())
                 .map(str::to_owned)
                 .collect(),
-            handed_over: variable("CRM_HANDED_OVER").as_deref() == Some("yes"),
             roles: Roles::read(variable),
         })
     }

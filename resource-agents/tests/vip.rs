@@ -130,33 +130,6 @@ fn an_address_that_another_machine_holds_is_not_taken() {
 }
 
 #[test]
-fn an_address_that_is_handed_over_is_announced_first_and_still_yields_to_a_stranger() {
-    let name = "an_address_that_is_handed_over_is_announced_first_and_still_yields_to_a_stranger";
-    isolated(name, |directory| {
-        let neighbour = Neighbour::new();
-        let own = mac(&tool("ip -o link show eth0"));
-        neighbour
-            .tool("ip neigh replace 10.9.0.170 lladdr 02:00:00:00:00:99 dev eth0 nud reachable");
-        std::thread::scope(|scope| {
-            let start = scope.spawn(|| {
-                let vip = vip(directory, "10.9.0.170").with("handed_over", "yes");
-                vip.with("dad_wait", "15s").run("start").code(1).because("is in use");
-            });
-            wait_for("the announcement", || {
-                neighbour.tool("ip neigh show 10.9.0.170").contains(&own)
-            });
-            assert!(addresses().contains(" 10.9.0.170/"), "{}", addresses());
-            // The stranger asks for a third address, in the name of this one.
-            neighbour.tool("ip address add 10.9.0.170/32 dev eth0");
-            neighbour.tool("ip address del 10.9.0.2/24 dev eth0");
-            neighbour.tool("ip neigh replace 10.9.0.99 dev eth0 use");
-            start.join().expect("the start fails");
-        });
-        assert!(!addresses().contains(" 10.9.0.170/"), "{}", addresses());
-    });
-}
-
-#[test]
 fn o20_neighbours_are_told_at_once_and_after_five_seconds() {
     isolated("o20_neighbours_are_told_at_once_and_after_five_seconds", |directory| {
         let neighbour = Neighbour::new();

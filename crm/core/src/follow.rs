@@ -157,7 +157,6 @@ impl<R: Rules> Node<R> {
             self.event(Event::info("obeying", text));
         }
         self.silence.settle(&self.id, &record);
-        self.note_handovers(&record);
         let known = self.known_groups(&cluster);
         self.authority.obeyed = Some(Obeyed { record: Arc::new(record), cluster, removed });
         if new_config {

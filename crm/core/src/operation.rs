@@ -44,8 +44,6 @@ pub struct DataWord {
     /// Nodes whose last run a device or the operator proved dead before this node was given the
     /// group, and that were not heard since.
     pub peers_dead: BTreeSet<NodeId>,
-    /// A node that is alive has stopped the group a moment ago. Set only in the first call after that.
-    pub handed_over: bool,
     /// Set in every call for a managed service.
     pub roles: Option<RoleOrder>,
 }

@@ -183,7 +183,6 @@ impl<R: Rules> Node<R> {
         self.local
             .executor
             .words(told.map(|group| (group.id.clone(), self.data_word(group, record))).collect());
-        self.local.handed_over.clear();
         // Hands off comes before new wants, hands on after them: in between, old wants would count.
         let maintenance = record.intents.maintenance.is_some();
         if maintenance {
@@ -240,20 +239,8 @@ impl<R: Rules> Node<R> {
         DataWord {
             freshest,
             peers_dead: peers_dead.map(|(node, _)| node.clone()).collect(),
-            handed_over: self.local.handed_over.contains(&group.id),
             roles: None,
         }
-    }
-
-    /// Notes the groups that `next` gives to this node straight from an owner that is alive and was stopping them.
-    pub(crate) fn note_handovers(&mut self, next: &Record) {
-        let Some(obeyed) = &self.authority.obeyed else { return };
-        let ended = obeyed.record.grants.iter().filter(|(group, grant)| {
-            grant.state == GrantState::Ending
-                && self.peers.get(&grant.owner).is_some_and(|peer| peer.alive)
-                && next.owner(group) == Some(&self.id)
-        });
-        self.local.handed_over.extend(ended.map(|(group, _)| group.clone()));
     }
 
     /// A failure that the record no longer knows was cleared or has expired: try again.

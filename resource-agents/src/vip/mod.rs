@@ -204,18 +204,12 @@ async fn take(
     let own: Vec<[u8; 6]> = now.links.iter().filter_map(|link| link.mac).collect();
     announcement.ask(wire)?;
     let wait = call.parameters.duration("dad_wait");
-    // The cluster had the address a moment ago, so clients need not wait for the answer of a stranger.
-    let handed_over = call.context.handed_over;
-    let (before, after) = if handed_over { (Duration::ZERO, wait) } else { (wait, Duration::ZERO) };
-    if let Some(answer) = announcement.listen(wire, before, &own)? {
+    if let Some(answer) = announcement.listen(wire, wait, &own)? {
         return Err(taken(ip, announcement, answer));
     }
     netlink.add(index, ip, prefix, beside).await?;
-    if handed_over {
-        // The whole burst follows, and tells of an error.
-        let _ = announcement.burst(wire, 1);
-    }
-    if let Some(answer) = announcement.listen(wire, after, &own)? {
+    // Nobody has been told yet: a late answer still costs nobody anything.
+    if let Some(answer) = announcement.listen(wire, Duration::ZERO, &own)? {
         netlink.remove(&Holding { index, ip, prefix, peer: None, refused: false }).await?;
         return Err(taken(ip, announcement, answer));
     }

@@ -332,7 +332,6 @@ impl GroupState {
         let (group, spec) = (self.id.clone(), resource.spec.clone());
         let resource = spec.id.clone();
         let word = self.word.clone();
-        self.word.handed_over = false;
         let operation = Operation { op, group, resource, action, timeout, spec, word, probe };
         duties.outputs.push_back(ExecuteOutput::Run(Box::new(operation)));
     }

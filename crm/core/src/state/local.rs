@@ -25,8 +25,6 @@ pub(crate) struct Local<R: Rules> {
     pub(crate) failures_known: Vec<GroupId>,
     /// Groups whose restarts were forgotten here when the record last asked for it.
     pub(crate) forgotten: BTreeSet<GroupId>,
-    /// Groups that the record obeyed just now has handed over to this node. The same pass tells the executor.
-    pub(crate) handed_over: BTreeSet<GroupId>,
     wants_stale: bool,
     report_stale: bool,
 }
@@ -43,7 +41,6 @@ impl<R: Rules> Local<R> {
             waits_for_base: false,
             failures_known: Vec::new(),
             forgotten: BTreeSet::new(),
-            handed_over: BTreeSet::new(),
             wants_stale: true,
             report_stale: false,
         }

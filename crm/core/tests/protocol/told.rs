@@ -67,9 +67,6 @@ fn i8_the_end_of_a_lease_and_a_clean_move_are_no_deaths() {
     lab.handle(&"a".into(), Input::Operator { request: RequestId(1), command });
     lab.run(Span::secs(3));
     assert_eq!(lab.holders("db"), ["b"], "{:#?}", lab.log);
-    assert_eq!(told(&lab, "b"), DataWord { handed_over: true, ..DataWord::default() });
-    // Only the first call follows the stop at once.
-    lab.run(Span::secs(15));
     assert_eq!(told(&lab, "b"), DataWord::default());
 }
 

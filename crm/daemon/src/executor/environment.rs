@@ -13,8 +13,6 @@ pub(crate) const TOKEN: &str = "CRM_OPERATION";
 const DATA: &str = "CRM_DATA";
 /// Nodes that are proved dead, with commas: see [`crm_core::operation::DataWord`].
 const PEERS_DEAD: &str = "CRM_PEERS_DEAD";
-/// `yes`: another node has stopped the group a moment ago.
-const HANDED_OVER: &str = "CRM_HANDED_OVER";
 
 const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
@@ -80,10 +78,6 @@ pub(crate) fn environment(
         let names: Vec<&str> = operation.word.peers_dead.iter().map(NodeId::as_str).collect();
         set(PEERS_DEAD, &names.join(","));
     }
-    if operation.word.handed_over {
-        // An agent may have a parameter of this name.
-        all.entry(HANDED_OVER.to_owned()).or_insert_with(|| "yes".to_owned());
-    }
     all.extend(operation.word.roles.iter().flat_map(RoleOrder::variables));
     // Last: no parameter can replace these.
     all.extend(clean(token));
@@ -129,11 +123,9 @@ mod tests {
         let dir = crate::testing::Dir::new();
         let mut operation = operation("drbd", Action::Start);
         operation.word.freshest = true;
-        operation.word.handed_over = true;
         operation.word.peers_dead = ["beta", "gamma"].map(NodeId::new).into();
         let all = environment(&places(dir.path()), &operation, "token");
         assert_eq!(all["CRM_DATA"], "freshest");
-        assert_eq!(all["CRM_HANDED_OVER"], "yes");
         assert_eq!(all["CRM_PEERS_DEAD"], "beta,gamma");
     }
 
