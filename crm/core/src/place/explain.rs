@@ -254,7 +254,8 @@ fn why_nowhere(facts: &Facts<'_>, groups: &[usize], beside: Option<&Unit>) -> St
         text.push_str("there are no nodes");
     }
     if facts.nodes.len() > NAMED_MAX {
-        let _ = write!(text, "; and {} more nodes", facts.nodes.len() - NAMED_MAX);
+        let more = facts.nodes.len() - NAMED_MAX;
+        let _ = write!(text, "; and {more} more node{}", if more == 1 { "" } else { "s" });
     }
     if let Some(group) = failed {
         let _ = write!(

@@ -63,7 +63,14 @@ pub(super) fn units(facts: &Facts<'_>) -> Vec<Unit> {
         let leader = facts.groups[members[0]].spec;
         (std::cmp::Reverse(leader.priority), members.iter().min().copied())
     });
-    members.into_iter().flat_map(|members| units_of(facts, members)).collect()
+    let mut units: Vec<Unit> =
+        members.into_iter().flat_map(|members| units_of(facts, members)).collect();
+    // A part that was split off has a priority of its own.
+    units.sort_by_key(|unit| {
+        let groups = unit.core.iter().chain(unit.apart.iter().map(|(group, _)| group));
+        std::cmp::Reverse(groups.map(|group| facts.groups[*group].spec.priority).max())
+    });
+    units
 }
 
 fn mates<'f>(facts: &'f Facts<'_>, group: usize) -> impl Iterator<Item = usize> + 'f {
@@ -107,15 +114,15 @@ fn units_of(facts: &Facts<'_>, mut core: Vec<usize>) -> Vec<Unit> {
             possible = possible_for(facts, &core);
             continue;
         }
-        let Some(leaf) = core.iter().rposition(|group| {
+        let is_leaf = |group: &usize| {
             let leans = mates(facts, *group).any(|mate| core.contains(&mate) && mate != *group);
             let carries = core
                 .iter()
                 .any(|other| other != group && mates(facts, *other).any(|mate| mate == *group));
             leans && !carries
-        }) else {
-            break;
         };
+        let hopeless = core.iter().rposition(|group| is_leaf(group) && is_hopeless(facts, *group));
+        let Some(leaf) = hopeless.or_else(|| core.iter().rposition(is_leaf)) else { break };
         apart.push((core.remove(leaf), Apart::NoCommonNode));
         possible = possible_for(facts, &core);
     }
@@ -123,6 +130,18 @@ fn units_of(facts: &Facts<'_>, mut core: Vec<usize>) -> Vec<Unit> {
     let prefer = preferring.map(|at| facts.groups[*at].prefer.clone()).unwrap_or_default();
     others.insert(0, Unit { core, apart, possible, prefer });
     others
+}
+
+/// Whether no node can run this group with its bases, whatever becomes of the other dependents.
+fn is_hopeless(facts: &Facts<'_>, group: usize) -> bool {
+    let (mut needed, mut open) = (Vec::new(), vec![group]);
+    while let Some(group) = open.pop() {
+        if !needed.contains(&group) {
+            needed.push(group);
+            open.extend(mates(facts, group));
+        }
+    }
+    !possible_for(facts, &needed).contains(&true)
 }
 
 /// Groups of `core` that nothing ties to its rest. The rest is a part that can run nowhere, if there is one: the
