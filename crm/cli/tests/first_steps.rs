@@ -116,6 +116,25 @@ fn init_refuses_a_fencing_program_that_cannot_be_called() {
 }
 
 #[test]
+fn init_takes_a_fence_agent_with_its_parameters_but_no_password() {
+    let fresh = Fresh::machine();
+    let file = fresh.0.join("etc/cluster.yaml");
+    let init = |fencing: &str| {
+        let names = ["init", "--cluster", "shop", "--node", "alpha", "--link", "127.0.0.1"];
+        fresh.crm(&[&names[..], &["--fencing", fencing]].concat())
+    };
+    let text = said(&init("fence_ipmilan ip=127.0.0.2 password=hunter2"));
+    assert!(text.contains("password_file=FILE") && !text.contains("hunter2"), "{text}");
+    assert!(!file.exists());
+    let output =
+        init("fence_ipmilan ip=127.0.0.2 username=o'neil,x password_file=/etc/crm/alpha.ipmi");
+    assert!(output.status.success(), "{}", said(&output));
+    let written = fs::read_to_string(file).expect("a configuration");
+    let device = "alpha: {agent: fence_ipmilan, ip: '127.0.0.2', username: 'o''neil,x', password_file: '/etc/crm/alpha.ipmi'}";
+    assert!(written.contains(device), "{written}");
+}
+
+#[test]
 fn the_usage_of_start_and_stop_shows_all() {
     let fresh = Fresh::machine();
     for word in ["start", "stop"] {

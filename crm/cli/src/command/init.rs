@@ -131,13 +131,20 @@ fn protection(args: &Init) -> Result<DraftProtection, Failure> {
         None => {
             say(
                 "How is a node that falls silent proved dead, before its groups start elsewhere?\n\
+                 \x20 a device    such as fence_ipmilan ip=10.1.0.1 username=crm password_file=/etc/crm/alpha.ipmi\n\
                  \x20 a command   powers it off and says so: groups move after deadtime plus its time\n\
                  \x20 none        nothing does: groups with data wait for an operator\n\
                  With a watchdog in each node and a witness instead: `crm init --witness ADDRESS --watchdog DEVICE`",
             );
-            ask("path of the command, or the word none", "--fencing none|COMMAND")?
+            ask(
+                "the device, the path of the command, or the word none",
+                "--fencing DEVICE|COMMAND|none",
+            )?
         }
     };
+    if let Some(device) = fence_agent(&fencing)? {
+        return Ok(DraftProtection::Device(device));
+    }
     Ok(match fencing.as_str() {
         "none" => DraftProtection::None,
         command => {
@@ -147,6 +154,39 @@ fn protection(args: &Init) -> Result<DraftProtection, Failure> {
             DraftProtection::Device(format!("{{agent: command, command: '{quoted}'}}"))
         }
     })
+}
+
+/// `fence_NAME KEY=VALUE ...` as a device of `cluster.yaml`. Any other text is a command.
+fn fence_agent(text: &str) -> Result<Option<String>, Failure> {
+    let is_name = |word: &str| {
+        !word.is_empty()
+            && word.chars().all(|letter| letter.is_ascii_alphanumeric() || letter == '_')
+    };
+    let mut words = text.split_whitespace();
+    let Some(agent) = words.next().filter(|word| word.starts_with("fence_") && is_name(word))
+    else {
+        return Ok(None);
+    };
+    let parameters = words.map(|word| word.split_once('=').filter(|(key, _)| is_name(key)));
+    let Some(parameters) = parameters.collect::<Option<Vec<_>>>() else { return Ok(None) };
+    if parameters.is_empty() {
+        say(format!(
+            "warning: {agent} without parameters is taken for a command; a fence agent is given as \
+             --fencing '{agent} ip=ADDRESS username=NAME password_file=FILE'"
+        ));
+        return Ok(None);
+    }
+    let mut device = format!("{{agent: {agent}");
+    for (key, value) in parameters {
+        if !crm_config::secrets_in(&[(key.to_owned(), value.to_owned())].into()).is_empty() {
+            return Err(Failure::usage(
+                format!("--fencing: `{key}` is a secret, and every user can read the arguments"),
+                "put it into a file with mode 0600 and give password_file=FILE; nothing was written",
+            ));
+        }
+        device.push_str(&format!(", {key}: '{}'", value.replace('\'', "''")));
+    }
+    Ok(Some(device + "}"))
 }
 
 /// Whether the program that the shell will be given is there: a device that cannot even be called proves nobody dead.
