@@ -18,6 +18,12 @@ impl Hinted {
     pub fn new(reason: impl Into<String>, hint: impl Into<String>) -> Hinted {
         Hinted { reason: reason.into(), hint: hint.into() }
     }
+
+    /// Both parts without a break between them, for an event.
+    #[must_use]
+    pub fn one_line(self) -> String {
+        if self.hint.is_empty() { self.reason } else { format!("{}; {}", self.reason, self.hint) }
+    }
 }
 
 impl fmt::Display for Hinted {

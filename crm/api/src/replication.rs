@@ -1,7 +1,7 @@
 //! The copies of a managed service in plain words.
 
 use crm_core::id::NodeId;
-use crm_core::managed::{CopyReport, Data, Server, Standing, Stream};
+use crm_core::managed::{CopyReport, Data, Server, Stream, SyncState};
 use crm_core::model::SyncMode;
 use crm_core::status::ManagedStatus;
 
@@ -26,7 +26,7 @@ pub fn stream<'a>(service: &'a ManagedStatus, node: &NodeId) -> Option<&'a Strea
 pub fn can_take_over(service: &ManagedStatus, node: &NodeId) -> bool {
     let standing = service.ledger.as_ref().and_then(|ledger| ledger.standing(node));
     let fit = |copy: &CopyReport| copy.server == Server::Standby && copy.unfit.is_none();
-    matches!(standing, Some(Standing::InSync | Standing::Near))
+    matches!(standing, Some(SyncState::InSync | SyncState::Near))
         && service.copies.get(node).is_some_and(fit)
 }
 
@@ -60,9 +60,9 @@ pub fn state(service: &ManagedStatus, node: &NodeId) -> String {
 
 fn standby(service: &ManagedStatus, node: &NodeId, copy: &CopyReport) -> String {
     let standing = match service.ledger.as_ref().and_then(|ledger| ledger.standing(node)) {
-        Some(Standing::InSync) => "in sync",
-        Some(Standing::Joining) => "not in sync yet",
-        Some(Standing::Near) => "asynchronous",
+        Some(SyncState::InSync) => "in sync",
+        Some(SyncState::Joining) => "not in sync yet",
+        Some(SyncState::Near) => "asynchronous",
         None if service.sync == SyncMode::Off => "too far behind",
         None => "not in sync",
     };

@@ -117,7 +117,7 @@ impl<R: Rules> Node<R> {
             return Some(refused(removal, Self::way_back()));
         }
         if let Some((stranger, _)) = self.newer_stranger() {
-            let hint = format!("give the word on node {stranger}");
+            let hint = format!("run this command on node {stranger}");
             return Some(refused(self.passed_by().unwrap_or_default(), &hint));
         }
         match self.peers.get(node) {

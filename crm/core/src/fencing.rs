@@ -30,7 +30,7 @@ const GIVES_WAY_AGAIN: Span = Span::secs(60);
 pub(crate) enum Why {
     /// To win a tie, or to stay decisive in one.
     Tie,
-    /// It may have gone on by an operator's word while this node, which alone votes, was down (R16).
+    /// It may have continued without it after a `crm confirm-dead` while this node, which alone votes, was down (R16).
     Company,
     /// It is lost and owns something.
     Lost,
@@ -301,7 +301,7 @@ impl<R: Rules> Node<R> {
         self.event(
             Event::error(
                 "proof-refuted",
-                format!("node {from} answers although {who} said it was dead; that word is no longer believed"),
+                format!("node {from} answers although {who} said it was dead; the cluster now ignores that claim"),
             )
             .node(from),
         );

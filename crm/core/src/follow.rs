@@ -150,7 +150,7 @@ impl<R: Rules> Node<R> {
             self.tell_of_removal();
         } else if first {
             let text = if self.is_witness() {
-                format!("this witness stores record {} and follows who leads", record.stamp)
+                format!("this witness stores record {} and follows the coordinator", record.stamp)
             } else {
                 format!("this node obeys record {} and may be given groups", record.stamp)
             };

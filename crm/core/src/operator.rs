@@ -62,7 +62,7 @@ pub enum Command {
     StopCluster,
     /// Lift R15's stop.
     StartCluster,
-    /// Take a node out of the voters for good.
+    /// Always refused. It keeps its place, because the first release numbers the commands by their order.
     Remove {
         node: NodeId,
     },

@@ -77,7 +77,7 @@ impl<R: Rules> Node<R> {
         }
         let (role, nodes) = claims.into_iter().find(|(_, nodes)| nodes.len() > 1)?;
         Some(format!(
-            "{} all claim to be {role} of service {}: what follows that role stays where it is; end the one whose data are stale",
+            "{} all claim to be {role} of service {}: groups that follow that role stay where they are; end the one whose data are stale",
             nodes.join(" and "),
             service.id
         ))

@@ -386,7 +386,9 @@ impl<R: Rules> Node<R> {
                     words.unwrap_or_default(),
                 ));
             } else if let Some(words) = self.words_that_help() {
-                warnings.push(format!("nothing proves who is silent dead; {words}"));
+                warnings.push(format!(
+                    "the cluster cannot prove that the silent nodes are off; {words}"
+                ));
             }
         }
         for group in &status.groups {

@@ -1,7 +1,7 @@
 //! The first store of a new cluster (`crm init`), and the note of whom to join (`crm join`).
 
 use crate::random;
-use crate::store::{Disk, Spare, Store, SystemDisk, make_directories, replace, replace_file};
+use crate::store::{Disk, Spare, StateFile, SystemDisk, make_directories, replace, replace_file};
 use crm_core::id::{NodeId, StoreId};
 use crm_core::record::{Record, Stored};
 use std::fs;
@@ -45,7 +45,7 @@ pub(crate) fn found_on<D: Disk>(
 ) -> Result<(), String> {
     let failed = |error: io::Error| format!("{}: {error}", state.display());
     make_directories(&disk, state).map_err(failed)?;
-    let store = Store::on(disk, state);
+    let store = StateFile::on(disk, state);
     if store.load()?.is_some() {
         return Err(format!(
             "{} is there already: this node belongs to a cluster\nhint: a new cluster begins with \
@@ -65,11 +65,11 @@ pub(crate) fn found_on<D: Disk>(
 /// There is a store already, or the note cannot be written.
 pub fn note_contact(state: &Path, contact: &str) -> Result<(), String> {
     make_directory(state)?;
-    if Store::new(state).load()?.is_some_and(|stored| stored.record.is_some()) {
+    if StateFile::new(state).load()?.is_some_and(|stored| stored.record.is_some()) {
         return Err(format!(
             "{} is there already: this node belongs to a cluster\nhint: to join another one, drop it from \
              cluster.yaml on a node that stays and `crm apply` there; then stop crmd here and move that file away",
-            Store::new(state).file().display()
+            StateFile::new(state).file().display()
         ));
     }
     replace_file(&contact_file(state), format!("{contact}\n").as_bytes(), 0o600)

@@ -15,7 +15,7 @@ use crate::links::{Links, Unconfigured, parse_address};
 use crate::maintenance::MaintenanceNote;
 use crate::own_name::OwnName;
 use crate::processes::Processes;
-use crate::store::{Store, Writer, versions};
+use crate::store::{StateFile, Writer, versions};
 use crate::watchdog::Watchdog;
 use crate::watches::Watches;
 use crate::{Options, clock, lock, random, realtime, systemd};
@@ -103,7 +103,7 @@ fn check(options: &Options) -> Result<Checked, String> {
     if let Some(problem) = problem {
         tracing::error!(kind = "keys-refused", "{}", problem.replace('\n', "; "));
     }
-    let loaded = Store::new(&options.state).load()?;
+    let loaded = StateFile::new(&options.state).load()?;
     let has_record = loaded.as_ref().is_some_and(|stored| stored.record.is_some());
     let contacts = if has_record { Vec::new() } else { contacts(options)? };
     if !has_record && contacts.is_empty() {
@@ -221,7 +221,7 @@ fn parts(
     events.borrow_mut().keep_with(files.clone());
     Ok(Parts {
         links,
-        writer: Writer::start(Store::new(&options.state), tell.clone(), checked.lock.take())
+        writer: Writer::start(StateFile::new(&options.state), tell.clone(), checked.lock.take())
             .map_err(no_thread)?,
         files,
         processes,

@@ -229,7 +229,7 @@ pub fn generate(mut random: [u8; Secret::LENGTH]) -> Zeroizing<String> {
 /// The text of a key file with this one key.
 pub fn file_with(key: &AuthKey) -> Zeroizing<String> {
     let line = key_line(key.id, &mut key.secret.bytes().clone());
-    let auth = format!("# One key, for who votes and does nothing else.\nauth {}\n", key.id);
+    let auth = format!("# The key of the witness. It can only vote.\nauth {}\n", key.id);
     let mut text = Zeroizing::new(String::with_capacity(auth.len() + line.len()));
     text.push_str(&auth);
     text.push_str(&line);

@@ -352,7 +352,7 @@ fn o2_the_addresses_follow_a_real_postgresql_pair() {
     let base = lab.directory.join("pg").display().to_string();
     let bin = "P=$(ls -d /usr/lib/postgresql/*/bin | tail -1); as() { runuser -u postgres -- \"$@\"; }; cd /";
     let start = |node: &str| {
-        let options = "-k /run/lock -c listen_addresses=* -c fsync=off -c shared_buffers=16MB";
+        let options = "-k /run/lock -c listen_addresses=* -c fsync=off -c shared_buffers=16MB -c dynamic_shared_memory_type=mmap";
         format!(
             "{bin}; chmod 777 /run/lock; as $P/pg_ctl -w -t 120 -D {base}/{node} -l {base}/{node}.log -o '{options}' start >/dev/null"
         )

@@ -202,7 +202,7 @@ fn told(status: &Status) -> Vec<ClusterProblem> {
         status.groups.iter().any(|group| blocked(&group.id))
             || status.nodes.iter().any(|node| lost(&node.id))
             || (!status.quorum && status.warnings.first() == Some(warning))
-            || (!status.quorum && warning.starts_with("nothing proves who is silent dead"))
+            || (!status.quorum && warning.starts_with("the cluster cannot prove that the silent nodes are off"))
             // The line about the protection says it.
             || warning.starts_with("fencing: none")
     };
@@ -216,7 +216,7 @@ fn two_primaries(warning: &str) -> Option<ClusterProblem> {
     let (what, _) = warning.split_once(": ")?;
     what.contains(" all claim to be primary of service ").then(|| {
         ClusterProblem::new(Gravity::Down, what)
-            .why("what follows that role stays where it is")
+            .why("groups that follow that role stay where they are")
             .next("stop the server whose data are stale; `crm events` shows which became primary last")
     })
 }

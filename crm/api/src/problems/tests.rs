@@ -157,7 +157,7 @@ fn without_a_quorum_the_word_that_helps_is_the_next_command() {
     status.quorum = false;
     status.warnings = vec![
         "no quorum: not heard: beta".to_owned(),
-        "nothing proves who is silent dead; if that machine is certainly off: `crm confirm-dead beta`".to_owned(),
+        "the cluster cannot prove that the silent nodes are off; if that machine is certainly off: `crm confirm-dead beta`".to_owned(),
     ];
     let lines = lines(&status);
     assert!(

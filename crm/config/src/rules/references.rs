@@ -72,7 +72,7 @@ impl Rulebook<'_> {
                     "users under `operators` can run anything as root, on every node",
                 )
                 .label("they may change the configuration, and so what crm starts")
-                .help("put who only starts, stops and moves groups under `operate_only`");
+                .help("list users who only start, stop and move groups under `operate_only`");
         }
     }
 

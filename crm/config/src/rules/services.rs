@@ -83,7 +83,7 @@ impl Rulebook<'_> {
                     self.places.find(&format!("{path}/kind")),
                     format!("service `{}` cannot be managed", service.id),
                 )
-                .label("what tells its role can promote nothing")
+                .label("its agent only reports roles and cannot promote")
                 .help("write `kind: observed`, or nothing");
         }
     }

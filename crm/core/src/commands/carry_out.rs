@@ -127,7 +127,7 @@ impl<R: Rules> Node<R> {
                 if let Some(newer) = now.filter(overtaken) {
                     return Err(refused(
                         format!("the copy of group {group} on {node} was banned anew: {newer}"),
-                        "look at the copy again; what was seen of it is older than this ban",
+                        "check the copy again: the last check is older than this ban",
                     ));
                 }
                 let lifted = next.bans.get_mut(&group).and_then(|nodes| nodes.remove(&node));
@@ -152,7 +152,7 @@ impl<R: Rules> Node<R> {
                 self.must_be_silent(&node)?;
                 let incarnation = self.peers.get(&node).and_then(|peer| peer.session.live());
                 self.prove(&node, incarnation, crate::peer::ProofBy::Operator);
-                Ok(format!("node {node} counts as dead by an operator's word"))
+                Ok(format!("node {node} counts as dead: an operator confirmed that it is off"))
             }
             Command::Apply { text, base } => self.apply(next, &cluster, &text, base),
             Command::StopCluster => {

@@ -2,7 +2,7 @@
 
 use super::carry_out::refused;
 use crate::id::{GroupId, NodeId};
-use crate::managed::{CopyReport, Data, Ledger, Server, Standby, Standing};
+use crate::managed::{CopyReport, Data, Ledger, Server, Standby, SyncState};
 use crate::model::{Cluster, Service};
 use crate::node::Node;
 use crate::operator::{Outcome, ServiceStep};
@@ -56,7 +56,7 @@ impl<R: Rules> Node<R> {
                 }
                 ledger.renew.insert(node.clone(), stamp);
                 if let Some(standby) = ledger.standbys.get_mut(node) {
-                    *standby = Standby { standing: Standing::Joining, since: stamp };
+                    *standby = Standby { standing: SyncState::Joining, since: stamp };
                 }
                 Ok(format!("node {node} sets its data of service {id} aside and takes a new copy"))
             }

@@ -256,7 +256,7 @@ impl<R: Rules> Node<R> {
             Company::Unasked(names) => Some((
                 BTreeSet::new(),
                 format!(
-                    "this node alone votes, and {} may have gone on by an operator's word: it waits for a vote from there, which is given once nothing runs there. If that does not come, the histories have parted: decide whose changes to keep",
+                    "this node alone votes, and {} may have continued without it after a `crm confirm-dead`: it waits for a vote from there, which is given once nothing runs there. If that does not come, the histories have parted: decide whose changes to keep",
                     super::list(&names)
                 ),
             )),
@@ -270,7 +270,7 @@ impl<R: Rules> Node<R> {
                 Some((
                     names,
                     format!(
-                        "{who} {have} silent: what was changed there is not here, and only a word gives it up"
+                        "{who} {have} silent: this node lacks the changes made there, and only an operator can discard them"
                     ),
                 ))
             }
@@ -289,7 +289,7 @@ impl<R: Rules> Node<R> {
                 Some((
                     names,
                     format!(
-                        "this node alone votes, and {who} may have gone on by an operator's word: {until}"
+                        "this node alone votes, and {who} may have continued without it after a `crm confirm-dead`: {until}"
                     ),
                 ))
             }

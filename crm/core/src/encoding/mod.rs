@@ -19,9 +19,16 @@ use write::Writer;
 const GROWING: u8 = 0xff;
 
 /// Why something cannot be written for an older version, or cannot be read.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{0}")]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Error(String);
+
+impl std::fmt::Display for Error {
+    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        out.write_str(&self.0)
+    }
+}
+
+impl std::error::Error for Error {}
 
 impl serde::ser::Error for Error {
     fn custom<T: std::fmt::Display>(text: T) -> Error {

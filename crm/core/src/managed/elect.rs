@@ -4,7 +4,7 @@
 //! node reads its position anew, and the coordinator compares them.
 
 use super::copy::{CopyReport, Data, Position, Server};
-use super::ledger::{Ledger, Standing};
+use super::ledger::{Ledger, SyncState};
 use crate::id::{NodeId, Stamp};
 use crate::model::{Service, SyncMode};
 use crate::packet::Eligibility;
@@ -94,7 +94,7 @@ impl Candidates<'_> {
     /// Whether every node that matters has answered since the old primary was proved to write no more. Each look has a timeout,
     /// and one that fails is an answer.
     fn all_have_looked(&self, vacant: Stamp) -> bool {
-        let has_heir = self.ledger.all(Standing::InSync).next().is_some();
+        let has_heir = self.ledger.all(SyncState::InSync).next().is_some();
         self.copies.iter().all(|(node, copy)| {
             (**node == self.ledger.primary && has_heir)
                 || copy.is_some_and(|copy| copy.under >= vacant || copy.server == Server::Starting)
@@ -111,7 +111,7 @@ impl Candidates<'_> {
     /// Whether the record allows the promotion of this standby.
     fn recorded(&self, node: &NodeId) -> Result<(), String> {
         match (self.ledger.standing(node), self.service.sync) {
-            (Some(Standing::InSync), _) | (Some(Standing::Near), SyncMode::Off) => Ok(()),
+            (Some(SyncState::InSync), _) | (Some(SyncState::Near), SyncMode::Off) => Ok(()),
             (_, SyncMode::Off) => Err("it is not within `max_lag` and `max_lag_age`".to_owned()),
             _ => Err("it is not in sync, so it may lack acknowledged commits".to_owned()),
         }
@@ -174,7 +174,7 @@ impl Candidates<'_> {
             return Ok(position);
         }
         self.recorded(node)?;
-        let may_lack = self.ledger.standing(node) == Some(Standing::Near);
+        let may_lack = self.ledger.standing(node) == Some(SyncState::Near);
         if may_lack && (self.primary_can_open() || self.primary_expected) {
             return Err(format!("it may lack commits that node {} has", self.ledger.primary));
         }

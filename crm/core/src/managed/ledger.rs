@@ -45,7 +45,7 @@ pub struct Promotion {
 /// What a standby is known to have.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Standing {
+pub enum SyncState {
     /// The primary waits for it, and it may still lack older commits.
     #[default]
     Joining,
@@ -58,7 +58,7 @@ pub enum Standing {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Standby {
-    pub standing: Standing,
+    pub standing: SyncState,
     /// The record that took it in.
     pub since: Stamp,
 }
@@ -73,17 +73,17 @@ impl Ledger {
     /// The standbys for which the primary's commits wait, each with the record that took it in.
     #[must_use]
     pub fn awaited(&self) -> BTreeMap<NodeId, Stamp> {
-        let awaited = self.standbys.iter().filter(|(_, one)| one.standing != Standing::Near);
+        let awaited = self.standbys.iter().filter(|(_, one)| one.standing != SyncState::Near);
         awaited.map(|(node, one)| (node.clone(), one.since)).collect()
     }
 
     #[must_use]
-    pub fn standing(&self, node: &NodeId) -> Option<Standing> {
+    pub fn standing(&self, node: &NodeId) -> Option<SyncState> {
         self.standbys.get(node).map(|standby| standby.standing)
     }
 
     /// The standbys that have this standing.
-    pub fn all(&self, standing: Standing) -> impl Iterator<Item = &NodeId> {
+    pub fn all(&self, standing: SyncState) -> impl Iterator<Item = &NodeId> {
         self.standbys.keys().filter(move |node| self.standing(node) == Some(standing))
     }
 
@@ -120,7 +120,7 @@ impl Ledger {
         self.paired |= !self.standbys.is_empty();
         if service.sync == SyncMode::Required && self.paired && self.standbys.is_empty() {
             let others = service.nodes.iter().filter(|other| **other != self.primary);
-            let joining = Standby { standing: Standing::Joining, since };
+            let joining = Standby { standing: SyncState::Joining, since };
             self.standbys.extend(others.map(|other| (other.clone(), joining)));
         }
     }

@@ -18,7 +18,7 @@ mod ledger;
 pub(crate) mod settle;
 
 pub use copy::{CopyReport, Data, Position, Server, Stream};
-pub use ledger::{Ledger, Promotion, Standby, Standing};
+pub use ledger::{Ledger, Promotion, Standby, SyncState};
 
 /// The role of the node that takes writes.
 pub const PRIMARY: &str = "primary";

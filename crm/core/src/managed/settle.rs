@@ -5,7 +5,7 @@
 //! only then the primary stops waiting.
 
 use super::copy::Stream;
-use super::ledger::{Standby, Standing};
+use super::ledger::{Standby, SyncState};
 use crate::id::Stamp;
 use crate::model::SyncMode;
 use crate::rules::{Rule, Rules};
@@ -33,18 +33,18 @@ pub(crate) fn settle<R: Rules>(
     let follows = stream.streams && !away && stream.near == Some(true);
     // What the record said in another mode does not count in this one.
     let off = sync == SyncMode::Off;
-    let Some(known) = known.filter(|known| (known.standing == Standing::Near) == off) else {
-        return anew(if off { Standing::Near } else { Standing::Joining }).filter(|_| follows);
+    let Some(known) = known.filter(|known| (known.standing == SyncState::Near) == off) else {
+        return anew(if off { SyncState::Near } else { SyncState::Joining }).filter(|_| follows);
     };
     let caught_up = stream.caught_up == Some(known.since) || !R::holds(Rule::SyncAwaitsCatchUp);
     match known.standing {
-        Standing::Near => Some(known).filter(|_| stream.near != Some(false)),
+        SyncState::Near => Some(known).filter(|_| stream.near != Some(false)),
         _ if (away || stream.missing) && (sync == SyncMode::On || replaced) => None,
-        Standing::Joining if caught_up && !away => {
-            Some(Standby { standing: Standing::InSync, ..known })
+        SyncState::Joining if caught_up && !away => {
+            Some(Standby { standing: SyncState::InSync, ..known })
         }
         // Somebody has changed the server's setting by hand.
-        Standing::InSync if !stream.awaited => anew(Standing::Joining),
-        Standing::Joining | Standing::InSync => Some(known),
+        SyncState::InSync if !stream.awaited => anew(SyncState::Joining),
+        SyncState::Joining | SyncState::InSync => Some(known),
     }
 }

@@ -39,7 +39,7 @@ impl<R: Rules> Node<R> {
         };
         match peer.proof.as_ref().map(|proof| &proof.by) {
             Some(ProofBy::Device) => text.push_str(", proved dead by its device (R12)"),
-            Some(ProofBy::Operator) => text.push_str(", dead by the word of an operator (R20)"),
+            Some(ProofBy::Operator) => text.push_str(", confirmed dead by an operator (R20)"),
             None if self.is_proved_reset(name) => {
                 text.push_str(", reset by its watchdog: T_out is over (R13)");
             }

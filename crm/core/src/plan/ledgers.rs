@@ -4,7 +4,7 @@ use crate::event::Event;
 use crate::id::{GroupId, NodeId};
 use crate::managed::elect::{Candidates, Election};
 use crate::managed::settle::{Evidence, settle};
-use crate::managed::{CopyReport, Ledger, Server, Standing};
+use crate::managed::{CopyReport, Ledger, Server, SyncState};
 use crate::model::{Cluster, Service, SyncMode};
 use crate::node::Node;
 use crate::place::NodeSituation;
@@ -141,7 +141,7 @@ fn hear_primary<R: Rules>(
         let settled = settle::<R>(service.sync, known, evidence, next.stamp);
         ledger.standbys.extend(settled.map(|standby| (node.clone(), standby)));
         let [before, now] = [known, settled].map(|standby| standby.map(|one| one.standing));
-        let counts = |standing| matches!(standing, Some(Standing::InSync | Standing::Near));
+        let counts = |standing| matches!(standing, Some(SyncState::InSync | SyncState::Near));
         if counts(now) != counts(before) {
             events.push(change_of_sync(service, node, counts(now)).node(node));
         }

@@ -155,7 +155,10 @@ fn r16_the_only_voter_waits_where_its_peer_cannot_be_fenced() {
     once(&lab);
     assert_eq!(lab.holders("web"), ["b"], "{}", lab.log.join("\n"));
     let warnings = lab.status("a").warnings.join("\n");
-    assert!(warnings.contains("node b may have gone on by an operator's word"), "{warnings}");
+    assert!(
+        warnings.contains("node b may have continued without it after a `crm confirm-dead`"),
+        "{warnings}"
+    );
     // The link is back: it follows, though it alone votes in its own record.
     lab.cut.clear();
     lab.run(Span::secs(10));

@@ -4,7 +4,7 @@ use crate::cluster::Lab;
 use crate::steps::{apply, ask, logged, once, settled, until};
 use crm_core::Input;
 use crm_core::id::NodeId;
-use crm_core::managed::{Ledger, Standing};
+use crm_core::managed::{Ledger, SyncState};
 use crm_core::model::SERVER;
 use crm_core::operator::{Command, ServiceStep};
 use crm_core::time::Span;
@@ -30,7 +30,7 @@ fn ledger(lab: &Lab) -> &Ledger {
 }
 
 fn in_sync(lab: &Lab) -> Vec<&str> {
-    ledger(lab).all(Standing::InSync).map(NodeId::as_str).collect()
+    ledger(lab).all(SyncState::InSync).map(NodeId::as_str).collect()
 }
 
 fn awaited_by_a(lab: &Lab) -> Vec<&str> {

@@ -239,11 +239,24 @@ async fn call_now(
     step("is spawned");
     let _reporter = remarks::report(&surroundings.tell, operation, &running.heard.speech.progress);
     let ended = running.wait(timeout, wish(cancelled));
-    let (end, mut left) = match ended.await {
+    let ended = match ended.await {
         Ok(ended) => (Some(ended.end), ended.left),
         Err(_) => (None, running.tree.end(tree::DEATH_PATIENCE).await.err()),
     };
     step("has exited");
+    conclude(surroundings, operation, token, (&program, judge), running, ended).await
+}
+
+/// Judges a call that has ended, and ends what it must not leave behind. `left` names processes that could not be killed.
+async fn conclude(
+    surroundings: &Surroundings,
+    operation: &Operation,
+    token: &str,
+    (program, judge): (&str, judge::Judge),
+    mut running: launch::Running,
+    (end, mut left): (Option<End>, Option<String>),
+) -> (OpResult, Vec<Watch>) {
+    let action = operation.action;
     let (said, dropped) = (running.heard.tail.text(), running.heard.tail.dropped());
     let blanks = Blanks::of(&operation.spec.params);
     let output = blanks.hide(said.clone(), dropped > 0);
@@ -260,7 +273,7 @@ async fn call_now(
         speech.attributes.entry("degraded".to_owned()).or_insert(why);
     }
     let (outcome, words) =
-        outcome_of(end.as_ref(), &program, |status| judge::judge(judge, action, status, &said));
+        outcome_of(end.as_ref(), program, |status| judge::judge(judge, action, status, &said));
     let keeps = outcome == OpOutcome::Done
         && matches!(action, Action::Start | Action::Promote | Action::Demote);
     if matches!(end, Some(End::Exited(_))) && !keeps && !running.tree.is_empty().await {

@@ -27,20 +27,20 @@ const FILE_BYTES_MAX: u64 = 16 * 1024 * 1024;
 
 /// The store's directory, on the kernel's disk or on one that tests can break.
 #[derive(Clone, Debug)]
-pub(crate) struct Store<D: Disk = SystemDisk> {
+pub(crate) struct StateFile<D: Disk = SystemDisk> {
     disk: D,
     directory: PathBuf,
 }
 
-impl Store {
-    pub(crate) fn new(directory: &Path) -> Store {
-        Store::on(SystemDisk, directory)
+impl StateFile {
+    pub(crate) fn new(directory: &Path) -> StateFile {
+        StateFile::on(SystemDisk, directory)
     }
 }
 
-impl<D: Disk> Store<D> {
-    pub(crate) fn on(disk: D, directory: &Path) -> Store<D> {
-        Store { disk, directory: directory.to_owned() }
+impl<D: Disk> StateFile<D> {
+    pub(crate) fn on(disk: D, directory: &Path) -> StateFile<D> {
+        StateFile { disk, directory: directory.to_owned() }
     }
 
     pub(crate) fn disk(&self) -> &D {
@@ -100,7 +100,7 @@ mod tests {
     #[test]
     fn what_was_saved_is_loaded_again() {
         let dir = crate::testing::Dir::new();
-        let store = Store::new(dir.path());
+        let store = StateFile::new(dir.path());
         let files = || fs::read_dir(dir.path()).expect("list").count();
         let mut spare = Spare::default();
         store.save(&stored(), &mut spare).expect("saved");
@@ -118,7 +118,7 @@ mod tests {
     fn as1_a_store_needs_no_room_that_it_does_not_have() {
         use std::os::unix::fs::MetadataExt;
         let dir = crate::testing::Dir::new();
-        let store = Store::new(dir.path());
+        let store = StateFile::new(dir.path());
         let file = || fs::metadata(store.file()).expect("there");
         let mut spare = Spare::default();
         let mut seen = Vec::new();
@@ -138,7 +138,7 @@ mod tests {
     fn as1_a_record_that_grows_has_its_blocks_before_it_needs_them() {
         use std::os::unix::fs::MetadataExt;
         let dir = crate::testing::Dir::new();
-        let store = Store::new(dir.path());
+        let store = StateFile::new(dir.path());
         let mut spare = Spare::default();
         let text = "# a longer configuration\n".repeat(8000);
         let long = Record::founding(&text, &NodeId::new("alpha"), StoreId(7));
@@ -163,7 +163,7 @@ mod tests {
     #[test]
     fn a_spare_file_that_is_gone_or_no_file_is_made_anew() {
         let dir = crate::testing::Dir::new();
-        let store = Store::new(dir.path());
+        let store = StateFile::new(dir.path());
         let (mut spare, path) = (Spare::default(), durable::spare_of(&store.file()));
         let mut save = |writes| {
             let stored = Stored { writes, ..stored() };
@@ -184,13 +184,13 @@ mod tests {
     #[test]
     fn h22_missing_is_not_corrupt() {
         let dir = crate::testing::Dir::new();
-        assert_eq!(Store::new(dir.path()).load(), Ok(None));
+        assert_eq!(StateFile::new(dir.path()).load(), Ok(None));
     }
 
     #[test]
     fn h22_what_cannot_be_read_is_neither_missing_nor_damaged() {
         let dir = crate::testing::Dir::new();
-        let store = Store::new(dir.path());
+        let store = StateFile::new(dir.path());
         fs::create_dir(store.file()).expect("in the way");
         let error = store.load().expect_err("unreadable");
         assert!(error.contains("state cannot be read: "), "{error}");
@@ -215,7 +215,7 @@ mod tests {
     #[test]
     fn h22_every_damaged_byte_and_every_cut_is_refused_with_path_and_way_out() {
         let dir = crate::testing::Dir::new();
-        let store = Store::new(dir.path());
+        let store = StateFile::new(dir.path());
         store.save(&stored(), &mut Spare::default()).expect("saved");
         let good = fs::read(store.file()).expect("read");
         for place in 0..good.len() {

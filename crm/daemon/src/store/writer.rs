@@ -1,6 +1,6 @@
 //! The thread that waits for the disk, so that the event loop does not.
 
-use super::{Disk, Spare, Store};
+use super::{Disk, Spare, StateFile};
 use crate::happening::Tell;
 use crm_core::Input;
 use crm_core::id::WriteId;
@@ -37,7 +37,7 @@ impl Writer {
     ///
     /// # Errors
     /// No thread can be made.
-    pub(crate) fn start<D, L>(store: Store<D>, tell: Tell, lock: L) -> io::Result<Writer>
+    pub(crate) fn start<D, L>(store: StateFile<D>, tell: Tell, lock: L) -> io::Result<Writer>
     where
         D: Disk + Send + 'static,
         L: Send + 'static,
@@ -91,7 +91,7 @@ impl Drop for Writer {
     }
 }
 
-fn work<D: Disk>(store: &Store<D>, slot: &(Mutex<Slot>, Condvar), tell: &Tell) {
+fn work<D: Disk>(store: &StateFile<D>, slot: &(Mutex<Slot>, Condvar), tell: &Tell) {
     let (slot, bell) = slot;
     let mut spare = Spare::default();
     loop {
@@ -125,7 +125,7 @@ mod tests {
     #[test]
     fn as1_the_newest_write_is_on_the_disk_when_it_is_answered() {
         let dir = crate::testing::Dir::new();
-        let store = Store::new(dir.path());
+        let store = StateFile::new(dir.path());
         let (tell, mut inbox) = Tell::channel();
         let writer = Writer::start(store.clone(), tell, ()).expect("thread");
         for number in 1..=100 {
@@ -147,7 +147,7 @@ mod tests {
     #[test]
     fn as1_after_a_failed_write_nothing_is_answered_any_more() {
         let dir = crate::testing::Dir::new();
-        let store = Store::new(&dir.path().join("missing"));
+        let store = StateFile::new(&dir.path().join("missing"));
         let (tell, mut inbox) = Tell::channel();
         let writer = Writer::start(store, tell, ()).expect("thread");
         writer.write(WriteId(1), Box::new(Stored::new(StoreId(1))));
@@ -164,7 +164,7 @@ mod tests {
     #[test]
     fn as1_a_daemon_ends_without_a_write_that_hangs_and_its_store_stays_locked_till_that_is_over() {
         let dir = crate::testing::Dir::new();
-        let store = Store::new(dir.path());
+        let store = StateFile::new(dir.path());
         let (tell, mut inbox) = Tell::channel();
         let hold = || crate::lock::hold(&dir.path().join("lock"), "the write", "");
         let writer = Writer::start(store.clone(), tell, hold().expect("free")).expect("thread");

@@ -4,6 +4,7 @@
 use super::network::Network;
 use super::voter::{Files, Voter, VoterHome, Wish, state_file};
 use crate::happening::Happening;
+use crm_api::Hinted;
 use crm_api::WitnessCluster;
 use crm_core::event::{Event, Severity};
 use crm_core::time::{Span, Time};
@@ -133,7 +134,7 @@ impl Seat {
         if self.problem.as_ref() == Some(&problem) {
             return Vec::new();
         }
-        let event = Event::error("not-voting", problem.replace("\nhint: ", "; "));
+        let event = Event::error("not-voting", Hinted::from(problem.clone()).one_line());
         self.problem = Some(problem);
         vec![self.of_cluster(event)]
     }
@@ -372,7 +373,7 @@ mod tests {
         let spare = stage.state.join(".state.spare");
         wait("the first write", || stage.state.join("state").exists());
         stage.write(2);
-        let store = crate::store::Store::new(&stage.state);
+        let store = crate::store::StateFile::new(&stage.state);
         wait("the second write", || {
             let written = store.load().is_ok_and(|stored| stored.is_some_and(|s| s.writes == 2));
             written && spare.exists()

@@ -12,6 +12,7 @@ use crate::founding::{make_directory, make_run_directory, read_limited};
 use crate::happening::Tell;
 use crate::history::History;
 use crate::{clock, lock, logging, random};
+use crm_api::Hinted;
 use crm_config::WitnessConfig;
 use crm_core::event::Event;
 use crm_core::id::Incarnation;
@@ -64,7 +65,7 @@ pub fn check_files(options: &WitnessOptions, config: &WitnessConfig) -> Vec<Stri
     for cluster in &config.clusters {
         let file = options.authkeys(&cluster.name, cluster.authkeys.as_deref());
         if let Err(problem) = crate::keys::load(&file) {
-            let (reason, _) = problem.split_once("\nhint: ").unwrap_or((&problem, ""));
+            let reason = Hinted::from(problem).reason;
             problems.push(format!("cluster {}: {reason}", cluster.name));
         }
     }

@@ -7,7 +7,8 @@ use crate::keys;
 use crate::links::{Addresses, Keyring, Origin};
 use crate::lock;
 use crate::random;
-use crate::store::{Store, Writer};
+use crate::store::{StateFile, Writer};
+use crm_api::Hinted;
 use crm_core::encoding;
 use crm_core::event::Event;
 use crm_core::id::{Incarnation, LinkId, NodeId, StoreId};
@@ -74,7 +75,7 @@ pub(super) enum Wish {
 pub(super) struct Files {
     keys: AuthKeys,
     lock: Flock<File>,
-    store: Store,
+    store: StateFile,
     loaded: Option<Stored>,
 }
 
@@ -85,15 +86,15 @@ impl Files {
     /// What is wrong with a file, with the way out.
     pub(super) fn read(place: &VoterHome) -> Result<Files, String> {
         let keys = keys::load(&place.authkeys).map_err(|error| {
-            let (reason, _) = error.split_once("\nhint: ").unwrap_or((&error, ""));
+            let reason = Hinted::from(error).reason;
             format!("{reason}\nhint: copy the cluster's authkeys there with mode 600")
         })?;
         crate::founding::make_directory(&place.state)?;
         let hint = "its disk hangs: see the kernel's log";
         let lock = lock::hold(&place.state.join("lock"), "a write that has not ended", hint)?;
-        let store = Store::new(&place.state);
+        let store = StateFile::new(&place.state);
         let loaded = store.load().map_err(|error| {
-            let (reason, _) = error.split_once("\nhint: ").unwrap_or((&error, ""));
+            let reason = Hinted::from(error).reason;
             format!(
                 "{reason}\nhint: this witness has forgotten how it voted, so it must not vote as \
                  the one it was. Never restore {path} from a backup; while every node of the \
@@ -348,5 +349,5 @@ impl Voter {
 
 /// The store of a voter, for messages.
 pub(super) fn state_file(state: &Path) -> PathBuf {
-    Store::new(state).file()
+    StateFile::new(state).file()
 }

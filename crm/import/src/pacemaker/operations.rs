@@ -46,7 +46,7 @@ pub(super) fn translate(primitive: &Primitive, defaults: &[Pair], resource: &mut
     for operation in &primitive.operations {
         let known = ACTIONS.iter().any(|(name, _)| *name == operation.name);
         if !known {
-            let why = "no agent is called so here: what runs is stopped and started elsewhere";
+            let why = "crm has no such action: it stops a resource and starts it on another node";
             resource.notes.push(operation.at.part(&format!("op {}", operation.name)).left(why));
             continue;
         }

@@ -3,7 +3,7 @@
 use super::Database;
 use crate::queue::Seat;
 use crate::world::World;
-use crm_core::managed::{PRIMARY, STANDBY, Standing};
+use crm_core::managed::{PRIMARY, STANDBY, SyncState};
 use crm_core::model::{Follow, SyncMode};
 use crm_core::rules::Rules;
 
@@ -42,7 +42,7 @@ impl<R: Rules> World<R> {
     fn false_sync(&self, database: &Database) -> Option<String> {
         let (primary, _) = database.copies.iter().find(|(_, copy)| copy.is_primary())?;
         let record = self.machines[*primary].disk.durable().record.as_ref()?;
-        record.ledgers.get(&database.service.id)?.all(Standing::InSync).find_map(|node| {
+        record.ledgers.get(&database.service.id)?.all(SyncState::InSync).find_map(|node| {
             let log = &database.copies.get(&self.seat_of(node)?)?.log;
             let lacks = database.acknowledged.iter().any(|(line, at)| !log.has(*line, *at));
             lacks.then(|| format!("record {} calls {node} in sync: {log:?}", record.stamp))
@@ -87,7 +87,7 @@ impl<R: Rules> World<R> {
                 let near =
                     source.is_some_and(|source| source.log.end <= copy.log.end + super::NEAR);
                 let ready =
-                    copy.streams && near && standing.is_some_and(|it| it != Standing::Joining);
+                    copy.streams && near && standing.is_some_and(|it| it != SyncState::Joining);
                 let lacks = !machine.lost && !copy.is_primary() && !ready;
                 lacks.then(|| format!("{} is no standby of {id}: {copy:?}, {ledger:?}", machine.id))
             })

@@ -3,7 +3,7 @@
 use super::{EAGER, Keeper, KeeperOutput, OpenCall, Orders};
 use crate::event::Event;
 use crate::id::{NodeId, OpId, Stamp};
-use crate::managed::{CopyReport, Data, Ledger, Server, Standing};
+use crate::managed::{CopyReport, Data, Ledger, Server, SyncState};
 use crate::operation::{Action, DataWord, OpOutcome, OpResult, Operation, RoleOrder};
 use crate::packet::GroupPhase;
 use crate::rules::{Rule, Rules};
@@ -213,7 +213,7 @@ impl Keeper {
             peers: self.peers.clone(),
             primary: lead.as_ref().map(|lead| lead.primary.clone()),
             sync: awaited.keys().cloned().collect(),
-            joining: orders.ledger.is_some_and(|all| all.all(Standing::Joining).next().is_some()),
+            joining: orders.ledger.is_some_and(|all| all.all(SyncState::Joining).next().is_some()),
             renew: lead.as_ref().and_then(|lead| lead.renew),
         };
         self.outputs.push_back(KeeperOutput::Run(Box::new(Operation {

@@ -4,7 +4,7 @@ use super::{EAGER, Keeper, KeeperOutput, OpenCall, Orders};
 use crate::event::Event;
 use crate::managed::copy::why_failed;
 use crate::managed::feed::Feed;
-use crate::managed::{CopyReport, Ledger, PRIMARY, Position, STANDBY, Server, Standing};
+use crate::managed::{CopyReport, Ledger, PRIMARY, Position, STANDBY, Server, SyncState};
 use crate::operation::{Action, OpOutcome, OpResult};
 use crate::packet::GroupPhase;
 use crate::time::Span;
@@ -167,7 +167,7 @@ impl Keeper {
         let Some(ledger) = orders.ledger.filter(|_| self.catching_up) else { return };
         let has_all =
             |node| self.feed.streams().get(node).is_some_and(|one| one.caught_up.is_some());
-        if self.server() == Server::Primary && ledger.all(Standing::InSync).all(has_all) {
+        if self.server() == Server::Primary && ledger.all(SyncState::InSync).all(has_all) {
             self.catching_up = false;
             self.set_role(Some(PRIMARY), "");
         }

@@ -1,7 +1,7 @@
 //! What a ledger takes from the reports, and who may become the primary by it.
 
 use super::scene::{COMMITTED, Case, EARLIER, Scene, Without};
-use crate::managed::{CopyReport, Ledger, Position, Server, Standby, Standing, Stream};
+use crate::managed::{CopyReport, Ledger, Position, Server, Standby, Stream, SyncState};
 use crate::record::GrantState::{Ending, Held};
 use crate::rules::{Rule, Rules, Sound};
 use std::sync::Arc;
@@ -27,7 +27,7 @@ fn served() -> Scene {
             caught_up: Some(COMMITTED),
             ..Stream::default()
         };
-        stands(&mut scene, name, Standing::InSync);
+        stands(&mut scene, name, SyncState::InSync);
     }
     scene
 }
@@ -45,7 +45,7 @@ fn stream<'a>(scene: &'a mut Scene, name: &str) -> &'a mut Stream {
     copy(scene, "a").standbys.entry(name.into()).or_default()
 }
 
-fn stands(scene: &mut Scene, name: &str, standing: Standing) {
+fn stands(scene: &mut Scene, name: &str, standing: SyncState) {
     ledger(scene).standbys.insert(name.into(), Standby { standing, since: COMMITTED });
 }
 
@@ -92,14 +92,14 @@ fn a_required_standby_that_is_lost_is_given_up_only_for_another_that_works() {
         ("the other has stopped", |s| copy(s, "c").server = Server::Stopped),
     ];
     for (what, change) in cases {
-        assert_eq!(standing_of_b(change), Some(Standing::InSync), "{what}");
+        assert_eq!(standing_of_b(change), Some(SyncState::InSync), "{what}");
     }
 }
 
 #[test]
 fn catching_up_makes_up_for_a_failure_and_staying_in_sync_does_not() {
     let mut scene = served();
-    stands(&mut scene, "b", Standing::Joining);
+    stands(&mut scene, "b", SyncState::Joining);
     scene.fail("db", "b");
     scene.fail("db", "c");
     elect(&mut scene);

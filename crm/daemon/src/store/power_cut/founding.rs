@@ -3,7 +3,7 @@
 use super::fault_disk::{Fault, FaultDisk, Skips, Snapshot};
 use super::replay::DIRECTORY;
 use crate::founding::found_on;
-use crate::store::Store;
+use crate::store::StateFile;
 use crm_core::id::{NodeId, StoreId};
 use std::path::Path;
 
@@ -13,7 +13,7 @@ fn found(disk: &FaultDisk) -> Result<(), String> {
 }
 
 fn load(disk: &FaultDisk) -> Result<bool, String> {
-    Ok(Store::on(disk.clone(), Path::new(DIRECTORY)).load()?.is_some())
+    Ok(StateFile::on(disk.clone(), Path::new(DIRECTORY)).load()?.is_some())
 }
 
 /// A machine on which nobody has made the directory yet.

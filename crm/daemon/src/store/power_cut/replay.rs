@@ -3,7 +3,7 @@
 use super::aftermath::Files;
 use super::fault_disk::{Fault, FaultDisk, Skips, Snapshot};
 use super::said::{Broken, Said};
-use crate::store::{Spare, Store, format};
+use crate::store::{Spare, StateFile, format};
 use crm_core::record::Stored;
 use crm_sim::diary::Entry;
 use std::collections::{BTreeSet, HashMap};
@@ -37,8 +37,8 @@ pub(super) fn boot(stored: &Stored, skips: Option<Skips>) -> FaultDisk {
     FaultDisk::holding(Snapshot::with(&files), skips)
 }
 
-pub(super) fn store(disk: &FaultDisk) -> Store<FaultDisk> {
-    Store::on(disk.clone(), Path::new(DIRECTORY))
+pub(super) fn store(disk: &FaultDisk) -> StateFile<FaultDisk> {
+    StateFile::on(disk.clone(), Path::new(DIRECTORY))
 }
 
 impl Figures {
