@@ -72,7 +72,7 @@ fn option(operation: &str, pair: &Pair, polled: &mut bool, resource: &mut Resour
                     return resource.params.push(("interval".to_owned(), time.into()));
                 }
                 Some(_) if *polled => "there is one interval, whatever the role",
-                _ => "every resource is watched; each 10 s where no `interval` is said",
+                _ => "every resource is watched; `interval` says how often it is polled too",
             }
         }
         // A start is not repeated.
