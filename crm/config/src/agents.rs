@@ -22,8 +22,6 @@ pub struct OwnAgent {
     pub stateless_is_admins_choice: bool,
     /// `status` runs on every node that may run it.
     pub observe_everywhere: bool,
-    /// Without a `check`, its `status` finds nothing that the kernel does not tell at once.
-    pub watched: bool,
     /// It can hold a role on each node of a service.
     pub roles: bool,
     /// It only tells which role something has that others run: it starts and stops nothing. The roles that it tells, if they
@@ -38,7 +36,6 @@ const PLAIN: OwnAgent = OwnAgent {
     stateless: false,
     stateless_is_admins_choice: false,
     observe_everywhere: false,
-    watched: false,
     roles: false,
     tells: None,
 };
@@ -100,7 +97,6 @@ pub const OWN_AGENTS: &[OwnAgent] = &[
     },
     OwnAgent {
         name: "process",
-        watched: true,
         primary: Some("command"),
         required: &["command"],
         stateless_is_admins_choice: true,
@@ -116,7 +112,6 @@ pub const OWN_AGENTS: &[OwnAgent] = &[
     },
     OwnAgent {
         name: "vip",
-        watched: true,
         primary: Some("address"),
         required: &["address"],
         stateless: true,

@@ -104,20 +104,3 @@ fn the_core_gets_one_line() {
     assert!(error.contains("(and 1 more)"), "{error}");
     assert!(!error.contains('\n'));
 }
-
-#[test]
-fn what_the_kernel_watches_wholly_is_polled_once_a_minute() {
-    for (resource, seconds) in [
-        ("vip: 192.0.2.7", 60),
-        ("vip: {address: 192.0.2.7, interval: 10s}", 10),
-        ("process: server", 60),
-        ("process: {command: server, check: ask}", 10),
-        ("filesystem: {device: /dev/vdb, at: /data}", 10),
-    ] {
-        let text = format!(
-            "cluster: x\nnodes: {{a: {{links: [10.0.0.1]}}}}\nfencing: none\ngroups: {{g: {{resources: [{resource}]}}}}\n"
-        );
-        let cluster = parse(&text).expect("valid");
-        assert_eq!(cluster.groups[0].resources[0].interval, Span::secs(seconds), "{resource}");
-    }
-}

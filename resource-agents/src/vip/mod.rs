@@ -62,7 +62,7 @@ pub(crate) fn meta_data() -> MetaData {
         actions: vec![
             ActionSpec::new("start", 20_000),
             ActionSpec::new("stop", 20_000),
-            ActionSpec::new("status", 10_000).every(60_000),
+            ActionSpec::new("status", 10_000).every(10_000),
             ActionSpec::new("validate", 5_000),
             ActionSpec::new("meta-data", 5_000),
         ],

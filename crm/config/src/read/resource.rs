@@ -12,8 +12,6 @@ use std::collections::BTreeMap;
 
 /// Between two polls of `status` if the configuration does not say.
 pub(crate) const INTERVAL: Span = Span::secs(10);
-/// The same where the kernel tells at once of all that a poll can find.
-const INTERVAL_WATCHED: Span = Span::secs(60);
 
 /// Words with a meaning of their own in every resource; agents may not use them.
 pub(crate) const RESERVED: &[&str] =
@@ -86,14 +84,12 @@ impl Reader<'_> {
             agent,
         };
         let mut name = None;
-        let mut has_interval = false;
         match &body.value {
             Value::Empty => {}
             Value::Map(_) => {
                 let section =
                     Section::open(body, format!("resource `{}`", shorten(agent_text)), self)?;
                 name = self.resource_keys(&section, path, &mut resource);
-                has_interval = section.entry("interval").is_some();
             }
             Value::Scalar(text) => self.primary(&mut resource, text, body, path),
             Value::List(_) => {
@@ -107,9 +103,6 @@ impl Reader<'_> {
             }
         }
         if let Some(own) = own {
-            if own.watched && !has_interval && !resource.params.contains_key("check") {
-                resource.interval = INTERVAL_WATCHED;
-            }
             for parameter in
                 own.required.iter().filter(|name| !resource.params.contains_key(**name))
             {

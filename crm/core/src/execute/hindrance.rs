@@ -19,8 +19,6 @@ const PAUSE_FIRST: Span = Span::millis(250);
 const PAUSE_MAX: Span = Span::secs(3);
 /// How many intervals pass between two looks at whether something could run where nobody wants it.
 const RARELY: u64 = 6;
-/// No event tells of an address that somebody adds there, so only a longer interval makes the pause longer than this.
-const RARELY_MAX: Span = Span::secs(60);
 /// After this long without such a cause the next one is waited for as briefly as the first.
 const FORGOTTEN_AFTER: Span = Span::secs(30);
 /// How often within that time something is put back without a pause.
@@ -103,8 +101,7 @@ impl ResourceState {
             // A word on where it could run, and no data behind it: its own events tell when it changes.
             if self.spec.observe_everywhere && !self.spec.has_copies() {
                 let could = self.eligible.as_ref().and_then(|word| word.eligible) != Some(false);
-                let rarely = (self.interval() * RARELY).min(RARELY_MAX).max(self.interval());
-                self.look_at = now + if could { rarely } else { PAUSE_MAX };
+                self.look_at = now + if could { self.interval() * RARELY } else { PAUSE_MAX };
             }
             return;
         };
