@@ -22,7 +22,8 @@ use std::collections::{BTreeMap, VecDeque};
 
 /// How long a command waits for a coordinator.
 const WAIT: Span = Span::secs(10);
-/// How long an operator's word holds: where half of four or more are dead, each takes a command of its own.
+/// How long a `crm confirm-dead` stays valid. If half of four or more nodes are dead, each needs
+/// its own command.
 const WORD_HOLDS: Span = Span::secs(30);
 /// How long a status waits for the coordinator's view.
 const STATUS_WAIT: Span = Span::millis(500);
@@ -33,7 +34,7 @@ const WAITING_MAX: usize = 256;
 /// How often a forwarded command is repeated.
 const RESEND: Span = Span::millis(300);
 
-/// Who asked.
+/// The sender of a command.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Origin {
     Local(RequestId),
@@ -45,8 +46,8 @@ pub(crate) struct Commands {
     waiting: BTreeMap<RequestId, Waiting>,
     statuses: BTreeMap<RequestId, Time>,
     answered: VecDeque<(NodeId, Incarnation, u64, Option<Outcome>)>,
-    /// The operator's word that a silent node is dead, for a side without a coordinator (R20): for one
-    /// candidacy, and not beyond this time. Several count together.
+    /// The silent nodes that the operator confirmed dead, on a side without a coordinator (R20).
+    /// Each confirmation holds for one candidacy, and not beyond this time. Several count together.
     pub(crate) words: BTreeMap<NodeId, Time>,
 }
 
@@ -65,7 +66,7 @@ impl Commands {
         self.waiting.contains_key(&request)
     }
 
-    /// A word about a node that is heard after all, or that was used, holds no longer (R20).
+    /// Drops a `crm confirm-dead` once it is used, or when its node is heard after all (R20).
     pub(crate) fn forget_word(&mut self, node: Option<&NodeId>) {
         self.words.retain(|about, _| node.is_some_and(|node| node != about));
     }
@@ -123,7 +124,8 @@ impl<R: Rules> Node<R> {
         match self.peers.get(node) {
             Some(_) if self.must_be_silent(node).is_ok() => {
                 self.commands.words.insert(node.clone(), self.now + WORD_HOLDS);
-                // A candidacy of before the word is given up: it stands in an epoch of its own.
+                // The node gives up an earlier candidacy: after a confirmation it stands in a new
+                // epoch.
                 self.step_down("an operator gave his word");
                 self.standing.stand_at = Some(self.now);
                 None
@@ -226,7 +228,7 @@ impl<R: Rules> Node<R> {
         format!("no quorum: not heard: {}", silent.join(", "))
     }
 
-    /// What a node without a record waits for.
+    /// The reason why this node has no record yet.
     fn why_not_joined(&self) -> String {
         let waits = match self
             .peers
@@ -305,7 +307,8 @@ impl<R: Rules> Node<R> {
                 };
                 let answered = &mut self.commands.answered;
                 if matches!(outcome, Outcome::NoQuorum { .. }) {
-                    // In no record: who repeats it asks for the first time, should this node be elected again.
+                    // The command is in no record. If this node is elected again, a repeated
+                    // request counts as new.
                     answered.retain(|known| !is_it(known));
                 } else if let Some(known) = answered.iter_mut().find(|known| is_it(known)) {
                     known.3 = Some(outcome.clone());

@@ -1,4 +1,5 @@
-//! The coordinator's side: its first record (R7), committing (R8), telling (R10, R12).
+//! The coordinator writes its first record (R7), commits records (R8) and announces the commits
+//! (R10, R12).
 
 use crate::commands::Origin;
 use crate::event::Event;
@@ -31,7 +32,7 @@ pub(crate) struct Coordinator {
     pub(crate) proposal: Option<Proposal>,
     /// Newest committed stamp of this epoch; nothing is done before the first (H2).
     pub(crate) committed: Option<Stamp>,
-    /// Whose present run has an armed watchdog, by the newest committed record (H16).
+    /// The nodes whose present run has an armed watchdog, by the newest committed record (H16).
     pub(crate) armed: BTreeMap<NodeId, Armed>,
     /// Newest send time that each voter has acknowledged (R13).
     pub(crate) acknowledged: BTreeMap<NodeId, Time>,
@@ -95,7 +96,8 @@ impl<R: Rules> Node<R> {
             }
         }
         if record.voters.is_empty() {
-            // The only voter was called dead: who inherits from it votes, and nobody else did (R20).
+            // The operator confirmed the only voter dead. This node takes over its vote; there was
+            // no other voter (R20).
             record.voters.insert(self.id.clone(), self.store.newest.store);
             record.old_voters = record.voters.clone();
         }
@@ -192,7 +194,7 @@ impl<R: Rules> Node<R> {
         }
     }
 
-    /// Repeats the newest record to whoever has not persisted it.
+    /// Repeats the newest record to each node that has not persisted it.
     pub(crate) fn resend_record(&mut self) {
         if self.coordinating().is_none() {
             return;
@@ -288,8 +290,8 @@ impl<R: Rules> Node<R> {
         }
     }
 
-    /// R12: authority goes to the live incarnation of a node, spends the proofs about earlier
-    /// ones, and is withheld while it would give back what a proof has ended.
+    /// R12: authority goes to the live incarnation of a node, spends the proofs about earlier ones,
+    /// and is withheld while it would give back a grant that a proof has ended.
     fn send_committed(&mut self, to: &NodeId) {
         if self.withholds_authority(to) {
             return;
@@ -322,13 +324,15 @@ impl<R: Rules> Node<R> {
         }
         let (Some(peer), Some(record)) = (self.peers.get(to), self.record()) else { return true };
         let counts = record.voters != record.old_voters && record.old_voters.contains_key(to);
-        // Another may have been elected meanwhile, and have had an earlier run of that node proved dead:
-        // who was elected before this run came asked for that before, too, and has most voters.
+        // Another coordinator may have been elected meanwhile, and may have proved an earlier run
+        // of that node dead. Such a coordinator asked for the proof before this run began, and
+        // already had most voters then.
         let followed = self.followed_at().is_some_and(|at| at >= peer.run_since);
         if R::holds(Rule::AuthorityIsConfirmed) && !followed {
             return true;
         }
-        // What is committed may still grant what a record under way takes away on the proof.
+        // The committed record may still hold a grant that the pending record removes because of
+        // the proof.
         let under_way = R::holds(Rule::AuthorityAwaitsMove)
             && self.coordinating().is_some_and(|c| c.committed != Some(record.stamp));
         // A proof that the two voter sets still lean on is not spent yet either (H10).
@@ -395,7 +399,8 @@ impl<R: Rules> Node<R> {
 
     /// Ends a coordinatorship or candidacy; commands under way cannot be known to have held.
     pub(crate) fn step_down(&mut self, why: &str) {
-        // What its voters gave it holds to its end: the next coordinator waits for that (H9, H26).
+        // The lease that its voters gave this node holds until it expires. The next coordinator
+        // waits for that (H9, H26).
         let lease = self.coordinator_lease_until();
         let role = std::mem::replace(&mut self.standing.role, crate::election::Role::Follower);
         self.local.reconsider();

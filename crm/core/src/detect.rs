@@ -44,7 +44,7 @@ impl<R: Rules> Node<R> {
             .collect();
         let Some(peer) = self.peers.get_mut(to) else { return };
         if renews {
-            // Its report may have moved this on since: what that heartbeat renews is older.
+            // The peer's report may have advanced `renewed` beyond the time of this heartbeat.
             peer.renewed = peer.renewed.max(peer.heartbeat_at);
         }
         let echo = peer.session.live();
@@ -119,7 +119,8 @@ impl<R: Rules> Node<R> {
                 || last.epoch != heartbeat.epoch
                 || last.taken != heartbeat.taken
         });
-        // The clock of an earlier run of this daemon goes on in this one; what that run sent does not count.
+        // The clock of an earlier run of this daemon goes on in this one; the heartbeats of that
+        // run do not count.
         if let Some((sent, _)) = heartbeat.heard
             && sent >= self.started
             && sent <= now
@@ -283,7 +284,7 @@ impl<R: Rules> Node<R> {
         self.resend_record();
     }
 
-    /// Whom this node takes for the coordinator.
+    /// The node that this node takes for the coordinator.
     pub(crate) fn coordinator(&self) -> Option<NodeId> {
         if self.coordinating().is_some() {
             return Some(self.id.clone());

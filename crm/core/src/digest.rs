@@ -1,5 +1,5 @@
-//! A digest for telling texts and records apart. It finds differences, it does not resist an
-//! attacker: whoever could forge one holds the cluster's key already (I9 is the wire's work).
+//! A digest that tells texts and records apart. It does not resist an attacker: an attacker who
+//! could forge one already has the cluster's key. The wire layer enforces I9.
 
 use crate::id::Digest;
 

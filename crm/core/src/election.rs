@@ -15,7 +15,7 @@ use crate::state::After;
 use crate::time::{Span, Time};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What a node is doing about leadership.
+/// A node's role in elections.
 #[derive(Clone, Debug, Hash)]
 pub(crate) enum Role {
     Follower,
@@ -71,7 +71,8 @@ impl<R: Rules> Node<R> {
         }
     }
 
-    /// R4: only a voter of its own record stands, or who inherits from the only one; a witness never does.
+    /// R4: a node stands only if it votes in its own record, or takes over the only voter's vote. A
+    /// witness never stands.
     fn can_stand(&self) -> bool {
         let leaving = self.leaving.has_begun() && self.peers.values().any(|peer| peer.alive);
         !leaving
@@ -100,8 +101,8 @@ impl<R: Rules> Node<R> {
         Span::millis(rank * 40) + Span(self.spread(5_000))
     }
 
-    /// All voters but this node, of both sets, who may be one by now for all that this node knows (R20), and whom the only
-    /// voter asks, too (R16).
+    /// The other nodes to ask for a vote: the voters of both sets, nodes that may have become
+    /// voters meanwhile (R20), and the nodes that an only voter also asks (R16).
     fn other_voters(&self) -> Vec<NodeId> {
         let Some(record) = self.record() else { return Vec::new() };
         let voters = record.voters.keys().chain(record.old_voters.keys()).cloned();
@@ -119,7 +120,7 @@ impl<R: Rules> Node<R> {
         proved.map(|(name, _)| name.clone()).collect()
     }
 
-    /// H4: the silence of an armed node proves nothing to who does not lead.
+    /// H4: the silence of an armed node proves nothing to a node that does not lead.
     pub(crate) fn silence_proves(&self, name: &NodeId) -> bool {
         if R::holds(Rule::SilenceDecidesNoTie) {
             return false;
@@ -129,7 +130,7 @@ impl<R: Rules> Node<R> {
         armed.zip(silent).is_some_and(|(armed, silent)| silent >= self.reset_bound(armed))
     }
 
-    /// What a run that resumes the candidacy of an earlier one does: it must not (R4).
+    /// Resumes the candidacy of an earlier run. R4 forbids that, so only a broken build does it.
     pub(crate) fn resume_candidacy(&mut self) {
         let own = self.store.newest.vote.as_ref() == Some(&self.id);
         if own && !R::holds(Rule::CandidacyIsNew) {
@@ -174,7 +175,8 @@ impl<R: Rules> Node<R> {
         self.standing.stand_at = Some(self.now + Span(wait + spread));
     }
 
-    /// Ends a candidacy that can do nothing now. The next one begins with a look at who is there.
+    /// Ends a candidacy that can do nothing now. The next one begins by checking which nodes are
+    /// reachable.
     pub(crate) fn ask_anew(&mut self) {
         self.standing.role = Role::Follower;
         self.cancel_all_fences();
@@ -409,8 +411,8 @@ impl<R: Rules> Node<R> {
             return;
         }
         if best.voters.get(&self.id) != Some(&self.store.newest.store) {
-            // Who gave that record waits for one election: this node must not stand before it does,
-            // or neither is ever elected.
+            // The voter that sent that record waits for one election: this node must not stand
+            // before it does, or neither is ever elected.
             self.standing.role = Role::Follower;
             let wait = self.timing.election * 2;
             self.standing.stand_at = Some(self.now + wait + Span(self.spread(wait.0.max(1))));
@@ -436,13 +438,15 @@ impl<R: Rules> Node<R> {
                 let by_tie = weigh::<R>(best, &present, &BTreeSet::new(), true) != Weight::Decisive;
                 let best = best.clone();
                 self.commands.forget_word(None);
-                // Nobody who was called dead keeps a grant, whether its vote was needed or not (R7).
+                // No node that was declared dead keeps a grant, whether its vote was needed or not
+                // (R7).
                 let excluded =
                     if by_tie || !self.authority.joined { proved } else { BTreeSet::new() };
                 self.become_coordinator(epoch, best, &present, &excluded, asked);
             }
             Weight::Tie(missing) if self.operator_says_dead(&missing) => {
-                // R20: the word gives this candidacy the authority that a boot took away.
+                // R20: the operator's confirmation gives this candidacy the authority that a boot
+                // took away.
                 self.authority.joined = true;
                 self.commands.forget_word(None);
                 self.prove_by_word(&missing);

@@ -9,14 +9,15 @@ use std::fmt;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Event {
     pub severity: Severity,
-    /// A stable word for machines, such as `peer-dead`, `elected`, `group-started`.
+    /// A stable identifier for machines, such as `peer-dead`, `elected`, `group-started`.
     pub kind: String,
     pub node: Option<NodeId>,
     pub group: Option<GroupId>,
     pub resource: Option<ResourceId>,
     /// One sentence for people.
     pub text: String,
-    /// How long what it tells had lasted by then: the silence of a node that is lost, the start of a group that runs.
+    /// How long the reported condition had lasted by then: the silence of a node that is lost, the
+    /// start of a group that runs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lasted: Option<Span>,
 }

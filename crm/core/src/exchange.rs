@@ -1,4 +1,5 @@
-//! Packets in and out: the envelope, the session, and who handles which message.
+//! Sends and receives packets: the envelope, the session, and the dispatch of each message to its
+//! handler.
 
 use crate::event::Event;
 use crate::id::{Incarnation, LinkId, NodeId};
@@ -135,7 +136,8 @@ impl<R: Rules> Node<R> {
                 return;
             }
             Verdict::Replay => {
-                // What is sent on every link shows where its sender is on each; a recorded packet is never the newest.
+                // A packet sent on every link shows where its sender is on each; a recorded packet
+                // is never the newest.
                 let newest = peer.session.seen(incarnation) == packet.number;
                 self.accepted = copy && newest && peer.session.live() == Some(incarnation);
                 let count =
@@ -166,7 +168,7 @@ impl<R: Rules> Node<R> {
         self.on_message(link, from, packet.message);
     }
 
-    /// Before there is a configuration, whoever has the key may speak.
+    /// Before there is a configuration, any node that has the key may speak.
     fn admit_stranger(&mut self, from: &NodeId) -> bool {
         if self.config.is_some() || self.peers.len() >= STRANGERS_MAX {
             return false;
@@ -175,8 +177,8 @@ impl<R: Rules> Node<R> {
         true
     }
 
-    /// It is there, and nothing of what it says is understood well enough to follow. Both sides hear each other, so neither
-    /// takes the other for dead.
+    /// The peer is alive, but this node does not understand it well enough to follow. Both sides
+    /// hear each other, so neither takes the other for dead.
     fn refuse_version(&mut self, from: &NodeId, packet: &Packet) {
         self.refused.no_common_version += 1;
         if matches!(packet.message, Message::Heartbeat(_)) {
@@ -205,7 +207,7 @@ impl<R: Rules> Node<R> {
         let beat = peer.and_then(|peer| peer.heartbeat.as_ref());
         let unknown = beat.is_none_or(|beat| beat.writes == 0);
         match message {
-            // H20: the word of a voter that may have forgotten its last one counts no more.
+            // H20: a voter that may have forgotten its last vote no longer counts.
             Message::PreVote { .. }
             | Message::PreVoteReply { .. }
             | Message::VoteRequest { .. }

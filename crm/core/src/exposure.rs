@@ -1,4 +1,4 @@
-//! What protects the cluster now, and what the next loss would cost: for the status.
+//! Describes for the status how the cluster is protected now, and the cost of the next loss.
 
 use crate::id::NodeId;
 use crate::model::Fencing;
@@ -14,7 +14,7 @@ impl<R: Rules> Node<R> {
             && cluster.nodes.iter().all(|node| record.armed.contains_key(&node.id))
     }
 
-    /// One line: what proves a silent node dead.
+    /// One line: how a silent node is proved dead.
     pub(crate) fn protection(&self) -> String {
         let Some(cluster) = &self.config else { return String::new() };
         let text = match &cluster.fencing {
@@ -35,7 +35,7 @@ impl<R: Rules> Node<R> {
         text.to_owned()
     }
 
-    /// A witness that is silent moves nothing; what it leaves exposed is told all the same.
+    /// A witness that is silent moves nothing; the resulting risk is reported all the same.
     pub(crate) fn witness_warning(&self, status: &Status) -> Option<String> {
         let witness = status.witness.as_ref().filter(|_| !self.is_witness())?;
         let spec = self.config.as_ref()?.witness.as_ref()?;
@@ -95,7 +95,7 @@ impl<R: Rules> Node<R> {
     /// How many voters may still fall silent before nobody has a quorum.
     fn exposed(&self) -> String {
         let Some(record) = self.record() else { return "nobody votes yet".to_owned() };
-        // A vote that does not reach this node is none, and so is one of somebody who does not hear it.
+        // A voter counts only if it and this node hear each other.
         let heard = |voter: &&NodeId| {
             let peer = self.peers.get(*voter).filter(|peer| peer.alive);
             let beat = peer.and_then(|peer| peer.heartbeat.as_ref());

@@ -47,11 +47,11 @@ pub(crate) struct Fences {
     /// When each failed target may be tried again, and how long the last wait was. Kept while a
     /// try is open, so that the next wait is longer.
     waiting: BTreeMap<NodeId, (Time, Span)>,
-    /// What the last try of each node said, for the status.
+    /// The result of the last attempt for each node, for the status.
     pub(crate) last: BTreeMap<NodeId, String>,
     /// When this node last gave the lead away to be fenced.
     gave_way: Option<Time>,
-    /// What is asked of the devices of silent nodes while it is another's turn.
+    /// The power queries to the devices of silent nodes during the other side's turn.
     looks: BTreeMap<NodeId, looks::Look>,
     /// With which of its devices a node is tried next in a tie: those before it failed.
     next_device: BTreeMap<NodeId, usize>,
@@ -66,7 +66,8 @@ struct Request {
     epoch: Epoch,
     /// Live incarnation of the target when the request was issued; the proof is about it.
     incarnation: Option<Incarnation>,
-    /// To whom authority had gone by then; whoever gets it later voids the answer.
+    /// The run that had authority at the time of the request. Authority for a later run voids the
+    /// answer.
     authority: Option<Incarnation>,
     device: usize,
     order: Order,
@@ -288,8 +289,9 @@ impl<R: Rules> Node<R> {
         self.coordinator_dirty();
     }
 
-    /// A packet of the very run that was proved dead, sent after the proof: the proof was a lie. So it
-    /// is told after the epoch of the proof, too: who was cut off and comes back brings a higher one.
+    /// A packet that a run sent after it was proved dead shows that the proof was false. This is
+    /// reported even after the proof's epoch, because a node that returns from a partition brings a
+    /// higher epoch.
     pub(crate) fn doubt_proof(&mut self, from: &NodeId, incarnation: Incarnation, seen: u64) {
         let Some(peer) = self.peers.get_mut(from) else { return };
         let mut refuted =
@@ -307,8 +309,9 @@ impl<R: Rules> Node<R> {
         );
     }
 
-    /// H30 (ii): a coordinator whose first record is committed and whose lease holds fences who
-    /// is lost and owns something, who is needed to decide, and where a stop failed.
+    /// H30 (ii): a coordinator whose first record is committed and whose lease holds fences lost
+    /// nodes that own something, nodes whose death it needs for a decision, and nodes where a stop
+    /// failed.
     pub(crate) fn fence_who_must_be(&mut self) {
         let (Some(record), Some(cluster)) = (self.record(), self.config.clone()) else { return };
         if matches!(cluster.fencing, Fencing::None) || record.intents.maintenance.is_some() {
@@ -317,8 +320,9 @@ impl<R: Rules> Node<R> {
         let mut present: BTreeSet<NodeId> =
             self.peers.iter().filter(|(_, p)| p.alive).map(|(name, _)| name.clone()).collect();
         present.insert(self.id.clone());
-        // A node that is cut off loses all the others at nearly the same moment, and its lease still
-        // holds: only with a deciding set heard lately is it the others who are lost (H30).
+        // A node that is cut off loses all the others at nearly the same moment, and its lease
+        // still holds: only with a deciding set heard lately may it conclude that the others are
+        // lost (H30).
         let lately: BTreeSet<NodeId> = self
             .peers
             .iter()
@@ -345,8 +349,9 @@ impl<R: Rules> Node<R> {
             if !cluster.has_device(name) || peer.is_proved_dead() {
                 continue;
             }
-            // A group that the configuration dropped waits for nobody: its failed stop is the operator's. And only who
-            // says it now is shot for it: a later run looks and stops for itself, a silent node is a lost one.
+            // A dropped group waits for no node, so its failed stop is left to the operator. A node
+            // is fenced for a failed stop only while it reports one. A later run probes and stops
+            // by itself, and a silent node is handled as lost.
             let stop_failed = record.failures.iter().any(|(group, nodes)| {
                 cluster.group(group).is_some()
                     && nodes.get(name).is_some_and(|failures| failures.stop_failed)
@@ -464,7 +469,7 @@ impl<R: Rules> Node<R> {
         self.fences.looks.remove(name);
     }
 
-    /// The target has a new run: what was asked about the old one is over.
+    /// The target has a new run: the requests about the old run are cancelled.
     pub(crate) fn cancel_fences_of_earlier_run(&mut self, name: &NodeId) {
         self.cancel_fences_of_heard(name);
     }

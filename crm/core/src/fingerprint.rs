@@ -1,9 +1,10 @@
 //! One number for the content of a record, the same from every version of the program (H35).
 //!
-//! What is hashed is written down here, field by field, and depends on no derived text or format: a field is its tag and its
-//! value; a number is eight or sixteen bytes, least first; a text, a list or a map is its length and its parts in order; what
-//! may be missing is a byte, 0 or 1, before it. A field that a later version adds is hashed only where it is not empty, so
-//! that two versions agree on records that do without it.
+//! This module spells out the hash input field by field, so it depends on no derived text or
+//! format. A field is its tag and its value. A number is eight or sixteen bytes, least significant
+//! first. A text, a list or a map is its length and its parts in order. An optional value has a
+//! byte, 0 or 1, before it. A field that a later version adds is hashed only where it is not empty,
+//! so that two versions agree on records that do without it.
 
 use crate::id::Stamp;
 use crate::managed::Ledger;
@@ -11,11 +12,11 @@ use crate::record::{Failures, Grant, GrantState, Intents, Maintenance, Record, R
 use std::collections::{BTreeMap, BTreeSet};
 
 impl Record {
-    /// Of everything that operators and placement decide; not of its history, of what is counted or armed, nor of what
-    /// follows from earlier configurations.
+    /// Covers everything that operators and placement decide. It omits the history, the counters,
+    /// the armed runs and the remains of earlier configurations.
     #[must_use]
     pub fn fingerprint(&self) -> u64 {
-        // Named one by one: who adds a field decides here what becomes of it.
+        // Named one by one: the author of a new field must decide here whether it is hashed.
         let Record {
             stamp,
             voters,
@@ -265,7 +266,7 @@ mod tests {
             change(&mut record);
             assert!(seen.insert(record.fingerprint()), "{record:?}");
         }
-        // Who is moved from one set to the other changes it, too.
+        // Moving a name from one set to the other changes the fingerprint, too.
         let mut record = full();
         let (stopped, leaving) = (BTreeSet::from(["x".into()]), BTreeSet::new());
         (record.intents.stopped, record.intents.leaving) = (stopped, leaving);

@@ -84,7 +84,8 @@ impl<R: Rules> Node<R> {
             return;
         }
         if self.coordinating().is_none() {
-            // Who commits leads: the report about this record goes there at once.
+            // The sender of a commit is the coordinator: the report about this record goes there at
+            // once.
             let report_seen = self.standing.leader.as_ref().map_or(0, |leader| leader.report_seen);
             self.standing.follow(Leader {
                 node: from.clone(),
@@ -97,8 +98,8 @@ impl<R: Rules> Node<R> {
         self.obey_if_committed();
     }
 
-    /// Obeys the newest record once it is both durable here and known to be committed. A node
-    /// never obeys an older one: what it holds newer will be committed or replaced soon.
+    /// Obeys the newest record once it is both durable here and known to be committed. A node never
+    /// obeys an older one: its newer record will be committed or replaced soon.
     pub(crate) fn obey_if_committed(&mut self) {
         let Some((epoch, stamp)) = self.authority.committed_hint else { return };
         if epoch != self.store.durable().epoch
@@ -129,7 +130,8 @@ impl<R: Rules> Node<R> {
             .as_ref()
             .is_some_and(|obeyed| voters(&obeyed.record) != voters(&record))
         {
-            // Whose vote is gone for good, and who is not configured, is a stranger from now on (R19).
+            // A node that has lost its vote for good and is not configured is a stranger from now
+            // on (R19).
             self.keep_configured_peers();
         }
         let new_config = self.authority.obeyed.as_ref().is_none_or(|obeyed| {
@@ -168,10 +170,10 @@ impl<R: Rules> Node<R> {
         self.local.reconsider();
     }
 
-    /// The groups that this node's executor must know: those of the configuration, and those that it
-    /// dropped before their stop was proved. A witness knows none. A new group that has what an old one may still run is none
-    /// of its business before that is over: by the new name a mount would be stopped under what the old group still
-    /// stops (I2).
+    /// The groups that this node's executor must know: those of the configuration, and those that
+    /// it dropped before their stop was proved. A witness knows none. A new group is left out while
+    /// an old one may still run one of its resources. Otherwise a mount would be stopped by its new
+    /// name, underneath resources that the old group still stops (I2).
     pub(crate) fn known_groups(&self, cluster: &Arc<Cluster>) -> Arc<Cluster> {
         if self.is_witness() {
             return Arc::new(Cluster { groups: Vec::new(), ..Cluster::clone(cluster) });
@@ -182,8 +184,9 @@ impl<R: Rules> Node<R> {
         }
     }
 
-    /// A run of the daemon begins: what may run here is looked at before anybody grants anything (R17). What a
-    /// group has no longer is then stopped as if this run had known it when the group was changed.
+    /// When the daemon starts, it probes every resource that may run here before anything is
+    /// granted (R17). It then stops the resources that a group no longer has, as if this run had
+    /// seen the group change.
     pub(crate) fn look_at_what_runs(&mut self) {
         let Some(cluster) = self.config.clone() else { return };
         let known = self.known_groups(&cluster);
@@ -219,7 +222,7 @@ impl<R: Rules> Node<R> {
     }
 }
 
-/// The configuration without the groups that wait for the end of what another one may still run of theirs.
+/// The configuration without the groups whose resources another group may still run.
 fn without_heirs(cluster: &Arc<Cluster>, record: &Record) -> Arc<Cluster> {
     let leftovers = retired::Leftovers::default();
     let waits = |group: &Group| {
@@ -255,7 +258,7 @@ fn with_leftovers(cluster: &Arc<Cluster>, record: &Record) -> Arc<Cluster> {
     Arc::new(cluster)
 }
 
-/// I10: bounds what a record remembers.
+/// I10: bounds the history of a record.
 pub(crate) fn bound_history<R: Rules>(record: &mut Record) {
     if R::holds(Rule::HistoryIsBounded) {
         while record.history.len() > HISTORY_MAX {

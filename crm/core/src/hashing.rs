@@ -1,7 +1,8 @@
-//! What the types of the state need to hash by their meaning. `same.rs` says when two states count as the same.
+//! Helpers that let the types of the state hash by their meaning. `same.rs` says when two states
+//! count as the same.
 
-/// Marks an epoch among what is handed over by `write_i128`; it stands in the lower 64 bits. A moment
-/// has no mark.
+/// Marks an epoch among the values handed over by `write_i128`; it stands in the lower 64 bits. A
+/// moment has no mark.
 pub const EPOCHS: i128 = 1 << 64;
 /// Marks the version of a stamp.
 pub const VERSIONS: i128 = 2 << 64;

@@ -1,4 +1,5 @@
-//! Everything that can happen to a node. The shell makes these; the core has no other senses.
+//! Everything that can happen to a node. The shell creates these inputs, and the core learns
+//! nothing in any other way.
 
 use crate::id::{
     Digest, FenceId, GroupId, Incarnation, LinkId, NodeId, OpId, RequestId, ResourceId, ServiceId,
@@ -23,11 +24,11 @@ pub enum Input {
     Finished { op: OpId, result: OpResult },
     /// The kernel or systemd says that something about this resource changed. A hint to look.
     Changed { group: GroupId, resource: ResourceId, what: String },
-    /// What a service with roles says of itself on this node.
+    /// The role that a service reports on this node.
     RoleSeen { service: ServiceId, report: RoleReport },
     /// A fencing request ended.
     Fenced { request: FenceId, result: FenceResult },
-    /// By what was measured, every device of the other nodes ends its machine within this time.
+    /// As measured, every device of the other nodes ends its machine within this time.
     DevicesAct { within: Span },
     /// The address of `tiebreak` answered, or did not.
     Pinged { answered: bool },

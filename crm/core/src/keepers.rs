@@ -1,4 +1,5 @@
-//! The keepers of the managed services on this node: what they are told, and where their outputs go.
+//! Connects the node to the keepers of its managed services: it gives them their orders and routes
+//! their outputs.
 
 use crate::Output;
 use crate::execute::{ExecuteInput, ExecuteOutput};
@@ -22,7 +23,7 @@ const FIRST_CALL: u64 = 1 << 61;
 pub(crate) struct Keepers {
     all: BTreeMap<ServiceId, Keeper>,
     calls: u64,
-    /// What they last said of their copies.
+    /// The keepers' last reports about their copies.
     copies: BTreeMap<ServiceId, CopyReport>,
 }
 

@@ -1,4 +1,5 @@
-//! Leases (R13): a follower's, from its own send time; the coordinator's, from its quorum.
+//! Leases (R13). A follower's lease counts from its own send time. The coordinator's lease comes
+//! from its quorum.
 
 use crate::id::{Epoch, NodeId};
 use crate::node::Node;
@@ -17,14 +18,14 @@ impl<R: Rules> Node<R> {
         obeyed.map_or(self.timing.lease, |lease| lease.min(self.timing.lease))
     }
 
-    /// A new configuration is obeyed: what was renewed under a longer L ends sooner.
+    /// A new configuration is obeyed: a lease that was renewed under a longer L ends sooner.
     pub(crate) fn bound_lease(&mut self) {
         let latest = self.now + self.lease_length();
         self.authority.shorten_lease(latest);
     }
 
-    /// The coordinator acknowledged a heartbeat of mine sent at `sent`; `left` is what its own
-    /// lease has left, so that a chain of leases is no longer than one (H9).
+    /// The coordinator acknowledged a heartbeat of mine sent at `sent`; `left` is the time that its
+    /// own lease has left, so that a chain of leases is no longer than one (H9).
     pub(crate) fn renew_lease(&mut self, epoch: Epoch, sent: Time, left: Span) {
         // The clock of an earlier run could lie in the future of this one.
         if epoch != self.store.durable().epoch
@@ -60,8 +61,8 @@ impl<R: Rules> Node<R> {
         if !R::holds(Rule::LeaseLapses) {
             return true;
         }
-        // H16: a run that obeys nothing yet may have one from a coordinatorship that committed nothing;
-        // what is committed meanwhile may name an earlier run as armed.
+        // H16: a run that obeys nothing yet may have a lease from a coordinatorship that committed
+        // nothing; a record committed meanwhile may name an earlier run as armed.
         let Some(obeyed) = &self.authority.obeyed else { return false };
         // While the record that it obeys names an earlier run, silence would prove too much.
         if obeyed.record.armed.get(&self.id).is_some_and(|armed| armed.run != self.incarnation) {
@@ -80,7 +81,7 @@ impl<R: Rules> Node<R> {
         let now = self.now;
         let epoch = self.store.newest.epoch;
         let Some(coordinator) = self.coordinating_mut() else { return };
-        // Who votes is asked when the lease is computed: a node may become a voter meanwhile.
+        // The voter set is checked when the lease is computed: a node may become a voter meanwhile.
         if beat.epoch == epoch && beat.coordinator.as_ref() == Some(&mine) && sent <= now {
             let newest = coordinator.acknowledged.entry(from.clone()).or_insert(sent);
             *newest = (*newest).max(sent);

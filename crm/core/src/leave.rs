@@ -1,4 +1,5 @@
-//! The end of a daemon: leaving in order (R14), or letting everything run (an upgrade).
+//! A daemon ends in one of two ways: it leaves the cluster cleanly (R14), or it leaves all groups
+//! running for an upgrade.
 
 use crate::Shutdown;
 use crate::event::Event;
@@ -59,7 +60,8 @@ impl<R: Rules> Node<R> {
         longest.min(Span::secs(600))
     }
 
-    /// Without anybody to coordinate a move, a leaver stops what it runs by itself; so does one that understands nobody.
+    /// Without anybody to coordinate a move, a leaver stops its groups by itself; so does one that
+    /// understands nobody.
     pub(crate) fn shutdown_wants_stop(&self) -> bool {
         self.leaving.has_begun()
             && (self.coordinator().is_none()
@@ -67,8 +69,8 @@ impl<R: Rules> Node<R> {
                 || self.authority.misread.is_some())
     }
 
-    /// Everything is to stop, also what was dropped, but what others started after is held until those have stopped. A
-    /// failed stop holds nobody up.
+    /// All groups must stop, including dropped ones. A group is held until the groups that start
+    /// after it have stopped. A failed stop delays no other group.
     pub(crate) fn stop_in_turn(&self, cluster: &Arc<Cluster>) -> BTreeMap<GroupId, Want> {
         let cluster = &self.known_groups(cluster);
         let reports = self.local.executor.reports();
@@ -112,7 +114,8 @@ impl<R: Rules> Node<R> {
         if !stopped || !self.local.keepers.are_at_rest() {
             return;
         }
-        // What the others decide for a leaver is not obeyed here, and its reports count for nothing (R14).
+        // This leaving node does not obey the others' decisions, and its reports do not count
+        // (R14).
         if self.authority.misread.is_some() {
             self.halt("left; it does not understand the newest configuration, and the others may have to fence this node".to_owned(), false);
             return;
@@ -140,7 +143,8 @@ impl<R: Rules> Node<R> {
             let votes =
                 record.voters.contains_key(&self.id) || record.old_voters.contains_key(&self.id);
             let pair = record.voters.len().max(record.old_voters.len()) == 2;
-            // Beside a witness the leaver keeps its vote, and waits only for one who could lead.
+            // Beside a witness the leaver keeps its vote, and waits only for a node that could
+            // lead.
             let beside_witness = record.voters.keys().any(|name| name.as_str() == WITNESS);
             let mut nodes = obeyed.cluster.nodes.iter();
             let another_could_lead = nodes.any(|node| {
@@ -149,7 +153,7 @@ impl<R: Rules> Node<R> {
                     && self.peers.get(&node.id).is_some_and(|peer| peer.alive)
             });
             let bound_by_pair = votes && (!beside_witness || another_could_lead);
-            // The only voter leaves nobody behind who could decide: it waits for one to be added.
+            // The only voter leaves no node behind that could decide: it waits for one to be added.
             let sole = record.voters.len() == 1 && record.voters.contains_key(&self.id);
             let bound = owns || sole || (pair && bound_by_pair);
             record.intents.leaving.contains(&self.id) && !bound

@@ -1,4 +1,4 @@
-//! One link to one peer: what was heard on it, lost on it, and how long it was silent.
+//! One link to one peer: the heartbeats received and lost on it, and how long it was silent.
 
 use crate::hashing::hash_by;
 use crate::status::LinkStatus;
@@ -39,8 +39,9 @@ impl Link {
         self.last_beat = None;
     }
 
-    /// A heartbeat came: `beat` is its number on this link, `sent` the peer's clock. Who has no configuration in force
-    /// yet (not `settled`) has other times, and binds its links anew when it gets one: that is no gap of the network.
+    /// A heartbeat came: `beat` is its number on this link, `sent` the peer's clock. A peer that
+    /// has no configuration in force yet (not `settled`) has other times, and binds its links anew
+    /// when it gets one: that is no gap of the network.
     pub(crate) fn beat(
         &mut self,
         now: Time,

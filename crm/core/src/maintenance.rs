@@ -1,15 +1,16 @@
-//! Maintenance that ends by itself (`--for`) ends when it was said, whoever coordinates by then.
+//! Timed maintenance (`--for`) ends at the requested time, even if the coordinator changes.
 //!
-//! The record says how long it lasts, and not since when: clocks of two nodes cannot be compared. So every node notes when it
-//! first saw the present word, and counts from there if it comes to lead. A run of a daemon that began later has not seen that
-//! moment; for it the coordinator writes down what is left.
+//! The record holds the duration but no start time, because the clocks of two nodes cannot be
+//! compared. So every node notes when it first saw the current maintenance setting. It counts from
+//! that moment if it becomes the coordinator. A daemon that started later has missed that moment,
+//! so the coordinator writes the remaining time into the record.
 
 use crate::node::Node;
 use crate::record::{Maintenance, Record};
 use crate::rules::Rules;
 use crate::time::{Span, Time};
 
-/// The word of the newest record, and since when this node knows it.
+/// The maintenance setting of the newest record, and since when this node knows it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct MaintenanceSeen {
     /// As the record has it: how long it lasts from then on, if it ends by itself.
@@ -18,13 +19,14 @@ pub struct MaintenanceSeen {
 }
 
 impl<R: Rules> Node<R> {
-    /// What a later run of this node's daemon, on the same machine since the same boot, is to be told at its start.
+    /// The state to pass to the next run of this daemon at its start, if the machine has not
+    /// rebooted.
     #[must_use]
     pub fn maintenance_seen(&self) -> Option<MaintenanceSeen> {
         self.maintenance
     }
 
-    /// Notes since when the newest record says what it says.
+    /// Notes when the maintenance setting of the newest record changed.
     pub(crate) fn note_maintenance(&mut self) {
         let said = self.record().and_then(|record| record.intents.maintenance);
         if self.maintenance.map(|seen| seen.lasts) != said.map(|said| said.lasts) {
@@ -32,7 +34,8 @@ impl<R: Rules> Node<R> {
         }
     }
 
-    /// An operator's word. It begins now, also if it is the same as the one before: that must show in the record.
+    /// The operator's command begins maintenance now. The record must change even if the duration
+    /// is the same as before.
     pub(crate) fn begin_maintenance(&self, lasts: Option<Span>) -> Maintenance {
         let same = lasts.is_some() && self.maintenance.is_some_and(|seen| seen.lasts == lasts);
         Maintenance { lasts: lasts.map(|lasts| if same { lasts + Span(1) } else { lasts }) }

@@ -23,7 +23,7 @@ use crate::{Input, Output};
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-/// What a node is told when it starts.
+/// The parameters with which a node starts.
 #[derive(Clone, Debug)]
 pub struct Start {
     pub id: NodeId,
@@ -31,7 +31,7 @@ pub struct Start {
     pub incarnation: Incarnation,
     /// Seeds the small generator that spreads timers; any number.
     pub seed: u64,
-    /// What the disk held.
+    /// The state read from the disk.
     pub stored: Stored,
     pub parse: ParseConfig,
     /// A daemon that is to join sends to its contact until it knows the record.
@@ -41,7 +41,7 @@ pub struct Start {
     pub watchdog_left_armed: bool,
     /// This is the first run of the daemon since the machine booted.
     pub first_since_boot: bool,
-    /// What the run before this one knew of the maintenance, if the machine has not booted since.
+    /// The previous run's view of the maintenance, if the machine has not booted since.
     pub maintenance_seen: Option<MaintenanceSeen>,
 }
 
@@ -124,8 +124,8 @@ impl<R: Rules> Node<R> {
         if start.first_since_boot {
             node.local.executor.is_first_since_boot();
         }
-        // What was read at the start may have been renamed into place and not synced (AS1): it is
-        // written once more before anything of it is told to others.
+        // The state that was read at the start may have been renamed into place and not synced
+        // (AS1): it is written once more before anything of it is told to others.
         node.persist(crate::state::After::Nothing);
         node.use_newest_config();
         node.look_at_what_runs();
@@ -191,7 +191,8 @@ impl<R: Rules> Node<R> {
             Input::DraftSeen { digest } => self.on_draft(digest),
             Input::TellKeys { to, change } => self.send(&to, Message::Keys(change)),
             Input::WatchdogArmed { armed } => {
-                // What an earlier run left ticking does so also where this one cannot open it.
+                // A watchdog that an earlier run armed keeps ticking, even if this run cannot open
+                // it.
                 self.watchdog.armed = armed;
                 self.local.report_again();
                 self.local.reconsider();
@@ -201,7 +202,7 @@ impl<R: Rules> Node<R> {
         self.pass();
     }
 
-    /// One level pass: compares what should be with what is. Cheap when nothing is due.
+    /// One level pass: compares the wanted state with the actual one. Cheap when nothing is due.
     fn pass(&mut self) {
         if self.halted {
             return;
@@ -340,14 +341,14 @@ impl<R: Rules> Node<R> {
                     record.stamp
                 );
                 self.event(Event::error("configuration", reason.clone()));
-                // A witness has no use for what the text says of groups.
+                // A witness has no use for the groups in the configuration.
                 self.authority.misread = (!self.is_witness()).then_some(reason);
             }
         }
     }
 
     /// Peers are the nodes of the configuration, every voter, every owner, and, before there is a
-    /// configuration, whoever spoke with the key.
+    /// configuration, every node that spoke with the key.
     pub(crate) fn keep_configured_peers(&mut self) {
         let (Some(cluster), Some(record)) = (self.config.clone(), &self.store.newest.record) else {
             return;

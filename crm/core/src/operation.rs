@@ -1,4 +1,4 @@
-//! Agent operations, as the core asks for them and hears of them.
+//! The agent operations that the core requests, and their results.
 
 use crate::id::{GroupId, NodeId, OpId, ResourceId, Stamp};
 use crate::model::Resource;
@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// What an agent is asked to do.
+/// The action requested of an agent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Action {
     Start,
@@ -20,7 +20,7 @@ pub enum Action {
 }
 
 impl Action {
-    /// The word passed to the agent.
+    /// The argument passed to the agent.
     #[must_use]
     pub fn as_str(self) -> &'static str {
         match self {
@@ -34,8 +34,8 @@ impl Action {
     }
 }
 
-/// What is known of a group's data beyond what this node's own copy says of itself. Nothing, unless the
-/// record that this node obeys and a proof say so.
+/// Facts about a group's data that this node's own copy cannot show. Empty, unless the record that
+/// this node obeys and a proof say so.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct DataWord {
     /// Every other node that may run the group is recorded to have a stale copy, and this one is not
@@ -48,7 +48,7 @@ pub struct DataWord {
     pub roles: Option<RoleOrder>,
 }
 
-/// What the record says of a managed service.
+/// The record's facts about a managed service.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct RoleOrder {
     /// The nodes of the service, each with the address of its first link.
@@ -91,7 +91,8 @@ pub struct Operation {
     pub timeout: Span,
     pub spec: Arc<Resource>,
     pub word: DataWord,
-    /// A status, or a stop, of what has not been seen to run here since this daemon began, or since it was stopped.
+    /// A status, or a stop, of a resource that has not been seen to run here since this daemon
+    /// began, or since it was stopped.
     pub probe: bool,
 }
 
@@ -100,14 +101,14 @@ pub struct Operation {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct OpResult {
     pub outcome: OpOutcome,
-    /// The agent's own words, for the operator.
+    /// The agent's own message, for the operator.
     pub reason: Option<String>,
     /// `attribute NAME VALUE` lines.
     pub attributes: BTreeMap<String, String>,
 }
 
 impl OpResult {
-    /// A result without words.
+    /// A result without a message.
     #[must_use]
     pub fn of(outcome: OpOutcome) -> OpResult {
         OpResult { outcome, reason: None, attributes: BTreeMap::new() }

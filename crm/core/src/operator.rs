@@ -1,4 +1,4 @@
-//! What an operator can ask for, and the answers.
+//! The operator's commands, and their answers.
 //!
 //! A command given to any node is forwarded to the coordinator, which answers only after the
 //! change is committed (I5). Waiting until the cluster has carried it out is the CLI's work: it
@@ -48,7 +48,7 @@ pub enum Command {
     Fence {
         node: NodeId,
     },
-    /// The operator's word that a silent node is dead (R20). `incarnation_seen` binds it.
+    /// The operator's confirmation that a silent node is dead (R20). `incarnation_seen` binds it.
     ConfirmDead {
         node: NodeId,
     },
@@ -85,12 +85,12 @@ pub enum Command {
         /// The ban's whole text; it names the record that placed it.
         ban: String,
     },
-    /// The operator's word that an older copy of a group's data is to be served, and what other copies hold
-    /// beyond it given up (H24).
+    /// The operator's command to serve a stale copy of a group's data, and to give up the newer
+    /// writes on other copies (H24).
     PromoteStale {
         group: GroupId,
         node: NodeId,
-        /// What the operator saw: the ban of this copy, if there was one.
+        /// The ban that the operator saw on this copy, if there was one.
         ban: Option<String>,
     },
     /// Changes which data of a managed service count. Its group has the service's name.
@@ -104,7 +104,7 @@ pub enum Command {
     },
 }
 
-/// What an operator wants of one node of a managed service.
+/// The operator's request for one node of a managed service.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ServiceStep {
@@ -118,8 +118,8 @@ pub enum ServiceStep {
 }
 
 impl Command {
-    /// Whether carrying it out a second time does more than once: who asks the next coordinator does not know
-    /// what the last one has done. Of the others the second time changes nothing.
+    /// Whether repeating the command has a further effect. A node that asks the next coordinator
+    /// does not know whether the last one carried it out. All other commands are idempotent.
     #[must_use]
     pub fn is_done_twice_if_asked_twice(&self) -> bool {
         matches!(

@@ -77,7 +77,7 @@ pub enum Output {
         text: Arc<str>,
     },
     Watchdog(WatchdogDuty),
-    /// A member says what the key files of this node are to hold.
+    /// A member sets the contents of this node's key files.
     ChangeKeys {
         from: NodeId,
         change: KeyChange,
@@ -92,7 +92,7 @@ pub enum Output {
 /// How far a fencing device may go.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Order {
-    /// Asks whether the power is on. What it says proves nothing.
+    /// Asks whether the power is on. The answer proves nothing.
     Look,
     /// Proves that the power is off already. A machine that is on stays on.
     Confirm,

@@ -1,4 +1,4 @@
-//! What nodes say to one another. The wire seals these; the core never sees bytes.
+//! The packets that nodes send to one another. The wire seals these; the core never sees bytes.
 
 use crate::hashing::hash_by;
 use crate::id::{Digest, Epoch, GroupId, NodeId, ResourceId, ServiceId, Stamp, StoreId};
@@ -105,7 +105,8 @@ pub enum Message {
     Removed {
         record: Box<Record>,
     },
-    /// What the recipient's key files are to hold. For its shell: the core only sees to it that a member says so, now.
+    /// The new contents of the recipient's key files, for its shell. The core only checks that the
+    /// message is fresh and from a member.
     Keys(KeyChange),
 }
 
@@ -140,7 +141,7 @@ pub enum KeyStep {
     Witness,
 }
 
-/// What a node has in its key files. The digests tell nothing of the keys.
+/// The contents of a node's key files. The digests tell nothing of the keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeysHeld {
     /// Those that it can open packets with, by number.
@@ -170,7 +171,7 @@ pub struct Heartbeat {
     pub store: StoreId,
     pub writes: u64,
     pub config: Digest,
-    /// Whom the sender takes for the coordinator.
+    /// The node that the sender takes for the coordinator.
     pub coordinator: Option<NodeId>,
     /// Set by a coordinator.
     pub leading: Option<Leading>,
@@ -178,7 +179,7 @@ pub struct Heartbeat {
     pub report: u64,
     /// Newest report of the recipient that the sender (a coordinator) has.
     pub report_seen: u64,
-    /// Other nodes that the sender hears: a word that one of them is dead is refused (R20).
+    /// Other nodes that the sender hears: a `crm confirm-dead` for one of them is refused (R20).
     pub hears: Vec<NodeId>,
     /// Groups that the sender took on silence, without a committed grant (H36).
     pub taken: Vec<GroupId>,
@@ -187,7 +188,7 @@ pub struct Heartbeat {
     pub keys: KeysHeld,
 }
 
-/// What a coordinator says in its heartbeats.
+/// The coordinator's part of a heartbeat.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Leading {
     /// Its first record of this epoch is committed, and its lease holds (H19).
@@ -199,7 +200,7 @@ pub struct Leading {
     pub renews: Option<(Time, Span)>,
 }
 
-/// What a node tells the coordinator of itself.
+/// A node's report about itself to the coordinator.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Report {
     /// Committed record that the sender obeys; proves nothing for a newer one (H13).
@@ -208,7 +209,7 @@ pub struct Report {
     pub number: u64,
     pub groups: BTreeMap<GroupId, GroupReport>,
     pub services: BTreeMap<ServiceId, RoleReport>,
-    /// The watchdog of this run is armed, and it stops what it runs when its lease ends: by these
+    /// The watchdog of this run is armed, and it stops its groups when its lease ends: by these
     /// times.
     pub armed: Option<LeaseTimes>,
     /// The sender is shutting down and wants its groups moved (R14).
@@ -217,8 +218,8 @@ pub struct Report {
     pub eligible: BTreeMap<GroupId, Eligibility>,
     /// Not yet counted failures, numbered in this incarnation.
     pub failures: Vec<FailureReport>,
-    /// By what the sender measured, every device of the other nodes ends its machine within this time; zero: it does not
-    /// know.
+    /// As the sender measured, every device of the other nodes ends its machine within this time;
+    /// zero: it does not know.
     #[serde(default)]
     pub devices_act: Span,
     /// The sender's copy of each managed service.
@@ -236,7 +237,7 @@ pub struct GroupReport {
     pub restarts_done: u64,
     /// Something of an earlier definition may still run here: the one in force waits for its end.
     pub redefining: bool,
-    /// Who would keep a stop from succeeding, as its agents say.
+    /// The users of the group's resources that would make a stop fail, as its agents report.
     #[serde(default)]
     pub in_use: Option<String>,
 }

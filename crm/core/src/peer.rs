@@ -1,4 +1,4 @@
-//! What this node knows of another: its session, its links, when it was heard, what it said.
+//! This node's view of a peer: its session, its links, when it was heard, and its last messages.
 
 use crate::hashing::hash_by;
 use crate::id::{Incarnation, LinkId, NodeId, StoreId};
@@ -106,7 +106,7 @@ impl<R: Rules> Peer<R> {
         silent
     }
 
-    /// The peer's daemon restarted: what the old run said is void.
+    /// The peer's daemon restarted: the old run's messages are void.
     pub(crate) fn forget_run(&mut self, now: Time) {
         self.heartbeat = None;
         self.report = None;
@@ -117,8 +117,9 @@ impl<R: Rules> Peer<R> {
         }
     }
 
-    /// H20: what it says of its store, in the order in which it said it. Returns whether this shows,
-    /// for the first time, that the store is older than it was. Another store is another voter (R18).
+    /// H20: notes the peer's reports about its store, in the order sent. Returns whether this
+    /// shows, for the first time, that the store is older than it was. Another store is another
+    /// voter (R18).
     pub(crate) fn note_writes(&mut self, store: StoreId, writes: u64) -> bool {
         // Nothing of this run is on its disk yet.
         if writes == 0 {
@@ -165,5 +166,5 @@ impl<R: Rules> std::hash::Hash for Peer<R> {
     }
 }
 
-/// Names of peers and what is known of them, in a fixed order.
+/// Names of peers and their state, in a fixed order.
 pub(crate) type Peers<R> = std::collections::BTreeMap<NodeId, Peer<R>>;

@@ -1,7 +1,7 @@
-//! What must be on the disk before it is spoken of (AS1, R2, R3, R4, R8, R9).
+//! A node writes state to its disk before it tells other nodes about it (AS1, R2, R3, R4, R8, R9).
 //!
-//! Every change of the store is one write; what depends on it waits here and is done when the
-//! shell says `Written`. A later write covers the earlier ones.
+//! Every change of the store is one write. An action that depends on the write waits here and is
+//! done when the shell says `Written`. A later write covers the earlier ones.
 
 use crate::Output;
 use crate::id::WriteId;

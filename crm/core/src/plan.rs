@@ -1,4 +1,4 @@
-//! Planning: turns what placement wants into lawful changes of the record (R11, R14, R18, R19).
+//! Planning: turns placement's choices into safe changes of the record (R11, R14, R18, R19).
 
 mod again;
 mod evidence;
@@ -55,7 +55,8 @@ impl<R: Rules> Node<R> {
         self.change_voters(&mut next, &cluster);
         self.reconcile_taken(&mut next, &cluster);
         self.measure_tie_wait(&mut next, &cluster);
-        // Who does not understand this configuration says so when it has it, and is given nothing: grants follow a round later.
+        // A node that does not understand this configuration says so when it has it, and is given
+        // nothing: grants follow a round later.
         if same {
             self.change_grants(&mut next, &cluster);
         }

@@ -1,4 +1,5 @@
-//! Numbers that no sound cluster can have reached: a peer that names one is broken, and is not followed.
+//! Rejects numbers that no healthy cluster can have reached. A peer that sends one is broken, and
+//! this node does not follow it.
 
 use crate::id::{Epoch, Stamp};
 use crate::node::Node;
@@ -9,8 +10,8 @@ use crate::rules::Rules;
 const AHEAD_MAX: u64 = 1 << 32;
 
 impl<R: Rules> Node<R> {
-    /// Whether the epochs and versions of a message can follow on what is known here. The one after the
-    /// highest would be the lowest again, and a node could vote twice in it (I6).
+    /// Whether the epochs and versions of a message can follow on those known here. The one after
+    /// the highest would be the lowest again, and a node could vote twice in it (I6).
     pub(crate) fn is_plausible(&self, message: &Message) -> bool {
         let (epoch, stamp) = numbers(message);
         let known =
@@ -21,8 +22,8 @@ impl<R: Rules> Node<R> {
     }
 }
 
-/// Whether a witness can say this: it votes, keeps the record, and neither leads nor runs anything (R4). Who controls its machine
-/// gets no further with other words.
+/// Whether a witness can say this: it votes, keeps the record, and neither leads nor runs anything
+/// (R4). An attacker who controls its machine gains nothing by sending other messages.
 pub(crate) fn is_of_a_witness(message: &Message) -> bool {
     match message {
         Message::Hello
@@ -45,7 +46,7 @@ pub(crate) fn is_of_a_witness(message: &Message) -> bool {
     }
 }
 
-/// What a message makes this node adopt.
+/// The epoch and stamp that a message makes this node adopt.
 fn numbers(message: &Message) -> (Option<Epoch>, Option<Stamp>) {
     match message {
         Message::Heartbeat(beat) => (Some(beat.epoch), Some(beat.stamp)),

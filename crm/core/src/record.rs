@@ -17,13 +17,13 @@ pub const HISTORY_MAX: usize = 64;
 /// Voters, each bound to the store it votes with (H22).
 pub type Voters = BTreeMap<NodeId, StoreId>;
 
-/// What the cluster agrees on.
+/// The state that the cluster agrees on.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Record {
     pub stamp: Stamp,
-    /// V: who votes.
+    /// V: the voters.
     pub voters: Voters,
-    /// Vold: who voted in the last committed version; both sets decide while they differ (H10).
+    /// Vold: the voters of the last committed version; both sets decide while they differ (H10).
     pub old_voters: Voters,
     pub config: ConfigText,
     pub intents: Intents,
@@ -38,16 +38,16 @@ pub struct Record {
     pub roles: BTreeMap<ServiceId, BTreeMap<NodeId, RoleGrant>>,
     /// Runs that reported an armed watchdog; lease proofs count for these only (H16).
     pub armed: BTreeMap<NodeId, Armed>,
-    /// What owners may still run though the configuration says so no longer, of groups that it dropped
-    /// or took resources from: nobody else is given it, and a daemon that starts meanwhile must know
-    /// what to look for.
+    /// Resources that owners may still run although the configuration dropped them or their group.
+    /// They are granted to no one else, and a daemon that starts meanwhile must probe them.
     pub retired: BTreeMap<GroupId, Arc<Group>>,
     /// The last committed records, oldest first.
     pub history: VecDeque<(Stamp, u64)>,
     /// The lowest version of the protocol that understands all of this record; 0 if every one does.
     #[serde(default)]
     pub needs: u8,
-    /// By which the nodes know again what they gave the witness to keep. Their shells set it, for the witness alone.
+    /// Lets the nodes recognise a record that they gave the witness to keep. Their shells set it,
+    /// for the witness alone.
     #[serde(default)]
     pub seal: Vec<u8>,
     /// How long the side that hosts less waits in a tie, where the configuration does not say.
@@ -68,7 +68,7 @@ pub struct TieWait {
     pub before: Span,
 }
 
-/// A run of a daemon that stops what it runs when its lease ends, or is reset.
+/// A run of a daemon that stops its groups when its lease ends, or is reset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Armed {
     pub run: Incarnation,
@@ -97,7 +97,7 @@ impl ConfigText {
     }
 }
 
-/// What operators asked for; survives boots.
+/// The operators' requests. They survive reboots.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Intents {
     /// Groups that must not run anywhere.
@@ -121,7 +121,7 @@ pub struct Intents {
 /// Hands off: nothing is started, stopped, moved or fenced on its behalf.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Maintenance {
-    /// Ends by itself after this long, counted by whoever coordinates; never shorter.
+    /// Ends by itself after this long, counted by the current coordinator; never shorter.
     pub lasts: Option<Span>,
 }
 
@@ -187,7 +187,7 @@ pub struct Stored {
     /// Rises with every write; a voter whose counter went back was rolled back (H20).
     pub writes: u64,
     pub epoch: crate::id::Epoch,
-    /// For whom this node voted in `epoch`.
+    /// The candidate that this node voted for in `epoch`.
     pub vote: Option<NodeId>,
     /// `None` until this node joined or founded a cluster.
     pub record: Option<Record>,
@@ -277,14 +277,14 @@ impl Record {
         self.grants.get(group).map(|grant| &grant.owner)
     }
 
-    /// Whether silence alone may move this group in a cluster with `fencing: none` (H36): also what its owner may still run of
-    /// earlier definitions has to be stateless.
+    /// Whether silence alone may move this group in a cluster with `fencing: none` (H36): the
+    /// resources that its owner may still run of earlier definitions also have to be stateless.
     #[must_use]
     pub fn moves_on_silence(&self, group: &Group) -> bool {
         group.moves_on_silence_with(self.retired.get(&group.id).map(Arc::as_ref))
     }
 
-    /// How many groups a node holds or is ending; decides who waits in a tie.
+    /// How many groups a node holds or is ending; decides which side waits in a tie.
     #[must_use]
     pub fn hosted_by(&self, node: &NodeId) -> usize {
         self.grants.values().filter(|grant| &grant.owner == node).count()

@@ -1,11 +1,12 @@
-//! Authentic packets that nothing was done for, by reason (HB4, I9). The wire counts the others.
+//! Counts the authentic packets that the node ignored, by reason (HB4, I9). The wire layer counts
+//! the unauthentic ones.
 
 /// How many, since this daemon started.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Refused {
     /// Seen before on the same link, or too old to tell.
     pub replayed: u64,
-    /// Seen before on another link: what is sent on every link comes once from each.
+    /// Seen before on another link: a packet sent on every link comes once from each.
     pub copies: u64,
     /// To an earlier run of this node's daemon (H14).
     pub misaddressed: u64,

@@ -5,7 +5,7 @@ use crate::time::{Span, Time};
 /// The first pause; each further one is twice as long, up to the longest.
 const FIRST: Span = Span::secs(5);
 const LONGEST: Span = Span::secs(300);
-/// What has worked for this long works: its next failure is met with the first pause.
+/// After this long without a failure, the pauses begin again at the first one.
 const WORKS_AFTER: Span = Span::secs(60);
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]

@@ -1,116 +1,169 @@
 //! The safety rules that a simulator can break on purpose, one at a time.
 //!
-//! Which rules hold is a matter of a type: `crmd` knows only [`Sound`], for which the answer is a
-//! constant, so the product has no switch at run time. The simulator's broken builds say no to one
-//! rule and must be caught by the promise that the rule protects.
+//! A type parameter selects the rules that hold. `crmd` uses only [`Sound`], whose answer is a
+//! constant, so the product has no switch at run time. Each broken build of the simulator disables
+//! a rule. The check of the promise that the rule protects must catch that build.
 
 /// A rule that can be broken. docs/rules.md says what each hole is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Rule {
-    /// H1: records are ordered by (epoch, version).
+    /// H1: records are ordered by (epoch, version). Otherwise a deposed coordinator's record can
+    /// pass for the newest, and committed changes are lost.
     StampHasEpoch,
-    /// H2/R7: a new coordinator re-stamps and commits before it acts.
+    /// H2/R7: a new coordinator commits the newest record under its own epoch before it acts.
+    /// Otherwise it acts on a record that another coordinator can overwrite.
     Restamp,
-    /// H3/R5: a vote carries the voter's record and the candidate adopts the newest.
+    /// H3/R5: a vote carries the voter's record and the candidate adopts the newest. Otherwise
+    /// committed changes are lost, or no node can be elected when only the witness has the newest
+    /// record.
     VoteCarriesRecord,
-    /// R2: a vote is on disk before it is sent.
+    /// R2: a vote is on disk before it is sent. Otherwise a restarted voter can vote twice, and one
+    /// epoch gets two coordinators.
     VoteIsPersisted,
-    /// R3, H21: a higher epoch that a node follows is on disk before it answers in it.
+    /// R3, H21: a node writes a higher epoch to disk before it answers in that epoch. Otherwise it
+    /// can follow a deposed coordinator after a restart.
     EpochIsPersisted,
-    /// R4: a restarted node resumes no candidacy of an earlier run.
+    /// R4: a restarted node resumes no candidacy of an earlier run. Otherwise it can win the same
+    /// epoch twice and give two records the same stamp.
     CandidacyIsNew,
-    /// R9: an accepted record is on disk before it is acknowledged.
+    /// R9: an accepted record is on disk before it is acknowledged. Otherwise a lost write counts
+    /// towards a commit.
     RecordIsPersisted,
-    /// H5: a fencing proof dies with its epoch.
+    /// H5: a fencing proof is valid only in its epoch. Otherwise an old proof gives away the groups
+    /// of a node that is running again.
     ProofDiesWithEpoch,
-    /// H4: silence decides no tie, however long.
+    /// H4: silence never decides a tie, however long it lasts. Otherwise both halves of a partition
+    /// can lead.
     SilenceDecidesNoTie,
-    /// H11: a vote is taken in a tie only.
+    /// H11: a dead node loses its vote only in a tie. Otherwise the voter set shrinks until a
+    /// healthy majority cannot continue.
     VotesStay,
-    /// H6: only a node that has joined in this incarnation may shoot in a tie.
+    /// H6: only a node that has joined in this incarnation may fence in a tie. Otherwise a booting
+    /// node can fence the node that has newer data.
     TieNeedsAuthority,
-    /// R16, H23: the only voter of its record, when it boots, hears out or fences who may have gone on by a word.
+    /// R16, H23: when the only voter of a record boots, it first hears from or fences each peer
+    /// that may have continued after a `crm confirm-dead`. Otherwise it starts groups that such a
+    /// peer already runs.
     AloneLooksFirst,
-    /// R16, H35: and leads only with the votes of those who are heard, which are not given while anything may run there.
+    /// R16, H35: an only voter that boots leads only with the votes of the peers that it hears. A
+    /// peer that also votes alone refuses while anything may run on it. Otherwise a group can start
+    /// again while it still runs on a peer whose daemon has just restarted.
     CompanyIsAsked,
-    /// I6, H35: who alone votes, or is about to by a word, leads in epochs that no other node of its configuration can lead
-    /// in so: neither knows of the other's.
+    /// I6, H35: a node that votes alone, or is about to after a `crm confirm-dead`, leads in epochs
+    /// that no other configured node can use in that way. Otherwise two nodes that do not know of
+    /// each other's epochs can lead in the same one.
     AloneHasItsEpochs,
-    /// R6: a tie is decided only after the fence succeeded.
+    /// R6: a tie is decided only after the fence succeeded. Otherwise the winner starts groups that
+    /// the other side still runs.
     FenceIsAwaited,
-    /// R6: in a tie each side orders a power-off in its own turns only.
+    /// R6: in a tie each side orders a power-off in its own turns only. Otherwise both sides can
+    /// fence at once, and no node stays on.
     OrderHasItsTurn,
-    /// H30: a coordinator fences for a loss only while a deciding set of voters is heard.
+    /// H30: a coordinator fences a lost node only while it hears a deciding set of voters.
+    /// Otherwise an isolated coordinator fences the healthy majority.
     FenceNeedsCompany,
-    /// H7/R7: a tie winner empties the grants of those it fenced in its first record.
+    /// H7/R7: the first record of a tie's winner removes the grants of the nodes that it fenced.
+    /// Otherwise a fenced node that boots quickly can restart groups that are being given away.
     TieEmptiesGrants,
-    /// H7/R12: a proof is spent when authority goes to a newer incarnation.
+    /// H7/R12: a proof of death expires when a newer incarnation of the node gets authority.
+    /// Otherwise the coordinator gives away groups that the new incarnation runs.
     ProofIsSpent,
-    /// R12: what is committed is not told to a node whose death is proved while a record that acts on
-    /// the proof is under way.
+    /// R12: the coordinator announces no commit to a node that was proved dead while a record that
+    /// acts on the proof is pending. Otherwise the rebooted node starts a group that the pending
+    /// record gives away.
     AuthorityAwaitsMove,
-    /// R12: a run that came after this coordinator's election is given authority once a deciding set
-    /// has answered since.
+    /// R12: a run that began after the coordinator's election gets authority only once a deciding
+    /// set has answered since. Otherwise a deposed coordinator can let it start groups that the new
+    /// coordinator has moved.
     AuthorityIsConfirmed,
-    /// H10: both voter sets decide.
+    /// H10: while the voters change, a decision needs both the old and the new set. Otherwise the
+    /// two sets can commit different histories.
     JointVoters,
-    /// H12: the owner stays in the grant until its stop is proved.
+    /// H12: the owner stays in the grant until its stop is proved. Otherwise a second node can be
+    /// granted a group that still runs.
     OwnerStays,
-    /// H13: a stop report counts only for the record it obeys.
+    /// H13: a stop report counts only if its node obeys the record that ended the grant, or a later
+    /// one. Otherwise an old report frees a group that has started since.
     ReportIsBound,
-    /// H14: authority is addressed to one incarnation.
+    /// H14: authority is addressed to one incarnation. Otherwise an old packet gives authority to a
+    /// node that was fenced.
     CommitNamesIncarnation,
-    /// H15: a group is not stopped while an operation on it is open.
+    /// H15: a group does not count as stopped while an operation on it is open. Otherwise a start
+    /// can finish after the group was given away.
     OpenOperationRuns,
-    /// I9: a packet counts once.
+    /// I9: a packet counts once. Otherwise a replayed packet can change a node's state.
     ReplayIsRefused,
-    /// R10: only committed records are obeyed.
+    /// R10: a node obeys only committed records. Otherwise it can start a group under a grant that
+    /// the next coordinator discards.
     ObeyCommittedOnly,
-    /// I2: stop on the old node comes before start on the new.
+    /// I2: a group stops on the old node before it starts on the new one. Otherwise it runs on both
+    /// during a move.
     StopBeforeStart,
-    /// I2: resources start in order.
+    /// I2: resources start in order. Otherwise a resource can start before one that it depends on.
     StartInOrder,
-    /// R13: a lease that ran out has lapsed.
+    /// R13: a node loses its lease when the lease runs out. Otherwise an isolated node keeps
+    /// running its groups beside its successor.
     LeaseLapses,
-    /// H8/R13: a lease is renewed only for a node that persisted the newest record.
+    /// H8/R13: a lease is renewed only for a node that persisted the newest record. Otherwise a
+    /// node can keep running a group under a grant that has been withdrawn.
     LeaseNeedsRecord,
-    /// R13: a node that noticed its own stall takes its lease for lapsed.
+    /// R13: a node that notices its own stall treats its lease as lapsed. Otherwise it continues
+    /// with groups that other nodes took over during the stall.
     StallLapsesLease,
-    /// H9: waiting for a lapsed lease starts at the own election.
+    /// H9: a coordinator's wait for a lease to lapse starts no earlier than its own election.
+    /// Otherwise it can move a group whose owner still has a lease from the previous coordinator.
     WaitFromElection,
-    /// H9: a lease is not longer than what the coordinator's own has left.
+    /// H9: a follower's lease is no longer than the rest of the coordinator's own. Otherwise it can
+    /// outlast the next coordinator's wait, and two nodes run a group.
     LeaseIsNested,
-    /// R13: a lease counts from the holder's own send time.
+    /// R13: a lease counts from the holder's own send time. Otherwise a delayed renewal extends the
+    /// lease beyond the time that the other nodes wait.
     LeaseFromSendTime,
-    /// H16: a run without a lease does not feed the watchdog.
+    /// H16: a run without a lease does not feed the watchdog. Otherwise a daemon that restarts on
+    /// an isolated node delays the reset that the other nodes rely on.
     FeedNeedsLease,
-    /// H17: the watchdog is fed until S after the lease, not until everything has stopped.
+    /// H17: a node feeds its watchdog for at most the stop margin S after its lease ends, even if
+    /// groups are still stopping. Otherwise a hanging stop prevents the reset while the group
+    /// starts elsewhere.
     FeedEnds,
     /// I7: a group that follows a role starts only on a node that knows that it holds the role.
+    /// Otherwise an outdated grant can start an address on a node that has lost the role.
     RoleIsFollowed,
-    /// H24: a banned node is not granted the group.
+    /// H24: a banned node is not granted the group. Otherwise the group can serve a stale copy of
+    /// its data.
     BanIsHeeded,
-    /// H24: who lifts a ban names the one that it saw, and no later one is lifted.
+    /// H24: a request to lift a ban names the ban that its sender saw, and lifts no later one.
+    /// Otherwise a delayed request lets a stale copy be served.
     LiftNamesItsBan,
-    /// AS1: a disk that does not answer has failed.
+    /// AS1: a node treats a disk that does not answer as failed. Otherwise its heartbeats continue
+    /// while it can write nothing, and no peer takes over.
     StuckDiskFails,
-    /// H35: a record that has not in its past what is committed here is not taken.
+    /// H35: a node refuses a record that does not descend from its own committed record. Otherwise
+    /// diverged histories are mixed, and one side's committed changes are lost.
     HistoriesStayApart,
-    /// I10/limits: the record's history is bounded.
+    /// I10/limits: the record's history is bounded. Otherwise the record and the nodes' memory grow
+    /// without limit.
     HistoryIsBounded,
-    /// A standby is promoted only after a proof that the old primary writes no more.
+    /// A standby is promoted only after a proof that the old primary writes no more. Otherwise two
+    /// primaries can accept writes.
     PromotionAwaitsProof,
-    /// Of the standbys that may be promoted, one with the latest position is.
+    /// The coordinator promotes an eligible standby with the latest log position. Otherwise a
+    /// failover loses writes that another standby has.
     LatestIsPromoted,
-    /// I7: the primary's address starts only after the promotion has succeeded.
+    /// I7: the primary's address starts only after the promotion has succeeded. Otherwise clients
+    /// reach a server that is not the primary yet.
     AddressAwaitsRole,
-    /// A standby is in sync only if the committed record says so.
+    /// A standby is in sync only if the committed record says so. Otherwise a standby that lacks
+    /// acknowledged writes can be promoted.
     InSyncIsRecorded,
-    /// The record calls a standby in sync only after it has all that was written before the primary began to wait.
+    /// The record calls a standby in sync only after it has all that was written before the primary
+    /// began to wait. Otherwise a failover can lose those earlier writes.
     SyncAwaitsCatchUp,
     /// An old primary that returns has to become a standby before it can have the role again.
+    /// Otherwise the writes that its successor acknowledged are lost.
     OldPrimaryRejoins,
-    /// A primary stops waiting for a standby only after the committed record says so.
+    /// A primary stops waiting for a standby only after the committed record says so. Otherwise a
+    /// standby that the record calls in sync misses acknowledged writes, and can still be promoted.
     WaitEndsByRecord,
 }
 

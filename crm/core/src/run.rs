@@ -1,4 +1,4 @@
-//! What the obeyed record wants of this node, handed to the executor, and the report about it.
+//! The node tells its executor which groups the obeyed record wants here, and reports their state.
 
 use crate::Output;
 use crate::event::Event;
@@ -91,7 +91,8 @@ impl<R: Rules> Node<R> {
         roles.map(|(service, report)| (service.clone(), report.clone())).collect()
     }
 
-    /// I7: a grant may be older than what this node knows of itself. Unknown is never a role.
+    /// I7: a grant may be older than this node's knowledge of its own role. Unknown is never a
+    /// role.
     pub(crate) fn holds_followed_role(&self, group: &Group) -> bool {
         let Some(follow) = &group.follow else { return true };
         let held = self.local.roles.get(&follow.service).and_then(|report| report.role.as_ref());
@@ -99,9 +100,10 @@ impl<R: Rules> Node<R> {
         held.is_some_and(fits) || !R::holds(Rule::RoleIsFollowed)
     }
 
-    /// Whether a group that does not run here starts after one that is granted to this node as well and
-    /// does not run yet. Whoever grants sees to the order; but a machine that boots before anybody
-    /// called it dead finds all its grants where they were, and has to start everything again.
+    /// Whether a group that does not run here starts after one that is granted to this node as well
+    /// and does not run yet. The coordinator sees to the order; but a machine that boots before
+    /// anybody called it dead finds all its grants where they were, and has to start everything
+    /// again.
     fn waits_for_base(&self, group: &Group, record: &Record) -> bool {
         let runs = |id: &GroupId| self.local.executor.phase(id) == GroupPhase::Running;
         let down = matches!(
@@ -120,10 +122,10 @@ impl<R: Rules> Node<R> {
     fn tell_executor(&mut self) {
         let now = self.now;
         let Some(obeyed) = self.authority.obeyed.clone() else {
-            // R17: without authority what runs is kept, and nothing is started.
+            // R17: without authority running groups are kept, and nothing is started.
             let wants = match &self.config {
                 Some(cluster) if self.shutdown_wants_stop() => self.stop_in_turn(cluster),
-                // Whatever is known here, also what only an earlier configuration names.
+                // All groups known here, including those that only an earlier configuration names.
                 _ => self.local.executor.reports().into_keys().map(|id| (id, Want::Hold)).collect(),
             };
             self.local.executor.words(BTreeMap::new());
@@ -140,7 +142,7 @@ impl<R: Rules> Node<R> {
             && self.lease_holds()
             && self.authority.fork().is_none();
         // R13, H18: without a lease nothing may go on where an armed watchdog stands for the stop;
-        // elsewhere nobody can take what runs without ending this machine first.
+        // elsewhere no node can take a running group without ending this machine first.
         let lapsed = self.lease_protects() && !self.lease_holds();
         let ending = self.shutdown_wants_stop();
         let mut wants: BTreeMap<GroupId, Want> = BTreeMap::new();
@@ -166,7 +168,8 @@ impl<R: Rules> Node<R> {
             let want = self.silence_wants(group, &obeyed.cluster).unwrap_or(want);
             wants.insert(group.id.clone(), want);
         }
-        // What the configuration dropped stops when its turn has come, and not as soon as its definition is gone.
+        // A group that the configuration dropped stops when its turn has come, and not as soon as
+        // its definition is gone.
         for (id, grant) in &record.grants {
             let dropped = obeyed.cluster.group(id).is_none();
             if dropped && grant.owner == self.id && grant.state == GrantState::Held && !lapsed {
@@ -198,8 +201,9 @@ impl<R: Rules> Node<R> {
         if let Some((incarnation, number)) = record.failures_counted.get(&self.id)
             && *incarnation == self.incarnation
         {
-            // Counted in a record that this node was away for: what this one does not know was cleared in
-            // between. Of what nobody owns nothing is kept, so that says nothing.
+            // These failures were counted in a record that this node missed. Any that the present
+            // record lacks were cleared in between. The record keeps nothing for a dropped group
+            // without an owner, so their absence proves nothing there.
             let counted = self.local.executor.failures().iter().filter(|f| f.number <= *number);
             let kept = |group: &GroupId| {
                 obeyed.cluster.group(group).is_some() || record.owner(group).is_some()
@@ -215,9 +219,10 @@ impl<R: Rules> Node<R> {
         self.local.report_again();
     }
 
-    /// What the agents of a group may be told of its data (I8). The record is a committed one, and named
-    /// this very run as the owner; the deaths in the grant are as old as the grant, so nothing that needs
-    /// it was given to anybody since, and a run that is heard again, or a later one, is dead no more.
+    /// The facts that the agents of a group may be told of its data (I8). The record is a committed
+    /// one, and named this very run as the owner; the deaths in the grant are as old as the grant,
+    /// so nothing that needs it was given to anybody since, and a run that is heard again, or a
+    /// later one, is dead no more.
     fn data_word(&self, group: &Group, record: &Record) -> DataWord {
         let banned = record.bans.get(&group.id);
         let is_banned = |node: &NodeId| banned.is_some_and(|nodes| nodes.contains_key(node));
@@ -269,8 +274,8 @@ impl<R: Rules> Node<R> {
 
     /// Makes a new report when anything in it changed.
     fn refresh_report(&mut self) {
-        // Who does not understand the newest record says that it obeys none, as a run would that begins now: it is given
-        // nothing new, and nothing that it says counts for a stop.
+        // A node that does not understand the newest record says that it obeys none, as a run would
+        // that begins now: it is given nothing new, and nothing that it says counts for a stop.
         let obeyed = self.authority.obeyed.as_ref().filter(|_| self.authority.misread.is_none());
         let report = Report {
             obeyed: obeyed.map(|o| o.record.stamp).unwrap_or_default(),
@@ -321,7 +326,8 @@ impl<R: Rules> Node<R> {
         let Some(peer) = self.peers.get_mut(from) else { return };
         let newer = peer.report.as_ref().is_none_or(|last| last.number < report.number);
         if newer {
-            // R13: what a longer L once gave ends by the new times only since it obeys those.
+            // R13: a lease given under a longer L ends by the new times only from when the peer
+            // obeys them.
             if peer.report.as_ref().is_none_or(|last| last.armed != report.armed) {
                 peer.renewed = self.now;
             }

@@ -1,12 +1,12 @@
-//! When two states of a node count as the same, for a search through all of them.
+//! Defines when two states of a node count as equal, for an exhaustive search of the states.
 //!
-//! Types of the state implement `Hash` by their meaning: a hash leaves out what only counts, names
-//! or informs (numbers of packets, heartbeats, reports and writes; round trips; reasons; the state
-//! of the small generator that spreads timers). Two kinds of values are handed to the hasher by a
-//! method that nothing else here uses, so that it can tell them from plain numbers: a [`Time`], an
-//! [`Epoch`] and the version of a [`Stamp`] by `write_i128`, to be counted from now and from the
-//! present ones ([`EPOCHS`], [`VERSIONS`]), and the number of an operation, a fencing request, a write
-//! or an operator's request by `write_i64`, which may be left out.
+//! Types of the state implement `Hash` by their meaning: a hash leaves out values that only count,
+//! name or inform (numbers of packets, heartbeats, reports and writes; round trips; reasons; the
+//! state of the small generator that spreads timers). Two kinds of values are handed to the hasher
+//! by a method that nothing else here uses, so that it can tell them from plain numbers: a
+//! [`Time`], an [`Epoch`] and the version of a [`Stamp`] by `write_i128`, to be counted from now
+//! and from the present ones ([`EPOCHS`], [`VERSIONS`]), and the number of an operation, a fencing
+//! request, a write or an operator's request by `write_i64`, which may be left out.
 //!
 //! [`EPOCHS`]: crate::hashing::EPOCHS
 //! [`VERSIONS`]: crate::hashing::VERSIONS
@@ -84,7 +84,7 @@ impl<R: Rules> Node<R> {
         }
         let Some(coordinator) = self.coordinating() else { return };
         self.past(coordinator.elected, state);
-        // T_out counts from the later one (H9), and only for who may have a watchdog.
+        // T_out counts from the later one (H9), and only for a node that may have a watchdog.
         let armed =
             |cluster: &Cluster| cluster.node(name).is_some_and(|node| node.watchdog.is_some());
         if self.config.as_deref().is_some_and(armed) {
@@ -92,8 +92,8 @@ impl<R: Rules> Node<R> {
         }
     }
 
-    /// A moment from which no more is counted than until a node has listened, has a lease and need not
-    /// wait for others any more; what is longer ago is one.
+    /// A moment from which no more is counted than until a node has listened, has a lease and need
+    /// not wait for others any more; all earlier moments hash the same.
     fn past<H: Hasher>(&self, at: Time, state: &mut H) {
         let timing = &self.timing;
         let lengths = [timing.initdead, timing.lease, timing.deadtime, timing.rejoin_after];

@@ -1,4 +1,5 @@
-//! What is known of services with roles, for people: who holds which, since when, and two that claim the same one.
+//! The status of services with roles: which node holds each role, since when, and whether two nodes
+//! claim the same role.
 
 use crate::event::Event;
 use crate::id::{NodeId, ServiceId};
@@ -20,7 +21,7 @@ pub(crate) struct RoleChanges {
 }
 
 impl<R: Rules> Node<R> {
-    /// Notes what changed in the roles that a node tells.
+    /// Notes changes in the roles that a node reports.
     pub(crate) fn note_roles(&mut self, node: &NodeId, roles: &BTreeMap<ServiceId, RoleReport>) {
         let now = self.now;
         for (service, report) in roles {
@@ -132,7 +133,7 @@ impl<R: Rules> Node<R> {
     }
 }
 
-/// Whether they differ in nothing but a lag or the words of a failure.
+/// Whether they differ in nothing but a lag or the message of a failure.
 fn is_same_answer(one: &RoleReport, other: &RoleReport) -> bool {
     let fails = |report: &RoleReport| report.attributes.contains_key("problem");
     one.role == other.role && fails(one) == fails(other)

@@ -1,8 +1,9 @@
 //! Which run of a peer's daemon is live, and which of its packets are new (H29, H14, I9).
 //!
-//! A packet of an unknown incarnation changes nothing; it is answered by a Hello that echoes it.
-//! The incarnation becomes live only when it echoes mine *and* has seen a packet that I sent after
-//! I first met it, so nothing recorded earlier can make it live or bring an old one back.
+//! A packet from an unknown incarnation changes nothing. This node answers it with a Hello that
+//! echoes the incarnation. The incarnation becomes live only when it echoes this node's own *and*
+//! has seen a packet that this node sent after first meeting it. So a replayed packet can neither
+//! make it live nor bring an old one back.
 
 use crate::hashing::hash_by;
 use crate::id::{Incarnation, LinkId};
@@ -15,7 +16,7 @@ const PENDING_MAX: usize = 4;
 /// Width of the replay window, in packets.
 const WINDOW_BITS: u64 = 1024;
 
-/// What a packet is worth.
+/// The session's verdict on a packet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Verdict {
     /// Of the live incarnation, new, and addressed to mine.
@@ -41,7 +42,7 @@ pub(crate) struct Session<R: Rules> {
 struct Run {
     incarnation: Incarnation,
     window: Window,
-    /// What each link brought: what is sent on every link comes once from each.
+    /// The packets received on each link. A packet sent on every link comes once from each.
     by_link: Vec<(LinkId, Window)>,
 }
 
@@ -122,8 +123,8 @@ impl<R: Rules> Session<R> {
         }
         if addressed && seen >= *mark {
             self.live = self.pending.remove(at).map(|(run, _)| run);
-            // Who was met before may be an earlier run, whose packets are still under way: it too has to
-            // see something that is sent from now on.
+            // An incarnation that was met before may be an earlier run, whose packets are still
+            // under way: it too has to see something that is sent from now on.
             self.pending.iter_mut().for_each(|(_, mark)| *mark = next_number);
             return Verdict::Switched;
         }

@@ -1,5 +1,6 @@
-//! Take-over on silence, for clusters with `fencing: none` (H36): a local, uncommitted grant,
-//! only for groups that the configuration exempts by name, reconciled when the nodes meet.
+//! Take-over on silence, for clusters with `fencing: none` (H36). A node gives itself a local,
+//! uncommitted grant. It does so only for groups that the configuration exempts by name. The nodes
+//! reconcile these grants when they meet again.
 
 use crate::Output;
 use crate::event::Event;
@@ -21,8 +22,8 @@ pub(crate) struct Silence {
     taken: BTreeMap<GroupId, Taken>,
     /// Groups dropped here because another node says that it took them.
     yielded: BTreeMap<GroupId, NodeId>,
-    /// After an own stall, groups that others may have taken are neither started nor stopped until somebody who has
-    /// heard this node since says whether they are.
+    /// After an own stall, groups that others may have taken are neither started nor stopped until
+    /// a peer that has heard this node since says whether they are.
     doubt: Option<Doubt>,
     /// The tie-break address was asked during this silence: when, and whether it answered.
     pinged: Option<(Time, bool)>,
@@ -45,7 +46,7 @@ struct Doubt {
 hash_by!(Silence: taken yielded doubt pinged);
 
 impl Silence {
-    /// What others are told: they stop what is named here.
+    /// The groups that this node announces as taken. The other nodes stop them.
     pub(crate) fn taken_groups(&self) -> Vec<GroupId> {
         let runs = self.taken.iter().filter(|(_, taken)| !taken.failed);
         runs.map(|(group, _)| group.clone()).collect()
@@ -58,8 +59,8 @@ impl Silence {
 }
 
 impl<R: Rules> Node<R> {
-    /// What silence wants of a group here, where it says anything: run what was taken, stop what
-    /// was yielded, leave as it is what is in doubt.
+    /// The wanted state of a group that silence affects: a taken group runs, a yielded group stops,
+    /// and a group in doubt stays as it is.
     pub(crate) fn silence_wants(&self, group: &Group, cluster: &Cluster) -> Option<Want> {
         let exempt = |obeyed: &Obeyed| obeyed.record.moves_on_silence(group);
         if cluster.fencing != Fencing::None || !self.authority.obeyed.as_ref().is_some_and(exempt) {
@@ -152,7 +153,8 @@ impl<R: Rules> Node<R> {
             && !(banned || down || again)
     }
 
-    /// What was taken and could not be run here is still its owner's, as soon as anybody is heard again.
+    /// A group that was taken and could not be run here is still its owner's, as soon as anybody is
+    /// heard again.
     fn judge_taken(&mut self, alone: bool) {
         for (group, taken) in &mut self.silence.taken {
             if self.local.executor.cannot_run(group) {
@@ -197,15 +199,16 @@ impl<R: Rules> Node<R> {
         }
     }
 
-    /// A node that did not run may have lost such groups. It listens before it starts or stops them: who took one says so
-    /// within a heartbeat, and where nobody did, a stop would be an outage for nothing.
+    /// A node that did not run may have lost such groups. It listens before it starts or stops
+    /// them: a peer that took one says so within a heartbeat, and where nobody did, a stop would be
+    /// an outage for nothing.
     pub(crate) fn silence_after_stall(&mut self, now: Time, gap: Span) {
         if gap + self.timing.keepalive * 2 >= self.timing.deadtime {
             self.silence.doubt = Some(Doubt { since: now, until: now + self.timing.deadtime });
         }
     }
 
-    /// The other side says what it took: the newer holder keeps it.
+    /// The other side announces the groups that it took. The newer holder keeps them.
     pub(crate) fn on_taken(&mut self, from: &NodeId, beat: &Heartbeat) {
         let Some(obeyed) = &self.authority.obeyed else { return };
         if obeyed.cluster.fencing != Fencing::None {
@@ -228,8 +231,8 @@ impl<R: Rules> Node<R> {
                 self.local.reconsider();
             }
         }
-        // What was sent before its sender heard this node again says nothing of what came since. Of
-        // two nodes the other one takes; of more, those with a quorum do, by a record.
+        // A heartbeat that was sent before its sender heard this node again says nothing of later
+        // events. Of two nodes the other one takes; of more, those with a quorum do, by a record.
         let mine = obeyed.record.stamp;
         let fresh = self
             .silence
@@ -257,7 +260,8 @@ impl<R: Rules> Node<R> {
         }
     }
 
-    /// When the nodes meet again, what was taken on silence becomes a grant like any other: the newer holder keeps it.
+    /// When the nodes meet again, a group that was taken on silence becomes a grant like any other:
+    /// the newer holder keeps it.
     pub(crate) fn reconcile_taken(&self, next: &mut Record, cluster: &Cluster) {
         if cluster.fencing != Fencing::None || !self.hears_a_quorum(next) {
             return;
@@ -267,7 +271,8 @@ impl<R: Rules> Node<R> {
             self.silence.taken_groups().into_iter().map(|group| (group, self.id.clone())).collect();
         for (name, peer) in self.peers.iter().filter(|(_, peer)| peer.alive) {
             let Some(beat) = &peer.heartbeat else { continue };
-            // What was decided later than what the taker obeyed has settled it already.
+            // A grant that is newer than the record that the taker obeyed has settled the matter
+            // already.
             let open = beat.taken.iter().filter(|group| {
                 next.grants.get(*group).is_some_and(|grant| grant.since <= beat.obeyed)
             });

@@ -1,7 +1,7 @@
-//! What a node can tell of itself and the cluster. Served as JSON; the CLI draws it.
+//! The status of a node and its cluster. Served as JSON; the CLI draws it.
 //!
-//! The coordinator's view is complete. Another node asks it, and falls back on its own view, which
-//! says so in `complete`.
+//! The coordinator's view is complete. Any other node asks the coordinator, and falls back on its
+//! own view. The field `complete` tells the two apart.
 
 use crate::hashing::hash_by;
 use crate::id::{Digest, Epoch, GroupId, Incarnation, NodeId, ResourceId, ServiceId, Stamp};
@@ -31,9 +31,9 @@ pub struct Status {
     pub config: Digest,
     /// Digest of the file on disk, where it differs from the configuration in force.
     pub draft_differs: Option<Digest>,
-    /// One line: `device`, `witness and watchdog`, or `none`, and what follows.
+    /// One line: `device`, `witness and watchdog`, or `none`, and the consequences.
     pub protection: String,
-    /// What an operator should know now, worst first.
+    /// Current warnings for the operator, worst first.
     pub warnings: Vec<String>,
     pub maintenance: Option<String>,
     pub cluster_stopped: bool,
@@ -67,7 +67,7 @@ pub struct NodeStatus {
     /// Whether the record lists its present run as armed, where the configuration gives it a watchdog (H16).
     #[serde(default)]
     pub armed: Option<bool>,
-    /// Whether the node has a fencing device, and what it last said.
+    /// Whether the node has a fencing device, and the device's last result.
     pub fencing: Option<String>,
     /// Links as the local node sees them; empty for the local node itself.
     pub links: Vec<LinkStatus>,
@@ -142,7 +142,7 @@ pub struct GroupStatus {
     pub phase: GroupPhase,
     /// One sentence: why it is where it is, or why it runs nowhere.
     pub reason: String,
-    /// What placement thinks of each node, in its order: the chosen one first.
+    /// Placement's verdict on each node, in its order: the chosen one first.
     pub verdicts: Vec<Verdict>,
     pub stopped_by_operator: bool,
     pub pinned_to: Option<NodeId>,
@@ -159,7 +159,7 @@ pub struct GroupStatus {
     /// The role that it follows.
     #[serde(default)]
     pub follows: Option<Follow>,
-    /// Who would keep a stop from succeeding, at the last look.
+    /// The users of the group's resources that would make a stop fail, at the last check.
     #[serde(default)]
     pub in_use: Option<String>,
 }
@@ -226,14 +226,14 @@ pub struct ServiceStatus {
     pub id: ServiceId,
     pub roles: BTreeMap<NodeId, String>,
     pub reason: String,
-    /// What each node that is heard has said last.
+    /// The last report of each node that is heard.
     #[serde(default)]
     pub answers: BTreeMap<NodeId, RoleAnswer>,
     #[serde(default)]
     pub managed: Option<ManagedStatus>,
 }
 
-/// What is known of a managed service besides its roles.
+/// The state of a managed service besides its roles.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ManagedStatus {
@@ -243,11 +243,11 @@ pub struct ManagedStatus {
     pub max_lag_age: Span,
     /// `None` until an operator has named the first primary.
     pub ledger: Option<Ledger>,
-    /// What each node that is heard has last reported.
+    /// The last report of each node that is heard about its copy.
     pub copies: BTreeMap<NodeId, CopyReport>,
 }
 
-/// What a node says of the role that a service has there.
+/// A node's report about the role that a service has there.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct RoleAnswer {
@@ -257,7 +257,7 @@ pub struct RoleAnswer {
     pub since: Option<Span>,
     /// How far it is behind, where that is told.
     pub lag: Option<String>,
-    /// Why its last looks told nothing; the role is an older word then.
+    /// Why its last looks told nothing; the role then comes from an earlier answer.
     pub problem: Option<String>,
 }
 

@@ -1,19 +1,23 @@
-//! Nodes that speak with the cluster's key and are not in this node's configuration (R19, R20): who was taken out and
-//! does not know it, and who belongs to a cluster that went on without this node.
+//! Strangers are nodes that have the cluster's key but are not in this node's configuration (R19,
+//! R20). A stranger was either removed without knowing it, or belongs to a cluster that has
+//! continued without this node.
 //!
-//! A node that was off, or cut off, when the configuration dropped it keeps a record that still counts its vote. In a
-//! pair an operator's word there would elect it, beside the one that removed it. So every member answers it:
+//! A node that was off or unreachable when the configuration dropped it keeps a record that still
+//! counts its vote. In a pair, `crm confirm-dead` on that node would elect it beside the node that
+//! removed it. So every member answers a stranger:
 //!
-//! - With a Hello, which makes the member *heard* there: nobody who is heard can be called dead (R20).
-//! - With the record that does not name it, once this node obeys that record, so only what is committed. It takes it as
-//!   any node takes a newer record, and may obey it at once: a committed record that names it nowhere can only end what
-//!   it runs. It gives no vote for it, and the record gives it none, so no quorum anywhere has changed.
+//! - The member sends a Hello, so that the stranger *hears* it. A node that is heard cannot be
+//!   confirmed dead (R20).
+//! - The member sends the record that omits the stranger. It does so only once it obeys that
+//!   record, so the record is committed. The stranger takes it like any newer record. It may obey
+//!   at once, because a committed record that omits it can only stop its groups. The stranger
+//!   neither votes for the record nor has a vote in it, so no quorum changes.
 //!
-//! Who asks to join and is not in the configuration, or is there under another name, is answered in the same way: from that
-//! record it learns, and so does its operator, which names there are.
+//! A node that asks to join gets the same answers if the configuration omits it or lists it under
+//! another name. The record shows that node and its operator which names exist.
 //!
-//! No session is kept of such a node. The answer echoes the very run and packet that it answers, so a recorded question
-//! draws an answer that its sender drops.
+//! A member keeps no session for a stranger. Each answer echoes the run and the packet that it
+//! answers, so the stranger drops the answer to a replayed packet.
 
 use crate::event::Event;
 use crate::id::{Incarnation, NodeId, Stamp};
@@ -32,7 +36,7 @@ const STRANGERS_MAX: usize = 64;
 /// A record can be large: it is told again after this, if it did not come through.
 const TELL_AGAIN: Span = Span::secs(2);
 
-/// Who spoke lately, and what it was told.
+/// The strangers heard recently, and the answers that they got.
 #[derive(Clone, Debug, Default, Hash)]
 pub(crate) struct Strangers(BTreeMap<NodeId, Stranger>);
 
@@ -67,7 +71,7 @@ impl<R: Rules> Node<R> {
     pub(crate) fn on_stranger(&mut self, from: &NodeId, incarnation: Incarnation, packet: &Packet) {
         let stamp = match &packet.message {
             Message::Heartbeat(beat) => beat.stamp,
-            // Who joins has no record yet.
+            // A joining node has no record yet.
             Message::Join { .. } => Stamp::default(),
             _ => return,
         };
@@ -75,7 +79,7 @@ impl<R: Rules> Node<R> {
             return;
         }
         self.strangers.meet(from, stamp, self.now);
-        // Who has a newer one has nothing to learn here.
+        // A stranger with a newer record has nothing to learn here.
         if stamp > self.stamp() {
             return;
         }
@@ -85,7 +89,8 @@ impl<R: Rules> Node<R> {
         let deadtime = self.timing.deadtime;
         let Some(stranger) = self.strangers.0.get_mut(from) else { return };
         match &packet.message {
-            // What answers the rest of what it says proves more to it (H29).
+            // The answers to the stranger's heartbeats prove more to it than an answer to its Join
+            // (H29).
             Message::Join { .. } if stranger.speaks.is_some_and(|at| now.since(at) < deadtime) => {
                 return;
             }
@@ -128,8 +133,8 @@ impl<R: Rules> Node<R> {
         tells.then(|| Record::clone(&obeyed.record))
     }
 
-    /// A member tells that this node was removed. Only what is newer than what is known here counts, so neither a late
-    /// packet nor a member that is behind takes out who was taken back since.
+    /// A member reports that this node was removed. Only a record newer than this node's counts. So
+    /// neither a late packet nor a lagging member removes a node that was added again since.
     pub(crate) fn on_removed(&mut self, from: &NodeId, record: Record) {
         let Ok(cluster) = (self.parse)(&record.config.text) else { return };
         if record.stamp <= self.stamp()
@@ -143,7 +148,8 @@ impl<R: Rules> Node<R> {
             return;
         }
         self.step_down("it was removed from the cluster");
-        // What was promised for a higher epoch stays promised: this is learnt, not accepted.
+        // A promise made for a higher epoch still holds: this node learns the record and does not
+        // accept it as a voter.
         if record.stamp.epoch > self.store.newest.epoch {
             self.adopt_epoch(record.stamp.epoch);
         }
@@ -161,7 +167,7 @@ impl<R: Rules> Node<R> {
         has_no_place(record, cluster, &self.id)
     }
 
-    /// What an operator is told on a node that was removed.
+    /// The message for the operator on a node that was removed.
     pub(crate) fn removal(&self) -> Option<String> {
         let (stamp, cluster) = (self.stamp(), self.config.as_ref()?);
         self.is_removed().then(|| {
@@ -173,7 +179,7 @@ impl<R: Rules> Node<R> {
         })
     }
 
-    /// What can be done about that.
+    /// The operator's options on a node that was removed.
     pub(crate) fn way_back() -> &'static str {
         "to take it in, name it in cluster.yaml on a node of the cluster and `crm apply` there; if it has another name there, say so with `crmd --node NAME`; to end it for good, `systemctl disable --now crmd`"
     }
@@ -184,7 +190,7 @@ impl<R: Rules> Node<R> {
         }
     }
 
-    /// Who is not in this node's configuration, has a newer record, and spoke lately.
+    /// A recently heard stranger that has a newer record.
     pub(crate) fn newer_stranger(&self) -> Option<(&NodeId, Stamp)> {
         let mine = self.stamp();
         let lately = |stranger: &Stranger| self.now.since(stranger.heard) <= self.timing.deadtime;
@@ -192,7 +198,7 @@ impl<R: Rules> Node<R> {
         newer.map(|(name, stranger)| (name, stranger.stamp))
     }
 
-    /// Who is not in this node's configuration, has nothing newer, and spoke lately, for people.
+    /// A warning for each recently heard stranger that has no newer record.
     pub(crate) fn unnamed(&self) -> Vec<String> {
         let (mine, deadtime) = (self.stamp(), self.timing.deadtime);
         let lately = |stranger: &Stranger| self.now.since(stranger.heard) <= deadtime;
@@ -206,7 +212,7 @@ impl<R: Rules> Node<R> {
             .collect()
     }
 
-    /// What follows from that, for people.
+    /// The warning that a stranger has a newer record.
     pub(crate) fn passed_by(&self) -> Option<String> {
         let (name, stamp) = self.newer_stranger()?;
         Some(format!(

@@ -1,9 +1,10 @@
-//! A disk that neither writes nor fails (a path that is lost, a controller that retries for ever).
+//! Handles a disk that neither completes nor fails a write, as with a lost path or a controller
+//! that retries for ever.
 //!
-//! The heartbeats of its node go on, so nobody would stand for election against a coordinator that can
-//! commit nothing, and nobody would take over from an owner that can obey nothing. Such a coordinator lets
-//! another one lead, and in the end such a node counts as one whose write failed (AS1): its daemon ends,
-//! and the others see silence and do what silence asks for.
+//! The node's heartbeats continue. So no peer would stand against a coordinator that cannot commit,
+//! or take over from an owner that cannot obey. Such a coordinator therefore lets another node
+//! lead. In the end the node treats the write as failed (AS1), and its daemon exits. The peers then
+//! handle it like any silent node.
 
 use crate::event::Event;
 use crate::model::Cluster;
@@ -14,8 +15,8 @@ use crate::time::{Span, Time};
 /// A write that takes longer is told of: a healthy disk needs milliseconds, a very busy one a second.
 const SLOW: Span = Span::secs(5);
 
-/// A write that takes longer has failed. Longer than what a kernel grants one command (30 s on most
-/// systems), short enough that the failover is one.
+/// A write that takes longer has failed. Longer than the time that a kernel grants one command (30
+/// s on most systems), short enough that the failover is one.
 pub(crate) const STUCK: Span = Span::secs(40);
 
 /// Where every disk is slow, it does no good to lead in turns.
@@ -40,7 +41,7 @@ impl<R: Rules> Node<R> {
             self.store.slow = true;
             self.event(Event::warning("store-slow", slow(waits)));
         }
-        // Leases are renewed for those who have the newest record, which is still here (H8).
+        // Leases are renewed for the nodes that have the newest record, which is still here (H8).
         if self.coordinating().is_some()
             && waits >= self.leads_on_for()
             && self.store.gave_way.is_none_or(|at| self.now.since(at) >= GIVES_WAY_AGAIN)

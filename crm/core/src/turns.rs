@@ -1,9 +1,10 @@
-//! Whose turn it is to fence in a tie (R6).
+//! The two sides of a tie take turns to fence (R6).
 //!
-//! Two halves that have lost one another cannot agree on who fences whom, so they divide the time. The side that goes first may
-//! order a power-off in the first turn, the other one in the second, and so on. Each turn is twice as long as the one before. Both
-//! sides count from the last heartbeat of theirs that the other is known to have had, by a length that stands in the record. An order
-//! begins early enough to be carried out within its turn.
+//! Two halves that have lost one another cannot agree on which fences the other, so they divide the
+//! time. The side that goes first may order a power-off in the first turn, the other one in the
+//! second, and so on. Each turn is twice as long as the one before. Both sides count from the last
+//! heartbeat of theirs that the other is known to have had. The record holds the length of a turn.
+//! An order begins early enough to be carried out within its turn.
 
 use crate::id::NodeId;
 use crate::model::Fencing;
@@ -43,7 +44,7 @@ pub(crate) fn first_turn(acting: Span, slack: Span) -> Span {
     (acting * TIMES + acting.max(slack)).max(SHORTEST)
 }
 
-/// What two nodes may differ by in when they count from and how soon they begin: half of it each.
+/// How much two nodes may differ in when they count from and how soon they begin: half of it each.
 pub(crate) fn slack(keepalive: Span) -> Span {
     keepalive * 5
 }
@@ -111,7 +112,8 @@ impl<R: Rules> Node<R> {
         let began = self.tie_began(missing, now >= slack(self.timing.keepalive));
         let second = self.goes_second(missing);
         match by_both(turns(now), turns(before), second, self.now.since(began)) {
-            // What the administrator wrote may be shorter than a device takes: an order is not cut short for it.
+            // The delay that the administrator wrote may be shorter than a device takes: an order
+            // is not cut short for it.
             Ok(_) if *fixed => Turn::Mine { until: None },
             Ok(until) => Turn::Mine { until: Some(began + until) },
             Err(at) => Turn::Later { at: began + at },

@@ -1,9 +1,10 @@
-//! Which version of the protocol each node speaks, and what all of them understand.
+//! Tracks the protocol version of each node, and the version that all nodes understand.
 //!
-//! A packet goes out in the highest version that both sides speak. The record is common to all, so a newer field is set
-//! in it only once every node of the cluster has shown that it understands it: ask [`Node::all_understand`] first. Until then
-//! every node can go back to the former program. A record that holds something newer says so (`needs`), and who is too old for
-//! it is refused, with the reason.
+//! A node sends each packet in the highest version that both sides speak. All nodes share the
+//! record. So the coordinator sets a newer field only after every node has shown that it
+//! understands the field: call [`Node::all_understand`] first. Until then, every node can be
+//! downgraded to the former program. A record with newer content names the version that it requires
+//! (`needs`). A node that is too old for the record is refused, with the reason.
 
 use crate::encoding;
 use crate::id::{Incarnation, NodeId};
@@ -21,14 +22,15 @@ impl<R: Rules> Node<R> {
         &self.versions
     }
 
-    /// What an earlier run of this daemon was shown. What is heard in this one replaces it.
+    /// Restores the versions that an earlier run of this daemon saw. Versions heard in this run
+    /// replace them.
     pub fn recall_versions(&mut self, shown: BTreeMap<NodeId, u8>) {
         for (node, minor) in shown {
             self.versions.entry(node).or_insert(minor);
         }
     }
 
-    /// What the nodes of this cluster have shown, this one included.
+    /// The versions that the nodes of this cluster have shown, this one included.
     pub(crate) fn versions_of_members(&self) -> BTreeMap<NodeId, u8> {
         let members = self.concerned().into_iter();
         let known = members.filter_map(|node| {
@@ -46,7 +48,8 @@ impl<R: Rules> Node<R> {
         self.too_old_for(minor).is_none()
     }
 
-    /// The first node that does not understand that version or has not shown it yet, with what it has shown.
+    /// The first node that does not understand that version or has not shown it yet, with the
+    /// version that it has shown.
     #[must_use]
     pub fn too_old_for(&self, minor: u8) -> Option<(NodeId, Option<u8>)> {
         if self.record().is_some_and(|record| record.needs >= minor) {
@@ -61,7 +64,8 @@ impl<R: Rules> Node<R> {
         shown.find(|(_, shown)| shown.is_none_or(|shown| shown < minor))
     }
 
-    /// Who has to understand the record: whom the configuration names, and who votes or owns something still.
+    /// The nodes that must understand the record: the configured ones, and those that still vote or
+    /// own a group.
     fn concerned(&self) -> BTreeSet<NodeId> {
         let mut nodes = BTreeSet::new();
         if let Some(cluster) = &self.config {

@@ -1,4 +1,4 @@
-//! The status: what this node can say of itself and of the cluster.
+//! Builds the status from this node's view of itself and of the cluster.
 
 use crate::election::Role;
 use crate::event::Event;
@@ -48,7 +48,7 @@ impl<R: Rules> Node<R> {
         status
     }
 
-    /// The coordinator's view with what only this node knows: its links and its draft.
+    /// The coordinator's view with the facts that only this node knows: its links and its draft.
     pub(crate) fn merge_local(&self, mut status: Status) -> Status {
         let local = self.status(self.now);
         status.draft_differs = local.draft_differs;
@@ -440,7 +440,8 @@ impl<R: Rules> Node<R> {
         warnings
     }
 
-    /// Who is heard and has taken no record of this coordinator, though there was time: it may have a history of its own.
+    /// The peers that are heard but have taken no record from this coordinator, though there was
+    /// time. They may have a history of their own.
     fn not_following(&self) -> Vec<String> {
         let Some(coordinator) = self.coordinating().filter(|c| c.committed.is_some()) else {
             return Vec::new();
@@ -492,7 +493,7 @@ impl<R: Rules> Node<R> {
 #[derive(Clone, Copy, Debug, Hash, Default)]
 pub(crate) struct Draft {
     seen: Option<Digest>,
-    /// It was what is in force, so the shell rewrites it when that changes.
+    /// The draft matched the configuration in force, so the shell rewrites it when that changes.
     follows: bool,
     pub(crate) differs: Option<Digest>,
 }

@@ -1,8 +1,8 @@
-//! This node's own watchdog: when it is fed (R13, R21, H15b, H16, H17).
+//! Decides when this node feeds its watchdog (R13, R21, H15b, H16, H17).
 //!
-//! A node whose machine has an armed watchdog runs groups under its lease only. When the lease
-//! lapses it stops them, and what has not stopped within S ends with the machine. What the others
-//! conclude from that is in `plan/reset.rs`.
+//! A node with an armed watchdog runs groups only while it has a lease. When the lease lapses, the
+//! node stops them. If a group has not stopped within the stop margin S, the watchdog resets the
+//! machine. `plan/reset.rs` has the conclusions that the other nodes draw.
 
 use crate::event::Event;
 use crate::model::LeaseTimes;
@@ -54,7 +54,8 @@ impl<R: Rules> Node<R> {
         self.config.is_some() && self.local.executor.everything_stopped()
     }
 
-    /// Feeds, leaves alone or disarms the watchdog, as the lease and what runs here ask for.
+    /// Feeds, leaves alone or disarms the watchdog, as the lease and the groups that run here ask
+    /// for.
     pub(crate) fn tend_watchdog(&mut self) {
         let has = self.has_watchdog();
         let dog = &self.watchdog;
@@ -81,8 +82,9 @@ impl<R: Rules> Node<R> {
 
     /// Whether the end of this node's lease is a way of counting it out: then nothing goes on here
     /// without one. Where fewer than three vote a lease decides nothing (H4), and a peer's death
-    /// must not stop what runs (H18). Whoever is listed by the record it obeys stays counted, and
-    /// under maintenance nobody is listed: hands off means that no machine is reset either.
+    /// must not stop running groups (H18). A node that is listed by the record it obeys stays
+    /// counted, and under maintenance nobody is listed: hands off means that no machine is reset
+    /// either.
     pub(crate) fn lease_protects(&self) -> bool {
         if !self.watchdog.armed {
             return false;
@@ -96,8 +98,8 @@ impl<R: Rules> Node<R> {
             || (three && obeyed.record.intents.maintenance.is_none())
     }
 
-    /// By which times this run lives, as long as its lease protects: the longer of what it obeys
-    /// and what it holds, and the margin that the kernel was told.
+    /// By which times this run lives, as long as its lease protects: the longer of those in the
+    /// record that it obeys and in the one that it holds, and the margin that the kernel was told.
     pub(crate) fn armed_times(&self) -> Option<LeaseTimes> {
         let margin = self.watchdog.margin.filter(|_| self.lease_protects())?;
         let obeyed =
@@ -112,9 +114,10 @@ impl<R: Rules> Node<R> {
             return true;
         }
         if leased {
-            // What an earlier run left armed ticks also where the configuration has dropped it since.
+            // A watchdog that an earlier run left armed ticks also where the configuration has
+            // dropped it since.
             let ticks = has || dog.armed || dog.inherited;
-            // R21: without a device, what cannot be stopped is stopped by the kernel.
+            // R21: without a device, a group that cannot be stopped is stopped by the kernel.
             return ticks && !self.is_to_be_reset();
         }
         // H16: a run that never had a lease feeds nothing, unless it is proved that nothing runs.
@@ -148,8 +151,9 @@ impl<R: Rules> Node<R> {
         !has && (dog.armed || dog.inherited) && !counted && leased && self.nothing_runs()
     }
 
-    /// R21: a stop of what this node owns failed, no device could fence it, and the watchdog can. Or of what another
-    /// one owns by now: this run was counted out, and went on (AS2, AS4).
+    /// R21: a stop of a group that this node owns failed, no device could fence it, and the
+    /// watchdog can. Or of a group that another node owns by now: this run was counted out, and
+    /// went on (AS2, AS4).
     fn is_to_be_reset(&self) -> bool {
         let (Some(cluster), Some(record)) = (&self.config, self.record()) else { return false };
         let by_device = cluster.has_device(&self.id);

@@ -1,4 +1,4 @@
-//! A new configuration: what it may change while things run.
+//! Checks which changes a new configuration may make while groups run.
 
 use super::carry_out::refused;
 use super::copies::stale_copy_at_stake;
@@ -177,8 +177,8 @@ fn refuse_to_cut_off(cut_off: &CutOff) -> Outcome {
     }
 }
 
-/// A group that was changed again and again while nothing of it could stop: the record has its bounds (I10). What one
-/// change takes out is bounded by the configuration.
+/// A group that was changed again and again while nothing of it could stop: the record has its
+/// bounds (I10). The configuration bounds how much one change can remove.
 fn overfull(
     had: BTreeMap<GroupId, Group>,
     after: &Cluster,

@@ -1,4 +1,4 @@
-//! What each command changes in the next record, or why it is refused.
+//! The coordinator writes each command into the next record, or refuses it with a reason.
 
 use super::Origin;
 use crate::fencing::Why;
@@ -9,7 +9,7 @@ use crate::operator::{Command, Outcome};
 use crate::record::Record;
 use crate::rules::{Rule, Rules};
 
-/// What a record keeps of the reason of a ban, in characters.
+/// The longest reason for a ban that a record keeps, in characters.
 const BAN_REASON_MAX: usize = 200;
 
 impl<R: Rules> Node<R> {
@@ -116,7 +116,7 @@ impl<R: Rules> Node<R> {
                 known_node(&cluster, &node)?;
                 may_ban(next, &group, &node, &by)?;
                 let reason: String = reason.chars().take(BAN_REASON_MAX).collect();
-                // So that no ban is taken for an earlier one of the same words.
+                // The stamp tells this ban from an earlier one with the same reason.
                 let reason = format!("{reason} (record {})", next.stamp);
                 next.bans.entry(group.clone()).or_default().insert(node.clone(), reason);
                 Ok(format!("group {group} does not run on {node} until its copy is whole again"))
@@ -178,7 +178,8 @@ impl<R: Rules> Node<R> {
         }
     }
 
-    /// R20: nobody who is heard may hear it, and this node has listened for long enough itself.
+    /// R20: no reachable peer may hear `node`, and this node must have listened for long enough
+    /// itself.
     pub(crate) fn must_be_silent(&self, node: &NodeId) -> Result<(), Outcome> {
         let hint = "power it off first, and wait until it is silent";
         let hearer = self.peers.iter().find(|(_, peer)| {
@@ -217,7 +218,7 @@ impl<R: Rules> Node<R> {
         not_in_maintenance(next, &format!("group {group} does not move now"))?;
         let owner = next.owner(&group).cloned();
         if to.is_some() && to == owner {
-            // Called back before it went, unless this is what holds it there.
+            // The operator cancels a move that has not begun. A pin to the present owner stays.
             if next.intents.pins.get(&group) != owner.as_ref() {
                 next.intents.pins.remove(&group);
             }
@@ -265,7 +266,8 @@ pub(super) fn refused(reason: String, hint: &str) -> Outcome {
     Outcome::Refused { reason, hint: hint.to_owned() }
 }
 
-/// What is asked for once is meant for now, and not for whenever the maintenance ends.
+/// Refuses a one-time command during maintenance: the operator means it for now, not for when
+/// maintenance ends.
 fn not_in_maintenance(next: &Record, what: &str) -> Result<(), Outcome> {
     match next.intents.maintenance {
         None => Ok(()),
@@ -275,7 +277,8 @@ fn not_in_maintenance(next: &Record, what: &str) -> Result<(), Outcome> {
     }
 }
 
-/// Only who serves the data knows what others lack; so two nodes can never ban each other.
+/// Only the node that serves the data knows which copies are stale. So two nodes can never ban each
+/// other.
 fn may_ban(next: &Record, group: &GroupId, node: &NodeId, by: &NodeId) -> Result<(), Outcome> {
     let hint = "only the node that has the group may say whose copy is stale";
     match next.owner(group) {

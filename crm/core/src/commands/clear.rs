@@ -1,4 +1,4 @@
-//! `crm clear`: failures are forgotten, and so is how often a group was restarted where it is.
+//! `crm clear` resets the failures of a group and its count of restarts in place.
 
 use crate::id::{GroupId, NodeId};
 use crate::model::Cluster;
@@ -48,7 +48,7 @@ impl<R: Rules> Node<R> {
         format!("{cleared} failures cleared{and}")
     }
 
-    /// Who obeys the record that said it has forgotten.
+    /// A node has forgotten its failures once it obeys the record that asked for that.
     pub(crate) fn settle_forgotten(&self, next: &mut Record) {
         let Some(current) = self.record() else { return };
         let obeys = |node: &NodeId| match *node == self.id {

@@ -1,7 +1,8 @@
-//! A ban speaks of the data that its group has (I8): while there is one, that data stays in that group.
+//! A ban applies to the data of its group (I8). While the ban exists, that data must stay in that
+//! group.
 //!
-//! Under another name the stale copy would be banned no more, and other data in the group would be taken for
-//! the freshest.
+//! Under another group name, the stale copy would no longer be banned. Other data moved into the
+//! group would be mistaken for the newest copy.
 
 use crate::id::{GroupId, NodeId, ResourceId};
 use crate::model::{Cluster, Group, Resource};

@@ -1,10 +1,12 @@
-//! A new configuration counts for the coordinator's own links from the moment it is proposed: who can be reached by
-//! the present one only never hears of it.
+//! Finds the nodes that a new configuration would cut off.
+//!
+//! The coordinator uses a new configuration for its own links as soon as it proposes it. A node
+//! that is reachable only under the old configuration would never receive the new one.
 
 use crate::id::NodeId;
 use crate::model::Cluster;
 
-/// What a new configuration would cut off.
+/// The nodes that a new configuration would cut off.
 pub(super) enum CutOff {
     Everybody,
     Node(NodeId),

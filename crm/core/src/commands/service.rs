@@ -1,4 +1,4 @@
-//! What an operator can ask of a managed service, besides what every group allows.
+//! The operator's commands for a managed service, besides those for every group.
 
 use super::carry_out::refused;
 use crate::id::{GroupId, NodeId};
@@ -80,7 +80,7 @@ impl<R: Rules> Node<R> {
         }
     }
 
-    /// What a node that is heard has last reported.
+    /// The last report of a reachable node about its copy.
     pub(crate) fn copy_on(&self, service: &Service, node: &NodeId) -> Option<&CopyReport> {
         let heard = self.peers.get(node).filter(|peer| peer.alive);
         let report = if *node == self.id { &self.local.report } else { heard?.report.as_ref()? };

@@ -1,7 +1,7 @@
-//! The operator's word that an older copy is to be served, because nothing better will come back (H24).
+//! The operator's command to serve a stale copy, because no better copy will come back (H24).
 //!
-//! It is the only way past a ban but a resync. What the other copies hold beyond it is given up from then on: they
-//! are the banned ones.
+//! Only this command or a resync overrides a ban. The command gives up the newer writes on the
+//! other copies, and bans those copies instead.
 
 use super::carry_out::{known_group, known_node, refused};
 use crate::id::{GroupId, NodeId};
@@ -12,7 +12,8 @@ use crate::record::Record;
 use crate::rules::Rules;
 
 impl<R: Rules> Node<R> {
-    /// `ban` is what the operator saw of this copy; another one now in force refuses it.
+    /// `ban` is the ban that the operator saw on this copy. The command is refused if another ban
+    /// is in force now.
     pub(super) fn promote_stale(
         &self,
         next: &mut Record,
@@ -67,7 +68,7 @@ impl<R: Rules> Node<R> {
                 &format!("`crm why {group}` tells why the group does not run"),
             ));
         }
-        // Who is there and has a better copy, or has not told yet, is what the group waits for.
+        // The group waits for a reachable node that has a better copy or has not reported yet.
         let better = others.iter().find(|id| {
             let said_no = word(id).is_some_and(|word| word.eligible == Some(false));
             self.hears_now(id) && banned(id).is_none() && !said_no

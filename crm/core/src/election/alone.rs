@@ -1,23 +1,30 @@
-//! The only voter of its record, when its daemon starts (R16, H23).
+//! The start-up of a node that is the only voter of its record (R16, H23).
 //!
-//! It needs nobody's vote, and nobody else can have been elected by votes: whoever got one since would have got it from
-//! this node. But a word of an operator can have let another go on while this machine was down (R20), and rightly so.
-//! That one has newer data, and this one would be the second holder of all that it runs. So before it stands, it looks for
-//! everybody who ever held a record of its cluster and is configured to vote:
+//! This node needs no other vote. No other node can have been elected by votes, because only this
+//! node could have made it a voter. But the operator may have rightly run `crm confirm-dead` on
+//! another node while this machine was down (R20). That node then has newer data, and this node
+//! would become a second owner of its groups. So before this node stands, it looks for its
+//! *company*: every peer that ever held a record of this cluster and is configured to vote.
 //!
-//! - Who is heard with a newer record went on: this node waits for it, and does not stand. Nor does it if that one falls
-//!   silent before the record is here, or this node boots again: it knows that its own is not the newest, and no device can
-//!   bring back what the other changed. Only a word gives that up.
-//! - Who is heard and obeys a record that is not in the past of this one went on by another history (H35). It is there to be
-//!   followed or to be told so; this node does not stand beside it.
-//! - Who is not heard within `initdead`, and has a device, is fenced first.
-//! - Who has no device is waited for as long, and no longer: nothing could prove it dead, and the record is a committed one.
-//! - Who is heard and obeys nothing yet may have a daemon that has just restarted, with all its groups running by a history of
-//!   its own. So it is asked for its vote, which is not needed: this node leads with it only. Who alone votes in its own record
-//!   gives none while anything may run there; once it has given one it starts nothing, and looks first as this node does.
+//! - A peer that is heard with a newer record has continued without this node. This node waits for
+//!   it and does not stand. It keeps waiting if the peer falls silent before the record arrives, or
+//!   if this node reboots. It knows that its own record is outdated, and fencing cannot bring back
+//!   the peer's changes. Only `crm confirm-dead` discards them.
+//! - A peer that is heard and obeys a record outside this record's past has a diverged history
+//!   (H35). This node either follows the peer or tells it of the divergence. It does not stand
+//!   beside the peer.
+//! - A peer that is not heard within `initdead` is fenced first, if it has a fencing device.
+//! - For a peer without a device, this node waits for `initdead` and no longer. Nothing could prove
+//!   that peer dead, and this node's record is committed.
+//! - A peer that is heard and obeys no record yet may have just restarted its daemon. All its
+//!   groups may still run under a history of its own. So this node leads only with that peer's
+//!   vote, although the quorum does not need it. A peer that is the only voter of its own record
+//!   refuses to vote while anything may run on it. Once it has voted, it starts nothing and makes
+//!   these same checks first.
 //!
-//! Under maintenance, and where everything was stopped, nobody is fenced; there it waits, as in a tie. A word of an operator
-//! about who is missing ends every wait. Nobody gets authority by any of this that had not got it before.
+//! During maintenance, or if the whole cluster was stopped, this node fences no peer. It waits
+//! instead, as in a tie. A `crm confirm-dead` for the missing peers ends every wait. None of these
+//! checks gives a node authority that it did not have before.
 
 use super::Role;
 use crate::fencing::Why;
@@ -29,11 +36,11 @@ use crate::rules::{Rule, Rules};
 use crate::time::Time;
 use std::collections::BTreeSet;
 
-/// How far an epoch by an operator's word is from the last one that this node knows of: more than the elections that
-/// who is called dead can have won meanwhile.
+/// How far the epoch jumps beyond the last known one after a `crm confirm-dead`. The step exceeds
+/// the number of elections that the dead node can have won meanwhile.
 const WORD_STEP: u64 = 10_000;
 
-/// What the only voter knows of those who may have gone on without it.
+/// The only voter's view of the peers that may have continued without it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Company {
     /// Nobody did, or it is dead.
@@ -49,8 +56,8 @@ pub(crate) enum Company {
 }
 
 impl<R: Rules> Node<R> {
-    /// Who holds a record of this cluster, and is configured to vote, is remembered on the disk: a node that was never
-    /// up, as at the founding, went nowhere.
+    /// Remembers on disk each peer that holds a record of this cluster and is configured to vote. A
+    /// node that was never up, as at the founding, cannot have continued alone.
     pub(crate) fn remember_company(&mut self, name: &NodeId) {
         let beat = self.peers.get(name).and_then(|peer| peer.heartbeat.as_ref());
         let Some(stamp) = beat.map(|beat| beat.stamp).filter(|stamp| *stamp != Stamp::default())
@@ -90,7 +97,7 @@ impl<R: Rules> Node<R> {
         !self.authority.joined && R::holds(Rule::AloneLooksFirst) && self.alone_votes_in(record)
     }
 
-    /// Whose votes are asked for though none is needed.
+    /// The peers whose votes are asked for though none is needed.
     pub(super) fn company_to_ask(&self, record: &Record) -> impl Iterator<Item = NodeId> {
         let asks = self.looks_first(record) && R::holds(Rule::CompanyIsAsked);
         self.store.newest.company.keys().filter(move |_| asks).cloned()
@@ -105,13 +112,14 @@ impl<R: Rules> Node<R> {
         }
     }
 
-    /// Whoever asks for a vote here has none in this node's record: this node alone has. What runs here may be no part
-    /// of the other's history.
+    /// Whether this node, the only voter of its record, refuses its vote. The groups that run here
+    /// may be unknown to the candidate's history.
     pub(super) fn keeps_its_vote(&self) -> bool {
         R::holds(Rule::CompanyIsAsked) && self.votes_alone() && !self.nothing_runs()
     }
 
-    /// It has given it to somebody who does not vote in its record: it looks first before it leads again.
+    /// This node has voted for a node that is no voter in its record. It must look for its peers
+    /// before it leads again.
     pub(super) fn gives_its_vote_away(&mut self) {
         if R::holds(Rule::CompanyIsAsked) && self.votes_alone() {
             self.authority.joined = false;
@@ -124,9 +132,10 @@ impl<R: Rules> Node<R> {
 
     /// The epoch to stand in: above all that this node knows of.
     ///
-    /// Who is called dead may have led epochs that it does not know of: alone, where no vote of this node's was needed. None
-    /// of them may be this one (I6, H35), nor may any in which that one leads when it is back. So a word makes a long step, and
-    /// who decides alone has epochs of its own, as many apart as nodes are configured.
+    /// A node that is confirmed dead may have led alone, in epochs that this node does not know.
+    /// The new epoch must differ from those (I6, H35), and from any in which that node leads after
+    /// it returns. So `crm confirm-dead` makes the epoch jump. Also, a node that decides alone uses
+    /// epochs of its own, spaced by the number of configured nodes.
     pub(crate) fn next_epoch(&self) -> Epoch {
         let by_word = !self.commands.words.is_empty();
         let step = if by_word { WORD_STEP } else { 1 };
@@ -145,7 +154,7 @@ impl<R: Rules> Node<R> {
         Epoch(next + short)
     }
 
-    /// Who may have gone on, and what is known of that.
+    /// The state of the peers that may have continued without this node.
     pub(super) fn company(&self, record: &Record) -> Company {
         if !self.looks_first(record) {
             return Company::Clear;
@@ -207,7 +216,8 @@ impl<R: Rules> Node<R> {
         }
     }
 
-    /// As a candidate: who is missing is proved dead, by a word or a device.
+    /// The candidate has the missing peers proved dead, by `crm confirm-dead` or by a fencing
+    /// device.
     pub(super) fn settle_company(&mut self, company: Company, until: Time) {
         match company {
             Company::Passed(names) | Company::Silent(names, _)
@@ -242,7 +252,7 @@ impl<R: Rules> Node<R> {
         self.now >= from && !hands_off
     }
 
-    /// Whom this node waits for though it votes alone.
+    /// The peers that this node waits for though it votes alone.
     pub(crate) fn missing_company(&self) -> Option<(BTreeSet<NodeId>, String)> {
         if matches!(self.standing.role, Role::Coordinator(_)) || self.authority.fork().is_some() {
             return None;

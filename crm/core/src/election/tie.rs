@@ -1,5 +1,5 @@
-//! The tie: exactly half of the voters, and what the other half must be proved before it is decided
-//! (R6, R16, R20, H30).
+//! A tie: exactly half of the voters are present. They may decide only after the other half is
+//! proved dead (R6, R16, R20, H30).
 
 use super::{Role, list};
 use crate::Output;
@@ -16,9 +16,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 impl<R: Rules> Node<R> {
-    /// R6/R16: whether this incarnation may decide a tie at all. The only voter of its record has no more right to
-    /// that than others: while Vold says more, the record may never have been committed, and whoever else is in
-    /// Vold may have been elected since. Once both name this node alone there is no tie.
+    /// R6/R16: whether this incarnation may decide a tie at all. The only voter of its record has
+    /// no more right to that than others: while Vold says more, the record may never have been
+    /// committed, and any other node in Vold may have been elected since. Once both name this node
+    /// alone there is no tie.
     pub(crate) fn tie_authority(&self) -> bool {
         self.authority.joined || !R::holds(Rule::TieNeedsAuthority)
     }
@@ -41,7 +42,7 @@ impl<R: Rules> Node<R> {
                 .all(|node| silent(node) && (cluster.has_device(node) || self.silence_proves(node)))
     }
 
-    /// R20: the operator's words cover every missing voter, and none of them is heard.
+    /// R20: the operator's confirmations cover every missing voter, and none of them is heard.
     pub(super) fn operator_says_dead(&self, missing: &BTreeSet<NodeId>) -> bool {
         let words = &self.commands.words;
         !missing.is_empty()
@@ -58,8 +59,9 @@ impl<R: Rules> Node<R> {
         }
     }
 
-    /// Without a quorum, the words of an operator that would give one (R20): exactly half of the voters are here, and
-    /// nothing but a word can prove the others dead. Less than half cannot go on by anybody's word.
+    /// The operator's commands that would restore a quorum (R20). They exist if exactly half of the
+    /// voters are here and only `crm confirm-dead` can prove the others dead. No command lets fewer
+    /// than half continue.
     pub(crate) fn words_that_help(&self) -> Option<String> {
         let record =
             self.record().filter(|_| self.authority.fork().is_none() && !self.is_witness())?;
@@ -76,7 +78,7 @@ impl<R: Rules> Node<R> {
         silent.then(|| format!("if {which} certainly off: {}", words.join(" and ")))
     }
 
-    /// Who is missing in a tie that no device of this node's will decide.
+    /// The missing voters of a tie that this node cannot decide by a fencing device.
     fn tied_without_proof(&self, record: &Record) -> Option<BTreeSet<NodeId>> {
         let cluster = self.config.as_ref().filter(|_| record.voters.contains_key(&self.id))?;
         let heard = self.peers.iter().filter(|(_, peer)| peer.alive).map(|(name, _)| name);
@@ -95,7 +97,8 @@ impl<R: Rules> Node<R> {
         self.operator_says_dead(&dead).then_some(dead)
     }
 
-    /// The same, once all the other possible heirs have given their vote: whom the words call dead.
+    /// The nodes that the operator confirmed dead, once all other possible successors of the only
+    /// voter have voted.
     pub(super) fn may_inherit(
         &self,
         record: &Record,
@@ -121,8 +124,9 @@ impl<R: Rules> Node<R> {
         (alone && *only != self.id && votes).then(|| only.clone())
     }
 
-    /// Who else may inherit from the only voter of this record, or may have been given a vote by it since: whoever is
-    /// configured. The votes of all of them are asked for, so that no two inherit and the newest record is found (R5).
+    /// The other configured nodes. Each may succeed the only voter of this record, or may have been
+    /// made a voter by it since. The candidate asks all of them for their votes, so that there is
+    /// only one successor and the newest record is found (R5).
     pub(super) fn other_heirs(&self, record: &Record) -> BTreeSet<NodeId> {
         if self.only_other_voter(record).is_none() {
             return BTreeSet::new();
@@ -138,7 +142,7 @@ impl<R: Rules> Node<R> {
         if own { self.config.clone() } else { (self.parse)(&record.config.text).ok().map(Arc::new) }
     }
 
-    /// The words give this candidacy the vote that the dead one had.
+    /// The operator's confirmations give this candidate the dead node's vote.
     pub(super) fn inherit(
         &mut self,
         epoch: Epoch,
@@ -194,7 +198,7 @@ impl<R: Rules> Node<R> {
         let shoot_at = asking.shoot_at.map_or(now, |at| at.min(now));
         asking.shoot_at = Some(shoot_at);
         asking.until = asking.until.max(shoot_at + Span::millis(1));
-        // The last look before the shot: who is heard has been checked just now.
+        // The last check before fencing. This node has just checked which peers it hears.
         let Role::Asking(asking) = &mut self.standing.role else { return };
         match (address, asking.pinged) {
             (Some(address), None) => {

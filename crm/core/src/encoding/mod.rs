@@ -1,4 +1,4 @@
-//! Bytes of what travels and of what is stored, in every version that this program speaks.
+//! The encoding of packets and stored state, in every version that this program speaks.
 //!
 //! Minor version 2 is fixed: a structure is its fields, one after the other, as `postcard` writes them. From version 3 on
 //! the same fields are followed by newer ones, each with its number and its length, so a reader passes over those that it does
@@ -55,7 +55,7 @@ pub fn needs(value: &impl Serialize) -> Result<u8, Error> {
 /// A packet for a node that speaks `minor`: without the fields that are newer.
 ///
 /// # Errors
-/// It says something that such a node has no word for.
+/// The packet contains something that this minor version cannot express.
 pub fn write_packet(packet: &Packet, minor: u8) -> Result<Vec<u8>, Error> {
     let mut writer = Writer::new(minor);
     if writer.grows() {
@@ -70,13 +70,13 @@ pub fn write_packet(packet: &Packet, minor: u8) -> Result<Vec<u8>, Error> {
 pub fn read_packet(bytes: &[u8]) -> Result<Packet, Error> {
     match bytes.split_first() {
         Some((&GROWING, rest)) => read_all(rest, true),
-        // What stands behind a packet of version 2 was never looked at.
+        // Version 2 has always ignored the bytes after a packet.
         _ => Packet::deserialize(&mut Reader::new(bytes, false)),
     }
 }
 
-/// What a node stores, in the lowest version that holds all of it, and that version: so the former program can read it
-/// as long as nothing in it is newer.
+/// A node's stored state, in the lowest version that holds all of it, and that version: so the
+/// former program can read it as long as nothing in it is newer.
 ///
 /// # Errors
 /// It is of a type that is never encoded.
@@ -91,7 +91,8 @@ pub fn write_stored(stored: &Stored) -> Result<(u8, Vec<u8>), Error> {
     Ok((needs, writer.into_bytes()))
 }
 
-/// What the seal of a record is made of (see [`Record::seal`]), beside the text of its configuration.
+/// The bytes that the seal of a record is made of (see [`Record::seal`]), beside the text of its
+/// configuration.
 ///
 /// # Errors
 /// It is of a type that is never encoded.
@@ -104,7 +105,8 @@ pub fn write_for_seal(record: &Record) -> Result<Vec<u8>, Error> {
 }
 
 /// # Errors
-/// It is not what [`write_stored`] writes in that version, or the version is newer than this program.
+/// The bytes are not the output of [`write_stored`] in that version, or the version is newer than
+/// this program.
 pub fn read_stored(minor: u8, bytes: &[u8]) -> Result<Stored, Error> {
     if minor > MINOR_HIGHEST {
         return Err(Error(format!(

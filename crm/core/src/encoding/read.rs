@@ -1,10 +1,10 @@
-//! Reading what [`super::write`] wrote, in either form.
+//! Decodes the output of [`super::write`], in either form.
 
 use super::{Error, shapes};
 use serde::de::value::U32Deserializer;
 use serde::de::{self, DeserializeSeed, IntoDeserializer, Visitor};
 
-/// What is left of the bytes.
+/// The unread bytes.
 #[derive(Debug)]
 pub(super) struct Reader<'de> {
     bytes: &'de [u8],
@@ -312,7 +312,7 @@ impl<'de> Fields<'_, 'de> {
         Ok(self.newer)
     }
 
-    /// What a later version has added.
+    /// Skips the fields that a later version has added.
     fn pass_over_the_rest(mut self) -> Result<(), Error> {
         while self.peek()?.is_some() {
             self.newer = None;

@@ -1,4 +1,5 @@
-//! What version 2 has of every type, and since when there is more.
+//! Lists the fields and kinds that each type has in version 2, and the version that added each
+//! later one.
 //!
 //! A field or a kind that is added at the end needs no line here while it is of version 3, the one that is being made.
 //! For a later version, [`LATER`] says where it begins.
@@ -120,7 +121,7 @@ pub(super) fn since(of: &str, kind: &str, number: usize) -> u8 {
     LATER.iter().filter(is_it).map(|row| row.3).max().unwrap_or(FIRST_GROWING)
 }
 
-/// What an older node is told in place of a kind.
+/// The substitute that an older node receives for a kind.
 pub(super) fn instead(of: &str, kind: &str) -> Option<u32> {
     INSTEAD.iter().find(|(name, part, _)| (*name, *part) == (of, kind)).map(|row| row.2)
 }

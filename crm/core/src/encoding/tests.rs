@@ -43,7 +43,7 @@ mod four {
             #[serde(default)]
             more: u8,
         },
-        /// From here on of version 4; [`shapes`] says so, and what stands for this one.
+        /// From here on of version 4; [`shapes`] says so, and names the substitute for this kind.
         Third,
         Fourth,
     }
@@ -95,7 +95,7 @@ fn an_older_program_reads_what_it_knows_and_passes_over_the_rest() {
     let word = Some(three::Word::Second { number: 1 });
     let known = three::Stamp { epoch: 300, version: 7, grown: [(1, grown)].into(), word };
     assert_eq!(read::<three::Stamp>(&bytes, true), known);
-    // And the other way round: what is missing has its default.
+    // And the other way round: a missing field has its default.
     let newer: four::Stamp = read(&write(&known, 3), true);
     assert_eq!((newer.epoch, newer.grown[&1].later), (300, 0));
 }

@@ -1,10 +1,11 @@
-//! Writing: `postcard`'s way for what version 2 has, numbered and measured for what is newer.
+//! The encoder. It writes the fields of version 2 as `postcard` does, and each newer field with its
+//! number and length.
 
 use super::{Error, shapes};
 use crate::packet::MINOR_LOWEST;
 use serde::ser::{self, Serialize};
 
-/// Bytes for a node of one version, and what they would need to say all.
+/// Bytes for a node of one version, and the version needed to express the whole value.
 #[derive(Debug)]
 pub(super) struct Writer {
     bytes: Vec<u8>,

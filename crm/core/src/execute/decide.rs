@@ -1,7 +1,7 @@
-//! What to do next for a group: one pure function of its state.
+//! Chooses the next step of a group, as a pure function of the group's state.
 //!
-//! It is asked again after every step until it has nothing more to say, so it never plans ahead
-//! and cannot be wrong about what happened meanwhile.
+//! The executor calls the function after every step, until no step is left. The function never
+//! plans ahead, so it never acts on outdated state.
 
 use super::group::{Goal, GroupState};
 use super::resource::{ResourceState, Verdict};
@@ -17,7 +17,7 @@ pub(super) enum Step {
     Look(usize),
     /// Kill the operation that is open.
     Cancel(usize),
-    /// Decide what is done about a failure.
+    /// Decide how to handle a failure.
     Judge(usize),
     /// Everything that had to go down once is down: take the new definition, count the restart.
     Landed,
@@ -47,7 +47,8 @@ fn act<R: Rules>(group: &GroupState, maintenance: bool) -> Option<Step> {
             quiet(group, if group.retiring { 0 } else { floor? })
         }),
         (Goal::Up, None) if is_blocked(group) => None,
-        // What has to go down anyway is stopped, not judged; what stays is judged when that is over.
+        // Resources that must go down anyway are stopped, not judged. The others are judged
+        // afterwards.
         (Goal::Up, Some(floor)) => lower(group, floor).or_else(|| quiet(group, floor)),
         (Goal::Up, None) => unjudged(group).map(Step::Judge).or_else(|| raise::<R>(group)),
     }
@@ -61,7 +62,7 @@ fn is_blocked(group: &GroupState) -> bool {
 
 /// A failure, or a doubt that a second look confirmed, about which nothing is decided yet.
 fn unjudged(group: &GroupState) -> Option<usize> {
-    // What stands on something that cannot work now is not to blame.
+    // A resource is not to blame if it depends on one that cannot work now.
     let hindered = group.resources.iter().position(|resource| resource.hindered().is_some());
     let judged = &group.resources[..hindered.unwrap_or(group.resources.len())];
     judged.iter().position(|resource| match resource.phase {
@@ -71,8 +72,8 @@ fn unjudged(group: &GroupState) -> Option<usize> {
     })
 }
 
-/// Starts the lowest resource that does not run, once everything after it is down (I2). What is put back in place leaves
-/// the rest running.
+/// Starts the lowest resource that does not run, once everything after it is down (I2). A resource
+/// that is put back in place leaves the rest running.
 fn raise<R: Rules>(group: &GroupState) -> Option<Step> {
     let resources = &group.resources;
     // A later resource that nobody has looked at may run.
@@ -135,7 +136,7 @@ fn quiet(group: &GroupState, floor: usize) -> Option<Step> {
     (floor..group.resources.len()).find_map(|i| free(group, i))
 }
 
-/// Cancels what is open on a resource, once.
+/// Cancels the open operation on a resource, once.
 fn free(group: &GroupState, i: usize) -> Option<Step> {
     let busy = group.busy(i)?;
     let open = group.resources[busy].open.as_ref()?;

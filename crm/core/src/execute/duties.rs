@@ -1,4 +1,4 @@
-//! What the groups hand out: operations, events and failures, numbered in one place.
+//! The outputs of the groups: operations, events and failures, numbered in one place.
 
 use super::ExecuteOutput;
 use crate::event::Event;

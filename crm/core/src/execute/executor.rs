@@ -1,4 +1,5 @@
-//! The executor: takes wishes and news, settles every group, hands out what is to be done.
+//! The executor takes the wanted states and the agents' results, advances every group, and emits
+//! the operations to run.
 
 use super::decide::{self, Step};
 use super::duties::Duties;
@@ -60,14 +61,16 @@ impl<R: Rules> Executor<R> {
         }
     }
 
-    /// The first run of the daemon since the machine booted: only crm starts what it manages (AS6), so
-    /// what this run has not started does not run, even if its agent can neither say so nor stop it.
+    /// The first run of the daemon since the machine booted: only crm starts the resources that it
+    /// manages (AS6), so a resource that this run has not started does not run, even if its agent
+    /// can neither say so nor stop it.
     pub fn is_first_since_boot(&mut self) {
         self.since_boot = true;
     }
 
     /// A configuration is in force. New groups are looked at first (R17); removed ones are stopped
-    /// by their old definition, then forgotten; what changed is restarted from there on.
+    /// by their old definition, then forgotten; a changed group is restarted from its first changed
+    /// resource on.
     pub fn configure(&mut self, now: Time, cluster: &Arc<Cluster>) {
         for group in self.groups.values_mut() {
             group.retiring = true;
@@ -86,14 +89,16 @@ impl<R: Rules> Executor<R> {
         self.settle(now);
     }
 
-    /// What operations are told from now on of each group's data. Tell it before what is wanted.
+    /// Sets the facts about each group's data that operations receive from now on. Call it before
+    /// `want`.
     pub fn words(&mut self, mut words: BTreeMap<GroupId, DataWord>) {
         for (id, group) in &mut self.groups {
             group.word = words.remove(id).unwrap_or_default();
         }
     }
 
-    /// What is wanted here from now on. A group that is not named is wanted stopped.
+    /// Sets the wanted state of each group on this node from now on. A group that is not named is
+    /// wanted stopped.
     pub fn want(&mut self, now: Time, wants: &BTreeMap<GroupId, Want>) {
         for (id, group) in &mut self.groups {
             group.set_want(wants.get(id).copied().unwrap_or(Want::Stop));
@@ -101,8 +106,9 @@ impl<R: Rules> Executor<R> {
         self.settle(now);
     }
 
-    /// The record's restart counters. One that rises above what was carried out here restarts the
-    /// group in place, if it is wanted here. The first call only tells where counting stands.
+    /// The record's restart counters. One that rises above the count that was carried out here
+    /// restarts the group in place, if it is wanted here. The first call only tells where counting
+    /// stands.
     pub fn restarts(&mut self, now: Time, counters: &BTreeMap<GroupId, u64>) {
         if self.counters.is_none() {
             for (id, group) in &mut self.groups {
@@ -132,8 +138,8 @@ impl<R: Rules> Executor<R> {
         }
     }
 
-    /// Takes the end of an operation, or a hint that a resource changed. What fits nothing that is
-    /// known here is ignored.
+    /// Takes the end of an operation, or a hint that a resource changed. An input that fits nothing
+    /// that is known here is ignored.
     pub fn handle(&mut self, now: Time, input: ExecuteInput) {
         match input {
             ExecuteInput::Finished { op, result } => self.finished(now, op, &result),

@@ -1,4 +1,5 @@
-//! What is done about a failure: restart in place up to a limit, then give the group up here.
+//! Handles a failure: the executor restarts in place up to a limit, then gives the group up on this
+//! node.
 
 use super::Want;
 use super::duties::Duties;
@@ -29,10 +30,11 @@ impl GroupState {
         duties.event(Event::warning("resource-failed", reason).group(&self.id).resource(&id));
     }
 
-    /// Decides what is done about a failed resource of a group that is wanted here.
+    /// Decides how to handle a failed resource of a group that is wanted here.
     pub(super) fn judge(&mut self, now: Time, i: usize, duties: &mut Duties) {
         if self.is_untouched(&self.resources[i]) {
-            // Nothing has failed here yet. A stop is harmless where nothing runs, and tells what a look did not.
+            // Nothing has failed here yet. A stop is harmless where nothing runs, and settles the
+            // state that `status` left unknown.
             let resource = &mut self.resources[i];
             resource.set(ResourcePhase::Failed, resource.reason.clone());
             resource.verdict = Verdict::Recover;
@@ -45,7 +47,8 @@ impl GroupState {
         let id = resource.spec.id.clone();
         let reason = resource.reason.clone().unwrap_or_else(|| format!("{id} gives no answer"));
         let on_fail = match (resource.spec.on_fail, resource.phase) {
-            // Nobody has seen it run, or what was stopped since may have been this: to ignore it could mean never to start it.
+            // The resource was never seen running, or a later stop may have hit it. If the failure
+            // were ignored, it might never start.
             (OnFail::Ignore, ResourcePhase::Unknown) => OnFail::Restart,
             (on_fail, _) => on_fail,
         };
@@ -175,7 +178,7 @@ pub(super) fn lacks_something(spec: &Resource, action: Action, outcome: OpOutcom
     outcome == OpOutcome::Failed { code: NOT_INSTALLED } && !by_number
 }
 
-/// What an operation's end means, for people; the agent's own words last.
+/// Describes an operation's result for people. The agent's own message comes last.
 pub(super) fn describe(spec: &Resource, asked: Action, result: &OpResult) -> String {
     let (id, agent, action) = (&spec.id, &spec.agent, asked.as_str());
     let text = match result.outcome {
@@ -186,7 +189,7 @@ pub(super) fn describe(spec: &Resource, asked: Action, result: &OpResult) -> Str
                 "{action} of {id} ({agent}) says that something it needs is not installed on this node"
             )
         }
-        // Its own status denies its word.
+        // The agent reported success, but its own `status` contradicts that.
         OpOutcome::Failed { code: 0 } => format!("{action} of {id} ({agent}) failed"),
         OpOutcome::Failed { code } => {
             format!("{action} of {id} ({agent}) failed with exit code {code}")

@@ -1,7 +1,9 @@
-//! Causes outside: a cable without carrier, a server elsewhere that is away, an address that somebody took.
+//! External causes of failure, such as a cable without carrier, a remote server that is down, or an
+//! address that another host took.
 //!
-//! An agent names such a cause by `attribute outside TEXT` beside its exit code. Nothing here has failed then, so
-//! nothing is counted and nothing is given up: what runs is left as it is, what cannot start is tried again, soon at first.
+//! An agent reports such a cause with `attribute outside TEXT` beside its exit code. The executor
+//! then counts no failure and does not give up the group. It leaves running resources alone. It
+//! retries a resource that cannot start, with short pauses at first.
 
 use super::duties::Duties;
 use super::group::{Goal, GroupState};
@@ -33,12 +35,12 @@ pub(super) struct Hindrance {
     again_at: Time,
 }
 
-/// What is known of causes outside for one resource.
+/// The known external causes for one resource.
 #[derive(Clone, Debug, Default, Hash)]
 pub(super) struct Outside {
     /// It is hindered now.
     pub(super) hindrance: Option<Hindrance>,
-    /// Words of such causes in a row, and the last of them.
+    /// Reports of such causes in a row, and the last of them.
     words: u32,
     last: Option<Time>,
     /// Said to the operator already.
@@ -49,7 +51,7 @@ pub(super) struct Outside {
     put_back: (Time, u32),
 }
 
-/// The cause outside that an agent names for its failure, if it does. One who has said what becomes of failures here
+/// The cause outside that an agent names for its failure, if it does. An explicit failure policy
 /// (`on_fail: ignore` or `block`) is obeyed whatever the cause.
 pub(super) fn cause(resource: &ResourceState, result: &OpResult) -> Option<String> {
     let judged = matches!(result.outcome, OpOutcome::Failed { .. } | OpOutcome::NotRunning);
@@ -66,7 +68,7 @@ impl ResourceState {
         self.outside.hindrance.as_ref().map(|hindrance| hindrance.why.as_str())
     }
 
-    /// One more word of a cause outside. Returns when to look or to try again.
+    /// Counts one more report of an external cause. Returns when to look or to try again.
     fn pause(&mut self, now: Time) -> Time {
         let outside = &mut self.outside;
         if outside.last.is_none_or(|last| now.since(last) >= FORGOTTEN_AFTER) {
@@ -77,8 +79,8 @@ impl ResourceState {
         now + PAUSE_FIRST.doubled(outside.words - 1, PAUSE_MAX)
     }
 
-    /// Whether what was taken away is simply put back. That fits an address: it has no data, and what stands on it works again
-    /// as soon as it is there.
+    /// Whether a resource that was taken away is simply put back. That fits an address: it has no
+    /// data, and the resources that depend on it work again as soon as it is there.
     fn is_put_back(&mut self, now: Time) -> bool {
         if !self.spec.observe_everywhere || self.spec.has_copies() {
             return false;
@@ -98,7 +100,8 @@ impl ResourceState {
             return;
         }
         let Some(mut hindrance) = hindrance else {
-            // A word on where it could run, and no data behind it: its own events tell when it changes.
+            // The agent reports only where the resource could run, and no data is involved. Its own
+            // events announce a change.
             if self.spec.observe_everywhere && !self.spec.has_copies() {
                 let could = self.eligible.as_ref().and_then(|word| word.eligible) != Some(false);
                 self.look_at = now + if could { self.interval() * RARELY } else { PAUSE_MAX };
@@ -123,7 +126,8 @@ impl ResourceState {
 }
 
 impl GroupState {
-    /// A look at what should run found a cause outside. False: the look says nothing of that kind.
+    /// Handles an external cause that `status` found for a resource that should run. Returns false
+    /// if it found none.
     pub(super) fn found_cause(
         &mut self,
         now: Time,
@@ -173,7 +177,8 @@ impl GroupState {
         self.tell_cause(i, "cannot-run-now", text, duties);
     }
 
-    /// Somebody took away what ran here. It is started again; who does so again and again is met with pauses.
+    /// Something outside the cluster removed a running resource. The executor starts it again, with
+    /// pauses if that keeps happening.
     pub(super) fn taken_away(&mut self, now: Time, i: usize, why: String, duties: &mut Duties) {
         let resource = &mut self.resources[i];
         let again_at = resource.pause(now);
@@ -202,7 +207,7 @@ impl GroupState {
         resource.outside.told = Some(why);
     }
 
-    /// The first resource that cannot work here now, in the words of its agent.
+    /// The first resource that cannot work here now, as its agent describes it.
     pub(super) fn hindered(&self) -> Option<&str> {
         self.resources.iter().find_map(ResourceState::hindered)
     }

@@ -15,15 +15,15 @@ const HINT_GAP_MAX: Span = Span::secs(1);
 /// After this long without an event the next one is followed up at once again.
 const HINT_QUIET: Span = Span::secs(2);
 
-/// An event that comes while a resource starts is most often the start's own. The look at it waits for so long after
-/// the start, so that what starts next has the processors.
+/// An event that comes while a resource starts is most often the start's own. The look at it waits
+/// for so long after the start, so that the next resource to start has the processors.
 const START_SETTLES: Span = Span::millis(500);
 
 impl GroupState {
     /// When `status` of a resource is due; `None` while it is of no use or something is open.
     pub(super) fn looks_at(&self, i: usize, maintenance: bool) -> Option<Time> {
         let resource = &self.resources[i];
-        // What is about to be stopped or recovered is not looked at any more.
+        // A resource that is about to be stopped or recovered is not looked at any more.
         let working = !maintenance && !self.is_stuck();
         let wanted = match resource.phase {
             ResourcePhase::Unknown | ResourcePhase::StopFailed => true,
@@ -32,7 +32,8 @@ impl GroupState {
                 let recovering = resource.verdict == Verdict::Recover && self.goal() == Goal::Up;
                 !(working && (recovering || self.goal() == Goal::Down))
             }
-            // What a group that goes had may be another group's by now: it is not looked at again.
+            // The resources of a departing group may belong to another group by now, so they are
+            // not checked again.
             ResourcePhase::Stopped => {
                 (resource.spec.observe_everywhere || resource.hindered().is_some())
                     && !(self.retiring && self.all_stopped_from(0))

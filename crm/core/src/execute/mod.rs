@@ -1,5 +1,6 @@
-//! Execution: works on this node towards what is wanted here, group by group, resource by
-//! resource. Level-triggered and local: in order up, in reverse down, no round trip per step (I2).
+//! The executor brings this node's groups to their wanted state, resource by resource. It is
+//! level-triggered and local. It starts resources in order and stops them in reverse, without a
+//! round trip per step (I2).
 //!
 //! [`Executor`] keeps one state per group. After every input it asks `decide` for the next step of
 //! each group until there is none; a step opens or cancels at most one agent operation. Nothing is
@@ -25,7 +26,7 @@ pub use executor::Executor;
 use crate::id::{GroupId, OpId, ResourceId};
 use crate::operation::{OpResult, Operation};
 
-/// What the node's record wants of a group here.
+/// The state that the node's record wants for a group here.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Want {
     /// Be running.
@@ -36,14 +37,14 @@ pub enum Want {
     Hold,
 }
 
-/// What happened to an operation or a resource.
+/// News of an operation or a resource.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ExecuteInput {
     Finished { op: OpId, result: OpResult },
     Changed { group: GroupId, resource: ResourceId, what: String },
 }
 
-/// What the executor wants done.
+/// A request from the executor.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ExecuteOutput {
     Run(Box<Operation>),

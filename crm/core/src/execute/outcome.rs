@@ -1,4 +1,4 @@
-//! What the end of an operation proves.
+//! Derives a resource's state from the result of an operation.
 
 use super::duties::Duties;
 use super::failure::{describe, lacks_something};
@@ -11,7 +11,7 @@ use crate::packet::{Eligibility, FailureKind};
 use crate::status::ResourcePhase;
 use crate::time::Time;
 
-/// What an answer of `status` says.
+/// The meaning of an answer of `status`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Answer {
     Running,
@@ -91,7 +91,7 @@ impl GroupState {
         }
         let reason = describe(&resource.spec, Action::Stop, result);
         if self.is_untouched(&self.resources[i]) {
-            // Nothing says that there was anything to stop. The status has the last word.
+            // Nothing says that there was anything to stop. The status decides.
             let resource = &mut self.resources[i];
             resource.set(ResourcePhase::Unknown, Some(reason));
             resource.unstoppable = true;
@@ -135,7 +135,7 @@ impl GroupState {
         let goal = self.goal();
         let untouched = self.is_untouched(&self.resources[i]);
         let resource = &mut self.resources[i];
-        // What it says may be older than what was stopped since.
+        // The answer may predate a stop.
         if open.cancelled {
             resource.look_at = now;
             return;
@@ -147,7 +147,8 @@ impl GroupState {
         resource.look_at = now + resource.interval();
         resource.take_attributes(result);
         resource.observe(result, &reason);
-        // What ran here a moment ago was started by somebody, agent or no agent.
+        // A resource that ran here a moment ago was started somehow, even if its agent is missing
+        // now.
         let unseen = before == ResourcePhase::Unknown && !resource.touched;
         let lacks = unseen && lacks_something(&resource.spec, Action::Status, result.outcome);
         let answer = answer(result.outcome, lacks);

@@ -1,6 +1,6 @@
 //! A new definition of a group that may be running.
 //!
-//! What can change without a restart changes at once. Otherwise the resources from the first
+//! A change that needs no restart applies at once. Otherwise the resources from the first
 //! difference on are stopped by their old definition and started by the new one.
 
 use super::ExecuteOutput;
@@ -67,9 +67,11 @@ impl GroupState {
         self.doubt(now, incoming.from, &old, duties);
     }
 
-    /// I2: what was stopped may be what is kept, by another definition or under another name, as a mount with other options
-    /// is the same mount. So what is kept is looked at before anything starts on it. That it does not run is no failure
-    /// where it was stopped so, as far as definitions tell. A look that has begun says nothing.
+    /// I2: a stopped resource may be the same thing as a kept one, under another definition or
+    /// name. For example, a mount with other options is the same mount. So the executor checks each
+    /// kept resource before it starts anything on it. Finding it stopped is no failure if the
+    /// definitions show that it was stopped this way. A `status` call that is already open does not
+    /// count.
     fn doubt(&mut self, now: Time, kept: usize, gone: &[ResourceState], duties: &mut Duties) {
         for resource in self.resources.iter_mut().take(kept) {
             if let Some(open) = resource.open.as_mut().filter(|open| open.action == Action::Status)

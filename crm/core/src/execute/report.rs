@@ -1,4 +1,4 @@
-//! What a group's state means for the coordinator and the operator.
+//! Turns a group's state into a report for the coordinator and the operator.
 
 use super::group::{Goal, GroupState};
 use super::resource::{Open, ResourceState};
@@ -85,7 +85,7 @@ impl GroupState {
             GroupPhase::Stopped => worded(),
             GroupPhase::Failed => self.gave_up.clone(),
             GroupPhase::StopFailed => {
-                // What follows from that, the cluster knows.
+                // The cluster decides the consequences.
                 first(ResourcePhase::StopFailed)?.reason.clone()
             }
             GroupPhase::Unknown => {
@@ -111,8 +111,9 @@ impl GroupState {
         Some(format!("{word} of {} is under way", busy.spec.id))
     }
 
-    /// Whether this node could run the group, as its agents say; `None` if none of them has a word. The least
-    /// favourable answer counts. Where data are concerned, no answer is one.
+    /// Whether this node could run the group, as its agents say; `None` if none of them gives an
+    /// answer. The least favourable answer counts. For a resource with data, a missing answer
+    /// counts too.
     pub(super) fn eligibility<R: Rules>(&self) -> Option<Eligibility> {
         if let Some(why) = self.hindered() {
             return Some(Eligibility { eligible: Some(false), reason: why.to_owned() });

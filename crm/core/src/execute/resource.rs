@@ -44,7 +44,7 @@ pub(super) struct ResourceState {
     pub(super) touched: bool,
     /// Its stop was called for want of a clear answer, and was not possible either.
     pub(super) unstoppable: bool,
-    /// With phase `Failed`: what is done about it.
+    /// With phase `Failed`: how the failure is handled.
     pub(super) verdict: Verdict,
     /// Restarts in place since the last clear.
     pub(super) restarts: u32,
@@ -65,7 +65,7 @@ pub(super) struct Open {
     pub(super) overdue: bool,
 }
 
-/// What is done about a resource that failed.
+/// How the executor handles a failed resource.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Verdict {
     /// Nobody has decided yet.
@@ -150,7 +150,7 @@ impl ResourceState {
         }
     }
 
-    /// Keeps what the agent said of itself, cut to size.
+    /// Keeps the agent's attributes, cut to size.
     pub(super) fn take_attributes(&mut self, result: &OpResult) {
         self.attributes = result
             .attributes

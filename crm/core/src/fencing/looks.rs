@@ -1,5 +1,6 @@
-//! What a node does about silent ones in a tie while it is not its turn (R6): it asks their devices for the power. A machine
-//! without power whose board still answers is the most common death, and then nobody has to wait.
+//! During the other side's turn in a tie, a node asks the devices of silent peers for their power
+//! state (R6). The most common death is a machine without power whose management board still
+//! answers. In that case the node need not wait for its turn.
 
 use super::Request;
 use crate::election::Role;
@@ -17,7 +18,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Between the end of one look and the next.
 const AGAIN: Span = Span::secs(1);
 
-/// What the devices of one silent node say of its power.
+/// The power state of one silent node, as its devices report it.
 #[derive(Clone, Debug)]
 pub(crate) struct Look {
     /// Which devices are being asked.
@@ -102,7 +103,7 @@ impl<R: Rules> Node<R> {
         self.fences.looks.get(node).is_some_and(|look| look.off.is_some())
     }
 
-    /// What may be asked of which device of `target` now, in a tie.
+    /// The device of `target` to use now in a tie, and the order that it may be given.
     pub(super) fn order_in_tie(&self, target: &NodeId) -> Option<(usize, Order)> {
         if let Some(device) = self.fences.looks.get(target).and_then(|look| look.off) {
             return Some((device, Order::Confirm));
@@ -120,7 +121,7 @@ impl<R: Rules> Node<R> {
         missing.iter().all(idle) && matches!(self.turn(missing), Turn::Later { .. })
     }
 
-    /// Who votes and is silent.
+    /// The silent voters.
     pub(crate) fn silent_voters(&self) -> BTreeSet<NodeId> {
         let Some(record) = self.record() else { return BTreeSet::new() };
         let voters = record.voters.keys().chain(record.old_voters.keys());
@@ -128,8 +129,8 @@ impl<R: Rules> Node<R> {
         voters.filter(silent).cloned().collect()
     }
 
-    /// The device took its word back: the machine is starting, or the look was wrong. A candidate asks anew, with the last
-    /// look before a shot.
+    /// The device no longer reports "off": the machine is starting, or the look was wrong. A
+    /// candidate asks anew, with the last look before a shot.
     pub(super) fn is_on_after_all(&mut self, target: &NodeId) {
         if let Some(look) = self.fences.looks.get_mut(target) {
             (look.off, look.again) = (None, self.now + AGAIN);
@@ -140,7 +141,7 @@ impl<R: Rules> Node<R> {
         self.coordinator_dirty();
     }
 
-    /// What is asked about that node is not wanted any more; what is known stays.
+    /// Cancels the power queries about that node, and keeps their results.
     pub(super) fn end_looks(&mut self, node: &NodeId) {
         let Some(look) = self.fences.looks.get_mut(node) else { return };
         let open = std::mem::take(&mut look.open);

@@ -1,4 +1,5 @@
-//! A coordinator that finds itself in a tie shoots only while the address of `tiebreak` answers, as a candidate does.
+//! A coordinator that finds itself in a tie fences only while the address of `tiebreak` answers, as
+//! a candidate does.
 
 use crate::Output;
 use crate::node::Node;

@@ -1,4 +1,5 @@
-//! What a node reports of its copy of the data, read from the attributes of the agent (docs/agents.md).
+//! A node's report about its copy of the data, read from the attributes of the agent
+//! (docs/agents.md).
 
 use super::{PRIMARY, STANDBY};
 use crate::id::{NodeId, Stamp};
@@ -32,7 +33,7 @@ impl fmt::Display for Position {
     }
 }
 
-/// What runs on the data.
+/// The server that runs on the data.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Server {
@@ -46,7 +47,7 @@ pub enum Server {
     Primary,
 }
 
-/// What lies in the data directory.
+/// The contents of the data directory.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Data {
@@ -79,12 +80,12 @@ pub struct CopyReport {
     pub stopped_at: Option<Position>,
     /// A standby receives the primary's log.
     pub streams: bool,
-    /// What a standby that streams has not replayed yet.
+    /// The bytes that a standby that streams has not replayed yet.
     pub lag_bytes: Option<u64>,
     pub lag_age: Option<Span>,
     /// Why a promotion would fail.
     pub unfit: Option<String>,
-    /// What the operator should know: why the last call failed, or what the agent warns of.
+    /// A message for the operator: why the last call failed, or the agent's warning.
     pub problem: Option<String>,
     /// Transactions that only this node had when it became a standby. They are kept beside its data.
     pub lost: u64,
@@ -92,11 +93,11 @@ pub struct CopyReport {
     pub cancelled: u64,
     /// The last request for a new copy that the node has carried out, as the agent was told it.
     pub renewed: Option<String>,
-    /// What a primary knows of each other node.
+    /// A primary's view of each other node.
     pub standbys: BTreeMap<NodeId, Stream>,
 }
 
-/// What the primary reports of one standby.
+/// The primary's report about one standby.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Stream {
@@ -109,7 +110,7 @@ pub struct Stream {
     pub caught_up: Option<Stamp>,
     /// Whether it is within the limits of lag; `None` while the primary does not know.
     pub near: Option<bool>,
-    /// What it does not have on its disk yet.
+    /// The bytes that the standby does not have on its disk yet.
     pub lag_bytes: Option<u64>,
     /// Bytes of a copy that it takes: how many it has, and how many there are.
     pub copied: u64,

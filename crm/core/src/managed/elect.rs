@@ -11,7 +11,7 @@ use crate::packet::Eligibility;
 use crate::rules::{Rule, Rules};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What the coordinator knows of a service.
+/// The coordinator's view of a service.
 #[derive(Clone, Debug)]
 pub(crate) struct Candidates<'a> {
     pub(crate) service: &'a Service,

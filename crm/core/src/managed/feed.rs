@@ -1,4 +1,4 @@
-//! What a primary knows of its standbys, from one look to the next.
+//! The primary tracks its standbys from one `status` call to the next.
 
 use super::copy::{Position, Stream};
 use crate::id::{NodeId, Stamp};
@@ -41,7 +41,7 @@ impl Feed {
         self.barrier = barrier.unwrap_or_default();
     }
 
-    /// Takes in what a look at the primary on `own` has said.
+    /// Takes in the result of a `status` call for the primary on `own`.
     pub(super) fn look(&mut self, now: Time, service: &Service, own: &NodeId, result: &OpResult) {
         let said = |name: &str| result.attributes.get(name).map_or("", String::as_str);
         let (max_bytes, max_age) = service.lag_limits();

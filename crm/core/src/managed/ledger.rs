@@ -1,4 +1,4 @@
-//! What the record says of one managed service.
+//! The ledger: the record's facts about one managed service.
 
 use super::copy::{CopyReport, Data, Position};
 use crate::id::{NodeId, Stamp};
@@ -42,7 +42,7 @@ pub struct Promotion {
     pub fork: Option<Position>,
 }
 
-/// What a standby is known to have.
+/// How much of the data a standby is known to have.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum SyncState {

@@ -3,12 +3,12 @@
 //! The role of the primary is a group with the service's name. So one node holds it, and it moves only after a reported stop or
 //! a proved death, by the same rules as every group. This module adds what a database needs besides:
 //!
-//! - `ledger`: what the record says of the service.
-//! - `copy`: what each node reports of its copy of the data.
+//! - `ledger`: the record's facts about the service.
+//! - `copy`: each node's report about its copy of the data.
 //! - `elect`: which node may be granted the role.
 //! - `settle`: which standby is in sync.
 //! - `keeper`: the calls of the agent on one node. It also runs the standby, which needs no grant.
-//! - `feed`: what a primary knows of its standbys.
+//! - `feed`: the primary's view of its standbys.
 
 mod copy;
 pub(crate) mod elect;

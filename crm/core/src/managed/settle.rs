@@ -10,10 +10,10 @@ use crate::id::Stamp;
 use crate::model::SyncMode;
 use crate::rules::{Rule, Rules};
 
-/// What the coordinator knows of one standby.
+/// The coordinator's view of one standby.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Evidence {
-    /// What the primary reports.
+    /// The primary's report.
     pub(crate) stream: Stream,
     /// Its node is silent, or runs no standby. The primary notices that much later.
     pub(crate) away: bool,
@@ -21,7 +21,7 @@ pub(crate) struct Evidence {
     pub(crate) replaced: bool,
 }
 
-/// What the record with the stamp `next` is to say of a standby.
+/// A standby's entry in the record with the stamp `next`.
 pub(crate) fn settle<R: Rules>(
     sync: SyncMode,
     known: Option<Standby>,
@@ -31,7 +31,7 @@ pub(crate) fn settle<R: Rules>(
     let Evidence { stream, away, replaced } = evidence;
     let anew = |standing| Some(Standby { standing, since: next });
     let follows = stream.streams && !away && stream.near == Some(true);
-    // What the record said in another mode does not count in this one.
+    // An entry recorded in another mode does not count in this one.
     let off = sync == SyncMode::Off;
     let Some(known) = known.filter(|known| (known.standing == SyncState::Near) == off) else {
         return anew(if off { SyncState::Near } else { SyncState::Joining }).filter(|_| follows);

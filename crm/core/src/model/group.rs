@@ -32,7 +32,7 @@ pub struct Group {
     pub restart: RestartPolicy,
     /// A failure is forgotten after this long.
     pub failure_expiry: Span,
-    /// The admin accepts in so many words that silence alone may move data.
+    /// The admin explicitly accepts that silence alone may move data.
     pub unsafe_failover: bool,
 }
 
@@ -43,12 +43,13 @@ pub enum Failback {
     Auto,
 }
 
-/// What a group does that runs where the data are no longer good, while another node has them (HB27).
+/// The policy for a group that runs where the data are no longer good, while another node has them
+/// (HB27).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum OnDiskError {
     /// It goes to a node that says that it is eligible.
     Move,
-    /// What runs is served, through the peer if need be, until somebody moves it.
+    /// The group keeps serving, through the peer if need be, until an operator moves it.
     Stay,
 }
 
@@ -79,15 +80,16 @@ impl Group {
     pub fn moves_on_silence(&self) -> bool {
         self.is_stateless() || self.unsafe_failover
     }
-    /// The same of a group whose owner may still run `left`, of earlier definitions: what was no such group is none by a word
-    /// that came after it.
+    /// The same, for a group whose owner may still run `left` from earlier definitions. A later
+    /// setting does not let those resources move on silence.
     #[must_use]
     pub fn moves_on_silence_with(&self, left: Option<&Group>) -> bool {
         self.moves_on_silence() && left.is_none_or(Group::moves_on_silence)
     }
 
-    /// This group with all that it has under either definition, in an order that suits both as far as there is one:
-    /// what only `next` has comes before the resource that it comes before there.
+    /// This group with all that it has under either definition, in an order that suits both as far
+    /// as there is one: a resource that only `next` has comes before the resource that it comes
+    /// before there.
     #[must_use]
     pub fn followed_by(&self, next: &Group) -> Group {
         let has =
@@ -105,7 +107,8 @@ impl Group {
             }
         }
         resources.extend(waiting.iter().filter(|new| !has(&self.resources, new)).cloned());
-        // What its owner was given without that word is not moved by it.
+        // Resources that the owner was granted without `unsafe_failover` do not move because it is
+        // set later.
         let unsafe_failover = self.unsafe_failover && next.unsafe_failover;
         Group { resources, unsafe_failover, ..next.clone() }
     }
@@ -118,7 +121,7 @@ mod tests {
     use super::*;
     use crate::model::{AgentClass, AgentRef, OnFail, Timeouts};
 
-    /// A resource a letter; a digit is what it acts on.
+    /// Each letter is a resource; a digit names the thing that it acts on.
     fn group(words: &str) -> Group {
         let resource = |word: &str| Resource {
             id: word[..1].into(),

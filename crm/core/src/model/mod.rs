@@ -45,10 +45,10 @@ pub struct Cluster {
     pub services: Vec<Service>,
     /// Users who may change things, besides root: also the configuration, by which any program runs as root.
     pub operators: Vec<String>,
-    /// Users who may start, stop and move what there is.
+    /// Users who may start, stop and move the existing groups.
     #[serde(default)]
     pub operate_only: Vec<String>,
-    /// What of the text the first release does not know.
+    /// The parts of the text that the first release does not know.
     #[serde(default)]
     pub newer: Option<Newer>,
 }
@@ -90,7 +90,8 @@ pub enum Fencing {
         devices: BTreeMap<NodeId, Vec<FenceDevice>>,
         /// How long the side that hosts less waits in a tie: as written, or longer than the devices may take at worst.
         delay: Span,
-        /// It was written. Otherwise what the devices were measured to take may shorten it.
+        /// The configuration sets the delay. Otherwise the measured times of the devices may
+        /// shorten it.
         fixed: bool,
     },
 }

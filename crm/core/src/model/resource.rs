@@ -21,7 +21,8 @@ pub struct Resource {
     pub on_fail: OnFail,
     /// Two copies do no harm to data: declared by the agent, or said by the admin.
     pub stateless: bool,
-    /// `status` also runs on nodes that do not run the group, to know who may (design 3.3).
+    /// `status` also runs on nodes that do not run the group, to know which nodes may run it
+    /// (design 3.3).
     pub observe_everywhere: bool,
 }
 
@@ -39,7 +40,7 @@ impl Default for Timeouts {
     }
 }
 
-/// What a failure that `status` confirms leads to.
+/// The reaction to a failure that `status` confirms.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum OnFail {
     /// Restart in place up to the group's limit, then move.
@@ -70,7 +71,7 @@ pub enum AgentClass {
     Systemd,
     /// `lsb:SCRIPT`.
     Lsb,
-    /// `heartbeat:SCRIPT`: resource.d, positional arguments, status judged by its words.
+    /// `heartbeat:SCRIPT`: resource.d, positional arguments, status judged by its output.
     Heartbeat,
 }
 
@@ -87,7 +88,8 @@ impl fmt::Display for AgentRef {
 }
 
 impl Resource {
-    /// Whether nodes have copies of its data: who has none that is known to be good does not run it.
+    /// Whether nodes have copies of its data. A node without a copy that is known to be good does
+    /// not run it.
     #[must_use]
     pub fn has_copies(&self) -> bool {
         self.observe_everywhere && !self.stateless

@@ -29,7 +29,7 @@ pub struct Service {
     pub max_lag_bytes: Option<u64>,
     /// ... and in time.
     pub max_lag_age: Option<Span>,
-    /// What its agent's words and exit codes mean here, where that is not the word itself.
+    /// Maps the agent's answers and exit codes to roles, where the answer is not the role's name.
     pub roles: BTreeMap<String, String>,
     /// Looks in a row that must say the same before a new role counts.
     pub rise: u32,
@@ -87,7 +87,7 @@ impl Service {
     }
 }
 
-/// Who decides which node holds which role.
+/// The party that decides which node holds which role.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ServiceKind {
     /// The cluster promotes and demotes.
@@ -105,7 +105,7 @@ pub enum SyncMode {
     On,
     /// Only when a standby has it. Without a standby commits wait.
     Required,
-    /// At once. A failover can lose what the standby did not have yet.
+    /// At once. A failover can lose writes that the standby did not have yet.
     Off,
 }
 

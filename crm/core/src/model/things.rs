@@ -1,5 +1,5 @@
-//! What a resource takes for itself: a disk, a mount point, an address. No two groups may have one thing (HB17, I1), however
-//! else their definitions differ.
+//! The things that a resource takes for itself: a disk, a mount point, an address. No two groups
+//! may have one thing (HB17, I1), however else their definitions differ.
 
 use super::{AgentClass, Resource};
 use std::net::IpAddr;
@@ -7,7 +7,7 @@ use std::net::IpAddr;
 /// Something of which there is one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Thing {
-    /// In words: the agent, the parameter and its value.
+    /// For people: the agent, the parameter and its value.
     pub words: String,
     /// Which parameter names it; else the agent itself does.
     pub parameter: Option<&'static str>,
@@ -31,7 +31,7 @@ pub fn exclusive(agent: &str) -> &'static [&'static str] {
 }
 
 impl Resource {
-    /// What it takes for itself.
+    /// The things that the resource takes for itself.
     #[must_use]
     pub fn things(&self) -> Vec<Thing> {
         let one = |words: String| vec![Thing { words, parameter: None }];

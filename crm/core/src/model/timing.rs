@@ -81,7 +81,7 @@ impl Timing {
         crate::turns::first_turn(acting, crate::turns::slack(self.keepalive))
     }
 
-    /// What a node that goes by this timing does without a renewal.
+    /// The times that a node with this timing keeps when its lease is not renewed.
     #[must_use]
     pub fn lease_times(&self) -> LeaseTimes {
         LeaseTimes { lease: self.lease, stop_margin: self.stop_margin, watchdog: self.watchdog }

@@ -1,4 +1,4 @@
-//! Puts unit after unit on a node.
+//! Chooses a node for each placement unit in turn.
 
 use super::Hindered;
 use super::avoid::Board;
@@ -77,7 +77,7 @@ pub(super) fn settle<'a>(facts: &Facts<'a>) -> Settlement<'a> {
             why: Why::Maintenance,
             shares: None,
             waits_for: None,
-            // What was ending is not given back meanwhile either.
+            // A grant that was ending is not given back during maintenance either.
             wait: maintenance && facts.groups[group].ends(),
             stops_after: None,
             pin_finished: None,
@@ -98,7 +98,7 @@ pub(super) fn settle<'a>(facts: &Facts<'a>) -> Settlement<'a> {
             decisions[*group].why = why;
             decisions[*group].node = node;
             let node = node.and_then(|node| facts.node(node));
-            // What is stopped by an operator may still be there for a while.
+            // A group that an operator stopped may still be there for a while.
             if *apart != Apart::Stopped {
                 board.put(*group, node);
             }
@@ -225,8 +225,9 @@ pub(super) fn goes_home(facts: &Facts<'_>, unit: &Unit) -> bool {
     unit.core.first().is_some_and(|leader| facts.groups[*leader].spec.failback == Failback::Auto)
 }
 
-/// HB27: the group of the unit whose data are no longer good on the node that runs it, and that is not to stay there
-/// for that; and what the node says of them. What was not looked at yet is no such word.
+/// HB27: the group of the unit whose data are no longer good on the node that runs it, and that is
+/// not to stay there for that; and the node's report about them. A copy that was not checked yet
+/// does not count as bad.
 pub(super) fn lost_its_copy<'a>(
     facts: &Facts<'a>,
     unit: &Unit,

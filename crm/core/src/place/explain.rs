@@ -1,4 +1,4 @@
-//! The sentence for each choice: why there, or why nowhere.
+//! Explains each choice in a sentence: why the group is on that node, or on none.
 
 use super::Choice;
 use super::choose::{Decision, Settlement, Why, goes_home, lost_its_copy};
@@ -88,7 +88,7 @@ fn sentence(
     }
 }
 
-/// HB27: what its node says of its data, and who has better ones.
+/// HB27: the report of the group's node about its data, and the node that has better data.
 fn better_copy(facts: &Facts<'_>, unit: &Unit, group: usize, from: usize, to: &str) -> String {
     let id = facts.nodes[from].id;
     match lost_its_copy(facts, unit, from) {
@@ -225,7 +225,7 @@ fn best(facts: &Facts<'_>, unit: &Unit, group: usize, decision: &Decision<'_>) -
     text
 }
 
-/// What every node has against these groups, and the words that help.
+/// Each node's obstacle to these groups, and the commands that help.
 fn why_nowhere(facts: &Facts<'_>, groups: &[usize], beside: Option<&Unit>) -> String {
     let mut text = String::new();
     let mut failed = None;

@@ -38,13 +38,14 @@ pub(super) struct GroupFacts<'a> {
     pub(super) failures: Option<&'a BTreeMap<NodeId, Failures>>,
     pub(super) bans: Option<&'a BTreeMap<NodeId, String>>,
     pub(super) eligible: Option<&'a BTreeMap<NodeId, Eligibility>>,
-    /// Nodes have copies of its data: who does not say that its own is good has none.
+    /// Nodes have copies of its data. A node that does not report a good copy counts as having
+    /// none.
     pub(super) observed: bool,
     pub(super) hindered: Option<Hindered>,
     pub(super) followed: Option<Followed<'a>>,
 }
 
-/// Who owns a group, and whether it can be taken from there.
+/// The owner of a group, and whether it can be taken from there.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Hold<'a> {
     /// Granted to nobody.
@@ -66,7 +67,7 @@ pub(super) enum Hold<'a> {
 pub(super) enum Stuck {
     /// Silent, not proved dead: safety before liveness.
     Silent,
-    /// Heard, but not ready: it keeps what it has.
+    /// Heard, but not ready: it keeps its groups.
     Joining,
     /// R21: a stop failed there, so it may run.
     StopFailed,
@@ -124,7 +125,7 @@ impl<'a> Facts<'a> {
         facts.held && facts.phase == GroupPhase::Running
     }
 
-    /// What a node says of whether it could run a group.
+    /// A node's report on whether it could run a group.
     pub(super) fn word(&self, group: usize, node: usize) -> Option<&'a Eligibility> {
         self.groups[group].eligible?.get(self.nodes[node].id)
     }

@@ -23,11 +23,12 @@ pub fn is_exclusive(role: &str) -> bool {
     ["primary", "master"].iter().any(|name| role.eq_ignore_ascii_case(name))
 }
 
-/// What group number `group` follows, if anything.
+/// The role that group number `group` follows, if anything.
 pub(super) fn followed<'a>(facts: &Facts<'a>, group: usize) -> Option<Followed<'a>> {
     let follow = facts.groups[group].spec.follow.as_ref()?;
     let roles = facts.situation.roles.get(&follow.service);
-    // A silent node's last word is no word; a node that is heard makes its claim, ready or not.
+    // A silent node's last report does not count. The claim of a node that is heard counts, whether
+    // it is ready or not.
     let holders = |role: &str| {
         (0..facts.nodes.len())
             .filter(|node| {
@@ -70,7 +71,7 @@ impl<'a> Followed<'a> {
                 wanted: self.role,
                 held: Some(role),
             }),
-            // R17: a daemon that just started has not looked yet; what it has is not touched.
+            // R17: a daemon that just started has not looked yet; its groups are not touched.
             None if owns && group.held && group.phase == GroupPhase::Unknown => None,
             None => {
                 Some(Obstacle::OtherRole { service: self.service, wanted: self.role, held: None })

@@ -1,7 +1,8 @@
 //! Placement: which group should be where, as one pure function with a reason for every choice.
 //!
-//! It decides what should be; `grants` turns the difference into lawful steps (R11). It never
-//! looks at time: what has expired, who is awaited, who is proved dead is told to it.
+//! Placement decides the target state, and `grants` turns the difference into safe steps (R11).
+//! Placement never reads the time. Its caller tells it which entries have expired, which nodes are
+//! awaited and which are proved dead.
 
 mod avoid;
 mod choose;
@@ -36,7 +37,7 @@ pub struct Situation<'a> {
     pub failures: &'a BTreeMap<GroupId, BTreeMap<NodeId, Failures>>,
     pub bans: &'a BTreeMap<GroupId, BTreeMap<NodeId, String>>,
     pub grants: &'a BTreeMap<GroupId, Grant>,
-    /// What a group's owner may still run of earlier definitions.
+    /// The resources that a group's owner may still run of earlier definitions.
     pub retired: &'a BTreeMap<GroupId, std::sync::Arc<Group>>,
     /// Phase of a group on its owner, as last reported.
     pub phases: &'a BTreeMap<GroupId, GroupPhase>,
@@ -48,7 +49,7 @@ pub struct Situation<'a> {
     pub roles: &'a BTreeMap<ServiceId, BTreeMap<NodeId, String>>,
 }
 
-/// What placement needs to know of a node.
+/// A node's state, as placement needs it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NodeSituation {
     /// Heard, obeys a record of this cluster: may be given groups.
@@ -57,9 +58,9 @@ pub enum NodeSituation {
     Joining,
     /// Silent, and a fresh quorum still waits for it (`initdead`).
     Awaited,
-    /// Silent, not proved dead: keeps what it owns, gets nothing.
+    /// Silent, not proved dead: keeps its groups, gets nothing.
     Lost,
-    /// Proved dead, or left: what it owned is free.
+    /// Proved dead, or left: its groups are free.
     Gone,
 }
 

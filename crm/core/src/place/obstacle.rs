@@ -1,4 +1,4 @@
-//! What keeps a group off a node, whatever else is placed where.
+//! The obstacles that keep a group off a node, regardless of where other groups are placed.
 
 use super::NodeSituation;
 use super::facts::Facts;
@@ -51,7 +51,7 @@ impl Obstacle<'_> {
         )
     }
 
-    /// Whether its words name the group, or are about the node alone.
+    /// Whether its text names the group, or is about the node alone.
     pub(super) fn speaks_for_itself(&self) -> bool {
         use Obstacle::{Failed, Leaving, Left, Situation, Standby};
         matches!(self, Situation(_) | Standby | Leaving | Left | Failed(_))
@@ -108,11 +108,11 @@ pub(super) fn lasting<'a>(facts: &Facts<'a>, group: usize, node: usize) -> Optio
 fn eligibility<'a>(facts: &Facts<'a>, group: usize, node: usize) -> Option<Obstacle<'a>> {
     let word = facts.word(group, node);
     let group = &facts.groups[group];
-    // An owner is judged by its word alone, and only while it is proved not to run the group:
-    // what runs is served, and what it has not looked at yet it keeps.
+    // An owner is judged only by its own report, and only while it is proved not to run the group.
+    // A running group keeps serving, and the owner keeps a group that it has not checked yet.
     let owns = group.owned_by() == Some(node) && (group.held || !group.phase.is_stopped());
     if !group.observed {
-        // What waits for the end of a cause outside can do so where it is.
+        // A group can wait on its present node for an external cause to end.
         let no = word.filter(|word| word.eligible == Some(false) && !owns);
         return no.map(|word| Obstacle::Hindered(&word.reason));
     }

@@ -1,4 +1,5 @@
-//! The order in which groups stop when several have to: whoever starts after a group stops before it.
+//! The order in which groups stop when several have to: a group that starts after another stops
+//! before it.
 
 use super::choose::{Decision, leaves};
 use super::facts::{Facts, Hold, Stuck};
@@ -23,8 +24,8 @@ pub fn stop_order(cluster: &Cluster) -> Vec<GroupId> {
     starts.iter().rev().map(|group| cluster.groups[*group].id.clone()).collect()
 }
 
-/// Everything after what it needs. Depth first without recursion: a chain may be as long as the
-/// configuration.
+/// Orders each group after its dependencies. Depth first without recursion: a chain may be as long
+/// as the configuration.
 fn start_order(needs: &[Vec<usize>]) -> Vec<usize> {
     let mut seen = vec![false; needs.len()];
     let mut starts: Vec<usize> = Vec::with_capacity(needs.len());
@@ -53,8 +54,8 @@ fn start_order(needs: &[Vec<usize>]) -> Vec<usize> {
 
 /// Groups that are to leave their owner, each with one that starts after it and stops first.
 ///
-/// Nobody waits for what cannot be known or has failed: a silent owner, a failed stop. And a
-/// group that stays where it is holds nobody up: `starts_after` is about starting.
+/// No group waits for a silent owner or a failed stop. And a group that stays where it is holds
+/// nobody up: `starts_after` is about starting.
 pub(super) fn stops_after(facts: &Facts<'_>, decisions: &[Decision<'_>]) -> Vec<(usize, usize)> {
     let stops = |group: usize| {
         let in_order = matches!(

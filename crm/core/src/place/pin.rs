@@ -1,5 +1,6 @@
-//! Pins: a migrate names a node. The pin is over when the group has arrived or cannot get there; where
-//! `failback: auto` would undo it at once it holds on, until an operator clears it or the node fails.
+//! A pin holds the target node of a `crm migrate`. The pin ends when the group has arrived or
+//! cannot get there. If `failback: auto` would undo the move at once, the pin stays until an
+//! operator clears it or the node fails.
 
 use super::avoid::Board;
 use super::choose::goes_home;
@@ -24,7 +25,7 @@ pub(super) fn pins(facts: &Facts<'_>, units: &[Unit], number: usize, board: &Boa
     for (group, why) in &unit.apart {
         let Some(name) = facts.situation.intents.pins.get(facts.group_id(*group)) else { continue };
         let text = match why {
-            // It may yet be proved what became of the owner, and of a failed stop.
+            // A proof may still settle the state of the owner, or of a failed stop.
             Apart::Stuck(Stuck::Silent | Stuck::Joining | Stuck::StopFailed)
             | Apart::MateStuck(_) => continue,
             Apart::Stopped => "the group is stopped by an operator".to_owned(),
@@ -56,7 +57,8 @@ pub(super) fn pins(facts: &Facts<'_>, units: &[Unit], number: usize, board: &Boa
             }
         } else if let Some((mate, obstacle)) = unit_obstacle(facts, unit, node) {
             if obstacle.may_pass_at_once() {
-                // A new coordinator has not heard of everybody yet: what an operator was told holds (I5).
+                // A new coordinator has not heard of everybody yet: the answer given to an operator
+                // holds (I5).
                 continue;
             }
             let text = says(facts, mate, &obstacle);

@@ -1,4 +1,5 @@
-//! `prefer`, then file order; without `prefer`, the node that hosts the fewest groups.
+//! Ranks the nodes by `prefer`, then by file order. Without `prefer`, the node that hosts the
+//! fewest groups comes first.
 
 use super::unit::Unit;
 

@@ -92,7 +92,7 @@ fn units_of(facts: &Facts<'_>, mut core: Vec<usize>) -> Vec<Unit> {
         apart.push((*group, why));
         false
     });
-    // Whoever must run with a group that is apart is apart as well.
+    // A group that must run with a group that is apart is apart as well.
     while let Some((group, why)) = core.iter().find_map(|group| {
         mates(facts, *group).find_map(|mate| {
             apart.iter().find(|(other, _)| *other == mate).map(|(_, why)| {

@@ -1,4 +1,4 @@
-//! One line for each node: what speaks for it, or against it.
+//! One line for each node, with the reasons for or against placing the group there.
 
 use super::NodeSituation;
 use super::choose::Settlement;
@@ -54,7 +54,7 @@ pub(super) fn verdicts(
         .collect()
 }
 
-/// What speaks for a node that could run the group.
+/// The merits of a node that could run the group.
 fn merits(facts: &Facts<'_>, settlement: &Settlement<'_>, group: usize, node: usize) -> String {
     let number = settlement.decisions[group].unit;
     let unit = &settlement.units[number];
@@ -88,7 +88,7 @@ pub(super) fn unit_obstacle<'a>(
     unit.core.iter().find_map(|group| obstacle(facts, *group, node).map(|found| (*group, found)))
 }
 
-/// What a node lacks, to follow its name or `it`.
+/// A node's obstacle, as text to follow its name or `it`.
 pub(super) fn says(facts: &Facts<'_>, group: usize, found: &Obstacle<'_>) -> String {
     match *found {
         Obstacle::Situation(situation) => match situation {

@@ -1,5 +1,5 @@
-//! What a group waits for before it is granted: those it starts after, and absent nodes that it
-//! prefers (`initdead`).
+//! Before a group is granted, it waits for the groups that it starts after, and for absent nodes
+//! that it prefers (`initdead`).
 
 use super::NodeSituation;
 use super::choose::{Decision, leaves};

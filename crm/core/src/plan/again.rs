@@ -1,7 +1,7 @@
 //! A group that failed wherever it could run is tried again by itself, after growing pauses.
 //!
-//! Its failures are forgotten in the record, as `crm clear` does it. What caused them may be over, and where nothing runs
-//! there is nothing to lose.
+//! The coordinator clears the group's failures in the record, as `crm clear` does. Their cause may
+//! be gone, and a retry costs nothing while the group runs nowhere.
 
 use crate::event::Event;
 use crate::id::GroupId;
@@ -28,7 +28,7 @@ impl<R: Rules> Node<R> {
         let intents = &next.intents;
         let mut tried = Vec::new();
         for (group, runs) in groups {
-            // Where it stands is what was decided last.
+            // The last placement says where the group stands.
             let choice = coordinator.placement.groups.get(group);
             let nowhere = choice.is_some_and(|choice| choice.node.is_none() && !choice.wait);
             let wanted = intents.maintenance.is_none()

@@ -1,5 +1,5 @@
-//! What a decision rested on, for `crm why`: what the coordinator had heard of each node by then, what
-//! proves a death and under which rule, and what each side reported.
+//! The evidence behind a decision, for `crm why`: the coordinator's last news of each node, the
+//! proof of each death with its rule, and each side's report.
 
 use crate::id::{GroupId, NodeId};
 use crate::node::Node;

@@ -1,4 +1,5 @@
-//! What the record knows of failures, and what expires in it: failures, maintenance, a leave.
+//! The coordinator records failures, and removes expired entries from the record: failures,
+//! maintenance and a node's leave.
 
 use crate::event::Event;
 use crate::id::{GroupId, NodeId};

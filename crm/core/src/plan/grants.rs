@@ -1,4 +1,4 @@
-//! From what placement wants to the grants of the next record, one lawful step at a time (R11).
+//! Turns placement's choices into the grants of the next record, one safe step at a time (R11).
 
 use super::proof::MayRun;
 use super::{ledgers, retired};
@@ -45,7 +45,7 @@ impl<R: Rules> Node<R> {
         }
     }
 
-    /// Takes the next lawful step for each configured group. Returns what was decided, for `crm why`.
+    /// Takes the next lawful step for each configured group. Returns the decisions, for `crm why`.
     fn grant_as_placed(
         &self,
         next: &mut Record,
@@ -75,7 +75,8 @@ impl<R: Rules> Node<R> {
                     }
                 }
                 Some(grant) => {
-                    // Whoever starts after it stops first; a proof that it is off needs no order.
+                    // A group that starts after this one stops first; a proof that the owner is off
+                    // needs no order.
                     let in_turn = choice.stops_after.is_none()
                         || self.owner_is_proved_off(next, cluster, group, grant).is_some();
                     let word = if in_turn {
@@ -121,7 +122,7 @@ impl<R: Rules> Node<R> {
             .collect();
         for group in gone {
             let Some(grant) = next.grants.get(&group).cloned() else { continue };
-            // As above. Who is proved dead has no say again while it owns something.
+            // As above. A node that is proved dead gets no authority again while it owns something.
             let in_turn = grant.state != GrantState::Held
                 || !self.stops_later(next, cluster, &group, nodes)
                 || self.owner_is_proved_off(next, cluster, &group, &grant).is_some();
@@ -165,7 +166,7 @@ impl<R: Rules> Node<R> {
         proofs.collect()
     }
 
-    /// R11 for one group that has an owner. Returns what was changed, for `crm why`.
+    /// R11 for one group that has an owner. Returns the change, for `crm why`.
     fn change_grant(
         &self,
         next: &mut Record,

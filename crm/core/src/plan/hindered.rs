@@ -1,4 +1,4 @@
-//! For how long groups have waited on their owner for the end of a cause outside.
+//! Tracks how long each group has waited on its owner for an external cause to end.
 //!
 //! A switch that restarts takes the carrier from one node a moment before it takes it from the next, and gives it back in
 //! some order. So a group leaves for such a cause only when another node has been without it for a while.

@@ -57,7 +57,7 @@ impl<R: Rules> Node<R> {
     }
 }
 
-/// Writes into each ledger what became of the grant of its primary.
+/// Writes into each ledger the state of the grant of its primary.
 pub(super) fn note_grants(next: &mut Record, cluster: &Cluster) {
     for service in cluster.managed() {
         let Some(ledger) = next.ledgers.get_mut(&service.id) else { continue };

@@ -1,4 +1,5 @@
-//! What proves that a group runs neither on its owner nor on anybody else (R11, R12, H13, H36).
+//! The evidence that proves that a group runs neither on its owner nor on anybody else (R11, R12,
+//! H13, H36).
 
 use crate::id::{GroupId, NodeId};
 use crate::model::{Cluster, Fencing};
@@ -40,7 +41,8 @@ impl<R: Rules> Node<R> {
             let bound = report.obeyed >= grant.since || !R::holds(Rule::ReportIsBound);
             let stopped = match report.groups.get(group) {
                 Some(state) => state.phase.is_stopped(),
-                // Whoever obeys this record knows the group: it says nothing of it before it has looked.
+                // A node that obeys this record knows the group. It omits the group from its report
+                // until it has probed it.
                 None => false,
             };
             bound && stopped
@@ -48,8 +50,9 @@ impl<R: Rules> Node<R> {
         if grant.state == GrantState::Ending && reported {
             return Some("whose stop is reported".to_owned());
         }
-        // H36: silence, where the admin said that it is enough. Who could not commit that takes the group without a record
-        // (`silence.rs`): one that nobody else has would outlive the silence, also where nothing came of it.
+        // H36: silence is enough where the admin has allowed it. A node that could not commit the
+        // move takes the group without a record (`silence.rs`). A record that no other node has
+        // would outlive the silence, even if nothing came of it.
         let silent = self.peers.get(owner).is_some_and(|peer| {
             !peer.alive && (peer.heard.is_some() || self.listened_long_enough())
         });

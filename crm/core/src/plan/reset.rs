@@ -1,7 +1,8 @@
-//! What the silence of a node with an armed watchdog proves (R13, H9, H16).
+//! The silence of a node with an armed watchdog can prove that its groups have stopped (R13, H9,
+//! H16).
 //!
-//! T_out after its last renewal nothing of it runs. Such a proof voids grants; it never decides a
-//! tie and never takes a vote (H4, H11).
+//! Nothing runs on the node once T_out has passed since its last lease renewal. Such a proof voids
+//! grants; it never decides a tie and never takes a vote (H4, H11).
 
 use crate::id::{Incarnation, NodeId};
 use crate::model::{Cluster, NodeSpec};
@@ -20,8 +21,9 @@ impl<R: Rules> Node<R> {
     /// The record keeps which run of a node stops without a lease or is reset.
     ///
     /// A later run strikes it only once it has lasted. Until then it has no lease
-    /// ([`Self::armed_by_another_run`]), so it starts nothing and feeds nothing, and what the earlier run left armed
-    /// still resets the machine: a daemon that crashes again and again keeps the proof (H16).
+    /// ([`Self::armed_by_another_run`]), so it starts nothing and feeds nothing, and the watchdog
+    /// that the earlier run left armed still resets the machine: a daemon that crashes again and
+    /// again keeps the proof (H16).
     pub(super) fn note_armed(&mut self, next: &mut Record, cluster: &Cluster) {
         let mut armed = std::mem::take(&mut next.armed);
         let few = next.voters.len().min(next.old_voters.len()) < VOTERS_LEAST;
@@ -29,7 +31,7 @@ impl<R: Rules> Node<R> {
             return;
         }
         let mut look_again: Option<Time> = None;
-        // Whoever has not told its times since may have obeyed those that end with this record.
+        // A node that has not told its times since may have obeyed those that end with this record.
         let (before, after) = (self.timing.lease_times(), cluster.timing.lease_times());
         armed.retain(|name, known| {
             if before != after {
@@ -83,8 +85,8 @@ impl<R: Rules> Node<R> {
         })
     }
 
-    /// What the live run of a node says of itself under the record that is committed now: an
-    /// earlier word may have been taken back under a record in between.
+    /// The watchdog state that the live run of a node reports under the record that is committed
+    /// now: an earlier report may have been taken back under a record in between.
     fn says_armed(&self, name: &NodeId) -> Option<Armed> {
         let report = self.report_of(name)?;
         let committed = self.coordinating()?.committed;

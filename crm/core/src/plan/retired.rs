@@ -1,8 +1,10 @@
-//! What a group may still run though the configuration says so no longer (I1).
+//! Retired resources: a group may still run them although the configuration no longer lists them
+//! (I1).
 //!
-//! Of a group that the configuration dropped, or took resources from, the record keeps the old definition until
-//! its owner has told that nothing of it is left. Till then nobody else is given what it had, and a daemon
-//! that starts meanwhile knows what to look for.
+//! When the configuration drops a group or some of its resources, the record keeps the old
+//! definition. It stays until the owner reports that none of it runs. Until then those resources
+//! are granted to no one else. A daemon that starts meanwhile learns from it which resources to
+//! probe.
 
 use crate::id::{GroupId, NodeId};
 use crate::model::{Cluster, Group, Holders, Resource};
@@ -13,7 +15,7 @@ use std::cell::OnceCell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Keeps what granted groups had before this change of the configuration.
+/// Keeps the definitions that granted groups had before this change of the configuration.
 pub(super) fn keep(next: &mut Record, before: &Cluster, after: &Cluster) {
     next.retired = may_run(next, before)
         .into_iter()
@@ -25,7 +27,8 @@ pub(super) fn keep(next: &mut Record, before: &Cluster, after: &Cluster) {
         .collect();
 }
 
-/// Whether what both have comes in another order in `new`: a later run must stop it in the one in which it was started (I2).
+/// Whether the shared resources come in another order in `new`: a later run must stop them by the
+/// order in which they were started (I2).
 fn reorders(old: &Group, new: &Group) -> bool {
     let place = |resource: &Resource| new.resources.iter().position(|r| r.is_same_thing(resource));
     !old.resources.iter().filter_map(place).is_sorted()
@@ -42,7 +45,7 @@ pub(crate) fn may_run(record: &Record, cluster: &Cluster) -> BTreeMap<GroupId, G
     granted.filter_map(|id| Some((id.clone(), definition(id)?))).collect()
 }
 
-/// What `old` has and its definition in force has not.
+/// The resources that `old` has and its definition in force has not.
 pub(crate) fn left<'a>(
     old: &'a Group,
     now: Option<&'a Group>,
@@ -52,8 +55,8 @@ pub(crate) fn left<'a>(
     })
 }
 
-/// What groups may still run of their earlier definitions. It is gathered at the first question, so ask it only about one
-/// configuration and one set of such definitions.
+/// The resources that groups may still run of their earlier definitions. The set is gathered at the
+/// first question, so ask it only about one configuration and one set of such definitions.
 #[derive(Default)]
 pub(crate) struct Leftovers(OnceCell<Holders>);
 

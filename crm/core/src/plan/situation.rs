@@ -1,4 +1,4 @@
-//! What the coordinator tells placement: the state of each node, and what the nodes report.
+//! The coordinator's input to placement: the state of each node, and the nodes' reports.
 
 use crate::id::{GroupId, NodeId, Stamp};
 use crate::managed::elect::Election;
@@ -119,7 +119,8 @@ impl<R: Rules> Node<R> {
         for (group, grant) in &next.grants {
             let report = reports.get(&grant.owner);
             let phase = report.and_then(|report| report.groups.get(group)).map(|r| r.phase);
-            // R17: a daemon that began a moment ago has not asked for the role yet. That is no word against what runs.
+            // R17: a daemon that began a moment ago has not asked for the role yet. That is no
+            // evidence against a running group.
             let follow = cluster.group(group).and_then(|group| group.follow.as_ref());
             let service = follow.and_then(|follow| cluster.service(&follow.service));
             let untold = service.is_some_and(|service| {

@@ -1,4 +1,5 @@
-//! How long the side that hosts less waits in a tie (R6): as long as the devices take by what the nodes measured.
+//! In a tie, the side that hosts fewer groups waits (R6). The wait follows from the times that the
+//! nodes measured for the fencing devices.
 
 use crate::model::{Cluster, Fencing, WITNESS};
 use crate::node::Node;
@@ -8,7 +9,7 @@ use crate::time::Span;
 
 /// Since when a record can say it.
 const KNOWS_TIE_WAIT: u8 = 3;
-/// What is written is a multiple of this.
+/// The recorded wait is a multiple of this.
 const STEP: u64 = 100_000;
 
 impl<R: Rules> Node<R> {
@@ -40,7 +41,8 @@ impl<R: Rules> Node<R> {
         }
     }
 
-    /// By the slowest device; `None` until every node that may have to use one has said what it knows.
+    /// By the slowest device; `None` until every node that may have to use one has reported its
+    /// measurement.
     fn wanted_tie_wait(&self, cluster: &Cluster, bound: Span) -> Option<Span> {
         let reports = self.reports();
         let mut slowest = Span::ZERO;

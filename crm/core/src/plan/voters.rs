@@ -1,4 +1,4 @@
-//! Who votes from the next record on (R14, R18, R19).
+//! The coordinator chooses the voters of the next record (R14, R18, R19).
 
 use crate::event::Event;
 use crate::id::{NodeId, StoreId};
@@ -16,7 +16,8 @@ impl<R: Rules> Node<R> {
     /// R18: a node that is configured to vote, follows, and is stable, votes: one at a time.
     pub(super) fn change_voters(&mut self, next: &mut Record, cluster: &Cluster) {
         let proved = self.proved();
-        // Who is proved dead was heard a moment ago, and is off.
+        // A node that is proved dead is off, even if it was heard a moment ago and still counts as
+        // alive.
         let heard = self.peers.iter().filter(|(_, peer)| peer.alive && !peer.is_proved_dead());
         let mut present: BTreeSet<NodeId> = heard.map(|(name, _)| name.clone()).collect();
         present.insert(self.id.clone());
@@ -91,9 +92,9 @@ impl<R: Rules> Node<R> {
         }
     }
 
-    /// R19, H28: a voter that the configuration does not list as one, or whose store is gone because
-    /// the node of that name came back with another (H22). One at a time, and only where those who
-    /// are heard can commit it.
+    /// R19, H28: a voter that the configuration does not list as one, or whose store is gone
+    /// because the node of that name came back with another (H22). One at a time, and only where
+    /// the nodes that are heard can commit it.
     fn voter_to_drop(
         &self,
         next: &Record,
@@ -130,8 +131,9 @@ impl<R: Rules> Node<R> {
         (weight == Weight::Decisive).then(|| (name.clone(), why))
     }
 
-    /// R14: asked to leave, and reported under the present record that nothing of it runs. Who stays must be able to
-    /// lead: a witness alone never does (R4), so beside it the leaver keeps its vote for the time it is back.
+    /// R14: the node asked to leave, and reported under the present record that nothing of it runs.
+    /// The remaining voter must be able to lead: a witness alone never does (R4), so beside it the
+    /// leaver keeps its vote for the time it is back.
     fn has_left(&self, record: &Record, node: &NodeId, present: &BTreeSet<NodeId>) -> bool {
         record.intents.leaving.contains(node)
             && !record.grants.values().any(|grant| grant.owner == *node)

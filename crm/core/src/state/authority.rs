@@ -1,4 +1,5 @@
-//! What allows this run of the daemon to act: a committed record, a lease, and one history. A run begins without any (R16).
+//! This run of the daemon needs three things to act: a committed record, a lease, and a history
+//! that has not diverged. A run begins without authority (R16).
 
 use crate::id::{Epoch, Stamp};
 use crate::model::Cluster;
@@ -12,7 +13,7 @@ pub(crate) struct Authority {
     pub(crate) obeyed: Option<Obeyed>,
     /// This run may decide a tie (R6, H6).
     pub(crate) joined: bool,
-    /// What a coordinator said is committed, in case the write is still under way.
+    /// The record that a coordinator announced as committed, in case the write is still under way.
     pub(crate) committed_hint: Option<(Epoch, Stamp)>,
     /// Why the node does not understand the newest record's configuration. It stores that record and votes with it, but does not
     /// obey it: by an older configuration its grants mean something else (I1).

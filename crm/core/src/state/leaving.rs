@@ -1,4 +1,4 @@
-//! How far the node is with leaving the cluster (R14).
+//! The node's progress in leaving the cluster (R14).
 
 use crate::hashing::hash_by;
 use crate::id::RequestId;

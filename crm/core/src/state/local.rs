@@ -1,4 +1,4 @@
-//! What runs on this node, and what the node reports of it.
+//! The groups that run on this node, and the node's report about them.
 
 use crate::execute::{ExecuteInput, Executor};
 use crate::id::{GroupId, ServiceId};
@@ -17,7 +17,7 @@ pub(crate) struct Local<R: Rules> {
     pub(crate) report_pace: ReportPace,
     /// The roles that services hold here.
     pub(crate) roles: BTreeMap<ServiceId, RoleReport>,
-    /// What the shell has measured: see [`Report::devices_act`].
+    /// The time that the shell has measured: see [`Report::devices_act`].
     pub(crate) devices_act: Span,
     /// A group waits for another one on this node that it starts after.
     pub(crate) waits_for_base: bool,
@@ -46,7 +46,8 @@ impl<R: Rules> Local<R> {
         }
     }
 
-    /// Something has changed that decides what should run here. The next pass tells the executor.
+    /// Something has changed that decides which groups should run here. The next pass tells the
+    /// executor.
     pub(crate) fn reconsider(&mut self) {
         self.wants_stale = true;
     }

@@ -1,4 +1,5 @@
-//! The node's part in elections: whether it leads, stands or follows, and whom.
+//! The node's part in elections: whether it leads, stands or follows, and which coordinator it
+//! follows.
 
 use crate::election::Role;
 use crate::id::{Epoch, NodeId};

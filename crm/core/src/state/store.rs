@@ -1,4 +1,4 @@
-//! What is on the disk, and the writes that are under way.
+//! The state on the disk, and the writes that are under way.
 
 use crate::hashing::hash_by;
 use crate::id::{Digest, Epoch, NodeId, Stamp, WriteId};
@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Store {
-    /// What the disk holds once every open write is done.
+    /// The state that the disk holds once every open write is done.
     pub(crate) newest: Stored,
     durable: Durable,
     writing: VecDeque<Pending>,
@@ -38,7 +38,7 @@ impl Store {
         self.durable
     }
 
-    /// Notes a write of `newest`, and what is to follow it.
+    /// Notes a write of `newest`, and the action to follow it.
     pub(crate) fn begin_write(&mut self, now: Time, after: After) -> WriteId {
         self.newest.writes += 1;
         let (write, newest) = (self.next_write, &self.newest);
@@ -53,7 +53,8 @@ impl Store {
         write
     }
 
-    /// Ends the oldest open write if `written` covers it. Returns what follows it, and when it began.
+    /// Ends the oldest open write if `written` covers it. Returns the action that follows it, and
+    /// when it began.
     pub(crate) fn end_write(&mut self, written: WriteId) -> Option<(After, Time)> {
         let pending = self.writing.pop_front_if(|pending| pending.write <= written)?;
         self.durable = pending.durable;
@@ -78,7 +79,7 @@ impl Store {
     }
 }
 
-/// What is known to be on the disk; only this is told to others (H21).
+/// The state that is known to be on the disk; only this is told to others (H21).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Durable {
     pub(crate) epoch: Epoch,
@@ -102,7 +103,7 @@ struct Pending {
 // When it was given matters to a disk that hangs alone, and there is none in the search.
 hash_by!(Pending: write durable after);
 
-/// What follows a write.
+/// The action that follows a write.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum After {
     Nothing,

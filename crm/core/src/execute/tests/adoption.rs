@@ -1,4 +1,4 @@
-//! What is found running is looked at first, and adopted (R17).
+//! The executor probes resources first, and adopts those that it finds running (R17).
 
 use super::script::{UP, check};
 
@@ -196,7 +196,8 @@ fn as6_only_what_can_neither_be_looked_at_nor_stopped_counts_as_never_started() 
     );
 }
 
-/// What the answer of a first look may be is not what it is of something that runs: many OCF agents ask which it is.
+/// A probe may answer differently from the check of a running resource. Many OCF agents ask which
+/// of the two a call is.
 #[test]
 fn a_look_at_what_was_not_seen_to_run_is_a_probe() {
     let mut bench = check(UP);

@@ -1,4 +1,4 @@
-//! Failed starts, stops and looks.
+//! Failed `start`, `stop` and `status` calls.
 
 use super::script::{UP, check};
 use crate::packet::FailureKind;
@@ -98,8 +98,8 @@ fn an_event_during_a_look_leads_to_one_more_after_it() {
     );
 }
 
-/// What a start itself brings about leads to no look that the next start would have to share the processors with; what
-/// it does not bring about is seen soon.
+/// An event caused by a start triggers no `status` call that would compete with the next start for
+/// the processors. Other events are noticed soon.
 #[test]
 fn an_event_during_a_start_leads_to_a_look_when_the_group_has_settled() {
     check(

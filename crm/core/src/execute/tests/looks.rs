@@ -1,4 +1,4 @@
-//! When a resource is looked at, and what follows from the answer.
+//! When the executor calls `status`, and how it acts on the answer.
 
 use super::script::{UP, check, cluster};
 use crate::model::AgentClass;

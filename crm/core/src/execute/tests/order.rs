@@ -1,4 +1,5 @@
-//! Up in order, down in reverse, and changes of mind in between (I2, H15).
+//! Resources start in order and stop in reverse, also when the wanted state changes midway (I2,
+//! H15).
 
 use super::script::{Bench, UP, check};
 use crate::rules::{Rule, Rules};

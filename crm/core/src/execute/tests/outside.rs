@@ -1,4 +1,5 @@
-//! Causes outside: nothing is counted, nothing is given up, and it goes on when they are over.
+//! An external cause counts as no failure. The executor keeps the group, and continues when the
+//! cause is gone.
 
 use super::script::{Bench, UP, check};
 use crate::packet::Eligibility;
@@ -61,7 +62,7 @@ fn a_start_that_is_hindered_is_tried_again_with_growing_pauses() {
          v start done => !group-running [running]",
     );
     assert!(bench.executor.failures().is_empty());
-    // The group goes: what hinders it here stays known until it is over.
+    // The group goes: the cause that hinders it here stays known until it is over.
     let mut bench = check(
         "groups g: v => v status
          v status not-running =>
@@ -93,7 +94,7 @@ fn who_sees_the_cause_sees_the_end_of_it() {
          v start done => !group-running [running]",
     );
     assert_eq!(word(&bench).and_then(|word| word.eligible), Some(true));
-    // Another one that says yes at once has not seen what its start met.
+    // A `status` that says yes at once has not seen the obstacle that the start met.
     bench.check(
         "want stop => v stop, !group-stopping
          v stop done => v status, !group-stopped
@@ -148,7 +149,8 @@ fn i2_nothing_starts_on_what_cannot_work() {
     );
 }
 
-/// A disk that waits for its peers: what reads it hangs, and to stop that would hang as well.
+/// A disk that waits for its peers: a resource that reads it hangs, and to stop that would hang as
+/// well.
 #[test]
 fn what_stands_on_it_is_not_to_blame() {
     check(UP).check(

@@ -1,5 +1,5 @@
-//! Random wishes, definitions, maintenance, restarts and agents, with what was promised checked
-//! after every step. What runs is known by the definition it was started with, so a stop by
+//! Random wishes, definitions, maintenance, restarts and agents, with the invariants checked after
+//! every step. A running resource is identified by the definition it was started with, so a stop by
 //! another definition stops nothing.
 
 use super::script::cluster;
@@ -29,7 +29,7 @@ struct World<R: Rules> {
     trace: Vec<String>,
 }
 
-/// What an operation is about: the thing itself, whoever calls it what.
+/// The thing that an operation acts on, under any name.
 fn thing(op: &Operation) -> String {
     format!("{}/{}{:?}", op.group, op.resource, op.spec.params)
 }
@@ -73,7 +73,7 @@ impl<R: Rules> World<R> {
         }
     }
 
-    /// I2, by what the executor itself believes.
+    /// I2, by the executor's own view.
     fn in_order(&self, op: &Operation) {
         let resources = self.executor.resources(&op.group);
         let at = resources.iter().position(|r| r.id == op.resource).unwrap_or(0);

@@ -226,7 +226,7 @@ fn i2_what_was_stopped_by_another_definition_is_looked_at_before_anything_starts
     );
 }
 
-/// What ran a moment ago is not stopped because its agent cannot be called any more.
+/// A resource that ran a moment ago is not stopped because its agent cannot be called any more.
 #[test]
 fn i1_a_kept_resource_without_its_agent_is_not_called_stopped() {
     check(
@@ -244,7 +244,7 @@ fn i1_a_kept_resource_without_its_agent_is_not_called_stopped() {
     );
 }
 
-/// `on_fail` holds for what is kept, also while something else is dropped.
+/// `on_fail` holds for a kept resource, also while something else is dropped.
 #[test]
 fn what_is_kept_and_dies_during_a_change_is_judged_as_ever() {
     for word in ["=block", "=ignore", "=move"] {
@@ -270,7 +270,7 @@ fn what_is_kept_and_dies_during_a_change_is_judged_as_ever() {
     }
 }
 
-/// What the change itself may have stopped is no failure to be lived with.
+/// A resource that the change itself may have stopped is not treated as a failure to ignore.
 #[test]
 fn i2_nothing_starts_on_an_ignored_resource_that_its_twin_stopped() {
     check(
@@ -289,7 +289,7 @@ fn i2_nothing_starts_on_an_ignored_resource_that_its_twin_stopped() {
     );
 }
 
-/// What it had may be another group's when that look ends, and would be stopped there.
+/// The group's resource may be another group's when that look ends, and would be stopped there.
 #[test]
 fn i2_a_group_that_goes_believes_no_look_from_before() {
     let mut bench = check(

@@ -1,4 +1,4 @@
-//! What the executor tells the coordinator and the operator of a group.
+//! The executor's reports about a group, for the coordinator and the operator.
 
 use super::script::{Bench, UP, check, cluster};
 use crate::model::OnDiskError;

@@ -33,7 +33,7 @@ pub(super) fn check(script: &str) -> Bench<Sound> {
     bench
 }
 
-/// The three words that bring a group of `a b c` up from nothing.
+/// The script that brings a group of `a b c` up from nothing.
 pub(super) const UP: &str = "
     groups g: a b c => a status, b status, c status [unknown]
     a status not-running =>
@@ -244,7 +244,7 @@ fn resource(word: &str) -> Resource {
         None => (word, OnFail::Restart),
     };
     let (id, value) = word.split_once('#').map_or((word, None), |(id, v)| (id, Some(v)));
-    // `c@a`: what `a` is, under another name.
+    // `c@a`: the same thing as `a`, under another name.
     let (id, agent) = id.split_once('@').unwrap_or((id, id));
     Resource {
         id: id.into(),

@@ -1,5 +1,6 @@
-//! Random runs of a group whose definitions share things: `a#1`, `a#2` and `c` are one mount, with other options and under
-//! another name, and `b` lies on it. What runs is known by the thing, so a stop by any definition stops it for all.
+//! Random runs of a group whose definitions share things: `a#1`, `a#2` and `c` are one mount, with
+//! other options and under another name, and `b` lies on it. A running resource is identified by
+//! the thing, so a stop by any definition stops it for all.
 
 use super::script::cluster;
 use crate::execute::{ExecuteInput, ExecuteOutput, Executor, Want};
@@ -10,16 +11,17 @@ use crate::rules::Sound;
 use crate::time::{Span, Time};
 use std::collections::BTreeMap;
 
-/// What is in force, one at a time.
+/// The definitions in force, one at a time.
 const SINGLE: [&str; 4] = ["g: a#1 b", "g: a#2 b", "g: c b", "g: z c b"];
-/// What a daemon that restarts in the middle of changes looks for, and a dropped group is stopped by.
+/// The definitions that a daemon probes when it restarts in the middle of changes. They also stop a
+/// dropped group.
 const UNIONS: [&str; 4] = ["g: a#1 a#2 b", "g: a#2 a#1 c b", "g: c a#2 b", "g: a#1 z c b"];
 
 struct World {
     executor: Executor<Sound>,
     now: Time,
     random: u64,
-    /// With what a look at it saw as it began.
+    /// Each with the state that a `status` call saw when it began.
     open: BTreeMap<OpId, (Operation, bool)>,
     mount: bool,
     above: bool,
@@ -50,7 +52,7 @@ impl World {
                     let name = format!("{}{:?}", op.resource, op.spec.params);
                     self.trace.push(format!("{}: {:?} {name}", op.op, op.action));
                     let resource = op.resource.as_str();
-                    // I2, by what is so.
+                    // I2, by the real state.
                     if op.action == Action::Start && resource == "b" {
                         assert!(self.mount, "{name} starts on nothing: {:#?}", self.trace);
                     }
@@ -129,7 +131,7 @@ impl World {
     }
 }
 
-/// The kernel's word that the mount is gone, or there, reaches those who watch it.
+/// The kernel's event that the mount is gone, or back, reaches the resources that watch it.
 fn hint(world: &mut World) {
     for resource in ["a", "c"] {
         let (group, resource, what) = ("g".into(), resource.into(), String::new());
@@ -153,7 +155,7 @@ fn rehearse(seed: u64) {
     world.above = world.mount && world.below(2) == 0;
     let first = world.below(4) as usize;
     world.define(UNIONS[first]);
-    // Nothing is started by a union: it is what is to be stopped.
+    // Nothing is started by a union: it lists the resources to stop.
     let mut union = true;
     for _ in 0..80 {
         let pause = Span::millis(world.below(2_000));

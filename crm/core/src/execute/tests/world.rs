@@ -53,7 +53,7 @@ fn cluster(groups: &[(&str, &[&str])]) -> Arc<Cluster> {
     })
 }
 
-/// The world: what runs, which calls are open, how agents behave.
+/// The world: which resources run, which calls are open, how agents behave.
 struct Model {
     executor: Executor<Sound>,
     now: Time,

@@ -1,4 +1,4 @@
-//! Which call of the agent comes next.
+//! The keeper chooses the next call of the agent.
 
 use super::{EAGER, Keeper, KeeperOutput, OpenCall, Orders};
 use crate::event::Event;
@@ -17,7 +17,8 @@ const STALLED: Span = Span::secs(10);
 const STALLED_MAX: Span = Span::secs(80);
 
 impl Keeper {
-    /// Takes in what has ended, and begins the next call if one is due. `calls` numbers the calls of all keepers.
+    /// Takes in the work that has ended, and begins the next call if one is due. `calls` numbers
+    /// the calls of all keepers.
     pub(crate) fn tend<R: Rules>(&mut self, orders: &Orders<'_>, calls: &mut u64) {
         if self.lead != orders.lead() {
             self.lead = orders.lead();

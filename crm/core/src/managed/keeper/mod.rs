@@ -25,7 +25,7 @@ use std::sync::Arc;
 /// Between two looks after a change. The pause doubles up to the service's interval.
 const EAGER: Span = Span::millis(100);
 
-/// What the node knows and wants of a service now.
+/// The known and the wanted state of a service on this node.
 #[derive(Clone, Debug)]
 pub(crate) struct Orders<'a> {
     pub(crate) now: Time,
@@ -36,7 +36,7 @@ pub(crate) struct Orders<'a> {
     pub(crate) obeyed: Option<Stamp>,
     /// The node owns the grant of the primary.
     pub(crate) granted: bool,
-    /// What the executor knows of the role here.
+    /// The executor's view of the role here.
     pub(crate) phase: GroupPhase,
     pub(crate) may_start: bool,
     pub(crate) may_stop: bool,
@@ -65,7 +65,7 @@ impl Orders<'_> {
     }
 }
 
-/// What the record asks of this node. After a change the keeper tries at once.
+/// The state that the record asks of this node. After a change the keeper tries at once.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Lead {
     primary: NodeId,
@@ -75,7 +75,7 @@ struct Lead {
     awaited: Option<BTreeMap<NodeId, Stamp>>,
 }
 
-/// What the keeper wants done.
+/// A request from the keeper.
 #[derive(Clone, Debug)]
 pub(crate) enum KeeperOutput {
     Run(Box<Operation>),
@@ -122,7 +122,8 @@ pub(crate) struct Keeper {
     feed: Feed,
     /// The primary that the running standby was told to follow.
     follows: Option<NodeId>,
-    /// The primary was started, and its address waits until the standbys have what it recovered.
+    /// The primary was started, and its address waits until the standbys have the commits that it
+    /// recovered.
     catching_up: bool,
     role: Option<&'static str>,
     /// When the standby was last within the limits of lag, and when it last made progress.
@@ -219,7 +220,7 @@ impl Keeper {
             && (has_no_server || self.server() == Server::Stopped || gave_up)
     }
 
-    /// What the coordinator is told of the copy.
+    /// The report about the copy, for the coordinator.
     pub(crate) fn copy_report(&self) -> Option<CopyReport> {
         let mut copy = self.copy.clone()?;
         copy.problem = self.failure.as_ref().map(|(_, why)| why.clone()).or(copy.problem);

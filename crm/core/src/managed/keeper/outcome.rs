@@ -1,4 +1,5 @@
-//! What the end of a call means: for the executor, for the role that groups follow, and for the next try.
+//! The keeper applies the result of a call: it answers the executor, updates the role that groups
+//! follow, and schedules the next try.
 
 use super::{EAGER, Keeper, KeeperOutput, OpenCall, Orders};
 use crate::event::Event;
@@ -161,8 +162,8 @@ impl Keeper {
         }
     }
 
-    /// A primary that has recovered shows commits that never reached its standby. Its address waits until the standby has them,
-    /// or a failover would take back what a client has read.
+    /// A primary that has recovered shows commits that never reached its standby. Its address waits
+    /// until the standby has them, or a failover would take back data that a client has read.
     pub(super) fn open_to_clients(&mut self, orders: &Orders<'_>) {
         let Some(ledger) = orders.ledger.filter(|_| self.catching_up) else { return };
         let has_all =

@@ -1,4 +1,4 @@
-//! What a ledger takes from the reports, and who may become the primary by it.
+//! How reports update a ledger, and which node the ledger allows to become the primary.
 
 use super::scene::{COMMITTED, Case, EARLIER, Scene, Without};
 use crate::managed::{CopyReport, Ledger, Position, Server, Standby, Stream, SyncState};
@@ -40,7 +40,7 @@ fn copy<'a>(scene: &'a mut Scene, name: &str) -> &'a mut CopyReport {
     scene.report(name).copies.entry("db".into()).or_default()
 }
 
-/// What the primary says of a standby.
+/// The primary's report about a standby.
 fn stream<'a>(scene: &'a mut Scene, name: &str) -> &'a mut Stream {
     copy(scene, "a").standbys.entry(name.into()).or_default()
 }

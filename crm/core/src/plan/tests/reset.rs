@@ -15,7 +15,7 @@ fn armed() -> Scene {
     scene
 }
 
-/// What the next record says of `b`.
+/// The next record's entry for `b`.
 fn noted(scene: &mut Scene) -> Option<Armed> {
     scene.node.note_armed(&mut scene.next, &scene.cluster);
     scene.next.armed.get(&"b".into()).copied()

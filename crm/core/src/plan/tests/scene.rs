@@ -21,7 +21,7 @@ pub(super) const EARLIER: Stamp = Stamp { epoch: Epoch(1), version: 7 };
 const RUN: Incarnation = Incarnation(1);
 const DISK: StoreId = StoreId(1);
 
-/// Something that a test changes, and the words for it.
+/// Something that a test changes, and its description.
 pub(super) type Case = (&'static str, fn(&mut Scene));
 
 /// All rules but one. The simulator relies on such a node to do harm.

@@ -1,4 +1,4 @@
-//! What placement is told of a node.
+//! The state of a node as placement receives it.
 
 use super::scene::{EARLIER, START, Scene, TICK};
 use crate::place::NodeSituation::{self, Awaited, Joining, Lost, Online};

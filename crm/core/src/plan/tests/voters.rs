@@ -1,4 +1,4 @@
-//! Who is given a vote, and who loses one.
+//! Which nodes gain a vote, and which lose one.
 
 use super::scene::{Case, EARLIER, Scene};
 use crate::id::{Epoch, StoreId};
