@@ -94,7 +94,8 @@ pub fn recognise(here: &View<'_>, there: Option<&View<'_>>) -> Verdict {
     }
 }
 
-/// Whether DRBD's last word on a split brain still stands after a change: `None` if it says nothing.
+/// Whether DRBD's last report on a split brain still stands after a change: `None` if it says
+/// nothing.
 #[must_use]
 pub fn told_by(change: &Change) -> Option<bool> {
     match &change.what {

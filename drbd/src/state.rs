@@ -66,7 +66,7 @@ pub struct PeerVolume {
     pub replication: Replication,
     /// The peer's copy.
     pub disk: Disk,
-    /// Who holds the resync back: `user`, `peer`, `dependency`; empty if nobody does.
+    /// What holds the resync back: `user`, `peer`, `dependency`; empty if nothing does.
     pub resync_suspended: BTreeSet<String>,
     /// How far a resync or verify has come.
     pub resync: Option<Resync>,

@@ -192,7 +192,7 @@ pub fn split_connection(word: &str) -> (Connection, Replication) {
     match Connection::read(word) {
         Connection::Connected => (Connection::Connected, Replication::Established),
         Connection::Unknown(unknown) => match Replication::read(word) {
-            // `Off` is no word of a connection; nobody has said how that stands.
+            // `Off` is not a state of a connection, so the connection's state is unknown.
             Replication::Unknown(_) | Replication::Off => {
                 (Connection::Unknown(unknown.clone()), Replication::Unknown(unknown))
             }

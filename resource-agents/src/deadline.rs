@@ -32,8 +32,8 @@ impl Deadline {
         Deadline(self.0.min(Deadline::after(span).0))
     }
 
-    /// For one question to a server: a quarter of what is left, but [`QUESTION`] at least. Who gives `status` more time so
-    /// gives a busy server more time to answer.
+    /// For one question to a server: a quarter of what is left, but [`QUESTION`] at least. So a
+    /// longer timeout for `status` gives a busy server more time to answer.
     pub(crate) fn for_a_question(self) -> Deadline {
         self.at_most(QUESTION.max(self.remaining() / 4))
     }

@@ -79,7 +79,7 @@ impl Page {
         server.answers_at(answered)
     }
 
-    /// Who has answered well.
+    /// Returns the address that answered well.
     fn fetch(&self, address: &str, deadline: Deadline) -> Result<SocketAddr, String> {
         let deadline = deadline.for_a_question();
         let url = format!("http://{address}{}", self.path);

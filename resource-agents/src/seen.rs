@@ -22,7 +22,7 @@ impl From<Stat> for Process {
     }
 }
 
-/// Whom earlier looks have found, and who has not ended since.
+/// The processes that earlier looks have found, and that have not ended since.
 ///
 /// A process that is killed loses its memory first, and with it the program, the words and the environment by which it
 /// was found. Then its files are closed; that may wait for a disk, and until it is done they are open.

@@ -96,7 +96,7 @@ impl Spoken {
     }
 
     fn wait(&self, remaining: Duration) -> io::Result<()> {
-        // Without the kernel's word of its end (before Linux 5.3) it is looked for.
+        // Where the kernel does not report its end (before Linux 5.3), it is polled.
         let most = if self.end.is_some() { remaining } else { remaining.min(LOOK) };
         let timeout = PollTimeout::try_from(most + Duration::from_millis(1));
         let mut events = vec![PollFd::new(self.output.as_fd(), PollFlags::POLLIN)];

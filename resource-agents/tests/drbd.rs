@@ -179,7 +179,7 @@ fn a_survivor_that_stands_alone_listens_again_until_its_peer_was_back() {
     assert_eq!(stand_in.count("drbdadm connect r0"), 5, "soon, and then once a minute");
     let stand_in = stand_in.found_in("06-a-primary.a");
     resource.run("status").ok();
-    // It was back. Who takes the connection down after that has his reasons.
+    // It was back. An administrator who takes the connection down after that does so on purpose.
     let stand_in = stand_in.found_in("14-split-brain.b");
     resource.run("status").ok();
     resource.run("status").ok();

@@ -174,7 +174,7 @@ fn i1_a_disk_that_is_mounted_twice_is_free_after_the_stop() {
     });
 }
 
-/// Who has mounted it is not known, so nobody is ended for it.
+/// The agent does not know who mounted it, so it ends no process for it.
 #[test]
 fn i1_a_disk_that_somebody_else_has_mounted_is_not_free() {
     isolated("i1_a_disk_that_somebody_else_has_mounted_is_not_free", |directory| {
@@ -489,7 +489,7 @@ fn tell_program(directory: &Path, signal: &str) {
     tool(&format!("kill -{signal} {pid}"));
 }
 
-/// Ends the program, whatever becomes of the test: who waits for it cannot end before.
+/// Ends the program, whatever becomes of the test: a process that waits for it cannot end before.
 struct Ends<'a>(&'a Path);
 
 impl Drop for Ends<'_> {
@@ -512,7 +512,7 @@ fn a_filesystem_whose_program_has_ended_is_not_well() {
     });
 }
 
-/// Who waits for it cannot be killed, and the node must not be shot for it.
+/// A process that waits for the server cannot be killed, and the node must not be fenced for that.
 #[test]
 fn hb37_users_of_a_server_that_is_away_are_let_go() {
     isolated("hb37_users_of_a_server_that_is_away_are_let_go", |directory| {

@@ -348,7 +348,8 @@ fn i1_a_service_that_was_started_again_by_hand_is_the_one() {
     });
 }
 
-/// As `docker run` does: who answers is a child of a service of the machine, which was told to run it.
+/// As `docker run` does: the process that answers is a child of a service of the machine, which was
+/// told to run it.
 #[test]
 fn i1_a_stop_is_not_done_while_somebody_answers_in_its_place() {
     isolated("i1_a_stop_is_not_done_while_somebody_answers_in_its_place", |directory| {

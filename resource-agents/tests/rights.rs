@@ -1,4 +1,5 @@
-//! The user as whom a service runs can make root do nothing for him: with real processes, and a directory of his own.
+//! A service's user cannot make root act on its behalf. Tested with real processes, and a directory
+//! that the user owns.
 
 mod common;
 
@@ -21,7 +22,7 @@ fn homes(directory: &Path) -> [PathBuf; 2] {
     [home, secret]
 }
 
-/// What the user does in his directory.
+/// What the user does in its own directory.
 fn as_nobody(command: &str) {
     let done = Command::new("setpriv")
         .args(["--reuid=nobody", "--regid=nogroup", "--clear-groups", "sh", "-c", command])
@@ -53,7 +54,7 @@ fn a_log_file_that_leads_to_a_file_of_roots_is_not_written() {
         assert_eq!(fs::read_to_string(&precious).expect("file"), "root's\n");
         assert!(!secret.join("new").exists());
 
-        // What is his he gets, and what is root's by root's own links.
+        // The user gets its own files, and root's files through root's own links.
         let own = home.join("own");
         symlink(&secret, directory.join("linked")).expect("link");
         for (log, owner) in [(own, 65534), (directory.join("linked/roots"), 0)] {
@@ -167,7 +168,8 @@ fn a_database_user_leads_root_nowhere_either() {
     });
 }
 
-/// The mark in the environment can be read by the service's user, and written into any process of his.
+/// The mark in the environment can be read by the service's user, and written into any process of
+/// that user.
 #[test]
 fn a_forged_mark_has_nobody_else_ended() {
     isolated("a_forged_mark_has_nobody_else_ended", |directory| {

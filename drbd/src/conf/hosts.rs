@@ -79,7 +79,7 @@ fn volume_of(check: &mut Check<'_>, host: &Host, number: u32, volume: &Volume) {
     }
 }
 
-/// With 9 nobody replicates with whom he is not connected to.
+/// With DRBD 9 a host replicates only with the hosts that it is connected to.
 fn connections(check: &mut Check<'_>) {
     let resource = check.resource;
     if check.era == Era::Nine && resource.hosts.len() > 2 && resource.connections.is_empty() {

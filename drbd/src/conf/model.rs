@@ -31,7 +31,7 @@ pub struct Resource {
     pub settings: Settings,
     /// The nodes that hold it.
     pub hosts: Vec<Host>,
-    /// Who replicates with whom, where 9 is told; else the hosts are a pair.
+    /// Which hosts replicate with each other, where 9 is told; else the hosts are a pair.
     pub connections: Vec<Connection>,
 }
 

@@ -12,7 +12,7 @@ pub enum Era {
     Nine,
 }
 
-/// Who knows a word.
+/// The versions of DRBD that know a keyword.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Known {
     Always,

@@ -1,6 +1,7 @@
-//! Does an agent say what is so? Four causes have had one disk on two nodes: what a start made is sought by a name that
-//! means something else by now; a process is known by signs that it can lose; a script's word is taken for its processes;
-//! any answer counts as ours. Here is what of them can be tried on any agent, on what it has started itself.
+//! Does an agent say what is so? Four causes have had one disk on two nodes: what a start made is
+//! sought by a name that means something else by now; a process is known by signs that it can lose;
+//! a script's answer is taken for its processes; any answer counts as ours. Here is what of them
+//! can be tried on any agent, on what it has started itself.
 
 use std::collections::BTreeMap;
 use std::fs;

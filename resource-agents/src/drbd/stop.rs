@@ -12,7 +12,8 @@ use crate::deadline::Pause;
 pub(super) fn stop(call: &Call, tools: &Tools, name: &str) -> Outcome {
     let mut why = None;
     demote(call, tools, name, &mut why).map_err(|failure| match why {
-        // The time was over in the middle of a call: who was in the way before says more.
+        // The time was over in the middle of a call: the earlier error, which names the device's
+        // users, says more.
         Some(why) if call.context.deadline.passed() => Failure::generic(why),
         _ => failure,
     })
@@ -64,7 +65,7 @@ fn cannot(name: &str) -> String {
     format!("cannot make this node Secondary of {name}")
 }
 
-/// HB22: first whatever stands on it has to go; who that is must be named.
+/// HB22: the users of the device have to go first, so the message must name them.
 fn in_use(resource: &Resource) -> String {
     let minors: Vec<u32> = resource.volumes.values().filter_map(|volume| volume.minor).collect();
     let users = users::of(&minors);

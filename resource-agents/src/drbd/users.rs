@@ -1,4 +1,4 @@
-//! Who holds a DRBD device open: mounts, processes, devices that lie on it.
+//! What holds a DRBD device open: mounts, processes, devices that lie on it.
 
 use std::fs;
 use std::os::unix::fs::{FileTypeExt, MetadataExt};

@@ -27,7 +27,7 @@ pub(super) fn can_stop(call: &Call, wanted: &Wanted) -> Outcome {
     }
 }
 
-/// Who uses this mount, is not stopped before it, and may not be ended.
+/// The processes that use this mount, are not stopped before it, and may not be ended.
 pub(super) fn in_the_way(
     call: &Call,
     wanted: &Wanted,

@@ -90,7 +90,8 @@ const ATIME: MountFlags =
 const IVERSION: MountFlags = MountFlags::from_bits_retain(libc::MS_I_VERSION);
 const LAZYTIME: MountFlags = MountFlags::from_bits_retain(1 << 25);
 const NOSYMFOLLOW: MountFlags = MountFlags::from_bits_retain(1 << 8);
-/// Who lets others than root mount it lets them bring no programs of root's, as in mount(8).
+/// A mount that users other than root may make allows no setuid programs and no devices, as in
+/// mount(8).
 const OF_OWNER: MountFlags = MountFlags::NOSUID.union(MountFlags::NODEV);
 const OF_USER: MountFlags = OF_OWNER.union(MountFlags::NOEXEC);
 

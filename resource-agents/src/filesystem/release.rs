@@ -130,7 +130,8 @@ impl InTheWay for Tree<'_> {
         }
     }
 
-    /// Who waits for a server that does not answer cannot even be killed. The kernel then fails what is asked of it.
+    /// A process that waits for a server that does not answer cannot even be killed. The kernel
+    /// then fails what is asked of it.
     fn give_up_on_servers(&self, deadline: Deadline) {
         let Ok(table) = Table::read() else { return };
         for mount in table.tree(self.0).into_iter().filter(|mount| is_remote(&mount.kind)) {

@@ -68,7 +68,8 @@ fn mounted(
     if let Some(remark) = remark {
         call.channel.attribute("degraded", remark);
     }
-    // Nobody may end its users: who moves the group by hand is to know of them first.
+    // The agent may not end the mount's users, so an operator who moves the group must know of them
+    // first.
     if wanted.steps.is_empty()
         && let Ok(Some(users)) = in_the_way(call, wanted, table, mount)
     {
@@ -90,7 +91,7 @@ pub(super) fn uncovered(wanted: &Wanted, table: &Table, mount: &Mount) -> Outcom
     )))
 }
 
-/// Who uses what is not mounted at its place, if anybody does.
+/// The users of a disk that is not mounted at its place, if it has any.
 fn in_use(
     call: &Call,
     wanted: &Wanted,

@@ -1,4 +1,4 @@
-//! Who uses a mount: exactly this one (and those below it), never its parent.
+//! The processes that use a mount: exactly this one (and those below it), never its parent.
 //!
 //! Every open file knows the mount through which it was opened, so mount ids tell a bind mount
 //! from the filesystem behind it, which device numbers and paths cannot.

@@ -87,7 +87,7 @@ fn question(instance: &Instance, deadline: Deadline) -> Answer {
     };
     command
         .args(["--protocol=socket", "--batch", "--skip-column-names", "--skip-reconnect"])
-        // Who answers could otherwise ask for any file that root may read.
+        // The server that answers could otherwise ask for any file that root may read.
         .arg("--local-infile=0")
         .arg(format!("--connect-timeout={}", given.max(1.0)))
         .arg(format!("--socket={}", instance.socket.display()))

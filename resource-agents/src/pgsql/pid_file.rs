@@ -13,7 +13,7 @@ pub(super) struct PidFile {
     pub(super) port: u16,
     /// `None`: it listens on no socket of the file system.
     pub(super) socket: Option<PathBuf>,
-    /// The server's own word: `starting`, `ready`, `standby` or `stopping`.
+    /// The state as the server writes it: `starting`, `ready`, `standby` or `stopping`.
     pub(super) state: String,
 }
 

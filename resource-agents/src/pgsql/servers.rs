@@ -9,12 +9,12 @@ use crate::procfs::{self, Stat};
 use crate::running::served::{KnownPath, Served, option, program_of, words_of};
 use crate::seen::{Process, pids};
 
-/// Who works in the directory.
+/// The processes that work in the directory.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Found {
     Nobody,
     Server(Process),
-    /// The server has ended, and others that he had started have not.
+    /// The server has ended, and processes that it had started have not.
     Left(Vec<i32>),
 }
 

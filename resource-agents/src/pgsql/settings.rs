@@ -101,7 +101,7 @@ pub(super) fn store(path: &Path, text: &str) -> io::Result<()> {
     File::open(path.parent().unwrap_or(Path::new("/")))?.sync_all()
 }
 
-/// What lies where the server's user may write is touched with his rights only.
+/// Files where the server's user may write are touched with that user's rights only.
 pub(super) fn as_owner<T>(
     instance: &Instance,
     work: impl FnOnce() -> io::Result<T>,

@@ -97,7 +97,8 @@ pub(super) fn another_life(instance: &Instance) -> Result<Option<(String, String
     Ok(left.map(|file| ("PG_GRANDPARENT_PID".to_owned(), file.pid.to_string())))
 }
 
-/// Beside its socket lies the same number. Who has it now is no server, so the lock of a crash goes.
+/// Beside its socket lies the same number. If the process with that number is not a server, the
+/// lock is left from a crash and is removed.
 fn free_socket(instance: &Instance) -> Outcome {
     let Some(socket) = PidFile::read(instance)?.and_then(|file| file.socket) else { return Ok(()) };
     let mut lock = socket.clone().into_os_string();

@@ -36,7 +36,8 @@ pub(super) fn served(parameters: &Parameters) -> Option<Served<'static>> {
     }))
 }
 
-/// Whether whoever could write the number is allowed to have this process ended: the service's user his own ones only.
+/// Whether the user who could write the number may have this process ended. The service's user may
+/// name only its own processes.
 fn may_name(file: &Path, user: Option<&Credentials>, pid: i32) -> bool {
     let Some(works_as) = procfs::works_as(pid) else { return false };
     match user {

@@ -186,8 +186,8 @@ fn look(call: &Call) -> Outcome {
     })
 }
 
-/// A short command of the administrator, as it is. One that runs a file of somebody else than root's must not give him
-/// root's rights: it runs as the service's user.
+/// A short command of the administrator, as it is. A command that runs a file which root does not
+/// own must not give the file's owner root's rights: it runs as the service's user.
 fn plain(words: &[String], user: Option<&User>) -> Command {
     let mut command = Command::new(words.first().map_or("", String::as_str));
     command.args(words.get(1..).unwrap_or_default());

@@ -54,8 +54,8 @@ impl Readiness for Ready {
         self.tcp.as_deref()
     }
 
-    /// Nobody answered there before the start. Who does now may be no descendant of the command: `docker run` has others
-    /// answer for it.
+    /// Nobody answered there before the start. The process that answers now need not descend from
+    /// the command: `docker run` has others answer for it.
     fn look(&self, _: &Asked<'_>, deadline: Deadline) -> Result<(), String> {
         if let Some(address) = &self.tcp {
             tcp::connect(address, deadline)?;

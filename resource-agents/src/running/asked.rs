@@ -1,4 +1,4 @@
-//! The server that is asked: an answer counts only if it is his.
+//! The server that is asked: an answer counts only if it comes from that server.
 
 use std::net::SocketAddr;
 

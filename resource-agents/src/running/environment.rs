@@ -22,7 +22,8 @@ pub(crate) fn from_words(text: Option<&str>) -> Result<Vec<(String, String)>, Fa
 
 /// `NAME=VALUE` lines; blank lines and those that begin with `#` or `;` are skipped, `export`
 /// is allowed. HB45: a file that is missing is a failure, unless its path begins with `-`.
-/// `owner` is who may write where the file lies: it is not to give him what he may not read.
+/// `owner` is the user who may write where the file lies. The file must not reveal what that user
+/// may not read.
 pub(crate) fn from_file(
     path: Option<&str>,
     owner: Option<&Credentials>,

@@ -1,4 +1,5 @@
-//! Who would start a server again when it ends: `mysqld_safe`, or the systemd unit in which it runs. He has to end first.
+//! The supervisor that would start a server again when it ends: `mysqld_safe`, or the systemd unit
+//! in which it runs. It has to end first.
 
 use std::process::Command;
 

@@ -1,5 +1,6 @@
-//! Who takes the connections to an address of this machine: the kernel lists the sockets that listen, and a process's
-//! descriptors tell which are his. So another server's answer is never taken for that of the one that was asked.
+//! Finds the process that takes the connections to an address of this machine: the kernel lists the
+//! sockets that listen, and a process's descriptors tell which it holds. So another server's answer
+//! is never taken for that of the one that was asked.
 
 mod diagnosis;
 

@@ -1,7 +1,8 @@
 //! The mark in the environment of everything that a start makes: it tells whose a process is without any file.
 //!
-//! Whoever changes the user or writes a title over the environment loses it. And a user may write it into processes of
-//! his own, so it never speaks for any other process than the one that carries it, and its children.
+//! Whoever changes the user or writes a title over the environment loses it. And a user may write
+//! it into processes of their own, so it never speaks for any other process than the one that
+//! carries it, and its children.
 
 use crate::contract::Context;
 use crate::procfs::{self, Stat};

@@ -117,7 +117,7 @@ impl<'a> Members<'a> {
             Some(cgroup) => cgroup.pids()?,
             None => Vec::new(),
         };
-        // Who leaves does so early, so most often one look is enough.
+        // A process that leaves the cgroup does so early, so most often one look is enough.
         let may_be_outside =
             self.adopted.is_some() || !inside.contains(&record.pid) || !record.children.is_empty();
         let alone =
@@ -187,8 +187,8 @@ impl Family<'_> {
         Ok(family)
     }
 
-    /// Also whom only his environment tells, or the lack of one, and whom an earlier look has found. They vouch for their
-    /// children alone.
+    /// Adds the processes that only their environment identifies, or the lack of one, and those
+    /// that an earlier look has found. They vouch for their children alone.
     fn with_marked(mut self, record: &Record, known: &[Process]) -> Self {
         // To look at an environment takes long, for it belongs to a memory.
         let environs: Vec<(&Stat, Environ)> =
@@ -216,13 +216,13 @@ impl Family<'_> {
         self.members.contains(&stat.pid)
     }
 
-    /// Who is not known as a member, and may be one.
+    /// The processes that are not known as members, and may be members.
     fn others(&self) -> impl Iterator<Item = &Stat> {
         let me = me();
         self.all.iter().filter(move |stat| !self.has(stat) && stat.pid != 1 && stat.pid != me)
     }
 
-    /// Who descends from members.
+    /// Adds the descendants of members.
     fn add_children(&mut self) {
         while self.add(|stat, family| family.members.contains(&stat.parent)) {}
     }

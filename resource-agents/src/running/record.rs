@@ -26,7 +26,7 @@ pub(crate) struct Record {
     pub(crate) boot: String,
     /// It holds what the start has made, and nothing else.
     pub(crate) cgroup: Option<Cgroup>,
-    /// Who was seen to descend from it, for those that are in no cgroup.
+    /// The processes that were seen to descend from it, for those that are in no cgroup.
     pub(crate) children: Vec<Process>,
     pub(crate) stand_in: Option<StandIn>,
 }

@@ -1,7 +1,9 @@
-//! Files that a configuration names and that lie where the service's user may write. Whatever he has put there, a link to
-//! somebody else's file for example, must not be opened, written or removed with root's rights.
+//! Files that a configuration names and that lie where the service's user may write. Whatever that
+//! user has put there, a link to somebody else's file for example, must not be opened, written or
+//! removed with root's rights.
 //!
-//! So they are touched with the user's own rights. What he may not touch is root's, if no link of anybody else leads there.
+//! So they are touched with the user's own rights. A file that the user may not touch counts as
+//! root's, if no link of another user leads there.
 
 use std::collections::VecDeque;
 use std::ffi::{OsStr, OsString};

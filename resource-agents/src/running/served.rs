@@ -1,5 +1,6 @@
-//! What a server serves (one data directory, one configuration), and who serves it, whoever started him: by hand, by the
-//! distribution's unit, or by a start whose note was lost. Two servers on one set of data destroy it.
+//! What a server serves (one data directory, one configuration), and the server itself, however it
+//! was started: by hand, by the distribution's unit, or by a start whose note was lost. Two servers
+//! on one set of data destroy it.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -29,7 +30,8 @@ impl<'a> Served<'a> {
         Served { what, by: Box::new(by), first_alone: false }
     }
 
-    /// Only the server himself is asked to end, and has his children end: to them the same signal means something else.
+    /// Only the server itself is asked to end, and it ends its children: to them the same signal
+    /// means something else.
     pub(crate) fn asked_by_its_first_process(mut self) -> Served<'a> {
         self.first_alone = true;
         self
@@ -43,7 +45,7 @@ impl<'a> Served<'a> {
         Seen::default().look(|| self.find())
     }
 
-    /// The server among them: the others are his children.
+    /// The server among them: the others are its children.
     ///
     /// # Errors
     /// They cannot be seen, or there are several servers.
@@ -97,7 +99,8 @@ impl<'a> Served<'a> {
         Ok(())
     }
 
-    /// Ends whoever serves it, and whoever would start him again. Done when nobody does any more.
+    /// Ends the server, and any supervisor that would start it again. Done when nobody does any
+    /// more.
     pub(crate) fn end(&self, call: &Call, asking: Signal, patience: Duration) -> Outcome {
         let deadline = call.context.deadline;
         for _ in 0..MOST_RETURNS {

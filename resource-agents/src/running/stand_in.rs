@@ -1,4 +1,5 @@
-//! Who answers in the place of what was started: the command has asked a service of this machine to run something, as
+//! A process that answers in the place of what was started: the command has asked a service of this
+//! machine to run something, as
 //! `docker run` does. It is nobody's child here and not ours to end, but the stop is not done before it has gone silent.
 
 use std::net::SocketAddr;

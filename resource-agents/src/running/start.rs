@@ -265,7 +265,7 @@ fn main_process(wanted: &Program, members: &Members<'_>) -> Result<Record, Strin
     let stat = Stat::of(pid)
         .filter(|stat| !stat.is_dead())
         .ok_or_else(|| format!("{} names process {pid}, which does not run", path.display()))?;
-    // Its user writes the file, and must not have us end what is not his.
+    // Its user writes the file, and must not have us end another user's process.
     let ours = members.sure().map_err(|unseen| unseen.reason)?;
     if !ours.contains(&Process::from(stat)) {
         return Err(format!(

@@ -64,7 +64,7 @@ pub(crate) fn signal(pids: &[i32], signal: Signal) {
     }
 }
 
-/// Who is left after a kill, and why.
+/// Says which processes are left after a kill, and why.
 pub(crate) fn cannot_be_killed(left: &[i32]) -> String {
     format!(
         "cannot be killed: {}; it waits in the kernel, for a disk or a server",
@@ -72,7 +72,8 @@ pub(crate) fn cannot_be_killed(left: &[i32]) -> String {
     )
 }
 
-/// Kills again and again, since a dying family may still fork; who is left when the time is over.
+/// Kills again and again, since a dying family may still fork. Returns the processes that are left
+/// when the time is over.
 pub(crate) fn kill_all(
     members: &mut Members,
     deadline: Deadline,
@@ -96,7 +97,7 @@ pub(crate) fn kill_all(
     }
 }
 
-/// Stops them, so that nobody forks between the look that finds him and his end.
+/// Stops them, so that no process forks between being found and being killed.
 fn hold(members: &mut Members) -> Result<(), Failure> {
     let mut held = Vec::new();
     for _ in 0..MOST_GENERATIONS {

@@ -43,7 +43,7 @@ impl Bus {
     fn connect_to(socket: &str, is_bus: bool, deadline: Deadline) -> Result<Bus, String> {
         let explain = |error: io::Error| error.to_string();
         let stream = UnixStream::connect(socket).map_err(explain)?;
-        // What is written is short; who does not even take that is not alive.
+        // The messages are short: a peer that does not even take them is not alive.
         let patience = deadline.remaining().clamp(SHORTEST_WRITE, LONGEST_WRITE);
         stream.set_write_timeout(Some(patience)).map_err(explain)?;
         let mut bus = Bus { stream, serial: 0, bytes: Vec::new(), signals: Vec::new() };

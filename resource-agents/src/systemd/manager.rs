@@ -175,7 +175,7 @@ impl Manager {
         }
     }
 
-    /// Why a service ended, in systemd's word; other units have none.
+    /// Why a service ended, as systemd names it; other units have none.
     pub(super) fn result(&mut self, unit: &Unit) -> String {
         match self.own_text(unit, "Result") {
             text if text.is_empty() => "no result".to_owned(),

@@ -42,7 +42,7 @@ pub struct Opening {
     pub interface: &'static str,
     /// The method.
     pub member: &'static str,
-    /// Who answers.
+    /// The service that answers.
     pub destination: &'static str,
     /// Strings.
     pub arguments: &'static [&'static str],

@@ -32,7 +32,7 @@ fn usual_group(slice: &str, unit: &str) -> String {
     format!("{path}/{unit}")
 }
 
-/// Who lives in one of these cgroups, or below it; never the caller of this agent.
+/// The processes in one of these cgroups, or below it; never the caller of this agent.
 pub(super) fn inside(groups: &[String]) -> Result<Vec<Process>, Failure> {
     let own = procfs::ancestors();
     let is_inside = |pid: i32| {

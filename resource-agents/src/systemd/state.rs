@@ -1,5 +1,6 @@
-//! Does a unit run? systemd's word is about its own work: whether the command was started, and ended as it should. What
-//! counts here is whether anything of the unit works, and whether anything could.
+//! Does a unit run? systemd's state is about its own work: whether the command was started, and
+//! ended as it should. What counts here is whether anything of the unit works, and whether anything
+//! could.
 
 use super::family;
 use super::manager::{Manager, Unit};
@@ -18,7 +19,7 @@ pub(super) enum State {
     Between(String),
 }
 
-/// What was seen of a unit. Where systemd's word is enough the rest is not looked for.
+/// What was seen of a unit. Where systemd's state is enough the rest is not looked for.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Look {
     name: String,
@@ -32,7 +33,7 @@ pub(super) struct Look {
     left_processes: Option<bool>,
     processes: Vec<i32>,
     parts: Vec<Part>,
-    /// Who would start it again.
+    /// The units that would start it again.
     starters: Vec<String>,
 }
 
@@ -56,7 +57,7 @@ pub(super) struct Known<'a> {
     pub(super) left_processes: Option<bool>,
 }
 
-/// Whether systemd's word is enough: it watches a process of the unit, or a socket, a mount.
+/// Whether systemd's state is enough: it watches a process of the unit, or a socket, a mount.
 pub(super) fn is_plainly_active(manager: &mut Manager, unit: &Unit) -> Result<bool, Failure> {
     let is_active = is_active(&manager.text(unit, "ActiveState")?);
     Ok(is_active && watches(&unit.name, &manager.text(unit, "SubState")?))
