@@ -54,7 +54,8 @@ pub struct Talk {
     node: Node<Sound>,
     now: Time,
     numbers: [u64; PEERS],
-    /// Number of its last packet to each peer: who has not seen that is not taken for alive (H29).
+    /// Number of its last packet to each peer: a peer that has not seen that is not taken for alive
+    /// (H29).
     sent: BTreeMap<NodeId, u64>,
     /// What it has said to others, newest last, if somebody wants it.
     pub said: Option<Vec<Packet>>,

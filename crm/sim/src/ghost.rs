@@ -69,10 +69,11 @@ pub struct Ghost {
     pub violation: Option<Violation>,
 }
 
-/// Committed records that an operator gave up, when he called the node dead that knew them: histories have parted (H35).
+/// Committed records that an operator gave up by calling the node dead that knew them: histories
+/// have parted (H35).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Lost {
-    /// Whom the word called dead.
+    /// The node that the operator called dead.
     pub node: Seat,
     /// Its present run was told of a record of the side that went on.
     pub met: bool,
@@ -80,7 +81,7 @@ pub struct Lost {
     pub apart: bool,
     /// The newest record that the other side knew then.
     pub after: Stamp,
-    /// Epochs from here on are of the side that went on by his word.
+    /// Epochs from here on are of the side that went on after the confirmation.
     pub until: Epoch,
 }
 

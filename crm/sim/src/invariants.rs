@@ -323,16 +323,18 @@ pub(crate) fn an_address_starts_only_where_its_role_is<R: Rules>(
     }
 }
 
-/// H30: who is cut off from a majority of three or more does not end the healthy side's machines.
+/// H30: a node that is cut off from a majority of three or more does not end the healthy side's
+/// machines.
 pub(crate) fn a_minority_fences_nobody<R: Rules>(world: &mut World<R>, by: Seat, target: Seat) {
-    // Who does not vote yet decides nothing, and a founder alone, or one of two, is no minority.
+    // A node that does not vote yet decides nothing, and a founder alone, or one of two, is no
+    // minority.
     let record = world.newest_committed().map(|(_, record)| record.clone());
     let Some(record) = record.filter(|record| record.voters.len() >= 3) else { return };
     // A configuration may let fewer vote than there are machines.
     let votes = |seat: &Seat| record.voters.contains_key(&world.machines[*seat].id);
     let all = (0..world.machines.len()).filter(votes).count();
     let asked = world.plan.acts.iter().any(|act| matches!(act.wish, Wish::Fence { .. }));
-    // The operator's word may come at any time, and half of an even number is a tie.
+    // The operator's confirmation may come at any time, and half of an even number is a tie.
     if asked {
         return;
     }
@@ -347,8 +349,8 @@ pub(crate) fn a_minority_fences_nobody<R: Rules>(world: &mut World<R>, by: Seat,
     let half_of = |voters: &BTreeMap<NodeId, StoreId>| {
         voters.keys().filter(|voter| near.contains(voter)).count() * 2 >= voters.len()
     };
-    // Who leads may have committed a record with fewer voters, and told it to nobody yet: who is dead until it is heard
-    // again is given no authority.
+    // The coordinator may have committed a record with fewer voters, and told it to no node yet: a
+    // node that counts as dead until it is heard again is given no authority.
     let own = world.machines[by].disk.durable().record.as_ref();
     let fewer_vote = own.is_some_and(|own| {
         own.stamp > record.stamp && half_of(&own.voters) && half_of(&own.old_voters)

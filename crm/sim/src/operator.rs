@@ -73,7 +73,8 @@ impl<R: Rules> World<R> {
     pub(crate) fn wish(&mut self, seat: Seat, wish: Wish) -> Option<RequestId> {
         self.machines[seat].daemon.as_ref()?;
         if let Wish::ConfirmDead { node } = wish {
-            // H23: the word may cost what only the dead one knew; this operator accepts no loss.
+            // H23: the confirmation may cost what only the dead one knew; this operator accepts no
+            // loss.
             let stamp = |seat: Seat| self.machines[seat].disk.durable().stamp();
             if self.machines[node].powered || stamp(node) > stamp(seat) {
                 return None;
@@ -85,7 +86,7 @@ impl<R: Rules> World<R> {
                 return None;
             }
             let stored = self.machines[seat].disk.durable();
-            // The word lets its side go on in an epoch far from all others.
+            // The confirmation lets its side go on in an epoch far from all others.
             let until = Epoch(stored.epoch.0 + FAR_EPOCHS);
             self.ghost.lost =
                 Some(Lost { node, met: false, apart: false, after: stored.stamp(), until });
@@ -211,5 +212,5 @@ fn promise(command: &Command) -> Option<(String, bool)> {
 
 /// Answers that operators remember.
 const ANSWERS_MAX: usize = 64;
-/// Further than elections come, nearer than where an operator's word leads.
+/// Further than elections come, nearer than where an operator's confirmation leads.
 const FAR_EPOCHS: u64 = 5_000;

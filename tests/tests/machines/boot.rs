@@ -73,7 +73,7 @@ fn hb49_hb25_i8_init_promotes_nothing_and_stale_data_are_not_served_alone() {
     println!("{}", pair.beta.run("crm why web").unwrap().text);
     refuses(&mut pair.beta);
 
-    // Even with that word: its data are known to be old.
+    // Even with that confirmation: its data are known to be old.
     pair.beta.ok("crm confirm-dead alpha --i-am-certain alpha").unwrap();
     let told = pair.beta.until("crm status && crm why web | grep -B20 -A20 'stale copy'", LONG);
     println!("alone, with it:\n{}", told.unwrap());

@@ -10,7 +10,7 @@ use crate::layout;
 use crate::light::{LONG, Light, Parts, SERVICE};
 use crate::shop::{self, Shop};
 
-/// The groups of the layout: db1 goes home by itself, db2 by the operator's word only.
+/// The groups of the layout: db1 goes home by itself, db2 on the operator's command only.
 const GROUPS: [(Shop, &str, &str); 2] = [
     (Shop { name: "db1", volume: "/data1", address: SERVICE, port: 3306 }, "alpha", "auto"),
     (Shop { name: "db2", volume: "/data2", address: "10.9.0.102", port: 3307 }, "beta", "manual"),
@@ -67,7 +67,7 @@ fn wait_at(light: &mut Light, shop: &Shop, node: &str) {
     assert_eq!(holders(light, shop), [node], "{name}");
 }
 
-/// Who has anything of the group, asked of the kernels.
+/// The nodes that have anything of the group, asked of the kernels.
 fn holders(light: &mut Light, shop: &Shop) -> Vec<String> {
     let Shop { volume, address, .. } = shop;
     let holds = format!("mountpoint -q {volume} || ip -4 -o addr show | grep -q ' {address}/'");

@@ -46,7 +46,7 @@ fn hb15_a_node_without_power_is_taken_over_and_a_double_power_cycle_is_survived(
     pair.wait_members();
     assert_eq!(pair.holders(), only("beta"));
 
-    // A node that left on the operator's word is not started again behind his back, and nobody shoots it.
+    // A node that left on the operator's command is neither restarted automatically nor fenced.
     let shots = pair.lab.power().requests().len();
     pair.alpha.ok("crm leave").unwrap();
     pair.alpha.until("[ \"$(systemctl is-active crmd)\" = inactive ]", LONG).unwrap();

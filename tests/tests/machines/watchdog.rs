@@ -130,7 +130,7 @@ pub(crate) fn serving() -> Light {
     light
 }
 
-/// Who serves, and who could.
+/// The node that serves, and the node that could.
 pub(crate) fn sides(light: &mut Light) -> (&'static str, &'static str) {
     let alpha = light.node("alpha").run(HOLDS).unwrap().code == 0;
     if alpha { ("alpha", "beta") } else { ("beta", "alpha") }

@@ -99,7 +99,7 @@ enum Part {
 }
 use Part::{Coordinator, Follower};
 
-/// Who dies in the middle of `crm apply`, and when.
+/// Which node dies in the middle of `crm apply`, and when.
 #[derive(Clone, Copy, Debug)]
 struct Death {
     /// Where `crm apply` runs.

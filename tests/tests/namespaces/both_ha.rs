@@ -21,7 +21,7 @@ fn configuration(lab: &Laboratory) -> String {
     with_device(lab, &GROUPS.map(group).concat())
 }
 
-/// Each group where it is expected, by the cluster's word and by who has its address.
+/// Each group where it is expected, by the cluster's status and by which node has its address.
 fn expect(lab: &Laboratory, when: &str, place: impl Fn(&str, &'static str, bool) -> &'static str) {
     for (name, home, _, address, auto) in GROUPS {
         let expected = place(name, home, auto);
@@ -41,8 +41,8 @@ fn each_backs_the_other_up(names: &[&str]) {
     let mut lab = Laboratory::new(Options::new(names, 1));
     let config = configuration(&lab);
     lab.found(&config);
-    // The second node joined after its groups had started on the first. One goes home by itself, the
-    // other by the operator's word only.
+    // The second node joined after its groups had started on the first. One goes home by itself,
+    // the other on the operator's command only.
     lab.wait_running("two-auto", "beta");
     lab.node("alpha").crm(&["migrate", "two", "beta"]);
     for (name, home, ..) in GROUPS {

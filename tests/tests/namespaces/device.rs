@@ -75,7 +75,7 @@ fn h27_a_device_that_acts_after_the_asker_gave_up_costs_an_outage_and_no_more() 
     cut_alpha_off(&lab);
     lab.wait("it was asked", Duration::from_secs(20), |lab| !lab.fence_requests().is_empty());
     lab.set_rules(&[]);
-    // Who is asked for from now on is answered at once.
+    // From now on the device answers each request at once.
     lab.set_fencing(FenceMode::Works);
     lab.wait("alpha is back before it is hit", Duration::from_secs(5), |lab| {
         assert!(!others_hold(lab), "{}", lab.logs());

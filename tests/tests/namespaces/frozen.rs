@@ -102,7 +102,8 @@ fn h36_of_three_a_thawed_node_stops_answering_for_what_silence_gave_away() {
     a_thawed_node_stops_answering(THREE);
 }
 
-/// Its kernel answers for the address all the while, so nobody else can have it, and nobody says that he has.
+/// Its kernel answers for the address all the while, so no other node can have it, and none claims
+/// to.
 fn nobody_has_what_a_frozen_nodes_kernel_answers_for(names: &[&str]) {
     let mut lab = Laboratory::new(Options::new(names, 1));
     let group = stateless_group("web", &names.join(", "), WEB).replace(", dad: false", "");

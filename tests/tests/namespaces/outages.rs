@@ -14,7 +14,7 @@ const LINKS: u8 = 2;
 const ROUNDS: usize = 5;
 /// After the network is back.
 const LIMIT: Duration = Duration::from_secs(10);
-/// Who answers for this long is there again.
+/// A service that answers for this long is there again.
 const STEADY: Duration = Duration::from_millis(500);
 
 fn number(name: &str, default: usize) -> usize {

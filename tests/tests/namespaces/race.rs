@@ -30,7 +30,7 @@ fn other(node: &str) -> &'static str {
     if node == "alpha" { "beta" } else { "alpha" }
 }
 
-/// One cut: who won, and from the cut until it ran both groups.
+/// One cut: the winner, and the time from the cut until it ran both groups.
 fn round(lab: &mut Laboratory, number: usize) -> (&'static str, Duration) {
     let (web, mail) = PLACES[number % PLACES.len()];
     for (group, node) in [("web", web), ("mail", mail)] {

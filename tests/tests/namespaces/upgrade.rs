@@ -138,7 +138,8 @@ fn upgrade_of_three_nodes_there_and_back_while_their_groups_run() {
     there_and_back(THREE);
 }
 
-/// Old or new, coordinator or not: the other one takes over, and who comes back may be of either version.
+/// Old or new, coordinator or not: the other one takes over, and the node that comes back may be of
+/// either version.
 fn one_dies_in_the_middle(names: &[&str]) {
     let mut lab = found(names);
     let present = crm_program();

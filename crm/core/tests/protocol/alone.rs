@@ -21,7 +21,7 @@ fn a_alone(config: &str) -> Lab {
     lab
 }
 
-/// And b went on by an operator's word, which was true.
+/// And b went on after a truthful `crm confirm-dead`.
 fn b_went_on(config: &str) -> Lab {
     let mut lab = a_alone(config);
     lab.boot(&"b".into());
@@ -55,8 +55,8 @@ fn r16_the_only_voter_that_boots_has_an_unheard_peer_fenced_first() {
     assert!(warnings.contains("parted histories"), "{warnings}");
 }
 
-/// Both alone vote in records of their own, and both have the right to: who is back beside the other one, which runs,
-/// does not take that for company that has seen less.
+/// Each node is rightly the only voter of its own record. The node that returns beside the running
+/// one does not take it for a peer that has seen less.
 #[test]
 fn h35_the_only_voter_does_not_stand_beside_one_that_went_on_by_another_history() {
     for late in (0..3_000).step_by(150) {
@@ -77,8 +77,8 @@ fn h35_the_only_voter_does_not_stand_beside_one_that_went_on_by_another_history(
     }
 }
 
-/// And where the one that runs obeys nothing, because its daemon has just restarted, the other does not take it for company
-/// that has seen less.
+/// And where the one that runs obeys nothing, because its daemon has just restarted, the other does
+/// not take it for a peer that has seen less.
 #[test]
 fn h35_the_only_voter_does_not_stand_beside_one_that_runs_and_obeys_nothing_yet() {
     for late in (0..3_000).step_by(150) {
@@ -144,7 +144,7 @@ fn i6_two_that_went_on_apart_never_lead_in_one_epoch() {
     assert_ne!(on_disk(&lab, "b"), above, "{}", lab.log.join("\n"));
 }
 
-/// The device does not answer: nothing runs twice, and who is asked for is told.
+/// The device does not answer: nothing runs twice, and the node says which peer it waits for.
 #[test]
 fn r16_the_only_voter_waits_where_its_peer_cannot_be_fenced() {
     let mut lab = b_went_on("device a b | web@a");
@@ -195,7 +195,7 @@ fn r16_the_only_voter_that_hears_a_newer_record_follows() {
     }
 }
 
-/// Who was never up went nowhere: a founder waits for nobody, and shoots nobody.
+/// A node that was never up cannot have gone on: a founder waits for no peer, and fences none.
 #[test]
 fn r16_a_founder_that_reboots_before_anybody_joined_starts_at_once() {
     let mut lab = Lab::founded("device a b | web@a");
@@ -209,7 +209,8 @@ fn r16_a_founder_that_reboots_before_anybody_joined_starts_at_once() {
     assert!(lab.fenced.is_empty());
 }
 
-/// Nothing could prove the other dead: it is waited for, and who was left alone by a committed record goes on.
+/// Nothing could prove the other dead: it is waited for, and the node that was left alone by a
+/// committed record goes on.
 #[test]
 fn r16_without_a_device_the_only_voter_waits_for_initdead() {
     let mut lab = a_alone("none a b | web@a");
@@ -222,7 +223,7 @@ fn r16_without_a_device_the_only_voter_waits_for_initdead() {
     lab.restart_daemon(&"a".into());
     lab.run(Span::secs(5));
     assert_eq!(lab.holders("web"), ["a"], "{}", lab.log.join("\n"));
-    // Who was taken out of the configuration is not waited for.
+    // A node that was taken out of the configuration is not waited for.
     apply(&mut lab, "a", 1, "none a | web@a");
     lab.run(Span::secs(2));
     lab.crash(&"a".into());
@@ -254,7 +255,8 @@ fn b_was_heard_of() -> Lab {
     lab
 }
 
-/// I5: who knows that another went on does not go on without what that one changed, whatever a device could prove.
+/// I5: a node that knows that another went on does not go on without what that one changed,
+/// whatever a device could prove.
 #[test]
 fn r16_the_only_voter_waits_for_who_it_knows_to_have_gone_on() {
     let mut lab = b_was_heard_of();

@@ -234,8 +234,9 @@ fn h16_daemons_that_all_restart_at_once_keep_their_machines() {
     }
 }
 
-/// A silent node comes back for a moment: it obeys the shorter lease then, and says so to a coordinator whose
-/// next heartbeat is due. What that renews is older than this word, and the longer lease ends by the word only.
+/// A silent node comes back for a moment: it obeys the shorter lease then, and says so to a
+/// coordinator whose next heartbeat is due. The lease that this heartbeat renews is older than the
+/// node's report, and only that report ends the longer lease.
 #[test]
 fn r13_a_renewal_does_not_turn_back_the_moment_from_which_a_lease_counts() {
     let mut lab = Lab::new("none L=60 S=2 W=4 a+ b+ c+ | g@c");

@@ -83,7 +83,7 @@ fn r2_a_vote_is_durable_before_it_is_given_and_given_once() {
     assert!(given.len() >= 8, "only {} votes", given.len());
 }
 
-/// R4 beside it: who asks for votes has its own on the disk.
+/// R4 beside it: a node that asks for votes has its own on the disk.
 #[test]
 fn r4_who_stands_has_voted_for_itself_on_its_disk() {
     let lab = elections();

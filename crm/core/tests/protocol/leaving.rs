@@ -67,8 +67,9 @@ fn boot_who_is_off(lab: &mut Lab) {
     }
 }
 
-/// The only voter leaves while the node that is to vote is being fenced. If that vote were the only one left,
-/// nobody could stand again: who has the record does not vote, and who votes does not have it (R4).
+/// The only voter leaves while the node that is to vote is being fenced. If that vote were the only
+/// one left, nobody could stand again: the node that has the record does not vote, and the voter
+/// does not have it (R4).
 #[test]
 fn r14_nobody_leaves_its_cluster_to_a_voter_that_was_just_proved_dead() {
     for (off, told) in (0..24)
@@ -229,7 +230,8 @@ fn r14_a_leave_during_maintenance_ends() {
     }
 }
 
-/// The one that stayed burns down while the other is away in order. Nothing but the operator's word can help, and it does.
+/// The one that stayed burns down while the other is away in order. Nothing but `crm confirm-dead`
+/// can help, and it does.
 #[test]
 fn r20_who_left_a_pair_in_order_goes_on_by_the_operators_word() {
     let mut lab = Lab::new("device a b | web@a");
@@ -258,8 +260,8 @@ fn r20_who_left_a_pair_in_order_goes_on_by_the_operators_word() {
     assert_eq!(lab.status("b").nodes.iter().filter(|node| node.voter).count(), 2);
 }
 
-/// Two nodes that only follow as yet, and the word about the only voter: it is an heir's only with the votes of all
-/// others who could be one, or the word about those, too.
+/// Two nodes only follow as yet, and the only voter is confirmed dead. A node succeeds it only if
+/// every other possible successor votes for that node or is confirmed dead too.
 #[test]
 fn r20_two_nodes_that_are_told_of_the_only_voters_death_do_not_both_inherit() {
     for (cut, told, heirs) in [(false, "b", 1), (false, "b c", 1), (true, "b", 0), (true, "b c", 0)]

@@ -84,8 +84,8 @@ fn r6_the_survivor_of_two_fences_and_goes_on() {
     }
 }
 
-/// Who is not a voter of the newest record withdraws, and must not stand again before the one that gave
-/// it that record: else both wait for ever, as fast as their disks are.
+/// A node that is not a voter of the newest record withdraws, and must not stand again before the
+/// one that gave it that record: else both wait for ever, as fast as their disks are.
 #[test]
 fn r5_who_withdraws_lets_the_last_standing_one_stand_first() {
     for later in [200, 500, 800, 1100] {
@@ -114,7 +114,8 @@ fn h26_a_cut_in_two_ends_with_one_survivor() {
     assert_eq!(alive, 1);
 }
 
-/// Who hosts what matters more shoots first, then who hosts more of it, then the first by name.
+/// The side that hosts what matters more fences first, then the side that hosts more of it, then
+/// the first by name.
 #[test]
 fn r6_in_a_tie_the_side_with_more_at_stake_shoots_first() {
     for (groups, survivor) in [

@@ -39,7 +39,7 @@ fn i5_a_failure_that_was_cleared_while_its_node_was_away_is_cleared_there() {
     assert!(lab.holders("g").is_empty(), "{}", lab.log.join("\n"));
 }
 
-/// `on_fail: block` waits for the operator, and hears him.
+/// `on_fail: block` waits for the operator, and obeys `crm clear`.
 #[test]
 fn i5_a_blocked_group_is_tried_again_when_it_is_cleared() {
     let mut lab = Lab::new("device a b c | g@c:block");

@@ -5,7 +5,7 @@ use crate::steps::{ask, once};
 use crm_core::operator::Command;
 use crm_core::time::Span;
 
-/// The operator's word is for one candidacy.
+/// The operator's confirmation is for one candidacy.
 #[test]
 fn r20_a_word_that_was_not_needed_is_forgotten() {
     let mut used = 0;
@@ -225,7 +225,8 @@ fn r20_a_word_about_each_of_two_dead_voters_decides() {
     assert_eq!(lab.holders("g").len(), 1, "{}", lab.log.join("\n"));
 }
 
-/// Who waits for nobody but a person is told so; where no word would help, or a device will do, none is asked for.
+/// A node that waits only for an operator says so. It asks for no confirmation where none would
+/// help, or where a device will do.
 #[test]
 fn r20_why_names_the_operators_word_only_where_it_decides() {
     for (config, dead, words) in [

@@ -167,7 +167,8 @@ fn r10_a_start_stands_on_a_committed_grant_of_the_newest_record() {
     }
 }
 
-/// Who is not told of the commit starts nothing, though the record that grants is on its disk.
+/// A node that is not told of the commit starts nothing, though the record that grants is on its
+/// disk.
 #[test]
 fn r10_a_record_that_is_only_persisted_is_not_obeyed() {
     let mut lab = Lab::new("none a b c | g@a");

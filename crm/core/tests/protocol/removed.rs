@@ -1,4 +1,5 @@
-//! Who was taken out of the configuration while it could not hear that: it is told, and believes it (R19, R20).
+//! A node was taken out of the configuration while it could not hear that: it is told, and believes
+//! it (R19, R20).
 
 use crate::cluster::Lab;
 use crate::steps::{apply, ask, once};
@@ -165,8 +166,8 @@ fn r19_a_removal_that_is_not_committed_is_told_to_nobody() {
     assert!(!knows(&lab, "d"), "{:?}", lab.status("d").warnings);
 }
 
-/// Who was removed and not told went on by an operator's word. The only voter of the cluster that it was removed from comes
-/// back, hears it, and does not run the same a second time.
+/// A node that was removed and not told went on after `crm confirm-dead`. The only voter of the
+/// cluster that it was removed from comes back, hears it, and does not run the same a second time.
 #[test]
 fn r16_the_only_voter_does_not_start_beside_a_stranger_that_went_on() {
     let mut lab = without_b();

@@ -232,7 +232,7 @@ fn jobs(arguments: &Arguments) -> Result<Vec<Job>, String> {
             .collect::<Result<_, _>>()?,
     };
     let stories: Vec<Story> = match arguments.story.as_deref() {
-        // What a person gave up breaks promises by his word.
+        // An operator who gives up changes breaks promises on purpose.
         None => STORIES.iter().map(|(_, s)| *s).filter(|s| *s != Story::Parts).collect(),
         Some(names) => names
             .split(',')

@@ -13,7 +13,7 @@ use crm_core::rules::Rules;
 pub(super) fn back_alone<R: Rules>(driver: &mut Driver<R>) -> Option<()> {
     let (first, last, leave) = one_leaves(driver)?;
     driver.strikes(Kind::Crash { seat: last }, FOR_LONG);
-    // Who has seen less does not go on: this operator accepts no loss.
+    // The node that has seen less does not go on: this operator accepts no loss.
     if on_disk(&driver.world, last) > on_disk(&driver.world, first) {
         return None;
     }
@@ -29,9 +29,10 @@ pub(super) fn back_alone<R: Rules>(driver: &mut Driver<R>) -> Option<()> {
     driver.waits(20 * SECOND)
 }
 
-/// One of two leaves in order, the other one changes things alone and loses its power. The first is back, and an operator
-/// lets it go on without that. Then the other is back, too: what each has is no part of the other's history. In the
-/// end the operator does what he is told: its state directory is emptied, and it joins anew.
+/// One of two leaves in order, the other one changes things alone and loses its power. The first is
+/// back, and an operator lets it go on without that. Then the other is back, too: what each has is
+/// no part of the other's history. In the end the operator follows the advice: its state directory
+/// is emptied, and it joins anew.
 pub(super) fn parted<R: Rules>(driver: &mut Driver<R>) -> Option<()> {
     let (first, last, leave) = one_leaves(driver)?;
     // Of the last change before a power cut its disk does not say yet that it was committed.
@@ -82,8 +83,9 @@ pub(super) fn one_epoch_each<R: Rules>(driver: &mut Driver<R>) -> Option<()> {
     joins_anew(driver, given_up)
 }
 
-/// As in [`parted`], but the one that is back is behind a cut link, has the other one fenced, and runs everything by its own
-/// history. Who was fenced and is back, who runs, and the cut.
+/// As in [`parted`], but the one that is back is behind a cut link, has the other one fenced, and
+/// runs everything by its own history. Returns the node that was fenced and is back, the node that
+/// runs, and the cut.
 fn both_went_on<R: Rules>(driver: &mut Driver<R>) -> Option<(Seat, Seat, usize)> {
     let (first, last, leave) = one_leaves(driver)?;
     driver.strikes(Kind::Crash { seat: last }, FOR_LONG);
@@ -99,13 +101,14 @@ fn both_went_on<R: Rules>(driver: &mut Driver<R>) -> Option<(Seat, Seat, usize)>
     Some((first, last, cut))
 }
 
-/// What the operator is told to do with the one whose changes he gives up.
+/// What the operator is told to do with the node whose changes are given up.
 fn joins_anew<R: Rules>(driver: &mut Driver<R>, seat: Seat) -> Option<()> {
     driver.strikes(Kind::EmptyDisk { seat }, 4 * SECOND);
     driver.waits(20 * SECOND)
 }
 
-/// Who left, who stayed and alone votes, and the fault that ends when the first is back.
+/// Returns the node that left, the node that stayed and alone votes, and the fault that ends when
+/// the first is back.
 fn one_leaves<R: Rules>(driver: &mut Driver<R>) -> Option<(Seat, Seat, usize)> {
     driver.settles()?;
     let seats = driver.others(&[]);

@@ -1,4 +1,5 @@
-//! H24: a ban ends with the word of who saw that very ban, and the copy whole again after it.
+//! H24: a ban ends with the report of a node that saw that very ban, and the copy whole again after
+//! it.
 
 use super::driver::{Driver, FOR_LONG, owner};
 use crate::clock::{MILLI, SECOND};
@@ -7,8 +8,9 @@ use crate::queue::Seat;
 use crm_core::operator::{Command, Outcome};
 use crm_core::rules::Rules;
 
-/// The owner writes alone, so the other copy is banned; then that is whole again, and its handler says so. Before its
-/// word arrives the owner writes alone once more, under a new ban. The word is late, and the owner dies.
+/// The owner writes alone, so the other copy is banned; then that is whole again, and its handler
+/// says so. Before its report arrives the owner writes alone once more, under a new ban. The report
+/// is late, and the owner dies.
 pub(super) fn late_lift<R: Rules>(driver: &mut Driver<R>) -> Option<()> {
     driver.settles()?;
     let owner = owner(&driver.world, 0)?;

@@ -9,7 +9,7 @@ use crm_core::rules::Rules;
 pub enum Course {
     /// H1: two records of one version, one of them written by a coordinator that was cut off.
     SameVersion,
-    /// H5: who proved a node dead leads again after others have given that node a group.
+    /// H5: a node that proved another dead leads again after others have given that node a group.
     OldProof,
     /// H7: the loser of a tie is back before the winner's first record is written.
     TieWinner,
@@ -27,7 +27,7 @@ pub enum Course {
     StopsThatHang,
     /// H13: a group is handed on while the reports of its owner are lost.
     LostReports,
-    /// H9: who has not heard an owner for long is elected.
+    /// H9: a node that has not heard an owner for long is elected.
     LongSilence,
     /// H9: a coordinator that is deposed, and does not know it, renews a lease.
     Chain,
@@ -37,9 +37,9 @@ pub enum Course {
     BackBesideTheDeposed,
     /// R16: the only voter is back behind a cut link, after an operator let the other go on.
     BackAlone,
-    /// H35: who was given up is back with changes that the others do not have.
+    /// H35: a node that was given up is back with changes that the others do not have.
     Parted,
-    /// H24: the word that a copy is whole again is overtaken by a new ban.
+    /// H24: the report that a copy is whole again is overtaken by a new ban.
     LateLift,
     /// R16, H35: both have gone on, and the daemon of the one that runs everything restarts as the other is back.
     BesideARestart,

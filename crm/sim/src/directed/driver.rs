@@ -118,7 +118,7 @@ impl<R: Rules> Driver<R> {
     }
 }
 
-/// Who wrote the first record of the newest epoch.
+/// The node that wrote the first record of the newest epoch.
 pub(super) fn leader<R: Rules>(world: &World<R>) -> Option<Seat> {
     world.ghost.coordinators.last_key_value().map(|(_, (seat, _))| *seat)
 }

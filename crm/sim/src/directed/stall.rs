@@ -1,4 +1,5 @@
-//! Machines that stand still, whole (R13: who noticed its own stall takes its lease for lapsed) or their disks only.
+//! Machines that stand still, whole (R13: a node that noticed its own stall takes its lease for
+//! lapsed) or their disks only.
 
 use super::driver::{Driver, FOR_LONG, holds, leader, owner, runs};
 use crate::clock::{MILLI, SECOND};

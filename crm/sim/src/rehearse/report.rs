@@ -86,7 +86,7 @@ pub enum Operator {
     No,
     /// No other node can run it: it waits for the repair.
     Repair,
-    /// It waits for the repair, or for the word of an operator.
+    /// It waits for the repair, or for an operator's confirmation.
     RepairOrWord,
     /// Even after the repair it waits for `crm clear`.
     Clear,
@@ -370,7 +370,7 @@ fn row(
     })
 }
 
-/// Whether an operator's word could bring the group up elsewhere while the fault lasts.
+/// Whether an operator's confirmation could bring the group up elsewhere while the fault lasts.
 fn can_move(subject: &Subject, at: usize, fault: &Fault) -> bool {
     let nowhere = matches!(fault, Fault::Blackout | Fault::StartsNowhere { .. });
     !nowhere && subject.cluster.groups.get(at).is_some_and(|group| subject.can_move(group))

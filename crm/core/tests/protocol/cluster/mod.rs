@@ -462,7 +462,7 @@ impl Lab {
         self.machines.iter().map(|(name, machine)| (name.clone(), machine.disk.clone())).collect()
     }
 
-    /// Who coordinates, in the eyes of those who run.
+    /// The coordinators, as the running nodes see them.
     pub(crate) fn coordinators(&self) -> BTreeSet<String> {
         let nodes = self.machines.values().filter_map(|m| m.node.as_ref());
         nodes

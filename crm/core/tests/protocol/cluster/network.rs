@@ -8,8 +8,8 @@ use crm_core::time::Span;
 use crm_core::{Destination, Input};
 
 impl Machine {
-    /// Whether what this machine sends to `name` comes in there. Who is in no configuration is answered where it
-    /// spoke from.
+    /// Whether what this machine sends to `name` comes in there. A machine that is in no
+    /// configuration is answered where it spoke from.
     fn reaches(&self, name: &NodeId, there: &Machine) -> bool {
         let (Some(mine), Some(theirs)) = (&self.cluster, &there.cluster) else { return true };
         let (Some(to), Some(at)) = (mine.node(name), theirs.node(name)) else { return true };
