@@ -1,4 +1,4 @@
-//! One thread a recipient: who does not answer keeps nobody else waiting.
+//! One thread for each recipient, so that a recipient that does not answer delays no other.
 
 use crate::{Alert, deliver};
 use crm_config::AlertSpec;

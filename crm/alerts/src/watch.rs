@@ -98,7 +98,7 @@ impl Watch {
             );
             return Some((AlertKind::Moved, text));
         }
-        // Who stops and starts it by hand knows.
+        // An operator who stops and starts the group by hand needs no alert.
         let text =
             format!("{group} is served by {to} again, after {lasted} without service: {cause}");
         (!cause.starts_with("an operator")).then_some((AlertKind::Repaired, text))

@@ -15,9 +15,9 @@ const EVIDENCE_MAX: usize = 8;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Interruption {
     pub group: GroupId,
-    /// Who served it before.
+    /// The node that served it before.
     pub from: Option<NodeId>,
-    /// Who has served it since.
+    /// The node that has served it since.
     pub to: Option<NodeId>,
     /// After 1970 began.
     pub began: Duration,

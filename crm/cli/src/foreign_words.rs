@@ -1,4 +1,4 @@
-//! Words of Heartbeat, Pacemaker and their tools: who types them is told ours.
+//! Commands of Heartbeat, Pacemaker and their tools: a user who types one is shown ours.
 
 /// Their words, and our command. The longest match counts.
 const WORDS: &[(&str, &str)] = &[

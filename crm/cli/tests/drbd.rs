@@ -210,7 +210,7 @@ fn nothing_is_given_up_without_proof_word_and_room() {
     stand_in.on("sh-ll-dev", "echo /no/such/device");
     let output = resolve(&stand_in, &["--other", THEIRS, "--keep", &kept, "--i-am-certain", "r0"]);
     assert_eq!(output.status.code(), Some(1), "{}", text(&output));
-    // Who serves the data gives up nothing.
+    // The node that serves the data gives up nothing.
     let serving = StandIn::new("serves").found_in("14-split-brain.a");
     let serving = serving.answers("get-gi", "14-split-brain.a");
     let output = resolve(&serving, &["--other", THEIRS, "--keep-nothing", "--i-am-certain", "r0"]);

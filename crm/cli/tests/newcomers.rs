@@ -1,4 +1,5 @@
-//! Who comes from another tool: his files, his words, and the names that his shell completes.
+//! Users who come from another tool: their files, their commands, and the names that their shell
+//! completes.
 
 use std::fs;
 use std::path::PathBuf;

@@ -149,7 +149,7 @@ impl Reader<'_> {
         Some(WitnessedCluster { name: entry.key.clone(), authkeys })
     }
 
-    /// Each cluster has its own keys: who holds those of one must not speak in another.
+    /// Each cluster has its own keys: a machine that holds those of one must not speak in another.
     fn shared_keys(&mut self, clusters: &[WitnessedCluster]) {
         let mut seen: BTreeMap<&PathBuf, &str> = BTreeMap::new();
         for cluster in clusters {

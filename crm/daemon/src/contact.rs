@@ -82,7 +82,7 @@ fn look_up(text: &str, port: u16) -> Result<Vec<SocketAddr>, Hinted> {
 /// What became of a first try.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ContactTried {
-    /// Who answered.
+    /// The node that answered.
     pub answered: Option<NodeId>,
     /// It sends heartbeats to this node, so its configuration has this name with this address.
     pub knows_this_node: bool,

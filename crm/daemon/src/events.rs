@@ -22,7 +22,7 @@ const EARLY_MAX: usize = 100;
 /// Longest text, in bytes.
 const TEXT_BYTES_MAX: usize = 4096;
 
-/// The ring, and who listens.
+/// The ring and its listeners.
 #[derive(Debug)]
 pub(crate) struct EventLog {
     /// Lines of JSON; the newest has `number`, the others count down from it.

@@ -106,7 +106,8 @@ fn change(path: &Path, witness: &Path, change: &KeyChange) -> Result<(), String>
         .map_err(|error| format!("{name} cannot be written: {error}"))
 }
 
-/// Checks the key file and has it survive a loss of power: who copied it here cannot know whether it would.
+/// Checks the key file and has it survive a loss of power: the person who copied it here cannot
+/// know whether it would.
 ///
 /// # Errors
 /// What is wrong with it, and after `hint: ` what to do.

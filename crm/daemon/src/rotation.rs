@@ -1,8 +1,9 @@
 //! A change of keys on all nodes: every node accepts the new key, then every node sends with it, then all others are dropped.
 //!
-//! No progress is remembered between two steps. Each node says in its heartbeats which keys it has, and the next step follows from
-//! that alone; so it may be interrupted anywhere and begun anew. A new beginning takes a new key: who was a node while an
-//! earlier one was handed out may have that one.
+//! No progress is remembered between two steps. Each node says in its heartbeats which keys it has,
+//! and the next step follows from that alone; so it may be interrupted anywhere and begun anew. A
+//! new beginning takes a new key: a machine that was a node while an earlier one was handed out may
+//! have that one.
 
 use crate::clock;
 use crate::event_loop::Daemon;

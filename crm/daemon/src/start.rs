@@ -272,7 +272,7 @@ async fn run(
         drop(inbox);
     }
     systemd::stopping("ending");
-    // Who still waits for an answer is told by this that the daemon ends.
+    // This tells clients that still wait for an answer that the daemon ends.
     drop(daemon.questions);
     daemon.parts.shared.answered().await;
     daemon.parts.processes.end().await;

@@ -11,7 +11,7 @@ use std::fs;
 use support::{Machine, lives, wait_until};
 
 /// A service in one file: `start` leaves a process behind, `status` looks for it. A zombie counts
-/// as dead: after a restart of the daemon somebody else reaps it, in his own time.
+/// as dead: after a restart of the daemon another process reaps it, in its own time.
 const SERVICE: &str = r#"
 pid() { cat $P/service 2>/dev/null; }
 up() { [ -n "$(pid)" ] || return 1; case "$(cut -d')' -f2 /proc/$(pid)/stat 2>/dev/null)" in ''|' Z'*) return 1;; esac; }

@@ -158,7 +158,7 @@ fn one_request_after_the_other_rotates_the_keys_of_all_nodes() {
         assert!(!log.contains("peer-late"), "{log}");
         assert!(!secrets.iter().any(|secret| log.contains(secret)), "{log}");
     }
-    // Who is not there is named, and nothing is begun.
+    // A node that is not there is named, and nothing is begun.
     beta.kill();
     alpha.wait_for("a lost node", |s| !both_online(s));
     let Reply::Outcome(Outcome::Refused { reason, .. }) = ask(None) else { panic!("taken") };

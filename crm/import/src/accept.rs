@@ -1,4 +1,5 @@
-//! The last word has the configuration's own reader: what it refuses becomes a comment with its reason.
+//! The configuration's own reader checks the result: what it refuses becomes a comment with its
+//! reason.
 
 use crate::draft::{Draft, Owner, Page};
 use crate::finding::{Finding, Origin, one_line};

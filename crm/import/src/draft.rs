@@ -19,7 +19,7 @@ pub(crate) struct Draft {
     pub(crate) heartbeat_notes: Vec<Finding>,
     pub(crate) devices: Vec<Device>,
     pub(crate) fencing_notes: Vec<Finding>,
-    /// Who is told what happened.
+    /// The recipients of alerts.
     pub(crate) alerts: Vec<Alert>,
     /// The address that is asked in a tie.
     pub(crate) tiebreak: Option<Setting>,

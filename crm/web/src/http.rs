@@ -23,7 +23,7 @@ impl Response {
     }
 }
 
-/// Reads one request and answers it. What a visitor does wrong ends his connection alone.
+/// Reads one request and answers it. A visitor's mistake ends only that connection.
 pub(crate) fn serve(stream: TcpStream, answer: impl Fn(&str) -> Response) {
     let _ = stream.set_read_timeout(Some(PATIENCE));
     let _ = stream.set_write_timeout(Some(PATIENCE));

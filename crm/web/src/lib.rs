@@ -20,7 +20,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-/// Requests that are answered at one time; who comes beyond that is turned away at once.
+/// Requests that are answered at one time; any further one is turned away at once.
 const VISITORS_MAX: usize = 32;
 
 /// The bound socket.

@@ -317,7 +317,7 @@ mod tests {
         assert_eq!(both.sending().id(), KeyId(1));
         assert_eq!(both.find(KeyId(255)).and_then(AuthKey::only_for), Some("witness"));
         assert_eq!(nodes.clone().with_keys_for("witness", &nodes).unwrap_err(), KeyId(1));
-        // Who has only the one cannot seal for those who have the others.
+        // A machine that has only the one cannot seal for those who have the others.
         let texts: [&[u8]; 2] = [b"record", b"text"];
         assert!(both.is_seal_of(&nodes.seal_of(&texts), &texts));
         assert!(!both.is_seal_of(&voter.seal_of(&texts), &texts));

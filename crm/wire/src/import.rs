@@ -22,7 +22,7 @@ pub enum Method {
 }
 
 impl Method {
-    /// Its word in the file.
+    /// Its name in the file.
     pub fn name(self) -> &'static str {
         match self {
             Method::Aead => "aead",

@@ -17,10 +17,9 @@ use crate::{
 
 /// An authentic message.
 ///
-/// Authentic means: made by a holder of the group key who gave this name. All
-/// nodes hold the same keys, so the name is a node's word, not a proof against
-/// another node. Nothing is said about freshness: the message may be a replay
-/// until the core has judged incarnation, counter and echo.
+/// Authentic means: made by a holder of the group key who gave this name. All nodes hold the same
+/// keys, so the name is a node's claim, not a proof against another node. Nothing is said about
+/// freshness: the message may be a replay until the core has judged incarnation, counter and echo.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Opened {
     /// Name of the sender.

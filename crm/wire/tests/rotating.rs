@@ -45,7 +45,7 @@ fn keys_with_only_the_new_one() -> AuthKeys {
     AuthKeys::parse("k", &drop_key("k", &switched, KeyId(1)).unwrap()).unwrap()
 }
 
-/// Who controls the witness has its key, and can name itself as it likes.
+/// An attacker who controls the witness has its key, and can use any name.
 #[test]
 fn i9_a_key_for_one_peer_opens_nothing_that_says_to_be_of_another() {
     let shop = ClusterId::of("shop");

@@ -210,7 +210,7 @@ fn on_silent_node(
     found
 }
 
-/// Who starts a group once its silent owner is called dead, as far as one node alone can.
+/// The node that starts a group once its silent owner is called dead, as far as one node alone can.
 fn successor(group: &GroupStatus, owner: &NodeStatus, status: &Status) -> String {
     let able = |node: &&NodeStatus| {
         let against = |verdict: &Verdict| verdict.node == node.id && !verdict.possible;

@@ -103,8 +103,8 @@ pub(super) fn runs(status: &Status, group: &GroupId, on: Option<&NodeId>) -> Pro
     }
 }
 
-/// During maintenance nothing is started, stopped or moved: who wants to wait for it is told so, before anything is changed.
-/// Unless it is so already.
+/// During maintenance nothing is started, stopped or moved: an operator who wants to wait for it is
+/// told so, before anything is changed. Unless it is so already.
 pub(super) fn not_in_maintenance(
     session: &mut Session,
     waiting: Waiting,
@@ -279,7 +279,8 @@ fn migrate(
     done(output, &format!("group {group} runs{arrived}"))
 }
 
-/// A stop that somebody keeps from succeeding has the node switched off: who asks for one is told before.
+/// A stop that a process keeps from succeeding gets the node switched off, so the operator is
+/// warned first.
 fn nobody_in_the_way<'a>(
     groups: impl IntoIterator<Item = &'a GroupStatus>,
     waiting: Waiting,
@@ -375,8 +376,9 @@ fn confirm_dead(
     done(output, &said)
 }
 
-/// R20: what an operator accepts who calls a node dead. Where somebody leads, the record is whole without it; where nobody
-/// does, the word itself makes the record of this side the one that counts.
+/// R20: what an operator accepts who calls a node dead. If a node leads, the record is complete
+/// without the dead node. If none does, the confirmation makes this side's record the one that
+/// counts.
 fn price_of_the_word(node: &str, silent: Option<Span>, led: bool, stamp: Stamp) -> String {
     let heard = silent.map_or_else(
         || "has never been heard by this daemon".to_owned(),

@@ -1,4 +1,4 @@
-//! Services with roles: who holds which, and whether that is an old word.
+//! Services with roles: which node holds which role, and whether that report is old.
 
 use super::table::table;
 use crate::output::{Output, Tone};

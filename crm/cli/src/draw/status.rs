@@ -100,7 +100,7 @@ pub(crate) fn state(node: &NodeStatus) -> String {
         NodeState::Unseen => "not seen yet".to_owned(),
         NodeState::Left => "left".to_owned(),
     };
-    // Who has left neither votes nor is still leaving.
+    // A node that has left neither votes nor is still leaving.
     let there = node.state != NodeState::Left;
     let marks = [
         (node.standby, "standby"),

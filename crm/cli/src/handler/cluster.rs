@@ -46,7 +46,8 @@ impl Seen {
         })
     }
 
-    /// The resource with its peers by the names of the nodes. Who is none of them keeps the host name.
+    /// The resource with its peers by the names of the nodes. A peer that is not a node keeps its
+    /// host name.
     pub(super) fn by_node(&self, resource: &crm_drbd::Resource) -> crm_drbd::Resource {
         let mut resource = resource.clone();
         let peers = std::mem::take(&mut resource.peers).into_iter();

@@ -20,8 +20,9 @@ const DEAD: u8 = 7;
 /// A promotion that waits longer is given up by whoever asked for it.
 const TO_PROMOTE: Duration = Duration::from_secs(45);
 /// The writes of a Primary wait as long as this runs, and for ever if it refuses: then only its
-/// peer's return, or an operator, lets them go on. So it goes on asking: the peer may have to be
-/// shot first, the daemon may be under replacement, an operator may give his word much later.
+/// peer's return, or an operator, lets them go on. So the handler goes on asking: the peer may have
+/// to be fenced first, the daemon may be under replacement, an operator may confirm the death much
+/// later.
 const TO_GO_ON: Duration = Duration::from_secs(24 * 3600);
 /// The longest that DRBD's tools may take.
 const TOOLS: Duration = Duration::from_secs(3);

@@ -105,8 +105,9 @@ fn concerns(call: &Call, seen: &Seen, node: &NodeId) -> bool {
 /// Good here and there, and connected: then the two are the same. But of three copies two can be the same and stale:
 /// only one that is not recorded as such vouches for another.
 ///
-/// The owner vouches without a disk too: it lost that while it served, and DRBD lets a Primary go on through no copy but
-/// the one that has all it has seen. Were its word not taken, its good copy would stay banned when it dies as well.
+/// The owner vouches without a disk too: it lost that while it served, and DRBD lets a Primary go
+/// on through no copy but the one that has all it has seen. If its report did not count, its good
+/// copy would stay banned when it dies as well.
 fn is_whole(
     resource: &Resource,
     me: &NodeId,

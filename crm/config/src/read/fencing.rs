@@ -1,4 +1,4 @@
-//! `fencing`: how a silent node is proved dead, or the admin's word that nothing can prove it.
+//! `fencing`: how a silent node is proved dead, or the admin's statement that nothing can prove it.
 
 use super::Reader;
 use super::section::Section;

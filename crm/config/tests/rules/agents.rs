@@ -94,7 +94,7 @@ fn as3_a_fence_agent_is_held_against_what_it_says_of_itself() {
     assert_eq!(said(&format!("{good}, auth: md6")), one("`auth` of `fence_apc` cannot be `md6`"));
     assert_eq!(said("fence_serial"), one("`fence_serial` does not know `status`"));
     assert_eq!(said("fence_none_here"), one("`fence_none_here` is not installed on this machine"));
-    // Of several levels, the one that is meant, and in it the word.
+    // The finding points at the right one of several levels, and at the wrong key in it.
     let levels = format!(
         "cluster: x\n{NODES}fencing:\n  a: {{agent: command, command: x}}\n  b:\n    - {{agent: command, command: x}}\n    - agent: fence_apc\n      ip: x\n      plgu: 7\n"
     );

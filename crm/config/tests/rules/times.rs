@@ -19,7 +19,8 @@ fn hb5_heartbeats_own_terms_are_enough() {
 #[test]
 fn the_times_that_are_not_written_follow_the_one_that_is() {
     let two = format!("cluster: x\n{NODES}fencing: none\n");
-    // The last word: whether the first release refuses it, so that it has to wait for the last node that is upgraded.
+    // The last column: whether the first release refuses it, so that it has to wait for the last
+    // node that is upgraded.
     for (written, keepalive, warntime, deadtime, newer) in [
         ("deadtime: 100ms", 20, 60, 100, Some("heartbeat/deadtime")),
         ("deadtime: 300ms", 60, 180, 300, None),

@@ -90,7 +90,8 @@ impl<R: Rules> Node<R> {
         (!self.tie_authority() || !missing.iter().all(by_device)).then_some(missing)
     }
 
-    /// R20: the operator calls the only voter dead, and every other possible heir that is not heard: all these.
+    /// R20: the operator calls the only voter dead, and every other possible successor that is not
+    /// heard. Returns all of them.
     pub(super) fn only_voter_called_dead(&self, record: &Record) -> Option<BTreeSet<NodeId>> {
         let only = self.only_other_voter(record)?;
         let dead = self.silent_heirs_and(only, record);

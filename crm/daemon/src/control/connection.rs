@@ -184,7 +184,7 @@ async fn history(
     let listener = shared.history.listen();
     let directory = shared.history.directory().to_owned();
     let (sender, mut entries) = mpsc::channel(HISTORY_AHEAD);
-    // The disk may be slow; who does not take the entries ends this, too.
+    // The disk may be slow. This task also ends when the receiver of the entries is gone.
     tokio::task::spawn_blocking(move || {
         let all = crate::history::entries(&directory, since.unwrap_or(0));
         for entry in all {

@@ -1,4 +1,4 @@
-//! Who is at the other end, and what he may.
+//! The user at the other end, and that user's rights.
 
 use crm_api::Right;
 use crm_core::model::Cluster;
@@ -17,7 +17,7 @@ impl Users {
     }
 }
 
-/// A user, by the kernel's word.
+/// A user, as the kernel reports it.
 #[derive(Clone, Debug)]
 pub(super) struct Peer {
     uid: Uid,
@@ -39,7 +39,8 @@ impl Peer {
         Ok(Peer { uid, name })
     }
 
-    /// Root, the daemon's own user, and operators change things; who else could connect reads.
+    /// Root, the daemon's own user, and operators change things; any other user who can connect may
+    /// read.
     pub(super) fn has(&self, right: Right, own_uid: Uid, users: &Users) -> bool {
         let is_in = |list: &[String]| self.name.as_ref().is_some_and(|name| list.contains(name));
         right == Right::Read

@@ -24,7 +24,8 @@ struct Agent {
 }
 
 thread_local! {
-    /// Whether each program cuts the power, by its own word; that does not change while this daemon runs.
+    /// Whether each program cuts the power, as it says itself; that does not change while this
+    /// daemon runs.
     static CUTS_POWER: RefCell<BTreeMap<PathBuf, bool>> = RefCell::default();
 }
 
@@ -133,7 +134,8 @@ pub(super) async fn check(request: &mut Request<'_>, device: &FenceDevice) -> Re
     }
 }
 
-/// The same as a proof. The agents end with 2 for "off", and for a wrong parameter as well, so their word is asked for, too.
+/// The same as a proof. The agents end with 2 for "off", and for a wrong parameter as well, so
+/// their output must say it, too.
 pub(super) async fn is_off(request: &mut Request<'_>, device: &FenceDevice) -> Result<(), String> {
     let status = Agent::new(request, device).await?.tell(request, "status").await?;
     match status.code {

@@ -320,8 +320,8 @@ fn a_drill_tells_at_once_and_switches_on_by_the_first_device_that_can() {
     assert!(orders.lines().any(|order| order == "action=on"), "{orders}");
 }
 
-/// While it is the other side's turn a device is only asked. Its "off" is a proof if it is the word of a device that knows the
-/// machine: the agents end with the same number for a wrong parameter.
+/// While it is the other side's turn a device is only asked. Its "off" is a proof if it comes from
+/// a device that knows the machine: the agents end with the same number for a wrong parameter.
 #[test]
 fn r6_a_look_cuts_no_power_and_believes_only_who_said_on_before() {
     let dir = crate::testing::Dir::new();

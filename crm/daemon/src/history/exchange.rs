@@ -1,8 +1,9 @@
 //! What nodes tell each other of the history.
 //!
-//! A node tells what is new at once, and from time to time what it has. Who lacks something asks, and is answered with the next
-//! piece, until nothing is missing. Only news and greetings may lead to a question and only a question to an answer, so
-//! two nodes that both lack something that nobody has any more do not talk for ever.
+//! A node tells what is new at once, and from time to time what it has. A node that lacks something
+//! asks, and is answered with the next piece, until nothing is missing. Only news and greetings may
+//! lead to a question and only a question to an answer, so two nodes that both lack something that
+//! nobody has any more do not talk for ever.
 
 use crm_api::StampedEvent;
 use crm_core::id::NodeId;
@@ -40,7 +41,8 @@ pub(super) enum Kind {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Part {
     pub(super) node: NodeId,
-    /// They follow the entry of that time: who does not have that one lacks something between.
+    /// They follow the entry of that time: a node that does not have that one lacks something
+    /// between.
     pub(super) after: u64,
     pub(super) entries: Vec<StampedEvent>,
 }

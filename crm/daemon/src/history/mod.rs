@@ -1,8 +1,9 @@
 //! One history of the cluster, on every node.
 //!
-//! Each node writes down what it says itself and what it hears that others said, one file for each node, and tells the others
-//! what is new. Who was away asks for what it lacks, and gets from any node what any other one said. So the history of a node that
-//! is dead can be read on those that live, and outlasts daemons and coordinators. An entry is known by its node and its
+//! Each node writes down what it says itself and what it hears that others said, one file for each
+//! node, and tells the others what is new. A node that was away asks for what it lacks, and gets
+//! from any node what any other one said. So the history of a node that is dead can be read on
+//! those that live, and outlasts daemons and coordinators. An entry is known by its node and its
 //! time, so nothing stands there twice, whoever tells it.
 //!
 //! The thread that writes files does all this; the event loop only carries datagrams to and from it.

@@ -1,8 +1,9 @@
 //! Why a node does not get into its cluster, in words for an operator: from what comes in and cannot be opened, and from whom
 //! this node asks in vain.
 //!
-//! A refused datagram has no other effect (HB4), and anybody may have sent it. So little of it is kept, it is called the word
-//! of an address, and only addresses that the configuration names get into the log.
+//! A refused datagram has no other effect (HB4), and anybody may have sent it. So little of it is
+//! kept, it is attributed only to an address, and only addresses that the configuration names get
+//! into the log.
 
 use super::Links;
 use crm_core::id::NodeId;
@@ -19,7 +20,8 @@ const UNKNOWN_MAX: usize = 4;
 const OVER: Span = Span::secs(15);
 /// One may be damaged on its way, or sealed while keys are rotated.
 const CERTAIN: u32 = 4;
-/// Who joins is in before that; and a contact that has not answered for so long does not answer.
+/// A node joins in less time than this. A contact that has been silent for so long counts as not
+/// answering.
 const PATIENCE: Span = Span::secs(3);
 /// Between two looks at whether there is something new for the log.
 const LOOK: Span = Span::secs(1);
@@ -90,7 +92,7 @@ impl Overheard {
         self.hear(now, from, Sign::Elsewhere(node));
     }
 
-    /// Who is understood has no trouble of that kind.
+    /// A sender whose datagrams are understood has no trouble of that kind.
     pub(super) fn understood(&mut self, from: IpAddr) {
         self.heard.remove(&from);
     }

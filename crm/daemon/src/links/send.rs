@@ -25,7 +25,8 @@ impl Links {
             }
             Destination::Node(node) => {
                 let mut all = self.addresses.everywhere(node);
-                // Who is configured at another address than it has does not hear the answers: this one tells it who could.
+                // A node that is configured with a wrong address does not hear the answers. So a
+                // hello also goes to the address that it speaks from.
                 let hello = matches!(packet.message, Message::Hello);
                 let elsewhere = self.overheard.speaks_from(now, node).filter(|_| hello);
                 all.extend(elsewhere.map(|to| (LinkId(0), to)));
@@ -74,7 +75,7 @@ impl Links {
             return;
         }
         for (link, target) in targets {
-            // Who is not there hears of it later.
+            // A node that is not there hears of it later.
             let _ = self.emit(link, target, &datagrams);
         }
     }

@@ -112,7 +112,7 @@ fn take_after(file: &File, old: &Metadata) -> io::Result<()> {
     let new = file.metadata()?;
     if (new.uid(), new.gid()) != (old.uid(), old.gid()) {
         match fchown(file, Some(old.uid()), Some(old.gid())) {
-            // Who is not root may replace another user's file, and then owns it.
+            // A user other than root may replace another user's file, and then owns it.
             Err(error) if error.kind() != io::ErrorKind::PermissionDenied => return Err(error),
             _ => {}
         }

@@ -125,7 +125,7 @@ async fn hear(tell: &Tell, watched: &RefCell<Watched>) {
             }
         }
     };
-    // In one task: who ends it closes the socket.
+    // Both run in one task, so that ending the task closes the socket.
     tokio::select! {
         () = connection => {}
         () = listen => {}

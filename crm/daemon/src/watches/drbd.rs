@@ -38,7 +38,7 @@ pub(super) struct Drbd {
     program: Option<PathBuf>,
 }
 
-/// Who watches a resource.
+/// The watchers of each resource.
 type Watched = BTreeMap<String, BTreeSet<Owner>>;
 
 impl Drbd {

@@ -25,7 +25,7 @@ pub(super) struct Mounts {
     listening: Option<AbortHandle>,
 }
 
-/// Who watches a path, and what was mounted there when last looked at.
+/// The watchers of each path, and what was mounted there when last looked at.
 type Watched = BTreeMap<String, (BTreeSet<Owner>, Option<String>)>;
 
 impl Mounts {

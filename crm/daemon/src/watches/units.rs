@@ -32,7 +32,7 @@ pub(super) struct Units {
     patience: Duration,
 }
 
-/// Who watches a unit, by the path of its object, and its name.
+/// The name and the watchers of each unit, by the path of its object.
 type Watched = BTreeMap<String, (String, BTreeSet<Owner>)>;
 
 impl Units {

@@ -22,7 +22,7 @@ pub(super) fn translate(
         machine.instances.iter().find_map(|instance| instance.own_address)
     };
     let mut addresses: Vec<Option<IpAddr>> = machines.iter().map(own).collect();
-    // Who is no machine of a file here is one all the same.
+    // A peer becomes a machine even if its file was not given.
     for peer in first.instances.iter().flat_map(|instance| &instance.peers) {
         if addresses.contains(&Some(*peer)) {
             continue;

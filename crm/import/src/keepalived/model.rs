@@ -7,7 +7,7 @@ use std::net::IpAddr;
 pub(super) struct Configuration {
     /// What the machine calls itself.
     pub(super) router: Option<(String, Origin)>,
-    /// Who got a mail.
+    /// The recipients of mail.
     pub(super) mails: Vec<(String, Origin)>,
     pub(super) scripts: Vec<Script>,
     pub(super) instances: Vec<Instance>,

@@ -10,7 +10,7 @@ use crate::yaml::Value;
 pub(super) const RULE: &str = "where a group runs does not depend on rules: a `vip` watches its network card, `follow` a role, and \
                                `prefer` names nodes";
 
-/// Options of a resource that become settings of its group, or need no word.
+/// Options of a resource that become settings of its group, or need no comment.
 const USED: [&str; 6] = [
     "resource-stickiness",
     "migration-threshold",

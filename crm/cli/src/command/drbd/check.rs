@@ -91,8 +91,8 @@ fn nothing_there(file: &Path) -> Finding {
     }
 }
 
-/// DRBD's own tool has the last word on what it takes, where it is installed: a newer one may know more words than we do, and
-/// refuse what we overlook.
+/// Where DRBD's own tool is installed, it decides what is valid: a newer one may know more keywords
+/// than we do, and refuse what we overlook.
 fn beside_drbdadm(
     file: &Path,
     configuration: &Configuration,

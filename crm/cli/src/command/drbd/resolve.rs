@@ -1,7 +1,8 @@
 //! `crm drbd resolve`: ends a split brain on the side whose changes are given up.
 //!
-//! Nothing is decided here. The operator names the side by running it there, proves the split brain by
-//! the other side's identifiers, keeps a copy unless he says otherwise, and gives his word.
+//! Nothing is decided here. The operator names the side by running the command there, proves the
+//! split brain by the other side's identifiers, and confirms. A copy is kept unless the operator
+//! declines it.
 
 use crate::output::{Failure, Output, say};
 use crm_api::Exit;
