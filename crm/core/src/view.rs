@@ -287,7 +287,9 @@ impl<R: Rules> Node<R> {
                     let text = if failures.is_blocked() {
                         format!("{}; left as it is until `crm clear {id}`", failures.reason)
                     } else {
-                        format!("{} times, last: {}", failures.count, failures.reason)
+                        // `crm` finds the reason by "last: ".
+                        let times = if failures.count == 1 { "time" } else { "times" };
+                        format!("{} {times}, last: {}", failures.count, failures.reason)
                     };
                     (node.clone(), text)
                 })

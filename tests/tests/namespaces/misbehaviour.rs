@@ -141,7 +141,7 @@ fn each_kind_of_failed_start(nodes: &[&str]) {
             // Short here; the agent's own words stand once, below.
             let (resource, _) = reason.split_once(": ").expect("a resource and its reason");
             let because = format!("it saw {group} fail: {resource}: ");
-            let failure = format!("  on {node} 1 times, last: {reason}");
+            let failure = format!("  on {node} 1 time, last: {reason}");
             let ends = |line: &str, text: &str| match group {
                 "loud-fails" => line.contains(text),
                 _ => line.ends_with(text),
@@ -183,7 +183,7 @@ fn a_hanging_stop_has_its_node_fenced(nodes: &[&str], owner: &str, other: &str) 
     assert_eq!(lab.fenced(), [owner]);
     let said = lab.node(other).crm(&["why", "stop-hangs"]);
     let stop = format!(
-        "on {owner} 1 times, last: odd: stop of odd (odd) did not end within 2s and was killed\n"
+        "on {owner} 1 time, last: odd: stop of odd (odd) did not end within 2s and was killed\n"
     );
     let runs = format!("stop-hangs: running on {other}\n");
     assert!(said.starts_with(&runs) && said.contains(&stop), "{said}");
@@ -238,7 +238,7 @@ fn a_hanging_stop_without_a_device(nodes: &[&str]) {
     assert_eq!(count(&lab, "alpha", "sleep 4244"), 0, "the hung stop was ended");
     let said = why(&lab, "stop-hangs");
     let stop =
-        "on alpha 1 times, last: odd: stop of odd (odd) did not end within 2s and was killed\n";
+        "on alpha 1 time, last: odd: stop of odd (odd) did not end within 2s and was killed\n";
     assert!(said.contains(stop), "{said}");
     assert!(
         said.contains("stop odd by hand on alpha, then `crm clear stop-hangs`"),

@@ -58,7 +58,7 @@ fn a_group_that_follows_a_role_is_at_risk_only_when_the_other_node_has_none() {
 fn what_is_down_comes_first_with_its_cause_its_age_and_what_to_do() {
     let mut down = GroupStatus::new("db".into());
     let reason =
-        "1 times, last: pg: start of pg (ocf:heartbeat:pgsql) failed with exit code 1: no space";
+        "1 time, last: pg: start of pg (ocf:heartbeat:pgsql) failed with exit code 1: no space";
     down.failures = [("alpha".into(), reason.to_owned())].into();
     down.tries_again_in = Some(Span::millis(19_500));
     let alone = running("web", "alpha", verdict("beta", false, "it is in standby"));
@@ -114,7 +114,7 @@ fn a_silent_owner_is_switched_off_soon_or_needs_a_word() {
 #[test]
 fn of_several_failures_the_latest_is_told_or_no_order() {
     let mut down = GroupStatus::new("db".into());
-    let failure = |why: &str| format!("1 times, last: pg: {why}");
+    let failure = |why: &str| format!("1 time, last: pg: {why}");
     down.failures =
         [("alpha".into(), failure("no space")), ("beta".into(), failure("no key"))].into();
     let told = |down: &GroupStatus| lines(&status(vec![down.clone()])).remove(0);
@@ -136,7 +136,7 @@ fn a_failed_stop_names_the_resource_the_node_and_what_follows() {
     // A stop that an operator asked for is a problem too when it fails.
     blocked.stopped_by_operator = true;
     blocked.failures =
-        [("alpha".into(), "1 times, last: disk: stop of disk failed".to_owned())].into();
+        [("alpha".into(), "1 time, last: disk: stop of disk failed".to_owned())].into();
     let told = lines(&status(vec![blocked])).remove(0);
     let next = "Next: stop disk by hand on alpha, then `crm clear web`: alpha repeats the stop, and if that succeeds web stays stopped until `crm start`";
     assert!(told.ends_with(next), "{told}");
