@@ -128,7 +128,7 @@ fn copy(resource: &Resource, number: u32, volume: &Volume, record: RecordWord) -
         Disk::Unknown(word) if word.is_empty() => {
             Eligibility::Unknown(format!("{which}: DRBD did not say what it is worth"))
         }
-        Disk::Unknown(_) => unknown("this word is not known"),
+        Disk::Unknown(_) => unknown("crm does not know this disk state"),
     };
     if verdict.is_yes() && volume.quorum == Some(false) {
         return Eligibility::No(format!("{which} has lost DRBD's quorum"));

@@ -126,7 +126,7 @@ impl<R: Rules> Node<R> {
                 self.commands.words.insert(node.clone(), self.now + WORD_HOLDS);
                 // The node gives up an earlier candidacy: after a confirmation it stands in a new
                 // epoch.
-                self.step_down("an operator gave his word");
+                self.step_down("an operator confirmed that a node is dead");
                 self.standing.stand_at = Some(self.now);
                 None
             }

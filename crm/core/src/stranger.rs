@@ -173,7 +173,7 @@ impl<R: Rules> Node<R> {
         self.is_removed().then(|| {
             let names: Vec<&str> = cluster.nodes.iter().map(|node| node.id.as_str()).collect();
             format!(
-                "record {stamp} of cluster {} names {}, and not this node, {}: it runs nothing, and no word given here counts",
+                "record {stamp} of cluster {} names {}, and not this node, {}: it runs nothing, and refuses to confirm a node as dead",
                 cluster.name, names.join(", "), self.id
             )
         })

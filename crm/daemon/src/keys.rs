@@ -60,7 +60,7 @@ pub(crate) fn load_both(
         keys.clone().with_keys_for(WITNESS, &others).map_err(|key| {
             let (nodes, witness) = (nodes.display(), witness.display());
             format!(
-                "{witness}: key {key} stands in {nodes} too; `crm keygen --witness` makes a new one"
+                "{witness}: key {key} is in {nodes} too; `crm keygen --witness` makes a new one"
             )
         })
     });

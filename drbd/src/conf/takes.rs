@@ -67,7 +67,7 @@ impl Takes {
             (_, [first, second, ..]) => {
                 let hint = match second.line > first.line {
                     true => "is one missing at the end of the line?",
-                    false => "a text of several words stands in quotes",
+                    false => "a text of several words needs quotes",
                 };
                 let what = format!(
                     "expected `;` after `{option} {}`, found `{}`",

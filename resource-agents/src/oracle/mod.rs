@@ -26,7 +26,7 @@ pub(crate) fn meta_data() -> MetaData {
         name: "oracle".to_owned(),
         short_description: "An Oracle database instance".to_owned(),
         long_description: "Start opens the instance, stop shuts it down; both are believed only when \
-            the instance's processes and its own word show it."
+            the instance's processes and the state that it reports show it."
             .to_owned(),
         primary: Some("sid".to_owned()),
         parameters: vec![

@@ -124,7 +124,7 @@ impl Reader<'_> {
                             entry.key_at.clone(),
                             format!("`{}` means nothing for a service", entry.key),
                         )
-                        .label("a word of resources in groups")
+                        .label("only for resources in groups")
                         .help(format!(
                             "keys of a service: {}, and its agent's parameters",
                             KEYS.join(", ")

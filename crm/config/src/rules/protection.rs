@@ -55,7 +55,7 @@ impl Rulebook<'_> {
                 )
                 .label(format!("the delay is {delay}, the slowest device may take {worst}"))
                 .help(
-                    "on a cut link both nodes may shoot one another; leave it out for a safe one",
+                    "on a cut link both nodes may fence each other; leave it out for a safe delay",
                 );
         }
     }

@@ -157,7 +157,9 @@ fn one(directive: &Directive, policy: &mut Policy, draft: &mut Draft) {
             return;
         }
         "stonith_host" => return device(directive, policy, draft),
-        "stonith" => "the device stands in a file of its own: name its fence agent under `fencing`",
+        "stonith" => {
+            "the device is defined in a file of its own: name its fence agent under `fencing`"
+        }
         "crm" | "pacemaker" if directive.is_on() => {
             policy.resources_elsewhere = true;
             "Pacemaker has the resources: `cibadmin --query >cib.xml` there, and `crm import pacemaker cib.xml`"

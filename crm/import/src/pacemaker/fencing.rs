@@ -87,7 +87,7 @@ fn one(cib: &Cib, primitive: &Primitive, host: &str, plug: Option<String>, draft
             let why = match name {
                 "pcmk_host_list" | "pcmk_host_map" | "hostlist" => continue,
                 "pcmk_host_check" | "pcmk_host_argument" => {
-                    "each device stands below the node that it switches off"
+                    "each device is listed below the node that it switches off"
                 }
                 "pcmk_delay_max" | "pcmk_delay_base" | "delay" => {
                     "in a tie the side that hosts less waits by itself (`fencing_delay`)"
@@ -97,7 +97,7 @@ fn one(cib: &Cib, primitive: &Primitive, host: &str, plug: Option<String>, draft
                 }
                 "pcmk_off_timeout" | "pcmk_reboot_timeout" => continue,
                 name if name.starts_with("pcmk_") => {
-                    "it is a word for Pacemaker, not for the device"
+                    "it is a setting of Pacemaker, not of the device"
                 }
                 _ => {
                     params.push((name.to_owned(), pair.value.as_str().into()));
