@@ -394,6 +394,10 @@ impl<R: Rules> Node<R> {
             return;
         }
         self.fence_who_must_be();
+        if self.awaits_follower_until().is_some() {
+            self.coordinator_dirty();
+            return;
+        }
         self.plan();
     }
 
@@ -431,7 +435,7 @@ impl<R: Rules> Node<R> {
             && coordinator.proposal.is_none()
             && lease.is_some()
             && (coordinator.dirty || !coordinator.queue.is_empty()))
-        .then_some(self.now);
+        .then(|| self.awaits_follower_until().unwrap_or(self.now));
         let plan_at = coordinator.plan_at.filter(|_| lease.is_some());
         [lease, plan_at, work].into_iter().flatten().min()
     }

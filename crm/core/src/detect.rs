@@ -148,6 +148,9 @@ impl<R: Rules> Node<R> {
         {
             self.on_acknowledged_beat(from, &heartbeat, sent);
         }
+        if trusted && newer && changed {
+            self.renew_if_asked(from, &heartbeat);
+        }
         // All that a heartbeat says is durable (H21): it repeats an acknowledgement that was lost.
         if trusted {
             self.on_accepted(from, heartbeat.epoch, heartbeat.stamp, heartbeat.store);

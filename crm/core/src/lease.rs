@@ -46,6 +46,42 @@ impl<R: Rules> Node<R> {
         self.authority.extend_lease(until);
     }
 
+    /// R13 renews a lease only for a heartbeat that names the newest record. While records follow each other faster than
+    /// heartbeats, none does. So a follower that has used a third of its lease sends one as soon as it has written a record.
+    pub(crate) fn ask_for_renewal(&mut self, coordinator: &NodeId) {
+        let left = self.authority.lease_until().map(|until| until.since(self.now));
+        if left.is_none_or(|left| left * 3 < self.lease_length() * 2) {
+            self.send_heartbeat(coordinator);
+        }
+    }
+
+    /// The coordinator answers such a heartbeat at once, before the next record outdates it.
+    pub(crate) fn renew_if_asked(&mut self, from: &NodeId, heartbeat: &Heartbeat) {
+        let missed = self
+            .peers
+            .get(from)
+            .is_some_and(|peer| self.now.since(peer.renewed) * 3 >= self.lease_length());
+        if missed && heartbeat.stamp == self.stamp() && self.coordinating().is_some() {
+            self.send_heartbeat(from);
+        }
+    }
+
+    /// A quorum can leave a follower always one record behind. When a third of its lease has passed without a renewal, the next
+    /// record waits for it: once, and for two keepalives at most. Returns the end of that wait.
+    pub(crate) fn awaits_follower_until(&self) -> Option<Time> {
+        let elected = self.coordinating()?.elected;
+        let patience = self.timing.keepalive * 2;
+        let behind = self.peers.values().filter(|peer| {
+            self.now.since(peer.heartbeat_at) < patience
+                && peer.heartbeat.as_ref().is_some_and(|beat| beat.stamp != self.stamp())
+        });
+        // A third leaves time for a second try if the renewal is lost.
+        let overdue = Span(self.lease_length().0 / 3).max(patience);
+        let due =
+            behind.map(|peer| peer.renewed.max(elected) + overdue).filter(|at| *at <= self.now);
+        due.max().map(|at| at + patience).filter(|until| *until > self.now)
+    }
+
     pub(crate) fn lapse_lease(&mut self) {
         let until = self.authority.lease_until().or_else(|| self.coordinator_lease_until());
         self.watchdog.lease_ended(until.map_or(self.now, |until| until.min(self.now)));

@@ -50,6 +50,7 @@ impl<R: Rules> Node<R> {
                 // A higher epoch adopted meanwhile makes this acknowledgement a lie.
                 if epoch == self.store.newest.epoch && self.stamp() == stamp {
                     let store = self.store.newest.store;
+                    self.ask_for_renewal(&to);
                     self.send(&to, Message::Accepted { epoch, stamp, store });
                     self.obey_if_committed();
                 }

@@ -38,6 +38,7 @@ impl<R: Rules> Hash for Node<R> {
             (told > known).hash(state);
         }
         self.next_heartbeat.hash(state);
+        self.awaits_follower_until().is_some().hash(state);
         self.standing.role.hash(state);
         self.standing.highest_epoch().hash(state);
         self.standing.stand_at.hash(state);

@@ -3,6 +3,7 @@
 mod alone;
 mod armed_runs;
 mod authority;
+mod busy_record;
 mod changes;
 mod clearing;
 mod cluster;
