@@ -31,6 +31,7 @@ pub mod status;
 pub mod time;
 
 mod commands;
+mod compiled_once;
 mod coordinator;
 mod detect;
 mod election;

@@ -86,6 +86,7 @@ pub struct Node<R: Rules = Sound> {
 
 impl<R: Rules> Node<R> {
     #[must_use]
+    #[inline(never)]
     pub fn new(now: Time, start: Start) -> Node<R> {
         let heard_of = start.stored.company.values().map(|stamp| stamp.epoch);
         let highest_epoch = heard_of.fold(start.stored.epoch, Epoch::max);
@@ -152,6 +153,7 @@ impl<R: Rules> Node<R> {
     }
 
     /// Takes one input. Drain [`Node::poll_output`] after each call.
+    #[inline(never)]
     pub fn handle(&mut self, now: Time, input: Input) {
         if self.halted {
             return;
@@ -233,6 +235,7 @@ impl<R: Rules> Node<R> {
 
     /// When to call [`Node::handle`] with [`Input::Wake`] if nothing else happens before.
     #[must_use]
+    #[inline(never)]
     pub fn deadline(&self) -> Option<Time> {
         if self.halted {
             return None;

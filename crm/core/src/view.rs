@@ -17,6 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 impl<R: Rules> Node<R> {
     /// This node's own view; complete if it coordinates.
     #[must_use]
+    #[inline(never)]
     pub fn status(&self, now: Time) -> Status {
         let now = now.max(self.now);
         let leads = self.coordinating().is_some_and(|c| c.committed.is_some());

@@ -4,6 +4,8 @@
 //! disks, networks, agents and fencing devices; [`invariants`] and [`liveness`] are the promises.
 //! The same plan gives the same run, event by event. Rules broken on purpose ([`broken`]) prove that
 //! the promises are checked; where drawn plans do not need a rule, [`directed`] ones do.
+//!
+//! Large generic functions are `#[inline(never)]`. Then other crates use the copy of this crate, and compile none of their own.
 
 pub mod agents;
 pub mod assumptions;

@@ -41,6 +41,7 @@ impl Keep {
 ///
 /// # Errors
 /// A layout that cannot be parsed.
+#[inline(never)]
 pub fn run<R: Rules>(plan: &Plan, keep: Keep) -> Result<Verdict, String> {
     Ok(finish(World::<R>::new(plan.clone(), keep.trace())?))
 }

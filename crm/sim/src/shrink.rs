@@ -11,6 +11,7 @@ use crm_core::rules::Rules;
 ///
 /// # Errors
 /// A layout that cannot be parsed.
+#[inline(never)]
 pub fn shrink<R: Rules>(plan: &Plan, invariant: &str) -> Result<(Plan, u32), String> {
     let mut best = plan.clone();
     let mut tries = 0;

@@ -136,6 +136,7 @@ impl Figures {
 impl<R: Rules> World<R> {
     /// # Errors
     /// A layout whose text the parser refuses, which is a mistake in the layout.
+    #[inline(never)]
     pub fn new(plan: Plan, trace: Trace) -> Result<World<R>, String> {
         let root = Random::new(plan.seed).fork(plan.layout.name);
         World::with(plan, trace, root, false)
@@ -265,6 +266,7 @@ impl<R: Rules> World<R> {
     }
 
     /// Lets the next thing happen. False when nothing is left, or a promise is broken.
+    #[inline(never)]
     pub fn step(&mut self) -> bool {
         if self.ghost.violation.is_some() {
             return false;

@@ -60,6 +60,7 @@ impl Cuts {
     ///
     /// # Errors
     /// A layout that cannot be parsed.
+    #[inline(never)]
     pub fn run<R: Rules>(&self, beginning: u64) -> Result<Tally, String> {
         let plan = Plan {
             seed: beginning,

@@ -49,6 +49,7 @@ impl Course {
     ///
     /// # Errors
     /// A layout that cannot be parsed.
+    #[inline(never)]
     pub fn run<R: Rules>(self, seed: u64, keep: Keep) -> Result<(Plan, Verdict), String> {
         let plan = Plan {
             seed,

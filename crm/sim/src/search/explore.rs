@@ -65,6 +65,7 @@ pub struct Cost {
 pub type Path = Vec<(u64, Twist)>;
 
 /// Searches from `world` on. The path to the first broken promise, if there is one.
+#[inline(never)]
 pub fn explore<R: Rules>(world: World<R>, bounds: Bounds) -> (Found, Option<(Path, Violation)>) {
     let mut search = Search {
         bounds,
@@ -81,6 +82,7 @@ pub fn explore<R: Rules>(world: World<R>, bounds: Bounds) -> (Found, Option<(Pat
 }
 
 /// Carries out a path again, and goes on until the world has settled or a promise breaks.
+#[inline(never)]
 pub fn replay<R: Rules>(world: &mut World<R>, path: &[(u64, Twist)]) -> Option<Violation> {
     let mut last = world.now;
     let mut left = path.iter().enumerate().peekable();

@@ -91,6 +91,7 @@ impl Story {
     ///
     /// # Errors
     /// A layout that cannot be parsed, or one that does not come up by itself.
+    #[inline(never)]
     pub fn begin<R: Rules>(self, layout: Layout, trace: Trace) -> Result<World<R>, String> {
         let begin = match self {
             Story::Joins => Begin::Joined,
