@@ -123,6 +123,33 @@ pub(crate) fn keep_one_heap() {
 #[cfg(not(target_env = "gnu"))]
 pub(crate) fn keep_one_heap() {}
 
+/// Unmaps the pages of the program's first, read-only segment. Most of them hold tables that only the loader has read.
+/// A page that is needed comes back from the file.
+#[cfg(target_pointer_width = "64")]
+pub(crate) fn drop_loader_pages() {
+    // SAFETY: the kernel tells where the program's headers are and how many; they stay mapped.
+    let (start, headers) = unsafe {
+        let start = libc::getauxval(libc::AT_PHDR);
+        let count = libc::getauxval(libc::AT_PHNUM) as usize;
+        if start == 0 {
+            return;
+        }
+        (start, std::slice::from_raw_parts(start as *const libc::Elf64_Phdr, count))
+    };
+    let first = |kind: u32| headers.iter().find(|header| header.p_type == kind);
+    if let (Some(own), Some(segment)) = (first(libc::PT_PHDR), first(libc::PT_LOAD))
+        && segment.p_flags == libc::PF_R
+    {
+        let at = start - own.p_vaddr + segment.p_vaddr;
+        // SAFETY: the segment was never writable, so its pages are those of the file. The advice changes no contents.
+        unsafe { libc::madvise(at as *mut _, segment.p_filesz as usize, libc::MADV_DONTNEED) };
+    }
+}
+
+/// Other programs keep their pages.
+#[cfg(not(target_pointer_width = "64"))]
+pub(crate) fn drop_loader_pages() {}
+
 /// Bytes that were asked of the allocator and not given back.
 #[cfg(target_env = "gnu")]
 pub(crate) fn heap_in_use() -> Option<u64> {
