@@ -4,71 +4,90 @@ use crate::scene::{self, SLOW};
 use crate::table::Table;
 use crm_tests::namespaces::{Laboratory, Options};
 use std::net::UdpSocket;
+use std::path::PathBuf;
 use std::time::Duration;
 
-/// Longer than the ten seconds between two looks of the safety net.
+/// The goals are for a minute.
 const FOR: Duration = Duration::from_secs(60);
-/// Seconds a minute.
-const CPU_GOALS: [(&str, f64); 2] = [("runs a group of 3", 0.11), ("runs nothing", 0.06)];
-const RSS_GOAL_MB: f64 = 12.0;
-const PSS_GOAL_MB: f64 = 5.0;
+/// The nodes, and their goals in seconds a minute.
+const NODES: [(&str, &str, f64); 2] =
+    [("alpha", "runs the group", 0.11), ("beta", "runs nothing", 0.06)];
+/// Processor times differ much between machines. Those goals are half of what the first release took on theirs.
+const CPU_RATIO_GOAL: f64 = 0.5;
+/// Lines of `smaps_rollup`, and their goals in MiB.
+const MEMORY: [(&str, &str, Option<f64>); 3] = [
+    ("Rss:", "RSS of crmd", Some(12.0)),
+    ("Pss:", "PSS of crmd (two here share one program)", Some(5.0)),
+    ("Anonymous:", "its own memory (anonymous)", None),
+];
 
 pub(crate) fn measure(_rounds: usize, table: &mut Table) {
-    // As in life: nothing more is logged than usual.
-    let mut lab = Laboratory::new(Options::new(&["alpha", "beta"], 1));
-    let point = lab.directory.join("mounted");
-    std::fs::create_dir_all(&point).expect("a mount point");
-    let groups = scene::web_group("web", "alpha, beta").replace(
-        "    resources:\n",
-        &format!(
-            "    resources:\n      - filesystem: {{device: tmpfs, at: {}}}\n",
-            point.display()
-        ),
-    );
-    let config = scene::configuration(&lab, SLOW, "300ms", &groups);
-    lab.found(&config);
-    scene::wait_until_well(&lab, "web");
-    std::thread::sleep(Duration::from_secs(2));
-    let nodes = ["alpha", "beta"];
-    let read = |node: &str, file: &str| {
-        let pid = lab.node(node).daemon_pid().expect("a daemon");
-        lab.node(node).run("sh", &["-c", &format!("cat /proc/{pid}/{file}")]).stdout
-    };
-    let before: Vec<(f64, f64)> = nodes.iter().map(|node| cpu_seconds(|f| read(node, f))).collect();
+    let ours = idle_pair(None);
+    let released = scene::released().map(|program| idle_pair(Some(program)));
+    // The announcements of the address end after five seconds.
+    std::thread::sleep(Duration::from_secs(6));
+    let before = (cpu_of(&ours), released.as_ref().map(cpu_of));
     let bare = bare_loop(FOR);
-    let after: Vec<(f64, f64)> = nodes.iter().map(|node| cpu_seconds(|f| read(node, f))).collect();
-    let minutes = FOR.as_secs_f64() / 60.0;
-    for (((node, goal), before), after) in CPU_GOALS.iter().zip(&before).zip(&after) {
-        let own = (after.0 - before.0) / minutes;
-        let agents = (after.1 - before.1) / minutes;
-        table.values(&format!("idle CPU, node that {node}"), &[own + agents], "s/min", Some(*goal));
-        table.values("  of that, its agents' looks", &[agents], "s/min", None);
-    }
-    table.values(
-        "  a bare loop of as many datagrams, for comparison",
-        &[bare / minutes],
-        "s/min",
-        None,
-    );
-    let megabytes = |text: &str, name: &str| -> f64 {
-        let line = text.lines().find_map(|line| line.strip_prefix(name)).unwrap_or_default();
-        let kib: f64 =
-            line.split_whitespace().next().and_then(|n| n.parse().ok()).unwrap_or(f64::NAN);
-        kib / 1024.0
+    let used = |lab: &Laboratory, before: [f64; 2]| {
+        let after = cpu_of(lab);
+        [after[0] - before[0], after[1] - before[1]]
     };
-    let rss: Vec<f64> =
-        nodes.iter().map(|node| megabytes(&read(node, "status"), "VmRSS:")).collect();
-    let pss: Vec<f64> =
-        nodes.iter().map(|node| megabytes(&read(node, "smaps_rollup"), "Pss:")).collect();
-    let private: Vec<f64> =
-        nodes.iter().map(|node| megabytes(&read(node, "status"), "RssAnon:")).collect();
-    table.values("RSS of crmd", &rss, "MiB", Some(RSS_GOAL_MB));
-    table.values("PSS of crmd (two here share one program)", &pss, "MiB", Some(PSS_GOAL_MB));
-    table.values("  of that, its own memory (anonymous)", &private, "MiB", None);
+    let own = used(&ours, before.0);
+    let theirs = released.as_ref().zip(before.1).map(|(lab, before)| used(lab, before));
+    for (i, (_, what, goal)) in NODES.into_iter().enumerate() {
+        table.values(
+            &format!("idle CPU with agents, node that {what}"),
+            &[own[i]],
+            "s/min",
+            Some(goal),
+        );
+        if let Some(theirs) = theirs {
+            table.values("  the first release", &[theirs[i]], "s/min", None);
+            table.values(
+                "  ratio to the first release",
+                &[own[i] / theirs[i]],
+                "",
+                Some(CPU_RATIO_GOAL),
+            );
+        }
+    }
+    table.values("a bare loop of as many datagrams, for comparison", &[bare], "s/min", None);
+    for (line, what, goal) in MEMORY {
+        table.values(what, &megabytes(&ours, line), "MiB", goal);
+        if let Some(lab) = &released {
+            table.values("  the first release", &megabytes(lab, line), "MiB", None);
+        }
+    }
+}
+
+/// A pair with an address and a service. It logs no more than usual.
+fn idle_pair(program: Option<PathBuf>) -> Laboratory {
+    let mut lab = Laboratory::new(Options { program, ..Options::new(scene::TWO, 1) });
+    let config = scene::configuration(&lab, SLOW, "300ms", &scene::web_group("web", "alpha, beta"));
+    lab.found(&config);
+    lab.wait_running("web", "alpha");
+    lab
+}
+
+fn read(lab: &Laboratory, node: &str, file: &str) -> String {
+    let pid = lab.node(node).daemon_pid().expect("a daemon");
+    lab.node(node).run("sh", &["-c", &format!("cat /proc/{pid}/{file}")]).stdout
+}
+
+fn cpu_of(lab: &Laboratory) -> [f64; 2] {
+    NODES.map(|(node, ..)| cpu_seconds(|file| read(lab, node, file)))
+}
+
+fn megabytes(lab: &Laboratory, name: &str) -> [f64; 2] {
+    NODES.map(|(node, ..)| {
+        let text = read(lab, node, "smaps_rollup");
+        let line = text.lines().find_map(|line| line.strip_prefix(name)).unwrap_or_default();
+        line.split_whitespace().next().and_then(|kib| kib.parse().ok()).unwrap_or(f64::NAN) / 1024.0
+    })
 }
 
 /// Of the daemon's threads, and of its children that have ended.
-fn cpu_seconds(read: impl Fn(&str) -> String) -> (f64, f64) {
+fn cpu_seconds(read: impl Fn(&str) -> String) -> f64 {
     // Nanoseconds on a processor, by thread; ticks of a hundredth for the children.
     let own: f64 = read("task/*/schedstat")
         .lines()
@@ -79,7 +98,7 @@ fn cpu_seconds(read: impl Fn(&str) -> String) -> (f64, f64) {
         stat.rsplit(')').next().unwrap_or_default().split_whitespace().collect();
     let children: f64 =
         fields.get(13..15).unwrap_or_default().iter().filter_map(|f| f.parse::<f64>().ok()).sum();
-    (own / 1e9, children / 100.0)
+    own / 1e9 + children / 100.0
 }
 
 /// What a program costs that does nothing but send and receive a datagram as often as a node of two

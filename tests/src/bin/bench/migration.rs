@@ -7,18 +7,26 @@ use crate::timeline::{self, Timeline};
 use crate::watch::{Change, Watch};
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 const GOAL: Duration = Duration::from_millis(5);
 
 pub(crate) fn measure(rounds: usize, table: &mut Table) {
     for nodes in [&["alpha", "beta"][..], &["alpha", "beta", "gamma"]] {
-        moves(rounds, table, nodes);
+        moves(rounds, table, nodes, None);
+    }
+    if let Some(program) = scene::released() {
+        moves(rounds, table, scene::TWO, Some(program));
     }
 }
 
-fn moves(rounds: usize, table: &mut Table, nodes: &[&str]) {
-    let mut lab = scene::laboratory(nodes);
+fn moves(rounds: usize, table: &mut Table, nodes: &[&str], released: Option<PathBuf>) {
+    let (about, goal) = match released {
+        Some(_) => ("the first release".to_owned(), None),
+        None => (format!("{} nodes", nodes.len()), Some(GOAL)),
+    };
+    let mut lab = scene::laboratory_of(released, nodes);
     let groups = scene::address_group("address");
     let config = scene::configuration(&lab, SLOW, "300ms", &groups);
     lab.found(&config);
@@ -70,8 +78,7 @@ fn moves(rounds: usize, table: &mut Table, nodes: &[&str]) {
         owner = to;
         scene::wait_until_well(&lab, "address");
     }
-    let about = format!("{} nodes", nodes.len());
-    table.times(&format!("planned move, no answer for, {about}"), &gaps, Some(GOAL));
+    table.times(&format!("planned move, no answer for, {about}"), &gaps, goal);
     table.times(&format!("planned move, nobody has the address, {about}"), &unheld, None);
     table.times(&format!("`crm migrate` from call to return, {about}"), &commands, None);
     let changes: BTreeMap<&str, Vec<Change>> =
