@@ -54,4 +54,4 @@ pub use child::is_executable;
 pub use duration::parse_duration;
 pub use metadata::MetaData;
 pub use process::survey;
-pub use program::{BUILTIN, is_builtin, main_from_args, meta_data};
+pub use program::{BUILTIN, TAKE_OVER, is_builtin, main_from_args, meta_data};

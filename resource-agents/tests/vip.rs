@@ -436,3 +436,40 @@ fn the_address_of_a_whole_network_is_refused() {
         assert_eq!(addresses().matches(" 10.9.0.").count(), 1, "{}", addresses());
     });
 }
+
+/// Starts the agent ahead, and gives it its variables without the last `cut` bytes. Returns its exit code.
+fn take_over(vip: &Resource, cut: usize) -> Option<i32> {
+    let mut described = Command::new("vip");
+    vip.surround(&mut described);
+    let variables: std::collections::BTreeMap<&str, &str> = described
+        .get_envs()
+        .filter_map(|(name, value)| Some((name.to_str()?, value?.to_str()?)))
+        .collect();
+    let json = serde_json::to_vec(&variables).expect("JSON");
+    let (reader, mut writer) = std::io::pipe().expect("pipe");
+    std::io::Write::write_all(&mut writer, &json[..json.len() - cut]).expect("written");
+    drop(writer);
+    let mut agent = Command::new(env!("CARGO_BIN_EXE_crm-agent"));
+    agent.args(crm_agents::TAKE_OVER).stdin(reader).status().expect("runs").code()
+}
+
+#[test]
+fn an_agent_that_was_started_ahead_needs_a_whole_order_and_a_free_address() {
+    isolated(
+        "an_agent_that_was_started_ahead_needs_a_whole_order_and_a_free_address",
+        |directory| {
+            let _neighbour = Neighbour::new();
+            for (free, held) in [("10.9.0.170", "10.9.0.2"), ("2001:db8:9::aa", "2001:db8:9::2")] {
+                let free = vip(directory, free);
+                assert_eq!(take_over(&free, 1), Some(2));
+                free.run("status").code(7);
+                assert_eq!(take_over(&free, 0), Some(0));
+                free.run("status").ok();
+                free.run("stop").ok();
+                // The neighbour's kernel answers while the question is being sent.
+                assert_eq!(take_over(&vip(directory, held), 0), Some(1));
+                vip(directory, held).run("status").code(7);
+            }
+        },
+    );
+}

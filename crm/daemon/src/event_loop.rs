@@ -11,6 +11,7 @@ use crate::control::Shared;
 use crate::duties::Flow;
 use crate::events::EventLog;
 use crate::files::Files;
+use crate::handover::{self, WorkingAddresses};
 use crate::happening::{Happening, Tell};
 use crate::links::{Links, Unconfigured};
 use crate::maintenance::MaintenanceNote;
@@ -78,6 +79,7 @@ pub(crate) struct Daemon {
     pub(crate) questions: Questions,
     pub(crate) read_ahead: ReadAhead,
     pub(crate) stale: StalePrimaries,
+    pub(crate) addresses: WorkingAddresses,
     /// In force.
     pub(crate) config: Option<Arc<str>>,
     pub(crate) ends_by: Option<Time>,
@@ -139,6 +141,7 @@ impl Daemon {
             questions: Questions::default(),
             read_ahead: ReadAhead::default(),
             stale: StalePrimaries::default(),
+            addresses: WorkingAddresses::default(),
             config: None,
             ends_by: None,
             asked: None,
@@ -298,6 +301,7 @@ impl Daemon {
                     let (group, resource) = (&operation.group, &operation.resource);
                     self.parts.watches.replace(group, resource, watches);
                 }
+                self.addresses.call_ended(&operation, result.outcome);
                 let (action, resource) = (operation.action.as_str(), &operation.resource);
                 mark(format_args!("{action} of {resource} is reported"));
                 return self.input(Input::Finished { op: operation.op, result });
@@ -331,7 +335,7 @@ impl Daemon {
     }
 
     /// To the nodes that understand it.
-    fn send_letter(&mut self, to: Option<NodeId>, payload: &[u8]) {
+    pub(crate) fn send_letter(&mut self, to: Option<NodeId>, payload: &[u8]) {
         let shown = self.node.versions().iter();
         let newer = shown.filter(|(_, minor)| **minor >= HISTORY_SINCE).map(|(node, _)| node);
         for node in newer.filter(|node| to.as_ref().is_none_or(|to| to == *node)) {
@@ -355,7 +359,10 @@ impl Daemon {
             }
         }
         for (from, payload) in self.parts.links.take_letters() {
-            self.parts.files.letter(from, payload);
+            match handover::read(&payload, self.node.stamp()) {
+                Some(address) => self.parts.processes.prepare(address),
+                None => self.parts.files.letter(from, payload),
+            }
         }
         Ok(Flow::Go)
     }

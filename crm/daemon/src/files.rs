@@ -28,7 +28,7 @@ enum Note {
     InForce(Arc<str>),
     /// What the other nodes have shown to speak.
     Versions(BTreeMap<NodeId, u8>),
-    /// What the key file is to hold, by the word of that node.
+    /// What the key file is to hold, by order of that node.
     Keys(NodeId, KeyChange),
     /// This node says something, for the history.
     Said(Duration, Event),

@@ -23,6 +23,7 @@ mod files;
 mod founding;
 #[cfg(fuzzing)]
 pub mod fuzzing;
+mod handover;
 mod happening;
 mod history;
 mod keys;

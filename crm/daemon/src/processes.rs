@@ -6,11 +6,12 @@
 
 use crate::executor::{
     AgentCalls, Awaited, CgroupParent, Held, Journal, Places, Reaped, Reaper, Surroundings, Turns,
-    settle,
+    prepare_spare, settle,
 };
 use crate::fencing::Fencing;
 use crate::happening::Tell;
 use crate::services::Services;
+use crate::watches::Owner;
 use crate::{Options, realtime};
 use crm_api::Reply;
 use crm_core::Order;
@@ -47,6 +48,7 @@ const END_PATIENCE: Duration = Duration::from_secs(2);
 enum Wish {
     Run(Box<Operation>),
     RunHook(Box<Operation>),
+    Prepare(Owner),
     Cancel(OpId),
     Fence {
         request: FenceId,
@@ -150,6 +152,11 @@ impl Processes {
     /// Begins a call that the core knows nothing of; it ends with an event.
     pub(crate) fn run_hook(&self, operation: Box<Operation>) {
         self.wish(Wish::RunHook(operation));
+    }
+
+    /// Starts the agent of an address ahead, because another node gives the address up.
+    pub(crate) fn prepare(&self, address: Owner) {
+        self.wish(Wish::Prepare(address));
     }
 
     /// Kills a call; it still ends the same way.
@@ -275,6 +282,7 @@ impl Parts {
             awaited,
             turns: Turns::default(),
             survey: Default::default(),
+            spare: Default::default(),
             held: Held::default(),
             priority: setup.priority,
             run: setup.run,
@@ -322,6 +330,7 @@ impl Parts {
             Wish::RunHook(hook) => {
                 tokio::task::spawn_local(crate::stale::run(self.surroundings.clone(), hook));
             }
+            Wish::Prepare(address) => prepare_spare(&self.surroundings, address),
             Wish::Cancel(op) => self.executor.cancel(op),
             Wish::Fence { request, target, device, order } => {
                 self.fencing.borrow_mut().fence(request, target, device, order);

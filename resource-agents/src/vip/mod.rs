@@ -5,6 +5,7 @@
 
 mod announce;
 mod arp;
+mod claim;
 mod decide;
 mod ndp;
 mod netlink;
@@ -18,9 +19,9 @@ use crate::contract::{Action, Call, Exit, Failure, Outcome, Parameters, Watch};
 use crate::metadata::{ActionSpec, Kind, MetaData, Observe, Parameter};
 use crate::start_note::StartNote;
 use announce::Announcement;
+use claim::Claim;
 use decide::{Attachment, Wanted};
-use netlink::{Holding, Netlink, Snapshot};
-use packet::{Answer, Wire};
+use netlink::{Netlink, Snapshot};
 
 pub(crate) fn meta_data() -> MetaData {
     MetaData {
@@ -57,7 +58,7 @@ pub(crate) fn meta_data() -> MetaData {
                 .default("3"),
         ],
         stateless: true,
-        // Who has no carrier is not given the address.
+        // A node without a carrier is not given the address.
         observe: Observe::Everywhere,
         actions: vec![
             ActionSpec::new("start", 20_000),
@@ -72,21 +73,42 @@ pub(crate) fn meta_data() -> MetaData {
 
 pub(crate) fn run(call: &Call) -> Outcome {
     let wanted = wanted(&call.parameters)?;
-    let repeat = match call.parameters.integer("garp_repeat") {
-        Some(count) if (1..=100).contains(&count) => count as u32,
-        other => {
-            return Err(Failure::configured(format!(
-                "`garp_repeat` must be 1 to 100, found {}",
-                other.unwrap_or_default()
-            )));
-        }
-    };
+    let repeat = repeat(&call.parameters)?;
     match call.action {
         Action::MetaData => Ok(()),
         Action::Validate => validate(&wanted),
-        Action::Start => start(call, &wanted, repeat),
+        Action::Start => start(call, &wanted, repeat, Listen::Before),
         Action::Stop => stop(call, &wanted),
         Action::Status => status(call, &wanted),
+    }
+}
+
+/// When a start waits for another holder's answer.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Listen {
+    /// Before it adds the address.
+    Before,
+    /// After it has announced the address.
+    After,
+}
+
+/// Starts an address that worked on another node a moment ago. Its traffic is the cluster's own, so the announcement draws
+/// none from a stranger. An admin who has set a longer `dad_wait` gets that wait first.
+pub(crate) fn take_over(call: &Call) -> Outcome {
+    let usual = call.parameters.duration("dad_wait") <= USUAL_WAIT;
+    let listen = if usual { Listen::After } else { Listen::Before };
+    start(call, &wanted(&call.parameters)?, repeat(&call.parameters)?, listen)
+}
+
+/// Loads the code that a start needs. It changes nothing.
+pub(crate) fn warm_up() {
+    let _ = Netlink::with(async |netlink| netlink.links().await);
+}
+
+fn repeat(parameters: &Parameters) -> Result<u32, Failure> {
+    match parameters.integer("garp_repeat").unwrap_or_default() {
+        count @ 1..=100 => Ok(count as u32),
+        other => Err(Failure::configured(format!("`garp_repeat` must be 1 to 100, found {other}"))),
     }
 }
 
@@ -130,7 +152,7 @@ fn validate(wanted: &Wanted) -> Outcome {
     })
 }
 
-fn start(call: &Call, wanted: &Wanted, repeat: u32) -> Outcome {
+fn start(call: &Call, wanted: &Wanted, repeat: u32, listen: Listen) -> Outcome {
     let noted = noted(call);
     let (announcement, wire, link) = Netlink::with(async |netlink| {
         let now = netlink.snapshot(wanted.ip).await?;
@@ -157,11 +179,19 @@ fn start(call: &Call, wanted: &Wanted, repeat: u32) -> Outcome {
             }
             (None, None) => false,
         };
+        let asks = wire.as_ref().filter(|_| !runs && call.parameters.boolean("dad"));
+        let wait = call.parameters.duration("dad_wait");
+        let claim = Claim {
+            netlink: &netlink,
+            ip: wanted.ip,
+            prefix: place.prefix,
+            announcement: &announcement,
+            wire: asks,
+            now: &now,
+        };
         if !runs {
-            take(call, &netlink, wanted.ip, &place, &announcement, wire.as_ref(), &now).await?;
+            claim.take(if listen == Listen::Before { wait } else { Duration::ZERO }).await?;
         }
-        // Names change, an interface's number does not.
-        StartNote::new().with(INTERFACE, link.index).write(call);
         if let Some(wire) = &wire
             && let Err(error) = announcement.burst(wire, repeat)
         {
@@ -169,6 +199,11 @@ fn start(call: &Call, wanted: &Wanted, repeat: u32) -> Outcome {
                 "cannot announce {} on {}: {error}",
                 wanted.ip, announcement.name
             ));
+        }
+        // Names change, an interface's number does not.
+        StartNote::new().with(INTERFACE, link.index).write(call);
+        if listen == Listen::After {
+            claim.undo_if_answered(wait).await?;
         }
         Ok((announcement, wire, link.name.clone()))
     })?;
@@ -182,46 +217,6 @@ fn start(call: &Call, wanted: &Wanted, repeat: u32) -> Outcome {
 /// The interface on which the last start has put the address.
 fn noted(call: &Call) -> Option<u32> {
     StartNote::read(&call.context)?.first(INTERFACE)?.parse().ok()
-}
-
-/// Asks and adds; an answer that comes late undoes it.
-async fn take(
-    call: &Call,
-    netlink: &Netlink,
-    ip: IpAddr,
-    place: &Attachment<'_>,
-    announcement: &Announcement,
-    wire: Option<&Wire>,
-    now: &Snapshot,
-) -> Outcome {
-    let (index, prefix) = (announcement.index, place.prefix);
-    decide::is_for_one(ip, prefix)?;
-    let beside =
-        decide::networks_of_addresses(ip, &now.holdings).iter().any(|(at, _)| *at == index);
-    let Some(wire) = wire.filter(|_| call.parameters.boolean("dad")) else {
-        return netlink.add(index, ip, prefix, beside).await;
-    };
-    let own: Vec<[u8; 6]> = now.links.iter().filter_map(|link| link.mac).collect();
-    announcement.ask(wire)?;
-    let wait = call.parameters.duration("dad_wait");
-    if let Some(answer) = announcement.listen(wire, wait, &own)? {
-        return Err(taken(ip, announcement, answer));
-    }
-    netlink.add(index, ip, prefix, beside).await?;
-    // Nobody has been told yet: a late answer still costs nobody anything.
-    if let Some(answer) = announcement.listen(wire, Duration::ZERO, &own)? {
-        netlink.remove(&Holding { index, ip, prefix, peer: None, refused: false }).await?;
-        return Err(taken(ip, announcement, answer));
-    }
-    Ok(())
-}
-
-fn taken(ip: IpAddr, announcement: &Announcement, answer: Answer) -> Failure {
-    Failure::generic(format!(
-        "{ip} is in use: {answer} answers for it on {}; free it there, or set another address",
-        announcement.name
-    ))
-    .outside()
 }
 
 fn stop(call: &Call, wanted: &Wanted) -> Outcome {
@@ -256,7 +251,7 @@ fn stop(call: &Call, wanted: &Wanted) -> Outcome {
         if ours.is_empty() {
             return Ok(());
         }
-        let after = netlink.snapshot(wanted.ip).await?;
+        let after = Snapshot { holdings: netlink.holdings(wanted.ip).await?, ..now };
         match decide::held(wanted, noted, &after).first() {
             None => Ok(()),
             Some(left) => Err(Failure::generic(format!(
@@ -276,7 +271,7 @@ fn status(call: &Call, wanted: &Wanted) -> Outcome {
     Netlink::with(async |netlink| {
         let now = netlink.snapshot(wanted.ip).await?;
         let found = decide::running(wanted, noted, &now);
-        // Also where it does not run: who has no carrier is not given the address.
+        // Also where it does not run: a node without a carrier is not given the address.
         let could = match &found {
             Err(failure) if failure.exit == Exit::NotRunning => decide::could_run(wanted, &now),
             Err(failure) => Err(failure.clone()),
@@ -301,3 +296,5 @@ fn watch(call: &Call, ip: IpAddr, link: &str) {
 
 /// In the note of a start.
 const INTERFACE: &str = "interface";
+/// The default of `dad_wait`.
+const USUAL_WAIT: Duration = Duration::from_millis(2);

@@ -110,35 +110,46 @@ impl Netlink {
 
     /// Everything that matters for an address of this family.
     pub(crate) async fn snapshot(&self, ip: IpAddr) -> Result<Snapshot, Failure> {
-        let family = if ip.is_ipv4() { AddressFamily::Inet } else { AddressFamily::Inet6 };
-        let failed = |what: &str, error: Error| failure(&format!("cannot list {what}"), &error);
-
-        let mut request = self.handle.link().get();
-        // Nobody here reads the counters, and they are most of the answer.
-        let no_counters = LinkAttribute::ExtMask(vec![LinkExtentMask::SkipStats]);
-        request.message_mut().attributes.push(no_counters);
-        let links: Vec<LinkMessage> =
-            request.execute().try_collect().await.map_err(|e| failed("interfaces", e))?;
-
-        let mut request = self.handle.address().get();
-        request.message_mut().header.family = family;
-        let addresses: Vec<AddressMessage> =
-            request.execute().try_collect().await.map_err(|e| failed("addresses", e))?;
-        let holdings: Vec<Holding> = addresses.iter().filter_map(read_address).collect();
+        let links = self.links().await?;
+        let holdings = self.holdings(ip).await?;
 
         // There may be a million of them.
         let routes = if decide::networks_of_addresses(ip, &holdings).is_empty() {
-            self.routes(family).await?
+            self.routes(family(ip)).await?
         } else {
             Vec::new()
         };
-        let links: Vec<Link> = links.iter().map(read_link).collect();
         let on_loopback = |held: &Holding| {
             held.ip == ip && links.iter().any(|link| link.index == held.index && link.loopback)
         };
         let hides_loopback = holdings.iter().any(on_loopback)
             && links.iter().filter(|link| link.talks).all(|link| sysctl::hides(ip, link));
         Ok(Snapshot { links, holdings, routes, hides_loopback })
+    }
+
+    pub(crate) async fn links(&self) -> Result<Vec<Link>, Failure> {
+        let mut request = self.handle.link().get();
+        // Nobody here reads the counters, and they are most of the answer.
+        let no_counters = LinkAttribute::ExtMask(vec![LinkExtentMask::SkipStats]);
+        request.message_mut().attributes.push(no_counters);
+        let links: Vec<LinkMessage> = request
+            .execute()
+            .try_collect()
+            .await
+            .map_err(|e| failure("cannot list interfaces", &e))?;
+        Ok(links.iter().map(read_link).collect())
+    }
+
+    /// All addresses of this one's family.
+    pub(crate) async fn holdings(&self, ip: IpAddr) -> Result<Vec<Holding>, Failure> {
+        let mut request = self.handle.address().get();
+        request.message_mut().header.family = family(ip);
+        let addresses: Vec<AddressMessage> = request
+            .execute()
+            .try_collect()
+            .await
+            .map_err(|e| failure("cannot list addresses", &e))?;
+        Ok(addresses.iter().filter_map(read_address).collect())
     }
 
     async fn routes(&self, family: AddressFamily) -> Result<Vec<Route>, Failure> {
@@ -186,8 +197,7 @@ impl Netlink {
     /// asked for the wrong one: look again.
     pub(crate) async fn remove(&self, held: &Holding) -> Result<(), Failure> {
         let mut message = AddressMessage::default();
-        message.header.family =
-            if held.ip.is_ipv4() { AddressFamily::Inet } else { AddressFamily::Inet6 };
+        message.header.family = family(held.ip);
         message.header.index = held.index;
         message.header.prefix_len = held.prefix;
         message.attributes.push(AddressAttribute::Local(held.ip));
@@ -199,6 +209,10 @@ impl Netlink {
             _ => Ok(()),
         }
     }
+}
+
+fn family(ip: IpAddr) -> AddressFamily {
+    if ip.is_ipv4() { AddressFamily::Inet } else { AddressFamily::Inet6 }
 }
 
 fn read_link(message: &LinkMessage) -> Link {

@@ -17,7 +17,7 @@ pub(crate) fn hides(ip: IpAddr, asked_on: &Link) -> bool {
     ip.is_ipv6() || all_or(ip, &asked_on.name, "arp_ignore") > 0
 }
 
-/// Keeps the other addresses of a network when its first one is removed. The setting stays: who removes another one at the same
+/// Keeps the other addresses of a network when its first one is removed. The setting stays: an agent that removes another one at the same
 /// time relies on it too.
 pub(crate) fn keep_others(interface: &str, ip: IpAddr) -> io::Result<()> {
     if all_or(ip, interface, PROMOTE) > 0 {

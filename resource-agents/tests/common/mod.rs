@@ -197,7 +197,7 @@ impl Resource {
         command.spawn().expect("runs")
     }
 
-    fn surround(&self, command: &mut Command) {
+    pub fn surround(&self, command: &mut Command) {
         command
             .current_dir(&self.within)
             .env("CRM_GROUP", "group")

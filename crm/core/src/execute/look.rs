@@ -18,6 +18,8 @@ const HINT_QUIET: Span = Span::secs(2);
 /// An event that comes while a resource starts is most often the start's own. The look at it waits
 /// for so long after the start, so that the next resource to start has the processors.
 const START_SETTLES: Span = Span::millis(500);
+/// The same after a stop: the next stop, or the record of the move, comes before the look.
+const STOP_SETTLES: Span = Span::millis(20);
 
 impl GroupState {
     /// When `status` of a resource is due; `None` while it is of no use or something is open.
@@ -47,6 +49,14 @@ impl GroupState {
 impl ResourceState {
     pub(super) fn interval(&self) -> Span {
         self.spec.interval.max(INTERVAL_MIN)
+    }
+
+    /// After a clean stop no decision waits for the look, unless the resource has copies of data.
+    pub(super) fn look_later_if_stopped(&mut self, now: Time) {
+        let is_clean = self.phase == ResourcePhase::Stopped && self.hindered().is_none();
+        if is_clean && self.spec.observe_everywhere && !self.spec.has_copies() {
+            self.look_at = self.look_at.max(now + STOP_SETTLES);
+        }
     }
 
     /// The first poll after a start comes at some moment of the second half of the interval, the

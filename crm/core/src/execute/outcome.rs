@@ -44,6 +44,9 @@ impl GroupState {
             (true, false) => resource.hint(now),
             (false, _) => {}
         }
+        if open.action == Action::Stop {
+            resource.look_later_if_stopped(now);
+        }
     }
 
     fn start_ended(

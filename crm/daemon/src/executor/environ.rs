@@ -20,7 +20,7 @@ const READERS_MAX: usize = 32;
 /// A file of a few KiB; memory may be locked.
 const STACK_BYTES: usize = 64 * 1024;
 
-/// Who is being read, by number and start, and since when: one reader for each that hangs, however often it is looked
+/// The processes that are being read, by number and start, and since when: one reader for each that hangs, however often it is looked
 /// at.
 static READERS: Mutex<BTreeMap<(i32, u64), Instant>> = Mutex::new(BTreeMap::new());
 
@@ -88,7 +88,7 @@ async fn read(
     let reader = crate::realtime::spawn(thread, move || {
         let bytes = look();
         readers().remove(&who);
-        // Who asked may have had enough.
+        // The caller may have stopped waiting.
         let _ = sender.send(bytes);
     });
     if reader.is_err() {

@@ -1,7 +1,7 @@
 //! Processes that the kernel does not let die (state D): their call is over, and what they may still do is not.
 //!
 //! The call is reported all the same, or dead storage would hold its group for ever on a node that cannot run it (I4,
-//! R21). But as long as one of a start is left, no word of the resource proves that it is stopped (H15), and nothing is
+//! R21). But as long as one of a start is left, no answer of the agent proves that it is stopped (H15), and nothing is
 //! called beside it that it could undo.
 
 use super::tree::Tree;

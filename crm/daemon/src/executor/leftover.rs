@@ -76,7 +76,7 @@ struct Call<'a> {
     /// That of its first process, if nobody else can have it.
     session: Option<i32>,
     left: Left,
-    /// Who was found to be of it before, by number and start. One that is killed and hangs in the kernel has no memory any
+    /// Its processes that were found before, by number and start. One that is killed and hangs in the kernel has no memory any
     /// more, and so no environment to be known by.
     known: BTreeSet<(i32, u64)>,
     was_empty: bool,
@@ -130,8 +130,7 @@ impl Call<'_> {
         Call { entry, cgroup, session: None, left, known, was_empty: false }
     }
 
-    /// After each look, which began `since` the first one did. A cgroup knows its own; else one look proves little. Who is
-    /// just executing a program has no environment for a moment, and who is forked during a look, by somebody who ends in
+    /// After each look, which began `since` the first one did. A cgroup knows its own; else one look proves little. A process that is just executing a program has no environment for a moment, and one that is forked during a look, by somebody who ends in
     /// it, shows in the next one only.
     fn is_over(&mut self, since: Duration) -> bool {
         let was_empty = std::mem::replace(&mut self.was_empty, self.left.is_empty());

@@ -23,6 +23,7 @@ mod reaper;
 mod remarks;
 pub(crate) mod room;
 mod second_look;
+mod spare;
 mod speech;
 mod started;
 mod survey;
@@ -45,6 +46,7 @@ pub(crate) use launch::{Awaited, End, Launch};
 pub(crate) use leftover::settle;
 pub(crate) use listen::{Attribute, listen};
 pub(crate) use reaper::{Reaped, Reaper};
+pub(crate) use spare::prepare as prepare_spare;
 pub(crate) use tail::last_line;
 pub(crate) use turns::Turns;
 
@@ -69,6 +71,7 @@ pub(crate) struct Surroundings {
     pub(crate) awaited: Awaited,
     pub(crate) turns: Turns,
     pub(crate) survey: survey::Survey,
+    pub(crate) spare: spare::Spare,
     /// What could not be killed.
     pub(crate) held: Held,
     /// Real-time priority of the agents built in, if this daemon may give one.
@@ -114,7 +117,7 @@ impl AgentCalls {
     }
 }
 
-/// The call, and what its word is worth.
+/// The call, and what its answer is worth.
 pub(crate) async fn call_agent(
     surroundings: &Surroundings,
     operation: &Operation,
@@ -129,7 +132,7 @@ pub(crate) async fn call_agent(
     (journal.hold_against_starts(operation, result), watches)
 }
 
-/// The call, and a look afterwards where its word alone proves nothing.
+/// The call, and a look afterwards where its answer alone proves nothing.
 async fn call_and_look(
     surroundings: &Surroundings,
     operation: &Operation,
@@ -177,10 +180,7 @@ async fn call_now(
     cancelled: &mut oneshot::Receiver<()>,
 ) -> (OpResult, Vec<Watch>) {
     let action = operation.action;
-    let step = |what: &str| {
-        mark(format_args!("{} of {} {what}", action.as_str(), operation.resource));
-    };
-    step("is called");
+    step(operation, "is called");
     let call = match call::call(&surroundings.places, operation, token) {
         Ok(call) => call,
         Err(reason) => return (with_reason(OpOutcome::Missing, reason), Vec::new()),
@@ -188,6 +188,13 @@ async fn call_now(
     if let Some(reason) = call::lacks(&surroundings.places, operation) {
         let outcome = OpOutcome::Failed { code: judge::NOT_INSTALLED };
         return (with_reason(outcome, reason), Vec::new());
+    }
+    let (program, judge) = (call.program.display().to_string(), call.judge);
+    let timeout = Duration::from_micros(operation.timeout.as_micros());
+    if let Some(running) = spare::take(surroundings, operation, &call) {
+        step(operation, "goes to the spare");
+        return follow(surroundings, operation, (&program, judge), running, timeout, cancelled)
+            .await;
     }
     let cgroup = surroundings.cgroups.as_ref().and_then(|parent| parent.make(token).ok());
     let mut entry = Entry {
@@ -205,7 +212,6 @@ async fn call_now(
         let reason = format!("the call cannot be journalled: {error}; is the run directory full?");
         return (with_reason(OpOutcome::Failed { code: 1 }, reason), Vec::new());
     }
-    let judge = call.judge;
     let launch = Launch {
         program: call.program,
         own_name: call.own_name,
@@ -218,10 +224,8 @@ async fn call_now(
         // its turn is an outage; what others do with such a priority is not known.
         priority: call.own_name.and(priority),
     };
-    let program = launch.program.display().to_string();
-    let timeout = Duration::from_micros(operation.timeout.as_micros());
     let start = || launch.clone().start(&surroundings.awaited);
-    let (mut running, timeout) = match room::wait_for(timeout, wish(cancelled), start).await {
+    let (running, timeout) = match room::wait_for(timeout, wish(cancelled), start).await {
         Ok(made) => made,
         Err(refused) => {
             surroundings.journal.end(token);
@@ -236,22 +240,37 @@ async fn call_now(
     // Its first entry, with the token and the cgroup, is there already.
     let _ = surroundings.journal.begin(&entry);
 
-    step("is spawned");
+    step(operation, "is spawned");
+    follow(surroundings, operation, (&program, judge), running, timeout, cancelled).await
+}
+
+fn step(operation: &Operation, what: &str) {
+    mark(format_args!("{} of {} {what}", operation.action.as_str(), operation.resource));
+}
+
+/// Waits for the end of a call that has begun, and judges it.
+async fn follow(
+    surroundings: &Surroundings,
+    operation: &Operation,
+    agent: (&str, judge::Judge),
+    mut running: launch::Running,
+    timeout: Duration,
+    cancelled: &mut oneshot::Receiver<()>,
+) -> (OpResult, Vec<Watch>) {
     let _reporter = remarks::report(&surroundings.tell, operation, &running.heard.speech.progress);
     let ended = running.wait(timeout, wish(cancelled));
     let ended = match ended.await {
         Ok(ended) => (Some(ended.end), ended.left),
         Err(_) => (None, running.tree.end(tree::DEATH_PATIENCE).await.err()),
     };
-    step("has exited");
-    conclude(surroundings, operation, token, (&program, judge), running, ended).await
+    step(operation, "has exited");
+    conclude(surroundings, operation, agent, running, ended).await
 }
 
 /// Judges a call that has ended, and ends what it must not leave behind. `left` names processes that could not be killed.
 async fn conclude(
     surroundings: &Surroundings,
     operation: &Operation,
-    token: &str,
     (program, judge): (&str, judge::Judge),
     mut running: launch::Running,
     (end, mut left): (Option<End>, Option<String>),
@@ -288,7 +307,7 @@ async fn conclude(
         }
         None => {
             running.tree.tidy();
-            surroundings.journal.end(token);
+            surroundings.journal.end(running.tree.token());
         }
     }
     let result = OpResult { outcome, reason, attributes: speech.attributes };

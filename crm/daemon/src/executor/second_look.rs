@@ -19,7 +19,7 @@ const AGAIN_AFTER_MAX: Duration = Duration::from_secs(2);
 /// LSB: the state is unknown. That is a word, unlike a script that fails.
 const UNKNOWN: i32 = 4;
 
-/// What the state says of the word.
+/// Whether the status confirms the script's answer.
 #[derive(Debug, PartialEq, Eq)]
 enum Look {
     /// It agrees, or tells neither.
@@ -143,7 +143,7 @@ async fn look(
             _ if word.is_some() => word,
             // It may be about to end. Nobody has seen it run here, so the stop alone has to show that it does not.
             (Action::Stop, OpOutcome::Failed { code: UNKNOWN }) if operation.probe => None,
-            // A status that hangs where something was stopped is no word of its end; one that was never asked, or was
+            // A status that hangs where something was stopped is no proof of its end; one that was never asked, or was
             // killed, neither.
             (Action::Stop, OpOutcome::TimedOut) => Some("may run (that did not end in time)"),
             (Action::Stop, OpOutcome::Failed { code: NOT_ASKED } | OpOutcome::Signalled { .. }) => {

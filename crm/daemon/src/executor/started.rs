@@ -25,7 +25,7 @@ impl Journal {
         }
     }
 
-    /// After a call: forgets what is proved not to run, and takes no word of an agent that is not there for what it
+    /// After a call: forgets what is proved not to run, and takes no answer of an agent that is not there for what it
     /// may have started.
     pub(super) fn hold_against_starts(&self, operation: &Operation, result: OpResult) -> OpResult {
         let looked = operation.action == Action::Status;

@@ -204,7 +204,7 @@ impl Tree {
         !self.may_be_starting().await && self.seems_empty().await
     }
 
-    /// One look is not enough where there is no cgroup. Who is forked between its two halves, by somebody who ends in
+    /// One look is not enough where there is no cgroup. A process that is forked between its two halves, by somebody who ends in
     /// that moment, shows in neither, but in the next; and so on, if that one does the same. And of an environment the
     /// kernel shows only the beginning when its process ends meanwhile. So nobody may have come, or gone, in between.
     async fn seems_empty(&self) -> bool {

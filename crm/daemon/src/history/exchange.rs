@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// First byte of such a payload: no packet of the core begins with it.
-const MARK: u8 = 0xfe;
+pub(crate) const MARK: u8 = 0xfe;
 /// So many bytes of entries at once: few datagrams, so that they do not stand in the way of heartbeats.
 pub(super) const PIECE_BYTES: usize = 12 * 1024;
 

@@ -13,7 +13,7 @@ mod file;
 mod keeper;
 mod read;
 
-pub(crate) use exchange::is_history;
+pub(crate) use exchange::{MARK, is_history};
 pub(crate) use keeper::{Keeper, Letter};
 pub(crate) use read::entries;
 

@@ -252,7 +252,7 @@ fn clone_into(cgroup: Option<RawFd>) -> io::Result<(i32, Option<OwnedFd>)> {
 
 /// Whether a child that is born in this cgroup lives. Where the cgroup of this process was killed as a whole
 /// (`cgroup.kill`, as `systemctl kill -s KILL` does it) and goes on to be used, Linux 6.18 kills whoever is born from it
-/// in a younger one below. Who enters by itself lives.
+/// in a younger one below. A child that enters by itself lives.
 ///
 /// # Errors
 /// No child can be born there, or seen to end.

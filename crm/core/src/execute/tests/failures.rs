@@ -334,3 +334,17 @@ fn a_group_that_was_given_up_keeps_its_reason_until_that_group_is_cleared() {
     bench.executor.clear(bench.now, Some(&group));
     assert!(!bench.executor.cannot_run(&group));
 }
+
+#[test]
+fn the_look_after_the_stop_of_an_address_leaves_the_processors_to_the_move() {
+    check(
+        "groups g: a+ => a status
+         a status not-running =>
+         want run => a start, !group-starting
+         a start done => !group-running
+         want stop => a stop, !group-stopping
+         changed a =>
+         a stop done => !group-stopped [stopped]
+         +20ms => a status",
+    );
+}

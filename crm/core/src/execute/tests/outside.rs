@@ -97,7 +97,8 @@ fn who_sees_the_cause_sees_the_end_of_it() {
     // A `status` that says yes at once has not seen the obstacle that the start met.
     bench.check(
         "want stop => v stop, !group-stopping
-         v stop done => v status, !group-stopped
+         v stop done => !group-stopped
+         +20ms => v status
          v status not-running/eligible=yes =>
          want run => v start, !group-starting
          v start failed/outside=in_use => !cannot-run-now, v stop

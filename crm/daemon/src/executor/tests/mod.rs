@@ -4,6 +4,7 @@ mod heartbeat_scripts;
 mod hiding;
 mod init_scripts;
 mod launching;
+mod spare;
 
 use super::testing::{operation, script, surroundings};
 use super::*;
