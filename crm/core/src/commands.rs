@@ -6,10 +6,11 @@ mod carry_out;
 mod clear;
 mod copies;
 mod reach;
+mod refusal;
 mod service;
 mod stale;
 
-use self::carry_out::refused;
+use self::refusal::refused;
 use crate::Output;
 use crate::id::{Epoch, Incarnation, NodeId, RequestId};
 use crate::node::Node;

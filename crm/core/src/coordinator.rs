@@ -9,12 +9,11 @@ use crate::node::Node;
 use crate::operator::{Command, Outcome};
 use crate::packet::Message;
 use crate::place::Placement;
-use crate::plan::hindered::Waits;
 use crate::quorum::{Weight, weigh};
-use crate::record::{Armed, ConfigText, Record};
+use crate::record::{Armed, ConfigText, Record, bound_history};
 use crate::retry::Retry;
 use crate::rules::{Rule, Rules};
-use crate::state::After;
+use crate::state::{After, Waits};
 use crate::time::{Span, Time};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -85,7 +84,7 @@ impl<R: Rules> Node<R> {
         asked: Time,
     ) {
         let mut record = if R::holds(Rule::Restamp) { best.restamped(epoch) } else { best };
-        crate::follow::bound_history::<R>(&mut record);
+        bound_history::<R>(&mut record);
         for node in excluded {
             record.voters.remove(node);
             if R::holds(Rule::TieEmptiesGrants) {
@@ -135,7 +134,7 @@ impl<R: Rules> Node<R> {
 
     /// R8: persists first, then sends, then counts.
     pub(crate) fn propose(&mut self, mut record: Record, replies: Vec<(Origin, String)>) {
-        crate::follow::bound_history::<R>(&mut record);
+        bound_history::<R>(&mut record);
         record.note_needs();
         let stamp = record.stamp;
         let new_config = self.record().is_none_or(|own| own.config.digest != record.config.digest);

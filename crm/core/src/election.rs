@@ -1,9 +1,10 @@
 //! Elections: asking first (R1), voting (R2), standing (R4), being elected (R5), the tie (R6).
 
 mod alone;
+mod company;
 mod tie;
 
-use self::alone::Company;
+use self::company::Company;
 use crate::coordinator::Coordinator;
 use crate::id::{Epoch, NodeId, StoreId};
 use crate::node::Node;

@@ -7,7 +7,7 @@ use crate::model::{Cluster, Group};
 use crate::node::Node;
 use crate::packet::Message;
 use crate::plan::retired;
-use crate::record::{HISTORY_MAX, Record};
+use crate::record::Record;
 use crate::rules::{Rule, Rules};
 use crate::state::After;
 use crate::state::Leader;
@@ -256,13 +256,4 @@ fn with_leftovers(cluster: &Arc<Cluster>, record: &Record) -> Arc<Cluster> {
         }
     }
     Arc::new(cluster)
-}
-
-/// I10: bounds the history of a record.
-pub(crate) fn bound_history<R: Rules>(record: &mut Record) {
-    if R::holds(Rule::HistoryIsBounded) {
-        while record.history.len() > HISTORY_MAX {
-            record.history.pop_front();
-        }
-    }
 }

@@ -4,7 +4,7 @@ mod again;
 mod evidence;
 mod failures;
 mod grants;
-pub(crate) mod hindered;
+mod hindered;
 mod ledgers;
 mod proof;
 mod reset;

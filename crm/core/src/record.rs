@@ -6,6 +6,7 @@ use crate::hashing::hash_by;
 use crate::id::{Digest, GroupId, Incarnation, NodeId, ServiceId, Stamp, StoreId};
 use crate::managed::Ledger;
 use crate::model::{Group, LeaseTimes};
+use crate::rules::{Rule, Rules};
 use crate::time::Span;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -301,6 +302,15 @@ impl std::hash::Hash for Stored {
         self.committed.map(|(stamp, _)| stamp).hash(state);
         let one = |record: &Record| self.committed.is_none_or(|known| record.descends_from(known));
         self.record.as_ref().is_none_or(one).hash(state);
+    }
+}
+
+/// I10: bounds the history of a record.
+pub(crate) fn bound_history<R: Rules>(record: &mut Record) {
+    if R::holds(Rule::HistoryIsBounded) {
+        while record.history.len() > HISTORY_MAX {
+            record.history.pop_front();
+        }
     }
 }
 

@@ -1,8 +1,8 @@
 //! Checks which changes a new configuration may make while groups run.
 
-use super::carry_out::refused;
 use super::copies::stale_copy_at_stake;
 use super::reach::{CutOff, cut_off};
+use super::refusal::refused;
 use crate::id::{GroupId, NodeId, ResourceId};
 use crate::model::{Cluster, Group, Holders, Newer};
 use crate::node::Node;

@@ -1,6 +1,7 @@
 //! The coordinator writes each command into the next record, or refuses it with a reason.
 
 use super::Origin;
+use super::refusal::refused;
 use crate::fencing::Why;
 use crate::id::{GroupId, NodeId};
 use crate::model::Cluster;
@@ -260,10 +261,6 @@ impl<R: Rules> Node<R> {
         next.intents.pins.insert(group.clone(), target.clone());
         Ok(format!("group {group} is to move to node {target}"))
     }
-}
-
-pub(super) fn refused(reason: String, hint: &str) -> Outcome {
-    Outcome::Refused { reason, hint: hint.to_owned() }
 }
 
 /// Refuses a one-time command during maintenance: the operator means it for now, not for when

@@ -1,6 +1,6 @@
 //! The operator's commands for a managed service, besides those for every group.
 
-use super::carry_out::refused;
+use super::refusal::refused;
 use crate::id::{GroupId, NodeId};
 use crate::managed::{CopyReport, Data, Ledger, Server, Standby, SyncState};
 use crate::model::{Cluster, Service};

@@ -3,7 +3,8 @@
 //! Only this command or a resync overrides a ban. The command gives up the newer writes on the
 //! other copies, and bans those copies instead.
 
-use super::carry_out::{known_group, known_node, refused};
+use super::carry_out::{known_group, known_node};
+use super::refusal::refused;
 use crate::id::{GroupId, NodeId};
 use crate::model::Cluster;
 use crate::node::Node;

@@ -27,6 +27,7 @@
 //! checks gives a node authority that it did not have before.
 
 use super::Role;
+use super::company::Company;
 use crate::fencing::Why;
 use crate::id::{Epoch, NodeId, Stamp};
 use crate::node::Node;
@@ -39,21 +40,6 @@ use std::collections::BTreeSet;
 /// How far the epoch jumps beyond the last known one after a `crm confirm-dead`. The step exceeds
 /// the number of elections that the dead node can have won meanwhile.
 const WORD_STEP: u64 = 10_000;
-
-/// The only voter's view of the peers that may have continued without it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Company {
-    /// Nobody did, or it is dead.
-    Clear,
-    /// This one is heard and has a newer record, or obeys one of another history.
-    Ahead(NodeId),
-    /// These are heard, and have not given this candidacy their votes.
-    Unasked(BTreeSet<NodeId>),
-    /// These were heard with a newer record, and are silent now.
-    Passed(BTreeSet<NodeId>),
-    /// These are silent and not proved dead; from then on they count as unheard.
-    Silent(BTreeSet<NodeId>, Time),
-}
 
 impl<R: Rules> Node<R> {
     /// Remembers on disk each peer that holds a record of this cluster and is configured to vote. A

@@ -9,20 +9,12 @@ use crate::packet::GroupPhase;
 use crate::place::Hindered;
 use crate::record::{GrantState, Record};
 use crate::rules::Rules;
+use crate::state::Waits;
 use crate::time::{Span, Time};
 use std::collections::BTreeMap;
 
 /// After this long a node is tried that does not say whether it could run the group: nobody looks there.
 const ANY_NODE_AFTER: Span = Span::secs(30);
-
-/// A group that waits on its owner.
-#[derive(Clone, Debug, Hash)]
-pub(crate) struct Waits {
-    owner: NodeId,
-    since: Time,
-    /// Since when another node says that it could run the group.
-    could: Option<Time>,
-}
 
 impl<R: Rules> Node<R> {
     /// Those that have waited for long enough to go elsewhere.

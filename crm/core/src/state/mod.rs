@@ -5,9 +5,11 @@ mod leaving;
 mod local;
 mod standing;
 mod store;
+mod waits;
 
 pub(crate) use authority::{Authority, Obeyed};
 pub(crate) use leaving::Leaving;
 pub(crate) use local::Local;
 pub(crate) use standing::{Leader, Standing};
 pub(crate) use store::{After, Store};
+pub(crate) use waits::Waits;

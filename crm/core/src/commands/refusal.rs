@@ -1,0 +1,7 @@
+//! The answer to a command that is refused.
+
+use crate::operator::Outcome;
+
+pub(super) fn refused(reason: String, hint: &str) -> Outcome {
+    Outcome::Refused { reason, hint: hint.to_owned() }
+}
