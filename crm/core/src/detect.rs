@@ -29,6 +29,10 @@ impl<R: Rules> Node<R> {
 
     pub(crate) fn send_heartbeat(&mut self, to: &NodeId) {
         let now = self.now;
+        // The peer orders heartbeats by their time. Two of one moment could be swapped, and look like a restored disk (H20).
+        if self.peers.get_mut(to).is_none_or(|peer| peer.beat_sent.replace(now) == Some(now)) {
+            return;
+        }
         let leading = self.leading_for(to);
         if leading.as_ref().is_some_and(|leading| leading.committed.is_some()) {
             self.spend_proof(to);

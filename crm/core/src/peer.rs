@@ -47,6 +47,8 @@ pub(crate) struct Peer<R: Rules> {
     pub(crate) version_refused: bool,
     /// When the newest record was last sent to it.
     pub(crate) proposed_at: Option<Time>,
+    /// When a heartbeat was last sent to it.
+    pub(crate) beat_sent: Option<Time>,
 }
 
 /// A proof that an incarnation of a peer is dead, good for one epoch (R12).
@@ -87,6 +89,7 @@ impl<R: Rules> Peer<R> {
             rolled_back: false,
             version_refused: false,
             proposed_at: None,
+            beat_sent: None,
         }
     }
 
