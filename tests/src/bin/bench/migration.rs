@@ -1,49 +1,54 @@
 //! A planned move of an address: how long nobody has it, and whether two ever have.
 
 use crate::echo::Echo;
-use crate::scene::{self, ADDRESS, PORT, SLOW};
+use crate::scene::{self, ADDRESS, PORT, SLOW, TWO};
 use crate::table::Table;
 use crate::timeline::{self, Timeline};
 use crate::watch::{Change, Watch};
+use crm_tests::namespaces::{Laboratory, Options};
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
-use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 const GOAL: Duration = Duration::from_millis(5);
 
 pub(crate) fn measure(rounds: usize, table: &mut Table) {
-    for nodes in [&["alpha", "beta"][..], &["alpha", "beta", "gamma"]] {
-        moves(rounds, table, nodes, None);
+    for nodes in [TWO, &["alpha", "beta", "gamma"]] {
+        let lab = Laboratory::new(Options::new(nodes, 1));
+        moves(rounds, table, lab, &format!("{} nodes", nodes.len()), Some(GOAL));
     }
-    if let Some(program) = scene::released() {
-        moves(rounds, table, scene::TWO, Some(program));
+    if let program @ Some(_) = scene::released() {
+        let lab = Laboratory::new(Options { program, ..Options::new(TWO, 1) });
+        moves(rounds, table, lab, "the first release", None);
     }
+    // Logging each step takes time of its own.
+    let steps = moves(rounds, table, scene::laboratory(TWO), "steps logged", None);
+    table.text(steps.table("Planned move, 2 nodes"));
 }
 
-fn moves(rounds: usize, table: &mut Table, nodes: &[&str], released: Option<PathBuf>) {
-    let (about, goal) = match released {
-        Some(_) => ("the first release".to_owned(), None),
-        None => (format!("{} nodes", nodes.len()), Some(GOAL)),
-    };
-    let mut lab = scene::laboratory_of(released, nodes);
+fn moves(
+    rounds: usize,
+    table: &mut Table,
+    mut lab: Laboratory,
+    about: &str,
+    goal: Option<Duration>,
+) -> Timeline {
+    let nodes: Vec<String> = lab.nodes.keys().cloned().collect();
     let groups = scene::address_group("address");
     let config = scene::configuration(&lab, SLOW, "300ms", &groups);
     lab.found(&config);
     let _servers: Vec<scene::Server> = nodes.iter().map(|node| scene::serve(&lab, node)).collect();
     let ip: Ipv4Addr = ADDRESS.parse().expect("an address");
     let echo = Echo::start(lab.client_process(), SocketAddr::from((ip, PORT)));
-    let watches: BTreeMap<String, Watch> = nodes
-        .iter()
-        .map(|node| ((*node).to_owned(), Watch::address(lab.process_of(node), ip)))
-        .collect();
+    let watches: BTreeMap<String, Watch> =
+        nodes.iter().map(|node| (node.clone(), Watch::address(lab.process_of(node), ip))).collect();
     let mut owner = scene::wait_until_well(&lab, "address");
     let first = owner.clone();
     let begun = Instant::now();
     let (mut gaps, mut unheld, mut commands) = (Vec::new(), Vec::new(), Vec::new());
     let mut timeline = Timeline::default();
     for _ in 0..rounds {
-        let to = nodes.iter().find(|node| **node != owner).expect("another node").to_string();
+        let to = nodes.iter().find(|node| **node != owner).expect("another node").clone();
         let (from_watch, to_watch) = (&watches[&owner], &watches[&to]);
         std::thread::sleep(Duration::from_millis(137));
         echo.clear();
@@ -89,7 +94,7 @@ fn moves(rounds: usize, table: &mut Table, nodes: &[&str], released: Option<Path
         &[twice],
         Some(Duration::ZERO),
     );
-    table.text(timeline.table(&format!("Planned move, {about}")));
+    timeline
 }
 
 /// How long two nodes had it, all in all.

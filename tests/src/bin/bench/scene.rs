@@ -38,21 +38,13 @@ impl Beat {
 
 /// A laboratory whose daemons write down when they wait for what.
 pub(crate) fn laboratory(nodes: &[&str]) -> Laboratory {
-    laboratory_of(None, nodes)
+    let filter = "info,netlink_proto=error,crm_timing=debug";
+    Laboratory::new(Options { log_filter: Some(filter.to_owned()), ..Options::new(nodes, 1) })
 }
 
 /// An optimised program of the first release, if `CRM_RELEASED` names one to compare with.
 pub(crate) fn released() -> Option<PathBuf> {
     std::env::var_os("CRM_RELEASED").map(PathBuf::from)
-}
-
-pub(crate) fn laboratory_of(program: Option<PathBuf>, nodes: &[&str]) -> Laboratory {
-    let filter = "info,netlink_proto=error,crm_timing=debug";
-    Laboratory::new(Options {
-        log_filter: Some(filter.to_owned()),
-        program,
-        ..Options::new(nodes, 1)
-    })
 }
 
 pub(crate) fn configuration(lab: &Laboratory, beat: Beat, delay: &str, groups: &str) -> String {
