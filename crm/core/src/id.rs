@@ -2,6 +2,7 @@
 
 use crate::hashing::{EPOCHS, VERSIONS};
 use serde::{Deserialize, Serialize};
+use std::cmp::Ordering;
 use std::fmt;
 use std::sync::Arc;
 
@@ -20,7 +21,7 @@ pub fn is_valid_name(name: &str) -> bool {
 macro_rules! name_type {
     ($(#[$doc:meta])* $name:ident) => {
         $(#[$doc])*
-        #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+        #[derive(Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
         #[serde(transparent)]
         pub struct $name(Arc<str>);
 
@@ -42,6 +43,23 @@ macro_rules! name_type {
         impl fmt::Debug for $name {
             fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 f.write_str(&self.0)
+            }
+        }
+        /// The order of strings. Most comparisons need no call of `memcmp`.
+        impl Ord for $name {
+            #[inline]
+            fn cmp(&self, other: &$name) -> Ordering {
+                let (mine, theirs) = (self.0.as_bytes(), other.0.as_bytes());
+                match (mine.first(), theirs.first()) {
+                    (Some(a), Some(b)) if a != b => a.cmp(b),
+                    _ if Arc::ptr_eq(&self.0, &other.0) => Ordering::Equal,
+                    _ => mine.cmp(theirs),
+                }
+            }
+        }
+        impl PartialOrd for $name {
+            fn partial_cmp(&self, other: &$name) -> Option<Ordering> {
+                Some(self.cmp(other))
             }
         }
         impl From<&str> for $name {

@@ -2,6 +2,7 @@
 
 use crm_core::id::NodeId;
 use crm_core::model::{Cluster, WITNESS};
+use std::cell::RefCell;
 use std::fmt::Write;
 
 /// A cluster by its name.
@@ -476,7 +477,14 @@ pub const NAME: &str = "rehearsal";
 /// # Errors
 /// One line that says what is wrong.
 pub fn parse(text: &str) -> Result<Cluster, String> {
-    crm_config::parse_for_core(text)
+    thread_local! {
+        /// Each start of a daemon and each commit reads the same text again.
+        static LAST: RefCell<Option<(String, Cluster)>> = const { RefCell::new(None) };
+    }
+    LAST.with_borrow_mut(|last| match last {
+        Some((known, cluster)) if known == text => Ok(cluster.clone()),
+        _ => Ok(last.insert((text.to_owned(), crm_config::parse_for_core(text)?)).1.clone()),
+    })
 }
 
 /// A resource for unit tests.

@@ -5,6 +5,9 @@ use super::{Error, shapes};
 use crate::packet::MINOR_LOWEST;
 use serde::ser::{self, Serialize};
 
+/// Room for the most common packet.
+const HEARTBEAT_BYTES: usize = 256;
+
 /// Bytes for a node of one version, and the version needed to express the whole value.
 #[derive(Debug)]
 pub(super) struct Writer {
@@ -15,7 +18,7 @@ pub(super) struct Writer {
 
 impl Writer {
     pub(super) fn new(minor: u8) -> Writer {
-        Writer { bytes: Vec::new(), minor, needs: MINOR_LOWEST }
+        Writer { bytes: Vec::with_capacity(HEARTBEAT_BYTES), minor, needs: MINOR_LOWEST }
     }
 
     /// Whether newer fields can be told in this version.
