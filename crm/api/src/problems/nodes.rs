@@ -79,7 +79,7 @@ fn why_off(node: &NodeStatus, silent_since: Option<Duration>, seen: Seen<'_>) ->
         || {
             match node.fencing.as_deref() {
                 Some("proved dead") => {
-                    "it stopped answering, so the cluster switched it off with its fencing device"
+                    "it stopped answering, and its fencing device switched it off or found it without power"
                 }
                 _ => "it stopped answering and is proved dead",
             }

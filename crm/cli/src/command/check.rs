@@ -64,7 +64,7 @@ pub(crate) fn run(place: &NodePaths, args: Check, output: &mut Output) -> Result
             budget.usual.is_some_and(|u| u.wait > Span::ZERO && u.wait < budget.pause)
         }) {
             for node in untried {
-                output.line(format!("  how long the device of node {node} takes to switch it off was never measured; `crm fence-drill {node} --cycle` does it, and may shorten the wait"))?;
+                output.line(format!("  how long the device of node {node} takes to switch it off was never measured; a drill may shorten the wait: `crm standby {node}`, `crm fence-drill {node} --cycle`, `crm online {node}`"))?;
             }
         }
         let (errors, warnings) = (counted(errors, "error"), counted(warnings, "warning"));

@@ -52,7 +52,11 @@ pub(crate) fn run(place: &NodePaths, args: Init, output: &mut Output) -> Result<
     for budget in crm_config::budget(&cluster) {
         output.line(format!("  {budget}"))?;
     }
-    output.line("next: `systemctl enable --now crmd` here; name the other nodes in the configuration and `crm apply`; on each of them copy the key file, run `crm join` with this node's address and start crmd")?;
+    let name_them = match cluster.nodes.len() {
+        1 => "name the other nodes in the configuration and `crm apply`; ",
+        _ => "",
+    };
+    output.line(format!("next: `systemctl enable --now crmd` here; {name_them}on each other node copy the key file, run `crm join` with this node's address and start crmd"))?;
     Ok(Exit::Done)
 }
 
