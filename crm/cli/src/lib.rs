@@ -14,6 +14,7 @@ mod command;
 mod draw;
 mod foreign_words;
 mod handler;
+mod measured;
 mod multicall;
 mod objections;
 mod output;

@@ -2,7 +2,7 @@
 //! death in that time.
 
 use crm_core::id::{GroupId, NodeId};
-use crm_core::model::{Cluster, Fencing, Group};
+use crm_core::model::{Cluster, FenceDevice, Fencing, Group};
 use crm_core::time::Span;
 use std::fmt;
 
@@ -63,11 +63,18 @@ pub fn budget(cluster: &Cluster) -> Vec<GroupBudget> {
     budget_by(cluster, None)
 }
 
-/// The same where the devices were measured to end a machine within `acting`.
+/// The same where the nodes report that the devices end a machine within `acting`.
 #[must_use]
 pub fn budget_by(cluster: &Cluster, acting: Option<Span>) -> Vec<GroupBudget> {
-    let group = |group| group_budget(cluster, group, acting.unwrap_or(UNTRIED));
-    cluster.groups.iter().map(group).collect()
+    let acting = acting.unwrap_or_else(|| assumed_acting(cluster));
+    cluster.groups.iter().map(|group| group_budget(cluster, group, acting)).collect()
+}
+
+/// What the nodes will report of the slowest device before any drill. A device that cannot be asked counts with its timeout.
+#[must_use]
+pub fn assumed_acting(cluster: &Cluster) -> Span {
+    let acts = |device: &FenceDevice| if device.can_be_asked() { UNTRIED } else { device.timeout };
+    cluster.fencing.all_devices().map(acts).max().unwrap_or(UNTRIED)
 }
 
 /// The nodes that may run `group`.
@@ -144,10 +151,10 @@ fn node_budget(cluster: &Cluster, group: &Group, node: &NodeId, acting: Span) ->
     let usual = (protection == Protection::Device).then(|| Usual {
         deadtime: timing.deadtime,
         wait: match &cluster.fencing {
-            Fencing::Devices { fixed: false, .. } => timing.first_turn(acting).min(pause),
+            Fencing::Devices { fixed: false, .. } => timing.tie_wait(acting).min(pause),
             _ => pause,
         },
-        device: device_time(cluster, node).min(DEVICE.max(acting)),
+        device: usual_device_time(cluster, node, acting),
     });
     let extra = timing.keepalive + timing.election + pause;
     GroupBudget {
@@ -158,6 +165,15 @@ fn node_budget(cluster: &Cluster, group: &Group, node: &NodeId, acting: Span) ->
         usual,
         at_worst: failover.map(|span| span + extra),
     }
+}
+
+/// From the order to the proof. The device acts, and is then asked whether the power is off.
+fn usual_device_time(cluster: &Cluster, node: &NodeId, acting: Span) -> Span {
+    let usual = match cluster.fencing.is_measured(acting) {
+        true => (acting * 2).min(DEVICE.max(acting)),
+        false => DEVICE,
+    };
+    usual.min(device_time(cluster, node))
 }
 
 /// All methods of `node`, one after the other.

@@ -25,7 +25,7 @@ pub use agents::{
     AgentCatalog, AgentFacts, FenceAgent, FenceParameter, NoCatalog, OWN_AGENTS, Objection,
     OwnAgent, own_agent,
 };
-pub use budget::{GroupBudget, Protection, Usual, budget, budget_by};
+pub use budget::{GroupBudget, Protection, Usual, assumed_acting, budget, budget_by};
 pub use change::{Change, Effect, describe_change};
 pub use diagnostic::{DIAGNOSTICS_MAX, Diagnostic, Diagnostics, Severity};
 pub use draft::{DraftError, DraftProtection, add_node, draft};

@@ -48,6 +48,23 @@ pub struct Status {
     /// How long the maintenance still lasts, if it ends by itself.
     #[serde(default)]
     pub maintenance_left: Option<Span>,
+    /// `None` without fencing devices.
+    #[serde(default)]
+    pub fencing_times: Option<FencingTimes>,
+}
+
+/// How long the fencing devices take, and the wait that follows from it (R6).
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FencingTimes {
+    /// The slowest device ends its machine within this time. A device that never answered counts with its timeout.
+    #[serde(default)]
+    pub devices_act: Option<Span>,
+    /// How long the side that hosts less waits in a tie. `None` where no tie is possible.
+    #[serde(default)]
+    pub tie_wait: Option<Span>,
+    /// The wait for devices that take no time. `None` where measurements do not change the wait.
+    #[serde(default)]
+    pub shortest_wait: Option<Span>,
 }
 
 /// A node's name in a view; empty before the node knows its own.

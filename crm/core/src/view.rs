@@ -44,6 +44,7 @@ impl<R: Rules> Node<R> {
             services: self.service_statuses(now),
             versions: self.versions_of_members(),
             maintenance_left: self.maintenance_left(now),
+            fencing_times: self.fencing_times(),
         };
         status.warnings = self.warnings(&status);
         status
@@ -73,6 +74,7 @@ impl<R: Rules> Node<R> {
             // Of a coordinator that is older than this.
             status.versions = local.versions;
         }
+        status.fencing_times = status.fencing_times.or(local.fencing_times);
         for warning in local.warnings {
             if !status.warnings.contains(&warning) {
                 status.warnings.push(warning);

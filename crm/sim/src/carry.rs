@@ -77,7 +77,9 @@ impl<R: Rules> World<R> {
                 } else if let Some(request) = self.devices.requests.get_mut(&order) {
                     request.executes = None;
                 }
-                self.queue.push(course.reports, Happening::FenceReports { order, off: course.off });
+                let tells = cuts || !self.devices.need_checks || device.can_be_asked();
+                let off = course.off && tells;
+                self.queue.push(course.reports, Happening::FenceReports { order, off });
                 self.trace.note(&[5, seat as u64, target as u64, self.now]);
                 let (by, at) = (self.machines[seat].id.clone(), self.machines[target].id.clone());
                 let word = if cuts { "fence" } else { "looks" };

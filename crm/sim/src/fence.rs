@@ -71,6 +71,8 @@ pub struct Devices {
     pub moods: BTreeMap<Seat, Device>,
     pub requests: BTreeMap<u64, Request>,
     pub measured: Option<Measured>,
+    /// A `command` without `check` tells nothing of the power, as in the daemon. Otherwise every device does.
+    pub need_checks: bool,
     next: u64,
 }
 

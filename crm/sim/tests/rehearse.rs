@@ -2,6 +2,7 @@
 //! group. `UPDATE=1` rewrites what is expected; the difference is then read and committed. Figures
 //! are left out, so that only a change of behaviour is a difference.
 
+use crm_core::time::Span;
 use crm_sim::rehearse::{self, End, Order, Report, Subject, Token};
 use std::fmt::Write;
 use std::path::{Path, PathBuf};
@@ -59,6 +60,34 @@ fn a_pair_with_devices_keeps_its_promises() {
     assert!(report.kept, "{}", rehearse::draw(&report));
     let death = report.rows.iter().find(|row| row.id == "dies:alpha").unwrap();
     assert!(death.down_s[2].is_some_and(|down| down > 1.0), "{death:?}");
+}
+
+/// From a hang of the serving machine until its group starts elsewhere, in seconds.
+fn until_start_after_a_hang(subject: &Subject) -> f64 {
+    let events = "1s hang alpha 100s";
+    let story = rehearse::simulate(subject, events, 1, Some(60_000_000), false).unwrap();
+    let start = story.iter().find(|line| line.who == "beta" && line.text.starts_with("start db/"));
+    start.unwrap().at as f64 / 1e6 - 1.0
+}
+
+#[test]
+fn r6_a_rehearsal_waits_as_long_as_the_budget_says_for_the_measured_devices() {
+    for act in [None, Some(Span::millis(270)), Some(Span::secs(3))] {
+        let subject = subject("pair-device").with_devices_act(act);
+        let usual = crm_config::budget_by(&subject.cluster, act)[0].usual.unwrap();
+        let (took, wait) = (until_start_after_a_hang(&subject), usual.wait.as_secs_f64());
+        let most = usual.sum().as_secs_f64() + 0.5;
+        assert!(wait < took && took < most, "{took} s for {usual:?}");
+    }
+}
+
+#[test]
+fn a_token_carries_the_measured_time() {
+    let subject = subject("pair-device").with_devices_act(Some(Span::micros(269_100)));
+    let case = Token::parse("freezes:alpha@3.0").unwrap().case(&subject).unwrap();
+    let token = Token::of(&case, &subject).to_string();
+    assert!(token.ends_with(".270ms"), "{token}");
+    assert_eq!(Token::parse(&token).unwrap().devices_act, subject.devices_act);
 }
 
 #[test]

@@ -3,6 +3,7 @@
 
 use super::support::{TWO, WEB, bring_back, say, wait_whole, web_group};
 use crm_core::status::NodeState;
+use crm_core::time::Span;
 use crm_tests::namespaces::{IpmiBoards, Laboratory, Options, Rule};
 use std::time::{Duration, Instant};
 
@@ -123,4 +124,23 @@ fn the_board_of_the_coordinator_can_be_drilled() {
     assert!(said.contains("is switched on"), "{said}");
     assert_eq!(lab.fenced(), [drilled], "{}", lab.logs());
     assert!(lab.node(stays).has_address(WEB));
+    assert!(!lab.node(stays).crm(&["status"]).contains("never timed"));
+}
+
+#[test]
+fn r6_status_check_and_verify_go_by_what_the_nodes_measured() {
+    let (lab, _boards) = found();
+    // The routine check after ten seconds may bring a new time.
+    lab.wait("the commands agree with the record", PATIENCE, |lab| {
+        let times = lab.view().and_then(|status| status.fencing_times).unwrap_or_default();
+        let (Some(act), Some(wait)) = (times.devices_act, times.tie_wait) else { return false };
+        let status = lab.node("beta").crm(&["status"]);
+        let check = lab.node("beta").crm(&["check"]);
+        let verify = lab.node("beta").crm(&["verify", "--time", "1ms"]);
+        let act = Span::millis(act.as_micros().div_ceil(1000));
+        status.contains(&format!("waits {wait} before it fences"))
+            && [&status, &check].iter().all(|said| said.contains("a drill can save up to"))
+            && check.contains(&format!("{wait} in which a node that hosts more"))
+            && verify.contains(&format!("a device ends a machine within {act}, as measured"))
+    });
 }

@@ -24,6 +24,9 @@ pub(crate) struct Verify {
     /// Runs at the same time [default: one for each processor]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=64))]
     pub(crate) workers: Option<u16>,
+    /// Within what time a fencing device ends a machine [default: as this node's cluster measured it]
+    #[arg(long, value_name = "TIME", value_parser = time)]
+    pub(crate) device_time: Option<Duration>,
     /// Print one JSON object
     #[arg(long)]
     pub(crate) json: bool,
@@ -59,6 +62,9 @@ pub(crate) struct Simulate {
     /// How long the story lasts [default: until nothing more is to be expected]
     #[arg(long = "for", value_name = "TIME", value_parser = time)]
     pub(crate) lasts: Option<Duration>,
+    /// Within what time a fencing device ends a machine [default: as this node's cluster measured it]
+    #[arg(long, value_name = "TIME", value_parser = time)]
+    pub(crate) device_time: Option<Duration>,
     /// Show the packets and the writes too
     #[arg(long)]
     pub(crate) packets: bool,

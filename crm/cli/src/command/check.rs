@@ -2,17 +2,15 @@
 
 use crate::args::{Check, NodePaths};
 use crate::catalog::Installed;
+use crate::draw::tie_wait;
+use crate::measured;
 use crate::output::{Failure, Output, counted, read_file};
 use crate::session::Session;
 use crate::started_at_boot::started_at_boot;
-use crm_api::{DeviceCheck, Exit};
+use crm_api::Exit;
 use crm_config::{Checked, Here, MeasuredGap, Severity};
-use crm_core::id::NodeId;
-use crm_core::model::Cluster;
 use crm_core::status::{NodeState, NodeStatus};
-use crm_core::time::Span;
 use crm_daemon::OwnName;
-use std::collections::BTreeSet;
 use std::path::Path;
 
 pub(crate) fn run(place: &NodePaths, args: Check, output: &mut Output) -> Result<Exit, Failure> {
@@ -30,14 +28,10 @@ pub(crate) fn run(place: &NodePaths, args: Check, output: &mut Output) -> Result
     let checked = crm_config::check_here(&file, &text, &Installed, &here);
     let errors = checked.diagnostics.iter().filter(|d| d.severity == Severity::Error).count();
     let warnings = checked.diagnostics.len() - errors;
-    let devices = devices_of(place, checked.cluster.as_ref());
-    let acting: Option<Vec<Span>> =
-        devices.iter().map(|check| check.acts_ms.map(Span::millis)).collect();
-    let acting = acting.and_then(|all| all.into_iter().max());
+    let picture = checked.cluster.as_ref().and_then(|cluster| measured::picture(place, cluster));
+    let acting = picture.as_ref().and_then(measured::devices_act);
     let budgets = checked.cluster.as_ref().map(|cluster| crm_config::budget_by(cluster, acting));
     let budgets = budgets.unwrap_or_default();
-    let untried: BTreeSet<&NodeId> =
-        devices.iter().filter(|check| !check.tried).map(|check| &check.node).collect();
     if args.json {
         let lines: Vec<String> = checked.diagnostics.iter().map(|d| d.one_line()).collect();
         let budgets: Vec<String> = budgets.iter().map(ToString::to_string).collect();
@@ -60,25 +54,18 @@ pub(crate) fn run(place: &NodePaths, args: Check, output: &mut Output) -> Result
         for budget in &budgets {
             output.line(format!("  {budget}"))?;
         }
-        if budgets.iter().any(|budget| {
-            budget.usual.is_some_and(|u| u.wait > Span::ZERO && u.wait < budget.pause)
-        }) {
-            for node in untried {
-                output.line(format!("  how long the device of node {node} takes to switch it off was never measured; a drill may shorten the wait: `crm standby {node}`, `crm fence-drill {node} --cycle`, `crm online {node}`"))?;
-            }
+        let advice = match (&picture, &checked.cluster) {
+            (Some(picture), _) => tie_wait::advice(&picture.devices, &picture.status),
+            (None, Some(cluster)) => tie_wait::advice_unmeasured(cluster, &budgets),
+            (None, None) => Vec::new(),
+        };
+        for line in advice {
+            output.line(format!("  {line}"))?;
         }
         let (errors, warnings) = (counted(errors, "error"), counted(warnings, "warning"));
         output.line(format!("{}: {errors}, {warnings}", path.display()))?;
     }
     Ok(if checked.cluster.is_some() { Exit::Done } else { Exit::Failed })
-}
-
-/// What the daemon of this very cluster knows of the fencing devices; nothing where none runs.
-fn devices_of(place: &NodePaths, cluster: Option<&Cluster>) -> Vec<DeviceCheck> {
-    let picture = Session::open(place).and_then(|mut session| session.picture());
-    let Ok(picture) = picture else { return Vec::new() };
-    let same = cluster.is_some_and(|cluster| cluster.name == picture.status.cluster);
-    if same { picture.devices } else { Vec::new() }
 }
 
 pub(crate) fn check(path: &Path, text: &str) -> Checked {

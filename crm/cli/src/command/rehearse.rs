@@ -1,10 +1,12 @@
 //! `crm verify`, `crm replay`, `crm simulate`: what a configuration does under faults, before it is
-//! used. The real cluster logic on virtual time; nothing here talks to a daemon.
+//! used. The real cluster logic on virtual time; a daemon is only asked how long the fencing devices take.
 
 use crate::args::{NodePaths, Replay, Simulate, Verify};
+use crate::measured;
 use crate::output::{Failure, Output, read_file, say};
 use crm_api::Exit;
 use crm_config::Severity;
+use crm_core::time::Span;
 use crm_sim::rehearse::{self, Moment, Order, Progress, Subject, Token};
 use std::io::{self, BufRead, IsTerminal, Write};
 use std::path::{Path, PathBuf};
@@ -16,7 +18,7 @@ pub(crate) fn verify(
     args: &Verify,
     output: &mut Output,
 ) -> Result<Exit, Failure> {
-    let subject = subject(place, args.file.as_deref())?;
+    let subject = timed(place, subject(place, args.file.as_deref())?, args.device_time);
     let workers = args.workers.map_or_else(processors, usize::from);
     let order = Order {
         tries: args.seeds,
@@ -43,7 +45,7 @@ pub(crate) fn replay(
     output: &mut Output,
 ) -> Result<Exit, Failure> {
     let token = Token::parse(&args.token).map_err(|error| Failure::usage(error, ""))?;
-    let subject = subject(place, args.file.as_deref())?;
+    let subject = subject(place, args.file.as_deref())?.with_devices_act(token.devices_act);
     if token.digest != subject.digest {
         say("note: the run was found with a different file, so the replay may differ");
     }
@@ -69,7 +71,7 @@ pub(crate) fn simulate(
         Some(path) => read_file(Path::new(path))?,
         None => args.events.clone(),
     };
-    let subject = subject(place, args.file.as_deref())?;
+    let subject = timed(place, subject(place, args.file.as_deref())?, args.device_time);
     let lasts = args.lasts.map(|lasts| u64::try_from(lasts.as_micros()).unwrap_or(u64::MAX));
     let told = rehearse::simulate(&subject, &events, args.seed, lasts, args.packets);
     let moments = told.map_err(|error| Failure::of(Exit::Usage, error))?;
@@ -88,6 +90,13 @@ fn subject(place: &NodePaths, file: Option<&Path>) -> Result<Subject, Failure> {
         let reason = if lines.is_empty() { path.display().to_string() } else { lines.join("\n") };
         Failure::new(Exit::Failed, reason, format!("crm check {} shows each place", path.display()))
     })
+}
+
+/// With the devices' time that the operator gives, or else with the one that this node's cluster has measured.
+fn timed(place: &NodePaths, subject: Subject, given: Option<Duration>) -> Subject {
+    let given = given.map(|time| Span::micros(u64::try_from(time.as_micros()).unwrap_or(u64::MAX)));
+    let act = given.or_else(|| measured::devices_act(&measured::picture(place, &subject.cluster)?));
+    subject.with_devices_act(act)
 }
 
 /// Prints a story; with `steps` it waits for Enter before each weighty moment.

@@ -38,9 +38,10 @@ pub(crate) fn run(place: &NodePaths, args: Args, output: &mut Output) -> Result<
             output.json(&Printed { status, problems: &problems, devices, sockets })?;
         } else {
             let mut text = draw::status::draw(&picture, &problems, args.all, output);
-            let devices = draw::devices::draw(devices, status, output);
             if !devices.is_empty() {
-                text.push_str(&format!("\n{devices}"));
+                text.push('\n');
+                text.push_str(&draw::devices::draw(devices, status, output));
+                text.push_str(&draw::tie_wait::draw(devices, status));
             }
             if args.links {
                 text.push_str(&draw::links::draw(status, output));

@@ -9,6 +9,7 @@ pub(crate) mod problems;
 pub(crate) mod services;
 pub(crate) mod status;
 mod table;
+pub(crate) mod tie_wait;
 pub(crate) mod why;
 pub(crate) mod why_not;
 pub(crate) mod witness;

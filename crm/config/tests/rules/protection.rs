@@ -54,6 +54,11 @@ fn budgets_follow_the_protection() {
     // Measured devices shorten the wait; what the administrator wrote stands.
     let quick = budget_by(&cluster, Some(Span::millis(500)));
     assert_eq!(quick[0].usual.map(|usual| usual.wait), Some(Span::millis(2_500)));
+    assert!(quick[0].to_string().contains("about 5s"), "{}", quick[0]);
+    // A device that cannot be asked counts with its timeout, here as in the cluster.
+    let blind = "fencing: {a: {agent: fence_x}, b: {agent: command, command: off, timeout: 4s}}\n";
+    let blind = budget(&parse(&format!("cluster: x\n{NODES}{blind}{group}")).unwrap());
+    assert_eq!(blind[0].usual.map(|usual| usual.wait), Some(Span::secs(16)));
     let fixed = format!("cluster: x\n{NODES}{devices}fencing_delay: 30s\n{group}");
     let fixed = budget_by(&parse(&fixed).unwrap(), Some(Span::millis(500)));
     assert_eq!(fixed[0].usual.map(|usual| usual.wait), Some(Span::secs(30)));

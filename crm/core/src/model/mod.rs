@@ -108,6 +108,22 @@ impl Fencing {
         let longest = devices.values().map(all).max().unwrap_or_default();
         longest + Span(longest.0 / 4)
     }
+
+    /// Every method of every node.
+    pub fn all_devices(&self) -> impl Iterator<Item = &FenceDevice> {
+        let devices = match self {
+            Fencing::Devices { devices, .. } => Some(devices),
+            Fencing::None => None,
+        };
+        devices.into_iter().flat_map(BTreeMap::values).flatten()
+    }
+
+    /// Whether a time that the nodes report of the devices is a measurement. For a device that never answered they report its
+    /// timeout.
+    #[must_use]
+    pub fn is_measured(&self, acting: Span) -> bool {
+        self.all_devices().all(|device| acting < device.timeout)
+    }
 }
 
 /// One method to prove one node dead.
@@ -118,6 +134,15 @@ pub struct FenceDevice {
     pub params: BTreeMap<String, String>,
     /// After this long without an answer the request has failed.
     pub timeout: Span,
+}
+
+impl FenceDevice {
+    /// Whether the device can be asked for the power without changing it. A `command` may switch off whatever it is asked, so
+    /// only its `check` counts.
+    #[must_use]
+    pub fn can_be_asked(&self) -> bool {
+        self.agent != "command" || self.params.contains_key("check")
+    }
 }
 
 impl Cluster {

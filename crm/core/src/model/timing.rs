@@ -77,8 +77,10 @@ impl Default for Timing {
 impl Timing {
     /// How long the side that hosts less waits in a tie, where devices end a machine within `acting` (R6).
     #[must_use]
-    pub fn first_turn(&self, acting: Span) -> Span {
-        crate::turns::first_turn(acting, crate::turns::slack(self.keepalive))
+    pub fn tie_wait(&self, acting: Span) -> Span {
+        const STEP: u64 = 100_000;
+        let wait = crate::turns::first_turn(acting, crate::turns::slack(self.keepalive));
+        Span(wait.0.div_ceil(STEP).saturating_mul(STEP))
     }
 
     /// The times that a node with this timing keeps when its lease is not renewed.

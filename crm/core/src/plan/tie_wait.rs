@@ -5,12 +5,11 @@ use crate::model::{Cluster, Fencing, WITNESS};
 use crate::node::Node;
 use crate::record::{Record, TieWait};
 use crate::rules::Rules;
+use crate::status::FencingTimes;
 use crate::time::Span;
 
 /// Since when a record can say it.
 const KNOWS_TIE_WAIT: u8 = 3;
-/// The recorded wait is a multiple of this.
-const STEP: u64 = 100_000;
 
 impl<R: Rules> Node<R> {
     /// In two versions each time, and never more than half or double: the nodes of a tie may hold neighbouring records, and
@@ -34,8 +33,8 @@ impl<R: Rules> Node<R> {
             return;
         }
         let Some(wanted) = self.wanted_tie_wait(cluster, *delay) else { return };
-        // A little shorter is not worth a record.
-        if wanted > now || wanted.0 < now.0 / 4 * 3 {
+        // The nodes report only changes that are worth a record.
+        if wanted != now {
             let wanted = wanted.clamp(Span(now.0 / 2), now * 2);
             next.tie_wait = TieWait { now: wanted, before: now };
         }
@@ -50,8 +49,22 @@ impl<R: Rules> Node<R> {
             let act = reports.get(&node.id)?.devices_act;
             slowest = slowest.max(if act == Span::ZERO { bound } else { act });
         }
-        let wait = cluster.timing.first_turn(slowest);
-        Some(Span(wait.0.next_multiple_of(STEP)).min(bound))
+        Some(cluster.timing.tie_wait(slowest).min(bound))
+    }
+
+    /// For the status; `None` without devices.
+    pub(crate) fn fencing_times(&self) -> Option<FencingTimes> {
+        let cluster = self.config.as_ref()?;
+        let Fencing::Devices { delay, fixed, .. } = &cluster.fencing else { return None };
+        let TieWait { now, before } = self.record()?.tie_wait;
+        let wait = if *fixed || now == Span::ZERO { *delay } else { now.max(before) };
+        let slowest = self.reports().values().map(|report| report.devices_act).max();
+        let is_measured = may_tie(cluster) && !fixed && self.all_understand(KNOWS_TIE_WAIT);
+        Some(FencingTimes {
+            devices_act: slowest.filter(|act| *act > Span::ZERO),
+            tie_wait: may_tie(cluster).then_some(wait),
+            shortest_wait: is_measured.then(|| cluster.timing.tie_wait(Span::ZERO)),
+        })
     }
 }
 

@@ -37,12 +37,31 @@ fn r6_the_wait_stays_until_every_voter_has_measured() {
     assert_eq!(measure(&mut settled("measured a b"), &[("a", 1000)]), []);
 }
 
+/// The halving from the longest wait must not end a little above the measured one.
 #[test]
-fn r6_the_wait_shrinks_only_by_more_than_a_quarter_and_grows_by_any_amount() {
+fn r6_the_wait_ends_at_what_was_measured() {
     let mut lab = settled("measured a b");
-    assert_eq!(measure(&mut lab, &[("a", 1000), ("b", 3750)]), []);
-    assert_eq!(measure(&mut lab, &[("b", 3725)]), [(20_000, 14_900), (14_900, 14_900)]);
-    assert_eq!(measure(&mut lab, &[("b", 3726)]), [(14_900, 15_000), (15_000, 15_000)]);
+    assert_eq!(measure(&mut lab, &[("a", 1000), ("b", 1000)]).last(), Some(&(4000, 4000)));
+    assert_eq!(measure(&mut lab, &[("b", 1001)]), [(4000, 4100), (4100, 4100)]);
+    assert_eq!(measure(&mut lab, &[("b", 1002)]), []);
+}
+
+#[test]
+fn r6_the_status_names_the_slowest_device_and_the_wait() {
+    let times = |lab: &mut Lab| {
+        let coordinator = lab.coordinators().pop_first().expect("a coordinator");
+        lab.status(&coordinator).fencing_times.expect("devices")
+    };
+    let mut lab = settled("measured a b");
+    let before = times(&mut lab);
+    assert_eq!((before.devices_act, before.tie_wait), (None, Some(Span::secs(20))));
+    measure(&mut lab, &[("a", 1000), ("b", 1500)]);
+    let after = times(&mut lab);
+    assert_eq!(after.devices_act, Some(Span::millis(1500)));
+    assert_eq!(after.tie_wait, Some(Span::secs(6)));
+    assert!(after.shortest_wait < after.tie_wait && after.shortest_wait.is_some());
+    let trio = times(&mut settled("measured a b c"));
+    assert_eq!((trio.tie_wait, trio.shortest_wait), (None, None));
 }
 
 #[test]

@@ -64,6 +64,8 @@ pub(super) struct Request<'a> {
     turn_ends: Option<Instant>,
     cancelled: oneshot::Receiver<()>,
     programs: u32,
+    /// When the last program began.
+    last_began: Instant,
     /// The device said that it had nothing to do.
     pub(super) was_off: bool,
 }
@@ -108,10 +110,12 @@ pub(super) async fn prove(
     Ok(if cut { Proved::ByCut } else { Proved::ByLook })
 }
 
-/// Whether the device can be asked for the power without being told to change it. A `command` that
-/// was written for `off` may do that whatever it is asked, so only its `check` is.
-pub(super) fn can_be_asked(device: &FenceDevice) -> bool {
-    device.agent != "command" || device.params.contains_key("check")
+/// What a device says of the power.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Power {
+    pub(super) on: bool,
+    /// The time of that one question. The first request to an agent asks for its meta-data before.
+    pub(super) took: Duration,
 }
 
 /// Asks whether the power of `target` is on. Changes nothing.
@@ -124,13 +128,14 @@ pub(super) async fn look(
     device: &FenceDevice,
     limit: Duration,
     cancelled: oneshot::Receiver<()>,
-) -> Result<bool, String> {
+) -> Result<Power, String> {
     let name = format!("look{:x}", random::bits()?);
     let mut request = Request::new(surroundings, target, &name, limit, cancelled);
-    match device.agent.as_str() {
+    let on = match device.agent.as_str() {
         "command" => command::check(&mut request, device).await,
         _ => fence_agent::check(&mut request, device).await,
-    }
+    }?;
+    Ok(Power { on, took: request.last_began.elapsed() })
 }
 
 /// Switches `target` on, and waits until the device says so. A `command` only powers off, so it is only asked.
@@ -168,6 +173,7 @@ impl<'a> Request<'a> {
             turn_ends: None,
             cancelled,
             programs: 0,
+            last_began: Instant::now(),
             was_off: false,
         }
     }
@@ -214,6 +220,7 @@ impl Request<'_> {
     /// It cannot be run, its time is over, or the request was cancelled; nothing of it is left.
     pub(super) async fn run(&mut self, program: Program) -> Result<Answer, String> {
         self.programs += 1;
+        self.last_began = Instant::now();
         let token = format!("{}.{}", self.token, self.programs);
         let name = program.file.display().to_string();
         let cgroup =

@@ -72,7 +72,7 @@ impl Fencing {
         // "Off" of a device that never said "on" may be said of another machine.
         let known = device.agent == "command" || self.rounds.has_said_on(&target, &device);
         let cuts = matches!(order, Order::Cut { .. });
-        let tells = known && device::can_be_asked(&device);
+        let tells = known && device.can_be_asked();
         if !cuts && !tells {
             let reason = "it is not known to tell the power of that machine".to_owned();
             self.tell.input(Input::Fenced { request, result: FenceResult::Failed { reason } });

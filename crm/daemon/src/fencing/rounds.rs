@@ -170,7 +170,7 @@ impl Rounds {
             node: known.node.clone(),
             level: known.level,
             agent: known.device.agent.clone(),
-            checkable: device::can_be_asked(&known.device),
+            checkable: known.device.can_be_asked(),
             looked_secs: age(known.looked),
             proved_secs: age(known.proved),
             on: known.on,
@@ -192,19 +192,16 @@ impl Rounds {
             let all: Vec<Known> =
                 known.borrow().iter().filter(|known| known.node == node).cloned().collect();
             let mut wanted = on;
-            for one in all.into_iter().filter(|one| device::can_be_asked(&one.device)) {
+            for one in all.into_iter().filter(|one| one.device.can_be_asked()) {
                 let (_keep, cancelled) = oneshot::channel();
                 let limit = duration(&one.device).min(DRILL_MAX);
                 let (target, device) = (&one.node, &one.device);
-                let begun = Instant::now();
                 let answer = if wanted {
                     device::power_on(&surroundings, target, device, limit, cancelled).await
                 } else {
-                    device::look(&surroundings, target, device, limit, cancelled).await
+                    let power = device::look(&surroundings, target, device, limit, cancelled).await;
+                    power.map(|power| times.answered(&one, power))
                 };
-                if let (false, Ok(on)) = (wanted, &answer) {
-                    times.learn(target, device, |times| times.answered(begun.elapsed(), *on));
-                }
                 wanted &= answer != Ok(true);
                 learn(&surroundings, &known, pace, &one, answer, true);
             }
@@ -245,7 +242,13 @@ impl Measured {
         self.tell();
     }
 
-    /// Within what time a device ends its machine: by its timeout, if it never answered.
+    /// Keeps the time of an answer. Returns whether the power is on.
+    fn answered(&self, one: &Known, power: device::Power) -> bool {
+        self.learn(&one.node, &one.device, |times| times.answered(power.took, power.on));
+        power.on
+    }
+
+    /// Within what time a device ends its machine; `None` if it never answered.
     fn acts(&self, one: &Known) -> Option<Duration> {
         self.of(&one.node, &one.device).and_then(|times| times.acts())
     }
@@ -277,7 +280,7 @@ fn duration(device: &FenceDevice) -> Duration {
 /// The device that is asked next, of those that can be asked.
 fn next_due(known: &RefCell<Vec<Known>>) -> Option<Known> {
     let known = known.borrow();
-    let asked = known.iter().filter(|known| device::can_be_asked(&known.device));
+    let asked = known.iter().filter(|known| known.device.can_be_asked());
     asked.min_by_key(|known| known.due).cloned()
 }
 
@@ -297,16 +300,13 @@ async fn ask(
     let (stop, cancelled) = oneshot::channel();
     *interrupt.borrow_mut() = Some(stop);
     let limit = duration(&one.device);
-    let begun = Instant::now();
     let answer = device::look(surroundings, &one.node, &one.device, limit, cancelled).await;
     if interrupt.borrow_mut().take().is_none() {
         // It was interrupted: that says nothing of the device.
         postpone(known, one, pace.again);
         return;
     }
-    if let Ok(on) = &answer {
-        times.learn(&one.node, &one.device, |times| times.answered(begun.elapsed(), *on));
-    }
+    let answer = answer.map(|power| times.answered(one, power));
     learn(surroundings, known, pace, one, answer, false);
 }
 

@@ -9,9 +9,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-/// A device that was only ever asked for the power is taken to need at least this to cut it: the first turn then lasts five
-/// seconds, and many boards press the power button for four.
-const UNTRIED: Duration = Duration::from_millis(1_250);
+/// A device that was only asked for the power is taken to need three times as long to cut it, within these bounds. The first
+/// turn then lasts 2.8 to 5 seconds: most boards act within one, and some slow ones press the power button for four.
+const UNTRIED: (Duration, Duration) = (Duration::from_millis(600), Duration::from_millis(1_250));
+/// Between two questions of a fence agent that waits for the power to go off.
+const AGENT_ASKS_EVERY: Duration = Duration::from_secs(1);
 
 /// What was measured of one device.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -37,8 +39,15 @@ pub(super) fn key(node: &NodeId, level: u32, device: &FenceDevice) -> Key {
 impl Times {
     /// Within what time it ends its machine, as far as is known; `None`: it never answered.
     pub(super) fn acts(&self) -> Option<Duration> {
-        let guess = self.status.map(|status| (status * 2).max(UNTRIED));
-        self.silenced.or_else(|| [guess, self.off].into_iter().flatten().min())
+        if self.silenced.is_some() {
+            return self.silenced;
+        }
+        let Some(status) = self.status else { return self.off };
+        let guess = |least| (status * 3).clamp(least, UNTRIED.1).max(status * 2);
+        let Some(off) = self.off else { return Some(guess(UNTRIED.0)) };
+        // The proof comes later than the act: the agent asks once more, and so does the daemon.
+        let at_least = off.saturating_sub(AGENT_ASKS_EVERY + status * 2);
+        Some(guess(UNTRIED.1).max(at_least).min(off))
     }
 
     /// Whether a power-off was ever measured.
@@ -107,10 +116,12 @@ mod tests {
         let ms = Duration::from_millis;
         let mut times = Times::default();
         assert_eq!(times.acts(), None);
-        times.answered(ms(400), true);
-        assert_eq!(times.acts(), Some(UNTRIED), "no power-off was seen yet");
-        times.answered(ms(900), true);
-        assert_eq!(times.acts(), Some(ms(1_800)));
+        for (status, guess) in [(5, 600), (300, 900), (500, 1_250), (900, 1_800)] {
+            times.answered(ms(status), true);
+            assert_eq!(times.acts(), Some(ms(guess)), "no power-off was seen yet");
+        }
+        times.off = Some(ms(9_000));
+        assert_eq!(times.acts(), Some(ms(6_200)), "the power was on long after the order");
         times.off = Some(ms(2_800));
         assert_eq!(times.acts(), Some(ms(1_800)), "it says so late");
         times.off = Some(ms(20));

@@ -3,7 +3,7 @@
 use super::subject::start_time;
 use super::{Assumption, Case, End, Fault, GroupOutcome, Subject, Token, Trial, assumed};
 use crate::clock::Micros;
-use crm_config::budget;
+use crm_config::budget_by;
 use crm_core::model::{Service, SyncMode};
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -278,7 +278,7 @@ impl<'a> Ledger<'a> {
             let (low, high) = (times.iter().min()?, times.iter().max()?);
             Some((seconds(*low), seconds(*high)))
         };
-        budget(cluster)
+        budget_by(cluster, self.subject.devices_act)
             .into_iter()
             .zip(&cluster.groups)
             .enumerate()
@@ -379,11 +379,19 @@ fn can_move(subject: &Subject, at: usize, fault: &Fault) -> bool {
 fn taken_for_granted(subject: &Subject) -> Vec<String> {
     let mut all = vec![
         assumed(),
-        "machines boot in 4 to 60 s; a device answers in 0.2 to 2.5 s unless it is the fault"
-            .to_owned(),
+        "machines boot in 4 to 60 s".to_owned(),
         "our own agents' resources are seen to die at once, others at the next status".to_owned(),
         "the wall clock is read by nothing here, so its steps are no fault".to_owned(),
     ];
+    if subject.layout.device {
+        let acts = match subject.measured_act() {
+            Some(act) => format!("within {act}, as measured"),
+            None => "in 0.2 to 2 s (not measured)".to_owned(),
+        };
+        all.push(format!(
+            "a device ends a machine {acts}, and answers up to 0.5 s later, unless it is the fault"
+        ));
+    }
     if subject.cluster.managed().next().is_some() {
         all.push("clients write to each managed service all the time; a promotion or a demotion takes 0.1 to 2 s".to_owned());
     }

@@ -1,11 +1,13 @@
 //! The configuration that is rehearsed, and the lengths of time that follow from it.
 
 use super::pace;
-use crate::clock::{Micros, SECOND};
+use crate::clock::{MILLI, Micros, SECOND};
+use crate::fence::Measured;
 use crate::layouts::{self, Layout, Shape};
-use crm_config::{Protection, budget};
+use crm_config::{Protection, assumed_acting, budget};
 use crm_core::model::{Cluster, Group, ServiceKind};
 use crm_core::operation::Action;
+use crm_core::time::Span;
 
 /// A configuration to rehearse.
 #[derive(Clone, Debug)]
@@ -20,6 +22,8 @@ pub struct Subject {
     pub failover: Micros,
     /// No part of a run lasts longer than this.
     pub longest: Micros,
+    /// What the real nodes report of their fencing devices: the slowest ends a machine within this time.
+    pub devices_act: Option<Span>,
 }
 
 impl Subject {
@@ -53,7 +57,32 @@ impl Subject {
                 .saturating_add(slowest_call.saturating_mul(8))
                 .saturating_add(LONGEST_MORE),
             cluster,
+            devices_act: None,
         })
+    }
+
+    /// The same with the time that the real nodes report, rounded up to the millisecond that a token holds.
+    #[must_use]
+    pub fn with_devices_act(self, act: Option<Span>) -> Subject {
+        let act = act.filter(|_| self.layout.device);
+        let round = |act: Span| Span::millis(act.as_micros().div_ceil(MILLI).clamp(1, ACT_MS_MAX));
+        Subject { devices_act: act.map(round), ..self }
+    }
+
+    /// The time that the devices were measured to take, if all of them were.
+    pub(super) fn measured_act(&self) -> Option<Span> {
+        self.devices_act.filter(|act| self.cluster.fencing.is_measured(*act))
+    }
+
+    /// What the simulated nodes report of the devices, and how long those take.
+    pub(super) fn devices(&self) -> Measured {
+        let acts = self.devices_act.unwrap_or_else(|| assumed_acting(&self.cluster));
+        let acts = acts.as_micros().max(1);
+        let (least, most) = match self.measured_act() {
+            Some(_) => (500, 1_000),
+            None => (UNMEASURED.0 * 1_000 / acts, UNMEASURED.1 * 1_000 / acts),
+        };
+        Measured { acts, least, most }
     }
 
     /// Whether some other node could run this group.
@@ -121,6 +150,10 @@ fn digest(text: &str) -> u32 {
 
 /// Beyond the longest failover and `initdead`: a machine that was shot boots, leases run out.
 const QUIET_MORE: Micros = 15 * SECOND;
+/// How long a device takes to end a machine where nobody measured it.
+const UNMEASURED: (Micros, Micros) = (200 * MILLI, 2 * SECOND);
+/// A day.
+const ACT_MS_MAX: u64 = 86_400_000;
 const LONGEST_MORE: Micros = 120 * SECOND;
 
 #[cfg(test)]

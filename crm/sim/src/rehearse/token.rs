@@ -1,7 +1,8 @@
 //! The name of one run: `dies:alpha+cut:alpha:beta@7.3fa2c1`, which is its faults, its seed and a
-//! digest of the configuration.
+//! digest of the configuration. Where the devices were measured, their time follows: `.270ms`.
 
 use super::{Case, Subject, every};
+use crm_core::time::Span;
 use std::fmt;
 
 /// What `crm replay` takes.
@@ -11,12 +12,15 @@ pub struct Token {
     pub seed: u64,
     /// Of the configuration that it was found with.
     pub digest: u32,
+    /// See [`Subject::devices_act`].
+    pub devices_act: Option<Span>,
 }
 
 impl Token {
     #[must_use]
     pub fn of(case: &Case, subject: &Subject) -> Token {
-        Token { names: case.names(subject), seed: case.seed, digest: subject.digest }
+        let Subject { digest, devices_act, .. } = *subject;
+        Token { names: case.names(subject), seed: case.seed, digest, devices_act }
     }
 
     /// Reads a token.
@@ -32,11 +36,18 @@ impl Token {
         let (names, rest) = text.trim().rsplit_once('@').ok_or_else(shape)?;
         let (seed, digest) = rest.split_once('.').ok_or_else(shape)?;
         let seed = seed.parse().map_err(|_| shape())?;
+        let (digest, devices_act) = match digest.split_once('.') {
+            Some((digest, act)) => {
+                let millis = act.strip_suffix("ms").and_then(|ms| ms.parse::<u32>().ok());
+                (digest, Some(Span::millis(millis.ok_or_else(shape)?.into())))
+            }
+            None => (digest, None),
+        };
         let digest = u32::from_str_radix(digest, 16).map_err(|_| shape())?;
         if names.is_empty() {
             return Err(shape());
         }
-        Ok(Token { names: names.to_owned(), seed, digest })
+        Ok(Token { names: names.to_owned(), seed, digest, devices_act })
     }
 
     /// The run that it names.
@@ -64,7 +75,8 @@ impl Token {
 
 impl fmt::Display for Token {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}@{}.{:06x}", self.names, self.seed, self.digest)
+        write!(f, "{}@{}.{:06x}", self.names, self.seed, self.digest)?;
+        self.devices_act.map_or(Ok(()), |act| write!(f, ".{}ms", act.as_millis()))
     }
 }
 
@@ -88,8 +100,17 @@ mod tests {
     #[test]
     fn what_is_no_token_is_said() {
         let subject = Subject::new(&crate::layouts::find("pair").unwrap().text()).unwrap();
-        for text in ["", "x", "dies:alpha", "dies:alpha@", "dies:alpha@1", "@1.a", "dies:alpha@x.1"]
-        {
+        for text in [
+            "",
+            "x",
+            "dies:alpha",
+            "dies:alpha@",
+            "dies:alpha@1",
+            "@1.a",
+            "dies:alpha@x.1",
+            "dies:alpha@1.a.5",
+            "dies:alpha@1.a.99999999999ms",
+        ] {
             let error = Token::parse(text).unwrap_err();
             assert!(error.contains("expected FAULT"), "{error}");
         }

@@ -166,6 +166,8 @@ impl Stage {
         };
         let trace = if traced { Trace::whole() } else { Trace::silent() };
         let mut world = World::<Sound>::new(plan, trace)?;
+        world.devices.measured = Some(subject.devices());
+        world.devices.need_checks = true;
         for machine in &mut world.machines {
             machine.agents.pace = Some(pace::pace);
         }
