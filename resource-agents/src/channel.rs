@@ -45,6 +45,11 @@ impl Channel {
         self.send(&Line::Watch(watch));
     }
 
+    /// The watches tell of every failure that this `status` could find, so it may be polled rarely.
+    pub(crate) fn all_is_watched(&self) {
+        self.attribute("watched", "yes");
+    }
+
     /// Lets go of the descriptor, in a child that outlives the action.
     pub(crate) fn close(&self) {
         self.out.borrow_mut().take();

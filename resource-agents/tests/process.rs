@@ -50,6 +50,27 @@ fn starts_stops_and_tells() {
     });
 }
 
+#[test]
+fn only_a_quiet_program_in_a_cgroup_and_without_a_check_may_be_polled_rarely() {
+    let name = "only_a_quiet_program_in_a_cgroup_and_without_a_check_may_be_polled_rarely";
+    isolated(name, |directory| {
+        let rests = |parameters: &[(&str, &str)]| {
+            let program = process(directory, parameters);
+            let pid = pid(&program.run("start").ok());
+            wait_until_asleep(pid.cast_unsigned());
+            let cgroup = fs::read_to_string(format!("/proc/{pid}/cgroup")).expect("its cgroup");
+            let rests = program.run("status").ok().has_line("attribute watched yes");
+            program.run("stop").ok();
+            (rests, cgroup.contains("crm-agent."))
+        };
+        let (quiet, has_cgroup) = rests(&[("command", "sleep 6020")]);
+        assert_eq!(quiet, has_cgroup);
+        assert!(!rests(&[("command", "sleep 6020"), ("check", "true")]).0);
+        let talks = "head -c 2000000 /dev/zero; exec sleep 6020";
+        assert!(!rests(&[("command", talks), ("shell", "true")]).0);
+    });
+}
+
 /// What nobody could find later is not left running.
 #[test]
 fn a_start_that_cannot_be_remembered_leaves_nothing() {

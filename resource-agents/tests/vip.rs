@@ -380,6 +380,7 @@ fn a_cause_outside_is_named() {
         let idle = vip.run("status").code(7);
         assert!(idle.has_line("attribute eligible yes") && idle.has_line("watch carrier eth0"));
         vip.run("start").ok();
+        assert!(vip.run("status").ok().has_line("attribute watched yes"));
         neighbour.tool("ip link set eth0 down");
         wait_for("no carrier", || tool("ip link show eth0").contains("NO-CARRIER"));
         let lost = "interface eth0 has lost its carrier";

@@ -104,3 +104,12 @@ fn the_core_gets_one_line() {
     assert!(error.contains("(and 1 more)"), "{error}");
     assert!(!error.contains('\n'));
 }
+
+#[test]
+fn a_written_interval_is_never_stretched() {
+    let text = "cluster: x\nnodes: {a: {links: [10.0.0.1]}}\nfencing: none\n\
+        groups: {g: {resources: [vip: 10.0.0.8, vip: {address: 10.0.0.9, interval: 10s}]}}\n";
+    let cluster = parse(text).unwrap();
+    let rests: Vec<bool> = cluster.groups[0].resources.iter().map(|it| it.may_rest).collect();
+    assert_eq!(rests, [true, false]);
+}

@@ -244,6 +244,7 @@ fn resource(observe_everywhere: bool, stateless: bool) -> Resource {
         args: vec![],
         timeouts: Timeouts::default(),
         interval: Span::secs(10),
+        may_rest: false,
         on_fail: OnFail::Restart,
         stateless,
         observe_everywhere,

@@ -27,7 +27,7 @@ use crate::watchdog::Watchdog;
 use crate::watches::Watches;
 use crm_core::event::Event;
 use crm_core::id::{Incarnation, NodeId};
-use crm_core::operation::{Action, OpOutcome};
+use crm_core::operation::{Action, OpOutcome, WATCHED};
 use crm_core::time::{Span, Time};
 use crm_core::{Input, Node, Shutdown};
 use crm_wire::KeyId;
@@ -290,7 +290,7 @@ impl Daemon {
                 }
                 return self.input(input);
             }
-            Happening::Finished { operation, result, watches } => {
+            Happening::Finished { operation, mut result, watches } => {
                 // What does not run may be watched too: a candidate's copy of the data. The core
                 // has the watches taken away where that is of no use.
                 let seen = matches!(
@@ -300,6 +300,9 @@ impl Daemon {
                 if seen && operation.action != Action::Stop && !watches.is_empty() {
                     let (group, resource) = (&operation.group, &operation.resource);
                     self.parts.watches.replace(group, resource, watches);
+                }
+                if !self.parts.watches.work_for(&operation.group, &operation.resource) {
+                    result.attributes.remove(WATCHED);
                 }
                 self.addresses.call_ended(&operation, result.outcome);
                 let (action, resource) = (operation.action.as_str(), &operation.resource);

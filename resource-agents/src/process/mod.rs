@@ -174,7 +174,12 @@ fn check(parameters: &Parameters) -> Result<Option<Vec<String>>, Failure> {
 fn look(call: &Call) -> Outcome {
     let served = by_hand::served(&call.parameters);
     let check = check(&call.parameters)?;
+    // Asked before the output is trimmed.
+    let is_watched = check.is_none() && status::needs_no_care(call);
     status::answers(call, served.as_ref(), |_, deadline| {
+        if is_watched {
+            call.channel.all_is_watched();
+        }
         let Some(words) = &check else { return Ok(()) };
         let user = call.parameters.text("user").map(User::find).transpose();
         let user = user.map_err(|failure| failure.reason)?;

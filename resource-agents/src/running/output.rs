@@ -4,6 +4,7 @@ use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use super::rights;
 use crate::child;
@@ -64,6 +65,13 @@ pub(crate) fn keep_short(context: &Context) {
     }
 }
 
+/// Whether our own file will stay short without a look in the next minute, as far as its past tells.
+pub(crate) fn is_quiet(context: &Context) -> bool {
+    let Ok(meta) = own_file(context).and_then(fs::metadata) else { return true };
+    let unchanged = meta.modified().ok().and_then(|at| at.elapsed().ok());
+    meta.len() < LONGEST / 16 || unchanged.is_some_and(|time| time >= QUIET)
+}
+
 /// Forgets our own files.
 pub(crate) fn remove(context: &Context) {
     if let Ok(path) = own_file(context) {
@@ -77,3 +85,4 @@ pub(crate) fn own_file(context: &Context) -> io::Result<PathBuf> {
 }
 
 const LONGEST: u64 = 1024 * 1024;
+const QUIET: Duration = Duration::from_secs(60);

@@ -34,6 +34,16 @@ fn ours(call: &Call) -> Result<Option<Record>, Failure> {
     Ok(Some(record))
 }
 
+/// Whether a poll has nothing to do but to see that the program lives. Its cgroup keeps track of its children, and its output
+/// needs no trimming.
+pub(crate) fn needs_no_care(call: &Call) -> bool {
+    let Ok(Some(record)) = Record::load(&call.context) else { return false };
+    let inside = record.cgroup.as_ref().and_then(|cgroup| cgroup.pids().ok());
+    inside.is_some_and(|pids| pids.contains(&record.pid))
+        && record.children.is_empty()
+        && output::is_quiet(&call.context)
+}
+
 /// Whether the server runs and answers a question, whoever started it.
 ///
 /// # Errors

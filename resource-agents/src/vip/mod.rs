@@ -285,7 +285,7 @@ fn status(call: &Call, wanted: &Wanted) -> Outcome {
         if let Some(link) = link {
             watch(call, wanted.ip, &link.name);
         }
-        found.map(|_| ())
+        found.map(|_| call.channel.all_is_watched())
     })
 }
 

@@ -96,6 +96,7 @@ fn resource(id: ResourceId, params: BTreeMap<String, String>, longest: [Span; 2]
         args: Vec::new(),
         timeouts: Timeouts { start, stop, ..Timeouts::default() },
         interval: INTERVAL,
+        may_rest: false,
         on_fail: OnFail::Ignore,
         stateless: true,
         observe_everywhere: false,

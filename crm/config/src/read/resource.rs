@@ -78,6 +78,7 @@ impl Reader<'_> {
             args: Vec::new(),
             timeouts: own.map(|own| own.timeouts()).unwrap_or_default(),
             interval: INTERVAL,
+            may_rest: true,
             on_fail: OnFail::Restart,
             stateless: own.is_some_and(|own| own.stateless),
             observe_everywhere: own.is_some_and(|own| own.observe_everywhere),
@@ -236,7 +237,7 @@ impl Reader<'_> {
                 }
                 "interval" => {
                     if let Some(span) = self.positive_duration(entry) {
-                        resource.interval = span;
+                        (resource.interval, resource.may_rest) = (span, false);
                     }
                 }
                 "args" => self.args(entry, resource),

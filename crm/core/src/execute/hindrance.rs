@@ -7,6 +7,7 @@
 
 use super::duties::Duties;
 use super::group::{Goal, GroupState};
+use super::look::RARELY;
 use super::resource::{ResourceState, Verdict, cut};
 use crate::event::Event;
 use crate::model::OnFail;
@@ -19,8 +20,6 @@ const OUTSIDE: &str = "outside";
 /// Until the first new try; each further one waits twice as long, up to the longest.
 const PAUSE_FIRST: Span = Span::millis(250);
 const PAUSE_MAX: Span = Span::secs(3);
-/// How many intervals pass between two looks at whether something could run where nobody wants it.
-const RARELY: u64 = 6;
 /// After this long without such a cause the next one is waited for as briefly as the first.
 const FORGOTTEN_AFTER: Span = Span::secs(30);
 /// How often within that time something is put back without a pause.

@@ -3,11 +3,14 @@
 use super::group::{Goal, GroupState};
 use super::resource::{ResourceState, Verdict};
 use crate::id::GroupId;
+use crate::operation::WATCHED;
 use crate::status::ResourcePhase;
 use crate::time::{Span, Time};
 
 /// No polling faster than this, whatever the configuration says.
 const INTERVAL_MIN: Span = Span::millis(100);
+/// So many intervals pass between two polls of a resource whose watches tell of every change.
+pub(super) const RARELY: u64 = 6;
 /// Events that lead nowhere are followed up ever more slowly, up to this, so that an agent whose
 /// `status` causes the very event it waits for cannot spin (I10).
 const HINT_GAP_FIRST: Span = Span::millis(10);
@@ -49,6 +52,15 @@ impl GroupState {
 impl ResourceState {
     pub(super) fn interval(&self) -> Span {
         self.spec.interval.max(INTERVAL_MIN)
+    }
+
+    /// A running resource was found well again. If its agent says that the watches tell of every failure, the next poll is only a
+    /// safety net.
+    pub(super) fn rest_if_watched(&mut self, now: Time) {
+        let watched = self.attributes.get(WATCHED).is_some_and(|said| said == "yes");
+        if watched && self.spec.may_rest {
+            self.look_at = now + self.interval() * RARELY;
+        }
     }
 
     /// After a clean stop no decision waits for the look, unless the resource has copies of data.

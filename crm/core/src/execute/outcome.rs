@@ -167,6 +167,7 @@ impl GroupState {
             (Answer::Running, ResourcePhase::Running) => {
                 resource.doubts = 0;
                 resource.reason = None;
+                resource.rest_if_watched(now);
             }
             (Answer::Running, ResourcePhase::Stopped) => {
                 resource.set(ResourcePhase::Running, None);

@@ -130,6 +130,7 @@ mod tests {
             args: vec![],
             timeouts: Timeouts::default(),
             interval: Span::secs(10),
+            may_rest: false,
             on_fail: OnFail::Restart,
             stateless: false,
             observe_everywhere: false,

@@ -18,6 +18,9 @@ pub struct Resource {
     pub timeouts: Timeouts,
     /// Between two polls of `status`, beside the events.
     pub interval: Span,
+    /// The administrator wrote no `interval`, so polls may be rarer while watches tell of every failure. No record holds this.
+    #[serde(skip)]
+    pub may_rest: bool,
     pub on_fail: OnFail,
     /// Two copies do no harm to data: declared by the agent, or said by the admin.
     pub stateless: bool,

@@ -62,6 +62,7 @@ impl Service {
             timeouts: self.timeouts,
             interval: self.interval,
             // A promotion is quicker than a recovery, but without `sync` it can lose commits.
+            may_rest: false,
             on_fail: if self.sync == SyncMode::Off { OnFail::Restart } else { OnFail::Move },
             stateless: false,
             observe_everywhere: false,

@@ -23,7 +23,11 @@ pub(super) fn keep(next: &mut Record, before: &Cluster, after: &Cluster) {
             let new = after.group(id);
             left(group, new).next().is_some() || new.is_some_and(|new| reorders(group, new))
         })
-        .map(|(id, group)| (id, Arc::new(group)))
+        .map(|(id, mut group)| {
+            // The other nodes read it so.
+            group.resources.iter_mut().for_each(|resource| resource.may_rest = false);
+            (id, Arc::new(group))
+        })
         .collect();
 }
 

@@ -321,6 +321,7 @@ fn group(dice: &mut Dice, id: &GroupId, at: usize, groups: &[GroupId], names: &[
         args: vec![],
         timeouts: Timeouts::default(),
         interval: Span::secs(10),
+        may_rest: false,
         on_fail: OnFail::Restart,
         stateless: dice.one_in(3),
         observe_everywhere: dice.one_in(4),

@@ -196,6 +196,7 @@ fn resource(word: &str, protection: &str) -> Resource {
         args: vec![],
         timeouts: Timeouts::default(),
         interval: Span::secs(10),
+        may_rest: false,
         on_fail: OnFail::Restart,
         stateless: protection == "stateless" && !name.starts_with("data"),
         observe_everywhere: name.starts_with("copy") || name.starts_with("port"),

@@ -220,6 +220,7 @@ fn operation(service: &Service) -> Operation {
             args: Vec::new(),
             timeouts: service.timeouts,
             interval: service.interval.max(Span::millis(1)),
+            may_rest: false,
             on_fail: OnFail::Ignore,
             stateless: true,
             observe_everywhere: true,

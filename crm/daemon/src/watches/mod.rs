@@ -16,7 +16,6 @@ use drbd::Drbd;
 use mounts::Mounts;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use tokio::task::AbortHandle;
 use units::Units;
 
 /// One thing to watch.
@@ -66,7 +65,7 @@ pub(crate) type Owner = (GroupId, ResourceId);
 pub(crate) struct Watches {
     tell: Tell,
     by_owner: BTreeMap<Owner, Vec<Watch>>,
-    processes: BTreeMap<(Owner, i32), AbortHandle>,
+    processes: BTreeMap<(Owner, i32), process::Watched>,
     network: Network,
     mounts: Mounts,
     drbd: Drbd,
@@ -102,6 +101,13 @@ impl Watches {
         }
     }
 
+    /// Whether the resource has watches, and the kernel has refused none of them.
+    pub(crate) fn work_for(&self, group: &GroupId, resource: &ResourceId) -> bool {
+        let owner = (group.clone(), resource.clone());
+        let mut processes = self.processes.range((owner.clone(), 0)..=(owner.clone(), i32::MAX));
+        self.by_owner.contains_key(&owner) && processes.all(|(_, watched)| watched.works)
+    }
+
     /// The resource was stopped.
     pub(crate) fn forget(&mut self, group: &GroupId, resource: &ResourceId) {
         self.replace(group, resource, Vec::new());
@@ -110,8 +116,8 @@ impl Watches {
     fn add(&mut self, owner: &Owner, watch: &Watch) {
         match watch {
             Watch::Process(pid) => {
-                let task = process::watch(self.tell.clone(), owner.clone(), *pid);
-                self.processes.insert((owner.clone(), *pid), task);
+                let watched = process::watch(self.tell.clone(), owner.clone(), *pid);
+                self.processes.insert((owner.clone(), *pid), watched);
             }
             Watch::Address(address) => self.network.add_address(owner, *address),
             Watch::Carrier(interface) => self.network.add_carrier(owner, interface),
@@ -124,8 +130,8 @@ impl Watches {
     fn remove(&mut self, owner: &Owner, watch: &Watch) {
         match watch {
             Watch::Process(pid) => {
-                if let Some(task) = self.processes.remove(&(owner.clone(), *pid)) {
-                    task.abort();
+                if let Some(watched) = self.processes.remove(&(owner.clone(), *pid)) {
+                    watched.task.abort();
                 }
             }
             Watch::Address(address) => self.network.remove_address(owner, *address),
@@ -182,7 +188,11 @@ mod tests {
                     std::process::Command::new("sleep").arg("60").spawn().expect("spawn");
                 let pid = child.id().cast_signed();
                 let (group, resource) = owner();
+                assert!(!watches.work_for(&group, &resource), "it has none");
+                watches.replace(&group, &resource, vec![Watch::Process(i32::MAX)]);
+                assert!(!watches.work_for(&group, &resource), "there is no such process");
                 watches.replace(&group, &resource, vec![Watch::Process(pid)]);
+                assert!(watches.work_for(&group, &resource));
                 tokio::task::yield_now().await;
                 assert!(inbox.try_recv().is_err(), "nothing happened yet");
                 child.kill().expect("kill");

@@ -5,10 +5,18 @@ use crate::happening::Tell;
 use tokio::io::Interest;
 use tokio::task::AbortHandle;
 
-pub(super) fn watch(tell: Tell, owner: Owner, pid: i32) -> AbortHandle {
+#[derive(Debug)]
+pub(super) struct Watched {
+    pub(super) task: AbortHandle,
+    /// The kernel will tell of its end.
+    pub(super) works: bool,
+}
+
+pub(super) fn watch(tell: Tell, owner: Owner, pid: i32) -> Watched {
     // Opened now, not when the task first runs: the number could be somebody else's by then.
     let pidfd =
         crate::sys::pidfd_open(pid).and_then(|fd| crate::sys::register(fd, Interest::READABLE));
+    let works = pidfd.is_ok();
     let task = tokio::task::spawn_local(async move {
         let what = match pidfd {
             Ok(pidfd) => match pidfd.readable().await {
@@ -19,5 +27,5 @@ pub(super) fn watch(tell: Tell, owner: Owner, pid: i32) -> AbortHandle {
         };
         changed(&tell, &owner, what);
     });
-    task.abort_handle()
+    Watched { task: task.abort_handle(), works }
 }

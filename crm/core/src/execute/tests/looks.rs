@@ -59,6 +59,38 @@ fn a_stopped_address_is_looked_at_often_only_where_it_could_not_run() {
     );
 }
 
+const RUNS: &str = "
+    want run => a status
+    a status done => !adopted
+    +10s => a status";
+
+#[test]
+fn a_resource_whose_watches_tell_everything_is_polled_once_a_minute() {
+    let mut bench = check("");
+    bench.executor.configure(bench.now, &cluster("g: a"));
+    bench.check(RUNS);
+    bench.check(
+        "a status done/watched=yes =>
+         +59s =>
+         +1s => a status
+         a status done/watched=yes =>
+         changed a => a status
+         a status done =>
+         +10s => a status
+         a status failed/watched=yes => a status",
+    );
+}
+
+#[test]
+fn an_interval_that_was_written_holds_for_a_watched_resource() {
+    let mut cluster = cluster("g: a");
+    Arc::make_mut(&mut cluster).groups[0].resources[0].may_rest = false;
+    let mut bench = check("");
+    bench.executor.configure(bench.now, &cluster);
+    bench.check(RUNS);
+    bench.check("a status done/watched=yes =>\n+10s => a status");
+}
+
 /// From an agent, exit code 5 means that nothing is installed. From the admin's command it can mean anything.
 #[test]
 fn h15_exit_code_5_of_a_check_command_proves_no_stop() {

@@ -253,6 +253,7 @@ fn resource(word: &str) -> Resource {
         args: Vec::new(),
         timeouts: Timeouts::default(),
         interval: Span::secs(10),
+        may_rest: true,
         on_fail,
         stateless,
         observe_everywhere,

@@ -18,6 +18,7 @@ fn cluster(groups: &[(&str, &[&str])]) -> Arc<Cluster> {
         args: vec![],
         timeouts: Timeouts::default(),
         interval: Span::secs(10),
+        may_rest: false,
         on_fail: OnFail::Restart,
         stateless: false,
         observe_everywhere: false,
