@@ -256,6 +256,7 @@ impl<R: Rules> Node<R> {
             self.commands.deadline(),
             self.authority.lease_until().filter(|until| *until > self.now),
             self.leaving.until(),
+            self.silence.deadline(),
             self.watchdog_deadline(),
             self.store_deadline(),
         ];

@@ -16,6 +16,9 @@ use crate::state::Obeyed;
 use crate::time::{Span, Time};
 use std::collections::BTreeMap;
 
+/// After a stall, the node reads the heartbeats that have queued up for so long before it heeds a claim in them.
+const CATCHES_UP: Span = Span::millis(20);
+
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Silence {
     /// Groups taken here while their owner was silent.
@@ -25,6 +28,8 @@ pub(crate) struct Silence {
     /// After an own stall, groups that others may have taken are neither started nor stopped until
     /// a peer that has heard this node since says whether they are.
     doubt: Option<Doubt>,
+    /// Until then a claim may be an old one, which a later heartbeat in the queue withdraws.
+    catches_up_until: Option<Time>,
     /// The tie-break address was asked during this silence: when, and whether it answered.
     pinged: Option<(Time, bool)>,
 }
@@ -43,9 +48,13 @@ struct Doubt {
     until: Time,
 }
 
-hash_by!(Silence: taken yielded doubt pinged);
+hash_by!(Silence: taken yielded doubt catches_up_until pinged);
 
 impl Silence {
+    pub(crate) fn deadline(&self) -> Option<Time> {
+        self.catches_up_until
+    }
+
     /// The groups that this node announces as taken. The other nodes stop them.
     pub(crate) fn taken_groups(&self) -> Vec<GroupId> {
         let runs = self.taken.iter().filter(|(_, taken)| !taken.failed);
@@ -82,6 +91,7 @@ impl<R: Rules> Node<R> {
     /// Takes the groups of silent nodes that the configuration lets move on silence. A side with
     /// a quorum does this through its record (see `plan`), so this is for a side without one.
     pub(crate) fn take_on_silence(&mut self) {
+        self.heed_claims_once_caught_up();
         let Some(obeyed) = self.authority.obeyed.clone() else { return };
         let cluster = &obeyed.cluster;
         if cluster.fencing != Fencing::None {
@@ -205,6 +215,21 @@ impl<R: Rules> Node<R> {
     pub(crate) fn silence_after_stall(&mut self, now: Time, gap: Span) {
         if gap + self.timing.keepalive * 2 >= self.timing.deadtime {
             self.silence.doubt = Some(Doubt { since: now, until: now + self.timing.deadtime });
+            self.silence.catches_up_until = Some(now + CATCHES_UP.min(self.timing.keepalive));
+        }
+    }
+
+    fn heed_claims_once_caught_up(&mut self) {
+        let now = self.now;
+        if self.silence.catches_up_until.take_if(|until| *until <= now).is_none() {
+            return;
+        }
+        let heard = self.peers.iter().filter(|(_, peer)| peer.alive);
+        let newest: Vec<(NodeId, Heartbeat)> = heard
+            .filter_map(|(name, peer)| Some((name.clone(), peer.heartbeat.clone()?)))
+            .collect();
+        for (name, beat) in newest {
+            self.on_taken(&name, &beat);
         }
     }
 
@@ -215,7 +240,8 @@ impl<R: Rules> Node<R> {
             return;
         }
         let mut lost = Vec::new();
-        for group in &beat.taken {
+        let caught_up = self.silence.catches_up_until.is_none();
+        for group in beat.taken.iter().filter(|_| caught_up) {
             let mine = obeyed.record.owner(group) == Some(&self.id)
                 && !self.silence.taken.contains_key(group);
             if mine && self.silence.yielded.insert(group.clone(), from.clone()).is_none() {

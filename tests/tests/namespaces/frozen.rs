@@ -115,20 +115,9 @@ fn nobody_has_what_a_frozen_nodes_kernel_answers_for(names: &[&str]) {
     probe.wait_for("alpha", Instant::now(), Duration::from_secs(5));
     let server = pids(&lab, "alpha", "lab-web");
     lab.freeze("alpha", true);
-    // A heartbeat that beta sends during its first start claims the group. Alpha would read it late, and restart the group.
-    let filter = |rules: &str| {
-        let alpha = lab.process_of("alpha").to_string();
-        let ran =
-            std::process::Command::new("nsenter").args(["-t", &alpha, "-n", "nft", rules]).status();
-        assert!(ran.is_ok_and(|status| status.success()), "nft {rules}");
-    };
-    filter(
-        "add table ip deaf; add chain ip deaf beats { type filter hook input priority 0; }; add rule ip deaf beats udp dport 694 drop",
-    );
     lab.wait("beta cannot have the address", Duration::from_secs(30), |lab| {
         lab.node("beta").log().contains("kind=\"cannot-run-now\"")
     });
-    filter("delete table ip deaf");
     let until = Instant::now() + Duration::from_secs(2);
     while Instant::now() < until {
         for name in names.iter().filter(|name| **name != "alpha") {
