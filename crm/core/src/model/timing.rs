@@ -78,7 +78,7 @@ impl Timing {
     /// How long the side that hosts less waits in a tie, where devices end a machine within `acting` (R6).
     #[must_use]
     pub fn tie_wait(&self, acting: Span) -> Span {
-        const STEP: u64 = 100_000;
+        const STEP: u64 = 10_000;
         let wait = crate::turns::first_turn(acting, crate::turns::slack(self.keepalive));
         Span(wait.0.div_ceil(STEP).saturating_mul(STEP))
     }

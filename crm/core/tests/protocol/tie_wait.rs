@@ -42,7 +42,7 @@ fn r6_the_wait_stays_until_every_voter_has_measured() {
 fn r6_the_wait_ends_at_what_was_measured() {
     let mut lab = settled("measured a b");
     assert_eq!(measure(&mut lab, &[("a", 1000), ("b", 1000)]).last(), Some(&(4000, 4000)));
-    assert_eq!(measure(&mut lab, &[("b", 1001)]), [(4000, 4100), (4100, 4100)]);
+    assert_eq!(measure(&mut lab, &[("b", 1001)]), [(4000, 4010), (4010, 4010)]);
     assert_eq!(measure(&mut lab, &[("b", 1002)]), []);
 }
 
