@@ -7,6 +7,7 @@ use crate::packet::{Heartbeat, Leading, Message};
 use crate::record::GrantState;
 use crate::rules::{Rule, Rules};
 use crate::state::Leader;
+use crate::time::Span;
 use crate::{Destination, Output};
 
 impl<R: Rules> Node<R> {
@@ -25,6 +26,24 @@ impl<R: Rules> Node<R> {
             self.send_heartbeat(&name);
         }
         self.resend_what_was_lost();
+    }
+
+    /// Whether a heartbeat that comes now from that peer sets the coordinator's pace. One peer does, at most twice a keepalive.
+    fn sets_the_pace(&self, from: &NodeId) -> bool {
+        let first = self.peers.iter().find(|(_, peer)| peer.alive);
+        self.coordinating().is_some()
+            && first.is_some_and(|(name, peer)| {
+                name == from && self.now.since(peer.heartbeat_at) * 2 >= self.timing.keepalive
+            })
+    }
+
+    /// The coordinator sends its heartbeats in answer to a peer's. So each machine wakes once for both, and the peer's lease is
+    /// renewed at once. Only the coordinator answers: heartbeats that cross would renew every lease a keepalive later.
+    fn answer_heartbeat(&mut self) {
+        self.next_heartbeat = self.now;
+        self.send_heartbeats();
+        // The peer's next one is to come before the own timer.
+        self.next_heartbeat += Span(self.timing.keepalive.0 / 16);
     }
 
     pub(crate) fn send_heartbeat(&mut self, to: &NodeId) {
@@ -87,7 +106,7 @@ impl<R: Rules> Node<R> {
     fn leading_for(&self, to: &NodeId) -> Option<Leading> {
         let coordinator = self.coordinating()?;
         let left = self.coordinator_lease_left();
-        let lease_holds = coordinator.committed.is_some() && left > crate::time::Span::ZERO;
+        let lease_holds = coordinator.committed.is_some() && left > Span::ZERO;
         let peer = self.peers.get(to)?;
         // R13 in its strict form: only for a node that has persisted the newest record.
         let newest = peer.heartbeat.as_ref().is_some_and(|heartbeat| {
@@ -105,6 +124,14 @@ impl<R: Rules> Node<R> {
     }
 
     pub(crate) fn on_heartbeat(&mut self, link: LinkId, from: &NodeId, heartbeat: Heartbeat) {
+        let answers = self.sets_the_pace(from);
+        self.take_heartbeat(link, from, heartbeat);
+        if answers {
+            self.answer_heartbeat();
+        }
+    }
+
+    fn take_heartbeat(&mut self, link: LinkId, from: &NodeId, heartbeat: Heartbeat) {
         let now = self.now;
         let deadtime = self.timing.deadtime;
         self.standing.hear_of(heartbeat.epoch);

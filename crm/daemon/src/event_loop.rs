@@ -43,6 +43,8 @@ use tokio::sync::mpsc::UnboundedReceiver;
 const BATCH: Span = Span::millis(5);
 /// After a turn of this length the next one most often follows at once.
 const BUSY: Span = Span::millis(1);
+/// Routine looks may be this late. So they need no wake-up of their own between two heartbeats.
+const UNHURRIED: Span = Span::millis(500);
 /// Minor version of the protocol with which nodes began to tell each other the history.
 const HISTORY_SINCE: u8 = 3;
 /// A core that was told to keep everything halts at once; if not, the shell ends anyway.
@@ -261,7 +263,7 @@ impl Daemon {
             self.questions.deadline(),
             self.ends_by,
         ];
-        let own = self.parts.processes.deadline().min(self.parts.bans.deadline());
+        let own = self.parts.processes.deadline().min(self.parts.bans.deadline()) + UNHURRIED;
         deadlines.into_iter().flatten().fold(own, Time::min)
     }
 

@@ -1,6 +1,7 @@
 //! The one timer of the event loop, in the kernel: exact, and one wake-up each time. The runtime's
 //! own timers round to milliseconds, and wake the loop once or twice before a long one is over.
 
+use crate::clock;
 use crm_core::time::Time;
 use nix::sys::time::{TimeSpec, TimeValLike};
 use nix::sys::timerfd::{ClockId, Expiration, TimerFd, TimerFlags, TimerSetTimeFlags};
@@ -52,10 +53,9 @@ impl Timer {
                 tokio::time::sleep(FALLBACK).await;
                 break;
             };
-            let mut count = [0; 8];
-            let read = nix::unistd::read(ready.get_inner(), &mut count);
+            // Nothing is read: the next arming empties the timer.
             ready.clear_ready();
-            if read.is_ok() {
+            if self.armed.is_some_and(|at| at <= clock::now()) {
                 break;
             }
         }
@@ -68,7 +68,6 @@ const FALLBACK: std::time::Duration = std::time::Duration::from_millis(10);
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::clock;
     use crm_core::time::Span;
 
     #[tokio::test(flavor = "current_thread")]

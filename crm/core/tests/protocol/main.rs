@@ -14,6 +14,7 @@ mod evidence;
 mod failures;
 mod founded_twice;
 mod handover;
+mod in_step;
 mod language;
 mod leaving;
 mod maintenance;

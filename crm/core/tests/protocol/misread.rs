@@ -94,7 +94,11 @@ fn i5_who_is_elected_with_a_record_that_it_does_not_understand_gives_way() {
         lab.cut("a", "b");
         lab.cut("a", "c");
         apply(&mut lab, "b", 1, "device a b c | g@c new-key");
-        lab.run(Span::millis(3_000 + later * 20));
+        // This shifts its heartbeats, and with them its requests for votes.
+        lab.freeze("a");
+        lab.run(Span::millis(200 + later * 20));
+        lab.thaw("a");
+        lab.run(Span::secs(3));
         assert!(lab.holders("h").is_empty(), "{}", lab.log.join("\n"));
         lab.done.clear();
         lab.crash(&"b".into());

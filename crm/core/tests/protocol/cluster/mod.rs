@@ -63,6 +63,8 @@ pub(crate) struct Sent {
 pub(crate) struct Lab {
     /// Everything that was sent but heartbeats, while `watching`.
     pub(crate) sent: Vec<Sent>,
+    /// Sender, recipient and time of each heartbeat, while `watching`.
+    pub(crate) beats: Vec<(NodeId, NodeId, Time)>,
     pub(crate) watching: bool,
     /// What was on every disk when a start of a group was asked for, while `watching`.
     pub(crate) asked_to_start: Vec<(NodeId, String, BTreeMap<NodeId, Stored>)>,
@@ -139,6 +141,7 @@ impl Lab {
         }
         let mut lab = Lab {
             sent: vec![],
+            beats: Vec::new(),
             watching: false,
             asked_to_start: vec![],
             stop_takes: Span::millis(20),

@@ -55,7 +55,9 @@ impl Lab {
         let Some(packet) = packet else { return };
         let Some(machine) = self.machines.get_mut(&from) else { return };
         machine.counter += 1;
-        if self.watching && !matches!(packet.message, Message::Heartbeat(_)) {
+        if self.watching && matches!(packet.message, Message::Heartbeat(_)) {
+            self.beats.push((from.clone(), target.clone(), self.now));
+        } else if self.watching {
             let (from, to, message) = (from.clone(), target.clone(), packet.message.clone());
             let disks = self.disks();
             self.sent.push(Sent { from, to, message, disks });
