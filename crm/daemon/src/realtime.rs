@@ -49,7 +49,7 @@ fn reserve_descriptors() {
 /// Does what is permitted, and returns the agents' priority if it is; what is not is in the debug log.
 pub(crate) fn acquire() -> Option<i32> {
     // Or they would be locked for ever.
-    crate::sys::drop_loader_pages();
+    crate::sys::drop_start_pages();
     // Under a limit, MCL_FUTURE would make later allocations fail: all or nothing.
     let unlimited = setrlimit(Resource::RLIMIT_MEMLOCK, RLIM_INFINITY, RLIM_INFINITY).is_ok()
         || getrlimit(Resource::RLIMIT_MEMLOCK)

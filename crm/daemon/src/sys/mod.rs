@@ -123,10 +123,10 @@ pub(crate) fn keep_one_heap() {
 #[cfg(not(target_env = "gnu"))]
 pub(crate) fn keep_one_heap() {}
 
-/// Unmaps the pages of the program's first, read-only segment. Most of them hold tables that only the loader has read.
-/// A page that is needed comes back from the file.
+/// Unmaps the pages of the program's code and constants. Most of those that are mapped at the start hold the loader's tables or
+/// the parser of the command line. A page that is needed comes back from the file.
 #[cfg(target_pointer_width = "64")]
-pub(crate) fn drop_loader_pages() {
+pub(crate) fn drop_start_pages() {
     // SAFETY: the kernel tells where the program's headers are and how many; they stay mapped.
     let (start, headers) = unsafe {
         let start = libc::getauxval(libc::AT_PHDR);
@@ -136,19 +136,25 @@ pub(crate) fn drop_loader_pages() {
         }
         (start, std::slice::from_raw_parts(start as *const libc::Elf64_Phdr, count))
     };
-    let first = |kind: u32| headers.iter().find(|header| header.p_type == kind);
-    if let (Some(own), Some(segment)) = (first(libc::PT_PHDR), first(libc::PT_LOAD))
-        && segment.p_flags == libc::PF_R
-    {
+    let Some(own) = headers.iter().find(|header| header.p_type == libc::PT_PHDR) else { return };
+    let Ok(Some(page)) = nix::unistd::sysconf(nix::unistd::SysconfVar::PAGE_SIZE) else { return };
+    let page = page.unsigned_abs();
+    let is_constant =
+        |it: &&libc::Elf64_Phdr| it.p_type == libc::PT_LOAD && it.p_flags & libc::PF_W == 0;
+    for segment in headers.iter().filter(is_constant) {
         let at = start - own.p_vaddr + segment.p_vaddr;
+        // Whole pages only: the first and the last may be shared with another segment.
+        let (first, end) = (at.next_multiple_of(page), (at + segment.p_filesz) / page * page);
         // SAFETY: the segment was never writable, so its pages are those of the file. The advice changes no contents.
-        unsafe { libc::madvise(at as *mut _, segment.p_filesz as usize, libc::MADV_DONTNEED) };
+        unsafe {
+            libc::madvise(first as *mut _, end.saturating_sub(first) as usize, libc::MADV_DONTNEED)
+        };
     }
 }
 
 /// Other programs keep their pages.
 #[cfg(not(target_pointer_width = "64"))]
-pub(crate) fn drop_loader_pages() {}
+pub(crate) fn drop_start_pages() {}
 
 /// Bytes that were asked of the allocator and not given back.
 #[cfg(target_env = "gnu")]
