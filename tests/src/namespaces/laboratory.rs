@@ -504,8 +504,9 @@ pub fn crm_program() -> PathBuf {
                 build.env_remove(&name);
             }
         }
-        if target.ends_with("release") {
-            build.arg("--release");
+        if let Some(profile) = ["release", "dist"].into_iter().find(|name| target.ends_with(name)) {
+            // `cargo run` builds the bench without its web server.
+            build.args(["--profile", profile, "--bin", "lab-web"]);
         }
         assert!(build.status().expect("cargo").success(), "the product does not build");
     });

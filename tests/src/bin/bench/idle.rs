@@ -3,15 +3,16 @@
 use crate::scene::{self, SLOW};
 use crate::table::Table;
 use crm_tests::namespaces::{Laboratory, Options};
+use nix::sched::{CloneFlags, setns};
+use std::fs::File;
 use std::net::UdpSocket;
 use std::path::PathBuf;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// The goals are for a minute.
 const FOR: Duration = Duration::from_secs(60);
-/// The nodes, and their goals in seconds a minute.
-const NODES: [(&str, &str, f64); 2] =
-    [("alpha", "runs the group", 0.11), ("beta", "runs nothing", 0.06)];
+/// What each node does, and its goal in seconds a minute.
+const DUTIES: [(&str, f64); 2] = [("runs the group", 0.11), ("runs nothing", 0.06)];
 /// Processor times differ much between machines. Those goals are half of what the first release took on theirs.
 const CPU_RATIO_GOAL: f64 = 0.5;
 /// Lines of `smaps_rollup`, and their goals in MiB.
@@ -22,50 +23,48 @@ const MEMORY: [(&str, &str, Option<f64>); 3] = [
 ];
 
 pub(crate) fn measure(_rounds: usize, table: &mut Table) {
-    let ours = idle_pair(None);
-    let released = scene::released().map(|program| idle_pair(Some(program)));
-    // The announcements of the address end after five seconds.
-    std::thread::sleep(Duration::from_secs(6));
-    let before = (cpu_of(&ours), released.as_ref().map(cpu_of));
-    let bare = bare_loop(FOR);
-    let used = |lab: &Laboratory, before: [f64; 2]| {
-        let after = cpu_of(lab);
-        [after[0] - before[0], after[1] - before[1]]
-    };
-    let own = used(&ours, before.0);
-    let theirs = released.as_ref().zip(before.1).map(|(lab, before)| used(lab, before));
-    for (i, (_, what, goal)) in NODES.into_iter().enumerate() {
-        table.values(
-            &format!("idle CPU with agents, node that {what}"),
-            &[own[i]],
-            "s/min",
-            Some(goal),
-        );
-        if let Some(theirs) = theirs {
-            table.values("  the first release", &[theirs[i]], "s/min", None);
-            table.values(
-                "  ratio to the first release",
-                &[own[i] / theirs[i]],
-                "",
-                Some(CPU_RATIO_GOAL),
-            );
+    // A coordinator wakes less often than a follower, so both cases count.
+    for (owner, role) in [("alpha", "coordinates"), ("beta", "follows")] {
+        let nodes = [owner, scene::other(owner)];
+        let ours = idle_pair(None, owner);
+        let released = scene::released().map(|program| idle_pair(Some(program), owner));
+        // The announcements of the address end after five seconds, and the first polls come within ten.
+        std::thread::sleep(Duration::from_secs(11));
+        let cpu = |lab: &Laboratory| nodes.map(|node| cpu_seconds(|file| read(lab, node, file)));
+        let before = (cpu(&ours), released.as_ref().map(cpu));
+        let [asks, answers] = bare_exchange(FOR);
+        let after = (cpu(&ours), released.as_ref().map(cpu));
+        for (i, (what, goal)) in DUTIES.into_iter().enumerate() {
+            let own = after.0[i] - before.0[i];
+            let what = format!("idle CPU, the owner {role}: node that {what}");
+            table.values(&what, &[own * 1e3], "ms/min", Some(goal * 1e3));
+            if let Some((after, before)) = after.1.zip(before.1) {
+                let theirs = after[i] - before[i];
+                table.values("  the first release", &[theirs * 1e3], "ms/min", None);
+                table.values("  ratio to it", &[own / theirs], "", Some(CPU_RATIO_GOAL));
+            }
         }
-    }
-    table.values("a bare loop of as many datagrams, for comparison", &[bare], "s/min", None);
-    for (line, what, goal) in MEMORY {
-        table.values(what, &megabytes(&ours, line), "MiB", goal);
-        if let Some(lab) = &released {
-            table.values("  the first release", &megabytes(lab, line), "MiB", None);
+        table.values("a bare exchange of as many datagrams: asking", &[asks * 1e3], "ms/min", None);
+        table.values("  answering", &[answers * 1e3], "ms/min", None);
+        for (line, what, goal) in MEMORY {
+            table.values(what, &megabytes(&ours, line), "MiB", goal);
+            if let Some(lab) = &released {
+                table.values("  the first release", &megabytes(lab, line), "MiB", None);
+            }
         }
     }
 }
 
 /// A pair with an address and a service. It logs no more than usual.
-fn idle_pair(program: Option<PathBuf>) -> Laboratory {
+fn idle_pair(program: Option<PathBuf>, owner: &str) -> Laboratory {
     let mut lab = Laboratory::new(Options { program, ..Options::new(scene::TWO, 1) });
-    let config = scene::configuration(&lab, SLOW, "300ms", &scene::web_group("web", "alpha, beta"));
+    let config = scene::configuration(&lab, SLOW, "300ms", &scene::web_group("web", owner));
     lab.found(&config);
-    lab.wait_running("web", "alpha");
+    if lab.place("web").is_none_or(|(on, _)| on != owner) {
+        lab.node(owner).crm(&["migrate", "web", owner]);
+    }
+    lab.wait_running("web", owner);
+    assert_eq!(lab.view().and_then(|status| status.coordinator), Some("alpha".into()));
     lab
 }
 
@@ -74,12 +73,8 @@ fn read(lab: &Laboratory, node: &str, file: &str) -> String {
     lab.node(node).run("sh", &["-c", &format!("cat /proc/{pid}/{file}")]).stdout
 }
 
-fn cpu_of(lab: &Laboratory) -> [f64; 2] {
-    NODES.map(|(node, ..)| cpu_seconds(|file| read(lab, node, file)))
-}
-
 fn megabytes(lab: &Laboratory, name: &str) -> [f64; 2] {
-    NODES.map(|(node, ..)| {
+    ["alpha", "beta"].map(|node| {
         let text = read(lab, node, "smaps_rollup");
         let line = text.lines().find_map(|line| line.strip_prefix(name)).unwrap_or_default();
         line.split_whitespace().next().and_then(|kib| kib.parse().ok()).unwrap_or(f64::NAN) / 1024.0
@@ -101,24 +96,39 @@ fn cpu_seconds(read: impl Fn(&str) -> String) -> f64 {
     own / 1e9 + children / 100.0
 }
 
-/// What a program costs that does nothing but send and receive a datagram as often as a node of two
-/// does: the part that no daemon can save, on this machine as busy as it is.
-fn bare_loop(time: Duration) -> f64 {
-    let work = move || -> std::io::Result<f64> {
-        crate::urgent::this_thread();
-        let socket = UdpSocket::bind("127.0.0.1:0")?;
-        let own = socket.local_addr()?;
-        let mut datagram = [0; 180];
-        let end = std::time::Instant::now() + time;
-        while std::time::Instant::now() < end {
-            std::thread::sleep(Duration::from_millis(100));
-            socket.send_to(&datagram, own)?;
-            std::thread::sleep(Duration::from_millis(100));
-            socket.recv_from(&mut datagram)?;
-        }
-        let stat = std::fs::read_to_string("/proc/thread-self/schedstat")?;
-        Ok(stat.split_whitespace().next().and_then(|n| n.parse().ok()).unwrap_or(f64::NAN) / 1e9)
-    };
-    let thread = std::thread::spawn(work);
-    thread.join().ok().and_then(Result::ok).unwrap_or(f64::NAN)
+/// What two programs cost that only exchange a datagram as often as the daemons do, over the same kind of network. No daemon
+/// can save that part. Returns the seconds of the one that asks, as a follower does, and of the one that answers.
+fn bare_exchange(time: Duration) -> [f64; 2] {
+    let lab = Laboratory::new(Options::new(scene::TWO, 1));
+    let keepalive = Duration::from_millis(SLOW.keepalive);
+    let ends = [("beta", true), ("alpha", false)].map(|(node, asks)| {
+        let network = format!("/proc/{}/ns/net", lab.process_of(node));
+        let peer = (lab.address(scene::other(node), 0), scene::PORT);
+        std::thread::spawn(move || -> std::io::Result<f64> {
+            crate::urgent::this_thread();
+            setns(File::open(network)?, CloneFlags::CLONE_NEWNET)?;
+            let socket = UdpSocket::bind(("0.0.0.0", scene::PORT))?;
+            socket.connect(peer)?;
+            socket.set_read_timeout(Some(keepalive * 2))?;
+            let mut datagram = [0; 200];
+            let (before, end) = (own_seconds()?, Instant::now() + time);
+            while Instant::now() < end {
+                // One end begins and ends a little before the other.
+                if asks {
+                    std::thread::sleep(keepalive);
+                    let _ = socket.send(&datagram);
+                }
+                if socket.recv(&mut datagram).is_ok() && !asks {
+                    let _ = socket.send(&datagram);
+                }
+            }
+            Ok(own_seconds()? - before)
+        })
+    });
+    ends.map(|thread| thread.join().expect("its end").expect("a socket on a node"))
+}
+
+fn own_seconds() -> std::io::Result<f64> {
+    let stat = std::fs::read_to_string("/proc/thread-self/schedstat")?;
+    Ok(stat.split_whitespace().next().and_then(|n| n.parse().ok()).unwrap_or(f64::NAN) / 1e9)
 }

@@ -53,9 +53,10 @@ pub(crate) fn measure(rounds: usize, table: &mut Table) {
     assert!(!hidden, "expected a TMPDIR outside of /dev/shm, for each Pacemaker gets its own");
     let pairs = MANAGERS.map(|(_, manager)| std::thread::spawn(move || outages(manager, rounds)));
     let (status, off) = agent_alone(rounds);
+    let pairs = pairs.map(|pair| pair.join().expect("a pair that comes through"));
+    // A new pair each time, because a fault measures the board. Founding them would disturb the other pairs.
     let untried: Vec<Duration> =
         (0..rounds).map(|_| Pair::found(Manager::Crm("")).outage(Fault::Hangs)).collect();
-    let pairs = pairs.map(|pair| pair.join().expect("a pair that comes through"));
     table.times("fence_ipmilan alone: status", &status, None);
     table.times("fence_ipmilan alone: off, power_wait=0", &off, None);
     let goal = |fault| match fault {
