@@ -1,6 +1,6 @@
 //! A fencing device that is slow, loses requests, acts late, lies, or hits the wrong machine.
 
-use super::support::{A_WHILE, HEARTBEAT, THREE, WEB, holds, say, wait_whole, web_group};
+use super::support::{A_WHILE, HEARTBEAT, THREE, TWO, WEB, holds, say, wait_whole, web_group};
 use crm_tests::namespaces::{FenceMode, Laboratory, Options, Rule};
 use std::time::{Duration, Instant};
 
@@ -135,4 +135,20 @@ fn as3_a_device_that_hits_another_machine_leaves_no_majority_and_moves_nothing()
     super::support::bring_back(&mut lab, &hit);
     assert_eq!(lab.place("web"), Some(("alpha".to_owned(), true)), "{}", lab.logs());
     assert_eq!(lab.fenced(), [hit], "{}", lab.logs());
+}
+
+/// Such a device answers before the follower has acknowledged the last record, so the coordinator cannot give way yet.
+#[test]
+fn a_quick_device_of_the_coordinator_can_be_drilled_right_after_its_standby() {
+    let mut lab = Laboratory::new(Options::new(TWO, 1));
+    let switch = crm_sandbox::script(&lab.directory);
+    let device = format!("{{agent: command, command: {}, check: 'true'}}", switch.display());
+    let (nodes, group) = (lab.nodes_yaml(), web_group("web", "alpha, beta", WEB, 80));
+    let fencing = format!("fencing: {{alpha: {device}, beta: {device}}}");
+    lab.found(&format!("cluster: lab\n{nodes}{fencing}\ngroups:\n{group}"));
+    lab.wait_running("web", "alpha");
+    let drill = "crm standby alpha && crm fence-drill alpha --cycle --yes";
+    let done = lab.node("beta").run("sh", &["-c", drill]);
+    assert_eq!(done.code, 0, "{}{}\n{}", done.stdout, done.stderr, lab.logs());
+    assert_eq!(lab.fenced(), ["alpha"], "{}", lab.logs());
 }

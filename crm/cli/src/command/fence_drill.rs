@@ -92,8 +92,13 @@ fn switch_off(
         std::thread::sleep(Duration::from_millis(200));
         let now = session.status()?;
         may_be_cycled(&now, node)?;
-        if now.complete && now.coordinator.as_ref() != Some(node) {
-            return session.change(fence());
+        if !now.complete {
+            continue;
+        }
+        // It gives way only once a successor has its newest record, so it may have to be asked again.
+        let answer = session.change(fence());
+        if answer.is_ok() || now.coordinator.as_ref() != Some(node) {
+            return answer;
         }
     }
     first
