@@ -88,3 +88,18 @@ fn the_product_knows_only_the_sound_rules() {
     let product = daemon.split("[dev-dependencies]").next().unwrap_or_default();
     assert!(!product.contains("crm-sim"), "crmd must not depend on the simulator");
 }
+
+#[test]
+fn a_device_time_shortens_the_wait_and_one_beyond_the_timeout_is_refused() {
+    let simulate = |name: &str, time: &str| {
+        let events = ["--events", "1s hang alpha 20s", "--for", "10s"];
+        crm(&[&["simulate", &file(name), "--device-time", time], &events[..]].concat())
+    };
+    let (story, errors) = said(&simulate("pair-device.yaml", "300ms"));
+    assert!(story.contains("so this node waits 1."), "{story}{errors}");
+    for (name, time) in [("pair-device", "20s"), ("pair-device", "1us"), ("pair-none", "1s")] {
+        let output = simulate(&format!("{name}.yaml"), time);
+        assert_eq!(output.status.code(), Some(2), "{name} {time}");
+        assert!(said(&output).1.contains("--device-time"), "{:?}", said(&output));
+    }
+}

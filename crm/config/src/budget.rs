@@ -44,6 +44,8 @@ pub struct Usual {
     /// The turn of the side that hosts more.
     pub wait: Span,
     pub device: Span,
+    /// A device can say that the power is off, which ends the wait.
+    pub tells_power: bool,
 }
 
 impl Usual {
@@ -155,6 +157,7 @@ fn node_budget(cluster: &Cluster, group: &Group, node: &NodeId, acting: Span) ->
             _ => pause,
         },
         device: usual_device_time(cluster, node, acting),
+        tells_power: devices(cluster, node).any(FenceDevice::can_be_asked),
     });
     let extra = timing.keepalive + timing.election + pause;
     GroupBudget {
@@ -178,12 +181,19 @@ fn usual_device_time(cluster: &Cluster, node: &NodeId, acting: Span) -> Span {
 
 /// All methods of `node`, one after the other.
 pub(crate) fn device_time(cluster: &Cluster, node: &NodeId) -> Span {
-    let Fencing::Devices { devices, .. } = &cluster.fencing else { return Span::ZERO };
-    devices.get(node).into_iter().flatten().fold(Span::ZERO, |sum, method| sum + method.timeout)
+    devices(cluster, node).fold(Span::ZERO, |sum, method| sum + method.timeout)
+}
+
+fn devices<'a>(cluster: &'a Cluster, node: &NodeId) -> impl Iterator<Item = &'a FenceDevice> {
+    let methods = match &cluster.fencing {
+        Fencing::Devices { devices, .. } => devices.get(node),
+        Fencing::None => None,
+    };
+    methods.into_iter().flatten()
 }
 
 impl fmt::Display for GroupBudget {
-    /// `db1: away for about 3s when its node dies (dead time 1s, the device 2s), 21.700s at worst (the device 20s)`.
+    /// `db1: away for about 3s when its node dies (dead time 1s, fencing 2s), 21.700s at worst (fencing 20s)`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}: ", self.group)?;
         let how = match self.protection {
@@ -208,17 +218,25 @@ impl fmt::Display for GroupBudget {
 impl GroupBudget {
     fn by_device(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Some(usual) = self.usual else { return Ok(()) };
-        let Usual { deadtime, wait, device } = usual;
-        let about = usual.sum().0.div_ceil(1_000_000);
-        write!(f, "away for about {about}s when its node dies (dead time {deadtime}, ")?;
+        let Usual { deadtime, wait, device, tells_power } = usual;
+        let about = |time: Span| time.0.div_ceil(1_000_000);
+        let spares_wait = tells_power && wait > Span::ZERO;
+        let fault = if spares_wait { "hangs" } else { "dies" };
+        write!(f, "away for about {}s when its node {fault} ", about(usual.sum()))?;
+        write!(f, "(dead time {deadtime}, ")?;
         if wait > Span::ZERO {
-            write!(f, "{wait} in which a node that hosts more would fence first, ")?;
+            write!(f, "wait in a tie {wait}, ")?;
         }
-        write!(f, "the device {device})")?;
+        write!(f, "fencing {device})")?;
+        if spares_wait {
+            // One question to the device, instead of an order and a question.
+            let off = about(deadtime + Span(device.0 / 2));
+            write!(f, ", about {off}s when its device says that the power is off")?;
+        }
         let slowest = self.failover.unwrap_or_default().saturating_sub(deadtime);
-        write!(f, ", {} at worst (the device {slowest}", self.at_worst.unwrap_or_default())?;
+        write!(f, ", {} at worst (fencing {slowest}", self.at_worst.unwrap_or_default())?;
         if self.pause > Span::ZERO {
-            write!(f, ", that wait {}", self.pause)?;
+            write!(f, ", wait in a tie {}", self.pause)?;
         }
         f.write_str(")")
     }

@@ -139,8 +139,8 @@ fn r6_status_check_and_verify_go_by_what_the_nodes_measured() {
         let verify = lab.node("beta").crm(&["verify", "--time", "1ms"]);
         let act = Span::millis(act.as_micros().div_ceil(1000));
         status.contains(&format!("waits {wait} before it fences"))
-            && [&status, &check].iter().all(|said| said.contains("a drill can save up to"))
-            && check.contains(&format!("{wait} in which a node that hosts more"))
-            && verify.contains(&format!("a device ends a machine within {act}, as measured"))
+            && [&status, &check].iter().all(|said| said.contains("can save up to"))
+            && check.contains(&format!("wait in a tie {wait}"))
+            && verify.contains(&format!("a device ends a machine within {act} "))
     });
 }

@@ -18,7 +18,7 @@ pub(crate) fn verify(
     args: &Verify,
     output: &mut Output,
 ) -> Result<Exit, Failure> {
-    let subject = timed(place, subject(place, args.file.as_deref())?, args.device_time);
+    let subject = timed(place, subject(place, args.file.as_deref())?, args.device_time)?;
     let workers = args.workers.map_or_else(processors, usize::from);
     let order = Order {
         tries: args.seeds,
@@ -71,7 +71,7 @@ pub(crate) fn simulate(
         Some(path) => read_file(Path::new(path))?,
         None => args.events.clone(),
     };
-    let subject = timed(place, subject(place, args.file.as_deref())?, args.device_time);
+    let subject = timed(place, subject(place, args.file.as_deref())?, args.device_time)?;
     let lasts = args.lasts.map(|lasts| u64::try_from(lasts.as_micros()).unwrap_or(u64::MAX));
     let told = rehearse::simulate(&subject, &events, args.seed, lasts, args.packets);
     let moments = told.map_err(|error| Failure::of(Exit::Usage, error))?;
@@ -93,10 +93,23 @@ fn subject(place: &NodePaths, file: Option<&Path>) -> Result<Subject, Failure> {
 }
 
 /// With the devices' time that the operator gives, or else with the one that this node's cluster has measured.
-fn timed(place: &NodePaths, subject: Subject, given: Option<Duration>) -> Subject {
-    let given = given.map(|time| Span::micros(u64::try_from(time.as_micros()).unwrap_or(u64::MAX)));
-    let act = given.or_else(|| measured::devices_act(&measured::picture(place, &subject.cluster)?));
-    subject.with_devices_act(act)
+fn timed(place: &NodePaths, subject: Subject, given: Option<Duration>) -> Result<Subject, Failure> {
+    let Some(given) = given else {
+        let picture = measured::picture(place, &subject.cluster);
+        return Ok(subject.with_devices_act(picture.as_ref().and_then(measured::devices_act)));
+    };
+    let given = Span::micros(u64::try_from(given.as_micros()).unwrap_or(u64::MAX));
+    let timeouts = subject.cluster.fencing.all_devices().map(|device| device.timeout);
+    let Some(timeout) = timeouts.min() else {
+        return Err(Failure::usage("--device-time needs a file with fencing devices", ""));
+    };
+    if given < Span::millis(1) || given >= timeout {
+        return Err(Failure::usage(
+            format!("expected a --device-time of at least 1ms and below {timeout}, found {given}"),
+            "a device that takes as long as its `timeout` has failed; raise that in the file",
+        ));
+    }
+    Ok(subject.with_devices_act(Some(given)))
 }
 
 /// Prints a story; with `steps` it waits for Enter before each weighty moment.

@@ -1,6 +1,7 @@
 //! What would move, in order, and for how long nobody would serve it.
 
 use crm_api::{StampedEvent, words};
+use crm_config::Usual;
 use crm_config::{Change, Effect};
 use crm_core::id::{GroupId, NodeId};
 use crm_core::model::Cluster;
@@ -67,10 +68,11 @@ pub(crate) fn draw_moves(
     let mut own: Vec<&GroupStatus> =
         status.groups.iter().filter(|group| group.owner.as_ref() == Some(node)).collect();
     own.sort_by_key(|group| depth(cluster, &group.id, 0));
-    let budgets = crm_config::budget(cluster);
+    let budgets =
+        crm_config::budget_by(cluster, status.fencing_times.and_then(|it| it.devices_act));
     for group in &own {
         let budget = budgets.iter().find(|budget| budget.group == group.id);
-        let proof = budget.and_then(|budget| budget.failover);
+        let proof = budget.and_then(|budget| budget.usual.map(Usual::sum).or(budget.failover));
         text.push_str(&format!("  {}\n", one(group, node, loss, proof, pace)));
     }
     if own.is_empty() {
@@ -178,6 +180,7 @@ pub(crate) fn draw_interrupted(new: &Cluster, changes: &[Change], pace: &Pace) -
 mod tests {
     use super::*;
     use crm_core::event::Event;
+    use crm_core::status::FencingTimes;
     use crm_core::status::{NodeStatus, Verdict};
 
     const CLUSTER: &str = "cluster: x\nfencing: none\nnodes: {alpha: {links: [10.0.0.1]}, beta: {links: [10.0.0.2]}}\n\
@@ -197,6 +200,19 @@ mod tests {
             ],
             ..GroupStatus::new(id.into())
         }
+    }
+
+    #[test]
+    fn a_death_takes_the_usual_time_of_the_measured_devices() {
+        let text = "cluster: x\nnodes: {alpha: {links: [10.0.0.1]}, beta: {links: [10.0.0.2]}}\n\
+            fencing: {alpha: {agent: fence_x}, beta: {agent: fence_x}}\n\
+            groups: {web: {resources: [vip: 10.0.0.9]}}\n";
+        let cluster = crm_config::parse(text).expect("it reads");
+        let times = FencingTimes { devices_act: Some(Span::millis(400)), ..Default::default() };
+        let groups = vec![group("web", true)];
+        let status = Status { groups, fencing_times: Some(times), ..Status::default() };
+        let drawn = draw_moves(&status, &cluster, &"alpha".into(), Loss::Death, &Pace::default());
+        assert!(drawn.contains("away for about 4 s"), "{drawn}");
     }
 
     #[test]

@@ -27,26 +27,38 @@ pub(crate) fn advice(checks: &[DeviceCheck], status: &Status) -> Vec<String> {
     let (Some(wait), Some(shortest)) = (times.tie_wait, times.shortest_wait) else {
         return Vec::new();
     };
+    let acts = |check: &DeviceCheck| check.acts_ms.unwrap_or(u64::MAX);
     let line = |check: &DeviceCheck| {
         let (node, level) = (&check.node, check.level);
         if !check.checkable {
             return Some(without_check(node, level));
         }
+        if check.acts_ms.is_none() {
+            return Some(format!(
+                "device {level} of node {node} has not answered yet, so its timeout counts; `crm fence-drill {node}` asks it now"
+            ));
+        }
         // A drill switches off by the first device only. The slowest device decides the wait.
-        if level > 1 {
+        if level > 1 || check.tried {
             return None;
         }
-        let acts = |check: &DeviceCheck| check.acts_ms.unwrap_or(u64::MAX);
         let decides = checks.iter().all(|other| other.level == 1 || acts(other) < acts(check));
         let gain = match decides && wait > shortest {
-            true => format!("can save up to {}", wait.saturating_sub(shortest)),
-            false => "shows whether the wait is long enough".to_owned(),
+            true => format!("drills of all nodes can save up to {}", wait.saturating_sub(shortest)),
+            false => "a drill shows whether the wait is long enough".to_owned(),
         };
         Some(format!(
-            "device 1 of node {node} was never timed switching off; a drill {gain}: `crm standby {node}`, `crm fence-drill {node} --cycle`, `crm online {node}`"
+            "device 1 of node {node} was never timed switching off; {gain}: `crm standby {node}`, `crm fence-drill {node} --cycle`, `crm online {node}`"
         ))
     };
-    checks.iter().filter(|check| !check.tried).filter_map(line).collect()
+    let mut lines: Vec<String> = checks.iter().filter_map(line).collect();
+    // The nodes report a shorter time only when it has fallen by a quarter.
+    let own = checks.iter().map(acts).max().unwrap_or(u64::MAX).saturating_mul(3) / 2;
+    if lines.is_empty() && times.devices_act.is_some_and(|slowest| slowest.as_millis() > own) {
+        let text = "a device that another node uses decides the wait; `crm status` there says more";
+        lines.push(text.to_owned());
+    }
+    lines
 }
 
 /// The same for a file whose devices no daemon has measured.
@@ -64,15 +76,17 @@ pub(crate) fn advice_unmeasured(cluster: &Cluster, budgets: &[GroupBudget]) -> V
         let blind = (1..).zip(levels).filter(|(_, device)| !device.can_be_asked());
         lines.extend(blind.map(|(level, _)| without_check(node, level)));
     }
-    lines.push(format!(
-        "the devices' times are assumed; the running cluster measures them, which can save up to {saves} (`crm fence-drill NODE --cycle`)"
-    ));
+    if lines.is_empty() {
+        lines.push(format!(
+            "the devices' times are assumed; the running cluster measures them, which can save up to {saves} (`crm fence-drill NODE --cycle`)"
+        ));
+    }
     lines
 }
 
 fn without_check(node: &NodeId, level: u32) -> String {
     format!(
-        "device {level} of node {node} has no `check`, so the wait follows from its timeout; add one that exits with 0 for on and 2 for off"
+        "device {level} of node {node} has no `check`, so it cannot tell the power or be drilled, and its timeout counts until it has fenced; add one that exits with 0 for on and 2 for off"
     )
 }
 
@@ -112,6 +126,12 @@ mod tests {
         let blind = DeviceCheck { checkable: false, acts_ms: None, ..board(1, 0) };
         assert!(advice(&[blind], &pair)[0].contains("has no `check`"));
         assert!(advice(&[DeviceCheck { tried: true, ..board(1, 270) }], &pair).is_empty());
+        let silent = DeviceCheck { acts_ms: None, ..board(1, 0) };
+        assert!(advice(&[silent], &pair)[0].contains("has not answered yet"));
+        let mut half_drilled = pair.clone();
+        half_drilled.fencing_times.as_mut().expect("times").devices_act = Some(Span::millis(1_250));
+        let drilled = DeviceCheck { tried: true, ..board(1, 270) };
+        assert!(advice(&[drilled], &half_drilled)[0].contains("another node"));
         assert!(advice(&[board(1, 1_250)], &status(Some(5), None)).is_empty(), "a written delay");
         assert_eq!(draw(&[board(1, 1_250)], &status(None, None)), "", "three votes");
     }

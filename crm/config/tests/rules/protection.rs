@@ -49,8 +49,12 @@ fn budgets_follow_the_protection() {
     let cluster = parse(&format!("cluster: x\n{NODES}{devices}{group}")).unwrap();
     assert_eq!(budget(&cluster)[0].at_worst, Some(Span::millis(46_700)));
     let said = budget(&cluster)[0].to_string();
-    assert!(said.contains("about 8s when its node dies (dead time 1s, 5s in which"), "{said}");
-    assert!(said.ends_with("46.700s at worst (the device 20s, that wait 25s)"), "{said}");
+    assert_eq!(
+        said,
+        "data: away for about 8s when its node hangs (dead time 1s, wait in a tie 5s, fencing 2s), \
+         about 2s when its device says that the power is off, \
+         46.700s at worst (fencing 20s, wait in a tie 25s)"
+    );
     // Measured devices shorten the wait; what the administrator wrote stands.
     let quick = budget_by(&cluster, Some(Span::millis(500)));
     assert_eq!(quick[0].usual.map(|usual| usual.wait), Some(Span::millis(2_500)));
@@ -64,7 +68,7 @@ fn budgets_follow_the_protection() {
     assert_eq!(fixed[0].usual.map(|usual| usual.wait), Some(Span::secs(30)));
     // A third vote decides without a wait.
     let witness = format!("cluster: x\n{NODES}{devices}witness: 10.0.0.9\n{group}");
-    assert!(!budget(&parse(&witness).unwrap())[0].to_string().contains("hosts more"));
+    assert!(!budget(&parse(&witness).unwrap())[0].to_string().contains("tie"));
     let lone = "groups: {data: {resources: [drbd: r0], prefer: a, only_preferred: true}}\n";
     let cluster = parse(&format!("cluster: x\n{NODES}{devices}{lone}")).unwrap();
     assert_eq!(budget(&cluster)[0].protection, Protection::NoOtherNode);

@@ -385,8 +385,8 @@ fn taken_for_granted(subject: &Subject) -> Vec<String> {
     ];
     if subject.layout.device {
         let acts = match subject.measured_act() {
-            Some(act) => format!("within {act}, as measured"),
-            None => "in 0.2 to 2 s (not measured)".to_owned(),
+            Some(act) => format!("within {act} (from the nodes, or from --device-time)"),
+            None => "in 0.2 to 2 s (assumed)".to_owned(),
         };
         all.push(format!(
             "a device ends a machine {acts}, and answers up to 0.5 s later, unless it is the fault"
