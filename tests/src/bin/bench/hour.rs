@@ -13,7 +13,7 @@ pub(crate) fn measure(_rounds: usize, table: &mut Table) {
     let minutes =
         std::env::var("CRM_BENCH_MINUTES").map_or(60, |text| text.parse().expect("a number"));
     let mut pairs = [QUICK, SHORTEST].map(|beat| (beat, found(beat), 0));
-    let (_busy, metronome) = (Busy::start(), Metronome::start());
+    let (_busy, metronomes) = (Busy::start(), Metronome::on_each_processor());
     let (begun, mut longest) = (Instant::now(), Duration::ZERO);
     for to in TWO.iter().cycle().take_while(|_| begun.elapsed().as_secs() < minutes * 60) {
         for (_, lab, _) in &pairs {
@@ -21,14 +21,14 @@ pub(crate) fn measure(_rounds: usize, table: &mut Table) {
             lab.node(to).run("crm", &["migrate", "web", to]);
         }
         std::thread::sleep(PAUSE);
-        let stall = metronome.longest_stall();
+        let stall = metronomes.iter().map(Metronome::longest_stall).max().unwrap_or_default();
         longest = longest.max(stall);
         for (Beat { deadtime, .. }, lab, alarms) in &mut pairs {
             let now = scene::count(lab, "peer-lost");
             if std::mem::replace(alarms, now) < now {
                 let at = begun.elapsed();
                 eprintln!(
-                    "  {at:.0?}: false alarm at {deadtime} ms; the machine stood for {stall:.0?}"
+                    "  {at:.0?}: false alarm at {deadtime} ms; a processor stood for {stall:.0?}"
                 );
             }
         }
@@ -41,7 +41,7 @@ pub(crate) fn measure(_rounds: usize, table: &mut Table) {
         let gap = nodes.flat_map(|node| node.links).map(|link| link.longest_gap.as_micros()).max();
         table.times("  longest gap below that", &[Duration::from_micros(gap.unwrap_or(0))], None);
     }
-    table.times("the machine stood still for at most", &[longest], None);
+    table.times("a processor stood still for at most", &[longest], None);
 }
 
 fn found(beat: Beat) -> Laboratory {
