@@ -53,6 +53,14 @@ fn the_coordinator_keeps_its_own_pace_while_its_follower_is_silent() {
 #[test]
 fn more_followers_cause_no_more_heartbeats() {
     let mut lab = settled("device a b c d e");
+    // Followers that beat at the same moment would get one answer anyway.
+    let leads = lab.coordinators().pop_first().expect("a coordinator");
+    for follower in ["a", "b", "c", "d", "e"].into_iter().filter(|name| leads != *name) {
+        lab.freeze(follower);
+        lab.run(KEEPALIVE + Span::millis(30));
+        lab.thaw(follower);
+    }
+    lab.run(KEEPALIVE * 2);
     lab.watching = true;
     lab.run(KEEPALIVE * 10);
     assert_eq!(lab.beats.len(), 5 * 4 * 10);
