@@ -66,8 +66,11 @@ pub(crate) fn wait(
 }
 
 /// One group in a few words.
-pub(crate) fn place_of(group: &GroupStatus) -> String {
+fn place_of(group: &GroupStatus) -> String {
     match &group.owner {
+        Some(owner) if group.phase == GroupPhase::Stopped && !group.ending => {
+            format!("{}: not yet started on {owner}", group.id)
+        }
         Some(owner) => format!("{}: {} on {owner}", group.id, phase(group.phase)),
         None => format!("{}: stopped", group.id),
     }
@@ -83,5 +86,22 @@ pub(crate) fn phase(phase: GroupPhase) -> &'static str {
         GroupPhase::Stopping => "stopping",
         GroupPhase::Failed => "failed",
         GroupPhase::StopFailed => "stop failed",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_group_is_called_stopped_only_on_the_node_that_it_leaves() {
+        let on_beta = |ending| GroupStatus {
+            owner: Some("beta".into()),
+            phase: GroupPhase::Stopped,
+            ending,
+            ..GroupStatus::new("web".into())
+        };
+        assert_eq!(place_of(&on_beta(true)), "web: stopped on beta");
+        assert_eq!(place_of(&on_beta(false)), "web: not yet started on beta");
     }
 }
