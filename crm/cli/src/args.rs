@@ -404,7 +404,7 @@ pub(crate) enum Change {
         #[command(flatten)]
         waiting: Waiting,
     },
-    /// Prove that a node can be fenced, without harm: ask its fencing devices for the power
+    /// Prove that a node can be fenced: ask its fencing devices for the power, or cut it with --cycle
     FenceDrill {
         node: String,
         /// Power the node off and on again; it must be in standby and run nothing

@@ -29,6 +29,12 @@ fn problem(node: &NodeStatus, seen: Seen<'_>) -> Option<ClusterProblem> {
                 .map(|span| format!("{step} in {}", left(span.as_micros())));
             lost
         }
+        // A drill sends the same order as `crm fence`, and only to a node in standby.
+        NodeState::Dead if node.standby && ran("fence", FENCING_TAKES, node, since, seen).is_some() => {
+            risk(format!("node {id} is off"))
+                .why(format!("{}, or a drill that does so", why_off(node, since, seen)))
+                .next(format!("switch it on unless the drill did; `crm online {id}` when it is back"))
+        }
         NodeState::Dead => risk(format!("node {id} is off"))
             .why(why_off(node, since, seen))
             .next(format!("check its hardware, switch it on, and read `journalctl -b -1` there; {id} rejoins by itself when `crmd` starts")),
@@ -68,13 +74,22 @@ fn standby(node: &NodeStatus, seen: Seen<'_>) -> ClusterProblem {
     ClusterProblem { node: Some(id.clone()), ..found }.since(order.map(|order| order.at), seen.now)
 }
 
-fn why_off(node: &NodeStatus, silent_since: Option<Duration>, seen: Seen<'_>) -> String {
+/// Who ran `crm VERB NODE`, if that was at most `ahead` before the node fell silent.
+fn ran(
+    verb: &str,
+    ahead: Duration,
+    node: &NodeStatus,
+    silent_since: Option<Duration>,
+    seen: Seen<'_>,
+) -> Option<String> {
     let id = &node.id;
-    let ran = |verb: &str, ahead: Duration| {
-        let order = seen.background.order(verb, id.as_str())?;
-        (order.at.saturating_add(ahead) >= silent_since.unwrap_or(seen.now))
-            .then(|| format!("{} ran `crm {verb} {id}`", order.by))
-    };
+    let order = seen.background.order(verb, id.as_str())?;
+    (order.at.saturating_add(ahead) >= silent_since.unwrap_or(seen.now))
+        .then(|| format!("{} ran `crm {verb} {id}`", order.by))
+}
+
+fn why_off(node: &NodeStatus, silent_since: Option<Duration>, seen: Seen<'_>) -> String {
+    let ran = |verb, ahead| ran(verb, ahead, node, silent_since, seen);
     ran("confirm-dead", Duration::ZERO).or_else(|| ran("fence", FENCING_TAKES)).unwrap_or_else(
         || {
             match node.fencing.as_deref() {

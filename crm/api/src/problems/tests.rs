@@ -199,3 +199,20 @@ fn a_group_that_has_not_started_says_what_it_waits_for() {
     });
     assert!(follower.contains("no node has role primary of service db"), "{follower}");
 }
+
+#[test]
+fn a_node_that_was_switched_off_in_standby_is_not_called_broken() {
+    let now = Duration::from_secs(1000);
+    let mut background = Background::default();
+    let order = crate::background::Order { by: "root".to_owned(), at: now };
+    background.orders.insert("fence beta".to_owned(), order);
+    let told = |standby| {
+        let mut status = status(Vec::new());
+        status.nodes[1] = NodeStatus { standby, ..node("beta", NodeState::Dead) };
+        let down_since = &DownSince::new();
+        let seen = Seen { status: &status, devices: &[], down_since, background: &background, now };
+        problems(seen)[0].line(None)
+    };
+    assert!(told(true).contains("drill") && !told(true).contains("hardware"), "{}", told(true));
+    assert!(!told(false).contains("drill"), "{}", told(false));
+}

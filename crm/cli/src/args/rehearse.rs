@@ -73,7 +73,7 @@ pub(crate) struct Simulate {
 /// A time as the configuration writes it; a day at most.
 fn time(text: &str) -> Result<Duration, String> {
     let span = crm_config::parse_duration(text)
-        .map_err(|_| "expected a time such as 30s or 10m".to_owned())?;
+        .map_err(|_| "expected a time such as 300ms, 5s or 10m".to_owned())?;
     let duration = Duration::from_micros(span.as_micros());
     if duration > Duration::from_secs(24 * 3600) {
         return Err("expected at most 24h".to_owned());

@@ -34,12 +34,11 @@ pub(crate) fn run(place: &NodePaths, change: Change, output: &mut Output) -> Res
         }
         Change::Standby { node, waiting } => {
             let node = session.node(&node)?;
-            standby(&mut session, &node, waiting, output)
+            super::standby::begin(&mut session, &node, waiting, output)
         }
         Change::Online { node, .. } => {
             let node = session.node(&node)?;
-            let said = session.change(Command::Online { node })?;
-            done(output, &said)
+            super::standby::end(&mut session, &node, output)
         }
         Change::Maintenance { switch, lasts } => {
             let lasts = lasts.as_deref().map(duration).transpose()?;
@@ -281,7 +280,7 @@ fn migrate(
 
 /// A stop that a process keeps from succeeding gets the node switched off, so the operator is
 /// warned first.
-fn nobody_in_the_way<'a>(
+pub(super) fn nobody_in_the_way<'a>(
     groups: impl IntoIterator<Item = &'a GroupStatus>,
     waiting: Waiting,
 ) -> Result<(), Failure> {
@@ -297,39 +296,6 @@ fn nobody_in_the_way<'a>(
         what,
         "end those processes, wait one `interval`, and try again; --yes stops the group anyway",
     ))
-}
-
-fn standby(
-    session: &mut Session,
-    id: &NodeId,
-    waiting: Waiting,
-    output: &mut Output,
-) -> Result<Exit, Failure> {
-    let is_empty = |status: &Status| {
-        let left: Vec<&str> = status
-            .groups
-            .iter()
-            .filter(|group| group.owner.as_ref() == Some(id))
-            .map(|group| group.id.as_str())
-            .collect();
-        if left.is_empty() {
-            Progress::Done
-        } else {
-            Progress::Waiting(format!("still on {id}: {}", left.join(", ")))
-        }
-    };
-    not_in_maintenance(session, waiting, is_empty)?;
-    let status = session.status()?;
-    nobody_in_the_way(
-        status.groups.iter().filter(|group| group.owner.as_ref() == Some(id)),
-        waiting,
-    )?;
-    let said = session.change(Command::Standby { node: id.clone() })?;
-    if waiting.no_wait {
-        return done(output, &said);
-    }
-    wait(session, limit(waiting), "`crm status` shows what is left there", is_empty)?;
-    done(output, &format!("node {id} runs nothing"))
 }
 
 fn fence(
@@ -416,7 +382,7 @@ pub(super) fn question(text: &str) -> Result<String, Failure> {
     if !std::io::stdin().is_terminal() {
         return Err(Failure::usage(
             "this needs an answer and there is no terminal to ask on",
-            "--help names the option that answers it beforehand: --yes or --i-am-certain",
+            "this command's --help names the option that answers beforehand",
         ));
     }
     eprint(text);

@@ -60,6 +60,7 @@ pub(super) fn run(
     let checks = ask(session, &status, &target, true)?;
     if checks.iter().any(|check| check.on == Some(true) && check.problem.is_none()) {
         output.line(format!("node {node} is switched on; `crm online {node}` when it is back"))?;
+        output.line(format!("then `crm status` on {node} says whether another drill is due"))?;
         return Ok(Exit::Done);
     }
     if by_hand && checks.iter().all(|check| check.problem.is_none()) {

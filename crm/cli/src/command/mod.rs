@@ -21,6 +21,7 @@ pub(crate) mod plan;
 mod promote;
 pub(crate) mod rehearse;
 pub(crate) mod service;
+mod standby;
 pub(crate) mod status;
 pub(crate) mod top;
 pub(crate) mod web;

@@ -106,7 +106,11 @@ fn timed(place: &NodePaths, subject: Subject, given: Option<Duration>) -> Result
     if given < Span::millis(1) || given >= timeout {
         return Err(Failure::usage(
             format!("expected a --device-time of at least 1ms and below {timeout}, found {given}"),
-            "a device that takes as long as its `timeout` has failed; raise that in the file",
+            if given >= timeout {
+                "a device that takes as long as its `timeout` has failed; raise that in the file"
+            } else {
+                "write the unit too, as in 300ms"
+            },
         ));
     }
     Ok(subject.with_devices_act(Some(given)))

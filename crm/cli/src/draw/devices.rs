@@ -42,7 +42,7 @@ fn row(check: &DeviceCheck, online: bool) -> Vec<String> {
     let power = match check.on {
         Some(true) => "on",
         // Asked a while ago: a node that is heard now has power.
-        Some(false) if online => "",
+        Some(false) if online => "was off",
         Some(false) => "off",
         None => "unknown",
     };
@@ -86,7 +86,7 @@ mod tests {
         let never = DeviceCheck { proved_secs: None, ..lost };
         assert_eq!(row(&never, true)[2], "NEVER: no route");
         let off = DeviceCheck { on: Some(false), ..check() };
-        assert_eq!((&*row(&off, false)[3], &*row(&off, true)[3]), ("off", ""));
+        assert_eq!((&*row(&off, false)[3], &*row(&off, true)[3]), ("off", "was off"));
         let blind = DeviceCheck { checkable: false, proved_secs: None, on: None, ..check() };
         assert_eq!(row(&blind, true)[2], "none: no `check` is configured");
     }

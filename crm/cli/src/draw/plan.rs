@@ -75,12 +75,21 @@ pub(crate) fn draw_moves(
         let proof = budget.and_then(|budget| budget.usual.map(Usual::sum).or(budget.failover));
         text.push_str(&format!("  {}\n", one(group, node, loss, proof, pace)));
     }
+    let mut usual = budgets.iter().filter_map(|budget| budget.usual);
+    let may_be_sooner = usual.any(|usual| usual.tells_power && usual.wait > Span::ZERO);
+    if loss == Loss::Death && may_be_sooner && !own.is_empty() {
+        text.push_str(
+            "  that is for a hang; it is less if the device says that the power is off\n",
+        );
+    }
     if own.is_empty() {
         text.push_str("  nothing moves: it runs no group\n");
     }
     let stay = status.groups.iter().filter(|group| group.owner.is_some()).count() - own.len();
-    if stay > 0 {
-        text.push_str(&format!("  {stay} other groups stay where they are\n"));
+    match stay {
+        0 => {}
+        1 => text.push_str("  1 other group stays where it is\n"),
+        _ => text.push_str(&format!("  {stay} other groups stay where they are\n")),
     }
     if loss == Loss::Death {
         text.push_str(&format!("  {}\n", votes(status, node)));
@@ -101,12 +110,10 @@ fn one(group: &GroupStatus, node: &NodeId, loss: Loss, proof: Option<Span>, pace
                 format!("{} {}", verdict.node, words::clause(reason, 60))
             })
             .collect();
-        let why = if others.is_empty() {
-            "there is no other node".to_owned()
-        } else {
-            words::names(&others, 3)
-        };
-        return format!("{id}: DOWN until {node} is back: {why}");
+        if others.is_empty() {
+            return format!("{id}: DOWN until {node} is back: there is no other node");
+        }
+        return format!("{id}: DOWN until a node can run it: {}", words::names(&others, 3));
     };
     let to = &to.node;
     match (loss, proof) {
@@ -213,6 +220,7 @@ mod tests {
         let status = Status { groups, fencing_times: Some(times), ..Status::default() };
         let drawn = draw_moves(&status, &cluster, &"alpha".into(), Loss::Death, &Pace::default());
         assert!(drawn.contains("away for about 4 s"), "{drawn}");
+        assert!(drawn.contains("that is for a hang"), "{drawn}");
     }
 
     #[test]
@@ -232,7 +240,7 @@ mod tests {
         let drawn = draw_moves(&status, &cluster, &"alpha".into(), Loss::Standby, &pace);
         assert_eq!(
             drawn,
-            "if alpha goes into standby:\n  db: DOWN until alpha is back: beta is in standby\n  web: moves to beta, away for about 5 s\n"
+            "if alpha goes into standby:\n  db: DOWN until a node can run it: beta is in standby\n  web: moves to beta, away for about 5 s\n"
         );
         let drawn = draw_moves(&status, &cluster, &"alpha".into(), Loss::Death, &pace);
         assert!(

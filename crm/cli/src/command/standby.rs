@@ -1,0 +1,79 @@
+//! `crm standby` and `crm online`: empty a node, and let it run groups again.
+
+use super::change::{agreed, done, limit, nobody_in_the_way, not_in_maintenance};
+use crate::args::Waiting;
+use crate::output::{Failure, Output, say};
+use crate::session::Session;
+use crate::wait::{Progress, wait};
+use crm_api::{Exit, words};
+use crm_core::id::NodeId;
+use crm_core::operator::Command;
+use crm_core::status::{GroupStatus, NodeState, Status};
+use std::io::IsTerminal;
+
+pub(super) fn begin(
+    session: &mut Session,
+    id: &NodeId,
+    waiting: Waiting,
+    output: &mut Output,
+) -> Result<Exit, Failure> {
+    let is_empty = |status: &Status| {
+        let left: Vec<&str> = groups_on(status, id).map(|group| group.id.as_str()).collect();
+        if left.is_empty() {
+            Progress::Done
+        } else {
+            Progress::Waiting(format!("still on {id}: {}", left.join(", ")))
+        }
+    };
+    not_in_maintenance(session, waiting, is_empty)?;
+    let status = session.status()?;
+    nobody_in_the_way(groups_on(&status, id), waiting)?;
+    if let Some(outage) = outage(&status, id) {
+        // Scripts empty the last node on purpose, so only a person is asked.
+        let is_person = std::io::stdin().is_terminal() && std::io::stdout().is_terminal();
+        if waiting.yes || !is_person {
+            say(format!("  {outage}"));
+        } else if !agreed(&format!("{outage}. Continue anyway?"))? {
+            return Err(Failure::refused(
+                "not confirmed; nothing was changed",
+                "wait until `crm status` shows another node online; --yes stops the groups anyway",
+            ));
+        }
+    }
+    let said = session.change(Command::Standby { node: id.clone() })?;
+    if waiting.no_wait {
+        return done(output, &said);
+    }
+    wait(session, limit(waiting), "`crm status` shows what is left there", is_empty)?;
+    done(output, &format!("node {id} runs nothing"))
+}
+
+pub(super) fn end(
+    session: &mut Session,
+    id: &NodeId,
+    output: &mut Output,
+) -> Result<Exit, Failure> {
+    let status = session.status()?;
+    let said = session.change(Command::Online { node: id.clone() })?;
+    if status.nodes.iter().any(|node| node.id == *id && node.state != NodeState::Online) {
+        say(format!("  node {id} is not back yet; `crm status` shows when it is online"));
+    }
+    done(output, &said)
+}
+
+fn groups_on<'a>(status: &'a Status, id: &'a NodeId) -> impl Iterator<Item = &'a GroupStatus> {
+    status.groups.iter().filter(move |group| group.owner.as_ref() == Some(id))
+}
+
+/// What a standby of `id` stops, if no other node could take anything from it.
+fn outage(status: &Status, id: &NodeId) -> Option<String> {
+    let mut others = status.nodes.iter().filter(|node| node.id != *id);
+    let can_take = others.any(|node| node.state == NodeState::Online && !node.standby);
+    let groups: Vec<&str> = groups_on(status, id).map(|group| group.id.as_str()).collect();
+    (!can_take && !groups.is_empty()).then(|| {
+        format!(
+            "no other node is online and out of standby, so {} will be DOWN",
+            words::names(&groups, 3)
+        )
+    })
+}
