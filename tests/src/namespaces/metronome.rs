@@ -30,27 +30,9 @@ impl Metronome {
     /// Without the right to a real-time priority: it would measure its own place in the queue.
     #[must_use]
     pub fn start() -> Metronome {
-        Metronome::after("")
-    }
-
-    /// One for each processor. A host can stop one processor of a virtual machine, and the others go on.
-    ///
-    /// # Panics
-    /// As [`Metronome::start`].
-    #[must_use]
-    pub fn on_each_processor() -> Vec<Metronome> {
-        let processors = std::thread::available_parallelism().map_or(1, usize::from);
-        let pin =
-            |at| format!("os.sched_setaffinity(0, [sorted(os.sched_getaffinity(0))[{at}]]); ");
-        (0..processors).map(|at| Metronome::after(&pin(at))).collect()
-    }
-
-    /// `first` is Python that runs before the beats begin.
-    fn after(first: &str) -> Metronome {
         // The priority comes after the start, which would keep the daemons from a processor.
-        let priority = format!(
-            "import os; {first}os.sched_setscheduler(0, os.SCHED_RR, os.sched_param({PRIORITY}))"
-        );
+        let priority =
+            format!("import os; os.sched_setscheduler(0, os.SCHED_RR, os.sched_param({PRIORITY}))");
         let mut python = Command::new("python3");
         python.args(["-c", &(priority + PROGRAM)]).stdin(Stdio::piped()).stdout(Stdio::piped());
         let metronome = Metronome(python.spawn().expect("python3").into());
