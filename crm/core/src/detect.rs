@@ -28,24 +28,6 @@ impl<R: Rules> Node<R> {
         self.resend_what_was_lost();
     }
 
-    /// Whether a heartbeat that comes now from that peer sets the coordinator's pace. One peer does, at most twice a keepalive.
-    fn sets_the_pace(&self, from: &NodeId) -> bool {
-        let first = self.peers.iter().find(|(_, peer)| peer.alive);
-        self.coordinating().is_some()
-            && first.is_some_and(|(name, peer)| {
-                name == from && self.now.since(peer.heartbeat_at) * 2 >= self.timing.keepalive
-            })
-    }
-
-    /// The coordinator sends its heartbeats in answer to a peer's. So each machine wakes once for both, and the peer's lease is
-    /// renewed at once. Only the coordinator answers: heartbeats that cross would renew every lease a keepalive later.
-    fn answer_heartbeat(&mut self) {
-        self.next_heartbeat = self.now;
-        self.send_heartbeats();
-        // The peer's next one is to come before the own timer.
-        self.next_heartbeat += Span(self.timing.keepalive.0 / 16);
-    }
-
     pub(crate) fn send_heartbeat(&mut self, to: &NodeId) {
         let now = self.now;
         // The peer orders heartbeats by their time. Two of one moment could be swapped, and look like a restored disk (H20).
@@ -124,7 +106,7 @@ impl<R: Rules> Node<R> {
     }
 
     pub(crate) fn on_heartbeat(&mut self, link: LinkId, from: &NodeId, heartbeat: Heartbeat) {
-        let answers = self.sets_the_pace(from);
+        let answers = self.is_paced_by(from);
         self.take_heartbeat(link, from, heartbeat);
         if answers {
             self.answer_heartbeat();
@@ -224,7 +206,8 @@ impl<R: Rules> Node<R> {
                 peer.late = true;
                 late.push((name.clone(), peer.silent_for(now).unwrap_or_default()));
             }
-            if peer.alive && peer.links.len() > 1 {
+            // While the peer is late on all links, no link is known to be better than another.
+            if peer.alive && !peer.late && peer.links.len() > 1 {
                 for (number, link) in peer.links.iter_mut().enumerate() {
                     let up = link.is_up(now, timing.deadtime);
                     let settled = now.since(peer.alive_since) > timing.deadtime;

@@ -40,6 +40,7 @@ mod exposure;
 mod fencing;
 mod fingerprint;
 mod follow;
+mod in_step;
 mod input;
 mod keepers;
 mod lease;

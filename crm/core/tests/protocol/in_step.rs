@@ -1,4 +1,4 @@
-//! The coordinator sends its heartbeats in answer to those of one peer.
+//! Which node sends its heartbeats in answer to another node's.
 
 use crate::cluster::Lab;
 use crate::steps::settled;
@@ -7,52 +7,63 @@ use crm_core::time::{Span, Time};
 
 const KEEPALIVE: Span = Span::millis(200);
 
-/// The coordinator of a pair, and its follower.
-fn roles(lab: &Lab) -> (NodeId, NodeId) {
-    let leads = lab.coordinators().pop_first().expect("a coordinator");
-    let follows = if leads == "a" { "b" } else { "a" };
-    (leads.as_str().into(), follows.into())
+/// Pairs that `b` coordinates, each with the node that asks and the node that answers.
+const PAIRS: [(&str, &str, &str); 4] = [
+    ("device a b | web@b", "b", "a"),
+    ("device a b | web@a", "a", "b"),
+    ("device a b | web@a db@b", "a", "b"),
+    ("device a b", "b", "a"),
+];
+
+fn pair(config: &str) -> Lab {
+    let lab = settled(config);
+    assert_eq!(lab.coordinators().pop_first().as_deref(), Some("b"), "{config}");
+    lab
 }
 
-fn beats(lab: &Lab, from: &NodeId, to: &NodeId) -> Vec<Time> {
-    let between = lab.beats.iter().filter(|beat| (&beat.0, &beat.1) == (from, to));
+fn beats(lab: &Lab, from: &str, to: &str) -> Vec<Time> {
+    let (from, to) = (NodeId::new(from), NodeId::new(to));
+    let between = lab.beats.iter().filter(|beat| (&beat.0, &beat.1) == (&from, &to));
     between.map(|beat| beat.2).collect()
 }
 
 #[test]
-fn the_coordinator_answers_whenever_its_follower_beats() {
-    for shift in [10, 90, 110, 190] {
-        let mut lab = settled("device a b");
-        let (leads, follows) = roles(&lab);
-        lab.freeze(follows.as_str());
-        lab.run(KEEPALIVE + Span::millis(shift));
-        lab.thaw(follows.as_str());
-        lab.run(KEEPALIVE * 2);
-        lab.watching = true;
-        lab.run(KEEPALIVE * 10);
-        let (asked, answered) = (beats(&lab, &follows, &leads), beats(&lab, &leads, &follows));
-        assert_eq!((asked.len(), answered.len()), (10, 10), "{shift}");
-        let arrives = |at: &Time| *at + Span::millis(1);
-        assert!(asked[..9].iter().all(|at| answered.contains(&arrives(at))), "{shift}");
+fn a_node_that_holds_a_group_is_answered_whenever_it_beats() {
+    for (config, asks, answers) in PAIRS {
+        for shift in [10, 90, 110, 190] {
+            let mut lab = pair(config);
+            lab.freeze(asks);
+            lab.run(KEEPALIVE + Span::millis(shift));
+            lab.thaw(asks);
+            lab.run(KEEPALIVE * 2);
+            lab.watching = true;
+            lab.run(KEEPALIVE * 10);
+            let (asked, answered) = (beats(&lab, asks, answers), beats(&lab, answers, asks));
+            assert_eq!((asked.len(), answered.len()), (10, 10), "{config}, {shift}");
+            let arrives = |at: &Time| *at + Span::millis(1);
+            let all = asked[..9].iter().all(|at| answered.contains(&arrives(at)));
+            assert!(all, "{config}, {shift}");
+        }
     }
 }
 
 #[test]
-fn the_coordinator_keeps_its_own_pace_while_its_follower_is_silent() {
-    let mut lab = settled("device a b");
-    let (leads, follows) = roles(&lab);
-    lab.watching = true;
-    lab.run(KEEPALIVE);
-    lab.freeze(follows.as_str());
-    lab.run(KEEPALIVE * 4);
-    let sent = beats(&lab, &leads, &follows);
-    let gaps: Vec<Span> = sent.windows(2).map(|two| two[1].since(two[0])).collect();
-    assert_eq!(gaps[..3], [Span::micros(212_500), KEEPALIVE, KEEPALIVE]);
+fn a_node_keeps_its_own_pace_while_the_one_that_it_answers_is_silent() {
+    for (config, asks, answers) in PAIRS {
+        let mut lab = pair(config);
+        lab.watching = true;
+        lab.run(KEEPALIVE);
+        lab.freeze(asks);
+        lab.run(KEEPALIVE * 4);
+        let sent = beats(&lab, answers, asks);
+        let gaps: Vec<Span> = sent.windows(2).map(|two| two[1].since(two[0])).collect();
+        assert_eq!(gaps[..3], [Span::micros(212_500), KEEPALIVE, KEEPALIVE], "{config}");
+    }
 }
 
 #[test]
 fn more_followers_cause_no_more_heartbeats() {
-    let mut lab = settled("device a b c d e");
+    let mut lab = settled("device a b c d e | web@a db@c mail@d");
     // Followers that beat at the same moment would get one answer anyway.
     let leads = lab.coordinators().pop_first().expect("a coordinator");
     for follower in ["a", "b", "c", "d", "e"].into_iter().filter(|name| leads != *name) {

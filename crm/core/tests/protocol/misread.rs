@@ -1,7 +1,7 @@
 //! A daemon of an older version, which does not understand the newest configuration (I1, R10, R17).
 
 use crate::cluster::Lab;
-use crate::steps::{apply, ask, once};
+use crate::steps::{apply, ask, logged, once, stands, until};
 use crm_core::model::WITNESS;
 use crm_core::operator::Command;
 use crm_core::time::Span;
@@ -81,34 +81,29 @@ fn a_node_that_does_not_understand_is_given_nothing() {
     assert!(lab.fenced.is_empty(), "{:?}", lab.fenced);
 }
 
-/// It learns of the record from the votes that elect it.
+/// The node learns of the record from the votes that elect it.
 #[test]
-fn i5_who_is_elected_with_a_record_that_it_does_not_understand_gives_way() {
-    let mut elected = 0;
-    // Which of the two stands first is a matter of the moment.
-    for later in 0..10 {
-        let mut lab = Lab::new("device a b c | g@c h@c");
-        lab.run(Span::secs(4));
-        assert_eq!(lab.coordinators(), ["b".to_owned()].into());
-        lab.old_versions.insert("a".into());
-        lab.cut("a", "b");
-        lab.cut("a", "c");
-        apply(&mut lab, "b", 1, "device a b c | g@c new-key");
-        // This shifts its heartbeats, and with them its requests for votes.
-        lab.freeze("a");
-        lab.run(Span::millis(200 + later * 20));
-        lab.thaw("a");
-        lab.run(Span::secs(3));
-        assert!(lab.holders("h").is_empty(), "{}", lab.log.join("\n"));
-        lab.done.clear();
-        lab.crash(&"b".into());
-        lab.cut.clear();
-        lab.run(Span::secs(20));
-        assert_eq!(lab.coordinators(), ["c".to_owned()].into(), "{}", lab.log.join("\n"));
-        assert!(lab.done.is_empty(), "{:?}\n{}", lab.done, lab.log.join("\n"));
-        elected += usize::from(lab.log.iter().any(|line| line.contains(" a elected")));
-    }
-    assert!(elected > 0, "it was never elected");
+fn i5_a_node_that_is_elected_with_a_record_that_it_does_not_understand_gives_way() {
+    let mut lab = Lab::new("device a b c | g@c h@c");
+    lab.run(Span::secs(4));
+    assert_eq!(lab.coordinators(), ["b".to_owned()].into());
+    lab.old_versions.insert("a".into());
+    lab.cut("a", "b");
+    lab.cut("a", "c");
+    apply(&mut lab, "b", 1, "device a b c | g@c new-key");
+    lab.run(Span::secs(3));
+    assert!(lab.holders("h").is_empty(), "{}", lab.log.join("\n"));
+    lab.done.clear();
+    lab.log.clear();
+    lab.crash(&"b".into());
+    lab.cut.clear();
+    // Otherwise the moment decides which of the two is elected first.
+    lab.loses = Some(|from, packet| from.as_str() == "c" && stands(packet));
+    until(&mut lab, |lab| logged(lab, " a elected") > 0);
+    lab.loses = None;
+    lab.run(Span::secs(20));
+    assert_eq!(lab.coordinators(), ["c".to_owned()].into(), "{}", lab.log.join("\n"));
+    assert!(lab.done.is_empty(), "{:?}\n{}", lab.done, lab.log.join("\n"));
 }
 
 /// The record that it does not understand gives it nothing either, and takes nothing from others for it.
