@@ -177,6 +177,19 @@ fn warnings_never_refuse() {
 }
 
 #[test]
+fn a_pair_with_one_link_and_devices_is_told_of_the_tiebreak() {
+    let pair = "cluster: x\nnodes: {a: {links: [10.0.0.1]}, b: {links: [10.0.0.2]}}\n\
+                fencing: {a: {agent: command, command: x}, b: {agent: command, command: x}}\n";
+    let is_told = |more: &str| {
+        let found = format!("{:?}", check("x", &format!("{pair}{more}"), &NoCatalog).diagnostics);
+        assert!(found.contains("only one link"), "{found}");
+        found.contains("tiebreak: {ping: ADDRESS}")
+    };
+    let cures = ["", "tiebreak: {ping: 10.0.0.254}\n", "witness: {address: 10.0.0.9}\n"];
+    assert_eq!(cures.map(is_told), [true, false, false]);
+}
+
+#[test]
 fn the_set_up_in_the_chapter_on_the_witness_reads() {
     let chapter = root_file("docs/witness.md");
     let blocks: Vec<&str> =

@@ -1,7 +1,7 @@
 //! Nodes, links and the witness.
 
 use super::Rulebook;
-use crm_core::model::WITNESS;
+use crm_core::model::{Fencing, WITNESS};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
@@ -92,14 +92,35 @@ impl Rulebook<'_> {
             }
         }
         if self.cluster.nodes.len() > 1 && first.links.len() == 1 {
+            let (label, help) = if self.lacks_a_tiebreak() {
+                (
+                    "a node whose cable is pulled can switch off the healthy one",
+                    "add the address of a second network to each node, or write \
+                     `tiebreak: {ping: ADDRESS}` with the address of a router on this network",
+                )
+            } else {
+                (
+                    "one broken cable or switch makes every node look dead",
+                    "add the address of a second network to each node",
+                )
+            };
             self.findings
                 .warning(
                     self.places.find(&format!("nodes/{}/links", first.id)),
                     "there is only one link between the nodes",
                 )
-                .label("one broken cable or switch makes every node look dead")
-                .help("add the address of a second network to each node");
+                .label(label)
+                .help(help);
         }
+    }
+
+    /// Whether two voters fence each other in a tie, and nothing tells them which one still has its network.
+    fn lacks_a_tiebreak(&self) -> bool {
+        let cluster = &self.cluster;
+        matches!(cluster.fencing, Fencing::Devices { .. })
+            && cluster.nodes.iter().filter(|node| node.voter).count() == 2
+            && cluster.witness.is_none()
+            && cluster.tiebreak_ping.is_none()
     }
 
     fn addresses(&mut self) {
