@@ -14,6 +14,7 @@ mod namespaces {
     mod ipmi;
     mod joins;
     mod load;
+    mod lookouts;
     mod misbehaviour;
     mod oracle;
     mod outages;

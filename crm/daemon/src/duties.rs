@@ -108,6 +108,7 @@ impl Daemon {
         let device = own.and_then(|node| node.watchdog.as_deref());
         self.parts.watchdog.configure(device);
         self.parts.processes.configure(&self.id, cluster);
+        self.lookouts.configure(&cluster.timing, &self.parts.tell);
         self.stale.configure(&self.id, cluster);
         *self.parts.shared.users.borrow_mut() = Rc::new(Users::of(cluster));
         self.parts.files.in_force(&text);

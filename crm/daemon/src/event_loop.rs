@@ -14,6 +14,7 @@ use crate::files::Files;
 use crate::handover::{self, WorkingAddresses};
 use crate::happening::{Happening, Tell};
 use crate::links::{Links, Unconfigured};
+use crate::lookouts::Lookouts;
 use crate::maintenance::MaintenanceNote;
 use crate::own_name::OwnName;
 use crate::processes::Processes;
@@ -36,7 +37,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::mpsc::UnboundedReceiver;
 
 /// How long happenings are taken before links and timers have their turn.
@@ -80,6 +80,7 @@ pub(crate) struct Daemon {
     pub(crate) started: Time,
     pub(crate) questions: Questions,
     pub(crate) read_ahead: ReadAhead,
+    pub(crate) lookouts: Lookouts,
     pub(crate) stale: StalePrimaries,
     pub(crate) addresses: WorkingAddresses,
     /// In force.
@@ -101,28 +102,6 @@ pub(crate) struct Daemon {
     pub(crate) longest_turn: Span,
 }
 
-/// Signals and what they mean.
-struct Signals {
-    leave: [Signal; 2],
-    keep: [Signal; 2],
-}
-
-impl Signals {
-    fn new() -> std::io::Result<Signals> {
-        Ok(Signals {
-            leave: [signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?],
-            keep: [signal(SignalKind::hangup())?, signal(SignalKind::user_defined1())?],
-        })
-    }
-}
-
-async fn either([first, second]: &mut [Signal; 2]) {
-    tokio::select! {
-        _ = first.recv() => {}
-        _ = second.recv() => {}
-    }
-}
-
 impl Daemon {
     pub(crate) fn new(
         node: Node,
@@ -142,6 +121,7 @@ impl Daemon {
             started,
             questions: Questions::default(),
             read_ahead: ReadAhead::default(),
+            lookouts: Lookouts::default(),
             stale: StalePrimaries::default(),
             addresses: WorkingAddresses::default(),
             config: None,
@@ -165,8 +145,8 @@ impl Daemon {
         &mut self,
         inbox: &mut UnboundedReceiver<Happening>,
     ) -> Result<(), String> {
-        let mut signals =
-            Signals::new().map_err(|error| format!("signals cannot be caught: {error}"))?;
+        crate::signals::catch(&self.parts.tell)
+            .map_err(|error| format!("signals cannot be caught: {error}"))?;
         let mut timer = Timer::new().map_err(|error| format!("no timer: {error}"))?;
         let text = format!("node {} starts, incarnation {}", self.id, self.incarnation);
         self.record(Event::info("started", text));
@@ -180,7 +160,9 @@ impl Daemon {
             if self.do_what_is_due()? == Flow::End {
                 return Ok(());
             }
-            timer.arm(self.next_due()).map_err(|error| format!("the timer failed: {error}"))?;
+            let due = self.next_due();
+            self.lookouts.expect(due);
+            timer.arm(due).map_err(|error| format!("the timer failed: {error}"))?;
             let took = clock::now().since(woke);
             self.note_turn(took);
             if took >= BUSY {
@@ -191,23 +173,14 @@ impl Daemon {
                 // The loop will not sleep, and clients, watches and signals need their turn.
                 tokio::task::yield_now().await;
             }
-            let mut first = None;
-            let asked = tokio::select! {
+            let first = tokio::select! {
                 () = self.parts.links.readable() => None,
                 () = timer.due() => None,
-                Some(happening) = inbox.recv() => {
-                    first = Some(happening);
-                    None
-                }
-                () = either(&mut signals.leave) => Some(Shutdown::Leave),
-                () = either(&mut signals.keep) => Some(Shutdown::Keep),
+                Some(happening) = inbox.recv() => Some(happening),
             };
             woke = clock::now();
-            let ended = asked.map_or(Ok(Flow::Go), |how| self.end(how, "a signal"))? == Flow::End
-                // Whatever woke it: nobody's flood keeps the others waiting.
-                || self.take_packets()? == Flow::End
-                || self.take_batch(first, inbox)? == Flow::End;
-            if ended {
+            // Whatever woke it: nobody's flood keeps the others waiting.
+            if self.take_packets()? == Flow::End || self.take_batch(first, inbox)? == Flow::End {
                 return Ok(());
             }
         }
@@ -314,6 +287,7 @@ impl Daemon {
             Happening::Changed { group, resource, what } => {
                 return self.input(Input::Changed { group, resource, what });
             }
+            Happening::Signal(how) => return self.end(how, "a signal"),
             Happening::Event(event) => self.record(event),
             Happening::Keys(keys) => {
                 self.keys_under_way.retain(|number| keys.find(*number).is_none());

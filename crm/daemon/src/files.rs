@@ -1,6 +1,8 @@
 //! The thread that looks at the two files of `/etc/crm` and writes small notes: a slow disk must not stop heartbeats.
 
+use crate::Options;
 use crate::draft::Draft;
+use crate::edits::Edits;
 use crate::happening::{Happening, Tell};
 use crate::history::{History, Keeper};
 use crate::keys::KeyFile;
@@ -17,7 +19,7 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::time::Duration;
 use tokio::sync::oneshot;
 
-/// Between two looks.
+/// Between two looks, where the kernel does not tell of changes.
 const EVERY: Duration = Duration::from_secs(1);
 /// Enough to read the most deeply nested configuration that there can be.
 const STACK_BYTES: usize = 2 * 1024 * 1024;
@@ -34,6 +36,8 @@ enum Note {
     Said(Duration, Event),
     /// What another node tells of the history.
     Letter(NodeId, Vec<u8>),
+    /// A file may have changed.
+    Edited,
     /// Somebody reads the history, and wants what was said until now.
     Flush(oneshot::Sender<()>),
 }
@@ -48,16 +52,21 @@ impl Files {
     pub(crate) fn watch(
         draft: Draft,
         keys: KeyFile,
-        state: PathBuf,
+        options: &Options,
         (me, history): (NodeId, History),
         tell: Tell,
     ) -> io::Result<Files> {
         let (sender, receiver) = channel();
+        let (state, edited) = (options.state.clone(), sender.clone());
+        let files = vec![options.cluster_file(), options.authkeys(), options.witness_keys()];
+        let edits = Edits::open(files, move || drop(edited.send(Note::Edited)))
+            .inspect_err(|error| tracing::debug!("the configuration is polled: {error}"))
+            .ok();
         std::thread::Builder::new().name("crmd-files".to_owned()).stack_size(STACK_BYTES).spawn(
             move || {
                 crate::realtime::share();
                 let mut thread =
-                    Thread { draft, keys, state, keeper: Keeper::open(me, history), tell };
+                    Thread { draft, keys, edits, state, keeper: Keeper::open(me, history), tell };
                 thread.work(&receiver);
             },
         )?;
@@ -97,6 +106,7 @@ impl Files {
 struct Thread {
     draft: Draft,
     keys: KeyFile,
+    edits: Option<Edits>,
     state: PathBuf,
     keeper: Keeper,
     tell: Tell,
@@ -104,8 +114,9 @@ struct Thread {
 
 impl Thread {
     fn work(&mut self, receiver: &Receiver<Note>) {
+        let mut pause = EVERY;
         loop {
-            match receiver.recv_timeout(EVERY) {
+            match receiver.recv_timeout(pause) {
                 Ok(note) => self.take(note),
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => return,
@@ -115,7 +126,11 @@ impl Thread {
                 self.take(note);
             }
             self.send_letters();
+            // Before the look, or a change in between is missed.
+            let watched = self.edits.as_ref().is_some_and(Edits::watch);
             self.look();
+            // The look after each greeting finds what no kernel tells of, such as a change on a file server.
+            pause = if watched { self.keeper.until_greeting() } else { EVERY };
         }
     }
 
@@ -142,6 +157,7 @@ impl Thread {
                 let written = self.keeper.said(at, event);
                 self.not_kept(written);
             }
+            Note::Edited => {}
             Note::Flush(done) => {
                 self.send_letters();
                 // The client may have gone.

@@ -3,10 +3,10 @@
 use crate::control::Question;
 use crate::history::Letter;
 use crate::watches::Watch;
-use crm_core::Input;
 use crm_core::event::Event;
 use crm_core::id::{GroupId, ResourceId};
 use crm_core::operation::{OpResult, Operation};
+use crm_core::{Input, Shutdown};
 use crm_wire::AuthKeys;
 use tokio::sync::mpsc;
 
@@ -19,6 +19,8 @@ pub(crate) enum Happening {
     Finished { operation: Box<Operation>, result: OpResult, watches: Vec<Watch> },
     /// The kernel speaks of a watched thing.
     Changed { group: GroupId, resource: ResourceId, what: String },
+    /// A signal asks the daemon to end.
+    Signal(Shutdown),
     /// The shell itself has something to say.
     Event(Event),
     /// The key file changed and is good.

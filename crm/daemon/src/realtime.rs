@@ -2,8 +2,11 @@
 //! cannot starve: they help to send heartbeats in time and none is required.
 
 use nix::fcntl::{FcntlArg, fcntl};
+use nix::sched::{CpuSet, sched_getaffinity};
 use nix::sys::mman::{MlockAllFlags, mlockall};
 use nix::sys::resource::{RLIM_INFINITY, Resource, getrlimit, setrlimit};
+use nix::unistd::Pid;
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{Builder, JoinHandle};
 
@@ -82,6 +85,12 @@ fn is_exceeded(limit: u64) -> bool {
 /// The priority of the daemon's other threads, where it is permitted.
 pub(crate) fn of_threads() -> Option<i32> {
     PERMITTED.load(Ordering::Relaxed).then_some(THREADS)
+}
+
+/// The processors that the event loop was allowed when it first asked.
+pub(crate) fn processors() -> Option<CpuSet> {
+    static ALLOWED: OnceLock<Option<CpuSet>> = OnceLock::new();
+    *ALLOWED.get_or_init(|| sched_getaffinity(Pid::from_raw(0)).ok())
 }
 
 /// Gives this thread of the daemon its part: a new one has none of what the event loop has.

@@ -216,7 +216,7 @@ fn parts(
         checked.contacts.clone(),
     )?;
     let of_whom = (checked.id.clone(), shared.history.clone());
-    let files = Files::watch(draft, keys, options.state.clone(), of_whom, tell.clone());
+    let files = Files::watch(draft, keys, options, of_whom, tell.clone());
     let files = files.map_err(no_thread)?;
     events.borrow_mut().keep_with(files.clone());
     Ok(Parts {

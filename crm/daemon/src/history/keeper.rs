@@ -85,10 +85,14 @@ impl Keeper {
         self.keep(&me, vec![entry])
     }
 
+    /// How long until [`Keeper::letters`] has a greeting.
+    pub(crate) fn until_greeting(&self) -> Duration {
+        self.greeted.map_or(Duration::ZERO, |last| GREETS_EVERY.saturating_sub(last.elapsed()))
+    }
+
     /// What is to be sent now: news, or from time to time a greeting.
     pub(crate) fn letters(&mut self) -> Option<Letter> {
-        let is_due = self.greeted.is_none_or(|last| last.elapsed() >= GREETS_EVERY);
-        if self.news.is_empty() && !is_due {
+        if self.news.is_empty() && !self.until_greeting().is_zero() {
             return None;
         }
         self.greeted = Some(Instant::now());

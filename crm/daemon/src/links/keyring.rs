@@ -66,13 +66,22 @@ impl Keyring {
     /// Only of a packet that the core accepted.
     pub(crate) fn heard(&mut self, origin: &Origin) {
         let Origin { node, incarnation, key, keys, .. } = origin;
-        let earlier = self.others.remove(node).filter(|theirs| theirs.incarnation == *incarnation);
-        let told = keys.clone().or(earlier.and_then(|theirs| theirs.told));
-        let theirs = Theirs { incarnation: *incarnation, spoke_with: *key, told };
         if node.as_str() == WITNESS {
             self.unanswered.set(0);
         }
-        self.others.insert(node.clone(), theirs);
+        match self.others.get_mut(node).filter(|theirs| theirs.incarnation == *incarnation) {
+            Some(theirs) => {
+                theirs.spoke_with = *key;
+                if keys.is_some() && *keys != theirs.told {
+                    theirs.told.clone_from(keys);
+                }
+            }
+            None => {
+                let first =
+                    Theirs { incarnation: *incarnation, spoke_with: *key, told: keys.clone() };
+                self.others.insert(node.clone(), first);
+            }
+        }
     }
 
     /// With which key to speak to a node; `None`: with the one that the file names for sending.
