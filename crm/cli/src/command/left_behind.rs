@@ -7,12 +7,17 @@ use std::path::Path;
 /// Keeps the configuration that was in force, open to nobody to whom `cluster.yaml` is not.
 pub(super) fn keep(previous: &Path, file: &Path, text: &str) -> std::io::Result<()> {
     let mode = std::fs::metadata(file).map_or(0o600, |file| file.permissions().mode() & 0o777);
-    // What is replaced keeps its mode, and an older one may be open to more.
-    match std::fs::remove_file(previous) {
+    // The daemon may write the same copy just now, so this one is prepared under another name.
+    let prepared = previous.with_extension("old.crm-apply");
+    // What is replaced keeps its mode, and one that an interrupted apply left may be open to more.
+    match std::fs::remove_file(&prepared) {
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => return Err(error),
         _ => {}
     }
-    crm_daemon::replace_file(previous, text.as_bytes(), mode)
+    crm_daemon::replace_file(&prepared, text.as_bytes(), mode)?;
+    std::fs::rename(&prepared, previous)?;
+    let directory = previous.parent().filter(|parent| !parent.as_os_str().is_empty());
+    std::fs::File::open(directory.unwrap_or(Path::new(".")))?.sync_all()
 }
 
 /// A machine that is no node any more still has the key file: what to do about it.
@@ -46,6 +51,18 @@ mod tests {
         let text = std::fs::read_to_string(&old).expect("read");
         std::fs::remove_dir_all(dir).expect("removed");
         assert_eq!((mode, text.as_str()), (0o600, "password: x"));
+    }
+
+    #[test]
+    fn the_copy_that_the_daemon_writes_meanwhile_is_left_alone() {
+        let dir = nix::unistd::mkdtemp(&std::env::temp_dir().join("crm-apply-XXXXXX")).expect("a");
+        std::fs::write(dir.join(".cluster.yaml.old.new"), "half").expect("write");
+        keep(&dir.join("cluster.yaml.old"), &dir.join("cluster.yaml"), "old").expect("kept");
+        let entries = std::fs::read_dir(&dir).expect("a directory").flatten();
+        let mut names: Vec<_> = entries.map(|entry| entry.file_name()).collect();
+        names.sort();
+        std::fs::remove_dir_all(dir).expect("removed");
+        assert_eq!(names, [".cluster.yaml.old.new", "cluster.yaml.old"]);
     }
 
     #[test]
