@@ -187,6 +187,8 @@ fn a_pair_with_one_link_and_devices_is_told_of_the_tiebreak() {
     };
     let cures = ["", "tiebreak: {ping: 10.0.0.254}\n", "witness: {address: 10.0.0.9}\n"];
     assert_eq!(cures.map(is_told), [true, false, false]);
+    let own = check("x", &format!("{pair}tiebreak: {{ping: 10.0.0.2}}\n"), &NoCatalog);
+    assert!(format!("{:?}", own.diagnostics).contains("10.0.0.2 is a link of node `b`"));
 }
 
 #[test]

@@ -431,9 +431,11 @@ impl<R: Rules> Node<R> {
         warnings.extend(restored.map(|(name, _)| crate::exposure::restored(name)));
         warnings.extend(self.witness_warning(status));
         if self.draft.differs.is_some() {
-            warnings.push(
-                "cluster.yaml on this node differs from the configuration in force; nothing acts on it until `crm apply`".to_owned(),
-            );
+            // Other nodes show the coordinator's warnings too.
+            warnings.push(format!(
+                "cluster.yaml on node {} differs from the configuration in force; nothing acts on it until `crm apply` there",
+                self.id
+            ));
         }
         if let Some(cluster) = &self.config
             && cluster.fencing == Fencing::None

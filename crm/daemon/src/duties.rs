@@ -59,6 +59,10 @@ impl Daemon {
                 }
                 Output::Status { request, mut status } => {
                     status.warnings.extend(self.parts.links.troubles(clock::now()));
+                    status.warnings.extend(self.keys_refused.iter().map(|problem| {
+                        let (node, problem) = (&self.id, problem.replace('\n', "; "));
+                        format!("the key file of node {node} is refused, and crmd cannot restart there until it is mended: {problem}")
+                    }));
                     self.questions.answer(request, Reply::Status(status));
                 }
                 Output::Event(event) => self.record(event),

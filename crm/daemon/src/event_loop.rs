@@ -96,6 +96,8 @@ pub(crate) struct Daemon {
     pub(crate) ping_problem: Rc<RefCell<Option<String>>>,
     /// Numbers of the keys that this run has made and has not read back from its key file yet.
     pub(crate) keys_under_way: BTreeSet<KeyId>,
+    /// Why the key file cannot be used, until it is mended.
+    pub(crate) keys_refused: Option<String>,
     /// What the other nodes have shown to speak, as it was last written down.
     versions: BTreeMap<NodeId, u8>,
     service_watchdog: ServiceWatchdog,
@@ -131,6 +133,7 @@ impl Daemon {
             called_otherwise: false,
             ping_problem: Rc::default(),
             keys_under_way: BTreeSet::new(),
+            keys_refused: None,
             versions,
             service_watchdog: ServiceWatchdog::new(),
             longest_turn: Span::ZERO,
@@ -289,7 +292,13 @@ impl Daemon {
             }
             Happening::Signal(how) => return self.end(how, "a signal"),
             Happening::Event(event) => self.record(event),
+            Happening::KeysRefused(problem) => {
+                let text = format!("{problem}; the keys read before stay in use");
+                self.record(Event::error("keys-refused", text));
+                self.keys_refused = Some(problem);
+            }
             Happening::Keys(keys) => {
+                self.keys_refused = None;
                 self.keys_under_way.retain(|number| keys.find(*number).is_none());
                 let event = match self.parts.links.replace_keys(*keys) {
                     Ok(()) => Event::info("keys-changed", "the key file was read again"),

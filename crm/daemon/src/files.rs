@@ -202,10 +202,7 @@ impl Thread {
                     self.tell.event(Event::error("keys-refused", problem.replace('\n', "; ")));
                 }
             }
-            Some(Err(problem)) => {
-                let text = format!("{problem}; the keys read before stay in use");
-                self.tell.event(Event::error("keys-refused", text));
-            }
+            Some(Err(problem)) => self.tell.tell(Happening::KeysRefused(problem)),
         }
     }
 }

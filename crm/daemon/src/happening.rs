@@ -25,6 +25,8 @@ pub(crate) enum Happening {
     Event(Event),
     /// The key file changed and is good.
     Keys(Box<AuthKeys>),
+    /// The key file changed and cannot be used, for this reason.
+    KeysRefused(String),
     /// For other nodes, of the history.
     Letter(Letter),
     /// Somebody at the control socket wants something.

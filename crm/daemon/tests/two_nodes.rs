@@ -100,6 +100,11 @@ fn keys_rotate_while_the_nodes_hear_each_other() {
         events.any(|event| event.is_ok_and(|e| e.event.kind == "keys-refused"))
     });
     alpha.wait_for("both online", both_online);
+    // The next daemon would not start with it, so the status warns until it is mended.
+    let warns = |status: &Status| status.warnings.iter().any(|w| w.contains("cannot restart"));
+    alpha.wait_for("the warning", warns);
+    write_keys(&alpha, &read(&beta));
+    alpha.wait_for("no warning", |status| !warns(status));
 }
 
 /// Switched on one node, and the copy forgotten: that once had a serving machine shot.

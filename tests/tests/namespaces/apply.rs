@@ -10,9 +10,6 @@ use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 const OTHER: &str = "10.77.0.103";
-/// What `crm status` says of a file that was edited.
-const DRAFT: &str = "cluster.yaml on this node differs from the configuration in force; nothing acts on \
-                     it until `crm apply`";
 
 fn file(lab: &Laboratory, node: &str) -> String {
     std::fs::read_to_string(lab.node(node).etc("cluster.yaml")).expect("cluster.yaml")
@@ -26,7 +23,10 @@ fn an_edited_file_is_reported_and_nothing_acts_on_it(names: &[&str]) {
     lab.wait_running("web", "alpha");
     rest(&lab);
     let server = pids(&lab, "alpha", "lab-web");
-    let told = |lab: &Laboratory, node: &str| lab.node(node).crm(&["status"]).contains(DRAFT);
+    let told = |lab: &Laboratory, node: &str| {
+        let draft = format!("cluster.yaml on node {node} differs from the configuration in force");
+        lab.node(node).crm(&["status"]).contains(&draft)
+    };
     assert!(!told(&lab, "beta"));
     let before = decisions(&lab.node("alpha").status());
     // One group more, and the running one's address gone.

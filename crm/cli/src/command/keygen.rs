@@ -110,7 +110,7 @@ fn rotate(place: &NodePaths, witness: bool) -> Result<u8, Failure> {
             return Err(Failure::new(Exit::TimedOut, reason, hint));
         }
         if said.as_ref() != Some(&step) {
-            say(format!("key {}: all nodes {step}", report.key));
+            say(format!("key {}: asking all nodes to {step}", report.key));
             said = Some(step);
         }
         std::thread::sleep(LOOK);

@@ -36,7 +36,7 @@ pub(super) fn begin(
         } else if !agreed(&format!("{outage}. Continue anyway?"))? {
             return Err(Failure::refused(
                 "not confirmed; nothing was changed",
-                "wait until `crm status` shows another node online; --yes stops the groups anyway",
+                "start another node, or end its standby with `crm online NODE`; --yes stops the groups anyway",
             ));
         }
     }

@@ -46,6 +46,7 @@ impl Rulebook<'_> {
         self.link_counts();
         self.addresses();
         self.way_to_the_witness();
+        self.tiebreak();
     }
 
     /// A node speaks to the witness from its links: one of them must speak the same kind of IP.
@@ -112,6 +113,21 @@ impl Rulebook<'_> {
                 .label(label)
                 .help(help);
         }
+    }
+
+    fn tiebreak(&mut self) {
+        let Some(address) = &self.cluster.tiebreak_ping else { return };
+        let Some(node) = self.cluster.nodes.iter().find(|node| node.links.contains(address)) else {
+            return;
+        };
+        let node = &node.id;
+        self.findings
+            .warning(
+                self.places.find("tiebreak/ping"),
+                format!("{address} is a link of node `{node}`"),
+            )
+            .label(format!("when `{node}` dies, this address is silent and no node takes over"))
+            .help("name a router or another machine outside the cluster");
     }
 
     /// Whether two voters fence each other in a tie, and nothing tells them which one still has its network.
