@@ -60,7 +60,11 @@ impl<R: Rules> Node<R> {
             let owns = (has_joined && record.owner(&group.id) == Some(&self.id))
                 || self.silence_wants(group) == Some(Want::Run)
                 || (!has_joined && self.repairs_alone(group));
-            if owns && !has_given_up {
+            // When the coordinator is back, that grant lasts until the next record. The fault is still the same one.
+            let stays_at_fault = self.local.hooks.states.get(&group.id) == Some(&State::Fault)
+                && self.local.executor.phase(&group.id).is_stopped()
+                && !self.unmet_needs(group).is_empty();
+            if owns && !has_given_up && !stays_at_fault {
                 self.local.hooks.states.insert(group.id.clone(), State::Owner);
             } else if may_call && (has_joined || has_given_up) {
                 self.run_standby_hook(group, &record);
