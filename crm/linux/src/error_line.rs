@@ -9,6 +9,8 @@ const OTHER_LEVELS: [&str; 9] =
     ["debug", "hint", "info", "log", "note", "notice", "trace", "warn", "warning"];
 /// These name the cause even in a harmless line: PostgreSQL logs a port that is taken as `LOG`.
 const CERTAIN: [&str; 2] = ["already in use", "no space left"];
+/// PostgreSQL logs these as `FATAL` when it turns away a client that came too early, such as the agent.
+const TOO_EARLY: [&str; 2] = ["system is starting up", "system is not yet accepting connections"];
 /// How the C library and the kernel describe a failure.
 const SYSTEM_ERRORS: [&str; 13] = [
     "denied",
@@ -81,6 +83,9 @@ fn is_error(line: &str, phrases: &[&str]) -> bool {
     if CERTAIN.iter().any(|phrase| line.contains(phrase)) {
         return true;
     }
+    if TOO_EARLY.iter().any(|phrase| line.contains(phrase)) {
+        return false;
+    }
     // `error_log` and `/var/log/error.log` stay one word each, and are no level.
     let words = line.split(|c: char| !c.is_alphanumeric() && !"_./-".contains(c));
     let mut before = "";
@@ -114,7 +119,7 @@ mod tests {
                 "[ERROR] Plugin 'InnoDB' registration failed.\n[ERROR] Aborting",
             ),
             (
-                "LOG:  could not bind IPv6 address \"::1\"",
+                "LOG:  could not bind IPv6 address \"::1\"\nFATAL:  the database system is starting up",
                 "FATAL:  data directory \"/srv/pg\" has invalid permissions",
                 "LOG:  database system is shut down",
             ),

@@ -14,6 +14,7 @@ mod pgsql;
 mod pgsql_archive;
 mod pgsql_links;
 mod pgsql_pair;
+mod pgsql_restore_command;
 mod pgsql_role_changes;
 mod pgsql_settings;
 mod renamed;

@@ -65,7 +65,7 @@ const SETTINGS: [[&str; 4]; 12] = [
 ];
 
 /// Each prints a finding, or nothing.
-const FINDINGS: [&str; 5] = [
+const FINDINGS: [&str; 4] = [
     "SELECT 'fix: this server is a standby; run the command on the primary' WHERE pg_is_in_recovery()",
     "SELECT 'fix: the server listens on ' || quote_literal(setting) || ' only; set listen_addresses = ''*'' on every \
      node and restart it' FROM pg_settings WHERE name = 'listen_addresses' AND setting IN ('', 'localhost', '127.0.0.1')",
@@ -73,8 +73,6 @@ const FINDINGS: [&str; 5] = [
      WHERE error = 'setting could not be applied' HAVING count(*) > 0",
     "SELECT 'note: each node needs the directories of the tablespaces, empty before its first copy' \
      WHERE EXISTS (SELECT FROM pg_tablespace WHERE spcname NOT LIKE 'pg\\_%')",
-    "SELECT 'note: a promotion waits for restore_command; give that command a time limit' \
-     WHERE current_setting('restore_command') <> ''",
 ];
 
 pub(super) fn inspect(call: &Call, instance: &Instance) -> Outcome {
@@ -140,7 +138,7 @@ fn only_on_the_command_line(session: &Session<'_>) -> Result<Vec<Proposal>, Fail
 
 /// These are taken over in other ways, or belong to the former manager.
 const NOT_ADOPTED: &str = "'config_file', 'data_directory', 'hba_file', 'ident_file', 'port', 'external_pid_file', \
-    'cluster_name', 'primary_conninfo', 'primary_slot_name', 'synchronous_standby_names'";
+    'cluster_name', 'primary_conninfo', 'primary_slot_name', 'restore_command', 'synchronous_standby_names'";
 
 /// Omits values that are already in the configuration files.
 fn proposals(session: &Session<'_>) -> Result<Vec<Proposal>, Failure> {

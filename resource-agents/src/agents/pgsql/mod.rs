@@ -30,6 +30,7 @@ mod promote;
 mod rejoin;
 mod rejoin_method;
 mod replica_report;
+mod restore_command;
 mod segments;
 mod server_log;
 mod server_state;

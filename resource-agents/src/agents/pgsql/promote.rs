@@ -6,7 +6,7 @@ use super::client::Answer;
 use super::server_state::{QUERY, ServerState};
 use super::session::{self, Session};
 use super::side_directory::SideDirectory;
-use super::{Instance, archive, slots, standby_limits, sync};
+use super::{Instance, archive, restore_command, slots, standby_limits, sync};
 use crate::contract::{Call, Failure, Outcome, Watch};
 
 pub(super) fn promote(call: &Call, instance: &Instance) -> Outcome {
@@ -19,6 +19,7 @@ pub(super) fn promote(call: &Call, instance: &Instance) -> Outcome {
         may_be_promoted(&session)?;
     }
     let changed = sync::name_standbys(&session)?;
+    let mut restores = restore_command::Promotion::begin(instance, session.pid);
     if before.standby {
         archive::requeue(call, instance, &before);
         session.ask(&["SELECT pg_promote(false)"])?;
@@ -29,6 +30,10 @@ pub(super) fn promote(call: &Call, instance: &Instance) -> Outcome {
                 "the promotion was requested but has not finished in time; it cannot be taken \
                  back, so check the server's role",
             ));
+        }
+        if restores.end_slow_call() {
+            call.channel
+                .progress("restore_command hangs, so the promotion continues without the archive");
         }
         std::thread::sleep(POLL_INTERVAL);
     }

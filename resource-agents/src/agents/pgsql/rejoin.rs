@@ -11,7 +11,7 @@ use super::side_directory::{NEW, OLD, OUTDATED, SideDirectory};
 use super::upstream::Upstream;
 use super::{
     Instance, archive, base_backup, files, linked_data, lost_transactions, own_files, peers,
-    programs, replica_report, settings, takeover, torn_record,
+    programs, replica_report, restore_command, settings, takeover, torn_record,
 };
 use crate::contract::{Call, Failure, Outcome};
 use crate::shared::child;
@@ -86,6 +86,7 @@ impl Rejoin<'_> {
         };
         self.align(&remote, &source, renew.is_some(), is_foreign)?;
         settings::follow(call, instance, &instance.datadir)?;
+        restore_command::note_timeline(instance, source.timeline);
         renew.map_or(Ok(()), |request| self.side.note_renewed(request))?;
         if self.archives() {
             // If this fails, the status checks try again.
@@ -179,6 +180,11 @@ impl Rejoin<'_> {
                 "this node went on after the fork, and its log of that time is gone".to_owned(),
             ));
         }
+        if method == RejoinMethod::Follow && !own.standby && self.is_in_exclusive_backup() {
+            // As a standby it would wait for ever for the end of that backup. The label cannot be removed, because the data
+            // may be a restored backup, which is corrupt without it.
+            return Ok(RejoinMethod::Copy("it ended during an exclusive backup".to_owned()));
+        }
         let fork = source.forks.iter().find(|(timeline, _)| *timeline == own.timeline);
         if let (RejoinMethod::Follow, Some((timeline, fork))) = (&method, fork)
             && !control.is_clean()
@@ -186,6 +192,13 @@ impl Rejoin<'_> {
             torn_record::cut(self.instance, &control, *timeline, *fork)?;
         }
         Ok(method)
+    }
+
+    /// Before PostgreSQL 15, `pg_start_backup` writes its label into the live data directory.
+    fn is_in_exclusive_backup(&self) -> bool {
+        let path = self.instance.datadir.join("backup_label");
+        let label = settings::as_owner(self.instance, || fs::read(path)).unwrap_or_default();
+        String::from_utf8_lossy(&label).lines().any(|line| line == "BACKUP METHOD: pg_start_backup")
     }
 
     /// A server that ended soon after its promotion has the new timeline in its log only.

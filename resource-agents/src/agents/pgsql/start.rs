@@ -6,7 +6,9 @@ use super::pid_file::PidFile;
 use super::servers::{self, Found};
 use super::session::Session;
 use super::side_directory::SideDirectory;
-use super::{Instance, datadir, programs, rejoin, server_log, settings, standby_name, stop};
+use super::{
+    Instance, datadir, programs, rejoin, restore_command, server_log, settings, standby_name, stop,
+};
 use crate::contract::deadline::{Deadline, PROBE_TIMEOUT};
 use crate::contract::{Call, Failure, Outcome};
 use crate::shared::procfs;
@@ -73,7 +75,8 @@ fn program(call: &Call, instance: &Instance) -> Result<Program, Failure> {
     let mut command = vec![programs::find(instance)?.join("postgres").display().to_string()];
     command.extend(launch.arguments.iter().cloned());
     // The last value of a setting wins, so these follow the operator's options.
-    for setting in standby_name::arguments(call) {
+    let guarded = restore_command::argument(instance, &launch.config);
+    for setting in standby_name::arguments(call).into_iter().chain(guarded) {
         command.extend(["-c".to_owned(), setting]);
     }
     let mut program = Program::new(command);

@@ -8,8 +8,8 @@ use super::session::Session;
 use super::side_directory::SideDirectory;
 use super::start::recovers;
 use super::{
-    Instance, archive, cancelled_waits, init_checks, replica_report, server_log, standby_limits,
-    sync, takeover,
+    Instance, archive, cancelled_waits, init_checks, replica_report, restore_command, server_log,
+    standby_limits, sync, takeover,
 };
 use crate::contract::{Call, Failure, Outcome, Watch};
 use crate::supervised::output;
@@ -121,6 +121,7 @@ fn check_standby(
     facts.report(&call.channel);
     if is_managed(call) {
         replica_report::report_standby(call, instance, pid, facts);
+        restore_command::refresh(instance);
         // `crm service init` is about to take this server over.
         if call.context.roles.primary.is_none()
             && let Err(failure) = takeover::from_server(&session(call, instance, pid))
