@@ -476,12 +476,15 @@ fn ip(keeper: &Keeper, words: &str) {
     assert!(done.status.success(), "ip {words}: {error}");
 }
 
-/// The product's program, built in the profile of this test.
+/// The product's program: the one that `CRM_PROGRAM` names, else one built in the profile of this test.
 ///
 /// # Panics
 /// If it does not build.
 #[must_use]
 pub fn crm_program() -> PathBuf {
+    if let Some(given) = std::env::var_os("CRM_PROGRAM") {
+        return given.into();
+    }
     let me = std::env::current_exe().expect("this test's own path");
     // Tests lie one directory deeper than programs.
     let target = me
