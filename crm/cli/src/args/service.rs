@@ -24,6 +24,14 @@ pub(crate) enum ServiceCommand {
         #[command(flatten)]
         consent: Consent,
     },
+    /// Use a node's data after a restore or an upgrade; all other nodes copy them
+    Adopt {
+        service: String,
+        node: String,
+        /// Do not ask for confirmation
+        #[arg(short, long)]
+        yes: bool,
+    },
     /// List the transactions that only an old primary had
     Lost {
         service: String,

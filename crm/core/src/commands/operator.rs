@@ -116,6 +116,8 @@ pub enum ServiceStep {
     Renew,
     /// The node becomes the primary, although it may lack commits.
     Promote,
+    /// The node's data replace those of all other nodes, even if they are older or another database.
+    Adopt,
 }
 
 impl Command {
@@ -128,7 +130,7 @@ impl Command {
             Command::Restart { .. }
                 | Command::Migrate { to: None, .. }
                 | Command::Fence { .. }
-                | Command::Service { step: ServiceStep::Renew, .. }
+                | Command::Service { step: ServiceStep::Renew | ServiceStep::Adopt, .. }
         )
     }
 }

@@ -12,6 +12,8 @@ use crate::types::id::{GroupId, NodeId};
 
 /// The version of the protocol that knows ledgers.
 const MINOR: u8 = 3;
+/// The version that knows a ledger without a system identifier.
+const KNOWS_ADOPTION: u8 = 4;
 
 impl<R: Rules> Node<R> {
     pub(super) fn change_service(
@@ -50,6 +52,14 @@ impl<R: Rules> Node<R> {
                 format!("service {id} is set up, and its primary is node {}", ledger.primary),
                 &format!("`crm migrate {id} {node}` switches over"),
             )),
+            (ServiceStep::Adopt, Some(ledger)) => {
+                self.may_adopt(service, node, copy, owner.as_ref())?;
+                ledger.adopt(node, service, stamp);
+                forget_failures(next, id, node);
+                Ok(format!(
+                    "the data of service {id} on node {node} replace those of all other nodes"
+                ))
+            }
             (ServiceStep::Renew, Some(ledger)) => {
                 if ledger.primary == *node || !(ledger.is_served() || ledger.promotions.is_empty())
                 {
@@ -82,7 +92,8 @@ impl<R: Rules> Node<R> {
                 if let Some(why) = ledger.defect(copy) {
                     let reason =
                         format!("node {node} cannot be the primary of service {id}: {why}");
-                    return Err(refused(reason, "choose another node, or restore a backup there"));
+                    let hint = "choose another node; after a restore or an upgrade, use `crm service adopt`";
+                    return Err(refused(reason, hint));
                 }
                 ledger.force(node, service, stamp);
                 forget_failures(next, id, node);
@@ -96,6 +107,42 @@ impl<R: Rules> Node<R> {
         let heard = self.peers.get(node).filter(|peer| peer.alive);
         let report = if *node == self.id { &self.local.report } else { heard?.report.as_ref()? };
         report.copies.get(&service.id).filter(|_| service.nodes.contains(node))
+    }
+
+    /// No other node may write while the cluster forgets what it knew about the data.
+    fn may_adopt(
+        &self,
+        service: &Service,
+        node: &NodeId,
+        copy: &CopyReport,
+        owner: Option<&NodeId>,
+    ) -> Result<(), Outcome> {
+        let id = &service.id;
+        if let Some((old, _)) = self.too_old_for(KNOWS_ADOPTION) {
+            let reason = format!("node {old} has not shown that it knows this command");
+            return Err(refused(reason, "start crmd there, in this version"));
+        }
+        let runs = |other: &&NodeId| {
+            *other != node
+                && self.copy_on(service, other).is_some_and(|copy| copy.server != Server::Stopped)
+        };
+        if let Some(other) = owner.or_else(|| service.nodes.iter().find(runs)) {
+            return Err(refused(
+                format!("a server of service {id} may still run on node {other}"),
+                &format!(
+                    "run `crm stop {id}` first; it stops nothing until a maintenance has ended"
+                ),
+            ));
+        }
+        if !matches!(copy.data, Data::Primary | Data::Standby) {
+            return Err(refused(
+                format!("node {node} reports no complete database of service {id}"),
+                &format!(
+                    "check `datadir`, and wait until `crm service status {id}` shows the data"
+                ),
+            ));
+        }
+        Ok(())
     }
 
     fn first_ledger(

@@ -158,6 +158,9 @@ fn note_primary_report<R: Rules>(
     let mut events = Vec::new();
     if !ledger.opened {
         let timeline = primary.timeline?;
+        if ledger.system.is_empty() {
+            ledger.system = primary.system.clone()?;
+        }
         ledger.open(timeline, primary.fork);
         ledger.progress = None;
         let (node, position) = (ledger.primary.clone(), primary.fork.map(|fork| fork.to_string()));

@@ -16,7 +16,7 @@ const PROMOTIONS_MAX: usize = 16;
 pub struct Ledger {
     /// The node whose data count: the last one that was granted the role.
     pub primary: NodeId,
-    /// The identifier that all copies of this database share.
+    /// The identifier that all copies of this database share. It is empty from an adoption until that primary has opened.
     pub system: String,
     /// No node holds the grant since this record. Only a position that was read under it, or later, is final.
     pub vacant: Option<Stamp>,
@@ -105,6 +105,7 @@ impl Ledger {
         match copy.data {
             Data::Empty => Some("its data directory is empty"),
             Data::Rewinding => Some("the rewind of its data has not ended"),
+            _ if self.system.is_empty() => None,
             _ if copy.system.as_ref().is_some_and(|system| *system != self.system) => {
                 Some("its data are those of another database")
             }
@@ -130,6 +131,18 @@ impl Ledger {
         self.former = None;
         let others = service.nodes.iter().filter(|other| *other != node);
         for other in others.filter(|other| restored == *node || restored == **other) {
+            self.renew.insert(other.clone(), since);
+            self.names.insert(other.clone(), since);
+        }
+    }
+
+    /// An operator has replaced the data on `node`, and every other node has to copy them. The last report may be older
+    /// than that work, so the system identifier is taken from the primary when it opens.
+    pub(crate) fn adopt(&mut self, node: &NodeId, service: &Service, since: Stamp) {
+        self.hand_to(node, service, since);
+        self.system.clear();
+        (self.former, self.progress, self.rollback) = (None, None, None);
+        for other in service.nodes.iter().filter(|other| *other != node) {
             self.renew.insert(other.clone(), since);
             self.names.insert(other.clone(), since);
         }

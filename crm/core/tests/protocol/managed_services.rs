@@ -195,6 +195,26 @@ fn r30_a_restored_primary_is_not_opened_and_either_copy_can_be_chosen() {
 }
 
 #[test]
+fn adopted_data_may_be_older_or_another_database_and_replace_all_other_copies() {
+    for (chosen, other, system) in [("a", "c", "1"), ("a", "c", "2"), ("c", "a", "2")] {
+        let mut lab = served(PAIR);
+        ask(&mut lab, "b", 2, step(chosen, ServiceStep::Adopt));
+        lab.run(Span::secs(2));
+        assert!(ledger(&lab).opened && ledger(&lab).renew.is_empty(), "the service still runs");
+        ask(&mut lab, "b", 3, Command::Stop { group: "db".into() });
+        lab.run(Span::secs(3));
+        // The command follows at once, so the node's last report still describes the former data.
+        set_log_end(&mut lab, chosen, "0/FF");
+        lab.machines.get_mut(&chosen.into()).expect("a machine").database.system = Some(system);
+        ask(&mut lab, "b", 4, step(chosen, ServiceStep::Adopt));
+        ask(&mut lab, "b", 5, Command::Start { group: "db".into() });
+        until(&mut lab, |lab| lab.primaries("db") == [chosen] && in_sync(lab) == [other]);
+        assert_eq!((ledger(&lab).system.as_str(), ledger(&lab).rollback), (system, None));
+        assert!(lab.machines[&other.into()].database.renewed.is_some());
+    }
+}
+
+#[test]
 fn r30_after_a_power_cut_the_primary_is_compared_with_its_standby() {
     for (primary_has, opens) in [("0/200", true), ("0/1FF", false)] {
         let mut lab = served(PAIR);

@@ -27,6 +27,7 @@ pub(crate) fn describe(command: &Command) -> String {
         Command::ConfirmDead { node } => format!("crm confirm-dead {node}"),
         Command::Service { group, node, step } => match step {
             ServiceStep::Init => format!("crm service init {group}"),
+            ServiceStep::Adopt => format!("crm service adopt {group} {node}"),
             ServiceStep::Renew => format!("crm service rejoin {group} {node}"),
             ServiceStep::Promote => format!("crm service promote {group} {node}"),
         },

@@ -1,5 +1,6 @@
 //! `crm service`: sets up a managed service, shows it, and repairs its copies.
 
+mod adopt;
 mod agent;
 mod init;
 mod progress;
@@ -33,6 +34,9 @@ pub(crate) fn run(
         }
         ServiceCommand::Rejoin { service, node, consent } => {
             rejoin(open(&service)?, &node, consent, output)
+        }
+        ServiceCommand::Adopt { service, node, yes } => {
+            adopt::run(open(&service)?, &node, Consent { yes, no_wait: true }, output)
         }
         ServiceCommand::Lost { service, node, export } => {
             lost(open(&service)?, node.as_deref(), export, output)

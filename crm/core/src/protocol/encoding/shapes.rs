@@ -109,6 +109,7 @@ pub(super) fn fixed(of: &str, kind: &str) -> usize {
 const LATER: &[(&str, &str, usize, u8)] = &[
     ("Message", "", 19, 4),
     ("Packet", "", 7, 4),
+    ("ServiceStep", "", 3, 4),
     ("Ledger", "", 9, 4),
     ("CopyReport", "", 17, 4),
     ("Stream", "", 8, 4),

@@ -18,6 +18,8 @@ pub(crate) struct Database {
     /// The last request for a new copy that was carried out.
     pub(crate) renewed: Option<Stamp>,
     pub(crate) end: Option<&'static str>,
+    /// The system identifier, if a test has changed it.
+    pub(crate) system: Option<&'static str>,
 }
 
 impl Lab {
@@ -35,6 +37,8 @@ impl Lab {
     ) -> OpResult {
         let service = op.group.as_str();
         let source_end = roles.primary.as_ref().and_then(|node| self.machines[node].database.end);
+        let source_system =
+            roles.primary.as_ref().and_then(|node| self.machines[node].database.system);
         let machine = self.machines.get_mut(name).expect("a machine");
         let database = &mut machine.database;
         match op.action {
@@ -46,6 +50,7 @@ impl Lab {
                 if roles.primary.as_ref() != Some(name) {
                     database.follows.clone_from(&roles.primary);
                     database.end = roles.renew.map_or(database.end, |_| source_end);
+                    database.system = roles.renew.map_or(database.system, |_| source_system);
                     database.renewed = roles.renew.or(database.renewed);
                 }
             }
@@ -72,7 +77,7 @@ impl Lab {
         let awaits: Vec<_> = database.awaits.iter().map(NodeId::as_str).collect();
         let attributes = [
             ("data", if database.follows.is_some() { "standby" } else { "primary" }),
-            ("system", "1"),
+            ("system", database.system.unwrap_or("1")),
             ("timeline", "1"),
             ("position", database.end.unwrap_or(POSITION)),
             ("end", database.end.unwrap_or(POSITION)),
