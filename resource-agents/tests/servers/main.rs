@@ -12,6 +12,7 @@ mod guarded;
 mod mysql;
 mod pgsql;
 mod pgsql_archive;
+mod pgsql_copies;
 mod pgsql_links;
 mod pgsql_pair;
 mod pgsql_restore_command;

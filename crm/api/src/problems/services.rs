@@ -109,7 +109,7 @@ fn of_copy(id: &ServiceId, managed: &ManagedStatus, node: &NodeId) -> Vec<Cluste
             count: copy.lost,
         };
         let why = match managed.sync {
-            SyncMode::Off => "the failover lost them, and their rows are kept",
+            SyncMode::Off => "the failover lost them, and the node keeps their rows or their WAL",
             _ => {
                 "they never reached the standby, so a client that waited for it was not told of success"
             }

@@ -1,66 +1,48 @@
-//! Takes a base backup into the side directory. The old data are kept until the new standby streams.
+//! Takes a base backup of the primary with `pg_basebackup`.
 
 use std::io;
+use std::path::Path;
 use std::process::{Command, Stdio};
 
-use super::peers;
-use super::side_directory::{NEW, SideDirectory};
+use super::copy_targets::{CopyTargets, staging};
 use super::upstream::Upstream;
-use super::{Instance, linked_data, programs};
+use super::{Instance, peers, programs};
 use crate::contract::deadline::Deadline;
 use crate::contract::{Call, Failure};
 use crate::shared::child;
 
-/// Copies the primary's data to [`NEW`] in the side directory.
-///
-/// # Errors
-/// The copy failed. The old data are intact.
+/// Copies the primary's data to the directory `copy`, with at most `rate` KiB per second.
 pub(super) fn take(
     call: &Call,
     instance: &Instance,
     remote: &Upstream<'_>,
-    side: &SideDirectory<'_>,
+    copy: &Path,
+    targets: &CopyTargets<'_>,
+    rate: Option<u64>,
 ) -> Result<(), Failure> {
-    // A copy that was cut off cannot be resumed.
-    side.remove(NEW)?;
-    has_room(instance, remote)?;
-    linked_data::vacate_tablespaces(instance, remote, call.context.deadline)?;
-    let mut command = programs::command(instance, "pg_basebackup")?;
+    // After an upgrade, the old data on this node are of another version.
+    let version = remote.ask("SELECT current_setting('server_version_num')::int / 10000")?;
+    let directory = programs::find_version(instance, Some(&version))?;
+    let mut command = programs::as_owner(instance, directory.join("pg_basebackup"))?;
     command
         .args(["--no-password", "--progress", "--checkpoint=fast", "--wal-method=stream"])
         .arg(format!("--slot={}", peers::slot(&call.context.node)))
-        // Under the node's own name the copy would acknowledge commits in the place of the standby.
-        .arg(format!(
-            "--dbname={} application_name='copy for {}'",
-            remote.connection, call.context.node
-        ))
+        .arg(format!("--dbname={}", remote.connection_for_copy(&call.context.node)))
+        .args(rate.map(|rate| format!("--max-rate={rate}k")))
+        .args(targets.waldir.as_deref().map(|it| format!("--waldir={}", staging(it).display())))
         .arg("--pgdata")
-        .arg(side.join(NEW));
-    call.channel.progress("copying the primary's data beside the old ones");
+        .arg(copy);
+    let escaped = |path: &Path| path.to_string_lossy().replace('=', "\\=");
+    for (_, location) in &targets.tablespaces {
+        let (from, to) = (escaped(location), escaped(&staging(location)));
+        command.arg(format!("--tablespace-mapping={from}={to}"));
+    }
+    command.env("PGOPTIONS", programs::session_options_of(Some(&version)));
+    call.channel.progress("copying the primary's data");
     let done = run(&mut command, call.context.deadline, &|text| call.channel.progress(text));
     match done.map_err(|error| Failure::system("cannot run pg_basebackup", &error))? {
-        None => Ok(()),
-        Some(why) => Err(Failure::generic(format!(
-            "the copy of the primary's data failed: {why}; the old data are intact"
-        ))),
-    }
-}
-
-pub(super) fn has_room(instance: &Instance, remote: &Upstream<'_>) -> Result<(), Failure> {
-    let Some(size) = remote.size() else { return Ok(()) };
-    let parent = instance.datadir.parent().unwrap_or(&instance.datadir);
-    let Ok(found) = nix::sys::statvfs::statvfs(parent) else { return Ok(()) };
-    let free = found.blocks_available().saturating_mul(found.fragment_size());
-    let wanted = size.saturating_add(WAL_RESERVE);
-    match free < wanted {
-        true => Err(Failure::generic(format!(
-            "expected {} MB free in {} for a copy beside the old data, found {} MB; make room, or remove the old data \
-             by hand if nothing in them is needed",
-            wanted >> 20,
-            parent.display(),
-            free >> 20
-        ))),
-        false => Ok(()),
+        None => targets.leave_staging(copy),
+        Some(why) => Err(Failure::generic(format!("the copy of the primary's data failed: {why}"))),
     }
 }
 
@@ -89,5 +71,3 @@ fn run(
     let errors = child::one_line(&child::tail(&output)?.replace('\r', "\n"));
     Ok((!status.success()).then(|| format!("{status}: {errors}")))
 }
-
-const WAL_RESERVE: u64 = 64 * 1024 * 1024;

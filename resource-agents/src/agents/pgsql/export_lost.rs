@@ -2,9 +2,10 @@
 
 use std::fs;
 use std::io::Write;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
+use super::keep_lost::WAL_ONLY;
 use super::side_directory::SideDirectory;
 use super::{Instance, linked_data, programs, settings};
 use crate::contract::{Call, Failure, Outcome};
@@ -13,10 +14,15 @@ use crate::shared::child;
 pub(super) fn list(instance: &Instance) -> Outcome {
     let (side, mut text) = (SideDirectory::of(instance), String::new());
     for (kept, commits) in side.lost() {
-        let (count, kept) = (commits.lines().count(), kept.display());
-        text += &format!("{count} transactions are only in {kept}:\n");
+        let (count, list) = (commits.lines().count(), kept.with_extension("txt"));
+        let (kept, form) = match wal_only(&kept) {
+            Some(wal) => (wal, ", as WAL from which no rows can be exported"),
+            None => (kept, ""),
+        };
+        let kept = kept.display();
+        text += &format!("{count} transactions are only in {kept}{form}:\n");
         text.extend(commits.lines().map(|line| format!("  {line}\n")));
-        text += &format!("when you have what you need: rm -r {kept} {kept}.txt\n");
+        text += &format!("when you have what you need: rm -r {kept} {}\n", list.display());
     }
     for kept in side.kept() {
         text += &format!("data that were set aside for a new copy are in {}\n", kept.display());
@@ -27,7 +33,12 @@ pub(super) fn list(instance: &Instance) -> Outcome {
 
 /// Prints each row that a lost transaction inserted or updated as one line of JSON. A deleted row shows only in the log.
 pub(super) fn export(call: &Call, instance: &Instance) -> Outcome {
+    let mut left_out = Vec::new();
     for (kept, commits) in SideDirectory::of(instance).lost() {
+        if let Some(wal) = wal_only(&kept) {
+            left_out.push(format!("{} transactions in {}", commits.lines().count(), wal.display()));
+            continue;
+        }
         let server = KeptServer::start(call, instance, &kept)?;
         let script =
             server.write("crm-export.sql", &ROWS.replace("NUMBERS", &numbers(&commits)))?;
@@ -43,7 +54,19 @@ pub(super) fn export(call: &Call, instance: &Instance) -> Outcome {
             }
         }
     }
-    Ok(())
+    if left_out.is_empty() {
+        return Ok(());
+    }
+    Err(Failure::generic(format!(
+        "the rows of {} were not exported, because only their WAL is kept; pg_waldump shows what they changed, \
+         and a backup that is recovered with that WAL has the rows (see \"Run a large PostgreSQL database\" in the manual)",
+        left_out.join(" and of ")
+    )))
+}
+
+/// The directory with the WAL, if that was kept in place of these data.
+fn wal_only(kept: &Path) -> Option<PathBuf> {
+    Some(kept.with_extension(WAL_ONLY)).filter(|wal| wal.is_dir() && !kept.exists())
 }
 
 /// The numbers of the transactions and of their subtransactions, with commas.

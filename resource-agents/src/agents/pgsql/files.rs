@@ -4,7 +4,7 @@ use std::ffi::{OsStr, OsString};
 use std::fs::{self, DirBuilder};
 use std::io::ErrorKind;
 use std::os::unix::fs::DirBuilderExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use super::{Instance, programs, settings};
@@ -20,6 +20,17 @@ pub(super) fn names(directory: &Path) -> Vec<OsString> {
     names
 }
 
+/// The entries of a directory. The root of a filesystem also has `lost+found`, which only root can read.
+pub(super) fn contents(directory: &Path) -> Vec<PathBuf> {
+    let names = names(directory).into_iter().filter(|name| name != "lost+found");
+    names.map(|name| directory.join(name)).collect()
+}
+
+/// Removes the [`contents`] of a directory.
+pub(super) fn clear(instance: &Instance, directory: &Path) -> Outcome {
+    contents(directory).iter().try_for_each(|entry| remove(instance, entry))
+}
+
 /// Whether this entry of a data directory is a part of the database itself.
 pub(super) fn holds_data(name: &OsStr) -> bool {
     let name = name.to_string_lossy();
@@ -32,6 +43,19 @@ pub(super) fn copy(instance: &Instance, from: &Path, to: &Path, deadline: Deadli
     let mut command = programs::as_owner(instance, "cp")?;
     command.args(["-a", "--reflink=auto", "--no-target-directory", "--"]).arg(from).arg(to);
     run(&mut command, deadline, &format!("cannot copy {}", from.display()))
+}
+
+/// A copy for an original that is about to be removed. Within one filesystem it takes no room.
+pub(super) fn link_or_copy(
+    instance: &Instance,
+    from: &Path,
+    to: &Path,
+    deadline: Deadline,
+) -> Outcome {
+    let mut command = programs::as_owner(instance, "cp")?;
+    command.args(["-a", "--link", "--no-target-directory", "--"]).arg(from).arg(to);
+    run(&mut command, deadline, "cannot link")
+        .or_else(|_| remove(instance, to).and_then(|()| copy(instance, from, to, deadline)))
 }
 
 /// Flushes the filesystem of a copy, before its original is changed.

@@ -10,7 +10,7 @@ use super::launch::Launch;
 use super::session::Session;
 use super::side_directory::SideDirectory;
 use super::upstream::Upstream;
-use super::{Instance, base_backup, datadir, logical_slots, settings, standby_limits, takeover};
+use super::{Instance, datadir, logical_slots, new_copy, settings, standby_limits, takeover};
 use crate::contract::{Call, Failure, Outcome};
 
 /// A setting, an SQL condition for a bad value, an SQL expression for a good one, and the reason.
@@ -84,6 +84,9 @@ pub(super) fn inspect(call: &Call, instance: &Instance) -> Outcome {
     lines.extend(session.ask(&FINDINGS)?.lines().map(str::to_owned));
     let at_risk = session.ask(&[concat!("SELECT ", logical_slots::at_risk!())])?;
     lines.extend(logical_slots::warning(&at_risk).map(|warning| format!("note: {warning}")));
+    if instance.datadir.join("pg_wal").is_symlink() && call.parameters.text("waldir").is_none() {
+        lines.push("note: pg_wal is a link; set `waldir`, or a node without data gets its WAL inside the data directory".to_owned());
+    }
     let refused =
         remotes(call, instance).filter(Upstream::listens).filter_map(|one| one.log_in().err());
     let mut faults: Vec<String> = refused.map(|failure| failure.reason).collect();
@@ -169,7 +172,7 @@ pub(super) fn can_be_standby(call: &Call, instance: &Instance) -> Outcome {
         ));
     };
     remote.log_in()?;
-    base_backup::has_room(instance, &remote)?;
+    new_copy::has_room(call, instance, &remote)?;
     // A configuration inside the data directory comes with the copy.
     let is_outside =
         |launch: &Launch<'_>| !launch.config_file.starts_with(&instance.configured_datadir);

@@ -5,9 +5,7 @@ use std::fs::{self, File};
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
-use super::side_directory::SideDirectory;
-use super::upstream::Upstream;
-use super::{Instance, files, settings};
+use super::{Instance, disk_space, files, programs, settings};
 use crate::contract::deadline::Deadline;
 use crate::contract::{Failure, Outcome};
 
@@ -29,64 +27,51 @@ pub(super) fn links(data: &Path) -> Vec<PathBuf> {
         .collect()
 }
 
+/// What these data have in the directory behind a link. Each major version has a directory of its own in a tablespace.
+pub(super) fn entries(instance: &Instance, link: &Path) -> Vec<PathBuf> {
+    let mut entries = files::contents(&instance.datadir.join(link));
+    if link.starts_with(TABLESPACES) {
+        let own = format!("PG_{}_", programs::version(&instance.datadir).unwrap_or_default());
+        entries.retain(|it| {
+            it.file_name().is_some_and(|name| name.to_string_lossy().starts_with(&own))
+        });
+    }
+    entries
+}
+
+pub(super) fn size(instance: &Instance, link: &Path) -> u64 {
+    entries(instance, link).iter().map(|entry| disk_space::used(entry)).sum()
+}
+
 /// Gives a copy of the data directory its own copy of every linked part.
 pub(super) fn complete_copy(instance: &Instance, copy: &Path, deadline: Deadline) -> Outcome {
     for link in links(&instance.datadir) {
         // A link below a linked directory is reached through the copy's own version of that, which comes first.
-        pull_in(instance, &instance.datadir.join(&link), copy, &link, deadline)?;
+        pull_in(instance, copy, &link, files::copy, deadline)?;
     }
     Ok(())
 }
 
-/// Moves this node's tablespaces into its data directory, because a base backup needs their places empty.
-/// The old data are complete at every moment.
-pub(super) fn vacate_tablespaces(
-    instance: &Instance,
-    primary: &Upstream<'_>,
-    deadline: Deadline,
-) -> Outcome {
-    let (datadir, note) = (&instance.datadir, SideDirectory::of(instance).join(VACATED));
-    let noted = settings::as_owner(instance, || fs::read_to_string(&note)).unwrap_or_default();
-    let mut places: Vec<PathBuf> = noted.lines().map(PathBuf::from).collect();
-    let version = primary.ask(VERSION_DIRECTORY);
-    let wanted = primary.ask(LOCATIONS)?;
-    let own: Vec<PathBuf> =
-        links(datadir).into_iter().filter(|it| it.starts_with(TABLESPACES)).collect();
-    if wanted.is_empty() && places.is_empty() {
-        return Ok(());
-    }
-    let version = version?;
-    // What appears in a place that is free now can only be left from our own copy.
-    let free = wanted.lines().map(|location| Path::new(location).join(&version));
-    places.extend(free.filter(|place| !place.exists()));
-    let used = own.iter().flat_map(|link| fs::canonicalize(datadir.join(link).join(&version)));
-    places.extend(used);
-    places.sort();
-    places.dedup();
-    let text: String = places.iter().map(|place| format!("{}\n", place.display())).collect();
-    settings::store_as_owner(instance, &note, &text)?;
-    for link in &own {
-        pull_in(instance, &datadir.join(link), datadir, link, deadline)?;
-    }
-    places.iter().try_for_each(|place| files::remove(instance, place))
+/// Puts a linked part into the data directory itself. The caller then removes the original.
+pub(super) fn move_in(instance: &Instance, link: &Path, deadline: Deadline) -> Outcome {
+    pull_in(instance, &instance.datadir, link, files::link_or_copy, deadline)
 }
 
-/// Copies what `original` links to into `data`, and points the link there at that copy.
+/// Copies a linked part of this node's data into `data`, and points the link there at that copy.
 fn pull_in(
     instance: &Instance,
-    original: &Path,
     data: &Path,
     link: &Path,
+    copy: fn(&Instance, &Path, &Path, Deadline) -> Outcome,
     deadline: Deadline,
 ) -> Outcome {
     let name = link.to_string_lossy().replace('/', "-");
     let (directory, path) = (data.join(PULLED_IN), data.join(link));
-    files::make_directory(instance, &directory)?;
-    files::remove(instance, &directory.join(&name))?;
-    files::make_directory(instance, &directory.join(&name))?;
-    // The root of a filesystem has an entry that only root can read.
-    for entry in files::names(original).iter().filter(|entry| *entry != "lost+found") {
-        files::copy(instance, &original.join(entry), &directory.join(&name).join(entry), deadline)?;
+    let part = directory.join(&name);
+    files::remove(instance, &part)?;
+    files::make_directory(instance, &part)?;
+    for entry in entries(instance, link) {
+        copy(instance, &entry, &part.join(entry.file_name().unwrap_or_default()), deadline)?;
     }
     files::flush(instance, &directory, deadline)?;
     let (fresh, parent) = (directory.join("link"), path.parent().unwrap_or(data));
@@ -102,12 +87,16 @@ fn pull_in(
     pointed.map_err(|error| Failure::system(format!("cannot replace {}", path.display()), &error))
 }
 
-/// Lists the places that a base backup may have begun to fill. It is removed when the copy is in use.
-pub(super) const VACATED: &str = "vacated";
-const PULLED_IN: &str = "crm_linked";
-const TABLESPACES: &str = "pg_tblspc";
-const LOCATIONS: &str =
-    "SELECT path FROM pg_tablespace, pg_tablespace_location(oid) path WHERE path LIKE '/%'";
-/// Each major version has a directory of its own in a tablespace.
-const VERSION_DIRECTORY: &str = "SELECT format('PG_%s_%s', current_setting('server_version_num')::int / 10000, \
-    catalog_version_no) FROM pg_control_system()";
+/// Replaces a link or a directory of a copy that is not in use yet.
+pub(super) fn replace_by_link(instance: &Instance, path: &Path, target: &Path) -> Outcome {
+    files::remove(instance, path)?;
+    let linked = settings::as_owner(instance, || {
+        symlink(target, path)?;
+        File::open(path.parent().unwrap_or(path))?.sync_all()
+    });
+    linked.map_err(|error| Failure::system(format!("cannot replace {}", path.display()), &error))
+}
+
+pub(super) const PULLED_IN: &str = "crm_linked";
+pub(super) const TABLESPACES: &str = "pg_tblspc";
+pub(super) const WAL: &str = "pg_wal";

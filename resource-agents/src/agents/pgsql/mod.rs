@@ -10,18 +10,24 @@ mod cancelled_waits;
 mod client;
 mod config_files;
 mod control_file;
+mod copy_command;
+mod copy_options;
+mod copy_targets;
 mod datadir;
 mod debian;
 mod demote;
 mod disk_health;
+mod disk_space;
 mod export_lost;
 mod files;
 mod init_checks;
 mod instance;
+mod keep_lost;
 mod launch;
 mod linked_data;
 mod logical_slots;
 mod lost_transactions;
+mod new_copy;
 mod own_files;
 mod peers;
 mod pid_file;
@@ -74,7 +80,7 @@ impl Agent for Pgsql {
                 data directory any more. The data directory is never created or initialised."
                 .to_owned(),
             primary: Some("datadir".to_owned()),
-            parameters: parameters(),
+            parameters: parameters().into_iter().chain(copy_options::parameters()).collect(),
             roles: true,
             actions: [
                 MetaData::usual().actions,
@@ -89,6 +95,7 @@ impl Agent for Pgsql {
     }
 
     fn check_parameters(parameters: &Parameters) -> Outcome {
+        copy_options::CopyOptions::read(parameters)?;
         Instance::check_parameters(parameters)
     }
 

@@ -55,8 +55,12 @@ pub(super) fn restore_into_copy(call: &Call, instance: &Instance, copy: &Path) -
     let own = Config::read(instance, &SideDirectory::of(instance).join(SAVED).join(AUTO_CONF));
     let (configured, mut pairs) = (launch::config(instance), Vec::new());
     for name in PATHS_OF_A_NODE {
-        // Debian's placeholder is no choice of the administrator's.
-        let is_set_here = configured.get(name).is_some_and(|path| !path.contains("snakeoil"));
+        // Debian's placeholder is no choice of the administrator's. Nor is a value that a copy in place has brought.
+        let is_chosen = |path: &str| !path.contains("snakeoil") && Some(path) != theirs.get(name);
+        let is_set_here = configured
+            .entries
+            .iter()
+            .any(|(it, path)| it.eq_ignore_ascii_case(name) && is_chosen(path));
         let usable = theirs.get(name).filter(|path| !is_set_here && copy.join(path).exists());
         let relative_log = theirs.get(name).filter(|path| {
             name == "log_directory" && !is_set_here && Path::new(path).is_relative()

@@ -12,6 +12,11 @@ use crate::shared::syscall;
 
 /// The directory with the programs of the version that made the data.
 pub(super) fn find(instance: &Instance) -> Result<PathBuf, Failure> {
+    find_version(instance, version(&instance.datadir).as_deref())
+}
+
+/// The directory with the programs of this major version, or of the newest one.
+pub(super) fn find_version(instance: &Instance, version: Option<&str>) -> Result<PathBuf, Failure> {
     if let Some(directory) = &instance.programs {
         return match missing_in(directory) {
             None => Ok(directory.clone()),
@@ -21,8 +26,7 @@ pub(super) fn find(instance: &Instance) -> Result<PathBuf, Failure> {
             ))),
         };
     }
-    let version = version(&instance.datadir);
-    let found = candidates(version.as_deref()).into_iter().find(|it| missing_in(it).is_none());
+    let found = candidates(version).into_iter().find(|it| missing_in(it).is_none());
     found.ok_or_else(|| {
         let which = version.map_or_else(String::new, |version| format!(" {version}"));
         Failure::installed(format!(
@@ -40,7 +44,12 @@ pub(super) fn command(instance: &Instance, name: &str) -> Result<Command, Failur
 
 /// What the agent's sessions need, whatever the defaults of the server, the database or the role are.
 pub(super) fn session_options(instance: &Instance) -> String {
-    let version: u32 = version(&instance.datadir).and_then(|it| it.parse().ok()).unwrap_or(0);
+    session_options_of(version(&instance.datadir).as_deref())
+}
+
+/// The same for a server of this major version.
+pub(super) fn session_options_of(version: Option<&str>) -> String {
+    let version: u32 = version.and_then(|it| it.parse().ok()).unwrap_or(0);
     let known = SESSION_SETTINGS.iter().filter(|(since, _)| version >= *since);
     known.map(|(_, setting)| format!("-c {setting}")).collect::<Vec<_>>().join(" ")
 }

@@ -5,13 +5,14 @@ use std::fs;
 
 use super::control_file::ControlFile;
 use super::launch::{self, Launch};
+use super::new_copy::{self, Old};
 use super::rejoin_method::{self, LocalCopy, RejoinMethod, Source};
 use super::server_state::Position;
-use super::side_directory::{NEW, OLD, OUTDATED, SideDirectory};
+use super::side_directory::{OUTDATED, SideDirectory};
 use super::upstream::Upstream;
 use super::{
-    Instance, archive, base_backup, files, linked_data, lost_transactions, own_files, peers,
-    programs, replica_report, restore_command, settings, takeover, torn_record,
+    Instance, archive, files, keep_lost, lost_transactions, own_files, peers, programs,
+    replica_report, restore_command, settings, takeover, torn_record,
 };
 use crate::contract::{Call, Failure, Outcome};
 use crate::shared::child;
@@ -25,24 +26,13 @@ pub(super) fn prepare(call: &Call, instance: &Instance) -> Outcome {
         return match side.has_rewind_marker()? {
             false => Ok(()),
             true => Err(Failure::generic(format!(
-                "{} is the rest of a rewind that was cut off, and no primary can open it; let another node be the \
+                "{} is the rest of a rewind or a copy that was cut off, and no primary can open it; let another node be the \
                  primary",
                 instance.datadir.display()
             ))),
         };
     }
     Rejoin { call, instance, side }.run(primary)
-}
-
-/// What happens to the old data that a new copy replaces.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Old {
-    /// They are removed once the new copy streams.
-    Discarded,
-    /// They may hold transactions that no other node has.
-    Kept,
-    /// They are another database's. They are kept, and their settings are not used.
-    Foreign,
 }
 
 struct Rejoin<'a> {
@@ -113,20 +103,21 @@ impl Rejoin<'_> {
         if remote.has_lost_log_for(own)? {
             self.side.note_outdated()?;
         }
+        let copy =
+            |why: &str, old| new_copy::take(self.call, self.instance, (remote, source), why, old);
         let has_log = !self.side.join(OUTDATED).exists();
         remote.keep_log_for(own, !has_log)?;
         let method = match (is_empty, interrupted, has_log || is_foreign) {
             _ if renews => RejoinMethod::Copy("an operator asked for it".to_owned()),
             (true, _, _) => RejoinMethod::Copy("the data directory is empty".to_owned()),
-            (_, true, _) => RejoinMethod::Copy("an earlier rewind was cut off".to_owned()),
+            (_, true, _) => RejoinMethod::Copy("an earlier rewind or copy was cut off".to_owned()),
             (_, _, false) => match self.choose(source)? {
                 RejoinMethod::Copy(why) => RejoinMethod::Copy(why),
                 method => {
                     if let RejoinMethod::Rewind { timeline, fork } = method {
                         self.keep_lost(timeline, fork)?;
                     }
-                    return self.copy(
-                        remote,
+                    return copy(
                         "the primary has removed the log that this node needs",
                         Old::Discarded,
                     );
@@ -137,16 +128,14 @@ impl Rejoin<'_> {
         match method {
             RejoinMethod::Follow => {}
             RejoinMethod::Refuse(why) => return Err(Failure::generic(why)),
-            RejoinMethod::Copy(why) if is_empty || interrupted => {
-                self.copy(remote, &why, Old::Discarded)?
-            }
-            RejoinMethod::Copy(why) if is_foreign => self.copy(remote, &why, Old::Foreign)?,
-            RejoinMethod::Copy(why) => self.copy(remote, &why, Old::Kept)?,
+            RejoinMethod::Copy(why) if is_empty || interrupted => copy(&why, Old::Discarded)?,
+            RejoinMethod::Copy(why) if is_foreign => copy(&why, Old::Foreign)?,
+            RejoinMethod::Copy(why) => copy(&why, Old::Kept)?,
             RejoinMethod::Rewind { timeline, fork } => {
                 self.keep_lost(timeline, fork)?;
                 if let Err(failure) = self.rewind(remote, source) {
                     let why = format!("it could not be rewound: {}", failure.reason);
-                    self.copy(remote, &why, Old::Discarded)?;
+                    copy(&why, Old::Discarded)?;
                 }
             }
         }
@@ -209,55 +198,8 @@ impl Rejoin<'_> {
         names.filter_map(|entry| timeline(entry.file_name().to_str()?)).max().unwrap_or(0)
     }
 
-    /// Lists what only this node has; if that is anything, the old data are kept too.
     fn keep_lost(&self, timeline: u32, fork: Position) -> Outcome {
-        let (call, instance) = (self.call, self.instance);
-        let commits = lost_transactions::list(instance, timeline, fork, call.context.deadline)?;
-        call.channel.attribute("lost", commits.len());
-        if commits.is_empty() {
-            return Ok(());
-        }
-        self.side.prepare()?;
-        let name = format!("lost-{timeline}-{}", fork.to_string().replace('/', "-"));
-        let list = self.side.join(&format!("{name}.txt"));
-        let text: String = commits.iter().map(|line| format!("{line}\n")).collect();
-        settings::store_as_owner(instance, &list, &text)?;
-        let copy = self.side.join(&name);
-        call.channel.progress(format!(
-            "{} transactions were committed here only: their list is {}, and the old data are kept in {}",
-            commits.len(),
-            list.display(),
-            copy.display()
-        ));
-        if copy.exists() {
-            return Ok(());
-        }
-        self.duplicate(&name)
-    }
-
-    /// Copies the data directory. The copy gets its final name only when it is complete.
-    fn duplicate(&self, name: &str) -> Outcome {
-        const PART: &str = "lost-part";
-        self.side.remove(PART)?;
-        let part = self.side.join(PART);
-        let (instance, deadline) = (self.instance, self.call.context.deadline);
-        if !linked_data::links(&instance.datadir).is_empty() {
-            // A recovery of the copy could replay a CREATE TABLESPACE, which links to the original again.
-            let _ = self.recover();
-        }
-        let copied = files::copy(instance, &instance.datadir, &part, deadline)
-            .and_then(|()| linked_data::complete_copy(instance, &part, deadline))
-            .and_then(|()| files::flush(instance, &part, deadline));
-        if let Err(failure) = copied {
-            self.side.remove(PART)?;
-            return Err(Failure::generic(format!(
-                "expected room and time to keep the old data, which hold transactions that no other node has: {}; make \
-                 room, or move the data away by hand and leave an empty directory",
-                failure.reason
-            )));
-        }
-        settings::as_owner(self.instance, || fs::rename(&part, self.side.join(name)))
-            .map_err(|error| Failure::system(format!("cannot keep {}", part.display()), &error))
+        keep_lost::keep(self.call, self.instance, (timeline, fork), || drop(self.recover()))
     }
 
     fn rewind(&self, remote: &Upstream<'_>, source: &Source) -> Outcome {
@@ -326,48 +268,5 @@ impl Rejoin<'_> {
             true => Ok(finished.output),
             false => Err(Failure::generic(finished.summary())),
         }
-    }
-
-    fn copy(&self, remote: &Upstream<'_>, why: &str, old: Old) -> Outcome {
-        self.call.channel.progress(format!("a new copy is needed: {why}"));
-        self.side.prepare()?;
-        own_files::save(self.instance, old == Old::Foreign, self.call.context.deadline)?;
-        base_backup::take(self.call, self.instance, remote, &self.side)?;
-        let backlog =
-            Some(archive::Backlog::of(self.instance).path).filter(|_| old == Old::Foreign);
-        let old = match old == Old::Discarded {
-            true => OLD.to_owned(),
-            false => self.free_name(),
-        };
-        // Configure the copy before the swap. Without `standby.signal` it would open as a primary.
-        own_files::restore_into_copy(self.call, self.instance, &self.side.join(NEW))?;
-        settings::follow(self.call, self.instance, &self.side.join(NEW))?;
-        self.side.remove(OLD)?;
-        self.side.swap(&old)?;
-        self.side.remove(linked_data::VACATED)?;
-        self.side.remove(OUTDATED)?;
-        if let Some(backlog) = backlog {
-            // The log of another database must not reach this one's archive.
-            let _ = settings::as_owner(self.instance, || {
-                fs::rename(backlog, self.side.join(&old).join("unarchived"))
-            });
-        }
-        if old != OLD {
-            let kept = self.side.join(&old);
-            self.call.channel.progress(format!(
-                "the old data may hold transactions that no other node has: they are kept in {}",
-                kept.display()
-            ));
-        }
-        self.side.clear_rewind_marker()
-    }
-
-    /// An unused name for old data that may still be needed.
-    fn free_name(&self) -> String {
-        let names = (1_u32..).map(|number| format!("kept-{number}"));
-        names
-            .into_iter()
-            .find(|name| !self.side.join(name).exists())
-            .unwrap_or_else(|| OLD.to_owned())
     }
 }

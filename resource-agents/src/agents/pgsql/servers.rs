@@ -89,6 +89,12 @@ fn is_server(stat: &Stat) -> bool {
     }
 }
 
+/// `pg_upgrade` starts its servers with `-b`, and relies on being their only client.
+pub(super) fn is_being_upgraded(server: i32) -> bool {
+    let words = Stat::of(server).and_then(|stat| arguments_of(&stat));
+    words.is_some_and(|words| words.iter().any(|word| word == "-b"))
+}
+
 /// `postgres -C NAME` only prints a setting. `pg_ctl` and this agent run it beside the server.
 fn prints_a_setting(stat: &Stat) -> bool {
     arguments_of(stat).is_some_and(|words| words.iter().any(|word| word == "-C"))

@@ -70,7 +70,7 @@ impl<'a> SideDirectory<'a> {
         self.path.join(name)
     }
 
-    /// Sets the rewind marker. The data count as inconsistent until the standby has streamed.
+    /// Sets the rewind marker. The data count as inconsistent until the standby has streamed, or a new copy is complete.
     pub(super) fn set_rewind_marker(&self) -> Result<(), Failure> {
         settings::store_as_owner(self.instance, &self.join(MARK), "pg_rewind\n")
     }

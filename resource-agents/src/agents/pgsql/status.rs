@@ -39,6 +39,10 @@ pub(super) fn status(call: &Call, instance: &Instance) -> Outcome {
             instance.datadir.display()
         )));
     };
+    if servers::is_being_upgraded(pid) {
+        call.channel.attribute(STATE, "starting");
+        return Err(Failure::generic(format!("pg_upgrade is using the server, process {pid}")));
+    }
     output::truncate_if_long(&call.context);
     call.channel.watch(Watch::Process(pid));
     // Before the server's files are read, which could hang for ever.

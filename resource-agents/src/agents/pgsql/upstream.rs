@@ -117,9 +117,9 @@ impl<'a> Upstream<'a> {
         self.ask(&slots::create(&peers::slot(own))).map(|_| ())
     }
 
-    /// The size of its databases in bytes; `None` if the role may not read it.
-    pub(super) fn size(&self) -> Option<u64> {
-        self.ask("SELECT sum(pg_database_size(oid)) FROM pg_database").ok()?.parse().ok()
+    /// Under the node's own name a copy would acknowledge commits in the place of the standby.
+    pub(super) fn connection_for_copy(&self, own: &str) -> String {
+        format!("{} application_name='copy for {own}'", self.connection)
     }
 
     pub(super) fn ask(&self, statement: &str) -> Result<String, Failure> {
