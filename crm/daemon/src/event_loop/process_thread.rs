@@ -333,6 +333,7 @@ impl Worker {
             batch_probe: Default::default(),
             unkillable: Unkillable::default(),
             priority: setup.priority,
+            fence_programs: Rc::default(),
             run: setup.run,
             to_loop: setup.to_loop,
         });

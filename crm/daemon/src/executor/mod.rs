@@ -87,6 +87,8 @@ pub(crate) struct CallContext {
     pub(crate) unkillable: Unkillable,
     /// Real-time priority of the built-in agents, if the daemon may grant one.
     pub(crate) priority: Option<i32>,
+    /// Each running program of a fencing device holds a clone.
+    pub(crate) fence_programs: Rc<()>,
     /// Identifies this daemon instance in the tokens of its calls.
     pub(crate) run: String,
     pub(crate) to_loop: LoopSender,
@@ -200,7 +202,9 @@ async fn one_call(
         slot = context.slots.wait(operation.action) => slot,
     };
     // Queued calls get no real-time priority: hundreds would starve services and kernel threads.
-    let priority = context.priority.filter(|_| !slot.queued);
+    // Nor does any call while a fence agent runs, which has none and must not wait for them.
+    let is_fencing = Rc::strong_count(&context.fence_programs) > 1;
+    let priority = context.priority.filter(|_| !slot.queued && !is_fencing);
     // Boxed, so that the hundreds of queued calls do not hold buffers yet.
     slot.during(
         concurrency_limit::busy_for(operation.action),

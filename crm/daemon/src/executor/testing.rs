@@ -39,6 +39,7 @@ pub(crate) fn call_context(dir: &Path) -> (Rc<CallContext>, UnboundedReceiver<Lo
         batch_probe: Default::default(),
         unkillable: Unkillable::default(),
         priority: None,
+        fence_programs: Rc::default(),
         run,
         to_loop,
     };

@@ -12,6 +12,14 @@ pub fn round_robin(pid: i32, sched_priority: i32) -> io::Result<()> {
     check(unsafe { libc::sched_setscheduler(pid, policy, &libc::sched_param { sched_priority }) })
 }
 
+/// Gives up this thread's real-time priority, if it has one.
+pub fn ordinary_priority() {
+    // Without privileges, a thread may not clear the flag.
+    let policy = libc::SCHED_OTHER | libc::SCHED_RESET_ON_FORK;
+    // SAFETY: the structure is valid during the call.
+    unsafe { libc::sched_setscheduler(0, policy, &libc::sched_param { sched_priority: 0 }) };
+}
+
 /// Threads that `create` starts inherit the real-time priority of this thread, if it has one.
 pub fn passing_on_priority<T>(create: impl FnOnce() -> T) -> T {
     let mut parameters = libc::sched_param { sched_priority: 0 };

@@ -60,6 +60,7 @@ mod wal_end;
 use crate::agents::Agent;
 use crate::contract::{Action, Call, Exit, Failure, Outcome, Parameters};
 use crate::metadata::{ActionSpec, ClaimKind, DEMOTE, Kind, Listens, MetaData, PROMOTE, Parameter};
+use crate::shared::syscall;
 
 use instance::Instance;
 
@@ -102,6 +103,10 @@ impl Agent for Pgsql {
     fn run(call: &Call) -> Outcome {
         if call.action == Action::MetaData {
             return Ok(());
+        }
+        if call.action != Action::Stop {
+            // These read `/proc` and the WAL for a long time on a large server, and must not starve a fence agent.
+            syscall::ordinary_priority();
         }
         let instance = Instance::new(call)?;
         match call.action {

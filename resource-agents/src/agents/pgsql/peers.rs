@@ -93,8 +93,9 @@ pub(super) fn slot(node: &str) -> String {
 pub(super) const SLOT_PREFIX: &str = "crm_";
 const MAX_SLOT_NAME: usize = 63;
 const DEFAULT_PORT: u16 = 5432;
+/// A login with TLS and SCRAM takes seconds on an overloaded server.
 const KEEPALIVE_OPTIONS: &str =
-    " connect_timeout=2 keepalives_idle=2 keepalives_interval=1 keepalives_count=3";
+    " connect_timeout=20 keepalives_idle=2 keepalives_interval=1 keepalives_count=3";
 
 #[cfg(test)]
 mod tests {

@@ -134,7 +134,8 @@ impl<'a> Upstream<'a> {
     fn run(&self, more: &str, statement: &str) -> Result<String, Failure> {
         let mut command = programs::command(self.instance, "psql")?;
         command.args(["-XAtqw", "--field-separator=|", "--set=ON_ERROR_STOP=1"]);
-        command.arg(format!("--dbname={} {more}", self.connection));
+        // A dead machine is noticed long before the limit for the login.
+        command.arg(format!("--dbname={} tcp_user_timeout=2000 {more}", self.connection));
         command.arg(format!("--command={statement}"));
         let (finished, output) = child::run_for_output(&mut command, self.deadline, MAX_OUTPUT)
             .map_err(|error| Failure::system("cannot run psql", &error))?;
@@ -142,8 +143,8 @@ impl<'a> Upstream<'a> {
             Some(0) => Ok(output.trim_end().to_owned()),
             // 2: no connection.
             Some(2) | None => Err(Failure::generic(format!(
-                "cannot log in at the server on {}: {}; `pg_hba.conf` there must let {} in, also for `replication`, \
-                 and `passfile` here must hold the password",
+                "cannot log in at the server on {}: {}; if the server refused the login, `pg_hba.conf` there must let {} in, \
+                 also for `replication`, and `passfile` here must hold the password",
                 self.node,
                 finished.summary(),
                 self.instance.replicator

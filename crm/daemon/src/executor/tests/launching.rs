@@ -111,3 +111,28 @@ fn h15_a_child_without_a_pidfd_is_still_awaited_and_killed() {
         }
     });
 }
+
+#[test]
+fn a_built_in_agent_gets_no_priority_while_a_fence_agent_runs() {
+    let dir = crate::testing::Dir::new();
+    let policies = dir.path().join("policies");
+    script(
+        dir.path(),
+        "built-in",
+        &format!("cut -d' ' -f41 /proc/$$/stat >>{}", policies.display()),
+    );
+    let runtime =
+        tokio::runtime::Builder::new_current_thread().enable_all().build().expect("runtime");
+    tokio::task::LocalSet::new().block_on(&runtime, async {
+        let (mut context, _inbox) = call_context(dir.path());
+        let settings = Rc::get_mut(&mut context).expect("not shared yet");
+        (settings.priority, settings.paths.agent_program) = (Some(1), dir.path().join("built-in"));
+        for fence_program in [Some(context.fence_programs.clone()), None] {
+            let (_cancel, cancelled) = oneshot::channel();
+            call_agent(&context, &operation("vip", Action::Start), cancelled).await;
+            drop(fence_program);
+        }
+    });
+    let afterwards = if nix::unistd::Uid::effective().is_root() { 2 } else { 0 };
+    assert_eq!(fs::read_to_string(policies).expect("two calls"), format!("0\n{afterwards}\n"));
+}

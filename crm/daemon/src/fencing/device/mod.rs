@@ -296,6 +296,7 @@ impl DeviceRequest<'_> {
     /// # Errors
     /// It could not be started, timed out or was cancelled.
     pub(super) async fn run(&mut self, program: Program) -> Result<ProgramResult, String> {
+        let _running = self.context.fence_programs.clone();
         self.programs += 1;
         self.last_began = Instant::now();
         let token = format!("{}.{}", self.token, self.programs);
