@@ -21,14 +21,42 @@ pub fn stream<'a>(service: &'a ManagedStatus, node: &NodeId) -> Option<&'a Strea
     service.copies.get(&service.ledger.as_ref()?.primary)?.standbys.get(node)
 }
 
-/// Whether this node's standby runs and the record lets it take over.
+/// Whether this node's standby runs and the record lets it take over. If commits wait for one of
+/// several standbys, the one with the most log takes over.
 #[must_use]
 pub fn can_take_over(service: &ManagedStatus, node: &NodeId) -> bool {
+    is_current(service, node)
+        && !service.never_promote.contains(node)
+        && blocking_holder(service).is_none()
+}
+
+/// Whether this node's standby does all that the configuration expects of it.
+#[must_use]
+pub fn is_ready(service: &ManagedStatus, node: &NodeId) -> bool {
+    match service.asynchronous.contains(node) {
+        true => service.copies.get(node).is_some_and(|copy| copy.streams),
+        false => is_current(service, node),
+    }
+}
+
+fn is_current(service: &ManagedStatus, node: &NodeId) -> bool {
     let standing = service.ledger.as_ref().and_then(|ledger| ledger.standing(node));
-    let fit =
-        |copy: &CopyReport| copy.server == Server::Standby && copy.unfit.is_none() && !copy.behind;
-    matches!(standing, Some(SyncState::InSync | SyncState::Near))
-        && service.copies.get(node).is_some_and(fit)
+    matches!(standing, Some(SyncState::InSync | SyncState::Near)) && is_fit(service, node)
+}
+
+fn is_fit(service: &ManagedStatus, node: &NodeId) -> bool {
+    let copy = service.copies.get(node);
+    copy.is_some_and(|copy| copy.server == Server::Standby && copy.unfit.is_none() && !copy.behind)
+}
+
+/// R32: a standby that may be the only one with some commits, and that a failover could not use.
+#[must_use]
+pub fn blocking_holder(service: &ManagedStatus) -> Option<&NodeId> {
+    let ledger = service.ledger.as_ref()?;
+    let blocks = |node: &&NodeId| {
+        !is_fit(service, node) || ledger.has_rejoined(node) || service.never_promote.contains(node)
+    };
+    ledger.holders().into_iter().find(blocks)
 }
 
 /// If the primary's data went back in time: what was found, and the operator's two choices.
@@ -42,7 +70,10 @@ pub fn rollback(id: &ServiceId, service: &ManagedStatus) -> Option<(String, Stri
     );
     let log =
         |node: &NodeId| service.copies.get(node)?.log().map(|log| (log.timeline, log.position));
-    let others = service.nodes.iter().filter(|node| *node != primary);
+    let others = service
+        .nodes
+        .iter()
+        .filter(|node| *node != primary && !service.never_promote.contains(node));
     let undo = others.max_by_key(|node| log(node)).map(|other| {
         let reach =
             log(other).map_or("has not reported".to_owned(), |(_, at)| format!("reaches {at}"));
@@ -78,6 +109,9 @@ pub fn state(service: &ManagedStatus, node: &NodeId) -> String {
             let awaited: Vec<String> = ledger.awaited().keys().map(NodeId::to_string).collect();
             match awaited.is_empty() {
                 true => "commits wait for no standby".to_owned(),
+                false if ledger.waits_for_one() => {
+                    format!("commits wait for {}", awaited.join(" or "))
+                }
                 false => format!("commits wait for {}", awaited.join(" and ")),
             }
         }
@@ -91,13 +125,15 @@ fn standby(service: &ManagedStatus, node: &NodeId, copy: &CopyReport) -> String 
         Some(SyncState::InSync) => "in sync",
         Some(SyncState::Joining) => "not in sync yet",
         Some(SyncState::Near) => "asynchronous",
+        None if service.asynchronous.contains(node) => "asynchronous",
         None if service.sync == SyncMode::Off => "too far behind",
         None => "not in sync",
     };
+    let never = if service.never_promote.contains(node) { ", never promoted" } else { "" };
     let unsent = stream(service, node).and_then(|stream| stream.lag_bytes);
     let age = copy.lag_age.filter(|age| age.0 > 0).map(|age| format!(" and {age}"));
     match copy.lag_bytes.max(unsent).filter(|_| copy.streams) {
-        Some(lag) => format!("{standing}, lag {}{}", bytes(lag), age.unwrap_or_default()),
-        None => format!("{standing}, does not stream"),
+        Some(lag) => format!("{standing}{never}, lag {}{}", bytes(lag), age.unwrap_or_default()),
+        None => format!("{standing}{never}, does not stream"),
     }
 }

@@ -187,6 +187,12 @@ pub enum Rule {
     /// R30: a primary whose log is shorter than it was stays closed until an operator chooses.
     /// Otherwise a restored backup silently replaces acknowledged commits.
     RolledBackStaysClosed,
+    /// R32: if commits wait for one of several standbys, a failover consults all of them. Otherwise
+    /// it loses the commits that only an unreachable standby has.
+    HoldersAreConsulted,
+    /// R32: a standby that leaves is consulted until another one has all that it acknowledged.
+    /// Otherwise a failover right after its departure loses those commits.
+    FormerHolderStays,
     /// Placement counts the needs that fail on a node. Otherwise a group stays on a node where it
     /// cannot serve, although another node could run it.
     NeedsAreHeeded,

@@ -482,6 +482,8 @@ pub fn all() -> Vec<Broken> {
             WRITES,
         ),
         row("restored-primary-opened", &[RolledBackStaysClosed], "pg-pair", None, 1, 1000, WRITES),
+        row("holders-not-consulted", &[HoldersAreConsulted], "pg-quorum", None, 0, 1000, WRITES),
+        row("holder-forgotten-early", &[FormerHolderStays], "pg-quorum", None, 0, 1000, WRITES),
     ]
 }
 

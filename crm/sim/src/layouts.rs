@@ -345,6 +345,20 @@ pub const LAYOUTS: &[Layout] = &[
         file: Some(include_str!("database/async.yaml")),
         ..POSTGRES
     },
+    Layout {
+        name: "pg-quorum",
+        about: "a managed database on three machines; commits wait for one standby, and the primary fails back",
+        nodes: &["alpha", "beta", "gamma"],
+        file: Some(crate::database::revisions::QUORUM),
+        ..POSTGRES
+    },
+    Layout {
+        name: "pg-mixed",
+        about: "a managed database on four machines, `sync: required`; commits wait for one standby, and one is asynchronous and never promoted",
+        nodes: &["alpha", "beta", "gamma", "delta"],
+        file: Some(crate::database::revisions::MIXED),
+        ..POSTGRES
+    },
     PROXIES,
     Layout {
         name: "trio-needs",
@@ -416,6 +430,7 @@ impl Layout {
     pub fn text_of_revision(&self, revision: u64) -> String {
         if let Some(file) = self.file {
             let (text, meta_data) = crm_core::model::split_committed(file);
+            let text = crate::database::revisions::edit(text, revision);
             let text = format!("{text}\n# Revision {revision}.\n");
             return crm_core::model::join_committed(&text, meta_data);
         }

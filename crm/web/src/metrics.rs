@@ -218,7 +218,7 @@ fn services(page: &mut Page, status: &Status) {
         ),
         (
             "crm_standby_in_sync",
-            "Whether a standby has every acknowledged commit.",
+            "Whether commits wait for a standby that has caught up.",
             |service, node| {
                 let is_recorded =
                     service.ledger.as_ref()?.standing(node) == Some(SyncState::InSync);

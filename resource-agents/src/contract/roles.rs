@@ -17,6 +17,8 @@ pub(crate) struct Roles {
     pub(crate) renew: Option<String>,
     /// The nodes for which the primary's commits wait.
     pub(crate) sync: Vec<String>,
+    /// One of them is enough.
+    pub(crate) sync_any: bool,
     /// The name under which each node's standby connects, if the cluster has assigned one.
     pub(crate) names: BTreeMap<String, String>,
 }
@@ -33,6 +35,7 @@ impl Roles {
             system: given("CRM_ROLE_SYSTEM"),
             peers: given("CRM_ROLE_PEERS"),
             joining: given("CRM_ROLE_JOINING").is_some(),
+            sync_any: given("CRM_ROLE_SYNC_ANY").is_some(),
             renew: given("CRM_ROLE_RENEW"),
             sync: sync.split(',').filter(|name| !name.is_empty()).map(str::to_owned).collect(),
         }

@@ -2,7 +2,7 @@
 
 use super::clients::ask;
 use super::servers::Servers;
-use crate::namespaces::{Laboratory, Options};
+use crate::namespaces::{Laboratory, Node, Options};
 use crm_api::replication::can_take_over;
 use crm_core::status::{ManagedStatus, Status};
 use std::time::Duration;
@@ -34,13 +34,13 @@ impl Pair {
     pub fn machines(options: Options) -> Pair {
         let lab = Laboratory::new(options);
         let servers = Servers::new(&lab);
-        NODES.iter().for_each(|name| servers.mount(lab.node(name)));
+        servers_of(&lab).for_each(|node| servers.mount(node));
         Pair { lab, servers }
     }
 
-    /// A server runs on alpha, made with these options of `initdb`. Beta has an empty directory.
+    /// A server runs on alpha, made with these options of `initdb`. Every other node has an empty directory.
     pub fn install(&self, options: &str) {
-        NODES.iter().for_each(|name| self.servers.install(self.lab.node(name)));
+        servers_of(&self.lab).for_each(|node| self.servers.install(node));
         self.servers.initdb(self.lab.node("alpha"), options);
         self.servers.start_first(self.lab.node("alpha"));
     }
@@ -155,6 +155,11 @@ impl Pair {
 
 impl Drop for Pair {
     fn drop(&mut self) {
-        NODES.iter().for_each(|name| self.servers.free_memory(&self.lab, self.lab.node(name)));
+        servers_of(&self.lab).for_each(|node| self.servers.free_memory(&self.lab, node));
     }
+}
+
+/// The pair, and `gamma` if the laboratory has that node.
+fn servers_of(lab: &Laboratory) -> impl Iterator<Item = &Node> {
+    NODES.into_iter().chain(["gamma"]).filter_map(|name| lab.nodes.get(name))
 }

@@ -118,6 +118,8 @@ pub enum ProblemKind {
     CommitsWait { service: ServiceId },
     #[error("service {service} has no standby that can take over")]
     NoStandby { service: ServiceId },
+    #[error("the standby of service {service} on {node} does not keep up with the primary")]
+    StandbyBehind { service: ServiceId, node: NodeId },
     #[error("the server of service {service} on {node} has a fault")]
     ServerFault { service: ServiceId, node: NodeId },
     #[error("{count} transactions of service {service} are only on {node}")]

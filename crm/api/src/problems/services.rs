@@ -2,10 +2,10 @@
 
 use super::{ClusterProblem, ProblemKind, WHY_CHARS};
 use crate::formatting::clause;
-use crate::replication::{can_take_over, rollback, state, stream};
+use crate::replication::{blocking_holder, can_take_over, is_ready, rollback, state, stream};
 use crm_core::model::SyncMode;
-use crm_core::replication::{Ledger, Server};
-use crm_core::status::{ManagedStatus, Status};
+use crm_core::replication::{Ledger, STANDBY, Server};
+use crm_core::status::{ManagedStatus, ServiceStatus, Status};
 use crm_core::types::id::{GroupId, NodeId, ServiceId};
 
 /// Adds the problems of each service. They replace what `all` says of its groups where they know the cause better.
@@ -44,6 +44,8 @@ pub(super) fn add(status: &Status, all: &mut Vec<ClusterProblem>) {
                 (found.since, found.lasts_secs) = (first.since, first.lasts_secs);
             }
             all.push(ClusterProblem { groups: vec![own.id.clone()], ..found });
+        } else {
+            all.extend(standbys_behind(status, service, managed));
         }
         all.extend(managed.nodes.iter().flat_map(|node| of_copy(id, managed, node)));
     }
@@ -59,7 +61,21 @@ fn without_primary(
     if has_data || managed.nodes.iter().any(|node| can_take_over(managed, node)) {
         return None;
     }
-    let other = managed.copies.keys().find(|node| *node != old).map_or("NODE", NodeId::as_str);
+    let others = managed
+        .copies
+        .iter()
+        .filter(|(node, _)| *node != old && !managed.never_promote.contains(node));
+    let latest =
+        others.rev().max_by_key(|(_, copy)| copy.log().map(|log| (log.timeline, log.position)));
+    let other = latest.map_or("NODE", |(node, _)| node.as_str());
+    if let Some(holder) = blocking_holder(managed) {
+        let problem = ClusterProblem::new(ProblemKind::NoPrimary { service: id.clone() })
+            .why(format!("some commits may be only on {old} and {holder} ({})", state(managed, holder)))
+            .next(format!(
+                "bring {old} or {holder} back; only if their data are gone for good, `crm service promote {id} {other}` gives up what {other} lacks"
+            ));
+        return Some(problem);
+    }
     let problem = ClusterProblem::new(ProblemKind::NoPrimary { service: id.clone() })
         .why(format!("the newest data are those of node {old}, and no standby that has them runs"))
         .next(format!(
@@ -75,14 +91,25 @@ fn without_standby(
 ) -> Option<ClusterProblem> {
     managed.copies.get(&ledger.primary).filter(|copy| copy.server == Server::Primary)?;
     let others = || managed.nodes.iter().filter(|node| **node != ledger.primary);
-    let why: Vec<_> = others().map(|node| format!("{node}: {}", state(managed, node))).collect();
+    let mut why: Vec<_> =
+        others().map(|node| format!("{node}: {}", state(managed, node))).collect();
+    why.extend(blocking_holder(managed).map(|node| format!("some commits may be only on {node}")));
+    // `crm check` warns about a configuration that allows no failover.
+    let is_meant_to = |node: &NodeId| {
+        !managed.asynchronous.contains(node) && !managed.never_promote.contains(node)
+    };
     let is_away = |node: &NodeId| {
         !managed.copies.contains_key(node) || stream(managed, node).is_some_and(|one| one.missing)
     };
-    let problem = if managed.sync == SyncMode::Required && ledger.awaited().keys().any(is_away) {
+    let awaited = ledger.awaited();
+    let is_blocked = match ledger.waits_for_one() {
+        true => awaited.keys().all(is_away),
+        false => awaited.keys().any(is_away),
+    };
+    let problem = if managed.sync == SyncMode::Required && is_blocked {
         ClusterProblem::new(ProblemKind::CommitsWait { service: id.clone() })
             .next("bring the standby back, or apply `sync: on` to go on without it")
-    } else if !why.is_empty() && !others().any(|node| can_take_over(managed, node)) {
+    } else if others().any(is_meant_to) && !others().any(|node| can_take_over(managed, node)) {
         ClusterProblem::new(
 ProblemKind::NoStandby { service: id.clone() }        )
         .next(format!("`crm service status {id}`; wait while a standby copies or catches up; if it cannot, `crm service rejoin` copies it anew"))
@@ -90,6 +117,39 @@ ProblemKind::NoStandby { service: id.clone() }        )
         return None;
     };
     Some(problem.why(why.join("; ")))
+}
+
+/// The standbys that should run and are not in order, although a failover does not depend on them.
+fn standbys_behind(
+    status: &Status,
+    service: &ServiceStatus,
+    managed: &ManagedStatus,
+) -> Vec<ClusterProblem> {
+    let Some(ledger) = managed.ledger.as_ref().filter(|ledger| ledger.is_served()) else {
+        return Vec::new();
+    };
+    if managed.copies.get(&ledger.primary).is_none_or(|copy| copy.server != Server::Primary) {
+        return Vec::new();
+    }
+    let is_behind = |node: &&NodeId| {
+        // It has this role only within the limits of lag.
+        let has_role = service.roles.get(*node).is_some_and(|role| role == STANDBY);
+        // A standby that hangs does not notice that it falls behind.
+        let hangs = stream(managed, node).is_some_and(|it| it.missing || it.near == Some(false));
+        let has_no_other_problem = managed.copies.get(*node).is_some_and(|it| it.problem.is_none());
+        **node != ledger.primary
+            && has_no_other_problem
+            && (hangs || !has_role || !is_ready(managed, node))
+    };
+    let wanted = status.nodes.iter().filter(|node| !node.standby && !node.leaving);
+    let id = &service.id;
+    let problem = |node: &NodeId| {
+        ClusterProblem::new(ProblemKind::StandbyBehind { service: id.clone(), node: node.clone() })
+            .node(node)
+            .why(state(managed, node))
+            .next(format!("`crm service status {id}`; wait while it copies or catches up; if it cannot, `crm service rejoin {id} {node}`"))
+    };
+    wanted.map(|node| &node.id).filter(is_behind).map(problem).collect()
 }
 
 fn of_copy(id: &ServiceId, managed: &ManagedStatus, node: &NodeId) -> Vec<ClusterProblem> {
@@ -118,7 +178,9 @@ fn of_copy(id: &ServiceId, managed: &ManagedStatus, node: &NodeId) -> Vec<Cluste
     }
     // A standby that is in sync has received them by now.
     let is_safe = managed.nodes.iter().any(|other| {
-        can_take_over(managed, other) && stream(managed, other).is_some_and(|one| one.streams)
+        is_ready(managed, other)
+            && !managed.asynchronous.contains(other)
+            && stream(managed, other).is_some_and(|one| one.streams)
     });
     if copy.cancelled > 0 && !is_safe {
         let what = ProblemKind::CommitsUnreplicated { service: id.clone(), count: copy.cancelled };

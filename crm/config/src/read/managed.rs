@@ -38,13 +38,18 @@ pub(crate) fn add_primaries(cluster: &mut Cluster, agents: &Descriptions<'_>) {
         if service.nodes.is_empty() {
             service.nodes = nodes.iter().map(|node| node.id.clone()).collect();
         }
+        if service.sync == SyncMode::Off {
+            service.policy.asynchronous.clear();
+        }
+        let policy = &service.policy;
+        let others = service.nodes.iter().filter(|node| !policy.prefer.contains(node));
         let mut server = service.server();
         agents.attach_claims(&mut server);
         groups.push(Group {
             id: service.group_id(),
-            prefer: service.nodes.clone(),
+            prefer: policy.prefer.iter().chain(others).cloned().collect(),
             only_preferred: true,
-            failback: Failback::Manual,
+            failback: policy.failback,
             on_disk_error: OnDiskError::Stay,
             resources: vec![server],
             runs_with: Vec::new(),
@@ -57,7 +62,11 @@ pub(crate) fn add_primaries(cluster: &mut Cluster, agents: &Descriptions<'_>) {
             needs: Vec::new(),
             stops_on_need_failure: false,
             standby_hooks: None,
-            failback_delay: Span::ZERO,
+            failback_delay: if policy.failback == Failback::Auto {
+                policy.failback_delay
+            } else {
+                Span::ZERO
+            },
             unsafe_failover: false,
         });
     }

@@ -13,6 +13,7 @@ mod nodes;
 mod observe;
 mod readiness;
 mod resource;
+mod role_policy;
 mod section;
 mod services;
 mod spellings;

@@ -3,11 +3,12 @@
 use super::Reader;
 use super::checks::is_health_check;
 use super::everywhere::is_everywhere;
+use super::role_policy;
 use super::section::Section;
 use crate::agents::OBSERVE;
 use crate::descriptions::default_times;
 use crate::yaml_tree::{Entry, shorten};
-use crm_core::model::{AgentClass, Service, ServiceKind, SyncMode};
+use crm_core::model::{AgentClass, RolePolicy, Service, ServiceKind, SyncMode};
 use crm_core::types::id::{NodeId, ServiceId};
 use crm_metadata::{EVENTS, MetaData, parse_boolean};
 use std::collections::BTreeMap;
@@ -27,6 +28,12 @@ pub(crate) const KEYS: &[&str] = &[
     "max_lag",
     "max_lag_age",
     "sync",
+    "prefer",
+    "failback",
+    "failback_delay",
+    "wait_for",
+    "asynchronous",
+    "never_promote",
     "params",
 ];
 
@@ -93,11 +100,17 @@ impl Reader<'_> {
             max_lag_bytes: None,
             max_lag_age: None,
             sync: SyncMode::On,
+            policy: RolePolicy::default(),
             has_events: false,
             check: None,
         };
+        let mut policy_entries = Vec::new();
         for entry in section.entries {
             match entry.key.as_str() {
+                // An agent that has a parameter of such a name keeps getting it.
+                key if role_policy::KEYS.contains(&key) && meta.parameter(key).is_none() => {
+                    policy_entries.push(entry);
+                }
                 "agent" => self.reject_agent_with_observe(observe, entry),
                 "observe" => self.observe(entry, &path, &mut service.params),
                 "roles" => service.roles = self.meanings(entry, &path),
@@ -145,6 +158,12 @@ impl Reader<'_> {
                 }
                 _ if is_health_check(entry) => service.check = self.health_check(entry, &path),
                 _ => self.param(entry, &path, &mut service.params),
+            }
+        }
+        for entry in policy_entries {
+            match service.is_managed() {
+                true => self.role_policy(entry, &path, &mut service.policy),
+                false => self.param(entry, &path, &mut service.params),
             }
         }
         // `observe` has events only if it is given a command for them.

@@ -12,6 +12,7 @@ mod order;
 mod ports;
 mod protection;
 mod references;
+mod role_policy;
 mod secrets;
 mod services;
 mod timing;

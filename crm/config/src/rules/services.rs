@@ -35,6 +35,9 @@ impl Rulebook<'_> {
         for service in &cluster.services {
             self.reports_roles(service);
             self.stale_hook_can_run(service);
+            if service.is_managed() {
+                self.role_policy(service);
+            }
         }
         for group in &cluster.groups {
             let Some(follow) = &group.follow else { continue };

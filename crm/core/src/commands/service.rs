@@ -75,6 +75,12 @@ impl<R: Rules> Node<R> {
                 Ok(format!("node {node} sets its data of service {id} aside and takes a new copy"))
             }
             (ServiceStep::Promote, Some(ledger)) => {
+                if ledger.primary != *node && service.policy.never_promote.contains(node) {
+                    return Err(refused(
+                        format!("node {node} is listed in `never_promote` of service {id}"),
+                        "choose another node, or remove it from that list and run `crm apply`",
+                    ));
+                }
                 if let Some(owner) = owner.filter(|owner| owner != node) {
                     if ledger.rollback.is_some() {
                         return Err(refused(

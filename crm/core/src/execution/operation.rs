@@ -63,6 +63,8 @@ pub struct RoleOrder {
     pub system: Option<String>,
     /// The standbys for which commits wait.
     pub sync: BTreeSet<NodeId>,
+    /// One of them is enough.
+    pub sync_any: bool,
     /// One of them is not in sync yet, so `sync` has to prove that the wait holds.
     pub joining: bool,
     /// The request of an operator that this node take a new copy.
@@ -85,6 +87,7 @@ impl RoleOrder {
             ("PRIMARY", self.primary.as_ref().map(NodeId::to_string).unwrap_or_default()),
             ("SYSTEM", self.system.clone().unwrap_or_default()),
             ("SYNC", sync.join(",")),
+            ("SYNC_ANY", if self.sync_any { "yes" } else { "" }.to_owned()),
             ("JOINING", if self.joining { "yes" } else { "" }.to_owned()),
             ("RENEW", self.renew.map(|stamp| stamp.to_string()).unwrap_or_default()),
         ];

@@ -12,6 +12,7 @@ mod readiness;
 mod reset_connections;
 mod resource;
 mod resource_index;
+mod role_policy;
 mod service;
 mod timing;
 
@@ -22,6 +23,7 @@ pub use readiness::ReadinessConfig;
 pub use reset_connections::ResetConnections;
 pub use resource::{AgentClass, AgentRef, OnFail, Resource, Timeouts};
 pub(crate) use resource_index::ResourceIndex;
+pub use role_policy::{RolePolicy, WaitFor};
 pub use service::{SERVER, Service, ServiceKind, SyncMode};
 pub use timing::{LeaseTimes, Timing};
 

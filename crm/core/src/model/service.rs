@@ -1,6 +1,6 @@
 //! A service with roles: an agent that runs on several nodes and holds a role on each.
 
-use super::{AgentClass, AgentRef, Check, OnFail, Resource, Timeouts};
+use super::{AgentClass, AgentRef, Check, OnFail, Resource, RolePolicy, Timeouts};
 use crate::types::id::{GroupId, NodeId, ServiceId};
 use crate::types::time::Span;
 use serde::{Deserialize, Serialize};
@@ -37,6 +37,8 @@ pub struct Service {
     /// Consecutive checks that must not report the role before it is lost.
     pub fall: u32,
     pub sync: SyncMode,
+    #[serde(default)]
+    pub policy: RolePolicy,
     /// The daemon keeps the agent's `events` action running.
     #[serde(default)]
     pub has_events: bool,

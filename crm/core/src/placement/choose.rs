@@ -301,7 +301,7 @@ fn place_unit(
             return (Some(other), Why::WorksHere(present));
         }
         let free = fit_for_failback(facts, unit, &free);
-        return match better_than(unit, present, &free).filter(|_| goes_home(facts, unit)) {
+        return match better_than(facts, unit, present, &free).filter(|_| goes_home(facts, unit)) {
             Some(better) => (Some(better), Why::Failback),
             None => (Some(present), Why::Stays),
         };

@@ -76,7 +76,7 @@ fn reasons(facts: &Facts<'_>, unit: &Unit, group: usize, decision: &Decision<'_>
         }
         Why::Stays if facts.groups[group].owner() != chosen => Reason::JoinsColocated,
         Why::Stays => {
-            let better = chosen.and_then(|node| better_than(unit, node, &unit.possible));
+            let better = chosen.and_then(|node| better_than(facts, unit, node, &unit.possible));
             match (facts.waits_at_owner(group), better) {
                 (Some(fault), _) => Reason::AwaitsExternalFault { fault: fault.to_owned() },
                 (None, Some(better)) => match failback_wait(facts, unit, better) {

@@ -5,6 +5,7 @@
 
 use super::colocation::Unit;
 use super::indexed_input::{Facts, Hold};
+use crate::model::Group;
 use crate::status::{NeedState, Obstacle, UnmetNeed};
 use crate::types::id::{GroupId, NodeId};
 use crate::types::time::Span;
@@ -17,6 +18,15 @@ pub struct NeedsSituation {
     pub unmet: BTreeMap<GroupId, BTreeMap<NodeId, Vec<UnmetNeed>>>,
     /// The nodes that have been fit for a group for its `failback_delay`.
     pub failback_due: BTreeSet<(GroupId, NodeId)>,
+    /// Replaces `failback_delay` for a node to which the group has failed back before.
+    pub longer_delays: BTreeMap<(GroupId, NodeId), Span>,
+}
+
+impl NeedsSituation {
+    pub(crate) fn failback_delay(&self, group: &Group, node: &NodeId) -> Span {
+        let longer = self.longer_delays.get(&(group.id.clone(), node.clone()));
+        longer.copied().unwrap_or(group.failback_delay)
+    }
 }
 
 pub(super) fn unmet<'a>(facts: &Facts<'a>, group: usize, node: usize) -> &'a [UnmetNeed] {
@@ -91,7 +101,7 @@ pub(super) fn first_unmet<'a>(
 pub(super) fn failback_wait(facts: &Facts<'_>, unit: &Unit, node: usize) -> Option<Span> {
     let leader = facts.groups[*unit.core.first()?].spec;
     let key = || (leader.id.clone(), facts.nodes[node].id.clone());
-    Some(leader.failback_delay)
+    Some(facts.situation.needs.failback_delay(leader, facts.nodes[node].id))
         .filter(|delay| *delay > Span::ZERO && !facts.situation.needs.failback_due.contains(&key()))
 }
 

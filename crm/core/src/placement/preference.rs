@@ -56,10 +56,20 @@ pub(super) fn best(unit: &Unit, candidates: &[bool], hosts: &[usize]) -> Option<
 }
 
 /// The best candidate that is preferred over `present`. This is where `failback: auto` leads.
-pub(super) fn better_than(unit: &Unit, present: usize, candidates: &[bool]) -> Option<usize> {
+pub(super) fn better_than(
+    facts: &Facts<'_>,
+    unit: &Unit,
+    present: usize,
+    candidates: &[bool],
+) -> Option<usize> {
+    // The group of a managed service lists all its nodes, after those that the service prefers.
+    let service =
+        unit.core.first().and_then(|it| facts.situation.cluster.managed_by(facts.group_id(*it)));
+    let listed = service.map(|service| service.policy.prefer.len()).filter(|count| *count > 0);
     unit.prefer
         .iter()
         .copied()
+        .take(listed.unwrap_or(usize::MAX))
         .take_while(|node| *node != present)
         .find(|node| candidates[*node] && unit.readiness[*node] == ReadinessRank::NoObjection)
 }

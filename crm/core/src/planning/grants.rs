@@ -28,6 +28,7 @@ impl<R: Rules> Node<R> {
         // The wait for a node's first report can end by time alone.
         self.plan_again_at(awaits_report.then_some(self.now + self.timing.keepalive));
         self.end_dropped_groups(next, cluster, &nodes, &may_run);
+        self.count_failbacks(next, cluster, &placement, &decided);
         managed_services::note_grants(next, cluster);
         self.advance_restarts(next, cluster, &nodes, &placement);
 

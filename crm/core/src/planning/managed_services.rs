@@ -110,6 +110,7 @@ pub(super) fn note_grants(next: &mut Record, cluster: &Cluster) {
             continue;
         };
         ledger.vacant = None;
+        ledger.failing_back &= grant.state != GrantState::Held;
         if grant.owner != ledger.primary {
             ledger.hand_to(&grant.owner, service, next.stamp);
         }
@@ -136,7 +137,8 @@ fn elect<R: Rules>(
         usable: usable.collect(),
         copies,
         primary_expected: matches!(primary, Some(NodeSituation::Joining | NodeSituation::Awaited)),
-        moved: intents.pins.get(&group).is_some_and(|node| *node != ledger.primary),
+        moved: ledger.failing_back
+            || intents.pins.get(&group).is_some_and(|node| *node != ledger.primary),
     };
     candidates.elect::<R>()
 }
@@ -188,11 +190,12 @@ fn note_primary_report<R: Rules>(
             || ledger.renew.contains_key(node)
             || !copy_of(node).is_none_or(runs)
     };
+    let is_asynchronous = |node: &NodeId| service.policy.asynchronous.contains(node);
     let mut recovered = Vec::new();
     for (node, stream) in primary.standbys.iter().filter(|(node, _)| service.nodes.contains(node)) {
         let replaced = ledger.standbys.keys().any(|other| {
             let streams = primary.standbys.get(other).is_some_and(|stream| stream.streams);
-            other != node && streams && !is_away(ledger, other)
+            other != node && streams && !is_asynchronous(other) && !is_away(ledger, other)
         });
         let (copy, away) = (copy_of(node), is_away(ledger, node));
         let evidence = Evidence { stream: *stream, copy, away, replaced };
@@ -201,7 +204,8 @@ fn note_primary_report<R: Rules>(
             ledger.names.insert(node.clone(), next.stamp);
         }
         let known = ledger.standbys.remove(node);
-        let settled = settle::<R>(service.sync, known, evidence, next.stamp);
+        let settled = settle::<R>(service.sync, known, evidence, next.stamp)
+            .filter(|_| !is_asynchronous(node));
         ledger.standbys.extend(settled.map(|standby| (node.clone(), standby)));
         let [before, now] = [known, settled].map(|standby| standby.map(|one| one.standing));
         let counts = |standing| matches!(standing, Some(SyncState::InSync | SyncState::Near));
@@ -213,6 +217,7 @@ fn note_primary_report<R: Rules>(
         }
     }
     ledger.require_a_standby(service, next.stamp);
+    ledger.update_quorum::<R>(service.policy.wait_for, &primary.standbys, next.stamp);
     recovered.into_iter().for_each(|node| forget_failures(next, &group, node));
     Some(events)
 }

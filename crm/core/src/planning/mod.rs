@@ -3,6 +3,7 @@
 mod evidence;
 pub(crate) mod external_fault_timers;
 mod external_fault_wait;
+mod failback_backoff;
 mod failures;
 mod grants;
 mod managed_services;

@@ -4,6 +4,7 @@
 //! node's "healthy" counts only once it cannot be such a moment any more. The coordinator asks the nodes for a probe at once,
 //! and one that passes ends the wait after a failure.
 
+use super::failback_backoff::longer_delays;
 use super::need_timers::NeedTimers;
 use crate::consensus::record::{GrantState, Record};
 use crate::model::{Cluster, Failback, Group};
@@ -59,7 +60,10 @@ impl<R: Rules> Node<R> {
         let node_reports = self.reports().into_iter();
         let reprobed: BTreeMap<NodeId, BTreeMap<String, Time>> =
             node_reports.map(|(node, report)| (node.clone(), report.reprobed.clone())).collect();
-        let mut situation = NeedsSituation::default();
+        let mut situation = NeedsSituation {
+            longer_delays: longer_delays(next, cluster),
+            ..NeedsSituation::default()
+        };
         let Some(coordinator) = self.coordinating_mut() else { return situation };
         let timers = &mut coordinator.needs;
         timers.note_states(&reports, now);
@@ -113,7 +117,8 @@ impl<R: Rules> Node<R> {
             }
         }
         for (key, since) in &timers.fit_since {
-            if cluster.group(&key.0).is_some_and(|group| *since + group.failback_delay <= now) {
+            let delay = cluster.group(&key.0).map(|group| situation.failback_delay(group, &key.1));
+            if delay.is_some_and(|delay| *since + delay <= now) {
                 situation.failback_due.insert(key.clone());
             }
         }
@@ -172,8 +177,10 @@ impl<R: Rules> Node<R> {
         let now = self.now;
         let Some(coordinator) = self.coordinating_mut() else { return };
         let before = std::mem::take(&mut coordinator.needs.fit_since);
-        let is_delayed =
-            |it: &&Group| it.failback == Failback::Auto && it.failback_delay > Span::ZERO;
+        let is_delayed = |it: &&Group| {
+            let has_longer = needs.longer_delays.keys().any(|(group, _)| *group == it.id);
+            it.failback == Failback::Auto && (it.failback_delay > Span::ZERO || has_longer)
+        };
         let mut wake_ups = Vec::new();
         for group in cluster.groups.iter().filter(is_delayed) {
             let verdicts = placement.groups.get(&group.id).into_iter().flat_map(|it| &it.verdicts);
@@ -181,7 +188,8 @@ impl<R: Rules> Node<R> {
             for verdict in verdicts.filter(|it| it.possible && unmet(&it.node).is_none()) {
                 let key = (group.id.clone(), verdict.node.clone());
                 let since = before.get(&key).copied().unwrap_or(now);
-                wake_ups.extend(Some(since + group.failback_delay).filter(|at| *at > now));
+                let due = since + needs.failback_delay(group, &verdict.node);
+                wake_ups.extend(Some(due).filter(|at| *at > now));
                 coordinator.needs.fit_since.insert(key, since);
             }
         }

@@ -2,6 +2,7 @@
 
 use super::progress::{Progress, Rollback};
 use super::replica_report::{CopyReport, Data, Position};
+use super::sync_quorum::SyncQuorum;
 use crate::model::{Service, SyncMode};
 use crate::types::id::{NodeId, Stamp};
 use serde::{Deserialize, Serialize};
@@ -37,6 +38,12 @@ pub struct Ledger {
     /// `None` while a node is too old to know it, and from an operator's choice until that primary has opened.
     pub progress: Option<Progress>,
     pub rollback: Option<Rollback>,
+    /// R32: `None` while every standby that is in sync has every acknowledged commit.
+    pub quorum: Option<SyncQuorum>,
+    /// How often a failback to each node has begun since that node last stayed the primary for long.
+    pub failbacks: BTreeMap<NodeId, u32>,
+    /// The primary was told to stop for a failback, and the role has not been granted since.
+    pub failing_back: bool,
 }
 
 /// One promotion: which node wrote this timeline, and where the timeline left the one before.
@@ -55,7 +62,7 @@ pub enum SyncState {
     /// The primary waits for it, and it may still lack older commits.
     #[default]
     Joining,
-    /// The primary waits for it, and it has every acknowledged commit.
+    /// The primary waits for it, and it has every acknowledged commit that no other member of a [`SyncQuorum`] has.
     InSync,
     /// With `sync: off`: it was within the limits of lag at the primary's last look.
     Near,
@@ -156,6 +163,7 @@ impl Ledger {
         self.progress = acknowledged.map(|written| Progress::new(since, written));
         self.renew.remove(node);
         self.standbys.clear();
+        self.quorum = None;
         self.require_a_standby(service, since);
     }
 
@@ -164,6 +172,7 @@ impl Ledger {
         self.paired |= !self.standbys.is_empty();
         if service.sync == SyncMode::Required && self.paired && self.standbys.is_empty() {
             let others = service.nodes.iter().filter(|other| **other != self.primary);
+            let others = others.filter(|other| !service.policy.asynchronous.contains(other));
             let joining = Standby { standing: SyncState::Joining, since };
             self.standbys.extend(others.map(|other| (other.clone(), joining)));
         }

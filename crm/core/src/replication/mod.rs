@@ -8,6 +8,7 @@
 //! - `progress`: the furthest known log positions, which reveal a copy that was restored from a backup.
 //! - `primary_candidates`: which node may be granted the role.
 //! - `sync_standby`: which standby is in sync.
+//! - `sync_quorum`: which standbys a failover has to consult if commits wait for only one of them.
 //! - `replica_controller`: the calls of the agent on one node. It also runs the standby, which needs no grant.
 //! - `standby_tracker`: the primary's view of its standbys.
 
@@ -18,11 +19,13 @@ mod progress;
 pub(crate) mod replica_controller;
 mod replica_report;
 mod standby_tracker;
+mod sync_quorum;
 pub(crate) mod sync_standby;
 
 pub use ledger::{Ledger, Promotion, Standby, SyncState};
 pub use progress::{LogPoint, Progress, Rollback};
 pub use replica_report::{CopyReport, Data, Position, Server, Stream};
+pub use sync_quorum::SyncQuorum;
 
 /// The role of the node that takes writes.
 pub const PRIMARY: &str = "primary";

@@ -24,7 +24,7 @@ pub(crate) struct Candidates<'a> {
     pub(crate) usable: BTreeSet<&'a NodeId>,
     /// The primary's node is about to come online.
     pub(crate) primary_expected: bool,
-    /// An operator moves the role to another node.
+    /// An operator or a failback moves the role to another node.
     pub(crate) moved: bool,
 }
 
@@ -114,22 +114,35 @@ impl Candidates<'_> {
 
     /// Whether a switchover to this standby may begin.
     fn ready(&self, node: &NodeId, copy: &CopyReport) -> Result<(), String> {
-        self.promotable(copy)?;
+        self.promotable(node, copy)?;
         copy.staleness(self.service).map_or(Ok(()), Err)?;
         self.recorded(node)
     }
 
     /// Whether the record allows the promotion of this standby.
     fn recorded(&self, node: &NodeId) -> Result<(), String> {
+        self.allowed(node)?;
         match (self.ledger.standing(node), self.service.sync) {
             (Some(SyncState::InSync), _) | (Some(SyncState::Near), SyncMode::Off) => Ok(()),
             (_, SyncMode::Off) => Err("it is not within `max_lag` and `max_lag_age`".to_owned()),
+            _ if self.service.policy.asynchronous.contains(node) => {
+                Err("it is listed in `asynchronous`, so it may lack acknowledged commits"
+                    .to_owned())
+            }
             _ => Err("it is not in sync, so it may lack acknowledged commits".to_owned()),
         }
     }
 
+    fn allowed(&self, node: &NodeId) -> Result<(), String> {
+        match self.service.policy.never_promote.contains(node) {
+            true => Err("it is listed in `never_promote`".to_owned()),
+            false => Ok(()),
+        }
+    }
+
     /// The position of a standby whose server could be promoted.
-    fn promotable(&self, copy: &CopyReport) -> Result<Position, String> {
+    fn promotable(&self, node: &NodeId, copy: &CopyReport) -> Result<Position, String> {
+        self.allowed(node)?;
         if let Some(why) = self.ledger.defect(copy).or(copy.unfit.as_deref()) {
             return Err(why.to_owned());
         }
@@ -174,7 +187,7 @@ impl Candidates<'_> {
         if (goes_back || believed) && self.ledger.defect(copy).is_none() {
             return Ok(Position(u64::MAX));
         }
-        let position = self.promotable(copy)?;
+        let position = self.promotable(node, copy)?;
         let known = self.ledger.progress.as_ref().filter(|_| R::holds(Rule::StandbyIsIdentified));
         if let Some((known, log)) = known.zip(copy.log())
             && let Some(missing) = known.missing_on(node, log)
@@ -191,6 +204,11 @@ impl Candidates<'_> {
         });
         if has_shutdown || !R::holds(Rule::InSyncIsRecorded) {
             return Ok(position);
+        }
+        if self.ledger.quorum.is_some() && R::holds(Rule::HoldersAreConsulted) {
+            let is_final = |copy: &&CopyReport| Some(copy.under) >= self.ledger.vacant;
+            let report = |holder: &NodeId| self.copies.get(holder).copied()?.filter(is_final);
+            return self.ledger.consult_holders(node, report).map(|()| position);
         }
         self.recorded(node)?;
         let may_lack = self.ledger.standing(node) == Some(SyncState::Near);

@@ -123,6 +123,8 @@ pub struct Stream {
     pub to_copy: u64,
     /// Several replicas stream under its name.
     pub duplicated: bool,
+    /// R32: the primary waits as this record says, and the standby has all that was written before.
+    pub passed: Option<Stamp>,
 }
 
 impl CopyReport {

@@ -1,11 +1,12 @@
 //! The primary tracks its standbys from one `status` call to the next.
 
 use super::replica_report::{Position, Stream};
+use super::sync_quorum::SyncOrder;
 use crate::execution::operation::OpResult;
 use crate::model::Service;
-use crate::types::id::{NodeId, Stamp};
+use crate::types::id::NodeId;
 use crate::types::time::{Span, Time};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// A standby that has not streamed for this long is missing. It needs a moment to connect to a primary that has just started.
 const PATIENCE: Span = Span::secs(3);
@@ -16,7 +17,7 @@ const MARKS: u64 = 64;
 #[derive(Clone, Debug, Default, Hash)]
 pub(super) struct StandbyTracker {
     /// For which standbys the server was last told to wait; `None` if it has to be told again.
-    applied: Option<BTreeMap<NodeId, Stamp>>,
+    applied: Option<SyncOrder>,
     /// The end of the log when that wait was known to hold. Every later commit has waited.
     barrier: Position,
     /// Past positions of the primary, oldest first.
@@ -31,18 +32,25 @@ impl StandbyTracker {
         &self.streams
     }
 
-    pub(super) fn is_applied(&self, awaited: &BTreeMap<NodeId, Stamp>) -> bool {
-        self.applied.as_ref() == Some(awaited)
+    pub(super) fn is_applied(&self, order: &SyncOrder) -> bool {
+        self.applied.as_ref() == Some(order)
     }
 
     /// A `sync` has ended. One that failed may have changed the setting or not.
-    pub(super) fn apply(&mut self, awaited: BTreeMap<NodeId, Stamp>, barrier: Option<Position>) {
-        self.applied = barrier.map(|_| awaited);
+    pub(super) fn apply(&mut self, order: SyncOrder, barrier: Option<Position>) {
+        self.applied = barrier.map(|_| order);
         self.barrier = barrier.unwrap_or_default();
     }
 
-    /// Takes in the result of a `status` call for the primary on `own`.
-    pub(super) fn look(&mut self, now: Time, service: &Service, own: &NodeId, result: &OpResult) {
+    /// Takes in the result of a `status` call for the primary on `own`. `holders` are the ledger's.
+    pub(super) fn look(
+        &mut self,
+        now: Time,
+        service: &Service,
+        own: &NodeId,
+        holders: &BTreeSet<&NodeId>,
+        result: &OpResult,
+    ) {
         let said = |name: &str| result.attributes.get(name).map_or("", String::as_str);
         let (max_bytes, max_age) = service.lag_limits();
         let Some(position) = Position::parse(said("position")) else {
@@ -53,7 +61,15 @@ impl StandbyTracker {
             return;
         };
         let awaits: Vec<&str> = said("awaits").split_whitespace().collect();
-        self.applied.take_if(|applied| !applied.keys().map(NodeId::as_str).eq(awaits.clone()));
+        // An agent that does not report this always waits for all.
+        let any = result.attributes.get("awaits_any").map(|value| value == "yes");
+        self.applied.take_if(|applied| {
+            !applied.awaited.keys().map(NodeId::as_str).eq(awaits.clone())
+                || any.is_some_and(|any| any != applied.any)
+        });
+        // R32: a failover would not consult any other replica that can acknowledge a commit alone.
+        let is_holder = |name: &&str| holders.iter().any(|node| node.as_str() == *name);
+        let is_bypassed = any == Some(true) && !awaits.iter().all(is_holder);
         let due = self.mark(now, position, max_age);
         self.last.retain(|node, _| service.nodes.contains(node));
         self.streams.clear();
@@ -66,13 +82,14 @@ impl StandbyTracker {
             let missing = now.since(last.0) >= PATIENCE;
             let lag_bytes = last.1.map(|has| position.0.saturating_sub(has.0));
             let near = lag_bytes.map(|lag| lag <= max_bytes && last.1 >= due);
-            let since = self.applied.as_ref().and_then(|applied| applied.get(node)).copied();
+            let passed = self.applied.as_ref().filter(|_| flushed >= Some(self.barrier));
             let (copied, to_copy) = progress(value_of(said("copying"), node)).unwrap_or_default();
             let stream = Stream {
                 streams: flushed.is_some(),
                 missing,
-                awaited: awaits.contains(&node.as_str()),
-                caught_up: since.filter(|_| flushed >= Some(self.barrier)),
+                awaited: awaits.contains(&node.as_str()) && !is_bypassed,
+                caught_up: passed.and_then(|order| order.awaited.get(node)).copied(),
+                passed: passed.and_then(|order| order.since),
                 near: near.or(missing.then_some(false)),
                 lag_bytes,
                 copied,

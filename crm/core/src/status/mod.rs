@@ -22,7 +22,7 @@ pub use warning::Warning;
 use crate::checks::CheckFault;
 use crate::compat::status as compat;
 use crate::consensus::record::Failures;
-use crate::model::{ConfigRisk, Follow, SyncMode};
+use crate::model::{ConfigRisk, Follow, SyncMode, WaitFor};
 use crate::protocol::packet::GroupPhase;
 use crate::readiness::{NodeFindings, Readiness};
 use crate::replication::{CopyReport, Ledger};
@@ -434,6 +434,10 @@ pub struct ManagedStatus {
     pub ledger: Option<Ledger>,
     /// The last report of each reachable node about its copy.
     pub copies: BTreeMap<NodeId, CopyReport>,
+    pub wait_for: WaitFor,
+    /// The standbys for which commits never wait. Empty with `sync: off`.
+    pub asynchronous: Vec<NodeId>,
+    pub never_promote: Vec<NodeId>,
 }
 
 /// A node's report about the role that a service has there.

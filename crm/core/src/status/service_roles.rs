@@ -135,6 +135,9 @@ impl<R: Rules> Node<R> {
             max_lag_age,
             ledger: record.and_then(|record| record.ledgers.get(&service.id)).cloned(),
             copies: service.nodes.iter().filter_map(copy).collect(),
+            wait_for: service.policy.wait_for,
+            asynchronous: service.policy.asynchronous.clone(),
+            never_promote: service.policy.never_promote.clone(),
         }
     }
 }

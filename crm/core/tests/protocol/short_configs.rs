@@ -185,6 +185,7 @@ fn observed(id: ServiceId) -> Service {
         nodes: vec![],
         kind: ServiceKind::Observed,
         sync: Default::default(),
+        policy: Default::default(),
         timeouts: Timeouts::default(),
         interval: Span::secs(5),
         max_lag_bytes: None,

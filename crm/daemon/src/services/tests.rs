@@ -24,6 +24,7 @@ pub(super) fn service() -> Service {
         nodes: Vec::new(),
         kind: ServiceKind::Observed,
         sync: Default::default(),
+        policy: Default::default(),
         has_events: false,
         check: None,
         timeouts: Timeouts::default(),

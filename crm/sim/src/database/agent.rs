@@ -97,7 +97,7 @@ impl<R: Rules> World<R> {
         let awaits = awaits.map(|standby| self.connection_name(standby, order)).collect();
         let copy = self.databases[number].copy(seat);
         if copy.is_primary() {
-            copy.awaits = awaits;
+            (copy.awaits, copy.awaits_any) = (awaits, order.sync_any);
         }
         copy.is_primary()
     }
@@ -153,6 +153,7 @@ impl<R: Rules> World<R> {
                 |awaited| names.iter().find(|(_, name)| name == awaited).map_or("?", |it| it.0);
             said.extend([
                 ("role", PRIMARY.to_owned()),
+                ("awaits_any", if copy.awaits_any { "yes" } else { "no" }.to_owned()),
                 ("standbys", standbys.collect::<Vec<_>>().join(" ")),
                 ("awaits", copy.awaits.iter().map(node).collect::<Vec<_>>().join(" ")),
             ]);

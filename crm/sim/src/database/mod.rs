@@ -5,6 +5,7 @@ mod agent;
 mod log;
 mod promises;
 pub(crate) mod restores;
+pub(crate) mod revisions;
 
 use self::log::{Line, Log};
 use crate::agents::{Key, State};
@@ -64,6 +65,8 @@ struct Replica {
     name: String,
     /// The names for which a primary's commits wait. The setting is on the disk.
     awaits: Vec<String>,
+    /// One of them is enough.
+    awaits_any: bool,
     /// The last request for a new copy that was carried out.
     renewed: Option<Stamp>,
     /// It has not caught up since a backup was restored here; a backup was ever restored here.
@@ -105,11 +108,13 @@ impl Database {
         self.acknowledged.iter().all(|(line, at)| log.has(*line, *at))
     }
 
-    /// The primary acknowledges what all standbys have that it waits for.
+    /// The primary acknowledges what the standbys have that it waits for: all of them, or one.
     fn acknowledge(&mut self, seat: Seat) {
         let primary = &self.copies[&seat];
         let has = |name: &String| self.flushed_by(seat, name).unwrap_or(0);
-        let safe = primary.awaits.iter().map(has).min().unwrap_or(primary.log.end);
+        let flushed = primary.awaits.iter().map(has);
+        let safe = if primary.awaits_any { flushed.max() } else { flushed.min() };
+        let safe = safe.unwrap_or(primary.log.end);
         let (line, from) = primary.log.last();
         if safe > from {
             let known = self.acknowledged.entry(line).or_default();

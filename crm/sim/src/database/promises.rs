@@ -42,7 +42,14 @@ impl<R: Rules> World<R> {
     fn false_sync(&self, database: &Database) -> Option<String> {
         let (primary, _) = database.copies.iter().find(|(_, copy)| copy.is_primary())?;
         let record = self.machines[*primary].disk.durable().record.as_ref()?;
-        record.ledgers.get(&database.service.id)?.all(SyncState::InSync).find_map(|node| {
+        let ledger = record.ledgers.get(&database.service.id)?;
+        // R32: otherwise a failover finds a holder that has every write.
+        let holders = ledger.holders().into_iter().filter_map(|node| self.seat_of(node));
+        let mut holders = holders.filter_map(|seat| database.copies.get(&seat));
+        if holders.any(|copy| copy.restored || database.has_every_write(&copy.log)) {
+            return None;
+        }
+        ledger.all(SyncState::InSync).find_map(|node| {
             // No record can follow a restore at once. Such a standby must not be promoted, though.
             let log = &database.copies.get(&self.seat_of(node)?).filter(|it| !it.restored)?.log;
             let lacks = !database.has_every_write(log);
@@ -66,9 +73,13 @@ impl<R: Rules> World<R> {
 
     /// Judged when a healed cluster has lost a machine, because then every other standby can be reached.
     pub(super) fn the_latest_standby_is_promoted(&mut self, number: usize, seat: Seat) {
-        let copies = &self.databases[number].copies;
+        let Database { copies, service, .. } = &self.databases[number];
         let end = copies[&seat].log.end;
-        let later = copies.values().any(|copy| copy.is_standby() && copy.log.end > end);
+        let later = copies.iter().any(|(other, copy)| {
+            service.policy.may_take_over(&self.machines[*other].id)
+                && copy.is_standby()
+                && copy.log.end > end
+        });
         if later && self.healed && self.machines.iter().any(|machine| machine.lost) {
             let detail = format!("{} is promoted, and another has more", self.machines[seat].id);
             self.blame("the_latest_standby_is_promoted", detail);
@@ -80,6 +91,11 @@ impl<R: Rules> World<R> {
         self.databases.iter().find_map(|database| {
             let id = &database.service.id;
             let ledger = self.newest_committed().and_then(|(_, record)| record.ledgers.get(id));
+            if let Some(quorum) =
+                ledger.and_then(|it| it.quorum.as_ref()).filter(|it| !it.former.is_empty())
+            {
+                return Some(format!("{id} still depends on a former holder: {quorum:?}"));
+            }
             database.copies.iter().find_map(|(seat, copy)| {
                 let machine = &self.machines[*seat];
                 let standing = ledger.and_then(|ledger| ledger.standing(&machine.id));
@@ -87,8 +103,11 @@ impl<R: Rules> World<R> {
                 let source = copy.follows.and_then(|seat| database.copies.get(&seat));
                 let near =
                     source.is_some_and(|source| source.log.end <= copy.log.end + super::NEAR);
-                let ready =
-                    copy.streams && near && standing.is_some_and(|it| it != SyncState::Joining);
+                let counts = match database.service.policy.asynchronous.contains(&machine.id) {
+                    true => standing.is_none(),
+                    false => standing.is_some_and(|it| it != SyncState::Joining),
+                };
+                let ready = copy.streams && near && counts;
                 let lacks = !machine.lost && !copy.is_primary() && !ready;
                 lacks.then(|| format!("{} is no standby of {id}: {copy:?}, {ledger:?}", machine.id))
             })

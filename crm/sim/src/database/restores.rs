@@ -89,7 +89,12 @@ impl<R: Rules> World<R> {
             self.blame("only_a_restored_primary_is_held_back", format!("{rollback:?}"));
         }
         let database = &mut self.databases[number];
-        let mut standbys = database.copies.iter().filter(|(_, copy)| copy.data == Data::Standby);
+        let may_be_chosen =
+            |seat: Seat| !database.service.policy.never_promote.contains(&self.machines[seat].id);
+        let mut standbys = database
+            .copies
+            .iter()
+            .filter(|(seat, copy)| copy.data == Data::Standby && may_be_chosen(**seat));
         if let Some((seat, _)) = standbys.find(|(_, copy)| database.has_every_write(&copy.log)) {
             return Some((*seat, ServiceStep::Promote));
         }

@@ -58,7 +58,10 @@ pub(super) fn report_standby(call: &Call, instance: &Instance, server: i32, fact
     if timeline != facts.timeline {
         call.channel.attribute("timeline", timeline);
     }
-    call.channel.attribute("end", end);
+    // A failover must not take a lower bound for the end.
+    if on_disk.is_some() || replayed.is_none() {
+        call.channel.attribute("end", end);
+    }
     report_fork(call, instance, timeline);
 }
 

@@ -59,9 +59,9 @@ pub(super) fn sync(call: &Call, instance: &Instance) -> Outcome {
 
 /// Writes the setting and waits until new sessions have it. True if it has changed.
 pub(super) fn name_standbys(session: &Session<'_>) -> Result<bool, Failure> {
-    let nodes = session.call.context.roles.sync.iter();
-    let value =
-        setting(&nodes.map(|node| standby_name::of(session.call, node)).collect::<Vec<_>>());
+    let roles = &session.call.context.roles;
+    let names = roles.sync.iter().map(|node| standby_name::of(session.call, node));
+    let value = setting(&names.collect::<Vec<_>>(), roles.sync_any);
     // Written each time: the file may differ from what the server has loaded.
     let set =
         format!("ALTER SYSTEM SET synchronous_standby_names = '{}'", value.replace('\'', "''"));
@@ -103,6 +103,7 @@ pub(super) fn report(call: &Call, instance: &Instance, line: &str) {
         ("warning", logical_slots::warning(at_risk).unwrap_or_default()),
         ("copying", copying.to_owned()),
         ("awaits", awaits(mode, value, &names)),
+        ("awaits_any", if value.starts_with(ANY) { "yes" } else { "no" }.to_owned()),
     ] {
         if !value.is_empty() {
             call.channel.attribute(name, value);
@@ -155,11 +156,12 @@ impl Connections {
     }
 }
 
-/// The nodes for which every commit waits. `?` stands for an unknown name, or for a setting that is not
+/// The nodes for which commits wait. `?` stands for an unknown name, or for a setting that is not
 /// ours or has no effect.
 fn awaits(mode: &str, value: &str, names: &[(&str, &str)]) -> String {
     let listed: Vec<&str> = value.split('"').skip(1).step_by(2).collect();
-    let holds = setting(&listed) == value && (listed.is_empty() || waits_for_flush(mode));
+    let holds = setting(&listed, value.starts_with(ANY)) == value
+        && (listed.is_empty() || waits_for_flush(mode));
     let node = |listed: &&str| names.iter().find(|(_, name)| name == listed).map_or("?", |it| it.0);
     if holds { listed.iter().map(node).collect::<Vec<_>>().join(" ") } else { "?".to_owned() }
 }
@@ -168,16 +170,18 @@ fn waits_for_flush(mode: &str) -> bool {
     matches!(mode, "on" | "true" | "yes" | "1" | "remote_apply")
 }
 
-/// Commits wait for all of them, because the cluster may promote any.
-fn setting(names: &[&str]) -> String {
+/// Commits wait for all of them, or with `any` for the quickest.
+fn setting(names: &[&str], any: bool) -> String {
     let quoted: Vec<String> =
         names.iter().map(|name| format!("\"{}\"", name.replace('"', "\"\""))).collect();
     match quoted.len() {
         0 => String::new(),
+        _ if any => format!("{ANY} ({})", quoted.join(", ")),
         count => format!("FIRST {count} ({})", quoted.join(", ")),
     }
 }
 
+const ANY: &str = "ANY 1";
 const SHOW: &str = "SHOW synchronous_standby_names";
 
 #[cfg(test)]
@@ -189,8 +193,10 @@ mod tests {
     #[test]
     fn only_a_setting_that_makes_every_commit_wait_names_standbys() {
         assert_eq!(awaits("on", r#"FIRST 2 ("b", "c@1.5")"#, &NAMES), "b c");
+        assert_eq!(awaits("on", r#"ANY 1 ("b", "c@1.5")"#, &NAMES), "b c");
         assert_eq!(awaits("off", "", &NAMES), "");
-        for value in [r#"FIRST 1 ("b", "c@1.5")"#, r#"FIRST 1 ("c")"#, r#"ANY 1 ("b")"#, "*", "b"] {
+        for value in [r#"FIRST 1 ("b", "c@1.5")"#, r#"FIRST 1 ("c")"#, r#"ANY 10 ("b")"#, "*", "b"]
+        {
             assert_eq!(awaits("on", value, &NAMES), "?", "{value}");
         }
         assert_eq!(awaits("local", r#"FIRST 1 ("b")"#, &NAMES), "?");

@@ -6,4 +6,5 @@ mod loss;
 mod operator;
 mod restores;
 mod tablespaces;
+mod three_nodes;
 mod traffic;

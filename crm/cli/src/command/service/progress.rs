@@ -1,10 +1,10 @@
-//! Waits until new standbys can take over, and prints the progress of their copies.
+//! Waits until new standbys are ready, and prints the progress of their copies.
 
 use super::target::Subject;
 use crate::output::{Failure, Output, say};
 use crm_api::Exit;
 use crm_api::formatting::lasting;
-use crm_api::replication::{bytes, can_take_over, state, stream};
+use crm_api::replication::{bytes, is_ready, state, stream};
 use crm_core::replication::{Server, Stream};
 use crm_core::types::id::NodeId;
 use std::collections::BTreeMap;
@@ -34,7 +34,7 @@ pub(super) fn until_ready(
     let mut deadline = Instant::now() + STANDSTILL;
     while Instant::now() < deadline {
         let seen = subject.managed()?;
-        if nodes.iter().all(|node| can_take_over(&seen, node)) {
+        if nodes.iter().all(|node| is_ready(&seen, node)) {
             return nodes.iter().try_for_each(|node| {
                 output.line(format!("{node} is a standby: {}", state(&seen, node)))
             });

@@ -2,10 +2,14 @@
 
 use super::fixture::{COMMITTED, Case, EARLIER, Scene, Without};
 use crate::consensus::record::GrantState::{Ending, Held};
+use crate::model::{Failback, WaitFor};
+use crate::protocol::packet::GroupPhase;
 use crate::replication::{
     CopyReport, Ledger, LogPoint, Position, Progress, Server, Standby, Stream, SyncState,
 };
 use crate::rules::{Rule, Rules, Sound};
+use crate::types::id::NodeId;
+use crate::types::time::Span;
 use std::sync::Arc;
 
 /// `a` is the primary of `db`; `b` and `c` are in sync.
@@ -194,4 +198,117 @@ fn r29_a_standby_is_promoted_only_with_all_that_was_acknowledged_in_its_name() {
     let progress = Progress { since: COMMITTED, written: at(101), acknowledged };
     (ledger(&mut scene).vacant, ledger(&mut scene).progress) = (Some(COMMITTED), Some(progress));
     assert_eq!(elect(&mut scene), ["a", "c"]);
+}
+
+/// Commits wait for `b` or `c`, which have just reported under [`COMMITTED`].
+fn waiting_for_one() -> Scene {
+    let mut scene = served();
+    scene.cluster.services[0].policy.wait_for = WaitFor::One;
+    for name in ["b", "c"] {
+        copy(&mut scene, name).end = Some(Position(100));
+    }
+    elect(&mut scene);
+    assert!(ledger(&mut scene).waits_for_one());
+    scene.next.stamp.version += 1;
+    scene
+}
+
+/// The nodes that may take over once `a` is dead.
+fn successors(scene: &mut Scene) -> Vec<String> {
+    scene.next.grants.clear();
+    ledger(scene).vacant = Some(COMMITTED);
+    scene.next.intents.leaving.insert("a".into());
+    elect(scene).into_iter().filter(|name| name != "a").collect()
+}
+
+#[test]
+fn r32_a_failover_needs_the_final_position_of_every_holder() {
+    assert_eq!(successors(&mut waiting_for_one()), ["b", "c"]);
+    let cases: [Case; 6] = [
+        ("it is silent", |s| s.peer("c").alive = false),
+        ("it is proved dead", |s| s.fence("c")),
+        ("its report is old", |s| {
+            (copy(s, "c").under, copy(s, "c").server) = (EARLIER, Server::Starting);
+        }),
+        ("it could not read its log", |s| copy(s, "c").end = None),
+        ("it takes a new copy", |s| {
+            ledger(s).renew.insert("c".into(), COMMITTED);
+        }),
+        ("it has more, and is stopped", |s| {
+            (copy(s, "c").server, copy(s, "c").end) = (Server::Stopped, Some(Position(101)));
+        }),
+    ];
+    for (what, change) in cases {
+        let mut scene = waiting_for_one();
+        change(&mut scene);
+        assert_eq!(successors(&mut scene), [""; 0], "{what}");
+    }
+}
+
+#[test]
+fn r32_a_standby_that_left_is_a_holder_until_another_has_passed_the_new_barrier() {
+    let mut scene = waiting_for_one();
+    let first = ledger(&mut scene).quorum.as_ref().map(|quorum| quorum.since);
+    stream(&mut scene, "b").passed = first;
+    scene.peer("c").alive = false;
+    elect(&mut scene);
+    assert_eq!(ledger(&mut scene).awaited().len(), 1);
+    assert!(ledger(&mut scene).holders().contains(&NodeId::new("c")));
+    stream(&mut scene, "b").passed = Some(scene.next.stamp);
+    elect(&mut scene);
+    assert_eq!(successors(&mut scene), ["b"]);
+}
+
+#[test]
+fn r32_waiting_for_all_again_holds_only_when_all_have_passed_the_barrier() {
+    let mut scene = waiting_for_one();
+    scene.cluster.services[0].policy.wait_for = WaitFor::All;
+    for name in ["b", "c"] {
+        elect(&mut scene);
+        assert_eq!(ledger(&mut scene).holders().len(), 2);
+        stream(&mut scene, name).passed = Some(scene.next.stamp);
+    }
+    elect(&mut scene);
+    assert_eq!(ledger(&mut scene).quorum, None);
+}
+
+#[test]
+fn an_excluded_standby_is_not_promoted_and_does_not_keep_another_from_it() {
+    let cases: [Case; 2] = [
+        ("asynchronous", |s| s.cluster.services[0].policy.asynchronous = vec!["c".into()]),
+        ("never promoted", |s| s.cluster.services[0].policy.never_promote = vec!["c".into()]),
+    ];
+    for (what, change) in cases {
+        let mut scene = served();
+        change(&mut scene);
+        copy(&mut scene, "c").position = Some(Position(200));
+        assert_eq!(elect(&mut scene), ["a", "b"], "{what}");
+        assert_eq!(successors(&mut scene), ["b"], "{what}");
+    }
+}
+
+#[test]
+fn a_failback_waits_for_a_standby_in_sync_and_longer_each_time() {
+    // Returns whether the primary is told to stop after each of these pauses.
+    let stops = |standing, earlier: u32, pauses: [u64; 2]| {
+        let mut scene = served();
+        let policy = &mut scene.cluster.services[0].policy;
+        (policy.prefer, policy.failback_delay) = (vec!["b".into()], Span::secs(10));
+        let group = &mut scene.cluster.groups[0];
+        group.prefer = ["b", "c", "a"].map(NodeId::new).into();
+        (group.failback, group.failback_delay) = (Failback::Auto, Span::secs(10));
+        scene.says("a", "db", GroupPhase::Running);
+        stands(&mut scene, "b", standing);
+        stream(&mut scene, "b").caught_up = None;
+        ledger(&mut scene).failbacks.extend((earlier > 0).then(|| ("b".into(), earlier)));
+        scene.change_grants();
+        pauses.map(|pause| {
+            scene.node.now = scene.node.now + Span::secs(pause);
+            scene.change_grants();
+            scene.grant_of("db") == Some(("a", Ending))
+        })
+    };
+    assert_eq!(stops(SyncState::InSync, 0, [9, 1]), [false, true]);
+    assert_eq!(stops(SyncState::InSync, 2, [39, 1]), [false, true]);
+    assert_eq!(stops(SyncState::Joining, 0, [10, 3600]), [false, false]);
 }

@@ -12,6 +12,7 @@ use super::ledger::Ledger;
 use super::progress::{Progress, Rollback};
 use super::replica_report::{CopyReport, Server};
 use super::standby_tracker::StandbyTracker;
+use super::sync_quorum::SyncOrder;
 use super::{PRIMARY, STANDBY};
 use crate::execution::operation::{Action, OpOutcome, OpResult, Operation};
 use crate::model::{Resource, Service};
@@ -67,7 +68,7 @@ impl Orders<'_> {
             served: ledger.is_served(),
             renew: ledger.renew.get(self.own).copied(),
             names: ledger.names.clone(),
-            awaited: self.names_own().then(|| ledger.awaited()),
+            awaited: self.names_own().then(|| ledger.sync_order()),
         })
     }
 }
@@ -80,7 +81,7 @@ struct Lead {
     renew: Option<Stamp>,
     names: BTreeMap<NodeId, Stamp>,
     /// For a primary: the standbys that it is to wait for.
-    awaited: Option<BTreeMap<NodeId, Stamp>>,
+    awaited: Option<SyncOrder>,
 }
 
 /// A request from the keeper.
@@ -105,7 +106,7 @@ struct OpenCall {
     cancelled: bool,
     under: Stamp,
     lead: Option<Lead>,
-    awaited: BTreeMap<NodeId, Stamp>,
+    awaited: SyncOrder,
     /// The positions that were known when it began.
     known: Option<Progress>,
     /// It has ended, and the keeper has not taken that in yet.
@@ -186,7 +187,7 @@ impl ReplicaController {
     pub(crate) fn configure(&mut self, service: &Service, peers: BTreeMap<NodeId, String>) {
         if self.peers != peers {
             // The primary keeps its log for other nodes now, or the standby finds it at another address.
-            self.feed.apply(BTreeMap::new(), None);
+            self.feed.apply(SyncOrder::default(), None);
             self.follows = None;
         }
         (self.service, self.peers) = (Arc::new(service.clone()), peers);

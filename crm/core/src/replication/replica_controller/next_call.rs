@@ -3,12 +3,12 @@
 use super::{ControllerOutput, EAGER, OpenCall, Orders, ROLLED_BACK, ReplicaController};
 use crate::execution::operation::{Action, DataWord, OpOutcome, OpResult, Operation, RoleOrder};
 use crate::protocol::packet::GroupPhase;
+use crate::replication::sync_quorum::SyncOrder;
 use crate::replication::{CopyReport, Data, Ledger, Server, SyncState};
 use crate::rules::{Rule, Rules};
 use crate::status::event::EventData;
-use crate::types::id::{NodeId, OpId, Stamp};
+use crate::types::id::{OpId, Stamp};
 use crate::types::time::Span;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// A standby that neither streams nor replays for this long is started anew, because only a start rewinds or copies. The
@@ -184,12 +184,14 @@ impl ReplicaController {
     }
 
     /// The primary waits for the standbys that the committed record names, and never decides that by itself.
-    fn awaited<R: Rules>(&self, orders: &Orders<'_>) -> BTreeMap<NodeId, Stamp> {
-        let mut awaited = orders.ledger.map(Ledger::awaited).unwrap_or_default();
+    fn awaited<R: Rules>(&self, orders: &Orders<'_>) -> SyncOrder {
+        let mut order = orders.ledger.map(Ledger::sync_order).unwrap_or_default();
         if !R::holds(Rule::WaitEndsByRecord) {
-            awaited.retain(|node, _| self.feed.streams().get(node).is_none_or(|one| one.streams));
+            order
+                .awaited
+                .retain(|node, _| self.feed.streams().get(node).is_none_or(|one| one.streams));
         }
-        awaited
+        order
     }
 
     fn call<R: Rules>(&mut self, orders: &Orders<'_>, op: OpId, action: Action, asked: bool) {
@@ -217,7 +219,8 @@ impl ReplicaController {
             peers: self.peers.clone(),
             primary: lead.as_ref().map(|lead| lead.primary.clone()),
             system: orders.ledger.map(|ledger| ledger.system.clone()),
-            sync: awaited.keys().cloned().collect(),
+            sync: awaited.awaited.keys().cloned().collect(),
+            sync_any: awaited.any,
             joining: orders.ledger.is_some_and(|all| all.all(SyncState::Joining).next().is_some()),
             renew: lead.as_ref().and_then(|lead| lead.renew),
             names: orders.ledger.map(Ledger::connection_names).unwrap_or_default(),

@@ -132,7 +132,8 @@ impl ReplicaController {
         match copy.server {
             Server::Primary if self.rollback.is_some() => self.set_role(None, ROLLED_BACK),
             Server::Primary if orders.names_own() => {
-                self.feed.look(now, &self.service, orders.own, result);
+                let holders = orders.ledger.map(Ledger::holders).unwrap_or_default();
+                self.feed.look(now, &self.service, orders.own, &holders, result);
                 if orders.granted && !self.catching_up && orders.phase != GroupPhase::Starting {
                     self.set_role(Some(PRIMARY), "");
                 }

@@ -1,6 +1,7 @@
 //! A PostgreSQL pair under crm, under Patroni with etcd, and under Pacemaker with PAF: for how long no write is acknowledged,
 //! and how many acknowledged rows are lost. The pairs run at the same time, so each meets the same load.
 
+mod busy;
 mod ours;
 mod paf;
 mod patroni;
@@ -34,6 +35,16 @@ const FAULTS: [&str; 3] = ["switchover", "server killed", "machine lost"];
 const PAUSE: Duration = Duration::from_secs(1);
 
 pub(crate) fn measure(rounds: usize, table: &mut Table) {
+    compare(rounds, table, false);
+}
+
+/// The same with a long query on the standby and a logical consumer.
+pub(crate) fn measure_busy(rounds: usize, table: &mut Table) {
+    compare(rounds, table, true);
+}
+
+fn compare(rounds: usize, table: &mut Table, is_busy: bool) {
+    let title = if is_busy { "PostgreSQL with a query and a consumer" } else { "PostgreSQL" };
     let needed = [
         "/usr/bin/patroni",
         "/usr/bin/tini",
@@ -44,13 +55,14 @@ pub(crate) fn measure(rounds: usize, table: &mut Table) {
         crate::pacemaker::is_installed() && needed.iter().all(|path| Path::new(path).exists()),
         "expected the peers: apt-get install patroni tini python3-etcd etcd-server pacemaker pacemaker-cli-utils resource-agents-paf"
     );
-    let pairs = MANAGERS.map(|manager| std::thread::spawn(move || outages(manager, rounds)));
+    let pairs =
+        MANAGERS.map(|manager| std::thread::spawn(move || outages(manager, rounds, is_busy)));
     let pairs = pairs
         .map(std::thread::JoinHandle::join)
         .map(|pair| pair.expect("a pair that comes through"));
     for (at, fault) in FAULTS.into_iter().enumerate() {
         for (manager, (gaps, _)) in MANAGERS.iter().zip(&pairs) {
-            table.times(&format!("PostgreSQL, {fault}: {}", manager.name), &gaps[at], None);
+            table.times(&format!("{title}, {fault}: {}", manager.name), &gaps[at], None);
         }
         let [ours, patroni, paf] = pairs.each_ref().map(|(gaps, _)| median(&gaps[at]));
         table.values(
@@ -62,7 +74,7 @@ pub(crate) fn measure(rounds: usize, table: &mut Table) {
     }
     for (manager, (_, lost)) in MANAGERS.iter().zip(&pairs) {
         table.values(
-            &format!("PostgreSQL, acknowledged and lost: {}", manager.name),
+            &format!("{title}, acknowledged and lost: {}", manager.name),
             &[*lost as f64],
             "rows",
             Some(0.0),
@@ -71,19 +83,25 @@ pub(crate) fn measure(rounds: usize, table: &mut Table) {
 }
 
 /// The gaps for each fault, and the rows that were lost in all.
-fn outages(manager: Manager, rounds: usize) -> ([Vec<Duration>; 3], usize) {
+fn outages(manager: Manager, rounds: usize, is_busy: bool) -> ([Vec<Duration>; 3], usize) {
     let mut pair = Pair::machines(Options { beside: vec!["etcd".into()], ..Options::new(TWO, 1) });
     let boards = IpmiBoards::start(&pair.lab, TWO);
     pair.install("--data-checksums");
     // All get the settings that `crm service init` proposes.
     pair.shell("alpha", "printf '%s\\n' wal_keep_size=256MB wal_retrieve_retry_interval=200ms wal_sender_timeout=5s \
         wal_receiver_timeout=5s >>main/postgresql.conf; pg_ctl reload");
+    if is_busy {
+        busy::prepare(&pair);
+    }
     (manager.found)(&mut pair, &boards);
     let (mut gaps, mut lost): ([Vec<Duration>; 3], usize) = Default::default();
     for at in (0..FAULTS.len()).cycle().take(rounds * FAULTS.len()) {
         let primary = (manager.wait_whole)(&pair);
         let load = Load::start(&pair.lab, manager.addresses);
         load.wait_for(&pair.lab, 300);
+        if is_busy {
+            busy::start(&pair, primary);
+        }
         let since = Instant::now();
         match at {
             0 => (manager.switch_to)(&pair, other(primary)),
@@ -97,6 +115,9 @@ fn outages(manager: Manager, rounds: usize) -> ([Vec<Duration>; 3], usize) {
         let gap = load.gap(since);
         eprintln!("  {}, {}: {gap:.2?}", manager.name, FAULTS[at]);
         gaps[at].push(gap);
+        if is_busy {
+            busy::end(&pair);
+        }
         let serves = TWO.iter().find(|node| is_primary(&pair, node)).expect("a primary");
         lost += load.end(&pair.lab, &pair.lab.address(serves, 0)).1.len();
         if !pair.lab.node(primary).is_up() {

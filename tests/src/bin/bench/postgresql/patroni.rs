@@ -55,6 +55,10 @@ fn start(pair: &Pair, node: &str) {
     let (own, etcd) = (pair.lab.address(node, 0), pair.lab.address("etcd", 0));
     let Servers { home, programs } = &pair.servers;
     let login = format!("{{username: replicator, password: {PASSWORD}}}");
+    // Patroni would override this setting, and drop a slot that it does not know.
+    let is_logical =
+        !pair.shell(node, "grep -s ^wal_level=logical main/postgresql.conf || true").is_empty();
+    let level = if is_logical { "logical" } else { "replica" };
     let configuration = format!(
         "scope: bench
 name: {node}
@@ -62,7 +66,13 @@ restapi: {{listen: '{own}:8008', connect_address: '{own}:8008'}}
 etcd: {{host: '{etcd}:2379'}}
 watchdog: {{mode: 'off'}}
 bootstrap:
-  dcs: {{ttl: 20, loop_wait: 1, retry_timeout: 3, synchronous_mode: true, postgresql: {{use_pg_rewind: true}}}}
+  dcs:
+    ttl: 20
+    loop_wait: 1
+    retry_timeout: 3
+    synchronous_mode: true
+    ignore_slots: [{{type: logical}}]
+    postgresql: {{use_pg_rewind: true, parameters: {{wal_level: {level}}}}}
 postgresql:
   listen: '{own}:5432'
   connect_address: '{own}:5432'

@@ -1,0 +1,74 @@
+//! Keeps the primary of a managed service from flapping between a preferred node and another one.
+//!
+//! A node that is in sync has its failures forgotten, so that it can take over. A fault that shows
+//! only on a primary would therefore cause an outage after every `failback_delay`. So the delay
+//! doubles with each failback to a node, until that node has stayed the primary for an hour.
+
+use crate::consensus::record::Record;
+use crate::model::Cluster;
+use crate::node::Node;
+use crate::placement::Placement;
+use crate::rules::Rules;
+use crate::status::Reason;
+use crate::status::event::GrantChange;
+use crate::types::id::{GroupId, NodeId};
+use crate::types::time::Span;
+use std::collections::BTreeMap;
+
+/// The protocol version that knows the ledger's fields for a failback.
+const KNOWS_FAILBACKS: u8 = 4;
+/// A shorter `failback_delay` doubles as if it were this long.
+const SHORTEST: Span = Span::secs(5);
+/// The delay grows up to this, and a failback that has lasted this long is forgotten.
+const LONGEST: Span = Span::secs(3600);
+
+/// The delays that replace `failback_delay` for the nodes that have had a failback.
+pub(super) fn longer_delays(next: &Record, cluster: &Cluster) -> BTreeMap<(GroupId, NodeId), Span> {
+    let mut delays = BTreeMap::new();
+    for service in cluster.managed() {
+        let first = service.policy.failback_delay.max(SHORTEST);
+        for (node, count) in next.ledgers.get(&service.id).iter().flat_map(|it| &it.failbacks) {
+            let delay = first.doubled(*count, LONGEST.max(first));
+            delays.insert((service.group_id(), node.clone()), delay);
+        }
+    }
+    delays
+}
+
+impl<R: Rules> Node<R> {
+    /// Counts the failbacks that begin with these decisions, and forgets those that have lasted.
+    pub(super) fn count_failbacks(
+        &mut self,
+        next: &mut Record,
+        cluster: &Cluster,
+        placement: &Placement,
+        decided: &[(GroupId, GrantChange)],
+    ) {
+        for service in cluster.managed() {
+            let group = service.group_id();
+            let Some(ledger) = next.ledgers.get_mut(&service.id) else { continue };
+            ledger.failbacks.retain(|node, _| service.policy.prefer.contains(node));
+            let key = (group.clone(), ledger.primary.clone());
+            let fit_since =
+                self.coordinating().and_then(|it| it.needs.fit_since.get(&key).copied());
+            let is_counted = ledger.failbacks.contains_key(&ledger.primary);
+            match fit_since.filter(|_| is_counted).map(|since| since + LONGEST) {
+                Some(due) if due <= self.now => {
+                    ledger.failbacks.remove(&ledger.primary);
+                }
+                due => self.plan_again_at(due),
+            }
+            let stops = decided.iter().any(|(id, change)| {
+                *id == group && matches!(change, GrantChange::StopOrdered { .. })
+            });
+            let reasons = placement.groups.get(&group).into_iter().flat_map(|it| &it.reason.0);
+            for reason in reasons.filter(|_| stops && self.all_understand(KNOWS_FAILBACKS)) {
+                if let Reason::Failback { node } = reason {
+                    let count = ledger.failbacks.entry(node.clone()).or_default();
+                    *count = count.saturating_add(1);
+                    ledger.failing_back = true;
+                }
+            }
+        }
+    }
+}

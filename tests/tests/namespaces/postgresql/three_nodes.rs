@@ -1,0 +1,177 @@
+//! Three servers: commits that wait for one standby, asynchronous standbys, and a preferred primary.
+
+use crm_api::replication::{can_take_over, is_ready};
+use crm_core::replication::Ledger;
+use crm_core::status::ManagedStatus;
+use crm_tests::namespaces::Options;
+use crm_tests::postgresql::{LIMIT, Load, Pair, WRITERS, ask};
+use serde_json::Value;
+
+const NODES: [&str; 3] = ["alpha", "beta", "gamma"];
+
+/// `timeout` is how long the primary keeps the connection of a standby that hangs.
+fn set_up(timeout: &str, keys: &[&str]) -> Pair {
+    let mut trio = Pair::machines(Options::new(&NODES, 1));
+    trio.install("--data-checksums");
+    trio.shell("alpha", &format!(
+        "printf '%s\\n' wal_receiver_timeout={timeout} wal_level=logical >>main/postgresql.conf; pg_ctl restart -l log"
+    ));
+    // No test here depends on a quick verdict about a silent node.
+    trio.found(&trio.devices().replace("initdead: 5s", "deadtime: 3s, initdead: 10s"), keys);
+    trio.lab.wait("all nodes have reported", LIMIT, |_| trio.service().copies.len() == 3);
+    trio.lab.node("alpha").crm(&["service", "init", "pg", "--yes"]);
+    wait_whole(&trio, "alpha");
+    trio
+}
+
+fn wait_ledger(trio: &Pair, what: &str, met: impl Fn(&ManagedStatus, &Ledger) -> bool) {
+    trio.lab.wait(what, LIMIT, |_| {
+        let service = trio.service();
+        service.ledger.as_ref().is_some_and(|ledger| met(&service, ledger))
+    });
+}
+
+fn wait_whole(trio: &Pair, primary: &str) {
+    wait_ledger(trio, &format!("{primary} is the primary of two standbys"), |service, ledger| {
+        let mut others = NODES.into_iter().filter(|node| *node != primary);
+        ledger.primary.as_str() == primary
+            && ledger.quorum.as_ref().is_none_or(|quorum| quorum.former.is_empty())
+            && others.all(|node| is_ready(service, &node.into()))
+            && trio.lab.node(primary).has_address(WRITERS)
+    });
+}
+
+/// The codes of the problems of services.
+fn problems(trio: &Pair) -> Vec<String> {
+    let printed = trio.lab.node("beta").run("crm", &["status", "--json"]).stdout;
+    let status: Value = serde_json::from_str(&printed).expect("a status");
+    let all = status["problems"].as_array().expect("a list").iter();
+    let of_services = all.filter(|problem| problem["details"]["service"] == "pg");
+    of_services.filter_map(|problem| Some(problem["code"].as_str()?.to_owned())).collect()
+}
+
+fn wait_problems(trio: &Pair, codes: &[&str]) {
+    trio.lab.wait(&format!("the problems are {codes:?}"), LIMIT, |_| problems(trio) == codes);
+}
+
+/// Waits for this `synchronous_standby_names`. From version 17 on, logical consumers wait for all those standbys.
+fn wait_setting(trio: &Pair, primary: &str, method: &str, standbys: &[&str]) {
+    let has_slots =
+        trio.sql(primary, "SELECT current_setting('server_version_num')::int >= 170000") == "t";
+    let slots: Vec<_> =
+        standbys.iter().filter(|_| has_slots).map(|node| format!("crm_{node}")).collect();
+    wait_ledger(trio, &format!("commits wait for {method} of {standbys:?}"), |_, ledger| {
+        let names = ledger.connection_names();
+        let quoted: Vec<_> =
+            standbys.iter().map(|node| format!("\"{}\"", names[&(*node).into()])).collect();
+        trio.sql(primary, "SHOW synchronous_standby_names")
+            == format!("{method} ({})", quoted.join(", "))
+            && trio.sql(primary, "SELECT current_setting('synchronized_standby_slots', true)")
+                == slots.join(", ")
+    });
+}
+
+/// Suspends the process with which this standby receives the log.
+fn suspend_receiver(trio: &Pair, node: &str) {
+    let pid = trio.sql(node, "SELECT pid FROM pg_stat_wal_receiver");
+    trio.shell(node, &format!("kill -STOP {pid}"));
+}
+
+fn apply(trio: &Pair, old: &str, new: &str) {
+    let (node, file) = (trio.lab.node("beta"), trio.lab.directory.join("next.yaml"));
+    std::fs::write(&file, node.crm(&["config"]).replace(old, new)).expect("a file");
+    node.crm(&["apply", "--yes", &file.to_string_lossy()]);
+}
+
+fn assert_refused(trio: &Pair, args: &[&str]) {
+    let done = trio.lab.node("beta").run("crm", args);
+    assert_eq!(done.code, 3, "{args:?}: {}{}", done.stdout, done.stderr);
+}
+
+#[test]
+fn r32_a_failover_waits_for_the_only_standby_that_has_a_commit() {
+    let mut trio = set_up("10min", &["wait_for: one"]);
+    wait_setting(&trio, "alpha", "ANY 1", &["beta", "gamma"]);
+    wait_problems(&trio, &[]);
+
+    suspend_receiver(&trio, "beta");
+    let insert = "INSERT INTO t SELECT generate_series(1, 50)";
+    ask(&trio.lab, WRITERS, insert).expect("gamma acknowledges it alone");
+    trio.lab.power_off("gamma");
+    wait_setting(&trio, "alpha", "FIRST 1", &["beta"]);
+    wait_problems(&trio, &["no-standby"]);
+
+    trio.servers.free_memory(&trio.lab, trio.lab.node("alpha"));
+    trio.shell(
+        "alpha",
+        "server=$(head -1 main/postmaster.pid); kill -9 $server $(pgrep -P $server) || true; \
+        mv main destroyed; mkdir -m 700 main",
+    );
+    trio.lab
+        .wait("no node is promoted", LIMIT, |_| problems(&trio).contains(&"no-primary".to_owned()));
+    wait_ledger(&trio, "beta has reported its final position", |service, ledger| {
+        ledger.vacant.is_some_and(|since| service.copies[&"beta".into()].under >= since)
+    });
+    assert_eq!(trio.sql("beta", "SELECT pg_is_in_recovery(), count(*) FROM t"), "t|0");
+
+    trio.boot("gamma");
+    wait_ledger(&trio, "a primary serves", |_, ledger| ledger.is_served());
+    assert_eq!(trio.sql("gamma", "SELECT pg_is_in_recovery(), count(*) FROM t"), "f|50");
+    trio.servers.kill(trio.lab.node("beta"));
+    wait_whole(&trio, "gamma");
+    wait_setting(&trio, "gamma", "ANY 1", &["alpha", "beta"]);
+
+    apply(&trio, "wait_for: one", "wait_for: all");
+    wait_setting(&trio, "gamma", "FIRST 2", &["alpha", "beta"]);
+    wait_ledger(&trio, "each standby has every commit", |_, ledger| ledger.quorum.is_none());
+}
+
+#[test]
+fn r32_the_standby_with_the_most_log_takes_over_from_a_dead_machine() {
+    let trio = set_up("10min", &["sync: required", "wait_for: one"]);
+    let load = Load::start(&trio.lab, &[WRITERS]);
+    suspend_receiver(&trio, "beta");
+    load.wait_for(&trio.lab, 100);
+    trio.lab.power_off("alpha");
+    wait_ledger(&trio, "gamma is promoted", |_, ledger| {
+        assert_ne!(ledger.primary.as_str(), "beta");
+        ledger.primary.as_str() == "gamma" && ledger.is_served()
+    });
+    trio.servers.kill(trio.lab.node("beta"));
+    load.wait_for(&trio.lab, 100);
+    assert_eq!(load.end(&trio.lab, WRITERS).1, [0; 0], "acknowledged and lost");
+}
+
+#[test]
+fn the_primary_fails_back_and_never_goes_to_an_excluded_standby() {
+    let failback = ["prefer: alpha", "failback: auto", "failback_delay: 2s"];
+    let trio =
+        set_up("5s", &[&failback[..], &["asynchronous: gamma", "never_promote: gamma"]].concat());
+    wait_setting(&trio, "alpha", "FIRST 1", &["beta"]);
+    wait_problems(&trio, &[]);
+    assert_refused(&trio, &["migrate", "pg", "gamma"]);
+
+    suspend_receiver(&trio, "gamma");
+    ask(&trio.lab, WRITERS, "INSERT INTO t VALUES (0)").expect("no commit waits for gamma");
+    wait_problems(&trio, &["standby-behind"]);
+    trio.servers.kill(trio.lab.node("gamma"));
+    wait_problems(&trio, &[]);
+
+    let load = Load::start(&trio.lab, &[WRITERS]);
+    load.wait_for(&trio.lab, 50);
+    trio.servers.kill(trio.lab.node("alpha"));
+    wait_ledger(&trio, "the primary is back", |_, ledger| ledger.promotions.len() > 2);
+    wait_whole(&trio, "alpha");
+    load.wait_for(&trio.lab, 50);
+    assert_eq!(load.end(&trio.lab, WRITERS).1, [0; 0], "acknowledged and lost");
+
+    apply(&trio, "asynchronous: gamma", "");
+    wait_setting(&trio, "alpha", "FIRST 2", &["beta", "gamma"]);
+    wait_whole(&trio, "alpha");
+    assert_refused(&trio, &["migrate", "pg", "gamma"]);
+    let service = trio.service();
+    assert!(!can_take_over(&service, &"gamma".into()));
+    let promotions = service.ledger.expect("a ledger").promotions;
+    let primaries: Vec<_> = promotions.iter().map(|it| it.node.as_str()).collect();
+    assert_eq!(primaries, ["alpha", "beta", "alpha"]);
+}
