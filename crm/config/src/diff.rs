@@ -77,9 +77,14 @@ impl Preview {
             );
         }
         let witness = |cluster: &Cluster| {
-            cluster.witness.as_ref().map_or("none".to_owned(), |w| w.address.clone())
+            let store = cluster.witness_store.as_ref().map(|store| store.location());
+            let process = cluster.witness.as_ref().map(|witness| witness.address.clone());
+            process.or(store).unwrap_or_else(|| "none".to_owned())
         };
         self.value("witness", &witness(old), &witness(new), Clone::clone);
+        if witness(old) == witness(new) && old.witness_store != new.witness_store {
+            self.add(Effect::Behaviour, "witness: the settings of the store change".to_owned());
+        }
         self.value("tiebreak", &old.tiebreak_ping, &new.tiebreak_ping, |ping| {
             ping.clone().unwrap_or_else(|| "none".to_owned())
         });

@@ -109,7 +109,7 @@ pub(crate) fn may_tie(cluster: &Cluster) -> bool {
 }
 
 fn voters(cluster: &Cluster) -> usize {
-    cluster.nodes.iter().filter(|node| node.voter).count() + usize::from(cluster.witness.is_some())
+    cluster.nodes.iter().filter(|node| node.voter).count() + usize::from(cluster.has_witness())
 }
 
 /// What protects `group` when it runs on `node` and that node becomes unreachable.
@@ -182,7 +182,9 @@ fn node_budget(cluster: &Cluster, group: &Group, node: &NodeId, acting: Span) ->
         device: usual_device_time(cluster, node, acting),
         status: devices(cluster, node).any(reads_power).then(|| status_time(cluster, node, acting)),
     });
-    let extra = timing.keepalive + timing.election + pause;
+    // An election through a store takes two requests, each of which may take a quarter of the lease.
+    let store = Span(if cluster.witness_store.is_some() { timing.lease.0 / 2 } else { 0 });
+    let extra = timing.keepalive + timing.election.max(store) + pause;
     GroupBudget {
         group: group.id.clone(),
         protection,

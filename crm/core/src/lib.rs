@@ -26,6 +26,7 @@ pub mod replication;
 pub mod rules;
 pub mod status;
 pub mod types;
+pub mod witness_store;
 
 pub mod commands;
 mod fencing;

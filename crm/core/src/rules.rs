@@ -190,6 +190,15 @@ pub enum Rule {
     /// Placement counts the needs that fail on a node. Otherwise a group stays on a node where it
     /// cannot serve, although another node could run it.
     NeedsAreHeeded,
+    /// R31: a witness's store is used only after it has refused a conflicting write. Without this rule
+    /// the simulated store ignores the conditions of writes, and one node overwrites the other's vote.
+    StoreComparesAndSwaps,
+    /// R31: a node uses the answer of a witness in a store only when the store has confirmed the write.
+    /// Otherwise two nodes can each count its vote in one epoch.
+    StoreWriteIsConfirmed,
+    /// R31: the store renews a coordinator's lease only while the value is of its epoch. Otherwise a
+    /// replaced coordinator keeps running its groups.
+    StoreConfirmsEpoch,
 }
 
 /// Which rules hold for a node.

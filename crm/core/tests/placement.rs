@@ -211,6 +211,7 @@ impl World {
             name: "corpus".into(),
             nodes: self.nodes.clone(),
             witness: None,
+            witness_store: None,
             timing: Timing::default(),
             fencing: if self.unfenced {
                 Fencing::None

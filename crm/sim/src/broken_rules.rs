@@ -482,9 +482,29 @@ pub fn all() -> Vec<Broken> {
             WRITES,
         ),
         row("restored-primary-opened", &[RolledBackStaysClosed], "pg-pair", None, 1, 1000, WRITES),
+        row(
+            "store-without-compare-and-swap",
+            &[StoreComparesAndSwaps],
+            STORE,
+            None,
+            0,
+            1000,
+            SPLIT,
+        ),
+        row("store-write-not-awaited", &[StoreWriteIsConfirmed], STORE, None, 0, 1000, SPLIT),
+        row("store-lease-in-any-epoch", &[StoreConfirmsEpoch], STORE, None, 0, 1000, ONE_NODE),
     ]
 }
 
+const STORE: &str = "pair-store-watchdog";
+
+const SPLIT: &[&str] = &[
+    "one_coordinator_per_epoch",
+    "a_stamp_names_one_record",
+    "a_commit_is_decisive",
+    "a_committed_change_is_in_every_later_committed_record",
+    "a_group_runs_on_at_most_one_node",
+];
 const HISTORY: &[&str] = &["a_committed_change_is_in_every_later_committed_record"];
 const FRESH: &[&str] = &["a_copy_that_lacks_writes_is_never_started"];
 const APART: &[&str] = &["parted_histories_are_never_merged"];

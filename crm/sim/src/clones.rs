@@ -123,6 +123,10 @@ impl<R: Rules> World<R> {
                 self.send_from_clone(clone, &to, &packet, minor);
             }
             Output::Write { write, .. } => return Some(Input::Written { write }),
+            Output::WitnessStore(request) => {
+                let answer = self.store_answer(clone.seat, &request.action);
+                return Some(Input::WitnessStore { id: request.id, answer });
+            }
             Output::Run(operation) => {
                 if operation.action == Action::Start {
                     self.blame(PROMISE, format!("the {name} starts {}", operation.group));

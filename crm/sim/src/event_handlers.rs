@@ -90,6 +90,12 @@ impl<R: Rules> World<R> {
                     self.give(seat, Input::Pinged { answered });
                 }
             }
+            Happening::StoreExecutes { seat, run, id, action } => {
+                self.store_executes(seat, run, id, &action);
+            }
+            Happening::StoreAnswers { seat, run, id, answer } => {
+                self.store_answers(seat, run, id, std::sync::Arc::unwrap_or_clone(answer));
+            }
             Happening::WatchdogBites { seat, boot } => {
                 let machine = &self.machines[seat];
                 if machine.boot != boot || !machine.powered || self.lacks(Assumption::Watchdog) {

@@ -133,6 +133,13 @@ pub enum Kind {
     },
     /// A backup of a standby streams from the primary until the fault ends.
     ClonedDatabase,
+    /// The witness's store misbehaves.
+    Store(crate::witness_store::Trouble),
+    StoreEmptied,
+    /// The store gets back the value from so many writes ago.
+    StoreRestored {
+        writes: usize,
+    },
     /// The tie-break address does not answer.
     PingsFail,
     /// A named check fails on one machine, or on all.
@@ -238,6 +245,9 @@ impl Kind {
             Kind::Clone { .. } => "clone",
             Kind::RestoredDatabase { .. } => "restored-database",
             Kind::ClonedDatabase => "cloned-database",
+            Kind::Store(_) => "store",
+            Kind::StoreEmptied => "store-emptied",
+            Kind::StoreRestored { .. } => "store-restored",
             Kind::PingsFail => "pings-fail",
             Kind::CheckFails { .. } => "check-fails",
             Kind::Hangs { .. } => "resource-hangs",

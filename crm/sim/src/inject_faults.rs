@@ -96,6 +96,9 @@ impl<R: Rules> World<R> {
             Kind::Clone { seat } => self.boot_clone(seat),
             Kind::RestoredDatabase { seat, writes } => _ = self.restore_database(seat, writes),
             Kind::ClonedDatabase => _ = self.clone_database(),
+            Kind::Store(trouble) => _ = self.store.troubles.insert(number, trouble),
+            Kind::StoreEmptied => self.store.empty(),
+            Kind::StoreRestored { writes } => self.restore_store(writes),
             Kind::PingsFail => self.pings_fail = true,
             Kind::CheckFails { seat, check } => self.set_check(seat, check, true),
             Kind::Hangs { seat, which } => {
@@ -131,6 +134,7 @@ impl<R: Rules> World<R> {
             Kind::BootsFast { seat } => self.machines[seat].boots_fast = false,
             Kind::Clone { .. } => self.cloned = None,
             Kind::ClonedDatabase => self.end_database_clones(),
+            Kind::Store(_) => _ = self.store.troubles.remove(&number),
             Kind::PingsFail => self.pings_fail = false,
             Kind::CheckFails { seat, check } => self.set_check(seat, check, false),
             Kind::DeadService { seat, service } => self.repair_service(seat, service),
@@ -305,7 +309,7 @@ impl<R: Rules> World<R> {
                 self.freezes(seat, self.now + lasts);
             }
             Blow::Isolate { one_way, lasts } => {
-                let others = (0..machines).filter(|other| *other != seat);
+                let others = (0..self.parties()).filter(|other| *other != seat);
                 let mut paths = Vec::new();
                 for other in others {
                     paths.push(Path { from: seat, to: other, link: None });

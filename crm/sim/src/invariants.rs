@@ -9,7 +9,7 @@ use crate::world::World;
 use crm_core::Output;
 use crm_core::consensus::record::{GrantState, HISTORY_MAX, Record};
 use crm_core::execution::operation::Operation;
-use crm_core::model::{Fencing, Group};
+use crm_core::model::{Fencing, Group, WITNESS};
 use crm_core::protocol::packet::Message;
 use crm_core::rules::Rules;
 use crm_core::status::Status;
@@ -165,7 +165,8 @@ pub(crate) fn a_commit_is_decisive<R: Rules>(
         .chain(world.ghost.confirmed.iter().copied())
         .collect();
     for voters in [&seen.record.voters, &seen.record.old_voters] {
-        let seats: Vec<Seat> = voters.keys().filter_map(|id| world.seat_of(id)).collect();
+        let seats: Vec<Seat> =
+            voters.iter().filter_map(|(id, identity)| world.seat_of_voter(id, *identity)).collect();
         let have = seats.iter().filter(|seat| seen.durable.contains(*seat)).count();
         let rest_is_dead =
             seats.iter().all(|seat| seen.durable.contains(seat) || fenced.contains(seat));
@@ -346,23 +347,22 @@ pub(crate) fn a_minority_fences_nobody<R: Rules>(world: &mut World<R>, by: Seat,
     let record = world.newest_committed().map(|(_, record)| record.clone());
     let Some(record) = record.filter(|record| record.voters.len() >= 3) else { return };
     // A configuration may let fewer vote than there are machines.
-    let votes = |seat: &Seat| record.voters.contains_key(&world.machines[*seat].id);
-    let all = (0..world.machines.len()).filter(votes).count();
+    let all = record.voters.len();
     let asked = world.plan.acts.iter().any(|act| matches!(act.wish, Wish::Fence { .. }));
     // The operator's confirmation may come at any time, and half of an even number is a tie.
     if asked {
         return;
     }
     let lately = world.cluster.timing.deadtime.as_micros();
-    let near: BTreeSet<&NodeId> = (0..world.machines.len())
+    let near: BTreeSet<NodeId> = (0..world.parties())
         .filter(|other| {
             let heard = world.ghost.heard.get(&(by, *other));
             *other == by || heard.is_some_and(|at| world.now.saturating_sub(*at) < lately * 3 / 4)
         })
-        .map(|seat| &world.machines[seat].id)
+        .map(|seat| world.machines.get(seat).map_or(WITNESS.into(), |machine| machine.id.clone()))
         .collect();
     let half_of = |voters: &BTreeMap<NodeId, StoreId>| {
-        voters.keys().filter(|voter| near.contains(voter)).count() * 2 >= voters.len()
+        voters.keys().filter(|voter| near.contains(*voter)).count() * 2 >= voters.len()
     };
     // The coordinator may have committed a record with fewer voters, and told it to no node yet: a
     // node that counts as dead until it is heard again is given no authority.
@@ -370,9 +370,7 @@ pub(crate) fn a_minority_fences_nobody<R: Rules>(world: &mut World<R>, by: Seat,
     let fewer_vote = own.is_some_and(|own| {
         own.stamp > record.stamp && half_of(&own.voters) && half_of(&own.old_voters)
     });
-    let near = (0..world.machines.len())
-        .filter(|seat| votes(seat) && near.contains(&world.machines[*seat].id))
-        .count();
+    let near = record.voters.keys().filter(|voter| near.contains(*voter)).count();
     if near * 2 < all && !fewer_vote {
         let detail = format!(
             "{} asks to fence {} while it hears {} of {all} voters, itself included",

@@ -20,6 +20,8 @@ pub struct Layout {
     pub file: Option<&'static str>,
     /// It has a service with roles that somebody else manages.
     pub roles: bool,
+    /// The witness is a value in a store. If there is a witness machine too, one revision uses that.
+    pub store: bool,
     /// One machine may be lost for good, and every group still runs within bounds.
     pub survives_one: bool,
 }
@@ -127,6 +129,7 @@ const POSTGRES: Layout = Layout {
     groups: &[named("rw"), named("ro"), named("pg")],
     file: Some(include_str!("database/pair.yaml")),
     roles: false,
+    store: false,
     survives_one: true,
 };
 
@@ -137,6 +140,20 @@ const PROXIES: Layout = Layout {
     groups: &[named("front")],
     file: Some(crate::needs::PAIR),
     ..POSTGRES
+};
+
+const PAIR_STORE: Layout = Layout {
+    name: "pair-store-watchdog",
+    about: "two machines with armed watchdogs and a witness in a store, no devices",
+    nodes: &["alpha", "beta"],
+    witness: false,
+    watchdog: true,
+    device: false,
+    groups: &[DB, FILES],
+    file: None,
+    roles: false,
+    store: true,
+    survives_one: true,
 };
 
 /// Every layout that `crm-sim` runs when none is named.
@@ -151,6 +168,7 @@ pub const LAYOUTS: &[Layout] = &[
         groups: &[DB],
         file: None,
         roles: false,
+        store: false,
         survives_one: false,
     },
     Layout {
@@ -163,6 +181,7 @@ pub const LAYOUTS: &[Layout] = &[
         groups: &[DB],
         file: None,
         roles: false,
+        store: false,
         survives_one: true,
     },
     Layout {
@@ -175,6 +194,7 @@ pub const LAYOUTS: &[Layout] = &[
         groups: &[DB, FILES],
         file: None,
         roles: false,
+        store: false,
         survives_one: true,
     },
     Layout {
@@ -187,6 +207,7 @@ pub const LAYOUTS: &[Layout] = &[
         groups: &[WEB],
         file: None,
         roles: false,
+        store: false,
         survives_one: true,
     },
     Layout {
@@ -199,6 +220,7 @@ pub const LAYOUTS: &[Layout] = &[
         groups: &[RW, RO],
         file: None,
         roles: true,
+        store: false,
         survives_one: true,
     },
     Layout {
@@ -211,6 +233,7 @@ pub const LAYOUTS: &[Layout] = &[
         groups: &[named("db1"), named("db2"), named("web")],
         file: Some(include_str!("../../../cluster.yaml.example")),
         roles: false,
+        store: false,
         survives_one: true,
     },
     Layout {
@@ -223,6 +246,7 @@ pub const LAYOUTS: &[Layout] = &[
         groups: &[named("db"), named("files")],
         file: Some(crate::wiring::TWO_SUPPLIES),
         roles: false,
+        store: false,
         survives_one: true,
     },
     Layout {
@@ -235,6 +259,7 @@ pub const LAYOUTS: &[Layout] = &[
         groups: &[DB, FILES],
         file: None,
         roles: false,
+        store: false,
         survives_one: true,
     },
     Layout {
@@ -247,6 +272,7 @@ pub const LAYOUTS: &[Layout] = &[
         groups: &[DB, REPORTS, ARCHIVE, MAIL],
         file: None,
         roles: false,
+        store: false,
         survives_one: true,
     },
     Layout {
@@ -259,6 +285,7 @@ pub const LAYOUTS: &[Layout] = &[
         groups: &[DB, FILES],
         file: None,
         roles: false,
+        store: false,
         survives_one: false,
     },
     Layout {
@@ -271,6 +298,7 @@ pub const LAYOUTS: &[Layout] = &[
         groups: &[DB, FILES, WEB],
         file: None,
         roles: false,
+        store: false,
         survives_one: true,
     },
     Layout {
@@ -283,6 +311,7 @@ pub const LAYOUTS: &[Layout] = &[
         groups: &[DB],
         file: None,
         roles: false,
+        store: false,
         survives_one: true,
     },
     Layout {
@@ -295,6 +324,7 @@ pub const LAYOUTS: &[Layout] = &[
         groups: &[DB, FILES],
         file: None,
         roles: false,
+        store: false,
         survives_one: true,
     },
     Layout {
@@ -307,6 +337,7 @@ pub const LAYOUTS: &[Layout] = &[
         groups: &[DB],
         file: None,
         roles: false,
+        store: false,
         survives_one: true,
     },
     Layout {
@@ -319,6 +350,7 @@ pub const LAYOUTS: &[Layout] = &[
         groups: &[DB, FILES, WEB],
         file: None,
         roles: false,
+        store: false,
         survives_one: true,
     },
     POSTGRES,
@@ -355,10 +387,30 @@ pub const LAYOUTS: &[Layout] = &[
         file: Some(crate::needs::TRIO),
         ..PROXIES
     },
+    PAIR_STORE,
+    Layout {
+        name: "pair-store",
+        about: "two machines and a witness in a store, fencing devices",
+        watchdog: false,
+        device: true,
+        ..PAIR_STORE
+    },
 ];
 
 /// Layouts that take long: they run when they are named.
 pub const LARGE: &[Layout] = &[
+    Layout {
+        name: "four-store",
+        about: "four machines with armed watchdogs and a witness in a store, no devices",
+        nodes: &["alpha", "beta", "gamma", "delta"],
+        ..PAIR_STORE
+    },
+    Layout {
+        name: "pair-store-or-witness",
+        about: "two machines with armed watchdogs that change between a store and a witness process",
+        witness: true,
+        ..PAIR_STORE
+    },
     Layout {
         name: "seven",
         about: "seven machines, fencing devices",
@@ -369,6 +421,7 @@ pub const LARGE: &[Layout] = &[
         groups: &[DB, FILES, WEB],
         file: None,
         roles: false,
+        store: false,
         survives_one: true,
     },
     Layout {
@@ -385,6 +438,7 @@ pub const LARGE: &[Layout] = &[
         groups: &[ROAMING, ROAMING_TOO],
         file: None,
         roles: false,
+        store: false,
         survives_one: true,
     },
 ];
@@ -410,7 +464,7 @@ impl Layout {
     }
 
     /// The same configuration, edited: what an operator applies. The first three differ in
-    /// `restarts` only, [`LONGER`] in times, [`FEWER`] lacks the last group, [`CHANGED`] has
+    /// `restarts` and the store, [`LONGER`] in times, [`FEWER`] lacks the last group, [`CHANGED`] has
     /// another first resource under the same name, [`FEWER_VOTERS`] has fewer voters.
     #[must_use]
     pub fn text_of_revision(&self, revision: u64) -> String {
@@ -431,7 +485,11 @@ impl Layout {
                 n = seat + 1
             );
         }
-        if self.witness {
+        if self.store && revision != WITHOUT_STORE {
+            let port = if revision == STORE_MOVED { 2380 } else { 2379 };
+            let _ =
+                writeln!(text, "witness: {{etcd: {{endpoints: [\"http://10.0.0.98:{port}\"]}}}}");
+        } else if self.witness {
             text.push_str("witness: 10.0.0.99\n");
         }
         let longer = revision == LONGER;
@@ -493,6 +551,10 @@ impl Shape {
     }
 }
 
+/// Revision in which the witness's store has another address.
+pub const STORE_MOVED: u64 = 2;
+/// Revision without the witness's store.
+pub const WITHOUT_STORE: u64 = 3;
 /// Revision with a longer `deadtime` and a slower watchdog.
 pub const LONGER: u64 = 4;
 /// Revision without the last group, where there are several.

@@ -40,6 +40,7 @@ pub mod search;
 pub mod shrink;
 pub mod trace;
 pub mod wiring;
+pub mod witness_store;
 pub mod world;
 pub mod write_log;
 

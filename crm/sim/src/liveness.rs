@@ -48,6 +48,7 @@ impl<R: Rules> World<R> {
         }
         self.devices.moods.clear();
         self.pings_fail = false;
+        self.store.troubles.clear();
         self.repair_needs();
         for seat in 0..self.machines.len() {
             self.disk_answers(seat);
@@ -259,7 +260,7 @@ impl<R: Rules> World<R> {
 
     fn all_vote(&self) -> bool {
         let Some((_, record)) = self.newest_committed() else { return self.machines.len() == 1 };
-        record.voters.len() == self.machines.len() && record.old_voters == record.voters
+        self.all_vote_in(record)
     }
 
     /// The first group that could run and does not, with where its resources are.

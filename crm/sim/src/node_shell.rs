@@ -112,6 +112,7 @@ impl<R: Rules> World<R> {
                 let at = self.now + if answered { MILLI } else { SECOND };
                 self.queue.push(at, Happening::PingEnds { seat, run, answered });
             }
+            Output::WitnessStore(request) => self.ask_store(seat, *request),
             Output::Reply { request, outcome } => self.answered(seat, request, outcome),
             Output::Event(event) => {
                 let level = match event.severity {

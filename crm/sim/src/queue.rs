@@ -4,6 +4,7 @@ use crate::clock::Micros;
 use crate::sealed_packets::Opened;
 use crm_core::types::id::{Digest, GroupId, ResourceId, WriteId};
 use crm_core::types::time::Time;
+use crm_core::witness_store::{StoreAction, StoreAnswer};
 use std::cmp::Ordering;
 use std::collections::BinaryHeap;
 use std::sync::Arc;
@@ -97,6 +98,19 @@ pub enum Happening {
         seat: Seat,
         run: u32,
         answered: bool,
+    },
+    /// A request reaches the witness's store.
+    StoreExecutes {
+        seat: Seat,
+        run: u32,
+        id: u64,
+        action: Arc<StoreAction>,
+    },
+    StoreAnswers {
+        seat: Seat,
+        run: u32,
+        id: u64,
+        answer: Arc<StoreAnswer>,
     },
     /// A probe of a health check begins, or `ends`: whether it passed, and when it began.
     Probe {

@@ -19,6 +19,7 @@ use crate::queue::{Happening, Queue, Seat};
 use crate::random::Random;
 use crate::sealed_packets::{Envelope, new_keys};
 use crate::trace::Trace;
+use crate::witness_store::Store;
 use crate::write_log::{Diary, Entry};
 use crm_core::consensus::record::{Record, Stored};
 use crm_core::model::Cluster;
@@ -41,6 +42,7 @@ pub struct World<R: Rules> {
     pub(crate) cloned: Option<ClonedNode<R>>,
     pub network: Network,
     pub devices: Devices,
+    pub store: Store,
     pub operator: Operator,
     pub ghost: Ghost,
     pub trace: Trace,
@@ -204,6 +206,7 @@ impl<R: Rules> World<R> {
             cloned: None,
             network: Network::new(root.fork("network")),
             devices: Devices::default(),
+            store: Store::new(root.fork("witness-store")),
             operator: Operator::default(),
             ghost: Ghost::default(),
             trace,
@@ -239,6 +242,7 @@ impl<R: Rules> World<R> {
     pub(crate) fn draws_anew(&mut self, root: &Random) {
         self.unsealed = true;
         self.network.draws_anew(root.fork("network"));
+        self.store.random = root.fork("witness-store");
         self.random = Streams {
             disk: root.fork("disk"),
             agents: root.fork("agents"),

@@ -136,4 +136,7 @@ caught! {
     i8_standby_dropped_early "standby-dropped-early"
     r29_standby_known_by_name "standby-known-by-name"
     r30_restored_primary_opened "restored-primary-opened"
+    r31_store_without_compare_and_swap "store-without-compare-and-swap"
+    r31_store_write_not_awaited "store-write-not-awaited"
+    r31_store_lease_in_any_epoch "store-lease-in-any-epoch"
 }

@@ -20,6 +20,7 @@ mod readiness;
 mod recovered;
 mod repairs;
 mod services;
+mod witness_store;
 
 pub use advice::steps_to_allow;
 pub use groups::{degradations, is_left_broken, is_served, progress};
@@ -246,6 +247,10 @@ fn warning(warning: &Warning, seen: ProblemInput<'_>) -> Option<ClusterProblem> 
         Warning::FencingFailed { node, .. } => Some(problem.node(node).next(format!(
             "check {node}, then repair the device or the network to it; if {node} is still silent then, the cluster switches it off and takes over by itself"
         ))),
+        Warning::WitnessStoreLost { .. }
+        | Warning::WitnessStoreRefused { .. }
+        | Warning::WitnessStoreReset { .. }
+        | Warning::WitnessStoreNotReached { .. } => witness_store::advise(problem, warning, seen.status),
         _ => Some(problem),
     }
 }

@@ -37,6 +37,8 @@ const NEWER: &[(&str, u8)] = &[
     ("groups/*/resources/*/*/check/*", 4),
     ("services/*/check/*", 4),
     ("readiness", 4),
+    ("witness/etcd", 4),
+    ("witness/s3", 4),
     ("groups/*/same_files", 4),
     // With the agent, because a device may have a parameter that is called `all`.
     ("fencing/*/all/*/agent", 4),

@@ -19,6 +19,7 @@ mod spellings;
 mod timing;
 mod top;
 mod value;
+mod witness_store;
 
 pub use alerts::{AlertKind, AlertSpec, AlertTo, Hook, HookFormat, HookHeaders, alerts};
 pub(crate) use managed::add_primaries;
@@ -32,6 +33,8 @@ pub const KEYS: &[(&str, &[&str])] = &[
     ("heartbeat", timing::KEYS),
     ("device", fencing::KEYS),
     ("witness", top::WITNESS_KEYS),
+    ("etcd", witness_store::ETCD_KEYS),
+    ("s3", witness_store::S3_KEYS),
     ("tiebreak", top::TIEBREAK_KEYS),
     ("alerts", alerts::KEYS),
     ("readiness", readiness::KEYS),

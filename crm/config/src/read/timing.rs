@@ -21,6 +21,12 @@ pub(crate) const KEYS: &[&str] = &[
     "port",
 ];
 
+/// The default lease with a witness in a store. After the dead time it leaves room for a request that
+/// times out, and for an election through a slow store (R31).
+pub(super) fn lease_with_a_store(timing: &Timing) -> Span {
+    timing.lease.max(Span::secs(5)).max((timing.deadtime + timing.keepalive) * 3)
+}
+
 impl Reader<'_> {
     pub(super) fn timing(&mut self, entry: &Entry) -> Timing {
         let mut timing = Timing::default();

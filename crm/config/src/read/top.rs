@@ -6,7 +6,7 @@ use crate::descriptions::Descriptions;
 use crate::diagnostic::Findings;
 use crate::positions::Places;
 use crate::yaml_tree::{Tree, Value};
-use crm_core::model::{Cluster, Fencing, Timing, WitnessSpec};
+use crm_core::model::{Cluster, Fencing, Timing, WitnessSpec, WitnessStore};
 
 /// Every top-level key.
 pub(crate) const KEYS: &[&str] = &[
@@ -27,7 +27,7 @@ pub(crate) const KEYS: &[&str] = &[
 ];
 
 /// Keys of `witness`, where it is a map.
-pub(crate) const WITNESS_KEYS: &[&str] = &["address"];
+pub(crate) const WITNESS_KEYS: &[&str] = &["address", "etcd", "s3"];
 /// Keys of `tiebreak`.
 pub(crate) const TIEBREAK_KEYS: &[&str] = &["ping"];
 
@@ -46,11 +46,22 @@ pub(crate) fn read_cluster(
     }
     // Only validated here. The alert service reads them again with `crate::alerts`.
     reader.alerts(&top);
+    let (name, nodes) = (reader.cluster_name(&top), reader.nodes(&top));
+    let (witness, witness_store) = match reader.witness(&top, &name) {
+        Some(Witness::Process(process)) => (Some(process), None),
+        Some(Witness::Store(store)) => (None, Some(store)),
+        None => (None, None),
+    };
+    let mut timing = top.entry("heartbeat").map_or_else(Timing::default, |it| reader.timing(it));
+    if witness_store.is_some() && !reader.places.has("heartbeat/lease") {
+        timing.lease = super::timing::lease_with_a_store(&timing);
+    }
     let mut cluster = Cluster {
-        name: reader.cluster_name(&top),
-        nodes: reader.nodes(&top),
-        witness: reader.witness(&top),
-        timing: top.entry("heartbeat").map_or_else(Timing::default, |entry| reader.timing(entry)),
+        name,
+        nodes,
+        witness,
+        witness_store,
+        timing,
         fencing: reader.fencing(&top).unwrap_or(Fencing::None),
         tiebreak_ping: reader.tiebreak(&top),
         groups: reader.groups(&top),
@@ -73,6 +84,11 @@ pub(crate) fn read_cluster(
     Some((cluster, reader.places))
 }
 
+enum Witness {
+    Process(WitnessSpec),
+    Store(WitnessStore),
+}
+
 impl Reader<'_> {
     fn cluster_name(&mut self, top: &Section<'_>) -> String {
         let Some(entry) = top.required("cluster", "cluster: shop", self) else {
@@ -90,19 +106,29 @@ impl Reader<'_> {
         entry.map(|entry| self.names(entry, key)).unwrap_or_default()
     }
 
-    fn witness(&mut self, top: &Section<'_>) -> Option<WitnessSpec> {
+    fn witness(&mut self, top: &Section<'_>, cluster: &str) -> Option<Witness> {
         let entry = top.entry("witness")?;
         if matches!(entry.value.value, Value::Map(_)) {
             let section = Section::open(&entry.value, "the witness".to_owned(), self)?
                 .allow(WITNESS_KEYS, self);
+            let mut kinds = section.entries.iter().filter(|it| WITNESS_KEYS.contains(&&*it.key));
+            let first = kinds.next();
+            if let Some(second) = kinds.next() {
+                self.findings
+                    .error(second.key_at.clone(), "a cluster has only one witness")
+                    .label("expected one of `address`, `etcd` and `s3`, found a second one");
+            }
+            if let Some(store) = first.filter(|first| first.key != "address") {
+                return self.witness_store(store, cluster).map(Witness::Store);
+            }
             let address = section.required("address", "address: 192.0.2.9", self)?;
             self.places.note("witness/address", &address.value.at);
             let address = self.address(&address.value, "the witness's `address`")?;
-            return Some(WitnessSpec { address });
+            return Some(Witness::Process(WitnessSpec { address }));
         }
         self.places.note("witness/address", &entry.value.at);
         let address = self.address(&entry.value, "`witness`")?;
-        Some(WitnessSpec { address })
+        Some(Witness::Process(WitnessSpec { address }))
     }
 
     fn tiebreak(&mut self, top: &Section<'_>) -> Option<String> {

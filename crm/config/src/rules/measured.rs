@@ -82,6 +82,12 @@ impl Rulebook<'_> {
                     "use at least {supports}; `crm status --links` shows the measurements"
                 ));
         }
+        if here.witness_has_our_keys && self.cluster.witness_store.is_some() {
+            self.findings
+                .warning(self.places.find("witness"), "this node has no witness key")
+                .label("the value in the store is sealed with that key, so the store cannot vote")
+                .help("`crm keygen --witness` creates it");
+        }
         if here.witness_has_our_keys && self.cluster.witness.is_some() {
             self.findings
                 .warning(self.places.find("witness"), "the witness has the keys of the nodes")

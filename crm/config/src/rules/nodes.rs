@@ -46,7 +46,29 @@ impl Rulebook<'_> {
         self.link_counts();
         self.addresses();
         self.witness_reachable();
+        self.witness_store();
         self.tiebreak();
+    }
+
+    fn witness_store(&mut self) {
+        let cluster = self.cluster;
+        if cluster.witness_store.is_none() {
+            return;
+        }
+        if cluster.nodes.iter().filter(|node| node.voter).count() < 2 {
+            self.findings
+                .error(self.places.find("witness"), "a witness in a store needs two voting nodes")
+                .label("beside a single node, the loss of the store would stop every decision")
+                .help("add the second node, or remove `witness`");
+        }
+        let (lease, detection) =
+            (cluster.timing.lease, cluster.timing.deadtime + cluster.timing.keepalive);
+        if lease < detection * 3 {
+            self.findings
+                .warning(self.near("lease", "deadtime"), "`lease` is short for a witness in a store")
+                .label(format!("expected at least {}, found {lease}", detection * 3))
+                .help("one slow request could end the lease of the surviving node, and stop its groups; leave `lease` out to get a fitting one");
+        }
     }
 
     /// Nodes reach the witness from their link addresses, so one link must have the witness's IP version.
@@ -141,7 +163,7 @@ impl Rulebook<'_> {
         let cluster = &self.cluster;
         matches!(cluster.fencing, Fencing::Devices { .. })
             && cluster.nodes.iter().filter(|node| node.voter).count() == 2
-            && cluster.witness.is_none()
+            && !cluster.has_witness()
             && cluster.tiebreak_ping.is_none()
     }
 

@@ -18,7 +18,7 @@ impl Rulebook<'_> {
         for group in &cluster.groups {
             self.group_protection(group);
         }
-        if cluster.witness.is_some() && cluster.nodes.len() > 2 && cluster.nodes.len() % 2 == 1 {
+        if cluster.has_witness() && cluster.nodes.len() > 2 && cluster.nodes.len() % 2 == 1 {
             self.findings
                 .warning(
                     self.places.find("witness"),
@@ -130,7 +130,7 @@ impl Rulebook<'_> {
         }
         let at = self.places.find(&format!("groups/{}", group.id));
         let bare = |id: &&&NodeId| cluster.node(id).is_some_and(|node| node.watchdog.is_none());
-        if cluster.witness.is_some()
+        if cluster.has_witness()
             && let Some(node) = nodes.iter().find(bare)
         {
             let node_at = self.places.find(&format!("nodes/{node}"));

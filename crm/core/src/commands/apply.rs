@@ -5,7 +5,7 @@ use super::reachability::{CutOff, cut_off};
 use super::refusal::refused;
 use crate::commands::operator::{Command, Outcome};
 use crate::consensus::record::{ConfigText, Record};
-use crate::model::{Cluster, Group, Newer, ResourceIndex};
+use crate::model::{Cluster, Group, Newer, ResourceIndex, WITNESS};
 use crate::node::Node;
 use crate::planning::removed_resources;
 use crate::protocol::packet::MINOR_LOWEST;
@@ -67,6 +67,17 @@ impl<R: Rules> Node<R> {
         }
         if let Some(cut_off) = cut_off(cluster, &parsed, |node| self.may_have_joined(next, node)) {
             return Err(refuse_to_cut_off(&cut_off));
+        }
+        // The new configuration is used at once, so the present witness could not vote for it (R31).
+        let witness_votes = next.voters.contains_key(&NodeId::new(WITNESS));
+        if parsed.witness_store != cluster.witness_store
+            && witness_votes
+            && !self.nodes_are_a_quorum()
+        {
+            return Err(refused(
+                "the witness cannot be changed while the quorum depends on its vote".to_owned(),
+                "bring the missing nodes back, then apply again",
+            ));
         }
         if let Some(Group { id, .. }) =
             parsed.everywhere.iter().find(|it| next.owner(&it.id).is_some())

@@ -192,6 +192,10 @@ impl<R: Rules> Node<R> {
     /// for long enough itself.
     pub(crate) fn must_be_silent(&self, node: &NodeId) -> Result<(), Outcome> {
         let hint = "power it off first, and wait until it is silent";
+        if self.reachable_store().as_ref() == Some(node) {
+            let reason = "the witness store still answers".to_owned();
+            return Err(refused(reason, "its vote is used without a confirmation"));
+        }
         let hearer = self.peers.iter().find(|(_, peer)| {
             peer.alive && peer.heartbeat.as_ref().is_some_and(|beat| beat.hears.contains(node))
         });

@@ -212,7 +212,9 @@ impl<R: Rules> Node<R> {
         if self.store.newest.record.is_none() {
             return Warning::NotJoined { reason: self.why_not_joined() };
         }
-        let silent = self.peers.iter().filter(|(_, peer)| !peer.alive);
+        let store = self.reachable_store();
+        let silent =
+            self.peers.iter().filter(|(name, peer)| !peer.alive && store.as_ref() != Some(*name));
         let nodes: Vec<NodeId> = silent.map(|(name, _)| name.clone()).collect();
         self.histories_diverged()
             .or_else(|| self.removal())

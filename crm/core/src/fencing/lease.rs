@@ -133,6 +133,15 @@ impl<R: Rules> Node<R> {
     /// The latest time at which a quorum is known to have followed this coordinator. No other
     /// coordinator was elected before then.
     pub(crate) fn followed_at(&self) -> Option<Time> {
+        self.followed_by(|_| true)
+    }
+
+    /// The same without the witness.
+    pub(crate) fn followed_by_nodes_at(&self) -> Option<Time> {
+        self.followed_by(|name| name.as_str() != crate::model::WITNESS)
+    }
+
+    fn followed_by(&self, counts: fn(&NodeId) -> bool) -> Option<Time> {
         let coordinator = self.coordinating()?;
         let record = self.record()?;
         let proved = self.proved();
@@ -145,6 +154,7 @@ impl<R: Rules> Node<R> {
                 .acknowledged
                 .iter()
                 .filter(|(name, acknowledged)| **acknowledged >= *time && self.votes(record, name))
+                .filter(|(name, _)| counts(name))
                 .map(|(voter, _)| voter.clone())
                 .collect();
             present.insert(self.id.clone());
@@ -153,7 +163,7 @@ impl<R: Rules> Node<R> {
     }
 
     /// Whether a peer votes in this record with the store that it has (H22).
-    fn votes(&self, record: &Record, name: &NodeId) -> bool {
+    pub(crate) fn votes(&self, record: &Record, name: &NodeId) -> bool {
         let peer = self.peers.get(name);
         if peer.is_some_and(|peer| peer.rolled_back) {
             return false;

@@ -268,6 +268,7 @@ impl<R: Rules> Node<R> {
         let mut present: BTreeSet<NodeId> =
             self.peers.iter().filter(|(_, p)| p.alive).map(|(name, _)| name.clone()).collect();
         present.insert(self.id.clone());
+        present.extend(self.reachable_store());
         // A node that is cut off loses all the others at nearly the same moment, while its lease
         // still holds. It may conclude that others are lost only if it has recent heartbeats from a
         // quorum (H30).
@@ -277,6 +278,7 @@ impl<R: Rules> Node<R> {
             .filter(|(_, p)| p.heard.is_some_and(|at| self.now.since(at) <= self.timing.warntime))
             .map(|(name, _)| name.clone())
             .chain([self.id.clone()])
+            .chain(self.store_confirmed_within(self.timing.warntime))
             .collect();
         let alone_too = !R::holds(Rule::FenceNeedsCompany);
         let company = weigh::<R>(record, &lately, &self.proved(), self.tie_authority());

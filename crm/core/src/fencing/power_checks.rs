@@ -60,8 +60,11 @@ impl<R: Rules> Node<R> {
     fn nodes_to_check(&self) -> Vec<NodeId> {
         let Some(record) = self.record() else { return Vec::new() };
         let heard = self.peers.iter().filter(|(_, peer)| peer.alive && !peer.late);
-        let here: BTreeSet<NodeId> =
-            heard.map(|(name, _)| name.clone()).chain([self.id.clone()]).collect();
+        let here: BTreeSet<NodeId> = heard
+            .map(|(name, _)| name.clone())
+            .chain([self.id.clone()])
+            .chain(self.reachable_store())
+            .collect();
         let intents = &record.intents;
         if intents.cluster_stopped || intents.maintenance.is_some() || !self.tie_authority() {
             return Vec::new();
@@ -192,7 +195,8 @@ impl<R: Rules> Node<R> {
     pub(crate) fn awaits_proof(&self) -> bool {
         let Some(record) = self.record() else { return false };
         let heard = self.peers.iter().filter(|(_, peer)| peer.alive).map(|(name, _)| name);
-        let here: BTreeSet<NodeId> = heard.chain([&self.id]).cloned().collect();
+        let here: BTreeSet<NodeId> =
+            heard.chain([&self.id]).cloned().chain(self.reachable_store()).collect();
         let mut dead = self.proved();
         dead.extend(self.fences.open.keys().cloned());
         !self.fences.open.is_empty()

@@ -30,6 +30,9 @@ impl<R: Rules> Node<R> {
 
     pub(crate) fn send_heartbeat(&mut self, to: &NodeId) {
         let now = self.now;
+        if self.is_witness_store(to) {
+            return;
+        }
         // The peer orders heartbeats by their time. Two of one moment could be swapped, and look like a restored disk (H20).
         if self.peers.get_mut(to).is_none_or(|peer| peer.beat_sent.replace(now) == Some(now)) {
             return;
@@ -46,6 +49,7 @@ impl<R: Rules> Node<R> {
             .iter()
             .filter(|(_, peer)| peer.alive)
             .map(|(name, _)| name.clone())
+            .chain(self.reachable_store())
             .collect();
         let duplicate = self.duplicate_of(to, now);
         let to_coordinator = coordinator.as_ref() == Some(to);

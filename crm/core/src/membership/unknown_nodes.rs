@@ -214,7 +214,7 @@ impl<R: Rules> Node<R> {
 /// True if the node is not configured, has no vote and owns nothing in that record.
 fn has_no_place(record: &Record, cluster: &Cluster, name: &NodeId) -> bool {
     let configured =
-        cluster.node(name).is_some() || (name.as_str() == WITNESS && cluster.witness.is_some());
+        cluster.node(name).is_some() || (name.as_str() == WITNESS && cluster.has_witness());
     !configured
         && !record.voters.contains_key(name)
         && !record.old_voters.contains_key(name)

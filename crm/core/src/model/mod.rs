@@ -14,6 +14,7 @@ mod resource;
 mod resource_index;
 mod service;
 mod timing;
+mod witness_store;
 
 pub use check::{Check, HttpProbe, NamedCheck, Probe};
 pub use committed_text::{META_DATA_MINOR, join_committed, split_committed};
@@ -24,6 +25,7 @@ pub use resource::{AgentClass, AgentRef, OnFail, Resource, Timeouts};
 pub(crate) use resource_index::ResourceIndex;
 pub use service::{SERVER, Service, ServiceKind, SyncMode};
 pub use timing::{LeaseTimes, Timing};
+pub use witness_store::{EtcdStore, S3Store, WitnessStore};
 
 use crate::types::id::{CheckId, Digest, GroupId, NodeId, ServiceId};
 use crate::types::time::Span;
@@ -43,7 +45,11 @@ pub struct Cluster {
     pub name: String,
     /// In the order of the file.
     pub nodes: Vec<NodeSpec>,
+    /// A witness process.
     pub witness: Option<WitnessSpec>,
+    /// The store that holds the witness's vote in place of a process.
+    #[serde(default)]
+    pub witness_store: Option<WitnessStore>,
     pub timing: Timing,
     pub fencing: Fencing,
     /// An address that must answer pings before this node may fence in a tie.
@@ -274,11 +280,16 @@ impl Cluster {
             Fencing::Devices { devices, .. } => devices.get(id).is_some_and(|d| !d.is_empty()),
         }
     }
+    /// Whether there is a witness, as a process or in a store.
+    #[must_use]
+    pub fn has_witness(&self) -> bool {
+        self.witness.is_some() || self.witness_store.is_some()
+    }
     /// Whether `id` votes when it is a member: voting nodes, and the witness.
     #[must_use]
     pub fn is_voter(&self, id: &NodeId) -> bool {
         if id.as_str() == WITNESS {
-            return self.witness.is_some();
+            return self.has_witness();
         }
         self.node(id).is_some_and(|node| node.voter)
     }

@@ -53,6 +53,10 @@ pub enum Input {
     WatchdogArmed { armed: bool },
     /// The result of a readiness check (I11).
     Readiness(crate::readiness::ReadinessInput),
+    /// The answer to the [`crate::Output::WitnessStore`] with this id.
+    WitnessStore { id: u64, answer: crate::witness_store::StoreAnswer },
+    /// The key that seals the value in the witness's store has changed.
+    WitnessKeysChanged,
     /// End of the daemon.
     Shutdown { how: Shutdown },
 }

@@ -25,6 +25,7 @@ use crate::rules::{Rule, Rules, Sound};
 use crate::status::event::{Event, EventData};
 use crate::types::id::{Epoch, Incarnation, NodeId, Stamp};
 use crate::types::time::{Span, Time};
+use crate::witness_store::StoreClient;
 use crate::{Input, Output};
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -90,6 +91,7 @@ pub struct Node<R: Rules = Sound> {
     pub(crate) accepted: bool,
     pub(crate) watchdog: Watchdog,
     pub(crate) maintenance: Option<MaintenanceSeen>,
+    pub(crate) witness_store: StoreClient,
 }
 
 impl<R: Rules> Node<R> {
@@ -131,6 +133,7 @@ impl<R: Rules> Node<R> {
             accepted: false,
             watchdog: Watchdog::new(start.watchdog_left_armed),
             maintenance: start.maintenance_seen,
+            witness_store: StoreClient::default(),
         };
         if start.first_since_boot {
             node.local.first_since_boot = true;
@@ -218,6 +221,8 @@ impl<R: Rules> Node<R> {
                 self.local.reconsider();
             }
             Input::Readiness(input) => self.on_readiness(input),
+            Input::WitnessStore { id, answer } => self.on_store_answer(id, answer),
+            Input::WitnessKeysChanged => self.probe_witness_store(),
             Input::Shutdown { how } => self.on_shutdown(how),
         }
         self.pass();
@@ -246,6 +251,7 @@ impl<R: Rules> Node<R> {
         self.update_watchdog();
         self.settle_commands();
         self.leave_if_done();
+        self.use_witness_store();
     }
 
     /// The next output, in order.
@@ -280,6 +286,7 @@ impl<R: Rules> Node<R> {
             self.silence.deadline(),
             self.watchdog_deadline(),
             self.store_deadline(),
+            self.witness_store.deadline(),
         ];
         peers.chain(fixed.into_iter().flatten()).min().map(|at| at.max(self.now))
     }
@@ -352,8 +359,9 @@ impl<R: Rules> Node<R> {
                 let cluster = Arc::new(cluster);
                 self.timing = cluster.timing;
                 self.authority.misread = None;
-                self.config = Some(cluster.clone());
+                let is_first = self.config.replace(cluster.clone()).is_none();
                 self.keep_configured_peers();
+                self.configure_witness_store(&cluster, is_first);
                 self.forget_successors();
                 self.forget_removed_devices();
                 self.judge_draft();
@@ -382,7 +390,7 @@ impl<R: Rules> Node<R> {
             |node: &crate::model::NodeSpec| if self.is_witness() { 1 } else { node.links.len() };
         let mut wanted: std::collections::BTreeMap<NodeId, usize> =
             cluster.nodes.iter().map(|node| (node.id.clone(), links(node))).collect();
-        if cluster.witness.is_some() {
+        if cluster.has_witness() {
             wanted.insert(NodeId::new(WITNESS), 1);
         }
         let owners = record.grants.values().map(|grant| &grant.owner);

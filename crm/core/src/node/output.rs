@@ -108,6 +108,8 @@ pub enum Output {
         from: NodeId,
         change: KeyChange,
     },
+    /// Make a request to the store that holds the witness's vote. Answer with [`crate::Input::WitnessStore`].
+    WitnessStore(Box<crate::witness_store::StoreRequest>),
     /// Stop the daemon now.
     Halt {
         reason: String,

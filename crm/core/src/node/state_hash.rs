@@ -63,6 +63,7 @@ impl<R: Rules> Hash for Node<R> {
         self.strangers.hash(state);
         self.leaving.hash(state);
         self.watchdog.hash(state);
+        self.witness_store.hash(state);
         self.authority.fork().is_some().hash(state);
         self.authority.misread.is_some().hash(state);
         self.local.failures_known.hash(state);

@@ -17,6 +17,7 @@ impl<R: Rules> Node<R> {
         let mut clauses: Vec<(bool, String)> = self
             .peers
             .iter()
+            .filter(|(name, _)| !self.is_witness_store(name))
             .map(|(name, peer)| (peer.alive, self.evidence_of(name, group)))
             .collect();
         let own = format!("{}: this node, {}", self.id, reported(&self.local.report, group));

@@ -67,7 +67,8 @@ impl<R: Rules> Node<R> {
     /// Whether enough voters are reachable to commit a record now.
     pub(crate) fn reaches_a_quorum(&self, record: &Record) -> bool {
         let heard = self.peers.iter().filter(|(_, peer)| peer.alive).map(|(name, _)| name.clone());
-        let present: BTreeSet<NodeId> = heard.chain([self.id.clone()]).collect();
+        let present: BTreeSet<NodeId> =
+            heard.chain([self.id.clone()]).chain(self.confirming_store()).collect();
         weigh::<R>(record, &present, &self.proved(), self.tie_authority()) == Weight::Decisive
     }
 

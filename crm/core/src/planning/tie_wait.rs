@@ -2,7 +2,7 @@
 //! nodes measured for the fencing devices.
 
 use crate::consensus::record::{Record, TieWait};
-use crate::model::{Cluster, Fencing, WITNESS};
+use crate::model::{Cluster, Fencing};
 use crate::node::Node;
 use crate::rules::Rules;
 use crate::status::FencingTimes;
@@ -72,6 +72,6 @@ impl<R: Rules> Node<R> {
 
 /// Whether half of the voters can lose the other half.
 fn may_tie(cluster: &Cluster) -> bool {
-    let witness = cluster.witness.iter().filter(|_| cluster.is_voter(&WITNESS.into())).count();
+    let witness = usize::from(cluster.has_witness());
     (cluster.nodes.iter().filter(|node| node.voter).count() + witness).is_multiple_of(2)
 }

@@ -21,6 +21,7 @@ impl<R: Rules> Node<R> {
         let heard = self.peers.iter().filter(|(_, peer)| peer.alive && !peer.is_proved_dead());
         let mut present: BTreeSet<NodeId> = heard.map(|(name, _)| name.clone()).collect();
         present.insert(self.id.clone());
+        present.extend(self.confirming_store());
         let tied = |record: &Record| {
             matches!(weigh::<R>(record, &present, &BTreeSet::new(), false), Weight::Tie(_))
         };
@@ -77,6 +78,9 @@ impl<R: Rules> Node<R> {
             }
         }
         self.plan_again_at(look_again);
+        if added.is_none() && cluster.witness_store.is_some() {
+            added = self.store_to_admit(next).map(|identity| (NodeId::new(WITNESS), identity));
+        }
         if let Some((name, store)) = added {
             self.event(EventData::VoterAdded { node: name.clone() });
             next.voters.insert(name, store);
@@ -94,18 +98,25 @@ impl<R: Rules> Node<R> {
         if next.voters != next.old_voters {
             return None;
         }
-        let dropped =
-            next.voters.iter().filter(|(name, _)| **name != self.id).find_map(|(name, store)| {
-                if !cluster.is_voter(name) {
-                    return Some((name, VoteLoss::NotConfigured));
-                }
-                let peer = self.peers.get(name).filter(|peer| peer.alive && !peer.forked)?;
-                if peer.rolled_back {
-                    return Some((name, VoteLoss::OlderDisk));
-                }
-                let other = peer.heartbeat.as_ref().is_some_and(|beat| beat.store != *store);
-                other.then_some((name, VoteLoss::AnotherDisk))
-            });
+        // A witness that cannot be asked any more goes first, or a node's loss would leave no quorum.
+        let witness = next.voters.get_key_value(&NodeId::new(WITNESS));
+        let silent = witness.filter(|(name, _)| !present.contains(*name));
+        let mut voters =
+            silent.into_iter().chain(&next.voters).filter(|(name, _)| **name != self.id);
+        let dropped = voters.find_map(|(name, store)| {
+            if !cluster.is_voter(name) {
+                return Some((name, VoteLoss::NotConfigured));
+            }
+            if self.is_witness_store(name) {
+                return self.store_has_lost(*store).then_some((name, VoteLoss::AnotherValue));
+            }
+            let peer = self.peers.get(name).filter(|peer| peer.alive && !peer.forked)?;
+            if peer.rolled_back {
+                return Some((name, VoteLoss::OlderDisk));
+            }
+            let other = peer.heartbeat.as_ref().is_some_and(|beat| beat.store != *store);
+            other.then_some((name, VoteLoss::AnotherDisk))
+        });
         let (name, why) = dropped?;
         let mut without = next.clone();
         without.voters.remove(name);

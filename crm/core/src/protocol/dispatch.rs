@@ -112,6 +112,11 @@ impl<R: Rules> Node<R> {
             self.refused.for_another += 1;
             return;
         }
+        // A witness process that a store has replaced.
+        if self.is_witness_store(from) {
+            self.refused.not_a_member += 1;
+            return;
+        }
         if !self.peers.contains_key(from) && !self.admit_unknown_node(from) {
             self.refused.not_a_member += 1;
             self.on_unknown_node(from, incarnation, &packet);

@@ -76,6 +76,8 @@ impl<R: Rules> Node<R> {
             nodes.extend(record.voters.keys().chain(record.old_voters.keys()).cloned());
             nodes.extend(record.grants.values().map(|grant| grant.owner.clone()));
         }
+        // A store runs no program of ours.
+        nodes.retain(|node| !self.is_witness_store(node));
         nodes
     }
 

@@ -76,13 +76,16 @@ impl<R: Rules> Node<R> {
     }
 
     /// How many more voters may fail before the quorum is lost. `None`: it is lost already.
-    fn spare_votes(&self) -> Option<usize> {
+    pub(crate) fn spare_votes(&self) -> Option<usize> {
         let record = self.record()?;
+        let store = self.reachable_store();
         // A voter counts only if heartbeats pass in both directions.
         let reachable = |voter: &&NodeId| {
             let peer = self.peers.get(*voter).filter(|peer| peer.alive);
             let beat = peer.and_then(|peer| peer.heartbeat.as_ref());
-            **voter == self.id || beat.is_some_and(|beat| beat.hears.contains(&self.id))
+            **voter == self.id
+                || store.as_ref() == Some(*voter)
+                || beat.is_some_and(|beat| beat.hears.contains(&self.id))
         };
         record.voters.keys().filter(reachable).count().checked_sub(record.voters.len() / 2 + 1)
     }

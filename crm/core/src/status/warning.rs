@@ -6,6 +6,7 @@
 use super::reason::join;
 use crate::types::id::{GroupId, NodeId, ServiceId};
 use crate::types::time::Span;
+use crate::witness_store::StoreFault;
 use serde::{Deserialize, Serialize};
 
 /// The serialised name of a variant is its stable code.
@@ -86,6 +87,28 @@ pub enum Warning {
     Other { text: String },
     #[error("packets of node {node} arrive, but this node cannot open them")]
     PacketsRejected { node: NodeId },
+    #[error("node {node} cannot use the witness store ({location}): {fault}: {detail}; {}", margin(*.spare_votes))]
+    WitnessStoreLost {
+        node: NodeId,
+        location: String,
+        fault: StoreFault,
+        detail: String,
+        spare_votes: Option<usize>,
+    },
+    #[error("node {node} refuses to use the witness store ({location}): {fault}: {detail}; {}", margin(*.spare_votes))]
+    WitnessStoreRefused {
+        node: NodeId,
+        location: String,
+        fault: StoreFault,
+        detail: String,
+        spare_votes: Option<usize>,
+    },
+    #[error("the witness store ({location}) was emptied or restored, so its vote does not count: {}", margin(*.spare_votes))]
+    WitnessStoreReset { location: String, spare_votes: Option<usize> },
+    #[error(
+        "node {node} has not reached the witness store ({location}), so it could not take over with that vote"
+    )]
+    WitnessStoreNotReached { node: NodeId, location: String },
 }
 
 /// The commands that let the cluster continue without these nodes.

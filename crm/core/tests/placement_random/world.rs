@@ -82,6 +82,7 @@ impl World {
                     })
                     .collect(),
                 witness: None,
+                witness_store: None,
                 timing: Timing::default(),
                 fencing,
                 tiebreak_ping: None,

@@ -67,6 +67,7 @@ impl Daemon {
                     self.parts.processes.set_miswired(target, device, miswired);
                 }
                 Output::CancelFence { request } => self.parts.processes.cancel_fence(request),
+                Output::WitnessStore(_) => {}
                 Output::Ping { address } => self.ping(address),
                 Output::Reply { request, outcome } => {
                     self.requests.answer(request, Reply::Outcome(outcome));

@@ -42,6 +42,7 @@ fn cluster(services: Vec<Service>) -> Cluster {
         name: "x".to_owned(),
         nodes: Vec::new(),
         witness: None,
+        witness_store: None,
         timing: Timing::default(),
         fencing: Fencing::None,
         tiebreak_ping: None,

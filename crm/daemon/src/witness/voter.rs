@@ -314,6 +314,7 @@ impl Voter {
                 | Output::Acted { .. }
                 | Output::CheckDevices { .. }
                 | Output::Miswired { .. }
+                | Output::WitnessStore(_)
                 | Output::Watchdog(_) => {
                     if !std::mem::replace(&mut self.reported.unexpected_output, true) {
                         outputs.push(VoterOutput::Event(EventData::WitnessRefusedAction.into()));

@@ -103,6 +103,7 @@ const fn layout(
         groups: &[DB],
         file: Some(file),
         roles: false,
+        store: false,
         survives_one: true,
     }
 }

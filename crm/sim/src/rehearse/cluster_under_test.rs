@@ -143,6 +143,7 @@ fn layout(text: &str, cluster: &Cluster) -> Layout {
         groups: Vec::leak(groups),
         file: Some(kept(text)),
         roles: cluster.services.iter().any(|service| service.kind == ServiceKind::Observed),
+        store: cluster.witness_store.is_some(),
         survives_one: false,
     }
 }

@@ -11,6 +11,7 @@ use crate::network::Path;
 use crate::queue::{Happening, Seat};
 use crate::random::Random;
 use crate::scenario_commands::both;
+use crate::witness_store::Trouble;
 use crate::world::World;
 use crm_core::execution::operation::Action;
 use crm_core::rules::Sound;
@@ -68,7 +69,7 @@ pub(super) fn strike(
         }
         Fault::Cut { a, b, link } => world.network.cut(number, both(*a, *b, *link)),
         Fault::Isolated { node } => {
-            let others = (0..world.machines.len()).filter(|other| other != node);
+            let others = (0..world.parties()).filter(|other| other != node);
             let paths = others.flat_map(|other| both(*node, other, None)).collect();
             world.network.cut(number, paths);
         }
@@ -82,6 +83,9 @@ pub(super) fn strike(
             for seat in 0..world.machines.len() {
                 world.power_off(seat, "no power");
             }
+        }
+        Fault::WitnessGone if world.plan.layout.store => {
+            world.store.troubles.insert(number, Trouble::DOWN);
         }
         Fault::WitnessGone => {
             if let Some(seat) = world.machines.len().checked_sub(1) {
@@ -143,6 +147,7 @@ pub(super) fn lift(world: &mut World<Sound>) {
     }
     world.devices.moods.clear();
     world.pings_fail = false;
+    world.store.troubles.clear();
     world.repair_needs();
     for seat in 0..world.machines.len() {
         world.disk_answers(seat);

@@ -33,7 +33,7 @@ pub fn single(subject: &Subject) -> Vec<Fault> {
         faults.push(Fault::Blackout);
         cuts(subject, &mut faults);
     }
-    if subject.layout.witness {
+    if cluster.has_witness() {
         faults.push(Fault::WitnessGone);
     }
     if cluster.tiebreak_ping.is_some() {
@@ -114,7 +114,7 @@ fn cuts(subject: &Subject, faults: &mut Vec<Fault>) {
             }
         }
     }
-    if nodes.len() > 2 || subject.layout.witness {
+    if nodes.len() > 2 || subject.cluster.has_witness() {
         faults.extend((0..nodes.len()).map(|node| Fault::Isolated { node }));
         faults.extend((0..each).map(|link| Fault::LinkGone { link }));
     }

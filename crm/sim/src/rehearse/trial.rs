@@ -311,7 +311,7 @@ impl Stage {
     fn everybody_votes(&self) -> bool {
         let world = &self.world;
         let voters = world.cluster.nodes.iter().filter(|node| node.voter).count()
-            + usize::from(world.plan.layout.witness);
+            + usize::from(world.cluster.has_witness());
         let all_run = world.machines.iter().all(|machine| machine.daemon.is_some());
         let newest = world.newest_committed();
         let all_vote = newest.is_none_or(|(_, record)| {

@@ -9,14 +9,21 @@ use crate::queue::{Happening, Seat};
 use crate::world::World;
 use crm_core::protocol::packet::Message;
 use crm_core::rules::Rules;
+use crm_core::witness_store::StoreAction;
 
 /// One thing that goes wrong, at the event that would have come next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Twist {
-    /// The packet is lost.
+    /// The packet is lost, or a request to the store, or its answer.
     Lose,
     /// The packet comes this much later, after those that were sent later.
     Late { by: Micros },
+    /// The store carries out the request now, and again so much later.
+    Twice { after: Micros },
+    /// The store loses its value just before the request.
+    StoreEmptied,
+    /// It gets back the value from before the last write (H20; breaks AS1).
+    StoreRestored,
     /// The write fails.
     WriteFails,
     /// The agent says that it failed, and what it did is half done.
@@ -66,6 +73,9 @@ impl Twist {
         match self {
             Twist::Lose => "lose",
             Twist::Late { .. } => "late",
+            Twist::Twice { .. } => "twice",
+            Twist::StoreEmptied => "store-emptied",
+            Twist::StoreRestored => "store-restored",
             Twist::WriteFails => "write-fails",
             Twist::CallFails => "call-fails",
             Twist::CallHangs => "call-hangs",
@@ -104,6 +114,9 @@ pub(crate) fn choices<R: Rules>(
 ) -> Vec<Twist> {
     let mut all = within(world, menu);
     let seats: Vec<Seat> = all.iter().filter_map(|twist| twist.power_cut()).collect();
+    if breaks == Some(Assumption::Disk) && all.contains(&Twist::StoreEmptied) {
+        all.push(Twist::StoreRestored);
+    }
     for seat in seats {
         let disk = &world.machines[seat].disk;
         match breaks {
@@ -144,6 +157,19 @@ fn within<R: Rules>(world: &World<R>, menu: Menu) -> Vec<Twist> {
             }
         }
         Happening::Wake { seat, run } if world.machines[*seat].runs(*run) => {
+            machine(world, *seat, menu, &mut all);
+            network(world, menu, &mut all);
+        }
+        Happening::StoreExecutes { seat, action, .. } => {
+            all.extend([Twist::Lose, Twist::Late { by: LATE }, Twist::StoreEmptied]);
+            if matches!(**action, StoreAction::Write { .. }) {
+                all.extend([Twist::Late { by: LONG_AFTER }, Twist::Twice { after: LATE }]);
+            }
+            machine(world, *seat, menu, &mut all);
+            network(world, menu, &mut all);
+        }
+        Happening::StoreAnswers { seat, run, .. } if world.machines[*seat].runs(*run) => {
+            all.extend([Twist::Lose, Twist::Late { by: IN_TIME }, Twist::Late { by: LATE }]);
             machine(world, *seat, menu, &mut all);
             network(world, menu, &mut all);
         }
@@ -210,7 +236,7 @@ fn machine<R: Rules>(world: &World<R>, seat: Seat, menu: Menu, all: &mut Vec<Twi
 }
 
 fn network<R: Rules>(world: &World<R>, menu: Menu, all: &mut Vec<Twist>) {
-    let seats = world.machines.len();
+    let seats = world.parties();
     let lengths: &[Micros] = if menu == Menu::Full { &[SHORT, LONG] } else { &[LONG] };
     for lasts in lengths.iter().copied() {
         for seat in 0..seats {
@@ -231,6 +257,7 @@ fn network<R: Rules>(world: &World<R>, menu: Menu, all: &mut Vec<Twist>) {
         }
     }
     if menu == Menu::Full {
+        let seats = world.machines.len();
         for from in 0..seats {
             let others = (0..seats).filter(|to| *to != from);
             all.extend(others.map(|to| Twist::Held { from, to, lasts: SHORT }));
@@ -280,7 +307,7 @@ fn strike<R: Rules>(world: &mut World<R>, twist: Twist, number: usize) {
             world.freezes(seat, until);
         }
         Twist::Isolated { seat, hears, is_heard, lasts } => {
-            let others = (0..world.machines.len()).filter(|other| *other != seat);
+            let others = (0..world.parties()).filter(|other| *other != seat);
             let paths = others.flat_map(|other| {
                 let out = (!is_heard).then_some(Path { from: seat, to: other, link: None });
                 let back = (!hears).then_some(Path { from: other, to: seat, link: None });
@@ -323,6 +350,9 @@ fn bend<R: Rules>(world: &mut World<R>, twist: Twist) {
             world.queue.push(at + by, what);
             return;
         }
+        (Twist::Twice { after }, what) => world.queue.push(at + after, what.clone()),
+        (Twist::StoreEmptied, _) => world.store.empty(),
+        (Twist::StoreRestored, _) => world.store.restore(1),
         (Twist::WriteFails, Happening::Synced { failed, .. }) => *failed = true,
         (Twist::Unreported, Happening::FenceReports { off, .. }) => *off = false,
         (Twist::CallFails, Happening::ChildEnds { seat, child, .. }) => {
@@ -351,6 +381,8 @@ fn in_steps(at: Micros) -> Micros {
 const FIRST: usize = 1_000;
 /// A packet that comes after the deadtime, while an earlier lease still holds.
 const LATE: Micros = 2_200 * MILLI;
+/// An answer of the store that comes just before its timeout.
+const IN_TIME: Micros = 600 * MILLI;
 /// A daemon that systemd starts again.
 const AT_ONCE: Micros = 200 * MILLI;
 /// Longer than the deadtime, shorter than a lease.

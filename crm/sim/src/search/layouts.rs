@@ -40,6 +40,12 @@ macro_rules! witness {
     };
 }
 
+macro_rules! store {
+    () => {
+        "witness: {etcd: {endpoints: [\"http://10.0.0.98:2379\"]}}\n"
+    };
+}
+
 /// A stop may hang for longer than T_out; nothing is looked at in between.
 macro_rules! group {
     ($name:literal, $lines:literal, $more:literal) => {
@@ -77,6 +83,7 @@ const fn layout(name: &'static str, about: &'static str, file: &'static str) -> 
         groups: DB,
         file: Some(file),
         roles: false,
+        store: false,
         survives_one: false,
     }
 }
@@ -121,6 +128,24 @@ pub const SEARCHED: &[Layout] = &[
             "pair-witness",
             "two nodes, a witness, fencing devices",
             text!(pair!(), witness!(), devices!(), "groups:\n", group!("db", "", "")),
+        )
+    },
+    Layout {
+        store: true,
+        watchdog: true,
+        ..layout(
+            "pair-store-watchdog",
+            "two nodes with armed watchdogs and a witness in a store",
+            text!(armed!(), store!(), "fencing: none\ngroups:\n", group!("db", "", "")),
+        )
+    },
+    Layout {
+        store: true,
+        device: true,
+        ..layout(
+            "pair-store",
+            "two nodes, a witness in a store, fencing devices",
+            text!(pair!(), store!(), devices!(), "groups:\n", group!("db", "", "")),
         )
     },
     Layout {

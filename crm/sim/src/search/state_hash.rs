@@ -8,6 +8,7 @@ use crate::queue::{Datagram, Happening};
 use crate::world::World;
 use crm_core::rules::Rules;
 use crm_core::types::hashing::{EPOCHS, VERSIONS};
+use crm_core::witness_store::{StoreAction, StoreAnswer, StoreValue};
 use std::hash::{Hash, Hasher};
 
 /// The digest of a state. Two different states share one by chance once in 2^64 pairs.
@@ -50,6 +51,9 @@ pub(crate) fn digest<R: Rules>(world: &World<R>, breaks: Option<Assumption>) -> 
         }
         if let Some(daemon) = &machine.daemon {
             daemon.node.hash(&mut hasher);
+            if let Some(seen) = daemon.node.witness_store_value() {
+                compare_with_store(world, seen, &mut hasher);
+            }
             (daemon.ending, daemon.watchdog_open, daemon.write_failed).hash(&mut hasher);
         }
     }
@@ -58,8 +62,15 @@ pub(crate) fn digest<R: Rules>(world: &World<R>, breaks: Option<Assumption>) -> 
         happening(world, at, what, &mut hasher);
     }
     network(world, &mut hasher);
+    world.store.value().hash(&mut hasher);
     truth(world, &mut hasher);
     hasher.finish()
+}
+
+/// The write counter of the witness's value matters only beside the one in the store.
+fn compare_with_store<R: Rules>(world: &World<R>, value: &StoreValue, hasher: &mut Canonical) {
+    let stored = world.store.value().map(|stored| stored.stored.writes);
+    stored.map(|writes| writes.cmp(&value.stored.writes)).hash(hasher);
 }
 
 /// H20: what a store may go back to, and by how much others know more of it.
@@ -136,6 +147,24 @@ fn happening<R: Rules>(world: &World<R>, at: Micros, what: &Happening, hasher: &
                 (seat, answered).hash(hasher);
             }
         }
+        Happening::StoreExecutes { seat, run, action, .. } => {
+            put(hasher);
+            (seat, world.machines[*seat].runs(*run), std::mem::discriminant(&**action))
+                .hash(hasher);
+            if let StoreAction::Write { expected, value } = &**action {
+                (world.store.is_current(expected.as_ref()), value).hash(hasher);
+            }
+        }
+        Happening::StoreAnswers { seat, run, answer, .. } => {
+            if world.machines[*seat].runs(*run) {
+                put(hasher);
+                (seat, std::mem::discriminant(&**answer)).hash(hasher);
+                if let StoreAnswer::Found { value, .. } = &**answer {
+                    value.hash(hasher);
+                    compare_with_store(world, value, hasher);
+                }
+            }
+        }
         Happening::WatchdogBites { seat, boot } => {
             let machine = &world.machines[*seat];
             if machine.boot == *boot && machine.watchdog.is_some() {
@@ -206,7 +235,7 @@ fn happening<R: Rules>(world: &World<R>, at: Micros, what: &Happening, hasher: &
 }
 
 fn network<R: Rules>(world: &World<R>, hasher: &mut Canonical) {
-    let seats = world.machines.len();
+    let seats = world.parties();
     for from in 0..seats {
         for to in 0..seats {
             if from != to {

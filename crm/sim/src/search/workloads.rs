@@ -73,7 +73,7 @@ impl Story {
     /// Whether something of it can happen in this layout.
     #[must_use]
     pub fn suits(self, layout: &Layout) -> bool {
-        !self.parts() || (layout.machines().len() == 2 && layout.device)
+        !self.parts() || (layout.machines().len() == 2 && layout.device && !layout.store)
     }
 
     /// Whether two histories may go on in it.
@@ -158,7 +158,7 @@ impl Story {
                 world.queue.push(START + LONG, Happening::FaultEnds { fault: usize::MAX });
             }
             Story::Isolated => {
-                let all = 0..world.machines.len();
+                let all = 0..world.parties();
                 let paths = all.filter(|seat| *seat != owner).flat_map(|seat| {
                     [(owner, seat), (seat, owner)].map(|(from, to)| Path { from, to, link: None })
                 });

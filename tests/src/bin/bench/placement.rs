@@ -50,6 +50,7 @@ pub(crate) fn measure(_rounds: usize, table: &mut Table) {
         name: "speed".to_owned(),
         nodes,
         witness: None,
+        witness_store: None,
         timing: Timing::default(),
         fencing: Fencing::Devices {
             devices: BTreeMap::new(),

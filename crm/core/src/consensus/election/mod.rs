@@ -14,6 +14,7 @@ use crate::protocol::packet::Message;
 use crate::rules::{Rule, Rules};
 use crate::types::id::{Epoch, NodeId, StoreId};
 use crate::types::time::{Span, Time};
+use crate::witness_store::Demand;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A node's role in elections.
@@ -201,6 +202,30 @@ impl<R: Rules> Node<R> {
             self.send(&voter, Message::PreVote { epoch });
         }
         self.count_pre_votes();
+    }
+
+    /// R31: what this node's election still lacks from a witness that is a store.
+    pub(crate) fn election_demand(&self) -> Option<Demand> {
+        let is_store = |name: &NodeId| self.is_witness_store(name);
+        let demand = match &self.standing.role {
+            Role::Asking(asking) if !asking.yes.iter().any(is_store) => {
+                Demand::PreVote(asking.epoch)
+            }
+            Role::Candidate(it) if it.asked.is_some() && !it.votes.keys().any(is_store) => {
+                Demand::Vote(it.epoch)
+            }
+            _ => return None,
+        };
+        self.other_voters().iter().any(is_store).then_some(demand)
+    }
+
+    /// A store may take longer to answer than a node.
+    pub(crate) fn extend_election(&mut self, at_least: Time) {
+        if let Role::Asking(Asking { until, .. }) | Role::Candidate(Candidate { until, .. }) =
+            &mut self.standing.role
+        {
+            *until = at_least.max(*until);
+        }
     }
 
     pub(crate) fn drop_asking(&mut self) {

@@ -78,7 +78,8 @@ impl<R: Rules> Node<R> {
     fn tied_without_proof(&self, record: &Record) -> Option<BTreeSet<NodeId>> {
         let cluster = self.config.as_ref().filter(|_| record.voters.contains_key(&self.id))?;
         let heard = self.peers.iter().filter(|(_, peer)| peer.alive).map(|(name, _)| name);
-        let here: BTreeSet<NodeId> = heard.chain([&self.id]).cloned().collect();
+        let here: BTreeSet<NodeId> =
+            heard.chain([&self.id]).cloned().chain(self.reachable_store()).collect();
         let Weight::Tie(missing) = weigh::<R>(record, &here, &BTreeSet::new(), false) else {
             return None;
         };
@@ -107,7 +108,10 @@ impl<R: Rules> Node<R> {
     }
 
     fn silent_successors_and(&self, only: NodeId, record: &Record) -> BTreeSet<NodeId> {
-        let silent = |heir: &NodeId| self.peers.get(heir).is_none_or(|peer| !peer.alive);
+        let store = self.reachable_store();
+        let silent = |heir: &NodeId| {
+            self.peers.get(heir).is_none_or(|peer| !peer.alive) && store.as_ref() != Some(heir)
+        };
         self.other_successors(record).into_iter().filter(silent).chain([only]).collect()
     }
 
@@ -129,7 +133,7 @@ impl<R: Rules> Node<R> {
             return BTreeSet::new();
         }
         let Some(cluster) = self.config_of(record) else { return BTreeSet::new() };
-        let witness = cluster.witness.iter().map(|_| NodeId::new(WITNESS));
+        let witness = cluster.has_witness().then(|| NodeId::new(WITNESS));
         let all = cluster.nodes.iter().map(|node| node.id.clone()).chain(witness);
         all.filter(|node| *node != self.id && !record.voters.contains_key(node)).collect()
     }

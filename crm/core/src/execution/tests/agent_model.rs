@@ -49,6 +49,7 @@ fn cluster(groups: &[(&str, &[&str])]) -> Arc<Cluster> {
         name: "t".into(),
         nodes: vec![],
         witness: None,
+        witness_store: None,
         timing: Timing::default(),
         fencing: Fencing::None,
         tiebreak_ping: None,

@@ -213,6 +213,7 @@ pub(super) fn cluster(text: &str) -> Arc<Cluster> {
         name: "test".into(),
         nodes: Vec::new(),
         witness: None,
+        witness_store: None,
         timing: Timing::default(),
         fencing: Fencing::None,
         tiebreak_ping: None,

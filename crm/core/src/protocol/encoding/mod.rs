@@ -11,6 +11,7 @@ mod write;
 
 use crate::consensus::record::{ConfigText, Record, Stored};
 use crate::protocol::packet::{MINOR_HIGHEST, MINOR_LOWEST, Packet};
+use crate::witness_store::StoreValue;
 use read::Reader;
 use serde::{Deserialize, Serialize};
 use write::Writer;
@@ -114,6 +115,24 @@ pub fn read_stored(minor: u8, bytes: &[u8]) -> Result<Stored, Error> {
         )));
     }
     read_all(bytes, minor > MINOR_LOWEST)
+}
+
+/// The value of a witness in a store (R31): the lowest version that holds all of it, then the value in
+/// that version.
+pub(crate) fn write_store_value(value: &StoreValue) -> Result<Vec<u8>, Error> {
+    let minor = needs(value)?.max(shapes::FIRST_GROWING);
+    let mut writer = Writer::new(minor);
+    writer.byte(minor);
+    value.serialize(&mut writer)?;
+    Ok(writer.into_bytes())
+}
+
+pub(crate) fn read_store_value(bytes: &[u8]) -> Result<StoreValue, Error> {
+    match bytes.split_first() {
+        Some((minor, rest)) if *minor <= MINOR_HIGHEST => read_all(rest, true),
+        Some((minor, _)) => Err(Error(format!("it needs version {minor} of the protocol"))),
+        None => Err(Error("it is empty".to_owned())),
+    }
 }
 
 fn read_all<'de, T: Deserialize<'de>>(bytes: &'de [u8], grows: bool) -> Result<T, Error> {

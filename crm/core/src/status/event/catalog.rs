@@ -11,6 +11,7 @@ use crate::consensus::election::list;
 use crate::readiness::ReadinessFault;
 use crate::types::id::{Epoch, GroupId, NodeId, ResourceId, ServiceId, Stamp};
 use crate::types::time::Span;
+use crate::witness_store::StoreFault;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::fmt;
@@ -330,6 +331,16 @@ events! {
     Warning "not-heard" PacketsRejected { message: String } => "{message}";
     Error "witness-record" WitnessStateUnverified { version: Stamp }
         => "the witness has a newer cluster state, which was not sealed with a key that this node has, so its vote does not count here. Start the other nodes";
+
+    // A witness in etcd or S3
+    Warning "witness-store-lost" WitnessStoreLost { location: String, fault: StoreFault, detail: String }
+        => "this node cannot use the witness store ({location}): {fault}: {detail}";
+    Error "witness-store-refused" WitnessStoreRefused { location: String, fault: StoreFault, detail: String }
+        => "this node refuses to use the witness store ({location}): {fault}: {detail}";
+    Info "witness-store-back" WitnessStoreBack { location: String } => "this node can use the witness store ({location}) again";
+    Warning "witness-store-reset" WitnessStoreReset { location: String, restored: bool }
+        => "the witness store ({location}) {}, so its vote no longer counts. It is admitted as a new voter once the nodes are a quorum without it",
+            if *restored { "holds an older value than before, as after a restore from a backup" } else { "no longer holds the value that it voted with" };
 
     // The witness
     Info "started" WitnessStarted { clusters: usize } => "the witness starts for {clusters} clusters";

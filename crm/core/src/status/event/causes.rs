@@ -107,6 +107,8 @@ pub enum VoteLoss {
     OlderDisk,
     #[error("it came back with another disk")]
     AnotherDisk,
+    #[error("the store no longer holds the value that it voted with")]
+    AnotherValue,
 }
 
 /// A restart in place, counted against the group's limit.

@@ -46,7 +46,7 @@ impl<R: Rules> Node<R> {
             maintenance: self.describe_maintenance(now),
             cluster_stopped: record.is_some_and(|r| r.intents.cluster_stopped),
             nodes: self.node_statuses(now),
-            witness: self.witness_status(now),
+            witness: self.witness_status(now).or_else(|| self.witness_store_status(now)),
             groups: self.group_statuses(now),
             services: self.service_statuses(now),
             checks: self.check_statuses(),
@@ -144,7 +144,7 @@ impl<R: Rules> Node<R> {
         Some(self.node_status(&spec, now))
     }
 
-    fn node_status(&self, spec: &NodeSpec, now: Time) -> NodeStatus {
+    pub(crate) fn node_status(&self, spec: &NodeSpec, now: Time) -> NodeStatus {
         let record = self.record();
         let intents = record.map(|r| &r.intents);
         let peer = self.peers.get(&spec.id);
@@ -401,7 +401,9 @@ impl<R: Rules> Node<R> {
             warnings.extend(self.votes_lost_with_disks());
             let voters = self.record().into_iter().flat_map(|record| record.voters.keys());
             let silent = voters.filter(|voter| self.peers.get(*voter).is_some_and(|p| !p.alive));
-            let nodes: Vec<NodeId> = silent.cloned().collect();
+            let store = self.reachable_store();
+            let nodes: Vec<NodeId> =
+                silent.filter(|it| store.as_ref() != Some(*it)).cloned().collect();
             let mut wanted = status.groups.iter().filter(|group| !group.stopped_by_operator);
             let goes_on = !status.groups.is_empty() && wanted.all(|g| g.without_quorum.is_some());
             if !nodes.is_empty() && !self.tie_authority() && !goes_on {
@@ -435,6 +437,7 @@ impl<R: Rules> Node<R> {
         let restored = self.peers.iter().filter(|(_, peer)| peer.rolled_back);
         warnings.extend(restored.map(|(node, _)| Warning::StateRolledBack { node: node.clone() }));
         warnings.extend(self.witness_warning(status));
+        warnings.extend(self.witness_store_warnings(status.witness.as_ref()));
         if self.draft.differs.is_some() {
             warnings.push(Warning::ConfigNotApplied { node: self.id.clone() });
         }
