@@ -69,10 +69,13 @@ fn reasons(facts: &Facts<'_>, unit: &Unit, group: usize, decision: &Decision<'_>
             // The pin outlasts the move if `failback: auto` would undo it.
             let pins = &facts.situation.intents.pins;
             let pinned = unit.core.iter().find(|group| pins.contains_key(facts.group_id(**group)));
+            let mut all = std::iter::once(&group).chain(&unit.core);
+            let named = all.find(|group| pins.get(facts.group_id(**group)) == Some(&node));
+            let migrated = Reason::Migrated { group: name(*named.unwrap_or(&group)), node };
             let arrived = chosen.is_some() && facts.groups[group].owned_by() == chosen;
             let pinned = pinned.filter(|_| arrived && goes_home(facts, unit));
             let pinned = pinned.map(|group| Reason::Pinned { group: name(*group) });
-            return [Reason::Migrated].into_iter().chain(pinned).collect();
+            return [migrated].into_iter().chain(pinned).collect();
         }
         Why::Stays if facts.groups[group].owner() != chosen => Reason::JoinsColocated,
         Why::Stays => {

@@ -209,7 +209,8 @@ fn note_primary_report<R: Rules>(
         ledger.standbys.extend(settled.map(|standby| (node.clone(), standby)));
         let [before, now] = [known, settled].map(|standby| standby.map(|one| one.standing));
         let counts = |standing| matches!(standing, Some(SyncState::InSync | SyncState::Near));
-        if counts(now) != counts(before) {
+        // These events tell whether a standby can take over.
+        if counts(now) != counts(before) && !service.policy.never_promote.contains(node) {
             events.push(change_of_sync(service, node, counts(now)));
         }
         if counts(now) && !counts(before) {

@@ -62,8 +62,9 @@ pub enum Reason {
     StartsAfter { group: GroupId, state: String },
     #[error("group {group}, which starts after it, stops first")]
     StopsAfter { group: GroupId },
-    #[error("an operator sent it there")]
-    Migrated,
+    /// `group` is this group, or one that it runs with.
+    #[error("an operator asked to move {group} to {node}")]
+    Migrated { group: GroupId, node: NodeId },
     #[error("it stays until `crm clear {group}` (failback: auto)")]
     Pinned { group: GroupId },
     #[error("it stays where it is")]

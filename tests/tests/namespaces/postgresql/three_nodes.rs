@@ -101,16 +101,15 @@ fn r32_a_failover_waits_for_the_only_standby_that_has_a_commit() {
     wait_setting(&trio, "alpha", "FIRST 1", &["beta"]);
     wait_problems(&trio, &["no-standby"]);
 
-    trio.servers.free_memory(&trio.lab, trio.lab.node("alpha"));
-    trio.shell(
-        "alpha",
-        "server=$(head -1 main/postmaster.pid); kill -9 $server $(pgrep -P $server) || true; \
-        mv main destroyed; mkdir -m 700 main",
-    );
+    trio.lab.power_off("alpha");
+    trio.power_on("alpha");
+    trio.shell("alpha", "rm -r main/*");
+    trio.lab.node_mut("alpha").start_daemon(&[]);
     trio.lab
         .wait("no node is promoted", LIMIT, |_| problems(&trio).contains(&"no-primary".to_owned()));
     wait_ledger(&trio, "beta has reported its final position", |service, ledger| {
-        ledger.vacant.is_some_and(|since| service.copies[&"beta".into()].under >= since)
+        let reported = service.copies.get(&"beta".into()).map(|copy| copy.under);
+        ledger.vacant.is_some() && reported >= ledger.vacant
     });
     assert_eq!(trio.sql("beta", "SELECT pg_is_in_recovery(), count(*) FROM t"), "t|0");
 
