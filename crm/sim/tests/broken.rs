@@ -136,4 +136,6 @@ caught! {
     i8_standby_dropped_early "standby-dropped-early"
     r29_standby_known_by_name "standby-known-by-name"
     r30_restored_primary_opened "restored-primary-opened"
+    r32_holders_not_consulted "holders-not-consulted"
+    r32_holder_forgotten_early "holder-forgotten-early"
 }
