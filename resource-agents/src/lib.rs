@@ -33,5 +33,5 @@ pub use agents::{builtin_names, is_builtin, meta_data};
 pub use crm_metadata as metadata;
 pub use dispatch::main_from_args;
 pub use metadata::{MetaData, parse_duration};
-pub use parameter_fault::parameter_fault;
+pub use parameter_fault::{parameter_fault, settings_faults};
 pub use shared::child::is_executable;

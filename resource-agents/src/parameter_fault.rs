@@ -4,7 +4,13 @@ use std::collections::BTreeMap;
 
 use crate::agents;
 use crate::contract::Parameters;
-use crate::metadata::Problem;
+use crate::metadata::{Problem, SettingsCheck, SettingsFault};
+
+/// What the built-in agent `name` refuses in `settings` and `hba` of a service.
+#[must_use]
+pub fn settings_faults(name: &str, check: &SettingsCheck<'_>) -> Vec<SettingsFault> {
+    agents::find(name).map(|agent| (agent.check_settings)(check)).unwrap_or_default()
+}
 
 /// Why the built-in agent `name` would refuse these parameters on every machine.
 ///

@@ -22,6 +22,7 @@ mod power_state;
 mod problems;
 pub mod replication;
 mod sanitize;
+pub mod server_settings;
 mod snapshot;
 #[cfg(test)]
 mod test_events;

@@ -2,7 +2,7 @@
 
 use crate::resource_checks::{objections, to_observing};
 use crm_agents::is_executable;
-use crm_agents::metadata::Parameter;
+use crm_agents::metadata::{Parameter, SettingsCheck, SettingsFault};
 use crm_agents::ocf::{OCF_ROOT, agent_path, parse_meta_data, promotable};
 use crm_agents::{MetaData, builtin_names, meta_data};
 use crm_config::{AgentCatalog, FenceAgent, FenceParameter, Lookup, Objection, Sbd, SbdTimes};
@@ -48,6 +48,13 @@ impl AgentCatalog for Installed {
     ) -> Option<String> {
         let is_built_in = agent.class == AgentClass::Own && added_program(&agent.name).is_none();
         is_built_in.then(|| crm_agents::parameter_fault(&agent.name, params)).flatten()
+    }
+
+    fn settings_faults(&self, agent: &AgentRef, check: &SettingsCheck<'_>) -> Vec<SettingsFault> {
+        match added_program(&agent.name) {
+            None => crm_agents::settings_faults(&agent.name, check),
+            Some(_) => Vec::new(),
+        }
     }
 
     fn objections_to_observing(

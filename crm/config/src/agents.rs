@@ -2,7 +2,7 @@
 
 use crate::sbd::{Sbd, SbdTimes};
 use crm_core::model::AgentRef;
-use crm_metadata::MetaData;
+use crm_metadata::{MetaData, SettingsCheck, SettingsFault};
 use std::collections::BTreeMap;
 
 /// The agent that implements `observe: {command: …}`.
@@ -77,6 +77,10 @@ pub trait AgentCatalog {
     /// Why the agent would refuse these parameters on every machine, although they fit its meta-data.
     fn parameter_fault(&self, _: &AgentRef, _: &BTreeMap<String, String>) -> Option<String> {
         None
+    }
+    /// What the agent of a managed service refuses in its `settings` and `hba`.
+    fn settings_faults(&self, _: &AgentRef, _: &SettingsCheck<'_>) -> Vec<SettingsFault> {
+        Vec::new()
     }
     /// What keeps an OCF agent from reporting the role of an observed service.
     fn objections_to_observing(

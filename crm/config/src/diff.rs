@@ -2,7 +2,7 @@
 
 use crm_core::model::{Cluster, Fencing, Group, Resource, Service};
 use crm_core::types::id::{GroupId, NodeId};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 /// How a change affects running resources.
@@ -361,12 +361,43 @@ impl Preview {
         }
     }
 
+    /// Values are not shown because they may be confidential.
+    fn server_settings(&mut self, old: &Service, new: &Service) {
+        let (id, old, new) = (&new.id, &old.settings, &new.settings);
+        let names: BTreeSet<&String> = old.values.keys().chain(new.values.keys()).collect();
+        for name in names {
+            let how = match (old.values.get(name), new.values.get(name)) {
+                (before, after) if before == after => continue,
+                (None, _) => "is set",
+                (_, None) => "goes back to each node's own value",
+                _ => "changes",
+            };
+            self.add(
+                Effect::Behaviour,
+                format!("service {id}: {name} {how}; the servers are reloaded"),
+            );
+        }
+        let how = match (&old.hba, &new.hba) {
+            (before, after) if before == after => return,
+            (None, _) => "hba replaces each node's own access rules",
+            (_, None) => "each node's own access rules return",
+            _ => "hba changes",
+        };
+        self.add(Effect::Behaviour, format!("service {id}: {how}; the servers are reloaded"));
+    }
+
     fn services(&mut self, old: &Cluster, new: &Cluster) {
         let before: BTreeMap<_, &Service> = old.services.iter().map(|s| (&s.id, s)).collect();
         for service in &new.services {
             match before.get(&service.id) {
                 None => self.add(Effect::Starts, format!("service {}: added", service.id)),
                 Some(old) if *old != service => {
+                    self.server_settings(old, service);
+                    if *service
+                        == (Service { settings: service.settings.clone(), ..(*old).clone() })
+                    {
+                        continue;
+                    }
                     let same_program = old.agent == service.agent && old.params == service.params;
                     let effect = if same_program { Effect::Behaviour } else { Effect::Interrupts };
                     let how = if same_program {

@@ -10,6 +10,7 @@ mod claims;
 pub mod committed;
 mod duration;
 mod ocf;
+mod settings_check;
 
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
@@ -18,6 +19,7 @@ pub use check::{Problem, parse_address, parse_boolean};
 pub use claims::{Claim, ClaimKind, Listens, Port};
 pub use duration::parse_duration;
 pub use ocf::read::parse_meta_data;
+pub use settings_check::{SettingsCheck, SettingsFault, SettingsPlace};
 
 /// Time between two status checks if neither the agent nor the configuration sets one.
 pub const DEFAULT_INTERVAL_MS: u64 = 10_000;

@@ -16,7 +16,7 @@ pub(crate) mod tomcat;
 pub(crate) mod vip;
 
 use crate::contract::{Call, Exit, Failure, Outcome, Parameters};
-use crate::metadata::MetaData;
+use crate::metadata::{MetaData, SettingsCheck, SettingsFault};
 
 /// A built-in agent. The rest of the product knows it only by its meta-data.
 pub(crate) trait Agent {
@@ -29,6 +29,11 @@ pub(crate) trait Agent {
     /// Refuses the parameters that `run` would refuse on every machine. `crm check` calls it, so it must not look at this machine.
     fn check_parameters(_parameters: &Parameters) -> Outcome {
         Ok(())
+    }
+
+    /// The same for `settings` and `hba` of a managed service.
+    fn check_settings(_check: &SettingsCheck<'_>) -> Vec<SettingsFault> {
+        Vec::new()
     }
 
     /// Carries out `start`, `stop`, `status` or `validate`.
@@ -44,6 +49,7 @@ pub(crate) trait Agent {
 pub(crate) struct Implementation {
     pub(crate) meta_data: fn() -> MetaData,
     pub(crate) check_parameters: fn(&Parameters) -> Outcome,
+    pub(crate) check_settings: fn(&SettingsCheck<'_>) -> Vec<SettingsFault>,
     pub(crate) run: fn(&Call) -> Outcome,
     pub(crate) run_optional: fn(&str, &Call) -> Outcome,
 }
@@ -55,6 +61,7 @@ macro_rules! agents {
         const IMPLEMENTATIONS: &[Implementation] = &[$(Implementation {
             meta_data: <$agent>::meta_data,
             check_parameters: <$agent>::check_parameters,
+            check_settings: <$agent>::check_settings,
             run: <$agent>::run,
             run_optional: <$agent>::run_optional,
         }),+];

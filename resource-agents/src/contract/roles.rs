@@ -21,6 +21,10 @@ pub(crate) struct Roles {
     pub(crate) sync_any: bool,
     /// The name under which each node's standby connects, if the cluster has assigned one.
     pub(crate) names: BTreeMap<String, String>,
+    /// `settings` of the service, by their lower-case names.
+    pub(crate) settings: BTreeMap<String, String>,
+    /// `hba` of the service, one rule a line.
+    pub(crate) hba: Option<String>,
 }
 
 impl Roles {
@@ -29,7 +33,11 @@ impl Roles {
         let sync = given("CRM_ROLE_SYNC").unwrap_or_default();
         let names = given("CRM_ROLE_NAMES").unwrap_or_default();
         let names = names.split_whitespace().filter_map(|word| word.split_once('='));
+        let settings = given("CRM_ROLE_SETTINGS").unwrap_or_default();
+        let settings = settings.lines().filter_map(|line| line.split_once('='));
         Roles {
+            settings: settings.map(|(name, value)| (name.to_owned(), value.to_owned())).collect(),
+            hba: given("CRM_ROLE_HBA"),
             names: names.map(|(node, name)| (node.to_owned(), name.to_owned())).collect(),
             primary: given("CRM_ROLE_PRIMARY"),
             system: given("CRM_ROLE_SYSTEM"),

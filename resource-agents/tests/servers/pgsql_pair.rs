@@ -312,8 +312,11 @@ fn a_promotion_that_would_end_the_server_is_refused() {
         } else {
             // Version 13 does not pause: it exits at once.
             wait_for("the standby's end", || pair.node("b", "a").run("status").code == 7);
-            pair.node("b", "a").run("start").code(1).because("max_connections");
         }
+        // A start gives the standby its primary's limit.
+        pair.node("b", "a").run("start").ok();
+        pair.streams("b", "a");
+        assert_eq!(pair.sql("b", "SHOW max_connections"), "150");
 
         // Another database is never overwritten.
         pair.node("b", "a").run("stop").ok();

@@ -126,6 +126,14 @@ pub enum ProblemKind {
     TransactionsLost { service: ServiceId, node: NodeId, count: u64 },
     #[error("{count} commits of service {service} were acknowledged without the standby")]
     CommitsUnreplicated { service: ServiceId, count: u64 },
+    #[error("the server of service {service} on {node} has not accepted all its settings")]
+    SettingsRefused { service: ServiceId, node: NodeId },
+    #[error("{node} overrides {} of service {service}", names(.settings, NAMED))]
+    SettingsOverridden { service: ServiceId, node: NodeId, settings: Vec<String> },
+    #[error("service {service} has a pending restart on {}", names(.nodes, NAMED))]
+    PendingRestart { service: ServiceId, nodes: Vec<NodeId>, settings: Vec<String> },
+    #[error("the nodes of service {service} differ in {}", names(.settings, NAMED))]
+    SettingsDiffer { service: ServiceId, settings: Vec<String> },
     /// `lacks_service`: one of the needs is an everywhere service.
     #[error("{group} runs on {node} without a healthy {}", names(.needs, NAMED))]
     NeedsUnmet { group: GroupId, node: NodeId, needs: Vec<String>, lacks_service: bool },
@@ -171,6 +179,8 @@ impl ProblemKind {
             | Self::FailedOnNode(_)
             | Self::ServiceStopped { .. }
             | Self::ServiceRestarting { .. }
+            | Self::PendingRestart { .. }
+            | Self::SettingsDiffer { .. }
             | Self::RepeatedRepairs { .. }
             | Self::GroupRecovered { .. } => Gravity::Note,
             _ => Gravity::Risk,

@@ -19,6 +19,7 @@ mod quorum;
 mod readiness;
 mod recovered;
 mod repairs;
+mod server_settings;
 mod services;
 
 pub use advice::steps_to_allow;
@@ -113,6 +114,7 @@ pub fn problems(seen: ProblemInput<'_>) -> Vec<ClusterProblem> {
     all.extend(links::problems(seen));
     all.extend(groups::problems(seen));
     services::add(seen.status, &mut all);
+    all.extend(server_settings::problems(seen.status));
     all.extend(needs::problems(seen.status));
     all.extend(checks::problems(seen.status));
     all.extend(membership::problems(seen.status));

@@ -19,7 +19,7 @@ pub(crate) use drbd::{Drbd, DrbdCommand};
 pub(crate) use import::{Import, ImportFrom};
 pub(crate) use monitoring::{Alerts, AlertsCommand, Events, Report, Status, Web, Why};
 pub(crate) use rehearse::{Replay, Simulate, Verify};
-pub(crate) use service::{Consent, ServiceCommand};
+pub(crate) use service::{Consent, Restart, ServiceCommand};
 pub(crate) use setup::{Init, Join, Keygen};
 pub(crate) use witness::{Witness, WitnessCommand};
 

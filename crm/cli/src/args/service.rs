@@ -1,6 +1,8 @@
 //! `crm service`: the commands for a managed service.
 
+use super::duration;
 use clap::{Args as ClapArgs, Subcommand};
+use std::time::Duration;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ServiceCommand {
@@ -17,6 +19,8 @@ pub(crate) enum ServiceCommand {
         #[arg(long)]
         json: bool,
     },
+    /// Restart the servers one at a time, in an order that works for changed settings
+    Restart(Restart),
     /// Set a node's data aside and make it a standby with a new copy
     Rejoin {
         service: String,
@@ -48,6 +52,23 @@ pub(crate) enum ServiceCommand {
         #[command(flatten)]
         consent: Consent,
     },
+}
+
+#[derive(Debug, ClapArgs)]
+pub(crate) struct Restart {
+    pub(crate) service: String,
+    /// Restart only the servers whose settings wait for it
+    #[arg(long)]
+    pub(crate) pending: bool,
+    /// Restart the primary on its node, instead of switching over
+    #[arg(long)]
+    pub(crate) no_switchover: bool,
+    /// Do not ask for confirmation
+    #[arg(short, long)]
+    pub(crate) yes: bool,
+    /// How long to wait for each step
+    #[arg(long, value_name = "TIME", default_value = "10m", value_parser = duration::time)]
+    pub(crate) timeout: Duration,
 }
 
 #[derive(Clone, Copy, Debug, ClapArgs)]

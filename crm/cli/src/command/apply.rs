@@ -82,10 +82,11 @@ fn apply(
         ));
     }
     output.line(said)?;
-    if let Some(left) = keys.and_then(|(old, new)| removed_nodes_warning(&old, &new)) {
+    let Some((old, new)) = keys else { return Ok(()) };
+    if let Some(left) = removed_nodes_warning(&old, &new) {
         output.line(left)?;
     }
-    Ok(())
+    super::service::apply_settings::report(session, (&old, &new), args.wait, output)
 }
 
 /// `crm plan FILE`.

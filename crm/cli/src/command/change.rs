@@ -215,7 +215,7 @@ fn all(
     done(output, if up { "the cluster runs" } else { "every group is stopped" })
 }
 
-fn restart(
+pub(super) fn restart(
     session: &mut Session,
     group: &GroupId,
     waiting: Waiting,
@@ -244,7 +244,7 @@ fn restart(
     done(output, &format!("group {group} was restarted"))
 }
 
-fn migrate(
+pub(super) fn migrate(
     session: &mut Session,
     group: &GroupId,
     to: Option<NodeId>,

@@ -3,7 +3,9 @@
 use super::table::table;
 use crate::output::{Output, Tone};
 use crm_api::replication::{bytes, rollback, state};
-use crm_core::status::{GroupStatus, RoleAnswer, ServiceStatus, Status};
+use crm_api::server_settings;
+use crm_core::status::{GroupStatus, ManagedStatus, RoleAnswer, ServiceStatus, Status};
+use crm_core::types::id::NodeId;
 use crm_core::types::time::Span;
 
 /// One line for each node that is heard, below the groups.
@@ -23,7 +25,10 @@ pub(super) fn draw(status: &Status, output: &Output) -> String {
                 node.to_string(),
                 role(service, answer).to_owned(),
                 answer.since.map(ago).unwrap_or_default(),
-                service.managed.as_ref().map_or_else(|| words(answer), |all| state(all, node)),
+                service
+                    .managed
+                    .as_ref()
+                    .map_or_else(|| words(answer), |all| server_state(all, node)),
             ]);
         }
     }
@@ -39,6 +44,12 @@ pub(super) fn draw(status: &Status, output: &Output) -> String {
         if column == 2 { output.tone(tone, cell) } else { cell.to_owned() }
     });
     format!("\n{table}")
+}
+
+fn server_state(service: &ManagedStatus, node: &NodeId) -> String {
+    let is_pending =
+        server_settings::report(service, node).is_some_and(|it| !it.pending_restart.is_empty());
+    state(service, node) + if is_pending { ", pending restart" } else { "" }
 }
 
 fn role<'a>(service: &ServiceStatus, answer: &'a RoleAnswer) -> &'a str {
@@ -61,7 +72,7 @@ pub(crate) fn managed(service: &ServiceStatus) -> String {
             service.answers.get(node).map_or("unknown", |answer| role(service, answer)).to_owned(),
             dash(copy.timeline.map(|timeline| timeline.to_string())),
             dash(copy.position.or(copy.stopped_at).map(|position| position.to_string())),
-            state(all, node),
+            server_state(all, node),
         ]);
         notes.extend(copy.problem.iter().chain(&copy.unfit).map(|why| format!("{node}: {why}")));
         if copy.lost > 0 {
@@ -80,6 +91,7 @@ pub(crate) fn managed(service: &ServiceStatus) -> String {
     text += &table(&["NODE", "ROLE", "TIMELINE", "POSITION", "STATE"], &rows, |_, _, cell| {
         cell.to_owned()
     });
+    notes.extend(server_settings::notes(all));
     notes.extend(rollback(id, all).into_iter().flat_map(|(what, choices)| [what, choices]));
     match &all.ledger {
         None => notes.push(format!(

@@ -15,6 +15,7 @@ mod readiness;
 mod resource;
 mod role_policy;
 mod section;
+mod server_settings;
 mod services;
 mod spellings;
 mod timing;

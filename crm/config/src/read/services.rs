@@ -5,13 +5,15 @@ use super::checks::is_health_check;
 use super::everywhere::is_everywhere;
 use super::role_policy;
 use super::section::Section;
+use super::server_settings;
 use crate::agents::OBSERVE;
 use crate::descriptions::default_times;
-use crate::yaml_tree::{Entry, shorten};
+use crate::yaml_tree::{Entry, Value, shorten};
 use crm_core::model::{AgentClass, RolePolicy, Service, ServiceKind, SyncMode};
 use crm_core::types::id::{NodeId, ServiceId};
 use crm_metadata::{EVENTS, MetaData, parse_boolean};
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 /// Keys of a service that are not the agent's own parameters.
 pub(crate) const KEYS: &[&str] = &[
@@ -34,6 +36,8 @@ pub(crate) const KEYS: &[&str] = &[
     "wait_for",
     "asynchronous",
     "never_promote",
+    "settings",
+    "hba",
     "params",
 ];
 
@@ -102,6 +106,7 @@ impl Reader<'_> {
             sync: SyncMode::On,
             policy: RolePolicy::default(),
             has_events: false,
+            settings: Arc::default(),
             check: None,
         };
         let mut policy_entries = Vec::new();
@@ -110,6 +115,13 @@ impl Reader<'_> {
                 // An agent that has a parameter of such a name keeps getting it.
                 key if role_policy::KEYS.contains(&key) && meta.parameter(key).is_none() => {
                     policy_entries.push(entry);
+                }
+                // With a single value, it is a parameter of the agent.
+                key if server_settings::KEYS.contains(&key)
+                    && service.is_managed()
+                    && !matches!(entry.value.value, Value::Scalar(_)) =>
+                {
+                    self.server_settings(entry, &path, Arc::make_mut(&mut service.settings));
                 }
                 "agent" => self.reject_agent_with_observe(observe, entry),
                 "observe" => self.observe(entry, &path, &mut service.params),

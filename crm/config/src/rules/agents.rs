@@ -98,6 +98,12 @@ impl Rulebook<'_> {
                 _ if name == "check" => {
                     "write a health check as a map: `check: {command: …}`".to_owned()
                 }
+                _ if name == "settings" => {
+                    "in a service, write it as a map: `settings: {NAME: VALUE}`".to_owned()
+                }
+                _ if name == "hba" => {
+                    "in a service, write it as a list with one rule in each item".to_owned()
+                }
                 Some(meant) => format!("did you mean `{meant}`?"),
                 None if known.is_empty() => "it takes no parameters: remove this one".to_owned(),
                 None => format!("its parameters: {}", known.join(", ")),

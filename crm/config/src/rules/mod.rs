@@ -14,6 +14,7 @@ mod protection;
 mod references;
 mod role_policy;
 mod secrets;
+mod server_settings;
 mod services;
 mod timing;
 
@@ -54,6 +55,7 @@ pub(crate) fn validate(
     rules.clashes();
     rules.ports();
     rules.agents(agents);
+    rules.server_settings(agents);
     rules.fence_agents(agents);
     rules.fence_wiring();
     rules.agent_waits(agents);

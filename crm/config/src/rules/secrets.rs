@@ -2,12 +2,13 @@
 
 use super::Rulebook;
 use crate::yaml_tree::shorten;
-use crm_core::model::{Cluster, Fencing, Probe, Resource};
+use crm_core::model::{Cluster, Fencing, Probe, Resource, Service};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 /// Words in a parameter's name that mark its value as a secret.
-const SECRET: [&str; 11] = [
+const SECRET: [&str; 12] = [
+    "radiussecrets",
     "pass",
     "passwd",
     "password",
@@ -101,7 +102,19 @@ fn texts(cluster: &Cluster) -> Vec<(String, Cow<'_, BTreeMap<String, String>>)> 
         .into_iter()
         .map(|(path, params)| (path, Cow::Borrowed(params)))
         .chain(checks)
+        .chain(cluster.services.iter().flat_map(server_settings))
         .collect()
+}
+
+/// `settings` of a service by their names, and the rules of `hba` by their indices.
+fn server_settings(service: &Service) -> [(String, Cow<'_, BTreeMap<String, String>>); 2] {
+    let mut values = service.settings.values.clone();
+    // These names only speak of passwords.
+    values.retain(|name, _| name != "password_encryption" && name != "md5_password_warnings");
+    let rules = service.settings.hba.iter().flatten().enumerate();
+    let rules = rules.map(|(index, rule)| (index.to_string(), rule.replace('"', "")));
+    let path = |key| format!("services/{}/{key}", service.id);
+    [(path("settings"), Cow::Owned(values)), (path("hba"), Cow::Owned(rules.collect()))]
 }
 
 /// All parameters, by the path of their owner.

@@ -118,6 +118,8 @@ pub enum ServiceStep {
     Promote,
     /// The node's data replace those of all other nodes, even if they are older or another database.
     Adopt,
+    /// The standby on the node restarts.
+    Restart,
 }
 
 impl Command {
@@ -130,7 +132,10 @@ impl Command {
             Command::Restart { .. }
                 | Command::Migrate { to: None, .. }
                 | Command::Fence { .. }
-                | Command::Service { step: ServiceStep::Renew | ServiceStep::Adopt, .. }
+                | Command::Service {
+                    step: ServiceStep::Restart | ServiceStep::Renew | ServiceStep::Adopt,
+                    ..
+                }
         )
     }
 }

@@ -12,6 +12,8 @@ use crate::types::id::{GroupId, NodeId};
 
 /// The version of the protocol that knows ledgers.
 const MINOR: u8 = 3;
+/// The version in which a standby restarts on request.
+const KNOWS_RESTART: u8 = 4;
 /// The version that knows a ledger without a system identifier.
 const KNOWS_ADOPTION: u8 = 4;
 
@@ -59,6 +61,22 @@ impl<R: Rules> Node<R> {
                 Ok(format!(
                     "the data of service {id} on node {node} replace those of all other nodes"
                 ))
+            }
+            (ServiceStep::Restart, Some(ledger)) => {
+                if let Some((old, _)) = self.too_old_for(KNOWS_RESTART) {
+                    let reason = format!("node {old} has not shown that it can restart a standby");
+                    return Err(refused(reason, "start crmd there, in this version"));
+                }
+                if ledger.primary == *node || !ledger.is_served() {
+                    return Err(refused(
+                        format!(
+                            "node {node} is not the standby of a running primary of service {id}"
+                        ),
+                        &format!("see `crm service status {id}`"),
+                    ));
+                }
+                ledger.restart.insert(node.clone(), stamp);
+                Ok(format!("the standby of service {id} on node {node} restarts"))
             }
             (ServiceStep::Renew, Some(ledger)) => {
                 if ledger.primary == *node || !(ledger.is_served() || ledger.promotions.is_empty())

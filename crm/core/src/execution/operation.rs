@@ -1,6 +1,6 @@
 //! The agent operations that the core requests, and their results.
 
-use crate::model::Resource;
+use crate::model::{Resource, ServerSettings};
 use crate::types::id::{GroupId, NodeId, OpId, ResourceId, Stamp};
 use crate::types::time::Span;
 use serde::{Deserialize, Serialize};
@@ -71,6 +71,7 @@ pub struct RoleOrder {
     pub renew: Option<Stamp>,
     /// The name under which each node's standby connects to the primary.
     pub names: BTreeMap<NodeId, String>,
+    pub settings: Arc<ServerSettings>,
 }
 
 impl RoleOrder {
@@ -81,6 +82,7 @@ impl RoleOrder {
             values.iter().map(|(node, it)| format!("{node}={it}")).collect::<Vec<_>>().join(" ")
         };
         let sync: Vec<&str> = self.sync.iter().map(NodeId::as_str).collect();
+        let settings = self.settings.values.iter().map(|(name, value)| format!("{name}={value}\n"));
         let all = [
             ("PEERS", list(&self.peers)),
             ("NAMES", list(&self.names)),
@@ -89,6 +91,8 @@ impl RoleOrder {
             ("SYNC", sync.join(",")),
             ("SYNC_ANY", if self.sync_any { "yes" } else { "" }.to_owned()),
             ("JOINING", if self.joining { "yes" } else { "" }.to_owned()),
+            ("SETTINGS", settings.collect()),
+            ("HBA", self.settings.hba.as_deref().unwrap_or_default().join("\n")),
             ("RENEW", self.renew.map(|stamp| stamp.to_string()).unwrap_or_default()),
         ];
         all.map(|(name, value)| (format!("CRM_ROLE_{name}"), value)).into()

@@ -13,6 +13,7 @@ mod reset_connections;
 mod resource;
 mod resource_index;
 mod role_policy;
+mod server_settings;
 mod service;
 mod timing;
 
@@ -24,6 +25,7 @@ pub use reset_connections::ResetConnections;
 pub use resource::{AgentClass, AgentRef, OnFail, Resource, Timeouts};
 pub(crate) use resource_index::ResourceIndex;
 pub use role_policy::{RolePolicy, WaitFor};
+pub use server_settings::ServerSettings;
 pub use service::{SERVER, Service, ServiceKind, SyncMode};
 pub use timing::{LeaseTimes, Timing};
 

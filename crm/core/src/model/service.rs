@@ -1,6 +1,6 @@
 //! A service with roles: an agent that runs on several nodes and holds a role on each.
 
-use super::{AgentClass, AgentRef, Check, OnFail, Resource, RolePolicy, Timeouts};
+use super::{AgentClass, AgentRef, Check, OnFail, Resource, RolePolicy, ServerSettings, Timeouts};
 use crate::types::id::{GroupId, NodeId, ServiceId};
 use crate::types::time::Span;
 use serde::{Deserialize, Serialize};
@@ -45,6 +45,8 @@ pub struct Service {
     /// Its health check. Of a managed service only the primary is checked.
     #[serde(default)]
     pub check: Option<Arc<Check>>,
+    #[serde(default)]
+    pub settings: Arc<ServerSettings>,
 }
 
 impl Service {

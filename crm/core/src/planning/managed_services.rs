@@ -181,6 +181,10 @@ fn note_primary_report<R: Rules>(
     }
     ledger.names.retain(|node, _| service.nodes.contains(node));
     ledger.standbys.retain(|node, _| service.nodes.contains(node));
+    ledger.restart.retain(|node, asked| {
+        let done = copy_of(node).is_some_and(|copy| copy.restarted == Some(*asked));
+        service.nodes.contains(node) && *node != ledger.primary && !done
+    });
     ledger.renew.retain(|node, asked| {
         let done = copy_of(node).is_some_and(|copy| copy.renewed == Some(asked.to_string()));
         service.nodes.contains(node) && !done

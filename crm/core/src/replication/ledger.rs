@@ -44,6 +44,8 @@ pub struct Ledger {
     pub failbacks: BTreeMap<NodeId, u32>,
     /// The primary was told to stop for a failback, and the role has not been granted since.
     pub failing_back: bool,
+    /// Standbys that are to restart, each with the record in which an operator asked for it.
+    pub restart: BTreeMap<NodeId, Stamp>,
 }
 
 /// One promotion: which node wrote this timeline, and where the timeline left the one before.

@@ -5,6 +5,7 @@
 //!
 //! - `ledger`: the record's facts about the service.
 //! - `replica_report`: each node's report about its copy of the data.
+//! - `settings_report`: the part of that report about the server's settings.
 //! - `progress`: the furthest known log positions, which reveal a copy that was restored from a backup.
 //! - `primary_candidates`: which node may be granted the role.
 //! - `sync_standby`: which standby is in sync.
@@ -18,6 +19,7 @@ pub(crate) mod primary_candidates;
 mod progress;
 pub(crate) mod replica_controller;
 mod replica_report;
+mod settings_report;
 mod standby_tracker;
 mod sync_quorum;
 pub(crate) mod sync_standby;
@@ -25,6 +27,7 @@ pub(crate) mod sync_standby;
 pub use ledger::{Ledger, Promotion, Standby, SyncState};
 pub use progress::{LogPoint, Progress, Rollback};
 pub use replica_report::{CopyReport, Data, Position, Server, Stream};
+pub use settings_report::SettingsReport;
 pub use sync_quorum::SyncQuorum;
 
 /// The role of the node that takes writes.

@@ -2,6 +2,7 @@
 //! (docs/reference/agent-contract.md).
 
 use super::progress::{LogPoint, Rollback};
+use super::settings_report::SettingsReport;
 use super::{PRIMARY, STANDBY};
 use crate::execution::operation::{OpOutcome, OpResult};
 use crate::model::Service;
@@ -101,6 +102,9 @@ pub struct CopyReport {
     /// It lacks log that had been acknowledged in this standby's name before the check began.
     pub behind: bool,
     pub rollback: Option<Rollback>,
+    /// The request for a restart under which the server has been stopped.
+    pub restarted: Option<Stamp>,
+    pub settings: Option<SettingsReport>,
 }
 
 /// The primary's report about one standby.
@@ -167,6 +171,7 @@ impl CopyReport {
             cancelled: number("cancelled").unwrap_or(0),
             renewed: text("renewed").map(str::to_owned),
             end: position("end"),
+            settings: SettingsReport::read(&result.attributes),
             ..CopyReport::default()
         }
     }

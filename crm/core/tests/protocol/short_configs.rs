@@ -194,6 +194,7 @@ fn observed(id: ServiceId) -> Service {
         rise: 2,
         fall: 2,
         has_events: false,
+        settings: Default::default(),
         check: None,
         on_stale: None,
     }

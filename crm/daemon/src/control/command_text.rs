@@ -28,6 +28,7 @@ pub(crate) fn describe(command: &Command) -> String {
         Command::Service { group, node, step } => match step {
             ServiceStep::Init => format!("crm service init {group}"),
             ServiceStep::Adopt => format!("crm service adopt {group} {node}"),
+            ServiceStep::Restart => format!("crm service restart {group} (the standby on {node})"),
             ServiceStep::Renew => format!("crm service rejoin {group} {node}"),
             ServiceStep::Promote => format!("crm service promote {group} {node}"),
         },

@@ -10,7 +10,10 @@ use super::launch::Launch;
 use super::session::Session;
 use super::side_directory::SideDirectory;
 use super::upstream::Upstream;
-use super::{Instance, datadir, logical_slots, new_copy, settings, standby_limits, takeover};
+use super::{
+    Instance, datadir, logical_slots, managed_settings, new_copy, settings, standby_limits,
+    takeover,
+};
 use crate::contract::{Call, Failure, Outcome};
 
 /// A setting, an SQL condition for a bad value, an SQL expression for a good one, and the reason.
@@ -81,6 +84,11 @@ pub(super) fn inspect(call: &Call, instance: &Instance) -> Outcome {
     let proposed = proposals(&session)?.into_iter();
     let mut lines: Vec<String> =
         proposed.map(|(name, value, why)| format!("set: {name} = {value} ({why})")).collect();
+    // Afterwards the status checks apply them.
+    if !managed_settings::is_applied(call, instance) {
+        lines
+            .push("set: `settings` and `hba` of the service (as cluster.yaml has them)".to_owned());
+    }
     lines.extend(session.ask(&FINDINGS)?.lines().map(str::to_owned));
     let at_risk = session.ask(&[concat!("SELECT ", logical_slots::at_risk!())])?;
     lines.extend(logical_slots::warning(&at_risk).map(|warning| format!("note: {warning}")));
@@ -101,9 +109,21 @@ pub(super) fn inspect(call: &Call, instance: &Instance) -> Outcome {
 
 pub(super) fn adjust(call: &Call, instance: &Instance) -> Outcome {
     let session = Session::open(call, instance)?;
+    let faults = managed_settings::apply(&session);
+    if !faults.is_empty() {
+        return Err(Failure::configured(format!(
+            "{}; correct cluster.yaml, and run `crm apply`",
+            faults.join("; ")
+        )));
+    }
     let proposed = proposals(&session)?;
-    let pairs: Vec<_> =
+    let markers = proposed
+        .iter()
+        .filter_map(|(name, value, _)| Some((managed_settings::init_marker(name)?, value)));
+    let markers: Vec<_> = markers.collect();
+    let mut pairs: Vec<_> =
         proposed.iter().map(|(name, value, _)| (name.as_str(), value.as_str())).collect();
+    pairs.extend(markers.iter().map(|(name, value)| (name.as_str(), value.as_str())));
     settings::write_and_reload(&session, &pairs)
 }
 
@@ -157,7 +177,9 @@ fn proposals(session: &Session<'_>) -> Result<Vec<Proposal>, Failure> {
         let [name, _, _, why] = SETTINGS.into_iter().find(|setting| setting[0] == name)?;
         Some((name.to_owned(), value.to_owned(), why))
     };
-    Ok(rows.lines().filter_map(proposal).chain(only_on_the_command_line(session)?).collect())
+    let all = rows.lines().filter_map(proposal).chain(only_on_the_command_line(session)?);
+    let of_service = &session.call.context.roles.settings;
+    Ok(all.filter(|(name, ..)| !of_service.contains_key(&name.to_ascii_lowercase())).collect())
 }
 
 /// Checks that this node, on which no server runs, can become the first standby.
@@ -178,7 +200,8 @@ pub(super) fn can_be_standby(call: &Call, instance: &Instance) -> Outcome {
         |launch: &Launch<'_>| !launch.config_file.starts_with(&instance.configured_datadir);
     let Some(launch) = Launch::of(instance).ok().filter(is_outside) else { return Ok(()) };
     let config = &launch.config_file;
-    for name in standby_limits::NAMES.into_iter().chain([LISTEN]) {
+    let names = standby_limits::NAMES.into_iter().chain([LISTEN]);
+    for name in names.filter(|name| !call.context.roles.settings.contains_key(*name)) {
         let Some(wanted) = remote.setting_outside_the_data(name)? else { continue };
         let own = launch.value(name, call.context.deadline).unwrap_or_default();
         let fault = match name {

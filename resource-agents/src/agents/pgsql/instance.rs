@@ -5,7 +5,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use super::peers::{self, Peer};
-use super::{datadir, programs};
+use super::{datadir, programs, tls};
 use crate::contract::{Call, Failure, Outcome, Parameters};
 use crate::supervised::shell_words;
 use crate::supervised::user::User;
@@ -29,6 +29,8 @@ pub(super) struct Instance {
     pub(super) log_file: Option<PathBuf>,
     pub(super) peers: Vec<Peer>,
     pub(super) replicator: String,
+    /// libpq's options for connections to other nodes.
+    pub(super) tls: Vec<(&'static str, String)>,
 }
 
 impl Instance {
@@ -60,6 +62,7 @@ impl Instance {
             passfile: path("passfile"),
             log_file: path("log_file"),
             peers,
+            tls: tls::options(parameters)?,
             replicator: parameters.text("replicator").unwrap_or("postgres").to_owned(),
         })
     }
@@ -67,6 +70,7 @@ impl Instance {
     pub(super) fn check_parameters(parameters: &Parameters) -> Outcome {
         port(parameters)?;
         options(parameters)?;
+        tls::options(parameters)?;
         peers::from_words(parameters.text("peers").unwrap_or_default())?;
         match parameters.text("user").and_then(|user| user.split(':').next()) {
             Some("root") => Err(Failure::configured(NOT_AS_ROOT)),
@@ -90,6 +94,7 @@ impl Instance {
         }
         self.owner()?;
         call.require_files(&["config", "passfile"])?;
+        call.require_files(&tls::FILES)?;
         // The standby of a service makes its own copy.
         let needs_data = self.peers.is_empty() && call.can_check(&self.datadir);
         if needs_data && call.context.absent.is_on_standby() {

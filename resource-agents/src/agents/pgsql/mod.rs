@@ -26,7 +26,9 @@ mod keep_lost;
 mod launch;
 mod linked_data;
 mod logical_slots;
+mod login_fault;
 mod lost_transactions;
+mod managed_settings;
 mod new_copy;
 mod own_files;
 mod peers;
@@ -53,13 +55,17 @@ mod status;
 mod stop;
 mod sync;
 mod takeover;
+mod tls;
 mod torn_record;
 mod upstream;
 mod wal_end;
 
 use crate::agents::Agent;
 use crate::contract::{Action, Call, Exit, Failure, Outcome, Parameters};
-use crate::metadata::{ActionSpec, ClaimKind, DEMOTE, Kind, Listens, MetaData, PROMOTE, Parameter};
+use crate::metadata::{
+    ActionSpec, ClaimKind, DEMOTE, Kind, Listens, MetaData, PROMOTE, Parameter, SettingsCheck,
+    SettingsFault,
+};
 use crate::shared::syscall;
 
 use instance::Instance;
@@ -81,7 +87,7 @@ impl Agent for Pgsql {
                 data directory any more. The data directory is never created or initialised."
                 .to_owned(),
             primary: Some("datadir".to_owned()),
-            parameters: parameters().into_iter().chain(copy_options::parameters()).collect(),
+            parameters: parameters().into_iter().chain(copy_options::parameters()).chain(tls::parameters()).collect(),
             roles: true,
             actions: [
                 MetaData::usual().actions,
@@ -98,6 +104,10 @@ impl Agent for Pgsql {
     fn check_parameters(parameters: &Parameters) -> Outcome {
         copy_options::CopyOptions::read(parameters)?;
         Instance::check_parameters(parameters)
+    }
+
+    fn check_settings(check: &SettingsCheck<'_>) -> Vec<SettingsFault> {
+        managed_settings::faults(check)
     }
 
     fn run(call: &Call) -> Outcome {

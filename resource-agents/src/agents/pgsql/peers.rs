@@ -70,6 +70,7 @@ impl Peer {
         if let Some(file) = &instance.passfile {
             pairs.push(("passfile", file.display().to_string()));
         }
+        pairs.extend(instance.tls.iter().cloned());
         let quoted = |text: &str| text.replace('\\', "\\\\").replace('\'', "\\'");
         let pairs = pairs.iter().map(|(name, value)| format!("{name}='{}'", quoted(value)));
         pairs.collect::<Vec<_>>().join(" ") + KEEPALIVE_OPTIONS

@@ -117,7 +117,7 @@ pub(super) fn store_as_owner(instance: &Instance, path: &Path, text: &str) -> Ou
 }
 
 /// Replaces the file atomically, and flushes it to disk.
-fn store(path: &Path, text: impl AsRef<[u8]>) -> io::Result<()> {
+pub(super) fn store(path: &Path, text: impl AsRef<[u8]>) -> io::Result<()> {
     let mut name = path.as_os_str().to_owned();
     name.push(".crm-new");
     let mut options = File::options();

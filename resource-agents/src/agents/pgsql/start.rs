@@ -7,7 +7,8 @@ use super::servers::{self, Found};
 use super::session::Session;
 use super::side_directory::SideDirectory;
 use super::{
-    Instance, datadir, programs, rejoin, restore_command, server_log, settings, standby_name, stop,
+    Instance, datadir, managed_settings, programs, rejoin, restore_command, server_log, settings,
+    standby_name, stop,
 };
 use crate::contract::deadline::{Deadline, PROBE_TIMEOUT};
 use crate::contract::{Call, Failure, Outcome};
@@ -27,6 +28,16 @@ pub(super) fn start(call: &Call, instance: &Instance) -> Outcome {
         stop::stop(call, instance)?;
         found = Found::Nobody;
     }
+    let session =
+        |pid| Session { call, instance, pid, deadline: call.context.deadline.for_probe() };
+    if matches!(&found, Found::Server(server) if managed_settings::is_cured_by_restart(&session(server.pid)))
+    {
+        call.channel.progress(
+            "restarting the standby, which cannot replay with lower limits than its primary",
+        );
+        stop::stop(call, instance)?;
+        found = Found::Nobody;
+    }
     let runs = Record::load(&call.context)?.is_some_and(|record| record.main_is_alive());
     match found {
         Found::Server(server) if !runs => {
@@ -40,14 +51,22 @@ pub(super) fn start(call: &Call, instance: &Instance) -> Outcome {
     if !runs {
         server_log::keep_last_output(call);
         remove_stale_locks(instance)?;
+        managed_settings::use_proven_settings(call, instance);
         rejoin::prepare(call, instance)?;
         datadir::check(instance)?;
     }
-    let program = program(call, instance)?;
-    start::start(call, &program, &ready)?;
+    let run = |more: &[String]| start::start(call, &program(call, instance, more)?, &ready);
+    if runs { run(&[]) } else { managed_settings::start(call, instance, &run) }?;
     let Some(record) = Record::load(&call.context)? else { return Ok(()) };
     launch::protect_from_oom_killer(record.pid);
     ready_marker::mark_ready(call, record.pid);
+    if !runs
+        && call.context.roles.primary.is_some()
+        && !managed_settings::is_applied(call, instance)
+    {
+        // Only a running server can validate `hba`. The status checks report what it refuses.
+        managed_settings::apply(&session(record.pid));
+    }
     follows(call, instance, record.pid)
 }
 
@@ -70,13 +89,15 @@ fn follows(call: &Call, instance: &Instance, pid: i32) -> Outcome {
     }
 }
 
-fn program(call: &Call, instance: &Instance) -> Result<Program, Failure> {
+fn program(call: &Call, instance: &Instance, more: &[String]) -> Result<Program, Failure> {
     let (owner, launch) = (instance.owner()?, Launch::of(instance)?);
     let mut command = vec![programs::find(instance)?.join("postgres").display().to_string()];
     command.extend(launch.arguments.iter().cloned());
     // The last value of a setting wins, so these follow the operator's options.
     let guarded = restore_command::argument(instance, &launch.config);
-    for setting in standby_name::arguments(call).into_iter().chain(guarded) {
+    for setting in
+        standby_name::arguments(call).into_iter().chain(guarded).chain(more.iter().cloned())
+    {
         command.extend(["-c".to_owned(), setting]);
     }
     let mut program = Program::new(command);

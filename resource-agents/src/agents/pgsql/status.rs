@@ -8,8 +8,8 @@ use super::session::Session;
 use super::side_directory::SideDirectory;
 use super::start::recovers;
 use super::{
-    Instance, archive, cancelled_waits, init_checks, replica_report, restore_command, server_log,
-    standby_limits, sync, takeover,
+    Instance, archive, cancelled_waits, init_checks, login_fault, managed_settings, replica_report,
+    restore_command, server_log, standby_limits, sync, takeover,
 };
 use crate::contract::{Call, Failure, Outcome, Watch};
 use crate::supervised::output;
@@ -85,6 +85,9 @@ pub(super) fn status(call: &Call, instance: &Instance) -> Outcome {
             failed(call, pid, &text)
         }
     };
+    if verdict.is_ok() && is_managed(call) && call.context.roles.primary.is_some() {
+        managed_settings::apply_and_report(call, instance, pid);
+    }
     if !warnings.is_empty() {
         call.channel.attribute("degraded", warnings.join("; "));
     }
@@ -136,7 +139,11 @@ fn check_standby(
     if facts.primary.is_some() && call.context.roles.primary.is_some() {
         SideDirectory::of(instance).clean_up(call)?;
     }
+    warnings.extend(login_fault::of_standby(instance, facts.primary.is_some()));
     if facts.paused {
+        if managed_settings::is_cured_by_restart(&session(call, instance, pid)) {
+            call.channel.attribute("needs_restart", "yes");
+        }
         warnings.push(PAUSED.to_owned());
         if let Ok(Some(why)) = standby_limits::too_low_on_standby(&session(call, instance, pid)) {
             call.channel.attribute("unfit", why);

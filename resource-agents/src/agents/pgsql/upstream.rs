@@ -2,7 +2,7 @@
 
 use super::peers::{self, Peer};
 use super::rejoin_method::{self, Source};
-use super::{Instance, programs, slots};
+use super::{Instance, login_fault, programs, slots};
 use crate::contract::Failure;
 use crate::contract::deadline::Deadline;
 use crate::shared::child;
@@ -30,14 +30,19 @@ impl<'a> Upstream<'a> {
     /// The server does not answer, is not a primary, or has another system identifier than the `recorded` one. All are
     /// external faults.
     pub(super) fn identify(&self, recorded: Option<&str>) -> Result<Source, Failure> {
-        if self.ask("SELECT pg_is_in_recovery()")? != "f" {
+        let in_recovery = self.ask("SELECT pg_is_in_recovery()");
+        let identity = in_recovery.as_ref().ok().map(|_| self.command("IDENTIFY_SYSTEM"));
+        let failure =
+            in_recovery.as_ref().err().or(identity.as_ref().and_then(|it| it.as_ref().err()));
+        login_fault::note(self.instance, failure.map(|failure| failure.reason.as_str()));
+        if in_recovery? != "f" {
             return Err(Failure::generic(format!(
                 "expected {} to be the primary by now, found a standby there; it has to be promoted first",
                 self.node
             ))
             .outside());
         }
-        let line = self.command("IDENTIFY_SYSTEM")?;
+        let line = identity.transpose()?.unwrap_or_default();
         let mut fields = line.split('|');
         let (Some(system), Some(Ok(timeline))) =
             (fields.next(), fields.next().map(str::parse::<u32>))
@@ -64,7 +69,13 @@ impl<'a> Upstream<'a> {
     /// Whether a server accepts connections there.
     pub(super) fn listens(&self) -> bool {
         let Ok(mut command) = programs::command(self.instance, "pg_isready") else { return false };
-        command.arg(format!("--dbname={} dbname='{}'", self.connection, self.instance.database));
+        // A wrong certificate would look like no server. Without TLS, no password may be offered.
+        let plain =
+            if self.instance.tls.is_empty() { "" } else { "sslmode=disable passfile=/dev/null" };
+        command.arg(format!(
+            "--dbname={} dbname='{}' {plain}",
+            self.connection, self.instance.database
+        ));
         child::run(&mut command, self.deadline).is_ok_and(|finished| finished.succeeded())
     }
 
@@ -143,11 +154,10 @@ impl<'a> Upstream<'a> {
             Some(0) => Ok(output.trim_end().to_owned()),
             // 2: no connection.
             Some(2) | None => Err(Failure::generic(format!(
-                "cannot log in at the server on {}: {}; if the server refused the login, `pg_hba.conf` there must let {} in, \
-                 also for `replication`, and `passfile` here must hold the password",
+                "cannot log in at the server on {}: {}; {}",
                 self.node,
                 finished.summary(),
-                self.instance.replicator
+                login_fault::advice(self.instance, &finished.output)
             ))
             .outside()),
             _ => Err(Failure::generic(format!(

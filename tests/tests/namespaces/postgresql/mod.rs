@@ -5,6 +5,7 @@ mod failover;
 mod loss;
 mod operator;
 mod restores;
+mod settings;
 mod tablespaces;
 mod three_nodes;
 mod traffic;

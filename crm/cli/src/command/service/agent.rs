@@ -50,8 +50,8 @@ fn call(subject: &Subject, action: &str, out: Stdio, limit: Duration) -> Result<
         command.env(format!("OCF_RESKEY_{name}"), value);
         command.env(format!("CRM_{}", name.to_ascii_uppercase().replace('-', "_")), value);
     }
-    command
-        .envs(RoleOrder { peers: cluster.peers_of(service), ..RoleOrder::default() }.variables());
+    let (peers, settings) = (cluster.peers_of(service), service.settings.clone());
+    command.envs(RoleOrder { peers, settings, ..RoleOrder::default() }.variables());
     command.env("CRM_NODE", own.as_str()).env("CRM_TIMEOUT_MS", limit.as_millis().to_string());
     let ended = command.output().map_err(failed)?;
     match ended.status.success() {

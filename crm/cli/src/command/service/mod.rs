@@ -2,8 +2,10 @@
 
 mod adopt;
 mod agent;
+pub(super) mod apply_settings;
 mod init;
 mod progress;
+mod restart;
 mod target;
 
 use self::target::{Subject, agree};
@@ -32,6 +34,7 @@ pub(crate) fn run(
         ServiceCommand::Status { service, json: false } => {
             output.text(&managed(&open(&service)?.status()?))
         }
+        ServiceCommand::Restart(args) => restart::run(open(&args.service)?, &args, output),
         ServiceCommand::Rejoin { service, node, consent } => {
             rejoin(open(&service)?, &node, consent, output)
         }

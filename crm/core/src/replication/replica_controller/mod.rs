@@ -62,6 +62,11 @@ impl Orders<'_> {
         self.ledger.is_some_and(|ledger| ledger.primary == *self.own)
     }
 
+    /// An operator's request that the standby here restart.
+    fn restart(&self) -> Option<Stamp> {
+        self.ledger?.restart.get(self.own).copied()
+    }
+
     fn lead(&self) -> Option<Lead> {
         self.ledger.map(|ledger| Lead {
             primary: ledger.primary.clone(),
@@ -149,10 +154,12 @@ pub(crate) struct ReplicaController {
     rollback: Option<Rollback>,
     /// When a stopped primary starts even without the positions of its standbys.
     start_due: Option<Time>,
+    /// The open request for a restart, once the server has been stopped for it.
+    restarted: Option<Stamp>,
     outputs: VecDeque<ControllerOutput>,
 }
 
-hash_by!(ReplicaController: asked open copy stale look_at feed follows catching_up role tries retry_at progress rollback);
+hash_by!(ReplicaController: asked open copy stale look_at feed follows catching_up role tries retry_at progress restarted rollback);
 
 impl ReplicaController {
     pub(crate) fn new(now: Time, service: &Service) -> ReplicaController {
@@ -180,6 +187,7 @@ impl ReplicaController {
             progress: None,
             rollback: None,
             start_due: None,
+            restarted: None,
             outputs: VecDeque::new(),
         }
     }
@@ -245,6 +253,7 @@ impl ReplicaController {
         let mut copy = self.copy.clone()?;
         copy.problem = self.failure.as_ref().map(|(_, why)| why.clone()).or(copy.problem);
         copy.rollback = self.rollback;
+        copy.restarted = self.restarted;
         copy.standbys.clone_from(self.feed.streams());
         Some(copy)
     }

@@ -26,6 +26,9 @@ impl ReplicaController {
             (self.pause, self.look_at) = (EAGER, self.look_at.min(orders.now + EAGER));
         }
         self.take_result::<R>(orders);
+        let (restart, has_stopped) =
+            (orders.restart(), matches!(self.server(), Server::Stopped | Server::Starting));
+        self.restarted = restart.filter(|_| has_stopped || self.restarted == restart);
         self.update_progress(orders);
         let waits = self.awaits_standby_positions(orders);
         self.answer_without_a_call(orders);
@@ -165,6 +168,7 @@ impl ReplicaController {
             _ if !ledger.is_served() => None,
             _ if self.is_redefined() => Some("its parameters have changed"),
             _ if renew.is_some() && renew != copy.renewed => Some("it is to take a new copy"),
+            _ if orders.restart() != self.restarted => Some("an operator asked for a restart"),
             _ if stalled && orders.primary_heard => Some("it does not stream from the primary"),
             _ => None,
         }
@@ -217,6 +221,7 @@ impl ReplicaController {
         let (awaited, lead) = (self.awaited::<R>(orders), self.lead.clone());
         let roles = RoleOrder {
             peers: self.peers.clone(),
+            settings: self.service.settings.clone(),
             primary: lead.as_ref().map(|lead| lead.primary.clone()),
             system: orders.ledger.map(|ledger| ledger.system.clone()),
             sync: awaited.awaited.keys().cloned().collect(),

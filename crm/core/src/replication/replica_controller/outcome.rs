@@ -90,8 +90,8 @@ impl ReplicaController {
         } else {
             let mut copy = CopyReport::read(&result, call.under);
             self.check_log::<R>(orders, call.known.as_ref(), &mut copy);
-            if result.attributes.contains_key("misnamed") {
-                // The next `start` gives the standby its name.
+            if ["misnamed", "needs_restart"].iter().any(|it| result.attributes.contains_key(*it)) {
+                // The next `start` restarts the standby.
                 (self.follows, copy.streams) = (None, false);
             }
             self.apply_status_check(orders, copy, &result);
@@ -210,6 +210,7 @@ impl ReplicaController {
         let copy = self.copy.get_or_insert_default();
         (copy.server, copy.streams, copy.timeline, copy.position) = (server, false, None, None);
         (copy.lag_bytes, copy.lag_age, copy.stopped_at) = (None, None, None);
+        copy.settings = None;
     }
 
     fn set_role(&mut self, role: Option<&'static str>, why: &str) {

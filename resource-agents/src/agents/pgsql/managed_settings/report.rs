@@ -1,0 +1,253 @@
+//! The attributes of `status` about the settings: which wait for a restart, which are overridden or refused, and the values
+//! by which the cluster compares the nodes. A text value is never reported, because it may hold a password.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::Path;
+use std::time::{Duration, SystemTime};
+
+use serde::{Deserialize, Serialize};
+
+use super::hba_file::HbaFile;
+use super::history::History;
+use super::settings_file::{self, SettingsFile};
+use super::{check_settings, fingerprint, limits, reload};
+use crate::agents::pgsql::Instance;
+use crate::agents::pgsql::config_files::Config;
+use crate::agents::pgsql::launch::Launch;
+use crate::agents::pgsql::session::Session;
+use crate::agents::pgsql::standby_limits;
+use crate::contract::{Call, Failure};
+use crate::shared::state_files;
+
+/// A report is reused for this long while the service and the files stay the same, which saves a `psql` in most checks.
+const REUSE_FOR: Duration = Duration::from_secs(30);
+/// A reload by hand is expected for this long after a file has changed.
+const RELOAD_EXPECTED_FOR: Duration = Duration::from_secs(6);
+const CACHE: &str = "settings";
+/// The daemon cuts longer attributes.
+const ATTRIBUTE_BYTES: usize = 1900;
+
+/// These rightly differ between the nodes, as do the settings that the cluster controls.
+const OF_ONE_NODE: [&str; 13] = [
+    "listen_addresses",
+    "unix_socket_directories",
+    "external_pid_file",
+    "stats_temp_directory",
+    "log_directory",
+    "log_filename",
+    "ssl_cert_file",
+    "ssl_key_file",
+    "krb_server_keyfile",
+    "restore_command",
+    "recovery_end_command",
+    "archive_cleanup_command",
+    "max_stack_depth",
+];
+
+/// Reading `pg_file_settings` also brings `pending_restart` up to date in this session.
+const FILE_ENTRIES: &str = "SELECT coalesce(jsonb_agg(jsonb_build_object('name', coalesce(lower(name), ''), \
+    'value', coalesce(setting, ''), 'file', coalesce(sourcefile, ''), 'line', coalesce(sourceline, 0), 'error', error) \
+    ORDER BY seqno), '[]') FROM pg_file_settings";
+const RUNNING: &str = "SELECT jsonb_object_agg(lower(name), jsonb_build_object('source', source, \
+    'pending', pending_restart, 'is_default', setting IS NOT DISTINCT FROM boot_val, 'value', \
+    CASE vartype WHEN 'string' THEN '#' || to_hex(hashtext(setting) & 65535) ELSE current_setting(name) END)) \
+    FROM pg_settings WHERE source IN ('configuration file', 'command line') OR pending_restart OR name LIKE 'max%'";
+
+#[derive(Debug, Deserialize)]
+struct FileEntry {
+    name: String,
+    value: String,
+    file: String,
+    line: u32,
+    error: Option<String>,
+}
+
+#[derive(Debug, Deserialize)]
+struct Running {
+    source: String,
+    pending: bool,
+    is_default: bool,
+    value: String,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+struct Report {
+    inputs: u64,
+    pending: Vec<String>,
+    lowered: Vec<String>,
+    /// `NAME=PLACE`
+    overridden: Vec<String>,
+    faults: Vec<String>,
+    /// `NAME=VALUE`
+    values: Vec<String>,
+}
+
+/// Never fails, and takes only a part of the time that the status check has: settings must not cause a failover.
+pub(in crate::agents::pgsql) fn apply_and_report(call: &Call, instance: &Instance, pid: i32) {
+    let deadline = call.context.deadline.at_most(call.context.deadline.remaining() / 2);
+    let session = Session { call, instance, pid, deadline };
+    let Some(report) = cached(&session).or_else(|| fresh(&session)) else { return };
+    let held =
+        if report.lowered.is_empty() { Vec::new() } else { limits::held(instance, deadline) };
+    let held: Vec<String> = held.iter().map(|(name, _)| (*name).to_owned()).collect();
+    call.channel.attribute("settings", "checked");
+    for (name, words) in [
+        ("pending_restart", &report.pending),
+        ("lowered", &report.lowered),
+        ("held", &held),
+        ("overridden", &report.overridden),
+    ] {
+        if !words.is_empty() {
+            call.channel.attribute(name, words.join(" "));
+        }
+    }
+    if !report.faults.is_empty() {
+        call.channel.attribute("settings_fault", report.faults.join("; "));
+    }
+    let longest = report.values.iter().map(String::len).max().unwrap_or(0);
+    for (number, values) in
+        report.values.chunks((ATTRIBUTE_BYTES / (longest + 1)).max(1)).enumerate()
+    {
+        call.channel.attribute(&format!("values_{number}"), values.join(" "));
+    }
+}
+
+/// Identifies all that a report depends on. Also returns when a file last changed.
+fn inputs(session: &Session<'_>, launch: &Launch<'_>) -> (u64, Option<SystemTime>) {
+    let (roles, hba) = (&session.call.context.roles, HbaFile::of(session.instance, launch));
+    let files = launch.config.files.iter().chain([&hba.path]);
+    let times: Vec<_> = files.map(|file| modified(file)).collect();
+    (
+        fingerprint((&roles.settings, &roles.hba, session.pid, &times)),
+        times.into_iter().flatten().max(),
+    )
+}
+
+fn modified(file: &Path) -> Option<SystemTime> {
+    fs::metadata(file).and_then(|found| found.modified()).ok()
+}
+
+fn cached(session: &Session<'_>) -> Option<Report> {
+    let path = state_files::path(&session.call.context, CACHE).ok()?;
+    let report: Report = serde_json::from_str(&state_files::load(&path).ok()??).ok()?;
+    let (inputs, changed) = inputs(session, &Launch::of(session.instance).ok()?);
+    let made = modified(&path)?;
+    let was_settled =
+        changed.is_none_or(|at| made.duration_since(at).is_ok_and(|age| age > RELOAD_EXPECTED_FOR));
+    (report.inputs == inputs && was_settled && made.elapsed().ok()? < REUSE_FOR).then_some(report)
+}
+
+fn fresh(session: &Session<'_>) -> Option<Report> {
+    let faults = reload::apply(session);
+    let launch = Launch::of(session.instance).ok()?;
+    let mut report = Report { inputs: inputs(session, &launch).0, faults, ..Report::default() };
+    if let Err(failure) = report.examine(session, &launch) {
+        let roles = &session.call.context.roles;
+        report.faults.push(format!("cannot check the settings: {}", failure.reason));
+        return Some(report).filter(|_| !roles.settings.is_empty() || roles.hba.is_some());
+    }
+    if let (Ok(path), Ok(text)) =
+        (state_files::path(&session.call.context, CACHE), serde_json::to_string(&report))
+    {
+        let _ = state_files::store(&path, &text);
+    }
+    Some(report)
+}
+
+impl Report {
+    fn examine(&mut self, session: &Session<'_>, launch: &Launch<'_>) -> Result<(), Failure> {
+        let rows = session.ask(&[FILE_ENTRIES, RUNNING])?;
+        let (entries, running) = rows.split_once('\n').unwrap_or_default();
+        let unreadable = |_| Failure::generic("the server's list of them is too long or malformed");
+        let entries: Vec<FileEntry> = serde_json::from_str(entries).map_err(unreadable)?;
+        let running: BTreeMap<String, Running> =
+            serde_json::from_str(running).map_err(unreadable)?;
+        let mut arguments = Config::default();
+        arguments.add_arguments(&launch.arguments);
+        let last_entry = |name: &str| entries.iter().rfind(|entry| entry.name == name);
+        let wanted = &session.call.context.roles.settings;
+
+        for (name, setting) in
+            running.iter().filter(|(name, _)| check_settings::controlled(name).is_none())
+        {
+            let is_limit = standby_limits::NAMES.contains(&name.as_str());
+            // A standby gets `restore_command` through a script, which follows the files.
+            if !is_limit
+                && name != "restore_command"
+                && arguments.get(name).is_none()
+                && setting.awaits_restart(last_entry(name))
+            {
+                self.pending.push(name.clone());
+            }
+            let is_chosen = !setting.is_default
+                && ["configuration file", "command line"].contains(&setting.source.as_str());
+            if is_chosen && !wanted.contains_key(name) && !OF_ONE_NODE.contains(&name.as_str()) {
+                self.values.push(format!("{name}={}", setting.value.replace(' ', "_")));
+            }
+        }
+        for (name, configured) in limits::configured(launch, session.deadline) {
+            let Some(value) = running.get(name).and_then(|it| it.value.parse::<u64>().ok()) else {
+                continue;
+            };
+            self.pending.extend((configured != value).then(|| name.to_owned()));
+            self.lowered.extend((configured < value).then(|| name.to_owned()));
+        }
+        let file = SettingsFile::of(session.instance, launch);
+        let ours = file.read();
+        for (name, value) in &ours {
+            let by_options = arguments.get(name).map(|value| (value, "options"));
+            let by_file =
+                last_entry(name).map(|entry| (entry.value.as_str(), file_name(&entry.file)));
+            let other = by_options
+                .or(by_file)
+                .filter(|(other, place)| other != value && *place != settings_file::NAME);
+            self.overridden
+                .extend(other.map(|(_, place)| format!("{name}={}", place.replace(' ', "_"))));
+        }
+        // The server also calls it an error that a setting has to wait for a restart.
+        let is_fault = |entry: &&FileEntry| {
+            !(entry.name.is_empty() && entry.file.is_empty())
+                && !running.get(&entry.name).is_some_and(|it| it.pending)
+        };
+        self.faults.extend(entries.iter().filter(is_fault).filter_map(|entry| {
+            let FileEntry { name, file, line, error, .. } = entry;
+            Some(
+                format!("{file}, line {line}: {}: {name}", error.as_ref()?)
+                    .trim_end_matches([':', ' '])
+                    .to_owned(),
+            )
+        }));
+        let mut history = History::load(session.instance);
+        // A server that was started by hand has proved its settings too.
+        if file.exists() && history.server != session.pid {
+            history.server = session.pid;
+            if self.pending.is_empty() {
+                history.started = ours;
+            }
+            history.store(session.instance)?;
+        }
+        self.pending.extend(
+            history.failed_start.into_iter().flat_map(|it| it.changes).map(|(name, _)| name),
+        );
+        Ok(())
+    }
+}
+
+impl Running {
+    /// `pending_restart` alone is not enough: it stays set if a change is withdrawn.
+    fn awaits_restart(&self, entry: Option<&FileEntry>) -> bool {
+        self.pending
+            && match entry {
+                // The server has replaced such a value by one that it has computed.
+                Some(entry) => {
+                    self.source != "override" || !["-1", "0"].contains(&entry.value.as_str())
+                }
+                None => self.source == "configuration file",
+            }
+    }
+}
+
+fn file_name(path: &str) -> &str {
+    path.rsplit('/').next().unwrap_or(path)
+}
