@@ -139,4 +139,6 @@ caught! {
     r31_store_without_compare_and_swap "store-without-compare-and-swap"
     r31_store_write_not_awaited "store-write-not-awaited"
     r31_store_lease_in_any_epoch "store-lease-in-any-epoch"
+    r32_holders_not_consulted "holders-not-consulted"
+    r32_holder_forgotten_early "holder-forgotten-early"
 }

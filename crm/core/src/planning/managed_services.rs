@@ -181,6 +181,10 @@ fn note_primary_report<R: Rules>(
     }
     ledger.names.retain(|node, _| service.nodes.contains(node));
     ledger.standbys.retain(|node, _| service.nodes.contains(node));
+    ledger.restart.retain(|node, asked| {
+        let done = copy_of(node).is_some_and(|copy| copy.restarted == Some(*asked));
+        service.nodes.contains(node) && *node != ledger.primary && !done
+    });
     ledger.renew.retain(|node, asked| {
         let done = copy_of(node).is_some_and(|copy| copy.renewed == Some(asked.to_string()));
         service.nodes.contains(node) && !done
@@ -209,7 +213,8 @@ fn note_primary_report<R: Rules>(
         ledger.standbys.extend(settled.map(|standby| (node.clone(), standby)));
         let [before, now] = [known, settled].map(|standby| standby.map(|one| one.standing));
         let counts = |standing| matches!(standing, Some(SyncState::InSync | SyncState::Near));
-        if counts(now) != counts(before) {
+        // These events tell whether a standby can take over.
+        if counts(now) != counts(before) && !service.policy.never_promote.contains(node) {
             events.push(change_of_sync(service, node, counts(now)));
         }
         if counts(now) && !counts(before) {
