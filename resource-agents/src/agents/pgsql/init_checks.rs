@@ -217,7 +217,9 @@ pub(super) fn can_be_standby(call: &Call, instance: &Instance) -> Outcome {
 fn remotes<'a>(call: &'a Call, instance: &'a Instance) -> impl Iterator<Item = Upstream<'a>> {
     let own = &call.context.node;
     let others = instance.peers.iter().filter(move |peer| peer.node != *own);
-    others.map(move |peer| Upstream::new(instance, peer, own, call.context.deadline.for_probe()))
+    // A dozen logins share this time. The rest is for the call to end in.
+    let deadline = call.context.deadline.at_most(call.context.deadline.remaining() * 3 / 4);
+    others.map(move |peer| Upstream::new(instance, peer, own, deadline))
 }
 
 /// Debian starts a cluster at boot unless its `start.conf` says otherwise. An old primary would then open as a primary.
