@@ -374,3 +374,20 @@ fn a_link_that_is_silent_between_one_node_and_all_others_points_at_that_node() {
     status.warn(silent("gamma"));
     assert!(found(&status).iter().all(|problem| problem.next.contains("of alpha")));
 }
+
+#[test]
+fn a_lost_witness_store_is_one_risk_with_its_cause() {
+    let mut status = status(vec![running("db", "alpha", able("beta"))]);
+    let (node, location) = (|| NodeId::new("beta"), || "s3 https://h/b".to_owned());
+    status.warn(Warning::WitnessStoreNotReached { node: node(), location: location() });
+    status.warn(Warning::WitnessStoreLost {
+        node: node(),
+        location: location(),
+        fault: crm_core::witness_store::StoreFault::Denied,
+        detail: "ExpiredToken".to_owned(),
+        spare_votes: Some(0),
+    });
+    let json = serde_json::to_value(found(&status)).expect("JSON");
+    assert_eq!([&json[0]["code"], &json[0]["gravity"]], ["witness-store-lost", "risk"]);
+    assert_eq!((&json[0]["details"]["fault"], json.get(1)), (&"denied".into(), None));
+}

@@ -12,6 +12,7 @@ mod nodes;
 mod protection;
 mod spellings;
 mod times;
+mod witness_store;
 
 use crm_config::{NoCatalog, Severity, check};
 

@@ -103,7 +103,7 @@ pub enum Warning {
         detail: String,
         spare_votes: Option<usize>,
     },
-    #[error("the witness store ({location}) was emptied or restored, so its vote does not count: {}", margin(*.spare_votes))]
+    #[error("the witness store ({location}) was emptied or restored, or its value has another key, so its vote does not count: {}", margin(*.spare_votes))]
     WitnessStoreReset { location: String, spare_votes: Option<usize> },
     #[error(
         "node {node} has not reached the witness store ({location}), so it could not take over with that vote"

@@ -3,7 +3,7 @@
 use super::{Demand, StoreFailure, StoreValue, StoreVersion};
 use crate::model::WitnessStore;
 use crate::types::hashing::hash_by;
-use crate::types::id::StoreId;
+use crate::types::id::{Epoch, StoreId};
 use crate::types::time::{Span, Time};
 use std::collections::VecDeque;
 use std::hash::{Hash, Hasher};
@@ -36,9 +36,11 @@ pub(crate) struct StoreClient {
 
     /// What this node waits for from the other nodes, and since when.
     pub(super) waiting: Option<(Demand, Time)>,
-    /// The demand for which the last request was made, and the voter that the record named then.
+    /// The demand for which the last request was made, the voter that the record named then, and the
+    /// epoch that this node led.
     pub(super) served: Option<Demand>,
     pub(super) probed_voter: Option<StoreId>,
+    pub(super) probed_epoch: Option<Epoch>,
     /// The last answer has left something to do.
     pub(super) unfinished: bool,
     pub(super) poll_at: Time,

@@ -9,7 +9,7 @@ use crate::model::{Cluster, WITNESS};
 use crate::node::Node;
 use crate::rules::{Rule, Rules};
 use crate::types::digest::digest;
-use crate::types::id::{NodeId, StoreId};
+use crate::types::id::{Epoch, NodeId, StoreId};
 use crate::types::time::{Span, Time};
 use std::sync::Arc;
 
@@ -94,8 +94,13 @@ impl<R: Rules> Node<R> {
         Some(due.max(client.paused_until))
     }
 
-    /// Whether the record names a voter that this node has not looked for yet, or the value has a
-    /// holder that this coordinator can remove, so that it does not delay the next election.
+    /// The epoch that this node leads, once its first record is committed.
+    fn epoch_in_office(&self) -> Option<Epoch> {
+        self.coordinating().and_then(|it| it.committed).map(|stamp| stamp.epoch)
+    }
+
+    /// Whether a probe is due early: this node has just been elected, the record names a voter that it
+    /// has not looked for, or it can remove a holder that would delay the next election.
     fn has_news_for_the_store(&self) -> bool {
         let client = &self.witness_store;
         let voter = self.voting_identity();
@@ -105,7 +110,10 @@ impl<R: Rules> Node<R> {
                     && value.stored.epoch <= coordinator.epoch
                     && coordinator.committed == Some(self.stamp())
             });
-        is_held || (voter.is_some() && voter != client.probed_voter && voter != client.identity())
+        let is_elected = self.epoch_in_office().is_some_and(|it| Some(it) != client.probed_epoch);
+        is_elected
+            || is_held
+            || (voter.is_some() && voter != client.probed_voter && voter != client.identity())
     }
 
     fn request(&mut self, demand: Option<Demand>) {
@@ -132,9 +140,10 @@ impl<R: Rules> Node<R> {
         };
         // The test takes several round trips.
         let timeout = if verify { PROBE_INTERVAL } else { Span(lease.0 / 4) };
-        let voter = self.voting_identity();
+        let (voter, epoch) = (self.voting_identity(), self.epoch_in_office());
         let client = &mut self.witness_store;
         client.requests += 1;
+        client.probed_epoch = epoch;
         let is_probe = demand.is_none();
         client.open = Some(OpenRequest { kind, sent: now, until: now + timeout, is_probe });
         (client.served, client.probed_voter, client.unfinished) = (demand, voter, false);

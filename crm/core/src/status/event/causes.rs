@@ -107,7 +107,7 @@ pub enum VoteLoss {
     OlderDisk,
     #[error("it came back with another disk")]
     AnotherDisk,
-    #[error("the store no longer holds the value that it voted with")]
+    #[error("the store does not hold the value that it voted with")]
     AnotherValue,
 }
 

@@ -1,0 +1,299 @@
+//! R31: what the users of a witness in etcd or S3 see. The promises are checked after every event too.
+
+use crm_core::rules::Sound;
+use crm_core::status::{Status, Warning};
+use crm_core::types::id::StoreId;
+use crm_sim::clock::{MILLI, Micros, SECOND};
+use crm_sim::fault_plan::{Begin, Plan, Profile};
+use crm_sim::faults::{Act, Fault, Kind, Wish};
+use crm_sim::layouts::{self, Layout, WITHOUT_STORE};
+use crm_sim::network::Path;
+use crm_sim::queue::{Happening, Seat};
+use crm_sim::trace::Trace;
+use crm_sim::witness_store::Trouble;
+use crm_sim::world::World;
+
+/// The seat of the store in the network.
+const STORE: Seat = 2;
+const FOR_EVER: Micros = 10_000 * SECOND;
+
+/// Two nodes with the default times and short watchdogs. Each runs one group.
+const TEXT: &str = "cluster: rehearsal
+nodes:
+  alpha: {links: [10.0.0.1], watchdog: /dev/watchdog}
+  beta: {links: [10.0.0.2], watchdog: /dev/watchdog}
+witness: {s3: {url: https://s3.example.org/bucket/shop, credentials_file: /etc/crm/s3}}
+heartbeat: {stop_margin: 1s, watchdog: 3s, rejoin_after: 1s}
+fencing: none
+groups:
+  db: {prefer: [alpha, beta], resources: [{ocf:rehearsal:disk: {name: disk, interval: 1h}}]}
+  files: {prefer: [beta, alpha], resources: [{ocf:rehearsal:nfs: {name: nfs, interval: 1h}}]}
+";
+const GROUPS: [&str; 2] = ["db", "files"];
+
+struct Pair(World<Sound>);
+
+impl Pair {
+    fn new(layout: Layout, latency: Micros) -> Pair {
+        let plan = Plan {
+            seed: 0,
+            layout,
+            profile: Profile::Calm,
+            faults: Vec::new(),
+            acts: Vec::new(),
+            heals: FOR_EVER,
+            begin: Begin::Founded,
+            last_blow: None,
+            breaks: None,
+        };
+        let mut world = World::without_chance(plan, Trace::tail()).unwrap();
+        world.store.latency = latency;
+        Pair(world)
+    }
+
+    fn in_service(layout: Layout, latency: Micros) -> Pair {
+        let mut pair = Pair::new(layout, latency);
+        pair.until(10 * SECOND, Pair::is_healthy);
+        pair.until(10 * SECOND, |pair| pair.runs(0, 0) && pair.runs(1, 1));
+        pair.wait(SECOND);
+        pair
+    }
+
+    fn wait(&mut self, span: Micros) {
+        let violation = self.0.run_until(self.0.now + span).cloned();
+        assert_eq!(violation, None, "{}", self.0.trace.lines().join("\n"));
+    }
+
+    #[track_caller]
+    fn until(&mut self, within: Micros, condition: impl Fn(&Pair) -> bool) {
+        let end = self.0.now + within;
+        while !condition(self) {
+            assert!(self.0.now < end, "{}", self.0.trace.lines().join("\n"));
+            self.wait(100 * MILLI);
+        }
+    }
+
+    fn strike(&mut self, kind: Kind, lasts: Micros) {
+        let (at, fault) = (self.0.now, self.0.plan.faults.len());
+        self.0.plan.faults.push(Fault { at, lasts, kind });
+        self.0.queue.push(at, Happening::Strikes { fault });
+        self.wait(1);
+    }
+
+    fn cut(&mut self, a: Seat, b: Seat, lasts: Micros) {
+        let paths = [(a, b), (b, a)].map(|(from, to)| Path { from, to, link: None });
+        self.strike(Kind::Cut(paths.to_vec()), lasts);
+    }
+
+    fn apply(&mut self, seat: Seat, revision: u64) {
+        let (at, act) = (self.0.now, self.0.plan.acts.len());
+        self.0.plan.acts.push(Act { at, seat, wish: Wish::Apply { revision } });
+        self.0.queue.push(at, Happening::OperatorActs { act });
+        self.wait(SECOND);
+    }
+
+    fn status(&self, seat: Seat) -> Status {
+        let machine = &self.0.machines[seat];
+        let now = machine.clock.read(self.0.now);
+        machine.daemon.as_ref().map(|daemon| daemon.node.status(now)).unwrap_or_default()
+    }
+
+    fn warns(&self, seat: Seat, is_it: impl Fn(&Warning) -> bool) -> bool {
+        self.status(seat).warning_details.iter().any(is_it)
+    }
+
+    fn is_healthy(&self) -> bool {
+        [0, 1].map(|seat| self.status(seat)).iter().all(|status| {
+            let votes = status.witness.as_ref().is_some_and(|witness| witness.voter);
+            status.quorum && votes && status.warning_details.is_empty()
+        })
+    }
+
+    fn coordinator(&self) -> Seat {
+        usize::from(self.status(1).complete)
+    }
+
+    fn runs(&self, seat: Seat, group: usize) -> bool {
+        let machine = &self.0.machines[seat];
+        machine.powered && machine.agents.holds_group(&GROUPS[group].into())
+    }
+
+    fn starts(&self, group: usize) -> usize {
+        self.0.ghost.starts[&GROUPS[group].into()].len()
+    }
+
+    fn identity(&self) -> Option<StoreId> {
+        self.0.store.value().map(|value| value.stored.store)
+    }
+}
+
+fn named(name: &str) -> Layout {
+    layouts::find(name).unwrap()
+}
+
+fn pair(latency: Micros) -> Pair {
+    Pair::in_service(Layout { file: Some(TEXT), ..named("pair-store-watchdog") }, latency)
+}
+
+#[test]
+fn nodes_in_contact_make_one_request_in_ten_seconds_each() {
+    let mut pair = pair(100 * MILLI);
+    pair.wait(11 * SECOND);
+    let (requests, writes) = (pair.0.store.requests, pair.0.store.writes);
+    pair.wait(30 * SECOND);
+    assert!((4..=6).contains(&(pair.0.store.requests - requests)), "{:?}", pair.0.store);
+    assert_eq!(pair.0.store.writes, writes);
+    assert_eq!(pair.0.store.value().unwrap().stored.stamp(), pair.status(0).stamp);
+}
+
+#[test]
+fn a_dead_nodes_group_moves_within_15_s_through_a_slow_store_and_the_other_keeps_running() {
+    for dead in [0, 1] {
+        let (mut pair, survivor) = (pair(300 * MILLI), 1 - dead);
+        pair.strike(Kind::Crash { seat: dead }, FOR_EVER);
+        pair.until(15 * SECOND, |pair| pair.runs(survivor, dead));
+        pair.wait(2 * SECOND);
+        let writes = pair.0.store.writes;
+        pair.wait(10 * SECOND);
+        assert_eq!(pair.0.store.writes, writes, "the lease is renewed by reads");
+        assert!(pair.runs(survivor, survivor) && pair.starts(survivor) == 1);
+    }
+}
+
+#[test]
+fn a_request_that_hangs_during_the_takeover_stops_nothing_on_the_survivor() {
+    for dead in [0, 1] {
+        let (mut pair, survivor) = (pair(100 * MILLI), 1 - dead);
+        pair.strike(Kind::Crash { seat: dead }, FOR_EVER);
+        pair.strike(Kind::Store(Trouble::DOWN), 2 * SECOND);
+        pair.until(17 * SECOND, |pair| pair.runs(survivor, dead));
+        assert!(pair.runs(survivor, survivor) && pair.starts(survivor) == 1);
+    }
+}
+
+#[test]
+fn r1_the_coordinator_stays_in_office_while_only_the_link_is_cut_and_is_replaced_when_it_dies() {
+    let mut pair = pair(200 * MILLI);
+    let leader = pair.coordinator();
+    let (epoch, writes) = (pair.status(leader).epoch, pair.0.store.writes);
+    pair.cut(0, 1, FOR_EVER);
+    pair.wait(60 * SECOND);
+    assert_eq!((pair.status(leader).complete, pair.status(leader).epoch), (true, epoch));
+    assert!(pair.runs(leader, 0) && pair.runs(leader, 1) && pair.starts(leader) == 1);
+    assert!(pair.0.store.writes - writes <= 20, "{}", pair.0.store.writes - writes);
+    pair.strike(Kind::Crash { seat: leader }, FOR_EVER);
+    pair.until(30 * SECOND, |pair| pair.runs(1 - leader, 0) && pair.runs(1 - leader, 1));
+}
+
+#[test]
+fn a_lost_store_is_a_warning_on_every_node_and_stops_nothing() {
+    let mut pair = pair(10 * MILLI);
+    let (leader, epoch) = (pair.coordinator(), pair.status(0).epoch);
+    let is_lost =
+        |it: &Warning| matches!(it, Warning::WitnessStoreLost { spare_votes: Some(0), .. });
+    pair.cut(1 - leader, STORE, 20 * SECOND);
+    pair.until(15 * SECOND, |pair| {
+        pair.warns(1 - leader, is_lost)
+            && pair.warns(leader, |it| matches!(it, Warning::WitnessStoreNotReached { .. }))
+    });
+    pair.strike(Kind::Store(Trouble::DOWN), 20 * SECOND);
+    pair.until(15 * SECOND, |pair| pair.warns(0, is_lost) && pair.warns(1, is_lost));
+    pair.until(32 * SECOND, Pair::is_healthy);
+    assert_eq!((pair.starts(0), pair.starts(1), pair.status(0).epoch), (1, 1, epoch));
+}
+
+#[test]
+fn a_node_that_boots_alone_gets_the_newest_record_from_the_store() {
+    let mut pair = pair(100 * MILLI);
+    pair.strike(Kind::Crash { seat: 1 }, 20 * SECOND);
+    pair.until(15 * SECOND, |pair| pair.runs(0, 1));
+    let newest = pair.status(0).stamp;
+    pair.strike(Kind::Crash { seat: 0 }, FOR_EVER);
+    pair.until(40 * SECOND, |pair| pair.runs(1, 0) && pair.runs(1, 1));
+    assert!(pair.status(1).stamp.version > newest.version);
+}
+
+#[test]
+fn h20_an_emptied_or_restored_store_stops_counting_and_returns_as_a_new_voter() {
+    for is_restored in [false, true] {
+        let mut pair = pair(10 * MILLI);
+        let before = pair.identity();
+        pair.strike(Kind::Crash { seat: 0 }, 25 * SECOND);
+        pair.until(15 * SECOND, |pair| pair.runs(1, 0));
+        pair.wait(SECOND);
+        match is_restored {
+            true => pair.0.store.restore(1),
+            false => pair.0.store.empty(),
+        }
+        pair.wait(SECOND);
+        assert!(!pair.status(1).quorum);
+        assert!(pair.warns(1, |it| matches!(it, Warning::WitnessStoreReset { .. })));
+        pair.until(40 * SECOND, Pair::is_healthy);
+        assert!(pair.identity().is_some() && pair.identity() != before);
+    }
+}
+
+#[test]
+fn a_store_that_is_emptied_while_the_nodes_are_in_contact_stops_nothing() {
+    let mut pair = pair(10 * MILLI);
+    let before = pair.identity();
+    pair.0.store.empty();
+    pair.until(12 * SECOND, |pair| pair.identity().is_some() && pair.is_healthy());
+    pair.until(3 * SECOND, |pair| {
+        let (_, record) = pair.0.newest_committed().unwrap();
+        record.voters.get(&"witness".into()).copied() == pair.identity()
+    });
+    assert_ne!(pair.identity(), before);
+    assert_eq!((pair.starts(0), pair.starts(1)), (1, 1));
+}
+
+#[test]
+fn the_value_of_an_earlier_cluster_with_the_same_name_never_votes() {
+    for elections in [0, 1] {
+        let mut earlier = pair(10 * MILLI);
+        for revision in 1..10 {
+            earlier.apply(0, revision);
+        }
+        if elections > 0 {
+            earlier.strike(Kind::Crash { seat: earlier.coordinator() }, FOR_EVER);
+        }
+        earlier.wait(10 * SECOND);
+        let mut pair = Pair::new(earlier.0.plan.layout, 10 * MILLI);
+        pair.0.store = earlier.0.store.clone();
+        pair.until(15 * SECOND, Pair::is_healthy);
+        assert_ne!(pair.identity(), earlier.identity());
+    }
+}
+
+#[test]
+fn a_store_that_accepts_conflicting_writes_is_refused_and_never_written() {
+    let mut pair = Pair::new(named("pair-store"), 10 * MILLI);
+    pair.0.store.ignores_conditions = true;
+    pair.wait(12 * SECOND);
+    for seat in [0, 1] {
+        assert!(pair.warns(seat, |it| matches!(it, Warning::WitnessStoreRefused { .. })));
+        assert!(pair.runs(seat, seat) && !pair.status(seat).witness.unwrap().voter);
+    }
+    assert_eq!(pair.0.store.writes, 0);
+}
+
+#[test]
+fn apply_changes_between_a_store_and_a_process_unless_the_quorum_depends_on_the_witness() {
+    let mut pair = Pair::in_service(named("pair-store-or-witness"), 10 * MILLI);
+    let uses_store = |pair: &Pair| {
+        let (_, record) = pair.0.newest_committed().unwrap();
+        record.voters.get(&"witness".into()).map(|voter| Some(*voter) == pair.identity())
+    };
+    for (revision, store) in [(WITHOUT_STORE, false), (0, true)] {
+        pair.apply(0, revision);
+        pair.until(10 * SECOND, |pair| uses_store(pair) == Some(store) && pair.is_healthy());
+    }
+    let starts = pair.starts(0);
+    pair.strike(Kind::Crash { seat: 1 }, FOR_EVER);
+    pair.wait(3 * SECOND);
+    let config = pair.status(0).config;
+    pair.apply(0, WITHOUT_STORE);
+    pair.wait(6 * SECOND);
+    assert_eq!((pair.status(0).config, pair.status(0).quorum), (config, true));
+    assert_eq!((starts, pair.starts(0)), (3, 3), "one start of each of its resources");
+}
