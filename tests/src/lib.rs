@@ -10,3 +10,4 @@ pub mod random;
 pub mod readiness;
 #[cfg(test)]
 mod rules;
+pub mod witness_store;

@@ -34,6 +34,7 @@ mod system;
 mod testing;
 mod watches;
 mod witness;
+mod witness_store;
 
 pub use executor::agent_program::AgentProgram;
 pub use fencing::watchdog::unfit as unfit_watchdog;
@@ -46,6 +47,7 @@ pub use startup::reload::{ReloadCheck, check_for_older_daemon};
 pub use store::replace_file;
 pub use support_report::{ReportFiles, ReportRedactor, ReportSource};
 pub use witness::{WitnessOptions, check_files as check_witness_files, serve as serve_witness};
+pub use witness_store::check_witness_store;
 
 use clap::Parser;
 use crm_core::Shutdown;

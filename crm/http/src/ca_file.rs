@@ -3,10 +3,11 @@
 //! `ureq` could use them as authorities. But `rustls` refuses a server that presents an authority's own certificate, which is what
 //! `openssl req -x509` makes. So a certificate that is in the file is accepted as it is, and that needs a connector of our own.
 
+use crate::TlsPem;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{WebPkiServerVerifier, verify_server_name};
 use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{
     CertificateError, ClientConfig, ClientConnection, DigitallySignedStruct, RootCertStore,
@@ -29,18 +30,47 @@ impl CaFileConnector {
         let unusable = |error: &dyn fmt::Display| format!("{file} cannot be used: {error}");
         let listed = CertificateDer::pem_file_iter(file).and_then(Iterator::collect);
         let listed: Vec<CertificateDer<'static>> = listed.map_err(|error| unusable(&error))?;
-        CaFileConnector::new(ListedCertificate::Pinned, listed).map_err(|error| unusable(&error))
+        CaFileConnector::new(ListedCertificate::Pinned, listed, None)
+            .map_err(|error| unusable(&error))
     }
 
     pub(crate) fn of_system() -> Result<CaFileConnector, String> {
         let listed = rustls_native_certs::load_native_certs().certs;
-        CaFileConnector::new(ListedCertificate::Checked, listed)
+        CaFileConnector::new(ListedCertificate::Checked, listed, None)
             .map_err(|error| format!("the system's store of certificates cannot be used: {error}"))
+    }
+
+    /// Trusts the certificates of `pem.authorities`, or else those of the system, and presents the client certificate.
+    pub(crate) fn of_pem(pem: &TlsPem<'_>) -> Result<CaFileConnector, String> {
+        let certificates = |pem, what: &str| {
+            let found: Vec<CertificateDer<'static>> =
+                CertificateDer::pem_slice_iter(pem).collect::<Result<_, _>>().unwrap_or_default();
+            let found = Some(found).filter(|found| !found.is_empty());
+            found.ok_or_else(|| format!("{what} contains no certificate in PEM format"))
+        };
+        let listed = match pem.authorities {
+            Some(authorities) => certificates(authorities, "the CA file")?,
+            None => rustls_native_certs::load_native_certs().certs,
+        };
+        if listed.is_empty() {
+            return Err("the system has no trusted certificates, and no CA file is named".into());
+        }
+        let identity = match pem.certificate_and_key {
+            Some((chain, key)) => Some((
+                certificates(chain, "the certificate file")?,
+                // The parser's error may quote a line of the key.
+                PrivateKeyDer::from_pem_slice(key)
+                    .map_err(|_| "the key file contains no unencrypted key in PEM format")?,
+            )),
+            None => None,
+        };
+        CaFileConnector::new(ListedCertificate::Checked, listed, identity)
     }
 
     fn new(
         rule: ListedCertificate,
         listed: Vec<CertificateDer<'static>>,
+        identity: Option<(Vec<CertificateDer<'static>>, PrivateKeyDer<'static>)>,
     ) -> Result<CaFileConnector, String> {
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(listed.iter().cloned());
@@ -51,8 +81,13 @@ impl CaFileConnector {
             .with_safe_default_protocol_versions()
             .map_err(|error| error.to_string())?
             .dangerous()
-            .with_custom_certificate_verifier(Arc::new(ListedOrSigned { rule, listed, signed }))
-            .with_no_client_auth();
+            .with_custom_certificate_verifier(Arc::new(ListedOrSigned { rule, listed, signed }));
+        let config = match identity {
+            Some((chain, key)) => config
+                .with_client_auth_cert(chain, key)
+                .map_err(|error| format!("the certificate and its key cannot be used: {error}"))?,
+            None => config.with_no_client_auth(),
+        };
         Ok(CaFileConnector(config.into()))
     }
 }

@@ -1,18 +1,21 @@
-//! The HTTP client of probes and web hooks: `ureq`, with `rustls` and the system's certificates.
+//! The HTTP client of probes, web hooks and witness stores: `ureq`, with `rustls` and the system's certificates.
 //!
 //! Redirects are not followed. No error contains the path or the password of a URL, which are often secrets.
 
 // No panic on any input.
 #![cfg_attr(not(test), warn(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 
+mod api_client;
 mod ca_file;
 mod check;
+mod name_cache;
 mod proxy;
 #[cfg(test)]
 mod tests;
 
+pub use api_client::{ApiClient, ApiError, TlsPem};
 pub use check::{CheckClient, CheckError, Trust};
-pub use ureq::http::{Response, Uri};
+pub use ureq::http::{Request, Response, Uri};
 
 use std::io::Read;
 use std::net::SocketAddr;

@@ -30,6 +30,7 @@ mod rotation;
 mod seal;
 mod secret;
 mod sender_keys;
+mod stored_vote;
 
 pub use authkeys::{
     AuthKey, AuthKeys, AuthKeysError, MAX_KEYS, ModeError, check_mode, file_with, generate,
@@ -52,3 +53,4 @@ pub use rotation::{
 pub use seal::SealError;
 pub use secret::Secret;
 pub use sender_keys::{MAX_INCARNATIONS_PER_SENDER, MAX_SENDERS};
+pub use stored_vote::Unopened;

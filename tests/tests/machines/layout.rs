@@ -83,7 +83,7 @@ fn cluster(text: &str, heartbeat: &str, device: &str) -> String {
     replaced(&text, "fencing:\n", &format!("heartbeat: {{{heartbeat}}}\nfencing:\n"))
 }
 
-fn here(text: &str) -> String {
+pub(crate) fn here(text: &str) -> String {
     HERE.iter().fold(text.to_owned(), |text, (there, here)| text.replace(there, here))
 }
 

@@ -23,4 +23,5 @@ mod takeover;
 mod watchdog;
 mod web;
 mod witness;
+mod witness_store;
 mod witness_unit;

@@ -66,7 +66,7 @@ fn h4_i1_witness_runs_as_its_unit_and_decides_for_a_pair_with_softdog() {
 }
 
 /// Waits until both nodes hear the witness and count its vote, or do not hear it.
-fn wait_witness(light: &mut Light, heard: bool) {
+pub(crate) fn wait_witness(light: &mut Light, heard: bool) {
     for node in &mut light.nodes {
         let started = Instant::now();
         loop {

@@ -55,3 +55,4 @@ mod systemd_units;
 mod takeover;
 mod upgrade;
 mod witness;
+mod witness_store;

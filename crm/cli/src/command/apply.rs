@@ -3,6 +3,7 @@
 use super::apply_reminders::{keep, removed_nodes_warning};
 use super::change::agreed;
 use super::script_result::{self, ScriptResult};
+use super::witness_store::StoreCheck;
 use crate::agent_catalog::Installed;
 use crate::args::{Apply, NodePaths};
 use crate::daemon_client::Session;
@@ -10,7 +11,7 @@ use crate::output::{Failure, Output, Tone, read_file, say};
 use crate::render::plan::draw_interrupted;
 use crm_agents::metadata::committed::decode;
 use crm_api::Exit;
-use crm_config::{Change, Effect};
+use crm_config::{Change, Effect, Severity};
 use crm_core::commands::operator::Command;
 use crm_core::model::{Cluster, META_DATA_MINOR, WITNESS, split_committed};
 use crm_core::types::digest::digest;
@@ -134,6 +135,14 @@ fn preview(
             error.one_line()
         ))
     })?;
+    if new.witness_store != old.witness_store
+        && let Some(store) = StoreCheck::run(place, &new)
+    {
+        say(store.to_string());
+        if store.severity() == Some(Severity::Error) {
+            return Err(Failure::refused("the witness store is not safe", "nothing was changed"));
+        }
+    }
     let (mut new, mut committed) = (new, checked.committed);
     // Until all nodes understand meta-data, a text that can be read without them is applied without them.
     if committed != text

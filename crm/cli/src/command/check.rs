@@ -1,5 +1,6 @@
 //! `crm check`: validates a configuration, warns about risks, and prints the failover budgets.
 
+use super::witness_store::StoreCheck;
 use crate::agent_catalog::Installed;
 use crate::args::{Check, NodePaths};
 use crate::daemon_client::Session;
@@ -27,9 +28,17 @@ pub(crate) fn run(place: &NodePaths, args: Check, output: &mut Output) -> Result
     let here = here(place, &text);
     let file = path.display().to_string();
     let checked = crm_config::check_here(&file, &text, &Installed, &here);
-    let errors = checked.diagnostics.iter().filter(|d| d.severity == Severity::Error).count();
+    let store = checked.cluster.as_ref().and_then(|cluster| StoreCheck::run(place, cluster));
+    let count = |wanted: Severity| {
+        let severities = checked.diagnostics.iter().map(|diagnostic| diagnostic.severity);
+        let severities = severities.chain(store.as_ref().and_then(StoreCheck::severity));
+        severities.filter(|severity| *severity == wanted).count()
+    };
+    let errors = count(Severity::Error);
+    let is_accepted = checked.cluster.is_some()
+        && store.as_ref().is_none_or(|store| store.severity() != Some(Severity::Error));
     let not_ready = not_ready(place, checked.cluster.as_ref());
-    let warnings = checked.diagnostics.len() - errors + not_ready.len();
+    let warnings = count(Severity::Warning) + not_ready.len();
     let picture =
         checked.cluster.as_ref().and_then(|cluster| fence_timings::picture(place, cluster));
     let acting = picture.as_ref().and_then(fence_timings::devices_act);
@@ -42,13 +51,14 @@ pub(crate) fn run(place: &NodePaths, args: Check, output: &mut Output) -> Result
         let budgets: Vec<String> = budgets.iter().map(ToString::to_string).collect();
         output.json(&serde_json::json!({
             "file": path.display().to_string(),
-            "accepted": checked.cluster.is_some(),
+            "accepted": is_accepted,
             "errors": errors,
             "warnings": warnings,
             "diagnostics": lines,
             "failover_budgets": budgets,
             "not_covered": uncovered,
             "not_ready": not_ready,
+            "witness_store": store.as_ref().map(StoreCheck::json),
         }))?;
     } else {
         let colours = output.is_terminal();
@@ -57,6 +67,9 @@ pub(crate) fn run(place: &NodePaths, args: Check, output: &mut Output) -> Result
         }
         for line in &not_ready {
             output.line(format!("warning: {line}"))?;
+        }
+        if let Some(store) = &store {
+            output.line(store.to_string())?;
         }
         if !budgets.is_empty() {
             output.line("failover budget, from the last sign of life to the start elsewhere:")?;
@@ -78,7 +91,7 @@ pub(crate) fn run(place: &NodePaths, args: Check, output: &mut Output) -> Result
         let (errors, warnings) = (counted(errors, "error"), counted(warnings, "warning"));
         output.line(format!("{}: {errors}, {warnings}", path.display()))?;
     }
-    Ok(if checked.cluster.is_some() { Exit::Done } else { Exit::Failed })
+    Ok(if is_accepted { Exit::Done } else { Exit::Failed })
 }
 
 /// What the readiness checks of the running cluster have found, if the file describes that cluster.

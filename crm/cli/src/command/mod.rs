@@ -32,3 +32,4 @@ pub(crate) mod top;
 pub(crate) mod web;
 pub(crate) mod why;
 pub(crate) mod witness;
+mod witness_store;

@@ -38,6 +38,7 @@ use crate::system::clock;
 use crate::system::systemd_notify::{self, ServiceWatchdog};
 use crate::watches::Watches;
 use crate::watches::resync_check::ResyncCheck;
+use crate::witness_store::WitnessStoreRequests;
 use crm_core::execution::operation::{Action, OpOutcome, WATCHED};
 use crm_core::readiness::ReadinessInput;
 use crm_core::status::event::{Event, EventData};
@@ -77,6 +78,7 @@ pub(crate) struct Parts {
     pub(crate) connections: Connections,
     pub(crate) watches: Watches,
     pub(crate) watchdog: Watchdog,
+    pub(crate) witness_store: WitnessStoreRequests,
     pub(crate) resync_check: ResyncCheck,
     pub(crate) maintenance: MaintenanceTimer,
     pub(crate) reports: SupportReports,
@@ -342,6 +344,7 @@ impl Daemon {
                     Ok(()) => EventData::KeysChanged,
                     Err(problem) => EventData::KeysRefused { message: problem },
                 };
+                self.parts.witness_store.keys_changed();
                 self.record(event);
             }
             LoopEvent::History((to, payload)) => self.send_payload(to, &payload),

@@ -67,7 +67,9 @@ impl Daemon {
                     self.parts.processes.set_miswired(target, device, miswired);
                 }
                 Output::CancelFence { request } => self.parts.processes.cancel_fence(request),
-                Output::WitnessStore(_) => {}
+                Output::WitnessStore(request) => {
+                    self.parts.witness_store.start(*request, self.parts.links.keys());
+                }
                 Output::Ping { address } => self.ping(address),
                 Output::Reply { request, outcome } => {
                     self.requests.answer(request, Reply::Outcome(outcome));
@@ -141,6 +143,7 @@ impl Daemon {
         self.parts.watchdog.configure(device);
         self.parts.processes.configure(&self.id, cluster);
         self.parts.connections.configure(cluster);
+        self.parts.witness_store.configure(cluster);
         self.stall_monitor.configure(&cluster.timing, &self.parts.to_loop);
         self.stale.configure(&self.id, cluster);
         self.silence_probes.get_mut().configure(&self.id, cluster, &self.parts.to_loop);

@@ -83,7 +83,8 @@ impl Daemon {
     /// receive the nodes' new keys, and a witness of release 0.1.0 would drop the seal.
     fn may_rotate(&self, scope: KeyScope) -> Result<(), Outcome> {
         let witness = NodeId::new(WITNESS);
-        if self.node.status(clock::now()).witness.is_none() {
+        let is_store = self.parts.witness_store.is_in_use();
+        if is_store || self.node.status(clock::now()).witness.is_none() {
             return Ok(());
         }
         let ring = self.parts.links.keyring();

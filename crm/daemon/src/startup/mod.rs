@@ -31,6 +31,7 @@ use crate::store::{StateFile, StoreWriter, peer_versions};
 use crate::system::{clock, random, realtime, systemd_notify};
 use crate::watches::Watches;
 use crate::watches::resync_check::ResyncCheck;
+use crate::witness_store::WitnessStoreRequests;
 use crm_core::consensus::record::Stored;
 use crm_core::status::event::{Event, EventData};
 use crm_core::types::id::{Incarnation, LockId, NodeId};
@@ -216,6 +217,7 @@ fn parts(
         connections: Connections::start(to_loop.clone()).map_err(no_thread)?,
         watches: Watches::new(to_loop.clone()),
         watchdog: Watchdog::new(to_loop.clone(), options.watchdog_marker()),
+        witness_store: WitnessStoreRequests::new(to_loop.clone()),
         resync_check: ResyncCheck::new(clock::now(), options.socket()),
         maintenance: MaintenanceTimer::open(&options.run),
         reports: crate::support_report::SupportReports::new(options, to_loop.clone()),

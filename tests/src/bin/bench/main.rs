@@ -5,7 +5,7 @@
 //! ```
 //!
 //! Sections: takeover, defaults, migration, repair, idle, scale, placement, simulation, waiting-clients; when named also proxy,
-//! proxy-idle, pair, postgresql and hour.
+//! proxy-idle, pair, postgresql, silent-node and hour.
 //! Nothing it starts outlives it: every
 //! namespace ends with the process that keeps it, and that one ends with this one.
 
@@ -34,7 +34,7 @@ mod waiting_clients;
 use table::Table;
 
 const ROUNDS: usize = 11;
-const SECTIONS: [(&str, fn(usize, &mut Table)); 14] = [
+const SECTIONS: [(&str, fn(usize, &mut Table)); 15] = [
     ("takeover", takeover::measure),
     ("defaults", defaults::measure),
     ("migration", migration::measure),
@@ -48,10 +48,12 @@ const SECTIONS: [(&str, fn(usize, &mut Table)); 14] = [
     ("proxy-idle", proxy::measure_idle),
     ("pair", pair::measure),
     ("postgresql", postgresql::measure),
+    ("silent-node", postgresql::silent_node::measure),
     ("hour", short_deadtime_hour::measure),
 ];
 /// Most need the peers, and one takes an hour.
-const ONLY_WHEN_NAMED: [&str; 5] = ["proxy", "proxy-idle", "pair", "postgresql", "hour"];
+const ONLY_WHEN_NAMED: [&str; 6] =
+    ["proxy", "proxy-idle", "pair", "postgresql", "silent-node", "hour"];
 
 fn main() -> std::process::ExitCode {
     let (mut rounds, mut wanted) = (ROUNDS, Vec::new());

@@ -4,6 +4,7 @@
 mod ours;
 mod paf;
 mod patroni;
+pub(crate) mod silent_node;
 
 use crate::setup::{TWO, other};
 use crate::table::{Table, median};

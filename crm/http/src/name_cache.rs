@@ -1,0 +1,82 @@
+//! Name resolution that outlasts the name server, which may fail together with the node whose failure is being handled.
+//!
+//! A request uses the addresses that the name had last, and a thread looks the name up again meanwhile.
+
+use std::collections::BTreeMap;
+use std::net::{SocketAddr, ToSocketAddrs};
+use std::sync::{Arc, Condvar, Mutex, PoisonError};
+use ureq::Error;
+use ureq::config::Config;
+use ureq::http::Uri;
+use ureq::unversioned::resolver::{DefaultResolver, ResolvedSocketAddrs, Resolver};
+use ureq::unversioned::transport::NextTimeout;
+
+/// How many addresses `ureq` takes.
+const ADDRESSES_MAX: usize = 16;
+const STACK_BYTES: usize = 256 * 1024;
+
+#[derive(Debug, Default)]
+struct Name {
+    addresses: Vec<SocketAddr>,
+    is_being_resolved: bool,
+}
+
+/// The names with their ports. The condition variable signals the end of a lookup.
+#[derive(Debug, Default)]
+pub(crate) struct NameCache(Arc<(Mutex<BTreeMap<String, Name>>, Condvar)>);
+
+impl NameCache {
+    fn addresses(&self, host: &str, timeout: NextTimeout) -> Result<Vec<SocketAddr>, Error> {
+        if let Ok(address) = host.parse() {
+            return Ok(vec![address]);
+        }
+        let (names, resolved) = &*self.0;
+        let mut names = names.lock().unwrap_or_else(PoisonError::into_inner);
+        let name = names.entry(host.to_owned()).or_default();
+        if !name.is_being_resolved {
+            self.start_lookup(host.to_owned())?;
+            name.is_being_resolved = true;
+        }
+        let is_awaited = |names: &mut BTreeMap<String, Name>| {
+            names.get(host).is_some_and(|name| name.is_being_resolved && name.addresses.is_empty())
+        };
+        let waited = resolved.wait_timeout_while(names, *timeout.after, is_awaited);
+        let (names, _) = waited.unwrap_or_else(PoisonError::into_inner);
+        let addresses = names.get(host).map(|name| name.addresses.clone());
+        addresses.filter(|addresses| !addresses.is_empty()).ok_or(Error::HostNotFound)
+    }
+
+    fn start_lookup(&self, host: String) -> std::io::Result<()> {
+        let shared = self.0.clone();
+        let thread = std::thread::Builder::new().name("resolver".into()).stack_size(STACK_BYTES);
+        let lookup = move || {
+            let found = host.to_socket_addrs();
+            let (names, resolved) = &*shared;
+            let mut names = names.lock().unwrap_or_else(PoisonError::into_inner);
+            let name = names.entry(host).or_default();
+            name.is_being_resolved = false;
+            if let Ok(found) = found {
+                name.addresses = found.take(ADDRESSES_MAX).collect();
+            }
+            resolved.notify_all();
+        };
+        thread.spawn(lookup).map(drop)
+    }
+}
+
+impl Resolver for NameCache {
+    fn resolve(
+        &self,
+        url: &Uri,
+        _: &Config,
+        timeout: NextTimeout,
+    ) -> Result<ResolvedSocketAddrs, Error> {
+        let parts = url.scheme().zip(url.authority());
+        let host = parts.and_then(|(scheme, host)| DefaultResolver::host_and_port(scheme, host));
+        let mut addresses = self.empty();
+        for address in self.addresses(&host.ok_or(Error::HostNotFound)?, timeout)? {
+            addresses.push(address);
+        }
+        Ok(addresses)
+    }
+}

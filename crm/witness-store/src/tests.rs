@@ -1,0 +1,262 @@
+//! The clients against a scripted server, for the faults that real servers do not produce on demand. The level `stores` runs
+//! them against etcd and MinIO.
+
+use crate::Item::Vote;
+use crate::*;
+use std::collections::{BTreeMap, VecDeque};
+use std::io::{BufRead, BufReader, Read, Write as _};
+use std::net::{TcpListener, TcpStream};
+use std::time::Duration;
+
+#[derive(Clone, Copy, PartialEq)]
+enum Flaw {
+    IgnoresIfMatch,
+    IgnoresIfNoneMatch,
+    /// It writes some time after it has checked the condition.
+    NotAtomic,
+    WritesAlthoughRefused,
+    ReadOnly,
+}
+
+enum Next {
+    Reply(u16, &'static str),
+    LoseAnswer,
+}
+
+/// A bucket with an optional flaw. It follows `script` for the next requests.
+#[derive(Default)]
+struct Server {
+    flaw: Option<Flaw>,
+    script: VecDeque<Next>,
+    objects: BTreeMap<String, (u32, Vec<u8>)>,
+    requests: Vec<BTreeMap<String, String>>,
+}
+
+struct Fixture {
+    server: Arc<Mutex<Server>>,
+    url: String,
+    credentials_file: PathBuf,
+}
+
+impl Fixture {
+    fn new(flaw: Option<Flaw>) -> Fixture {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = listener.local_addr().unwrap();
+        let server = Arc::new(Mutex::new(Server { flaw, ..Server::default() }));
+        let shared = server.clone();
+        std::thread::spawn(move || {
+            for stream in listener.incoming().flatten() {
+                let server = shared.clone();
+                std::thread::spawn(move || serve(&server, &stream));
+            }
+        });
+        let name = format!("crm-store-{}-{}", std::process::id(), address.port());
+        let credentials_file = std::env::temp_dir().join(name);
+        let fixture = Fixture { server, url: format!("http://{address}"), credentials_file };
+        fixture.set_credentials("aws_access_key_id=ID\naws_secret_access_key=hush\n");
+        fixture
+    }
+
+    fn set_credentials(&self, text: &str) {
+        std::fs::write(&self.credentials_file, text).unwrap();
+    }
+
+    fn bucket(&self) -> Arc<dyn Store> {
+        let (url, credentials_file) =
+            (format!("{}/b/shop", self.url), self.credentials_file.clone());
+        Location::S3 { url, region: None, tls: TlsFiles::default(), credentials_file }.open()
+    }
+
+    fn script(&self, script: impl IntoIterator<Item = Next>) {
+        self.server.lock().unwrap().script = script.into_iter().collect();
+    }
+
+    fn last_header(&self, name: &str) -> String {
+        self.server.lock().unwrap().requests.last().unwrap()[name].clone()
+    }
+}
+
+impl Drop for Fixture {
+    fn drop(&mut self) {
+        let _ = std::fs::remove_file(&self.credentials_file);
+    }
+}
+
+fn serve(shared: &Mutex<Server>, mut stream: &TcpStream) -> Option<()> {
+    let mut reader = BufReader::new(stream);
+    let mut lines = reader.by_ref().lines().map_while(Result::ok).take_while(|it| !it.is_empty());
+    let first = lines.next()?;
+    let header =
+        |line: String| line.split_once(": ").map(|(a, b)| (a.to_lowercase(), b.to_owned()));
+    let headers: BTreeMap<String, String> = lines.filter_map(header).collect();
+    let mut body = vec![0; headers.get("content-length").map_or(0, |it| it.parse().unwrap())];
+    reader.read_exact(&mut body).ok()?;
+    let path = first.split(' ').nth(1)?.to_owned();
+
+    let mut server = shared.lock().unwrap();
+    server.requests.push(headers.clone());
+    let (flaw, next, number) = (server.flaw, server.script.pop_front(), server.requests.len());
+    let found = server.objects.get(&path).cloned();
+    let (status, etag, body) = match (&next, found) {
+        (Some(Next::Reply(status, text)), _) => (*status, 0, text.as_bytes().to_vec()),
+        (_, Some((etag, value))) if first.starts_with("GET") => (200, etag, value),
+        (_, None) if first.starts_with("GET") => (404, 0, b"<Code>NoSuchKey</Code>".to_vec()),
+        _ if flaw == Some(Flaw::ReadOnly) => (403, 0, b"<Code>AccessDenied</Code>".to_vec()),
+        (_, found) => {
+            let current = found.map(|(etag, _)| format!("\"{etag}\""));
+            let is_met = match headers.get("if-match") {
+                None => current.is_none() || flaw == Some(Flaw::IgnoresIfNoneMatch),
+                wanted => wanted == current.as_ref() || flaw == Some(Flaw::IgnoresIfMatch),
+            };
+            if is_met && flaw == Some(Flaw::NotAtomic) {
+                drop(server);
+                std::thread::sleep(Duration::from_millis(700));
+                server = shared.lock().unwrap();
+            }
+            if is_met || flaw == Some(Flaw::WritesAlthoughRefused) {
+                server.objects.insert(path, (number as u32, body));
+            }
+            (if is_met { 200 } else { 412 }, number as u32, Vec::new())
+        }
+    };
+    if matches!(next, Some(Next::LoseAnswer)) {
+        return None;
+    }
+    let head = format!(
+        "HTTP/1.1 {status} X\r\nETag: \"{etag}\"\r\nConnection: close\r\nContent-Length: {}\r\n\r\n",
+        body.len()
+    );
+    stream.write_all(&[head.as_bytes(), &body].concat()).ok()
+}
+
+fn kind<T: std::fmt::Debug>(result: Result<T, Failure>) -> FailureKind {
+    result.unwrap_err().kind
+}
+
+fn etcd(endpoints: &[&str], credentials_file: Option<PathBuf>) -> Arc<dyn Store> {
+    let endpoints = endpoints.iter().map(|url| (*url).to_owned()).collect();
+    Location::Etcd { endpoints, key: "k".into(), tls: TlsFiles::default(), credentials_file }.open()
+}
+
+const ETCD_EMPTY: Next = Next::Reply(200, r#"{"header":{"revision":"1"}}"#);
+
+fn soon() -> Instant {
+    Instant::now() + Duration::from_secs(30)
+}
+
+#[test]
+fn any_flaw_in_the_conditional_writes_is_found_without_touching_the_vote() {
+    use Flaw::*;
+    for flaw in [IgnoresIfMatch, IgnoresIfNoneMatch, NotAtomic, WritesAlthoughRefused] {
+        let fixture = Fixture::new(Some(flaw));
+        assert_eq!(kind(verify(&*fixture.bucket(), soon())), FailureKind::NoCompareAndSwap);
+        assert!(!fixture.server.lock().unwrap().objects.contains_key("/b/shop"));
+    }
+    let fixture = Fixture::new(Some(ReadOnly));
+    assert_eq!(kind(verify(&*fixture.bucket(), soon())), FailureKind::Denied);
+}
+
+#[test]
+fn two_nodes_can_verify_a_sound_store_at_once() {
+    let fixture = Fixture::new(None);
+    std::thread::scope(|scope| {
+        for _ in 0..2 {
+            scope.spawn(|| verify(&*fixture.bucket(), soon()).unwrap());
+        }
+    });
+}
+
+#[test]
+fn a_write_whose_answer_was_lost_is_a_failure_until_a_member_shows_the_value() {
+    let (first, second) = (Fixture::new(None), Fixture::new(None));
+    first.script([Next::LoseAnswer]);
+    assert!(kind(first.bucket().write(Vote, b"one", None, soon())).is_transient());
+
+    let conflict = r#"{"header":{},"responses":[{"response_range":{"kvs":[{"value":"b25l"}]}}]}"#;
+    first.script([Next::LoseAnswer]);
+    second.script([Next::Reply(200, conflict), Next::Reply(200, conflict)]);
+    let store = etcd(&[&first.url, &second.url], None);
+    assert_eq!(store.write(Vote, b"one", None, soon()), Ok(Write::Done(Version(b"one".into()))));
+    assert_eq!(store.write(Vote, b"two", None, soon()), Ok(Write::Conflict));
+}
+
+#[test]
+fn the_answers_of_s3_are_told_apart() {
+    use FailureKind::*;
+    let fixture = Fixture::new(None);
+    let store = fixture.bucket();
+    let version = Version("\"1\"".into());
+    for (status, body) in [(409, ""), (412, ""), (404, "<Code>NoSuchKey</Code>")] {
+        fixture.script([Next::Reply(status, body)]);
+        assert_eq!(store.write(Vote, b"v", Some(&version), soon()), Ok(Write::Conflict));
+    }
+    for (status, body, expected) in [
+        (404, "<Code>NoSuchBucket</Code>", NotFound),
+        (404, "<html>a web server</html>", NotFound),
+        (307, "", NotFound),
+        (400, "<Code>ExpiredToken</Code><Token-0>hush</Token-0>", Denied),
+        (403, "<Code>RequestTimeTooSkewed</Code>", Denied),
+        (503, "<Code>SlowDown</Code>", Throttled),
+        (429, "", Throttled),
+        (500, "<Code>InternalError</Code>", Unavailable),
+    ] {
+        fixture.script([Next::Reply(status, body)]);
+        let failure = store.read(Vote, soon()).unwrap_err();
+        assert_eq!(failure.kind, expected, "{failure}");
+        assert!(!failure.detail.contains("hush"), "{failure}");
+    }
+}
+
+#[test]
+fn the_region_is_learnt_and_new_credentials_are_used_at_once() {
+    let fixture = Fixture::new(None);
+    let store = fixture.bucket();
+    fixture.script([Next::Reply(400, "<Region>eu-west-3</Region>")]);
+    assert_eq!(store.read(Vote, soon()), Ok(None));
+    fixture
+        .set_credentials("aws_access_key_id=NEW\naws_secret_access_key=s\naws_session_token=t\n");
+    assert_eq!(store.read(Vote, soon()), Ok(None));
+    let authorization = fixture.last_header("authorization");
+    assert!(authorization.contains("=NEW/") && authorization.contains("/eu-west-3/"));
+    assert_eq!(fixture.last_header("x-amz-security-token"), "t");
+    fixture.set_credentials("hush");
+    let failure = store.read(Vote, soon()).unwrap_err();
+    assert!(failure.kind == FailureKind::File && !failure.detail.contains("hush"), "{failure}");
+}
+
+#[test]
+fn a_member_that_hangs_or_has_no_leader_is_passed_over_and_not_asked_again() {
+    let hanging = TcpListener::bind("127.0.0.1:0").unwrap();
+    let (leaderless, sound) = (Fixture::new(None), Fixture::new(None));
+    leaderless.script([Next::Reply(503, r#"{"code":14,"message":"etcdserver: no leader"}"#)]);
+    sound.script([ETCD_EMPTY, ETCD_EMPTY]);
+    let hanging_url = format!("http://{}", hanging.local_addr().unwrap());
+    let store = etcd(&[&hanging_url, &leaderless.url, &sound.url], None);
+    let begun = Instant::now();
+    assert_eq!([store.read(Vote, soon()), store.read(Vote, soon())], [Ok(None), Ok(None)]);
+    assert!(begun.elapsed() < Duration::from_secs(10));
+    assert_eq!(leaderless.server.lock().unwrap().requests.len(), 1);
+}
+
+#[test]
+fn an_expired_etcd_token_is_renewed() {
+    let fixture = Fixture::new(None);
+    fixture.set_credentials("crm:hush\n");
+    let store = etcd(&[&fixture.url], Some(fixture.credentials_file.clone()));
+    fixture.script([
+        Next::Reply(200, r#"{"header":{},"token":"old"}"#),
+        ETCD_EMPTY,
+        Next::Reply(401, r#"{"code":16,"message":"etcdserver: invalid auth token"}"#),
+        Next::Reply(200, r#"{"header":{},"token":"new"}"#),
+        ETCD_EMPTY,
+    ]);
+    assert_eq!([store.read(Vote, soon()), store.read(Vote, soon())], [Ok(None), Ok(None)]);
+    assert_eq!(fixture.last_header("authorization"), "new");
+}
+
+#[test]
+fn another_web_server_is_not_taken_for_an_empty_etcd() {
+    let fixture = Fixture::new(None);
+    fixture.script([Next::Reply(200, "{}")]);
+    assert_eq!(kind(etcd(&[&fixture.url], None).read(Vote, soon())), FailureKind::BadAnswer);
+}
