@@ -109,7 +109,7 @@ impl Store {
 
     fn happens(&mut self, rate: fn(&Trouble) -> u64) -> bool {
         let rate = self.troubles.values().map(rate).max().unwrap_or(0);
-        rate > 0 && self.random.chance(rate)
+        rate >= 1000 || (rate > 0 && self.random.chance(rate))
     }
 
     /// The time for one direction.

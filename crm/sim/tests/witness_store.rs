@@ -180,6 +180,9 @@ fn r1_the_coordinator_stays_in_office_while_only_the_link_is_cut_and_is_replaced
     pair.wait(60 * SECOND);
     assert_eq!((pair.status(leader).complete, pair.status(leader).epoch), (true, epoch));
     assert!(pair.runs(leader, 0) && pair.runs(leader, 1) && pair.starts(leader) == 1);
+    assert!(
+        pair.warns(1 - leader, |it| matches!(it, Warning::WitnessStoreAwaited { holder: Some(_) }))
+    );
     assert!(pair.0.store.writes - writes <= 20, "{}", pair.0.store.writes - writes);
     pair.strike(Kind::Crash { seat: leader }, FOR_EVER);
     pair.until(30 * SECOND, |pair| pair.runs(1 - leader, 0) && pair.runs(1 - leader, 1));
@@ -211,6 +214,42 @@ fn a_node_that_boots_alone_gets_the_newest_record_from_the_store() {
     pair.strike(Kind::Crash { seat: 0 }, FOR_EVER);
     pair.until(40 * SECOND, |pair| pair.runs(1, 0) && pair.runs(1, 1));
     assert!(pair.status(1).stamp.version > newest.version);
+}
+
+#[test]
+fn r27_a_clone_that_reaches_only_the_store_gets_no_vote_while_the_cluster_lives() {
+    let mut real = pair(10 * MILLI);
+    let epoch = real.status(0).epoch;
+    let mut copy = Pair(real.0.clone());
+    copy.strike(Kind::Crash { seat: 0 }, FOR_EVER);
+    copy.strike(Kind::Crash { seat: 1 }, SECOND);
+    // The two worlds take turns with one store.
+    for _ in 0..60 {
+        real.wait(SECOND);
+        std::mem::swap(&mut real.0.store, &mut copy.0.store);
+        copy.wait(SECOND);
+        std::mem::swap(&mut real.0.store, &mut copy.0.store);
+        assert!(!copy.status(1).quorum);
+    }
+    assert_eq!((real.0.store.value().unwrap().stored.epoch, real.is_healthy()), (epoch, true));
+    // Without the other nodes it is a node that boots alone after a power cut.
+    copy.0.store = real.0.store;
+    copy.until(60 * SECOND, |copy| copy.runs(1, 0) && copy.runs(1, 1));
+}
+
+#[test]
+fn the_survivors_daemon_restarts_without_a_stop() {
+    let mut pair = pair(100 * MILLI);
+    pair.strike(Kind::Crash { seat: 0 }, FOR_EVER);
+    pair.until(15 * SECOND, |pair| pair.runs(1, 0));
+    pair.wait(SECOND);
+    pair.strike(Kind::DaemonCrash { seat: 1 }, 100 * MILLI);
+    pair.wait(8 * SECOND);
+    assert!(
+        pair.status(1).quorum && pair.runs(1, 0) && pair.starts(1) == 1,
+        "{}",
+        pair.0.trace.lines().join("\n")
+    );
 }
 
 #[test]

@@ -109,6 +109,8 @@ pub enum Warning {
         "node {node} has not reached the witness store ({location}), so it could not take over with that vote"
     )]
     WitnessStoreNotReached { node: NodeId, location: String },
+    #[error("this node waits for the witness store's vote: {}", awaited_vote(.holder.as_ref()))]
+    WitnessStoreAwaited { holder: Option<NodeId> },
 }
 
 /// The commands that let the cluster continue without these nodes.
@@ -128,6 +130,13 @@ fn regain_vote(node: &NodeId, pair: bool, fencing_devices: bool) -> String {
         (true, false) => format!(
             "; switch that machine off, run `crm confirm-dead {node}` when it is shown as lost here, then switch it on again"
         ),
+    }
+}
+
+fn awaited_vote(holder: Option<&NodeId>) -> String {
+    match holder {
+        Some(holder) => format!("node {holder} uses it, and keeps it for as long as it answers there"),
+        None => "it has started alone, and takes the vote within half a minute unless another node answers there".into(),
     }
 }
 

@@ -144,29 +144,32 @@ impl<R: Rules> Node<R> {
         }
     }
 
-    /// R1: a holder that leaves a challenge unanswered for half a lease no longer keeps the vote. That
-    /// is time for one read and one write.
+    /// R1: notes whether a challenge is new, answered, or has stayed unanswered for long enough.
     fn follow_challenge(&mut self, value: &StoreValue, sent: Time) {
-        let (now, wait) = (self.now, Span(self.timing.lease.0 / 2));
-        let is_held = value.holder.as_ref().is_some_and(|holder| *holder != self.id);
-        let challenge = &mut self.witness_store.challenge;
-        let writes = value.stored.writes;
+        let (now, pause, wait) =
+            (self.now, Span(self.timing.lease.0 / 2), self.challenge_wait(value));
+        let client = &mut self.witness_store;
+        let (challenge, writes) = (&mut client.challenge, value.stored.writes);
+        let Some(wait) = wait else {
+            *challenge = Default::default();
+            return;
+        };
         match challenge.value {
             Some((known, since)) if known == writes => {
                 challenge.unanswered = sent >= since + wait;
                 challenge.quiet_until = (!challenge.unanswered).then_some(since + wait);
+                client.has_won_a_challenge |= challenge.unanswered;
             }
-            _ if is_held && value.challenged => {
+            _ if value.challenged => {
                 (challenge.value, challenge.unanswered) = (Some((writes, now)), false);
                 challenge.quiet_until = Some(now + wait);
             }
-            Some(_) if is_held => {
+            Some(_) => {
                 (challenge.value, challenge.unanswered) = (None, false);
-                challenge.quiet_until = Some(now + wait * (1 << challenge.answered));
+                challenge.quiet_until = Some(now + pause * (1 << challenge.answered));
                 challenge.answered = (challenge.answered + 1).min(CHALLENGE_DOUBLINGS);
             }
-            _ if is_held => {}
-            _ => *challenge = Default::default(),
+            None => {}
         }
     }
 

@@ -49,6 +49,8 @@ pub(crate) struct StoreClient {
     pub(super) paused_until: Time,
     pub(super) wake_at: Option<Time>,
     pub(super) challenge: Challenge,
+    /// A challenge of this daemon instance has stayed unanswered, so it is no clone of a live node.
+    pub(super) has_won_a_challenge: bool,
 
     /// Failures and conflicts since the last success.
     pub(super) failures: u32,
@@ -170,6 +172,6 @@ impl Hash for StoreClient {
         (self.wake_at, self.failures.min(3), self.conflicts, self.failure.is_some()).hash(state);
         self.failure.as_ref().map(|_| self.probe_at).hash(state);
         let Challenge { value, unanswered, answered, quiet_until } = &self.challenge;
-        (value.is_some(), unanswered, answered, quiet_until).hash(state);
+        (value.is_some(), unanswered, answered, quiet_until, self.has_won_a_challenge).hash(state);
     }
 }

@@ -1,6 +1,7 @@
 //! Decides whether this node needs the witness's vote now, and how that changes the value.
 
 use super::StoreValue;
+use super::requests::PROBE_INTERVAL;
 use super::voter::react;
 use crate::consensus::quorum::{Weight, weigh};
 use crate::consensus::record::Record;
@@ -132,12 +133,32 @@ impl<R: Rules> Node<R> {
         self.witness_store.gone == Some(identity)
     }
 
+    /// R1: how long this node's challenge of the value must stay unanswered before it takes the vote.
+    /// `None` if it needs no challenge.
+    pub(super) fn challenge_wait(&self, value: &StoreValue) -> Option<Span> {
+        // R27: an instance that no quorum has admitted since the boot may run on a clone. Only an
+        // instance with a lease arms the watchdog.
+        let may_be_a_clone = self.authority.obeyed.is_none()
+            && !self.watchdog.inherited
+            && !self.witness_store.has_won_a_challenge
+            && self.voting_identity().is_some();
+        match &value.holder {
+            // A holder needs time for one read and one write.
+            Some(holder) if *holder != self.id || may_be_a_clone => {
+                Some(Span(self.timing.lease.0 / 2))
+            }
+            // Any other coordinator answers at one of its next two probes.
+            None if may_be_a_clone => Some(Span(PROBE_INTERVAL.0 * 5 / 2)),
+            _ => None,
+        }
+    }
+
     /// Applies this node's demand to the value. A coordinator without a demand brings the record up to
     /// date, and removes the holder.
     pub(super) fn step(&self, value: &StoreValue, demand: Option<Demand>) -> Step {
         let (mut next, mut step) = (value.clone(), Step::default());
-        let challenge = &self.witness_store.challenge;
-        let is_free = value.holder.as_ref().is_none_or(|it| *it == self.id) || challenge.unanswered;
+        let is_free =
+            self.challenge_wait(value).is_none() || self.witness_store.challenge.unanswered;
         let message = match demand {
             Some(Demand::PreVote(_) | Demand::Vote(_)) if !is_free => {
                 next.challenged = true;

@@ -52,6 +52,12 @@ impl<R: Rules> Node<R> {
         })
     }
 
+    fn awaits_the_vote(&self, value: &StoreValue) -> bool {
+        self.coordinator().is_none()
+            && !self.nodes_are_a_quorum()
+            && self.challenge_wait(value).is_some()
+    }
+
     fn has_lost_its_voter(&self) -> bool {
         self.voting_identity().is_some_and(|voter| self.store_has_lost(voter))
     }
@@ -72,6 +78,8 @@ impl<R: Rules> Node<R> {
             Warning::WitnessStoreReset { location, spare_votes }
         } else if !witness.voter && witness.state != NodeState::Unseen {
             Warning::WitnessNotVoting { address: location, spare_votes }
+        } else if let Some(value) = client.value().filter(|value| self.awaits_the_vote(value)) {
+            Warning::WitnessStoreAwaited { holder: value.holder.clone().filter(|it| *it != node) }
         } else if witness.state != NodeState::Online {
             Warning::WitnessStoreNotReached { node, location }
         } else {
