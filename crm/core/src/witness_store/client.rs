@@ -3,7 +3,7 @@
 use super::{Demand, StoreFailure, StoreValue, StoreVersion};
 use crate::model::WitnessStore;
 use crate::types::hashing::hash_by;
-use crate::types::id::StoreId;
+use crate::types::id::{Epoch, StoreId};
 use crate::types::time::{Span, Time};
 use std::collections::VecDeque;
 use std::hash::{Hash, Hasher};
@@ -36,9 +36,11 @@ pub(crate) struct StoreClient {
 
     /// What this node waits for from the other nodes, and since when.
     pub(super) waiting: Option<(Demand, Time)>,
-    /// The demand for which the last request was made, and the voter that the record named then.
+    /// The demand for which the last request was made, the voter that the record named then, and the
+    /// epoch that this node led.
     pub(super) served: Option<Demand>,
     pub(super) probed_voter: Option<StoreId>,
+    pub(super) probed_epoch: Option<Epoch>,
     /// The last answer has left something to do.
     pub(super) unfinished: bool,
     pub(super) poll_at: Time,
@@ -47,6 +49,8 @@ pub(crate) struct StoreClient {
     pub(super) paused_until: Time,
     pub(super) wake_at: Option<Time>,
     pub(super) challenge: Challenge,
+    /// A challenge of this daemon instance has stayed unanswered, so it is no clone of a live node.
+    pub(super) has_won_a_challenge: bool,
 
     /// Failures and conflicts since the last success.
     pub(super) failures: u32,
@@ -168,6 +172,6 @@ impl Hash for StoreClient {
         (self.wake_at, self.failures.min(3), self.conflicts, self.failure.is_some()).hash(state);
         self.failure.as_ref().map(|_| self.probe_at).hash(state);
         let Challenge { value, unanswered, answered, quiet_until } = &self.challenge;
-        (value.is_some(), unanswered, answered, quiet_until).hash(state);
+        (value.is_some(), unanswered, answered, quiet_until, self.has_won_a_challenge).hash(state);
     }
 }

@@ -5,6 +5,7 @@ mod busy;
 mod ours;
 mod paf;
 mod patroni;
+pub(crate) mod silent_node;
 
 use crate::setup::{TWO, other};
 use crate::table::{Table, median};
