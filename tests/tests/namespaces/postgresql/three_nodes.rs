@@ -41,13 +41,13 @@ fn wait_whole(trio: &Pair, primary: &str) {
     });
 }
 
-/// The codes of the problems of services.
+/// The codes of the problems that are more than a note.
 fn problems(trio: &Pair) -> Vec<String> {
     let printed = trio.lab.node("beta").run("crm", &["status", "--json"]).stdout;
     let status: Value = serde_json::from_str(&printed).expect("a status");
     let all = status["problems"].as_array().expect("a list").iter();
-    let of_services = all.filter(|problem| problem["details"]["service"] == "pg");
-    of_services.filter_map(|problem| Some(problem["code"].as_str()?.to_owned())).collect()
+    let serious = all.filter(|problem| problem["gravity"] != "note");
+    serious.filter_map(|problem| Some(problem["code"].as_str()?.to_owned())).collect()
 }
 
 fn wait_problems(trio: &Pair, codes: &[&str]) {
@@ -99,7 +99,9 @@ fn r32_a_failover_waits_for_the_only_standby_that_has_a_commit() {
     ask(&trio.lab, WRITERS, insert).expect("gamma acknowledges it alone");
     trio.lab.power_off("gamma");
     wait_setting(&trio, "alpha", "FIRST 1", &["beta"]);
-    wait_problems(&trio, &["no-standby"]);
+    trio.lab.wait("no failover is possible", LIMIT, |_| {
+        problems(&trio).contains(&"no-standby".to_owned())
+    });
 
     trio.lab.power_off("alpha");
     trio.power_on("alpha");
