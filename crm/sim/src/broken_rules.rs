@@ -482,8 +482,14 @@ pub fn all() -> Vec<Broken> {
             WRITES,
         ),
         row("restored-primary-opened", &[RolledBackStaysClosed], "pg-pair", None, 1, 1000, WRITES),
-        row("holders-not-consulted", &[HoldersAreConsulted], "pg-quorum", None, 0, 1000, WRITES),
-        row("holder-forgotten-early", &[FormerHolderStays], "pg-quorum", None, 0, 1000, WRITES),
+        directed(
+            "holders-not-consulted",
+            &[HoldersAreConsulted],
+            Course::OnlyHolderDies,
+            20,
+            WRITES,
+        ),
+        row("holder-forgotten-early", &[FormerHolderStays], "pg-quorum", None, 2, 1000, WRITES),
     ]
 }
 

@@ -2,7 +2,7 @@
 
 use super::driver::Driver;
 use super::{
-    authority, bans, clones, cuts, forks, lease_chain, proofs, reports, sole_voter, stall,
+    authority, bans, clones, cuts, forks, holders, lease_chain, proofs, reports, sole_voter, stall,
     watchdog_feeding,
 };
 use super::{other_copies, survivor};
@@ -61,6 +61,8 @@ pub enum Course {
     CloneBoots,
     /// R28: the standby of a pair receives nothing.
     DeafStandby,
+    /// R32: the only standby that has some commits dies, and then the primary's server.
+    OnlyHolderDies,
 }
 
 /// Every directed plan: name, plan, layout.
@@ -90,6 +92,7 @@ pub const COURSES: &[(&str, Course, &str)] = &[
     ("cut", Course::Cut, "pair-measured"),
     ("clone-boots", Course::CloneBoots, "pair"),
     ("deaf-standby", Course::DeafStandby, "pair-measured"),
+    ("only-holder-dies", Course::OnlyHolderDies, "pg-quorum"),
 ];
 
 impl Course {
@@ -132,6 +135,7 @@ impl Course {
             Course::BesideARestart => sole_voter::beside_a_restart(driver),
             Course::OneEpochEach => sole_voter::one_epoch_each(driver),
             Course::CloneBoots => clones::clone_boots(driver),
+            Course::OnlyHolderDies => holders::only_holder_dies(driver),
             Course::DeafStandby => clones::standby_receives_nothing(driver),
             Course::Cut => cuts::cut(driver),
             Course::BackTooSoon => authority::back_too_soon(driver),

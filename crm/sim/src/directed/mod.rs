@@ -13,6 +13,7 @@ mod clones;
 mod cuts;
 mod driver;
 mod forks;
+mod holders;
 mod layouts;
 mod lease_chain;
 mod other_copies;

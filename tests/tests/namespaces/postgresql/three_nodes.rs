@@ -89,6 +89,7 @@ fn assert_refused(trio: &Pair, args: &[&str]) {
 }
 
 #[test]
+#[ignore = "three servers for half a minute; tests/run postgresql"]
 fn r32_a_failover_waits_for_the_only_standby_that_has_a_commit() {
     let mut trio = set_up("10min", &["wait_for: one"]);
     wait_setting(&trio, "alpha", "ANY 1", &["beta", "gamma"]);
@@ -144,6 +145,7 @@ fn r32_the_standby_with_the_most_log_takes_over_from_a_dead_machine() {
 }
 
 #[test]
+#[ignore = "three servers for half a minute; tests/run postgresql"]
 fn the_primary_fails_back_and_never_goes_to_an_excluded_standby() {
     let failback = ["prefer: alpha", "failback: auto", "failback_delay: 2s"];
     let trio =
