@@ -55,7 +55,8 @@ fn a_command_creates_the_standby_and_a_wrong_result_is_never_started() {
         start(&restore).ok();
         pair.streams("b", "a");
         wait_for("the row", || pair.rows("b").contains(&2001));
-        assert_eq!(pair.sql("b", "SHOW restore_command"), "false");
+        let restores = "SELECT setting FROM pg_file_settings WHERE name = 'restore_command'";
+        assert_eq!(pair.sql("b", restores), "false");
         assert_eq!(
             fs::read_link(pair.datadir("b").join("pg_wal")).ok(),
             Some(directory.join("wal-b"))

@@ -8,6 +8,7 @@ use crate::wait::{Progress, phase, wait};
 use crm_api::{Exit, Reply, Request};
 use crm_core::commands::operator::Command;
 use crm_core::protocol::packet::GroupPhase;
+use crm_core::replication::Server;
 use crm_core::status::{GroupStatus, NodeState, Status};
 use crm_core::types::id::{GroupId, NodeId};
 use crm_core::types::time::Span;
@@ -168,12 +169,25 @@ fn stop(
 fn is_stopped(status: &Status, group: &GroupId) -> Progress {
     match find(status, group) {
         None => Progress::Done,
-        Some(found) if found.owner.is_none() => Progress::Done,
+        Some(found) if found.owner.is_none() => match running_standby(status, group) {
+            Some(node) => Progress::Waiting(format!("the standby on {node} still runs")),
+            None => Progress::Done,
+        },
         Some(found) if found.phase == GroupPhase::StopFailed => {
             Progress::Failed(format!("group {group} did not stop: {}", found.reason))
         }
         Some(found) => Progress::Waiting(format!("group {group} is {}", phase(found.phase))),
     }
+}
+
+/// The standbys of a managed service stop after its primary. A restore must not begin before that.
+fn running_standby<'a>(status: &'a Status, group: &GroupId) -> Option<&'a NodeId> {
+    let service = status.services.iter().find(|service| service.id.as_str() == group.as_str())?;
+    let managed = service.managed.as_ref().filter(|managed| managed.ledger.is_some())?;
+    let mut copies = managed.copies.iter();
+    copies
+        .find(|(_, copy)| matches!(copy.server, Server::Standby | Server::Starting))
+        .map(|it| it.0)
 }
 
 fn all(

@@ -50,7 +50,9 @@ pub(super) fn take(
 
 /// Checks that a copy fits beside the present data.
 pub(super) fn has_room(call: &Call, instance: &Instance, primary: &Upstream<'_>) -> Outcome {
-    let targets = CopyTargets::of(instance, &CopyOptions::read(&call.parameters)?, primary)?;
+    let options = CopyOptions::read(&call.parameters)?;
+    // A status check has little time. The copy itself checks again.
+    let Ok(targets) = CopyTargets::of(instance, &options, primary) else { return Ok(()) };
     targets.shortage(true).map_or(Ok(()), |shortage| Err(no_room_for_both(&shortage)))
 }
 

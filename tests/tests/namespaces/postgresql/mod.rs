@@ -1,9 +1,12 @@
 //! A managed PostgreSQL pair with real servers, under clients that write and ask all the time.
 
+mod debian;
 mod disks;
 mod failover;
+mod large;
 mod loss;
 mod operator;
+mod procedures;
 mod restores;
 mod settings;
 mod tablespaces;

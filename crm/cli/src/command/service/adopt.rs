@@ -25,7 +25,7 @@ pub(super) fn run(
     ));
     agree(consent, &format!("use the data of {node}?"))?;
     output.line(subject.change(&node, ServiceStep::Adopt)?)?;
-    say(format!("next: `crm maintenance off` if a maintenance is on, then `crm start {id}`"));
+    say(format!("`crm start {id}` opens them"));
     Ok(())
 }
 
