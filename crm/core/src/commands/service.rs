@@ -54,6 +54,14 @@ impl<R: Rules> Node<R> {
                 format!("service {id} is set up, and its primary is node {}", ledger.primary),
                 &format!("`crm migrate {id} {node}` switches over"),
             )),
+            (ServiceStep::Promote | ServiceStep::Adopt, Some(ledger))
+                if ledger.primary != *node && service.policy.never_promote.contains(node) =>
+            {
+                Err(refused(
+                    format!("node {node} is listed in `never_promote` of service {id}"),
+                    "choose another node, or remove it from that list and run `crm apply`",
+                ))
+            }
             (ServiceStep::Adopt, Some(ledger)) => {
                 self.may_adopt(service, node, copy, owner.as_ref())?;
                 ledger.adopt(node, service, stamp);
@@ -93,12 +101,6 @@ impl<R: Rules> Node<R> {
                 Ok(format!("node {node} sets its data of service {id} aside and takes a new copy"))
             }
             (ServiceStep::Promote, Some(ledger)) => {
-                if ledger.primary != *node && service.policy.never_promote.contains(node) {
-                    return Err(refused(
-                        format!("node {node} is listed in `never_promote` of service {id}"),
-                        "choose another node, or remove it from that list and run `crm apply`",
-                    ));
-                }
                 if let Some(owner) = owner.filter(|owner| owner != node) {
                     if ledger.rollback.is_some() {
                         return Err(refused(
@@ -153,9 +155,7 @@ impl<R: Rules> Node<R> {
         if let Some(other) = owner.or_else(|| service.nodes.iter().find(runs)) {
             return Err(refused(
                 format!("a server of service {id} may still run on node {other}"),
-                &format!(
-                    "run `crm stop {id}` first; it stops nothing until a maintenance has ended"
-                ),
+                &format!("run `crm stop {id}` first"),
             ));
         }
         if !matches!(copy.data, Data::Primary | Data::Standby) {

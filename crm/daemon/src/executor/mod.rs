@@ -336,8 +336,9 @@ async fn conclude(
     let (outcome, words) = outcome_of(end.as_ref(), program, |status| {
         exit_status::interpret(convention, action, status, &raw_output)
     });
+    let works_on = fd3.attributes.remove(BACKGROUND).is_some() && action == Action::Status;
     let keeps = outcome == OpOutcome::Done
-        && matches!(action, Action::Start | Action::Promote | Action::Demote);
+        && (works_on || matches!(action, Action::Start | Action::Promote | Action::Demote));
     if matches!(end, Some(ExitReason::Exited(_))) && !keeps && !running.tree.is_empty().await {
         left = running.tree.end(process_tree::KILL_TIMEOUT).await.err();
     }
@@ -373,6 +374,9 @@ async fn conclude(
     let result = OpResult { outcome, reason, attributes: fd3.attributes };
     (result, fd3.watches)
 }
+
+/// With this attribute, a status check leaves work running on purpose.
+const BACKGROUND: &str = "background";
 
 fn not_started(refused: SpawnError, program: &str) -> OpResult {
     match refused {

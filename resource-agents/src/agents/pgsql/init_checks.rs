@@ -193,16 +193,18 @@ pub(super) fn can_be_standby(call: &Call, instance: &Instance) -> Outcome {
             "no other node's server answers at its first link; check `listen_addresses`, `port` and the firewall",
         ));
     };
-    remote.log_in()?;
-    new_copy::has_room(call, instance, &remote)?;
+    remote.with_more_time(call).log_in()?;
+    new_copy::has_room(call, instance, &remote.with_more_time(call))?;
     // A configuration inside the data directory comes with the copy.
     let is_outside =
         |launch: &Launch<'_>| !launch.config_file.starts_with(&instance.configured_datadir);
     let Some(launch) = Launch::of(instance).ok().filter(is_outside) else { return Ok(()) };
     let config = &launch.config_file;
     let names = standby_limits::NAMES.into_iter().chain([LISTEN]);
-    for name in names.filter(|name| !call.context.roles.settings.contains_key(*name)) {
-        let Some(wanted) = remote.setting_outside_the_data(name)? else { continue };
+    let names: Vec<_> =
+        names.filter(|name| !call.context.roles.settings.contains_key(*name)).collect();
+    for (name, wanted) in remote.with_more_time(call).settings_outside_the_data(&names)? {
+        let name = name.as_str();
         let own = launch.value(name, call.context.deadline).unwrap_or_default();
         let fault = match name {
             LISTEN => (own.trim() == "localhost")

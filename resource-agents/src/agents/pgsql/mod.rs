@@ -5,6 +5,7 @@
 //! full, hangs or has become read-only.
 
 mod archive;
+mod background;
 mod base_backup;
 mod cancelled_waits;
 mod client;

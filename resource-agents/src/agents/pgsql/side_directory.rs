@@ -6,9 +6,8 @@ use std::io::{self, ErrorKind};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, chown};
 use std::path::{Path, PathBuf};
 
-use super::{Instance, files, own_files, settings};
+use super::{Instance, background, files, own_files, settings};
 use crate::contract::{Call, Failure};
-use crate::shared::syscall;
 use crate::supervised::untrusted_paths;
 
 pub(super) struct SideDirectory<'a> {
@@ -177,12 +176,7 @@ impl<'a> SideDirectory<'a> {
         }
         self.remove(own_files::SAVED)?;
         if self.join(OLD).exists() {
-            let removing = syscall::fork(|| {
-                call.channel.close();
-                let removed = syscall::detach().is_ok() && self.remove(OLD).is_ok();
-                i32::from(!removed)
-            });
-            removing.map_err(|error| Failure::system("cannot remove the old data", &error))?;
+            background::run(call, "old-data", || self.remove(OLD));
         }
         Ok(())
     }

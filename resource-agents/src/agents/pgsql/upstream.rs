@@ -3,8 +3,8 @@
 use super::peers::{self, Peer};
 use super::rejoin_method::{self, Source};
 use super::{Instance, login_fault, programs, slots};
-use crate::contract::Failure;
 use crate::contract::deadline::Deadline;
+use crate::contract::{Call, Failure};
 use crate::shared::child;
 
 pub(super) struct Upstream<'a> {
@@ -24,6 +24,12 @@ impl<'a> Upstream<'a> {
     ) -> Upstream<'a> {
         let connection = peer.connection(instance, Some(own));
         Upstream { instance, node: peer.node.clone(), connection, deadline }
+    }
+
+    /// For the next step of a status check. On a busy machine, one probe's time is too short for many logins.
+    pub(super) fn with_more_time(&self, call: &Call) -> Upstream<'a> {
+        let (node, connection) = (self.node.clone(), self.connection.clone());
+        Upstream { node, connection, deadline: call.context.deadline.for_probe(), ..*self }
     }
 
     /// # Errors
@@ -93,13 +99,18 @@ impl<'a> Upstream<'a> {
         )))
     }
 
-    /// The value of a setting, unless a standby gets the same one with the data or by its parameters.
-    pub(super) fn setting_outside_the_data(&self, name: &str) -> Result<Option<String>, Failure> {
-        let value = self.ask(&format!(
-            "SELECT setting FROM pg_settings WHERE name = '{name}' AND source <> 'command line' \
-             AND coalesce(sourcefile, '') NOT LIKE '%.auto.conf'"
+    /// These settings with their values, except those that a standby gets with the data or by its parameters.
+    pub(super) fn settings_outside_the_data(
+        &self,
+        names: &[&str],
+    ) -> Result<Vec<(String, String)>, Failure> {
+        let rows = self.ask(&format!(
+            "SELECT name, setting FROM pg_settings WHERE name IN ('{}') AND source <> 'command line' \
+             AND coalesce(sourcefile, '') NOT LIKE '%.auto.conf' AND setting <> ''",
+            names.join("', '")
         ))?;
-        Ok(Some(value).filter(|value| !value.is_empty()))
+        let pairs = rows.lines().filter_map(|row| row.split_once('|'));
+        Ok(pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect())
     }
 
     /// `pg_rewind` reads the timeline in the control file, which a promotion changes only with the next checkpoint.

@@ -43,10 +43,10 @@ fn wait_healthy(debian: &Debian) {
     for name in TWO {
         debian.run(name, "rm -rf /var/lib/postgresql/*/main.crm/lost-*");
     }
-    let status = || debian.pair.lab.node("alpha").run("crm", &["status"]);
+    let status = || debian.pair.lab.node("alpha").run("crm", &["status", "--check"]);
     let begun = Instant::now();
     while status().code != 0 {
-        assert!(begun.elapsed() < LIMIT, "{}", status().stdout);
+        assert!(begun.elapsed() < LIMIT, "{}\n{}", status().stdout, debian.pair.lab.logs());
         debian.pair.lab.beats("alpha", 1);
     }
 }
@@ -67,6 +67,8 @@ fn pgbackrest_restores_to_a_moment_after_two_failovers_and_creates_a_standby() {
     debian.pair.wait_alone("beta");
     debian.boot("alpha");
     fail_over(&debian, &load);
+    // This also shows that the WAL which the former primaries had not archived is archived now.
+    wait_healthy(&debian);
     // The restore is made on the node that is the standby by then.
     debian.run("alpha", "crm migrate pg beta");
     assert_eq!(debian.pair.wait_whole(), ("beta", "alpha"));

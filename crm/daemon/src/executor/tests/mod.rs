@@ -320,6 +320,22 @@ fn a_daemon_that_keeps_the_pipes_open_does_not_hold_up_its_start_and_stays() {
 }
 
 #[test]
+fn a_status_check_leaves_work_running_only_if_it_reports_that_and_succeeds() {
+    let reports = "echo attribute background yes >&3";
+    for (end, stays) in [("true", false), (reports, true), (&format!("{reports}; exit 1"), false)] {
+        let dir = crate::testing::Dir::new();
+        let pid = dir.path().join("pid");
+        let work = "setsid sleep 300 >/dev/null 2>&1 3>&-";
+        script(dir.path(), "agent", &format!("{work} & echo $! > {}; {end}", pid.display()));
+        run(dir.path(), &operation("agent", Action::Status), None);
+        assert_eq!(lives(&pid), stays, "{end}");
+        if stays {
+            kill(&pid);
+        }
+    }
+}
+
+#[test]
 fn what_a_failed_start_left_behind_is_gone_when_it_is_reported() {
     let dir = crate::testing::Dir::new();
     let pid = dir.path().join("pid");

@@ -1,6 +1,6 @@
 //! The background work for the archive. `status` starts it and does not wait, because it talks to other machines.
 
-use std::fs::{self, File};
+use std::fs;
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 use std::time::Duration;
@@ -11,10 +11,10 @@ use super::{Backlog, READY, note_progress, publish, status_file};
 use crate::agents::pgsql::server_state::ServerState;
 use crate::agents::pgsql::session::Session;
 use crate::agents::pgsql::upstream::Upstream;
-use crate::agents::pgsql::{Instance, files, peers, programs, replica_report};
+use crate::agents::pgsql::{Instance, background, files, peers, programs, replica_report};
 use crate::contract::deadline::Deadline;
 use crate::contract::{Call, Failure, Outcome};
-use crate::shared::{child, procfs, state_files, syscall};
+use crate::shared::{child, procfs, state_files};
 use crate::supervised::environment;
 
 /// Starts the worker if there is work. Returns a warning while the backlog is not empty.
@@ -37,13 +37,13 @@ pub(in crate::agents::pgsql) fn tend(
     let settles = !facts.standby && requeued_path(instance).exists();
     let worker = Worker { call, instance, server };
     if asks {
-        in_background(call, "archive-progress", || worker.ask_primary());
+        background::run(call, "archive-progress", || worker.ask_primary());
     }
     if settles {
-        in_background(call, "archive-queue", || worker.settle_requeued());
+        background::run(call, "archive-queue", || worker.settle_requeued());
     }
     if drains {
-        in_background(call, "archive-backlog", || {
+        background::run(call, "archive-backlog", || {
             let _ = match worker.drain() {
                 Ok(()) => state_files::remove(&fault),
                 Err(failure) => state_files::store(&fault, &failure.reason),
@@ -59,17 +59,6 @@ pub(in crate::agents::pgsql) fn tend(
         why.as_deref().unwrap_or("they are being archived"),
         backlog.path.display()
     ))
-}
-
-/// Runs the work in a detached child, unless the last child with this name is still at it.
-fn in_background(call: &Call, name: &str, work: impl FnOnce() -> Outcome) {
-    let lock = state_files::path(&call.context, name).and_then(File::create);
-    let Some(_lock) = lock.ok().filter(|lock| lock.try_lock().is_ok()) else { return };
-    // If it fails, the next status check tries again.
-    let _ = syscall::fork(|| {
-        call.channel.close();
-        i32::from(syscall::detach().is_err() || work().is_err())
-    });
 }
 
 struct Worker<'a> {
