@@ -193,8 +193,8 @@ pub(super) fn can_be_standby(call: &Call, instance: &Instance) -> Outcome {
             "no other node's server answers at its first link; check `listen_addresses`, `port` and the firewall",
         ));
     };
-    remote.with_more_time(call).log_in()?;
-    new_copy::has_room(call, instance, &remote.with_more_time(call))?;
+    remote.log_in()?;
+    new_copy::has_room(call, instance, &remote)?;
     // A configuration inside the data directory comes with the copy.
     let is_outside =
         |launch: &Launch<'_>| !launch.config_file.starts_with(&instance.configured_datadir);
@@ -203,7 +203,7 @@ pub(super) fn can_be_standby(call: &Call, instance: &Instance) -> Outcome {
     let names = standby_limits::NAMES.into_iter().chain([LISTEN]);
     let names: Vec<_> =
         names.filter(|name| !call.context.roles.settings.contains_key(*name)).collect();
-    for (name, wanted) in remote.with_more_time(call).settings_outside_the_data(&names)? {
+    for (name, wanted) in remote.settings_outside_the_data(&names)? {
         let name = name.as_str();
         let own = launch.value(name, call.context.deadline).unwrap_or_default();
         let fault = match name {

@@ -3,8 +3,8 @@
 use super::peers::{self, Peer};
 use super::rejoin_method::{self, Source};
 use super::{Instance, login_fault, programs, slots};
+use crate::contract::Failure;
 use crate::contract::deadline::Deadline;
-use crate::contract::{Call, Failure};
 use crate::shared::child;
 
 pub(super) struct Upstream<'a> {
@@ -24,12 +24,6 @@ impl<'a> Upstream<'a> {
     ) -> Upstream<'a> {
         let connection = peer.connection(instance, Some(own));
         Upstream { instance, node: peer.node.clone(), connection, deadline }
-    }
-
-    /// For the next step of a status check. On a busy machine, one probe's time is too short for many logins.
-    pub(super) fn with_more_time(&self, call: &Call) -> Upstream<'a> {
-        let (node, connection) = (self.node.clone(), self.connection.clone());
-        Upstream { node, connection, deadline: call.context.deadline.for_probe(), ..*self }
     }
 
     /// # Errors
