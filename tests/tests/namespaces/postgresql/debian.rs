@@ -154,7 +154,12 @@ impl Debian {
     }
 
     pub(super) fn sql(&self, name: &str, statement: &str) -> String {
-        self.run(name, &format!("runuser -u postgres -- psql -XAtq -p 5432 -c \"{statement}\""))
+        self.run(
+            name,
+            &format!(
+                "runuser -u postgres -- psql -XAtq -h /run/postgresql -p 5432 -c \"{statement}\""
+            ),
+        )
     }
 }
 
