@@ -166,11 +166,15 @@ fn a_server_that_does_not_start_with_new_settings_starts_with_the_former_ones() 
         assert_eq!(pair.sql("a", "SHOW work_mem"), "8MB");
         assert_eq!(pair.sql("a", "SHOW max_connections"), "40");
 
-        // A reload accepts a certificate that is none.
-        let file = directory.join("passfile").display().to_string();
+        // A reload accepts a certificate that is damaged.
+        let file = directory.join("damaged.pem").display().to_string();
+        fs::write(&file, "-----BEGIN CERTIFICATE-----\n").expect("a file");
+        tool(&format!("chown postgres {file}"));
         let (cert, key) = (format!("ssl_cert_file={file}"), format!("ssl_key_file={file}"));
         let wrong = a(&["max_connections=40", "ssl=on", &cert, &key, "work_mem=6MB"]);
-        wrong.run("status").ok();
+        refused(&a(&["max_connections=40", &key]), &["a key must have mode 0600"]);
+        tool(&format!("chmod 600 {file}"));
+        accepted(&wrong);
         restart(&wrong);
         refused(&wrong, &["did not start with the new ssl,"]);
         assert_eq!(pair.sql("a", "SHOW work_mem"), "6MB");

@@ -16,9 +16,8 @@ const FILE: &str = "settings.json";
 pub(super) struct History {
     /// The major version for which all this holds.
     version: Option<String>,
-    /// The settings with which the server last started, and its process.
+    /// The settings with which the server is known to start.
     pub(super) started: Settings,
-    pub(super) server: i32,
     /// The last settings that the server has loaded, and under which the logins worked.
     pub(super) verified: Settings,
     pub(super) failed_start: Option<FailedStart>,

@@ -11,7 +11,8 @@ use serde::{Deserialize, Serialize};
 use super::hba_file::HbaFile;
 use super::history::History;
 use super::settings_file::{self, SettingsFile};
-use super::{check_settings, fingerprint, limits, reload};
+use super::startup::is_needed_at_start;
+use super::{check_settings, differences, fingerprint, limits, reload, take_from};
 use crate::agents::pgsql::Instance;
 use crate::agents::pgsql::config_files::Config;
 use crate::agents::pgsql::launch::Launch;
@@ -142,10 +143,9 @@ fn fresh(session: &Session<'_>) -> Option<Report> {
     let faults = reload::apply(session);
     let launch = Launch::of(session.instance).ok()?;
     let mut report = Report { inputs: inputs(session, &launch).0, faults, ..Report::default() };
-    if let Err(failure) = report.examine(session, &launch) {
-        let roles = &session.call.context.roles;
-        report.faults.push(format!("cannot check the settings: {}", failure.reason));
-        return Some(report).filter(|_| !roles.settings.is_empty() || roles.hba.is_some());
+    if report.examine(session, &launch).is_err() {
+        // The status check itself reports a server that does not answer.
+        return Some(report).filter(|report| !report.faults.is_empty());
     }
     if let (Ok(path), Ok(text)) =
         (state_files::path(&session.call.context, CACHE), serde_json::to_string(&report))
@@ -172,9 +172,10 @@ impl Report {
             running.iter().filter(|(name, _)| check_settings::controlled(name).is_none())
         {
             let is_limit = standby_limits::NAMES.contains(&name.as_str());
-            // A standby gets `restore_command` through a script, which follows the files.
+            // A standby gets this command through a script, which follows the files.
+            let is_wrapped = name == "restore_command" && setting.source == "command line";
             if !is_limit
-                && name != "restore_command"
+                && !is_wrapped
                 && arguments.get(name).is_none()
                 && setting.awaits_restart(last_entry(name))
             {
@@ -219,14 +220,13 @@ impl Report {
             )
         }));
         let mut history = History::load(session.instance);
-        // A server that was started by hand has proved its settings too.
-        if file.exists() && history.server != session.pid {
-            history.server = session.pid;
-            if self.pending.is_empty() {
-                history.started = ours;
-            }
-            history.store(session.instance)?;
+        // The server already runs with these values, for example because it was started by hand.
+        let started = history.started.clone();
+        let is_proven = |name: &&String| !self.pending.contains(name) && !is_needed_at_start(name);
+        for name in differences(&ours, &started).filter(is_proven) {
+            take_from(&ours, name, &mut history.started);
         }
+        history.store(session.instance)?;
         self.pending.extend(
             history.failed_start.into_iter().flat_map(|it| it.changes).map(|(name, _)| name),
         );

@@ -17,6 +17,10 @@ const NEEDED_AT_START: [&str; 5] =
     ["ssl", "log_directory", "log_filename", "log_destination", "dynamic_library_path"];
 const MAX_OUTPUT: u64 = 1024 * 1024;
 
+pub(super) fn is_needed_at_start(name: &str) -> bool {
+    NEEDED_AT_START.iter().any(|start| name.starts_with(start))
+}
+
 /// `run` starts the server with these further settings on its command line.
 pub(in crate::agents::pgsql) fn start(
     call: &Call,
@@ -39,10 +43,11 @@ pub(in crate::agents::pgsql) fn start(
         history.refused_settings.as_ref().is_some_and(|refusal| refusal.inputs == inputs);
     let accepted = Validation { instance, launch: &launch, deadline }
         .accept(&roles.settings, &history.verified);
-    let target = accepted
-        .ok()
-        .filter(|_| !is_refused)
-        .map_or(history.verified.clone(), |(accepted, _)| accepted);
+    let target = match accepted {
+        _ if is_refused => history.verified.clone(),
+        Ok((accepted, _)) => accepted,
+        Err(_) => file.read(),
+    };
     let attempt = |settings: &Settings| {
         let _ = file.write(settings);
         with_held_limits(call, instance, run)
@@ -81,7 +86,7 @@ pub(in crate::agents::pgsql) fn use_proven_settings(call: &Call, instance: &Inst
         call.context.roles.primary.as_ref().is_some_and(|primary| *primary != call.context.node);
     let Some(launch) = Launch::of(instance).ok().filter(|_| rejoins) else { return };
     let (file, history) = (SettingsFile::of(instance, &launch), History::load(instance));
-    if history.server != 0
+    if file.read() == history.verified
         && !instance.datadir.join("standby.signal").exists()
         && let Some(proven) = fallbacks(call, instance, &file.read(), &history.started).first()
     {
@@ -126,9 +131,10 @@ fn fallbacks(
         settings
     };
     let needs_restart = |name: &str| !reloadable.contains(name);
-    let is_needed = |name: &str| NEEDED_AT_START.iter().any(|start| name.starts_with(start));
-    let mut all =
-        vec![without(&needs_restart), without(&|name| needs_restart(name) || is_needed(name))];
+    let mut all = vec![
+        without(&needs_restart),
+        without(&|name| needs_restart(name) || is_needed_at_start(name)),
+    ];
     all.dedup();
     all.retain(|settings| settings != target);
     all

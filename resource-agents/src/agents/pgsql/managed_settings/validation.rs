@@ -1,6 +1,8 @@
 //! Asks the installed server which values it accepts, before they get into a file that the real server reads.
 
-use std::fs::File;
+use std::fs;
+use std::io;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use super::{Settings, check_settings, take_from};
@@ -34,7 +36,7 @@ impl Validation<'_> {
         for (name, value) in changed {
             let controlled =
                 check_settings::controlled(name).map(|_| "the cluster controls it".to_owned());
-            match controlled.or_else(|| self.missing_file(wanted, name, value)) {
+            match controlled.or_else(|| self.unusable_file(wanted, name, value)) {
                 Some(why) => invalid.push((name, why)),
                 None => plausible.push((name, value)),
             }
@@ -88,21 +90,21 @@ impl Validation<'_> {
     }
 
     /// The server opens these files only at its next start, or at each login.
-    fn missing_file(&self, wanted: &Settings, name: &str, value: &str) -> Option<String> {
+    fn unusable_file(&self, wanted: &Settings, name: &str, value: &str) -> Option<String> {
         let setting =
             |name: &str| wanted.get(name).map(String::as_str).or(self.launch.config.get(name));
-        let unreadable = |file: &str| {
-            let path = self.instance.datadir.join(file);
-            let error = settings::as_owner(self.instance, || File::open(&path)).err()?;
-            Some(format!("cannot read {}: {error}", path.display()))
+        let tls_file = |name: &str, default| {
+            let path = self.instance.datadir.join(setting(name).unwrap_or(default));
+            let why =
+                settings::as_owner(self.instance, || check_pem(&path, name == "ssl_key_file"))
+                    .err()?;
+            Some(format!("cannot use {}: {why}", path.display()))
         };
         match name {
-            "ssl" if settings::is_enabled(value) => {
-                unreadable(setting("ssl_cert_file").unwrap_or("server.crt"))
-                    .or_else(|| unreadable(setting("ssl_key_file").unwrap_or("server.key")))
-            }
+            "ssl" if settings::is_enabled(value) => tls_file("ssl_cert_file", "server.crt")
+                .or_else(|| tls_file("ssl_key_file", "server.key")),
             _ if name.starts_with("ssl_") && name.ends_with("_file") && !value.is_empty() => {
-                unreadable(value)
+                tls_file(name, "")
             }
             "shared_preload_libraries" | "session_preload_libraries" | "archive_library" => {
                 let directory = self
@@ -122,6 +124,19 @@ impl Validation<'_> {
         let finished = child::run(command.arg("--pkglibdir"), self.deadline).ok()?;
         Some(PathBuf::from(finished.output.trim()))
             .filter(|path| finished.succeeded() && path.is_dir())
+    }
+}
+
+/// A reload would only log these faults, and keep the former certificate or none.
+fn check_pem(path: &Path, is_key: bool) -> io::Result<()> {
+    let found = fs::metadata(path)?;
+    if !found.is_file() || !String::from_utf8_lossy(&fs::read(path)?).contains("-----BEGIN ") {
+        return Err(io::Error::other("it is not a PEM file"));
+    }
+    let forbidden = if found.uid() == 0 { 0o037 } else { 0o077 };
+    match is_key && found.mode() & forbidden != 0 {
+        true => Err(io::Error::other("a key must have mode 0600, or 0640 if it belongs to root")),
+        false => Ok(()),
     }
 }
 
