@@ -405,7 +405,13 @@ impl Preview {
                     } else {
                         "its agent or parameters change"
                     };
-                    self.add(effect, format!("service {}: {how}", service.id));
+                    // The primary restarts with new parameters.
+                    let group = (service.is_managed() && !same_program).then(|| service.group_id());
+                    self.0.push(Change {
+                        effect,
+                        text: format!("service {}: {how}", service.id),
+                        group,
+                    });
                 }
                 Some(_) => {}
             }

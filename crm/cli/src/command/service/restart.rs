@@ -216,9 +216,13 @@ impl Restarter<'_> {
         let (id, hint) = (self.subject.service.id.clone(), self.hint());
         wait(&mut self.subject.session, self.timeout, &hint, |status| {
             let service = status.services.iter().find(|service| service.id == id);
-            match service.and_then(|service| service.managed.as_ref()).is_some_and(&is_done) {
+            let seen = service.and_then(|service| service.managed.as_ref());
+            let copies = seen.into_iter().flat_map(|seen| &seen.copies);
+            let faults = copies
+                .filter_map(|(node, copy)| Some(format!("; {node}: {}", copy.problem.as_ref()?)));
+            match seen.is_some_and(&is_done) {
                 true => Progress::Done,
-                false => Progress::Waiting(missing.to_owned()),
+                false => Progress::Waiting(missing.to_owned() + &faults.collect::<String>()),
             }
         })
     }
