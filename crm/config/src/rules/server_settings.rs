@@ -9,9 +9,14 @@ impl Rulebook<'_> {
     pub(super) fn server_settings(&mut self, catalog: &dyn AgentCatalog) {
         let cluster = self.cluster;
         for service in cluster.managed() {
-            let peers = cluster.peers_of(service);
-            let peers: Vec<String> =
-                peers.iter().map(|(node, address)| format!("{node}={address}")).collect();
+            // An empty `nodes` has not been replaced by all nodes yet.
+            let nodes = cluster
+                .nodes
+                .iter()
+                .filter(|node| service.nodes.is_empty() || service.nodes.contains(&node.id));
+            let peers: Vec<String> = nodes
+                .filter_map(|node| Some(format!("{}={}", node.id, node.links.first()?)))
+                .collect();
             let check = SettingsCheck {
                 params: &service.params,
                 settings: &service.settings.values,
