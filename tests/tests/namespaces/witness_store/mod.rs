@@ -35,7 +35,7 @@ impl Site {
         let beside = MEMBERS.map(str::to_owned).to_vec();
         let mut lab = Laboratory::new(Options { beside, watchdogs: true, ..Options::new(TWO, 1) });
         let store = Store::start(&lab, server);
-        lab.found(&format!("cluster: lab\n{}fencing: none\ngroups: {{}}\n", lab.nodes_yaml()));
+        lab.found(&format!("cluster: lab\n{}{}", lab.nodes_yaml(), layout_protection()));
         Site { lab, store }
     }
 
