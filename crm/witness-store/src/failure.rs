@@ -42,7 +42,7 @@ impl FailureKind {
     }
 
     /// Whether the same request to the same server may succeed a moment later.
-    pub fn is_transient(self) -> bool {
+    pub(crate) fn is_transient(self) -> bool {
         matches!(self, Self::Unreachable | Self::TimedOut | Self::Unavailable | Self::Throttled)
     }
 

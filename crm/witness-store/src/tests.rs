@@ -167,17 +167,27 @@ fn two_nodes_can_verify_a_sound_store_at_once() {
 }
 
 #[test]
-fn a_write_whose_answer_was_lost_is_a_failure_until_a_member_shows_the_value() {
+fn a_write_whose_answer_was_lost_is_repeated_and_carried_out_once() {
     let (first, second) = (Fixture::new(None), Fixture::new(None));
     first.script([Next::LoseAnswer]);
-    assert!(kind(first.bucket().write(Vote, b"one", None, soon())).is_transient());
+    assert_eq!(first.bucket().write(Vote, b"one", None, soon()), Ok(Write::Conflict));
+    assert_eq!(first.bucket().read(Vote, soon()).unwrap().unwrap().value, b"one");
 
     let conflict = r#"{"header":{},"responses":[{"response_range":{"kvs":[{"value":"b25l"}]}}]}"#;
-    first.script([Next::LoseAnswer]);
+    first.script([Next::LoseAnswer, Next::LoseAnswer]);
     second.script([Next::Reply(200, conflict), Next::Reply(200, conflict)]);
     let store = etcd(&[&first.url, &second.url], None);
     assert_eq!(store.write(Vote, b"one", None, soon()), Ok(Write::Done(Version(b"one".into()))));
     assert_eq!(store.write(Vote, b"two", None, soon()), Ok(Write::Conflict));
+}
+
+#[test]
+fn a_write_does_not_hide_that_the_bucket_was_emptied() {
+    let fixture = Fixture::new(Some(Flaw::IgnoresIfMatch));
+    let store = fixture.bucket();
+    let Ok(Write::Done(version)) = store.write(Vote, b"one", None, soon()) else { panic!() };
+    fixture.server.lock().unwrap().objects.clear();
+    assert_eq!(store.write(Vote, b"two", Some(&version), soon()), Ok(Write::Conflict));
 }
 
 #[test]
@@ -188,7 +198,7 @@ fn the_answers_of_s3_are_told_apart() {
     let version = Version("\"1\"".into());
     for (status, body) in [(409, ""), (412, ""), (404, "<Code>NoSuchKey</Code>")] {
         fixture.script([Next::Reply(status, body)]);
-        assert_eq!(store.write(Vote, b"v", Some(&version), soon()), Ok(Write::Conflict));
+        assert_eq!(store.write(Item::Scratch, b"v", Some(&version), soon()), Ok(Write::Conflict));
     }
     for (status, body, expected) in [
         (404, "<Code>NoSuchBucket</Code>", NotFound),

@@ -2,7 +2,7 @@
 
 use crate::files::{TlsContents, TlsFiles};
 use crate::{Failure, FailureKind, lock};
-use crm_http::{ApiClient, Request, Response, Uri};
+use crm_http::{ApiClient, ApiError, Request, Response, Uri};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
@@ -94,7 +94,14 @@ impl Attempt<'_> {
         let request = request.body(body).map_err(|_| {
             FailureKind::File.because("the URL or a credential has a character that HTTP forbids")
         })?;
-        Ok(self.client.send(request, self.deadline.duration_since(Instant::now()))?)
+        let send =
+            || self.client.send(request.clone(), self.deadline.duration_since(Instant::now()));
+        match send() {
+            // The server may have closed a kept connection just now, as MinIO does after a refused write. A conditional write can
+            // be repeated, because it is carried out once at most.
+            Err(ApiError::Unreachable(_)) if Instant::now() < self.deadline => Ok(send()?),
+            response => Ok(response?),
+        }
     }
 }
 

@@ -10,10 +10,14 @@ use credentials::Credentials;
 use crm_http::{Response, Uri};
 use std::path::PathBuf;
 use std::sync::Mutex;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 /// Servers without regions accept this one, and the others answer with the right one.
 const DEFAULT_REGION: &str = "us-east-1";
+
+/// MinIO until late 2025 ignores `If-Match` if the object is missing, so a write could hide that the bucket was emptied. The vote
+/// is read again before a write, unless it was read this recently.
+const READ_IS_FRESH: Duration = Duration::from_millis(500);
 
 type Reply = Response<Vec<u8>>;
 
@@ -31,6 +35,7 @@ pub(crate) struct Bucket {
     credentials_file: PathBuf,
     region: Mutex<String>,
     is_region_configured: bool,
+    vote_found_at: Mutex<Option<Instant>>,
 }
 
 impl Bucket {
@@ -44,6 +49,7 @@ impl Bucket {
             transport: Transport::new(vec![url], tls),
             credentials_file,
             is_region_configured: region.is_some(),
+            vote_found_at: Mutex::default(),
             region: Mutex::new(region.unwrap_or_else(|| DEFAULT_REGION.to_owned())),
         }
     }
@@ -76,11 +82,12 @@ impl Store for Bucket {
             404 if element(&reply, "Code") == Some("NoSuchKey") => Ok(None),
             _ => Err(failure(&reply)),
         };
-        self.call(
-            &Operation { method: "GET", item, condition: None, body: &[] },
-            deadline,
-            interpret,
-        )
+        let operation = Operation { method: "GET", item, condition: None, body: &[] };
+        let found = self.call(&operation, deadline, interpret)?;
+        if item == Item::Vote {
+            *lock(&self.vote_found_at) = found.as_ref().map(|_| Instant::now());
+        }
+        Ok(found)
     }
 
     fn write(
@@ -90,6 +97,14 @@ impl Store for Bucket {
         expected: Option<&Version>,
         deadline: Instant,
     ) -> Result<Write, Failure> {
+        let is_fresh = lock(&self.vote_found_at).is_some_and(|at| at.elapsed() < READ_IS_FRESH);
+        if item == Item::Vote
+            && expected.is_some()
+            && !is_fresh
+            && self.read(item, deadline)?.is_none()
+        {
+            return Ok(Write::Conflict);
+        }
         let condition = match expected.map(|Version(etag)| str::from_utf8(etag)) {
             Some(Ok(etag)) => ("if-match", etag),
             // No object has such an ETag.

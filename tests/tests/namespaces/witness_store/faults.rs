@@ -101,7 +101,7 @@ fn store_and_node_are_lost(site: &mut Site) {
     let inside = probe(site, other);
     MEMBERS.iter().chain([&owner]).for_each(|machine| site.lab.power_off(machine));
     std::thread::sleep(PAST_WATCHDOG_WAIT);
-    let is_idle = inside.answers().iter().all(|answer| answer.from.is_none());
+    let is_idle = inside.answers().iter().all(|answer| answer.from.as_deref() != Some(other));
     assert!(is_idle && !site.lab.node(other).status().quorum, "{}", site.lab.logs());
     site.repair_store();
     let back = Instant::now();
@@ -120,7 +120,9 @@ fn coordinator(site: &Site) -> (&'static str, &'static str) {
 
 /// Asks for the group inside a node, where it answers whatever the network does.
 fn probe(site: &Site, node: &str) -> Probe {
-    site.lab.probe_inside(node, &format!("{WEB}:80"), Duration::from_millis(50))
+    let probe = site.lab.probe_inside(node, &format!("{WEB}:80"), Duration::from_millis(50));
+    site.lab.wait("the probe runs", LIMIT, |_| !probe.answers().is_empty());
+    probe
 }
 
 /// When a probe was first answered by this node.
