@@ -73,7 +73,7 @@ impl Store {
                 let peers = MEMBERS.iter().zip(urls(lab, "http", 2380));
                 let peers: Vec<String> = peers.map(|(name, url)| format!("{name}={url}")).collect();
                 format!(
-                    "etcd --name {member} --data-dir data --initial-cluster {} \
+                    "etcd --name {member} --data-dir data --bcrypt-cost 4 --initial-cluster {} \
                      --listen-peer-urls http://{own}:2380 --initial-advertise-peer-urls http://{own}:2380 \
                      --listen-client-urls https://{own}:2379 --advertise-client-urls https://{own}:2379 \
                      --client-cert-auth --trusted-ca-file {ca} --cert-file {cert} --key-file {key}",
@@ -175,7 +175,7 @@ impl Store {
         run(
             lab,
             &format!(
-                "etcdctl --endpoints {endpoints} --cacert {ca} --cert {cert} --key {key} {words}"
+                "etcdctl --dial-timeout 10s --command-timeout 10s --endpoints {endpoints} --cacert {ca} --cert {cert} --key {key} {words}"
             ),
         )
     }
