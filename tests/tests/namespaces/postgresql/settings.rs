@@ -77,6 +77,7 @@ fn settings_reach_every_node_by_a_reload_and_their_faults_are_problems() {
 }
 
 #[test]
+#[ignore = "restarts the servers many times; tests/run postgresql"]
 fn one_command_restarts_in_the_order_that_the_limits_need() {
     let pair = Pair::new(&["settings: {}"]);
     let load = Load::start(&pair.lab, &[WRITERS]);
