@@ -482,21 +482,31 @@ pub fn all() -> Vec<Broken> {
             WRITES,
         ),
         row("restored-primary-opened", &[RolledBackStaysClosed], "pg-pair", None, 1, 1000, WRITES),
-        row(
+        directed(
             "store-without-compare-and-swap",
             &[StoreComparesAndSwaps],
-            STORE,
-            None,
-            0,
-            1000,
+            Course::StoreRace,
+            20,
             SPLIT,
         ),
-        row("store-write-not-awaited", &[StoreWriteIsConfirmed], STORE, None, 0, 1000, SPLIT),
-        row("store-lease-in-any-epoch", &[StoreConfirmsEpoch], STORE, None, 0, 1000, ONE_NODE),
+        row(
+            "store-write-not-awaited",
+            &[StoreWriteIsConfirmed],
+            "pair-store-watchdog",
+            None,
+            0,
+            100,
+            SPLIT,
+        ),
+        directed(
+            "store-lease-in-any-epoch",
+            &[StoreConfirmsEpoch],
+            Course::StoreDeposed,
+            20,
+            ONE_NODE,
+        ),
     ]
 }
-
-const STORE: &str = "pair-store-watchdog";
 
 const SPLIT: &[&str] = &[
     "one_coordinator_per_epoch",

@@ -5,7 +5,7 @@ use super::{
     authority, bans, clones, cuts, forks, lease_chain, proofs, reports, sole_voter, stall,
     watchdog_feeding,
 };
-use super::{other_copies, survivor};
+use super::{other_copies, survivor, witness_store};
 use crm_core::rules::Rules;
 
 /// A directed plan.
@@ -61,6 +61,10 @@ pub enum Course {
     CloneBoots,
     /// R28: the standby of a pair receives nothing.
     DeafStandby,
+    /// R31: two nodes ask a slow store for its vote at the same time.
+    StoreRace,
+    /// R31: a coordinator reaches the store again after the other node was elected there.
+    StoreDeposed,
 }
 
 /// Every directed plan: name, plan, layout.
@@ -90,6 +94,8 @@ pub const COURSES: &[(&str, Course, &str)] = &[
     ("cut", Course::Cut, "pair-measured"),
     ("clone-boots", Course::CloneBoots, "pair"),
     ("deaf-standby", Course::DeafStandby, "pair-measured"),
+    ("store-race", Course::StoreRace, "pair-store-watchdog"),
+    ("store-deposed", Course::StoreDeposed, "pair-store-watchdog"),
 ];
 
 impl Course {
@@ -133,6 +139,8 @@ impl Course {
             Course::OneEpochEach => sole_voter::one_epoch_each(driver),
             Course::CloneBoots => clones::clone_boots(driver),
             Course::DeafStandby => clones::standby_receives_nothing(driver),
+            Course::StoreRace => witness_store::race(driver),
+            Course::StoreDeposed => witness_store::deposed(driver),
             Course::Cut => cuts::cut(driver),
             Course::BackTooSoon => authority::back_too_soon(driver),
         }

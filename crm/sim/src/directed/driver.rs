@@ -159,9 +159,7 @@ fn at_rest<R: Rules>(world: &World<R>) -> bool {
             && on_disk(world, seat) == newest
             && machine.agents.children().is_empty()
     });
-    let voters = world.newest_committed().is_some_and(|(_, record)| {
-        record.voters.len() == world.machines.len() && record.old_voters == record.voters
-    });
+    let voters = world.newest_committed().is_some_and(|(_, record)| world.all_vote_in(record));
     still && voters && world.lacking().is_none()
 }
 

@@ -22,6 +22,7 @@ mod sole_voter;
 mod stall;
 mod survivor;
 mod watchdog_feeding;
+mod witness_store;
 
 pub use catalog::{COURSES, Course};
 pub use cuts::{Cuts, Tally};
