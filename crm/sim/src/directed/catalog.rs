@@ -5,7 +5,7 @@ use super::{
     authority, bans, clones, cuts, forks, holders, lease_chain, proofs, reports, sole_voter, stall,
     watchdog_feeding,
 };
-use super::{other_copies, survivor};
+use super::{other_copies, survivor, witness_store};
 use crm_core::rules::Rules;
 
 /// A directed plan.
@@ -63,6 +63,10 @@ pub enum Course {
     DeafStandby,
     /// R32: the only standby that has some commits dies, and then the primary's server.
     OnlyHolderDies,
+    /// R31: two nodes ask a slow store for its vote at the same time.
+    StoreRace,
+    /// R31: a coordinator reaches the store again after the other node was elected there.
+    StoreDeposed,
 }
 
 /// Every directed plan: name, plan, layout.
@@ -93,6 +97,8 @@ pub const COURSES: &[(&str, Course, &str)] = &[
     ("clone-boots", Course::CloneBoots, "pair"),
     ("deaf-standby", Course::DeafStandby, "pair-measured"),
     ("only-holder-dies", Course::OnlyHolderDies, "pg-quorum"),
+    ("store-race", Course::StoreRace, "pair-store-watchdog"),
+    ("store-deposed", Course::StoreDeposed, "pair-store-watchdog"),
 ];
 
 impl Course {
@@ -137,6 +143,8 @@ impl Course {
             Course::CloneBoots => clones::clone_boots(driver),
             Course::OnlyHolderDies => holders::only_holder_dies(driver),
             Course::DeafStandby => clones::standby_receives_nothing(driver),
+            Course::StoreRace => witness_store::race(driver),
+            Course::StoreDeposed => witness_store::deposed(driver),
             Course::Cut => cuts::cut(driver),
             Course::BackTooSoon => authority::back_too_soon(driver),
         }
