@@ -150,6 +150,7 @@ pub(crate) fn parse(text: &str) -> Result<Cluster, String> {
         name: "test".into(),
         nodes,
         witness,
+        witness_store: None,
         timing,
         fencing,
         tiebreak_ping,
