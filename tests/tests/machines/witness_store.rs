@@ -32,12 +32,15 @@ fn r31_i8_two_machines_with_softdog_and_etcd_lose_no_acknowledged_write() {
     for (owner, other) in [("alpha", "beta"), ("beta", "alpha")] {
         wait_protected(&mut light);
         let acknowledged = light.acknowledged();
+        let before_cut = clock(light.node(other), "now");
         let cut = Instant::now();
         light.node(owner).power_cut().unwrap();
-        let owns = format!("crm status --json | grep -q '\"owner\": \"{other}\"'");
-        light.node(other).until(&owns, LONG).unwrap();
-        let starts = cut.elapsed();
         light.wait_served_by(other);
+        // By the node's own clock and event, because a status query takes seconds on a busy emulated processor.
+        let event = format!(
+            "$(crm events | grep ' {other} *group-starting ' | tail -n 1 | grep -om 1 '[0-9:]\\{{8\\}}[.][0-9]*')"
+        );
+        let starts = clock(light.node(other), &event) - before_cut;
         println!(
             "{owner} loses power: {other} starts after {starts:.1?}, serves after {:.1?}",
             cut.elapsed()
@@ -59,6 +62,12 @@ fn r31_i8_two_machines_with_softdog_and_etcd_lose_no_acknowledged_write() {
     assert_ne!(light.node("alpha").run(HOLDS).unwrap().code, 0, "both hold the group");
     light.wait_served_by("beta");
     assert_eq!(light.assert_kept(acknowledged), 4, "each node wrote alone");
+}
+
+/// A time that `date` understands on that node, since 1970.
+fn clock(node: &mut Machine, time: &str) -> Duration {
+    let millis = node.ok(&format!("date --date \"{time}\" +%s%3N")).unwrap();
+    Duration::from_millis(millis.trim().parse().unwrap())
 }
 
 /// Boots a machine with this host's etcd, and sets the nodes up as the manual says.

@@ -208,8 +208,8 @@ impl Report {
         }
         // The server also calls it an error that a setting has to wait for a restart.
         let is_fault = |entry: &&FileEntry| {
-            !(entry.name.is_empty() && entry.file.is_empty())
-                && !running.get(&entry.name).is_some_and(|it| it.pending)
+            let is_blank = entry.name.is_empty() && entry.file.is_empty();
+            !is_blank && running.get(&entry.name).is_none_or(|it| !it.pending)
         };
         self.faults.extend(entries.iter().filter(is_fault).filter_map(|entry| {
             let FileEntry { name, file, line, error, .. } = entry;
