@@ -4,6 +4,7 @@ use crate::ca_file::CaFileConnector;
 use crate::name_cache::NameCache;
 use crate::{Request, Response, explain};
 use rustls::AlertDescription as Alert;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 use ureq::config::Config;
 use ureq::unversioned::transport::{Connector, TcpConnector};
@@ -37,7 +38,12 @@ pub enum ApiError {
 }
 
 #[derive(Debug)]
-pub struct ApiClient(Agent);
+pub struct ApiClient {
+    agent: Agent,
+    names: NameCache,
+    /// The next request does not use a kept connection.
+    reconnects: AtomicBool,
+}
 
 impl ApiClient {
     /// Without `tls`, only `http` URLs work.
@@ -56,10 +62,21 @@ impl ApiClient {
             .output_buffer_size(BUFFER_BYTES)
             .build();
         let (tcp, names) = (().chain(TcpConnector::default()), NameCache::default());
-        Ok(ApiClient(match tls {
-            Some(tls) => Agent::with_parts(config, tcp.chain(CaFileConnector::of_pem(tls)?), names),
-            None => Agent::with_parts(config, tcp, names),
-        }))
+        let agent = match tls {
+            Some(tls) => {
+                Agent::with_parts(config, tcp.chain(CaFileConnector::of_pem(tls)?), names.clone())
+            }
+            None => Agent::with_parts(config, tcp, names.clone()),
+        };
+        Ok(ApiClient { agent, names, reconnects: AtomicBool::new(false) })
+    }
+
+    /// Makes the next request connect anew, to the next address of the URL's host. One name may stand for several servers.
+    pub fn prefer_another_address(&self, url: &str) {
+        if let Ok(url) = url.parse() {
+            self.names.rotate(&url);
+        }
+        self.reconnects.store(true, Relaxed);
     }
 
     /// Returns the response, whatever its status. An empty body is not sent.
@@ -68,10 +85,12 @@ impl ApiClient {
         request: Request<&[u8]>,
         timeout: Duration,
     ) -> Result<Response<Vec<u8>>, ApiError> {
-        let request = self.0.configure_request(request).timeout_global(Some(timeout)).build();
+        let idle = if self.reconnects.swap(false, Relaxed) { Duration::ZERO } else { IDLE_TIMEOUT };
+        let request = self.agent.configure_request(request).max_idle_age(idle);
+        let request = request.timeout_global(Some(timeout)).build();
         let response = match request.body() {
-            [] => self.0.run(request.map(|_| ())),
-            _ => self.0.run(request),
+            [] => self.agent.run(request.map(|_| ())),
+            _ => self.agent.run(request),
         };
         let (head, mut body) = response?.into_parts();
         Ok(Response::from_parts(head, body.with_config().limit(BODY_BYTES_MAX).read_to_vec()?))

@@ -9,9 +9,10 @@ use rustls::client::{WebPkiServerVerifier, verify_server_name};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{
-    CertificateError, ClientConfig, ClientConnection, DigitallySignedStruct, RootCertStore,
-    SignatureScheme, StreamOwned,
+    CertificateError, ClientConfig, ClientConnection, DigitallySignedStruct, InconsistentKeys,
+    RootCertStore, SignatureScheme, StreamOwned,
 };
 use std::fmt;
 use std::io::{Read, Write};
@@ -77,15 +78,27 @@ impl CaFileConnector {
         let provider = crate::provider();
         let signed = WebPkiServerVerifier::builder_with_provider(roots.into(), provider.clone());
         let signed = signed.build().map_err(|_| "it contains no PEM certificate")?;
-        let config = ClientConfig::builder_with_provider(provider)
+        let config = ClientConfig::builder_with_provider(provider.clone())
             .with_safe_default_protocol_versions()
             .map_err(|error| error.to_string())?
             .dangerous()
             .with_custom_certificate_verifier(Arc::new(ListedOrSigned { rule, listed, signed }));
         let config = match identity {
-            Some((chain, key)) => config
-                .with_client_auth_cert(chain, key)
-                .map_err(|error| format!("the certificate and its key cannot be used: {error}"))?,
+            Some((chain, key)) => {
+                let unusable =
+                    |error| format!("the certificate and its key cannot be used: {error}");
+                let own = CertifiedKey::new(
+                    chain,
+                    provider.key_provider.load_private_key(key).map_err(unusable)?,
+                );
+                // rustls cannot parse a certificate of version 1, as `openssl x509 -req` makes it. Servers accept those.
+                if let Err(error @ rustls::Error::InconsistentKeys(InconsistentKeys::KeyMismatch)) =
+                    own.keys_match()
+                {
+                    return Err(unusable(error));
+                }
+                config.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(own)))
+            }
             None => config.with_no_client_auth(),
         };
         Ok(CaFileConnector(config.into()))

@@ -22,10 +22,19 @@ struct Name {
 }
 
 /// The names with their ports. The condition variable signals the end of a lookup.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct NameCache(Arc<(Mutex<BTreeMap<String, Name>>, Condvar)>);
 
 impl NameCache {
+    /// Moves the first address of the URL's host to the end.
+    pub(crate) fn rotate(&self, url: &Uri) {
+        let mut names = self.0.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let name = host_and_port(url).and_then(|host| names.get_mut(&host));
+        if let Some(name) = name.filter(|name| !name.addresses.is_empty()) {
+            name.addresses.rotate_left(1);
+        }
+    }
+
     fn addresses(&self, host: &str, timeout: NextTimeout) -> Result<Vec<SocketAddr>, Error> {
         if let Ok(address) = host.parse() {
             return Ok(vec![address]);
@@ -56,7 +65,10 @@ impl NameCache {
             let name = names.entry(host).or_default();
             name.is_being_resolved = false;
             if let Ok(found) = found {
-                name.addresses = found.take(ADDRESSES_MAX).collect();
+                // The addresses that are known keep their order, in which those that have failed come last.
+                let mut found: Vec<SocketAddr> = found.take(ADDRESSES_MAX).collect();
+                found.sort_by_key(|address| name.addresses.iter().position(|it| it == address));
+                name.addresses = found;
             }
             resolved.notify_all();
         };
@@ -71,12 +83,15 @@ impl Resolver for NameCache {
         _: &Config,
         timeout: NextTimeout,
     ) -> Result<ResolvedSocketAddrs, Error> {
-        let parts = url.scheme().zip(url.authority());
-        let host = parts.and_then(|(scheme, host)| DefaultResolver::host_and_port(scheme, host));
+        let host = host_and_port(url);
         let mut addresses = self.empty();
         for address in self.addresses(&host.ok_or(Error::HostNotFound)?, timeout)? {
             addresses.push(address);
         }
         Ok(addresses)
     }
+}
+
+fn host_and_port(url: &Uri) -> Option<String> {
+    DefaultResolver::host_and_port(url.scheme()?, url.authority()?)
 }

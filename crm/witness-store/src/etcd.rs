@@ -80,14 +80,17 @@ impl Store for Etcd {
     fn read(&self, item: Item, deadline: Instant) -> Result<Option<Versioned>, Failure> {
         // A range is linearizable unless the request says `serializable`.
         let response = self.call("kv/range", &json!({"key": self.key_of(item)}), deadline)?;
-        let found = &response["kvs"][0];
-        if found.is_null() {
-            return Ok(None);
-        }
-        // The gateway leaves out empty values.
-        let value = Base64::decode_vec(found["value"].as_str().unwrap_or_default());
-        let value = value.map_err(|_| not_etcd())?;
-        Ok(Some(Versioned { version: Version(value.clone()), value }))
+        value_in(&response)
+    }
+
+    fn probe(&self, deadline: Instant) -> Result<Option<Versioned>, Failure> {
+        // A transaction without a condition never takes the branch `failure`, but etcd checks its quota and the rights for both.
+        let get = json!({"request_range": {"key": self.key_of(Item::Vote)}});
+        let put = json!({"request_put": {"key": self.key_of(Item::Scratch)}});
+        let response =
+            self.call("kv/txn", &json!({"success": [get], "failure": [put]}), deadline)?;
+        let range = &response["responses"][0]["response_range"];
+        if range.is_object() { value_in(range) } else { Err(not_etcd()) }
     }
 
     fn write(
@@ -114,6 +117,17 @@ impl Store for Etcd {
         let is_written = response["succeeded"] == true || found == Some(encoded.as_str());
         Ok(if is_written { Write::Done(Version(value.to_vec())) } else { Write::Conflict })
     }
+}
+
+fn value_in(range: &Value) -> Result<Option<Versioned>, Failure> {
+    let found = &range["kvs"][0];
+    if found.is_null() {
+        return Ok(None);
+    }
+    // The gateway leaves out empty values.
+    let value = Base64::decode_vec(found["value"].as_str().unwrap_or_default());
+    let value = value.map_err(|_| not_etcd())?;
+    Ok(Some(Versioned { version: Version(value.clone()), value }))
 }
 
 fn authenticate(attempt: &Attempt<'_>, login: &Zeroizing<String>) -> Result<Session, Failure> {

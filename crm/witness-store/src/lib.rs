@@ -32,6 +32,11 @@ pub trait Store: Send + Sync {
     /// A linearizable read: the result includes every write that was complete when the call began. `None` if there is no value.
     fn read(&self, item: Item, deadline: Instant) -> Result<Option<Versioned>, Failure>;
 
+    /// Reads the vote. If the store can tell in the same request that it would refuse a write, this fails.
+    fn probe(&self, deadline: Instant) -> Result<Option<Versioned>, Failure> {
+        self.read(Item::Vote, deadline)
+    }
+
     /// Writes the value if the store still has the version `expected`, or still has no value if that is `None`.
     ///
     /// No two calls may write the same bytes, because the version is derived from them. After a failure it is unknown whether the

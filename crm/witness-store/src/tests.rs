@@ -16,6 +16,8 @@ enum Flaw {
     NotAtomic,
     WritesAlthoughRefused,
     ReadOnly,
+    MatchesOnlyWithoutQuotes,
+    DemandsChecksum,
 }
 
 enum Next {
@@ -102,8 +104,14 @@ fn serve(shared: &Mutex<Server>, mut stream: &TcpStream) -> Option<()> {
         (_, Some((etag, value))) if first.starts_with("GET") => (200, etag, value),
         (_, None) if first.starts_with("GET") => (404, 0, b"<Code>NoSuchKey</Code>".to_vec()),
         _ if flaw == Some(Flaw::ReadOnly) => (403, 0, b"<Code>AccessDenied</Code>".to_vec()),
+        _ if flaw == Some(Flaw::DemandsChecksum)
+            && !headers.contains_key("x-amz-checksum-sha256") =>
+        {
+            (400, 0, b"<Code>InvalidRequest</Code>".to_vec())
+        }
         (_, found) => {
-            let current = found.map(|(etag, _)| format!("\"{etag}\""));
+            let quote = if flaw == Some(Flaw::MatchesOnlyWithoutQuotes) { "" } else { "\"" };
+            let current = found.map(|(etag, _)| format!("{quote}{etag}{quote}"));
             let is_met = match headers.get("if-match") {
                 None => current.is_none() || flaw == Some(Flaw::IgnoresIfNoneMatch),
                 wanted => wanted == current.as_ref() || flaw == Some(Flaw::IgnoresIfMatch),
@@ -154,6 +162,21 @@ fn any_flaw_in_the_conditional_writes_is_found_without_touching_the_vote() {
     }
     let fixture = Fixture::new(Some(ReadOnly));
     assert_eq!(kind(verify(&*fixture.bucket(), soon())), FailureKind::Denied);
+}
+
+#[test]
+fn a_sound_store_with_a_quirk_is_accepted_and_then_needs_no_second_request() {
+    for quirk in [Flaw::MatchesOnlyWithoutQuotes, Flaw::DemandsChecksum] {
+        let fixture = Fixture::new(Some(quirk));
+        let bucket = fixture.bucket();
+        verify(&*bucket, soon()).unwrap();
+        let Ok(Write::Done(first)) = bucket.write(Vote, b"one", None, soon()) else { panic!() };
+        fixture.server.lock().unwrap().requests.clear();
+        assert!(matches!(bucket.write(Vote, b"two", Some(&first), soon()), Ok(Write::Done(_))));
+        let requests = fixture.server.lock().unwrap().requests.clone();
+        assert_eq!(requests.iter().filter(|it| it.contains_key("if-match")).count(), 1);
+        assert_eq!(bucket.write(Vote, b"three", Some(&first), soon()), Ok(Write::Conflict));
+    }
 }
 
 #[test]

@@ -57,6 +57,9 @@ impl Transport {
                 }
                 Err(failure) => failure,
             };
+            if failure.kind.is_transient() {
+                client.1.prefer_another_address(attempt.url);
+            }
             // Another call may have found a working server meanwhile.
             let _ = self.current.compare_exchange(index, (index + 1) % count, Relaxed, Relaxed);
             if reported.as_ref().is_none_or(|earlier| rank(&failure) > rank(earlier)) {

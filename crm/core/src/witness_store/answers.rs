@@ -62,6 +62,7 @@ impl<R: Rules> Node<R> {
                 return self.on_store_failure(&open, failure);
             }
         }
+        client.refuses_writes &= !open.tests_writing();
         if client.identity() != before {
             self.forget_store_confirmation();
         }
@@ -90,7 +91,7 @@ impl<R: Rules> Node<R> {
         self.coordinator_dirty();
         let demand = self.demand().0;
         self.witness_store.unfinished = self.value_to_write(demand).is_some();
-        if !self.witness_store.unfinished {
+        if !self.witness_store.unfinished && !self.witness_store.refuses_writes {
             let client = &mut self.witness_store;
             (client.failures, client.conflicts) = (0, 0);
             if let Some((_, store)) = client.failure.take().zip(client.store.as_ref()) {
@@ -196,6 +197,8 @@ impl<R: Rules> Node<R> {
         if matches!(open.kind, RequestKind::Write(_)) || failure.kind.is_refusal() {
             client.expected = Expected::Unknown;
         }
+        client.refuses_writes |= open.tests_writing()
+            && matches!(failure.kind, StoreFault::Denied | StoreFault::Throttled);
         (client.failures, client.conflicts) = (client.failures.saturating_add(1), 0);
         let is_lost = client.failures >= TRIES || failure.kind.is_refusal();
         let slowly = is_lost || failure.kind == StoreFault::Throttled;

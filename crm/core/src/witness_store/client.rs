@@ -55,6 +55,8 @@ pub(crate) struct StoreClient {
     /// Failures and conflicts since the last success.
     pub(super) failures: u32,
     pub(super) conflicts: u32,
+    /// The store is full, or denies this node a write. A plain read does not show that this has ended.
+    pub(super) refuses_writes: bool,
     /// The failure that has been reported.
     pub(super) failure: Option<StoreFailure>,
     /// When a valid value last arrived, and how long its request took.
@@ -91,6 +93,12 @@ pub(super) struct OpenRequest {
     pub(super) until: Time,
     /// It gives way when the witness's vote is needed.
     pub(super) is_probe: bool,
+}
+
+impl OpenRequest {
+    pub(super) fn tests_writing(&self) -> bool {
+        self.is_probe || matches!(self.kind, RequestKind::Write(_))
+    }
 }
 
 hash_by!(OpenRequest: kind sent is_probe);
@@ -170,6 +178,7 @@ impl Hash for StoreClient {
         std::mem::discriminant(&self.expected).hash(state);
         (self.waiting.map(|(demand, _)| demand), self.served, self.unfinished).hash(state);
         (self.wake_at, self.failures.min(3), self.conflicts, self.failure.is_some()).hash(state);
+        self.refuses_writes.hash(state);
         self.failure.as_ref().map(|_| self.probe_at).hash(state);
         let Challenge { value, unanswered, answered, quiet_until } = &self.challenge;
         (value.is_some(), unanswered, answered, quiet_until, self.has_won_a_challenge).hash(state);

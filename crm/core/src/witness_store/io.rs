@@ -14,6 +14,8 @@ pub struct StoreRequest {
     /// The core ignores an answer that takes longer.
     pub timeout: Span,
     pub action: StoreAction,
+    /// The vote is not needed now. Such a read may also fail because the store would refuse a write.
+    pub is_probe: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -148,7 +148,7 @@ impl<R: Rules> Node<R> {
         client.open = Some(OpenRequest { kind, sent: now, until: now + timeout, is_probe });
         (client.served, client.probed_voter, client.unfinished) = (demand, voter, false);
         (client.poll_at, client.probe_at) = (now + Span(lease.0 / 10), now + PROBE_INTERVAL);
-        let request = StoreRequest { id: client.requests, store, timeout, action };
+        let request = StoreRequest { id: client.requests, store, timeout, action, is_probe };
         self.push(Output::WitnessStore(Box::new(request)));
     }
 

@@ -38,6 +38,7 @@ impl Client {
     pub(super) fn perform(
         &self,
         action: StoreAction,
+        is_probe: bool,
         keys: &AuthKeys,
         deadline: Instant,
     ) -> Result<StoreAnswer, StoreFailure> {
@@ -51,7 +52,11 @@ impl Client {
                 Ok(StoreAnswer::Verified)
             }
             StoreAction::Read => {
-                match self.connection.read(Item::Vote, deadline).map_err(translate)? {
+                let found = match is_probe {
+                    true => self.connection.probe(deadline),
+                    false => self.connection.read(Item::Vote, deadline),
+                };
+                match found.map_err(translate)? {
                     Some(found) => self.open(found, keys),
                     None => Ok(StoreAnswer::Absent),
                 }

@@ -49,7 +49,7 @@ impl WitnessStoreRequests {
 
     /// Starts a request. Its answer arrives as an input for the core.
     pub(crate) fn start(&mut self, request: StoreRequest, keys: &AuthKeys) {
-        let StoreRequest { id, store, timeout, action } = request;
+        let StoreRequest { id, store, timeout, action, is_probe } = request;
         self.client.take_if(|client| client.store != store || client.cluster != self.cluster);
         let client = self.client.get_or_insert_with(|| Arc::new(Client::new(store, self.cluster)));
         // End before the core gives up, so that it learns the cause.
@@ -60,7 +60,7 @@ impl WitnessStoreRequests {
             let (client, keys, to_loop) = (client.clone(), keys.clone(), self.to_loop.clone());
             let thread = std::thread::Builder::new().name("crmd-witness".into());
             let work = move || {
-                let answer = client.perform(action, &keys, deadline);
+                let answer = client.perform(action, is_probe, &keys, deadline);
                 to_loop.input(Input::WitnessStore {
                     id,
                     answer: answer.unwrap_or_else(StoreAnswer::Failed),

@@ -6,10 +6,12 @@ mod signature;
 use crate::files::TlsFiles;
 use crate::transport::{Attempt, Transport, host};
 use crate::{Failure, FailureKind, Item, Store, Version, Versioned, Write, lock};
+use base64ct::{Base64, Encoding};
 use credentials::Credentials;
 use crm_http::{Response, Uri};
 use std::path::PathBuf;
-use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::{Mutex, OnceLock};
 use std::time::{Duration, Instant};
 
 /// Servers without regions accept this one, and the others answer with the right one.
@@ -36,6 +38,10 @@ pub(crate) struct Bucket {
     region: Mutex<String>,
     is_region_configured: bool,
     vote_found_at: Mutex<Option<Instant>>,
+    /// Some versions of Ceph match an ETag only without its quotes. The first accepted write to the scratch value settles it.
+    etag_is_quoted: OnceLock<bool>,
+    /// A bucket with Object Lock demands a checksum, and some other servers refuse one.
+    sends_checksum: AtomicBool,
 }
 
 impl Bucket {
@@ -50,8 +56,30 @@ impl Bucket {
             credentials_file,
             is_region_configured: region.is_some(),
             vote_found_at: Mutex::default(),
+            etag_is_quoted: OnceLock::new(),
+            sends_checksum: AtomicBool::new(false),
             region: Mutex::new(region.unwrap_or_else(|| DEFAULT_REGION.to_owned())),
         }
+    }
+
+    fn put(
+        &self,
+        item: Item,
+        value: &[u8],
+        condition: (&str, &str),
+        deadline: Instant,
+    ) -> Result<Write, Failure> {
+        let interpret = |reply: Reply| match reply.status().as_u16() {
+            200 => etag(&reply).map(Write::Done),
+            // 409 means that another write or a deletion was under way.
+            409 | 412 => Ok(Write::Conflict),
+            404 if element(&reply, "Code") == Some("NoSuchKey") => Ok(Write::Conflict),
+            501 => Err(FailureKind::NoCompareAndSwap
+                .because(format!("the server does not implement the header {}", condition.0))),
+            _ => Err(failure(&reply)),
+        };
+        let operation = Operation { method: "PUT", item, condition: Some(condition), body: value };
+        self.call(&operation, deadline, interpret)
     }
 
     fn call<T>(
@@ -63,12 +91,21 @@ impl Bucket {
         let credentials = Credentials::read(&self.credentials_file)?;
         self.transport.call(deadline, |attempt| {
             let region = lock(&self.region).clone();
-            let mut reply = send(attempt, operation, &credentials, &region)?;
+            let checksum = self.sends_checksum.load(Relaxed);
+            let mut reply = send(attempt, operation, &credentials, &region, checksum)?;
             if !self.is_region_configured
                 && let Some(demanded) = demanded_region(&reply).filter(|it| *it != region)
             {
-                reply = send(attempt, operation, &credentials, &demanded)?;
+                reply = send(attempt, operation, &credentials, &demanded, checksum)?;
                 *lock(&self.region) = demanded;
+            }
+            if !checksum
+                && operation.method == "PUT"
+                && element(&reply, "Code") == Some("InvalidRequest")
+            {
+                let region = lock(&self.region).clone();
+                reply = send(attempt, operation, &credentials, &region, true)?;
+                self.sends_checksum.fetch_or(reply.status() != 400, Relaxed);
             }
             interpret(reply)
         })
@@ -105,23 +142,26 @@ impl Store for Bucket {
         {
             return Ok(Write::Conflict);
         }
-        let condition = match expected.map(|Version(etag)| str::from_utf8(etag)) {
-            Some(Ok(etag)) => ("if-match", etag),
+        let etag = match expected.map(|Version(etag)| str::from_utf8(etag)) {
+            Some(Ok(etag)) => etag,
             // No object has such an ETag.
             Some(Err(_)) => return Ok(Write::Conflict),
-            None => ("if-none-match", "*"),
+            None => return self.put(item, value, ("if-none-match", "*"), deadline),
         };
-        let interpret = |reply: Reply| match reply.status().as_u16() {
-            200 => etag(&reply).map(Write::Done),
-            // 409 means that another write or a deletion was under way.
-            409 | 412 => Ok(Write::Conflict),
-            404 if element(&reply, "Code") == Some("NoSuchKey") => Ok(Write::Conflict),
-            501 => Err(FailureKind::NoCompareAndSwap
-                .because(format!("the server does not implement the header {}", condition.0))),
-            _ => Err(failure(&reply)),
+        let spellings: &[bool] = match self.etag_is_quoted.get() {
+            Some(known) => std::slice::from_ref(known),
+            None if item == Item::Scratch => &[true, false],
+            None => &[true],
         };
-        let operation = Operation { method: "PUT", item, condition: Some(condition), body: value };
-        self.call(&operation, deadline, interpret)
+        for &is_quoted in spellings {
+            let etag = if is_quoted { etag } else { etag.trim_matches('"') };
+            let write = self.put(item, value, ("if-match", etag), deadline)?;
+            if write != Write::Conflict {
+                let _ = self.etag_is_quoted.set(is_quoted);
+                return Ok(write);
+            }
+        }
+        Ok(Write::Conflict)
     }
 }
 
@@ -130,6 +170,7 @@ fn send(
     operation: &Operation<'_>,
     credentials: &Credentials,
     region: &str,
+    with_checksum: bool,
 ) -> Result<Reply, Failure> {
     let Operation { method, item, condition, body } = *operation;
     let url: Uri =
@@ -141,6 +182,11 @@ fn send(
         vec![("host", host.as_str()), ("x-amz-content-sha256", &body_hash), ("x-amz-date", &time)];
     headers.extend(credentials.token.as_ref().map(|it| ("x-amz-security-token", it.as_str())));
     headers.extend(condition);
+    let checksum =
+        Base64::encode_string(ring::digest::digest(&ring::digest::SHA256, body).as_ref());
+    if with_checksum && method == "PUT" {
+        headers.push(("x-amz-checksum-sha256", &checksum));
+    }
     headers.sort_unstable();
     let request =
         signature::Request { method, path: &path, headers: &headers, body_hash: &body_hash };

@@ -112,6 +112,13 @@ fn r31_etcd_with_users_accepts_a_login_and_renews_its_token() {
     );
     site.lab.node("alpha").crm(&["apply", "--yes"]);
     site.wait_protected();
+    // A node that may only read could take nothing over. The one that has nothing to write notices it too.
+    etcdctl(&site, "--user root:root role grant-permission crm --prefix read /crm/lab/");
+    for node in ["alpha", "beta"] {
+        assert_eq!(site.wait_problem(node, "witness-store-lost")["details"]["fault"], "denied");
+    }
+    etcdctl(&site, "--user root:root role grant-permission crm --prefix readwrite /crm/lab/");
+    site.wait_protected();
     // This invalidates the user's tokens.
     etcdctl(&site, "--user root:root auth disable");
     etcdctl(&site, "auth enable");
