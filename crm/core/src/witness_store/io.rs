@@ -71,10 +71,10 @@ pub enum StoreFault {
     Unreachable,
     #[error("it does not answer in time")]
     TimedOut,
-    /// It has no leader or no space, or reports an internal error.
+    /// It has no leader, or reports an internal error.
     #[error("it is out of service")]
     Unavailable,
-    #[error("it limits the rate of requests")]
+    #[error("it is full, or limits the rate of requests")]
     Throttled,
     #[error("it denies access")]
     Denied,
