@@ -107,9 +107,15 @@ mod tests {
     #[test]
     fn clusters_of_both_releases_are_drawn_and_upgraded() {
         let (mut mixed, mut upgrades) = (0, 0);
-        // The first release cannot read a layout with needs.
+        // The first release cannot read a layout with needs, a witness store, or `wait_for`.
+        let newer = [
+            crate::needs::PAIR,
+            crate::needs::TRIO,
+            crate::database::revisions::QUORUM,
+            crate::database::revisions::MIXED,
+        ];
         let mut known = LAYOUTS.to_vec();
-        known.retain(|it| ![Some(crate::needs::PAIR), Some(crate::needs::TRIO)].contains(&it.file));
+        known.retain(|it| !it.store && !newer.map(Some).contains(&it.file));
         for seed in 0..1000 {
             let plan = Plan::draw(seed, known[seed as usize % known.len()], None);
             let count =
