@@ -35,9 +35,11 @@ pub(crate) fn report(
         let is_in_force = |(_, report): (_, &SettingsReport)| {
             report.fault.is_none() && report.overridden.is_empty()
         };
+        // An agent that could not check the settings reports nothing about them.
+        let is_unknown = seen.copies.values().any(|copy| runs(copy) && copy.settings.is_none());
         if seen.ledger.is_none() {
             output.line(format!("service {id}: `crm service init {id}` applies the settings"))?;
-        } else if !is_current || !reports(&seen).all(is_in_force) {
+        } else if !is_current || is_unknown || !reports(&seen).all(is_in_force) {
             let what = format!("service {id}: not every server has confirmed all the settings");
             let hint = format!(
                 "see `crm service status {id}`; `crm apply --rollback` restores the previous configuration"
