@@ -33,7 +33,9 @@ fn remedy(fault: StoreFault) -> &'static str {
     match fault {
         StoreFault::Unreachable | StoreFault::TimedOut => "check the store and the network to it",
         StoreFault::Unavailable => "check the store's health and its free space",
-        StoreFault::Throttled => "reduce the other load on the store, or raise its limits",
+        StoreFault::Throttled => {
+            "free space in the store if it is full; otherwise reduce its load, or raise its limits"
+        }
         StoreFault::Denied => "renew the credentials, or give them the right to read and write",
         StoreFault::Certificate => {
             "check `ca_file`, the names and expiry dates of the certificates, and the node's clock"
