@@ -303,7 +303,7 @@ fn a_failback_waits_for_a_standby_in_sync_and_longer_each_time() {
         ledger(&mut scene).failbacks.extend((earlier > 0).then(|| ("b".into(), earlier)));
         scene.change_grants();
         pauses.map(|pause| {
-            scene.node.now = scene.node.now + Span::secs(pause);
+            scene.node.now += Span::secs(pause);
             scene.change_grants();
             scene.grant_of("db") == Some(("a", Ending))
         })
