@@ -3,7 +3,7 @@
 //! One of them is *admitted*: it is the peer. Any other one is a successor after a restart, or a
 //! duplicate on a cloned or replacement machine. `membership/duplicate_nodes.rs` decides which.
 
-use crate::protocol::packet::{Message, Packet};
+use crate::protocol::packet::{Heartbeat, Message, Packet};
 use crate::types::id::{Incarnation, LockId, Stamp, StoreId};
 use crate::types::time::{Span, Time};
 
@@ -16,6 +16,8 @@ pub(crate) struct Instances {
     pub(crate) lock: Option<LockId>,
     /// When the admitted instance last sent a packet, whether or not it receives this node's.
     pub(crate) last_packet: Option<Time>,
+    /// When the admitted instance sent its newest heartbeat: by its own clock, and by this node's.
+    newest_sent: Option<(Time, Time)>,
     /// The admitted instance has replaced another one while this daemon ran.
     pub(crate) replaced: bool,
     others: Vec<Instance>,
@@ -122,20 +124,37 @@ impl Instances {
     pub(crate) fn note_admitted(&mut self, now: Time, packet: &Packet, deadtime: Span) {
         self.last_packet = Some(now);
         self.lock = packet.lock.or(self.lock);
-        let lock = self.lock;
+        if let Message::Heartbeat(beat) = &packet.message {
+            self.date_heartbeat(now, beat, deadtime);
+        }
+        let (lock, sent) = (self.lock, self.newest_sent.map_or(now, |(_, here)| here));
         for other in self.others.iter_mut().filter(|other| !other.shares(lock)) {
             // It has received a packet that this node sent after meeting the other one.
             let certain = other.proven && packet.seen >= other.mark;
             // Where both have one address, one of them may receive nothing. Then only time tells.
             let lasting = other.last_packet.since(other.first_packet) >= deadtime * 2
                 && now.since(other.last_packet) < deadtime;
-            other.duplicate |= certain || lasting;
+            // Packets from before a reboot may arrive long after it.
+            other.duplicate |= certain || (lasting && sent >= other.first_packet);
         }
+    }
+
+    /// Estimates when a heartbeat was sent. A prompt answer to this node has only just been sent.
+    /// Any other heartbeat is dated by how far the sender's clock has advanced since the last one.
+    fn date_heartbeat(&mut self, now: Time, beat: &Heartbeat, deadtime: Span) {
+        let is_prompt = beat.heard.is_some_and(|(at, _)| at <= now && now.since(at) < deadtime);
+        let here = match self.newest_sent {
+            Some((there, _)) if beat.sent < there => return,
+            Some((there, here)) if !is_prompt => now.min(here + beat.sent.since(there)),
+            _ => now,
+        };
+        self.newest_sent = Some((beat.sent, here));
     }
 
     /// This instance is the peer from now on.
     pub(crate) fn admit(&mut self, incarnation: Incarnation) {
         self.replaced = self.last_packet.is_some();
+        self.newest_sent = None;
         self.lock = self.other(incarnation).and_then(|other| other.lock);
         self.others.retain(|other| other.incarnation != incarnation && other.duplicate);
     }

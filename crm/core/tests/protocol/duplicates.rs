@@ -2,7 +2,7 @@
 
 use crate::cluster::Lab;
 use crm_core::types::id::{LinkId, LockId, NodeId};
-use crm_core::types::time::Span;
+use crm_core::types::time::{Span, Time};
 use crm_core::{Input, Node, Output};
 
 /// The laboratory's `b` becomes a clone of itself. Returns the original, which goes on sending but
@@ -15,15 +15,24 @@ fn clone_b(lab: &mut Lab) -> Node {
     original.expect("b runs")
 }
 
+/// Wakes an instance of `b` that is outside the laboratory, and returns what it sends to whom.
+fn packets_of(node: &mut Node, now: Time) -> Vec<(NodeId, Input)> {
+    let incarnation = node.status(now).incarnation;
+    node.handle(now, Input::Wake);
+    let mut sent = Vec::new();
+    while let Some(output) = node.poll_output() {
+        let Output::Send { packet, .. } = output else { continue };
+        let (to, counter, packet) = (packet.to.clone(), packet.number, *packet);
+        let from = "b".into();
+        sent.push((to, Input::Packet { link: LinkId(0), from, incarnation, counter, packet }));
+    }
+    sent
+}
+
 fn run_beside(lab: &mut Lab, original: &mut Node, seconds: u64) {
-    let incarnation = original.status(lab.now).incarnation;
     for _ in 0..seconds * 20 {
-        original.handle(lab.now, Input::Wake);
-        while let Some(output) = original.poll_output() {
-            let Output::Send { packet, .. } = output else { continue };
-            let (to, counter, packet) = (packet.to.clone(), packet.number, *packet);
-            let from = "b".into();
-            lab.handle(&to, Input::Packet { link: LinkId(0), from, incarnation, counter, packet });
+        for (to, input) in packets_of(original, lab.now) {
+            lab.handle(&to, input);
         }
         lab.run(Span::millis(50));
     }
@@ -110,4 +119,33 @@ fn r27_a_clone_that_has_not_received_its_refusal_repeats_its_announcement() {
     };
     assert_eq!(rounds(&mut clone), [1, 2, 3, 4, 5]);
     assert_eq!(rounds(&mut original), [0]);
+}
+
+#[test]
+fn r27_packets_from_before_a_reboot_do_not_make_the_rebooted_node_a_duplicate() {
+    let mut lab = serving_on_b();
+    let b = NodeId::new("b");
+    let take = |lab: &mut Lab| lab.machines.get_mut(&b).and_then(|it| it.node.take());
+    // The network holds back what b sends in its last five seconds.
+    let mut before = take(&mut lab).expect("b runs");
+    let mut held = Vec::new();
+    for _ in 0..100 {
+        held.push(packets_of(&mut before, lab.now));
+        lab.run(Span::millis(50));
+    }
+    lab.crash(&b);
+    lab.run(Span::secs(5));
+    lab.boot(&b);
+    // It delivers them beside those of the next boot, which receives nothing yet.
+    let mut after = take(&mut lab).expect("b has booted");
+    for late in held {
+        for (to, input) in late.into_iter().chain(packets_of(&mut after, lab.now)) {
+            lab.handle(&to, input);
+        }
+        lab.run(Span::millis(50));
+    }
+    lab.machines.get_mut(&b).expect("a machine").node = Some(after);
+    lab.run(Span::secs(10));
+    assert!(lab.status("a").duplicates.is_empty(), "{:#?}", lab.log);
+    assert_eq!(lab.status("a").nodes[1].incarnation, Some(lab.status("b").incarnation));
 }
