@@ -17,7 +17,9 @@ pub use devices::{
 pub use files::{Location, StableFd, attribute, locate, register, set_attribute};
 pub use fork::{detach, fork};
 pub use memory::{heap_in_use, keep_memory_private, keep_one_heap};
-pub use scheduling::{ordinary_priority, passing_on_priority, round_robin};
+pub use scheduling::{
+    highest_ordinary_priority, ordinary_priority, passing_on_priority, round_robin,
+};
 
 /// The descriptor on which an agent reports to the daemon.
 const CHANNEL: i32 = 3;

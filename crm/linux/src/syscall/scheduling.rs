@@ -1,4 +1,4 @@
-//! Real-time scheduling.
+//! Scheduling priorities.
 
 use crate::check;
 use nix::libc;
@@ -10,6 +10,12 @@ pub fn round_robin(pid: i32, sched_priority: i32) -> io::Result<()> {
     let policy = libc::SCHED_RR | libc::SCHED_RESET_ON_FORK;
     // SAFETY: the structure is valid during the call.
     check(unsafe { libc::sched_setscheduler(pid, policy, &libc::sched_param { sched_priority }) })
+}
+
+/// Gives a single-threaded process the largest share of the CPU that ordinary scheduling has (nice -20). Children inherit it.
+pub fn highest_ordinary_priority(pid: i32) -> io::Result<()> {
+    // SAFETY: the call takes only numbers.
+    check(unsafe { libc::setpriority(libc::PRIO_PROCESS, pid.cast_unsigned(), -20) })
 }
 
 /// Gives up this thread's real-time priority, if it has one.

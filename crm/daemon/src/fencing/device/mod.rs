@@ -339,6 +339,9 @@ impl DeviceRequest<'_> {
                     });
                 }
             };
+        // The failover waits for this program, so it must not wait for the services or their agents.
+        // Real-time priority would let a program that spins stall the machine.
+        let _ = crm_linux::syscall::highest_ordinary_priority(running.tree.leader);
         let ended = running.wait(left, cancellation(cancelled));
         let ended = ended.await.map_err(|error| format!("{name}: {error}"));
         let leftover = running.tree.end(Duration::from_secs(10)).await;
