@@ -320,3 +320,16 @@ fn a_new_copy_and_a_rewound_primary_start_with_the_current_settings() {
         },
     );
 }
+
+#[test]
+#[ignore = "needs postgresql: tests/run namespaces"]
+fn settings_that_cannot_be_checked_are_reported() {
+    isolated("pgsql_managed_settings::settings_that_cannot_be_checked_are_reported", |directory| {
+        let pair = Pair::without_standby(directory, "");
+        accepted(&managed(&pair, "a", "a", &[]));
+        pair.sql("a", "DROP VIEW pg_file_settings");
+        let seen = managed(&pair, "a", "a", &["work_mem=8MB"]).run("status").ok();
+        assert_eq!(optional(&seen, "settings"), "", "{seen:#?}");
+        assert!(attribute(&seen, "degraded").contains("pg_file_settings"), "{seen:#?}");
+    });
+}

@@ -86,7 +86,11 @@ pub(super) fn status(call: &Call, instance: &Instance) -> Outcome {
         }
     };
     if verdict.is_ok() && is_managed(call) && call.context.roles.primary.is_some() {
-        managed_settings::apply_and_report(call, instance, pid);
+        let checked = managed_settings::apply_and_report(call, instance, pid);
+        // Another warning, such as a refused login, already has the likely cause.
+        if let Some(failure) = checked.err().filter(|_| warnings.is_empty()) {
+            warnings.push(format!("its settings cannot be checked: {failure}"));
+        }
     }
     if !warnings.is_empty() {
         call.channel.attribute("degraded", warnings.join("; "));

@@ -65,6 +65,11 @@ pub(super) fn run(
         let reason = format!("service {id} has no running primary, or a node does not report");
         return Err(Failure::refused(reason, format!("see `crm service status {id}`")));
     };
+    let is_unchecked = |node: &&NodeId| runs(&seen, node) && report(&seen, node).is_none();
+    if let Some(node) = seen.nodes.iter().find(is_unchecked) {
+        let reason = format!("the settings on {node} are not known, so neither is the right order");
+        return Err(Failure::refused(reason, format!("see `crm service status {id}`")));
+    }
     // An automatic failback would be a second switchover.
     let fails_back = subject
         .cluster
@@ -196,8 +201,12 @@ impl Restarter<'_> {
 
     /// Fails if the restart has not applied the settings on this node.
     fn confirm_settings(&mut self, node: &NodeId) -> Result<(), Failure> {
+        let unchecked = format!("the settings on {node} have not been checked yet");
+        self.until(&unchecked, |seen| report(seen, node).is_some())?;
         let seen = self.subject.managed()?;
-        let Some(report) = report(&seen, node) else { return Ok(()) };
+        let Some(report) = report(&seen, node) else {
+            return Err(Failure::new(Exit::Failed, unchecked, self.hint()));
+        };
         let left: Vec<&str> =
             report.pending_restart.difference(&report.held).map(String::as_str).collect();
         if left.is_empty() {

@@ -84,11 +84,18 @@ struct Report {
     values: Vec<String>,
 }
 
-/// Never fails, and takes only a part of the time that the status check has: settings must not cause a failover.
-pub(in crate::agents::pgsql) fn apply_and_report(call: &Call, instance: &Instance, pid: i32) {
+/// Takes only a part of the time that the status check has: settings must not cause a failover.
+///
+/// # Errors
+/// The settings could not be checked, and nothing was reported about them.
+pub(in crate::agents::pgsql) fn apply_and_report(
+    call: &Call,
+    instance: &Instance,
+    pid: i32,
+) -> Result<(), Failure> {
     let deadline = call.context.deadline.at_most(call.context.deadline.remaining() / 2);
     let session = Session { call, instance, pid, deadline };
-    let Some(report) = cached(&session).or_else(|| fresh(&session)) else { return };
+    let report = cached(&session).map_or_else(|| fresh(&session), Ok)?;
     let held =
         if report.lowered.is_empty() { Vec::new() } else { limits::held(instance, deadline) };
     let held: Vec<String> = held.iter().map(|(name, _)| (*name).to_owned()).collect();
@@ -112,6 +119,7 @@ pub(in crate::agents::pgsql) fn apply_and_report(call: &Call, instance: &Instanc
     {
         call.channel.attribute(&format!("values_{number}"), values.join(" "));
     }
+    Ok(())
 }
 
 /// Identifies all that a report depends on. Also returns when a file last changed.
@@ -139,20 +147,19 @@ fn cached(session: &Session<'_>) -> Option<Report> {
     (report.inputs == inputs && was_settled && made.elapsed().ok()? < REUSE_FOR).then_some(report)
 }
 
-fn fresh(session: &Session<'_>) -> Option<Report> {
+fn fresh(session: &Session<'_>) -> Result<Report, Failure> {
     let faults = reload::apply(session);
-    let launch = Launch::of(session.instance).ok()?;
+    let launch = Launch::of(session.instance)?;
     let mut report = Report { inputs: inputs(session, &launch).0, faults, ..Report::default() };
-    if report.examine(session, &launch).is_err() {
-        // The status check itself reports a server that does not answer.
-        return Some(report).filter(|report| !report.faults.is_empty());
+    if let Err(failure) = report.examine(session, &launch) {
+        return if report.faults.is_empty() { Err(failure) } else { Ok(report) };
     }
     if let (Ok(path), Ok(text)) =
         (state_files::path(&session.call.context, CACHE), serde_json::to_string(&report))
     {
         let _ = state_files::store(&path, &text);
     }
-    Some(report)
+    Ok(report)
 }
 
 impl Report {
