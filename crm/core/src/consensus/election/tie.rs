@@ -103,14 +103,14 @@ impl<R: Rules> Node<R> {
         votes: &BTreeSet<NodeId>,
     ) -> Option<BTreeSet<NodeId>> {
         let dead = self.only_voter_confirmed_dead(record)?;
-        let heirs = self.other_successors(record);
-        heirs.iter().all(|heir| dead.contains(heir) || votes.contains(heir)).then_some(dead)
+        let successors = self.other_successors(record);
+        successors.iter().all(|node| dead.contains(node) || votes.contains(node)).then_some(dead)
     }
 
     fn silent_successors_and(&self, only: NodeId, record: &Record) -> BTreeSet<NodeId> {
         let store = self.reachable_store();
-        let silent = |heir: &NodeId| {
-            self.peers.get(heir).is_none_or(|peer| !peer.alive) && store.as_ref() != Some(heir)
+        let silent = |node: &NodeId| {
+            self.peers.get(node).is_none_or(|peer| !peer.alive) && store.as_ref() != Some(node)
         };
         self.other_successors(record).into_iter().filter(silent).chain([only]).collect()
     }
