@@ -12,8 +12,9 @@ use crate::pair::CLUSTER;
 const LONG: Duration = Duration::from_secs(600);
 const MANUAL: &str = include_str!("../../../docs/layouts/postgresql.yaml");
 
-/// What the manual has an administrator type on both nodes.
+/// What the manual has an administrator type on both nodes. An emulated standby can need more than the usual 5 s to answer.
 const PREPARE: &str = "pg_conftool 15 main set listen_addresses '*' && cd /etc/postgresql/15/main && \
+    pg_conftool 15 main set wal_receiver_timeout 30s && \
     echo 'host all,replication replicator 10.9.0.0/24 scram-sha-256' >>pg_hba.conf && \
     echo manual >start.conf && systemctl daemon-reload && \
     su - postgres -c 'umask 077; echo \"*:*:*:replicator:secret\" >.pgpass'";
