@@ -102,3 +102,12 @@ fn a_switchover_copies_nothing_and_is_refused_while_the_standby_lags() {
     assert_eq!(pair.wait_whole(), ("alpha", "beta"));
     traffic.judge(&pair);
 }
+
+#[test]
+fn a_standby_that_streams_is_not_restarted_between_two_distant_status_checks() {
+    let pair = Pair::new(&["interval: 12s"]);
+    let first = server(&pair, "beta");
+    // After a change, the pauses between the checks double until they reach the interval, within 30 s.
+    pair.lab.beats("beta", 150);
+    assert_eq!(server(&pair, "beta"), first, "{}", pair.lab.logs());
+}

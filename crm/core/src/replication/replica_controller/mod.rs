@@ -142,9 +142,10 @@ pub(crate) struct ReplicaController {
     /// recovered.
     catching_up: bool,
     role: Option<&'static str>,
-    /// When the standby was last within the limits of lag, and when it last made progress.
+    /// When the standby was last within the limits of lag.
     fresh_at: Time,
-    moved_at: Time,
+    /// The first and the last of the status checks in a row that found the standby neither streaming nor advancing.
+    stalled: Option<(Time, Time)>,
     failed_looks: u32,
     /// Calls in a row that did not help, when the next one may come, and why the last one failed.
     tries: u32,
@@ -179,7 +180,7 @@ impl ReplicaController {
             catching_up: false,
             role: None,
             fresh_at: now,
-            moved_at: now,
+            stalled: None,
             failed_looks: 0,
             tries: 0,
             retry_at: now,

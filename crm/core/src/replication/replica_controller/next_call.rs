@@ -22,7 +22,7 @@ impl ReplicaController {
     pub(crate) fn tend<R: Rules>(&mut self, orders: &Orders<'_>, calls: &mut u64) {
         if self.lead != orders.lead() {
             self.lead = orders.lead();
-            (self.tries, self.retry_at, self.moved_at) = (0, orders.now, orders.now);
+            (self.tries, self.retry_at, self.stalled) = (0, orders.now, None);
             (self.pause, self.look_at) = (EAGER, self.look_at.min(orders.now + EAGER));
         }
         self.take_result::<R>(orders);
@@ -156,7 +156,9 @@ impl ReplicaController {
         copy: &CopyReport,
     ) -> Option<&'static str> {
         let renew = ledger.renew.get(orders.own).map(Stamp::to_string);
-        let stalled = orders.now.since(self.moved_at) >= STALLED.doubled(self.tries, STALLED_MAX);
+        // Only status checks show a stall. The time since the last one shows nothing.
+        let limit = STALLED.doubled(self.tries, STALLED_MAX);
+        let stalled = self.stalled.is_some_and(|(first, last)| last.since(first) >= limit);
         match copy.server {
             Server::Stopped => None,
             _ if !orders.wanted => Some("no standby is wanted on this node"),

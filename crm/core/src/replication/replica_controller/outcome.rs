@@ -27,7 +27,7 @@ impl ReplicaController {
         let stops = matches!(call.action, Action::Stop | Action::Demote);
         let done =
             result.outcome == OpOutcome::Done || (stops && result.outcome == OpOutcome::NotRunning);
-        (self.stale, self.pause, self.moved_at) = (true, EAGER, orders.now);
+        (self.stale, self.pause, self.stalled) = (true, EAGER, None);
         match call.action {
             Action::Start if done && call.asked && !call.cancelled => {
                 // The promotion follows.
@@ -160,9 +160,8 @@ impl ReplicaController {
     /// A standby has its role while it streams within the limits of lag.
     fn judge_standby(&mut self, orders: &Orders<'_>, before: &CopyReport, copy: &CopyReport) {
         let now = orders.now;
-        if copy.streams || copy.position.is_none() || copy.position != before.position {
-            self.moved_at = now;
-        }
+        let stalls = !copy.streams && copy.position.is_some() && copy.position == before.position;
+        self.stalled = stalls.then(|| (self.stalled.map_or(now, |(first, _)| first), now));
         if copy.streams && self.failure.is_none() {
             self.tries = 0;
         }
