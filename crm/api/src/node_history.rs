@@ -213,8 +213,10 @@ fn note_silence(all: &mut BTreeMap<NodeId, NodeHistory>, on: &NodeId, data: &Eve
     match data {
         EventData::SilenceProbed { node, finding } => {
             all.entry(on.clone()).or_default().silent_nodes.insert(node.clone(), *finding);
-            all.entry(node.clone()).or_default().answered_ping |=
-                *finding == SilenceFinding::AnswersPing;
+            // An answer after the fencing comes from its next boot, or from its replacement.
+            let silent = all.entry(node.clone()).or_default();
+            silent.answered_ping |=
+                silent.fenced.is_none() && *finding == SilenceFinding::AnswersPing;
         }
         EventData::PeerLate { node, .. }
         | EventData::PeerJoined { node }
@@ -255,6 +257,16 @@ mod tests {
             (back.fenced, back.past_fencing),
             (None, known.fenced.map(|it| (Some(cause), it)))
         );
+    }
+
+    #[test]
+    fn only_a_ping_before_the_fencing_explains_the_silence() {
+        let (node, finding) = (|| NodeId::new("alpha"), SilenceFinding::AnswersPing);
+        let answers = |at| (at, "beta", EventData::SilenceProbed { node: node(), finding });
+        let fenced = || (10, "beta", EventData::Fenced { node: node(), was_off: false });
+        let answered = |events: &[_]| alpha_after(events).is_some_and(|it| it.answered_ping);
+        assert!(answered(&[answers(9), fenced()]));
+        assert!(!answered(&[fenced(), answers(90)]));
     }
 
     #[test]

@@ -120,7 +120,10 @@ fn ran(
 ) -> Option<String> {
     let id = &node.id;
     let order = seen.background.order(verb, id.as_str())?;
-    (order.at.saturating_add(ahead) >= silent_since.unwrap_or(seen.now))
+    // The node has already come back from the fencing that this command caused.
+    let past = history(node, seen).and_then(|it| it.past_fencing);
+    let is_spent = past.is_some_and(|(_, fenced)| fenced.at >= order.at);
+    (!is_spent && order.at.saturating_add(ahead) >= silent_since.unwrap_or(seen.now))
         .then(|| format!("{} ran `crm {verb} {id}`", order.by))
 }
 

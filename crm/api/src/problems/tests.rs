@@ -391,3 +391,26 @@ fn a_lost_witness_store_is_one_risk_with_its_cause() {
     assert_eq!([&json[0]["code"], &json[0]["gravity"]], ["witness-store-lost", "risk"]);
     assert_eq!((&json[0]["details"]["fault"], json.get(1)), (&"denied".into(), None));
 }
+
+#[test]
+fn a_fencing_from_which_the_node_came_back_does_not_explain_its_next_silence() {
+    use crate::annotations::Order;
+    use crate::node_history::Fenced;
+    let mut status = status(Vec::new());
+    status.nodes[1].state = NodeState::Dead;
+    status.nodes[1].silent_for = Some(Span::secs(5));
+    let names_the_operator = |came_back: bool| {
+        let mut background = Annotations::default();
+        let order = Order { by: "root (0)".to_owned(), at: Duration::from_secs(960) };
+        background.orders.insert("fence beta".to_owned(), order);
+        let fenced = Fenced { at: Duration::from_secs(961), was_off: false };
+        let history = background.nodes.entry("beta".into()).or_default();
+        history.past_fencing = came_back.then_some((None, fenced));
+        let (status, background, now) = (&status, &background, Duration::from_secs(1000));
+        let down_since = &DownSince::default();
+        let found = problems(ProblemInput { status, devices: &[], down_since, background, now });
+        found.iter().any(|problem| problem.line(None).contains("root (0)"))
+    };
+    assert!(names_the_operator(false));
+    assert!(!names_the_operator(true));
+}
