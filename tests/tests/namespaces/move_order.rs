@@ -1,10 +1,10 @@
 //! The order in which a group is moved, step by step, and that a step that fails is the last one.
 
-use super::support::{A_WHILE, TWO, with_device};
+use super::support::{A_WHILE, THREE, TWO, wait_possible, with_device};
 use crm_core::protocol::packet::GroupPhase;
 use crm_tests::namespaces::{FenceMode, Laboratory, Options};
 use std::os::unix::fs::PermissionsExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 /// Notes what it is asked to do, in one file for both nodes, and refuses where a file beside that says so.
@@ -52,11 +52,9 @@ fn taken(log: &Path) -> Vec<String> {
     text.lines().map(str::to_owned).collect()
 }
 
-/// Nothing is mounted before it is promoted, nothing demoted before it is unmounted, and nothing begins on one
-/// node before everything has ended on the other. Two steps that change places turn this red.
-#[test]
-fn one_command_moves_step_by_step_and_stops_at_the_first_that_fails() {
-    let mut lab = Laboratory::new(Options::new(TWO, 1));
+/// The group runs on alpha. Also returns the file in which the agent notes its calls.
+fn cluster(names: &[&str]) -> (Laboratory, PathBuf) {
+    let mut lab = Laboratory::new(Options::new(names, 1));
     for node in lab.nodes.values() {
         let path = node.disk.join("agents/step");
         std::fs::write(&path, STEP).expect("the agent");
@@ -66,6 +64,27 @@ fn one_command_moves_step_by_step_and_stops_at_the_first_that_fails() {
     let config = with_device(&lab, &group(&log));
     lab.found(&config);
     lab.wait_running("db", "alpha");
+    (lab, log)
+}
+
+#[test]
+fn a_move_that_ends_on_a_third_node_fails_with_the_reason() {
+    let (lab, _) = cluster(THREE);
+    wait_possible(&lab, "db", "beta");
+    lab.node("alpha").crm(&["migrate", "db", "beta"]);
+    std::fs::write(lab.directory.join("steps.gamma.start.server"), "").expect("a mark");
+    wait_possible(&lab, "db", "gamma");
+    let failed = lab.node("beta").run("crm", &["migrate", "db", "gamma", "--timeout", "30"]);
+    assert_eq!(failed.code, 1, "{}{}", failed.stdout, failed.stderr);
+    assert!(failed.stderr.contains("found that it refuses"), "{}", failed.stderr);
+    lab.wait_running("db", "alpha");
+}
+
+/// Nothing is mounted before it is promoted, nothing demoted before it is unmounted, and nothing begins on one
+/// node before everything has ended on the other. Two steps that change places turn this red.
+#[test]
+fn one_command_moves_step_by_step_and_stops_at_the_first_that_fails() {
+    let (lab, log) = cluster(TWO);
     assert_eq!(taken(&log), RESOURCES.map(|name| format!("alpha start {name}")));
 
     lab.node("alpha").crm(&["migrate", "db", "beta"]);

@@ -278,9 +278,10 @@ pub(super) fn migrate(
     wait(session, limit(waiting), &why(group), |status| {
         let Some(found) = find(status, group) else { return runs(status, group, None) };
         let moved = found.owner != from || to.is_some() && found.owner == to;
+        let is_elsewhere = if to.is_some() { found.owner != to } else { found.owner == from };
         // The pin ends when the group has arrived or the move has failed.
         if found.pinned_to.is_none()
-            && found.owner == from
+            && is_elsewhere
             && found.phase == GroupPhase::Running
             && !found.ending
         {
@@ -288,7 +289,11 @@ pub(super) fn migrate(
                 found.failures.iter().map(|(node, text)| format!("on {node} {text}")).collect();
             let detail =
                 if failures.is_empty() { found.reason.clone() } else { failures.join("; ") };
-            return Progress::Failed(format!("group {group} did not move: {detail}"));
+            let outcome = match found.owner.as_ref().filter(|_| moved) {
+                Some(node) => format!("runs on {node} instead"),
+                None => "did not move".to_owned(),
+            };
+            return Progress::Failed(format!("group {group} {outcome}: {detail}"));
         }
         arrived.clone_from(&found.owner);
         match runs(status, group, to.as_ref()) {
