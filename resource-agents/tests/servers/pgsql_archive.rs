@@ -102,3 +102,27 @@ fn segments_that_only_the_old_primary_has_survive_its_rewind_until_the_archive_i
         }
     });
 }
+
+#[test]
+#[ignore = "needs postgresql: tests/run namespaces"]
+fn a_primary_that_cannot_archive_is_degraded_until_it_can() {
+    isolated(
+        "pgsql_archive::a_primary_that_cannot_archive_is_degraded_until_it_can",
+        |directory| {
+            let pair = archiving_pair(directory);
+            let is_degraded = || {
+                let seen = pair.node("a", "a").run("status").ok();
+                seen.lines.iter().any(|line| line.starts_with("attribute degraded"))
+            };
+            fs::write(directory.join("down"), "").expect("an outage");
+            switch(&pair, "a");
+            assert!(!is_degraded());
+            let queue = pair.datadir("a").join("pg_wal/archive_status");
+            tool(&format!("find {} -name *.ready -exec touch -d -2min {{}} +", queue.display()));
+            assert!(is_degraded());
+            fs::remove_file(directory.join("down")).expect("its end");
+            switch(&pair, "a");
+            wait_for("an empty queue", || !is_degraded());
+        },
+    );
+}

@@ -70,6 +70,9 @@ pub(super) fn status(call: &Call, instance: &Instance) -> Outcome {
                 if verdict.is_ok() && !instance.peers.is_empty() {
                     warnings.extend(archive::tend(call, instance, pid, &facts));
                 }
+                if !facts.standby && facts.archiving.is_some() {
+                    warnings.extend(archive::stalled_queue::warning(instance));
+                }
                 verdict
             }
             None => failed(call, pid, &format!("it answered {line:?}")),

@@ -12,6 +12,7 @@
 
 mod backlog;
 mod requeue;
+pub(super) mod stalled_queue;
 mod worker;
 
 pub(super) use backlog::{Backlog, publish, save_queue};
