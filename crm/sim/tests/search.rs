@@ -62,6 +62,15 @@ fn every_placement_of_one_fault_keeps_every_promise() {
 }
 
 #[test]
+fn r31_every_placement_of_one_fault_with_a_witness_store_keeps_every_promise() {
+    for (layout, story) in [("pair-store-watchdog", "calm"), ("pair-store", "owner-dies")] {
+        let (found, broken) = search::<Sound>(layout, story, 1);
+        assert_eq!(broken, None, "{layout} {story}");
+        assert!(found.exhausted && found.branches > 50, "{layout} {story} {found:?}");
+    }
+}
+
+#[test]
 fn every_placement_of_two_faults_in_a_calm_pair_keeps_every_promise() {
     let (found, broken) = search::<Sound>("pair", "calm", 2);
     assert_eq!(broken, None);
