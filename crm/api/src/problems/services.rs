@@ -112,7 +112,7 @@ fn without_standby(
     } else if others().any(is_meant_to) && !others().any(|node| can_take_over(managed, node)) {
         ClusterProblem::new(
 ProblemKind::NoStandby { service: id.clone() }        )
-        .next(format!("`crm service status {id}`; wait while a standby copies or catches up; if it cannot, `crm service rejoin` copies it anew"))
+        .next(format!("`crm service status {id}`; wait while a standby copies or catches up; if it does not stream, check that it can reach the primary's port; `crm service rejoin` copies it anew"))
     } else {
         return None;
     };
