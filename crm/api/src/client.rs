@@ -6,7 +6,7 @@ use crate::{Annotations, ApiError, REPLY_BYTES_MAX};
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// The default socket of `crmd`.
 pub const DEFAULT_SOCKET: &str = "/run/crm/crm.sock";
@@ -14,12 +14,16 @@ pub const DEFAULT_SOCKET: &str = "/run/crm/crm.sock";
 /// How long a request may take: longer than the daemon's own limit, so that its answer is seen.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(45);
 const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
+/// The daemon closes a connection that is idle for a minute, for example while an operator reads a question.
+const RECONNECT_AFTER: Duration = Duration::from_secs(30);
 
 /// One connection to the daemon of this node.
 #[derive(Debug)]
 pub struct Client {
     reader: BufReader<UnixStream>,
     timeout: Duration,
+    path: PathBuf,
+    used: Instant,
 }
 
 impl Client {
@@ -35,9 +39,14 @@ impl Client {
             _ => ApiError::NoDaemon { path: PathBuf::from(path), source },
         })?;
         stream.set_write_timeout(Some(WRITE_TIMEOUT)).map_err(ApiError::Broken)?;
-        let client = Client { reader: BufReader::new(stream), timeout: ANSWER_TIMEOUT };
+        let client = Client::new(stream, path);
         client.patience(Some(client.timeout))?;
         Ok(client)
+    }
+
+    fn new(stream: UnixStream, path: &Path) -> Client {
+        let (reader, path) = (BufReader::new(stream), path.to_owned());
+        Client { reader, timeout: ANSWER_TIMEOUT, path, used: Instant::now() }
     }
 
     /// Waits this long for an answer.
@@ -105,6 +114,10 @@ impl Client {
 
     fn send(&mut self, request: Request) -> Result<(), ApiError> {
         let line = RequestLine::new(request).to_line()?;
+        if self.used.elapsed() > RECONNECT_AFTER {
+            self.reader = Client::connect(&self.path)?.reader;
+            self.patience(Some(self.timeout))?;
+        }
         match self.reader.get_mut().write_all(&line) {
             // A daemon that refuses a connection sends its reason before it closes. Go on to read
             // that.
@@ -118,6 +131,7 @@ impl Client {
         let limit = REPLY_BYTES_MAX as u64 + 1;
         let read = (&mut self.reader).take(limit).read_until(b'\n', &mut line);
         read.map_err(|error| self.broken(error))?;
+        self.used = Instant::now();
         if line.is_empty() {
             return Err(ApiError::Closed);
         }
@@ -210,7 +224,7 @@ mod tests {
     #[test]
     fn a_daemon_that_dies_in_the_middle_of_a_line_is_closed_not_a_hang() {
         let (ours, theirs) = UnixStream::pair().expect("pair");
-        let mut client = Client { reader: BufReader::new(ours), timeout: Duration::from_secs(5) };
+        let mut client = Client::new(ours, Path::new(""));
         (&theirs).write_all(br#"{"v":1,"re"#).expect("write");
         drop(theirs);
         assert!(matches!(client.receive(), Err(ApiError::Closed)));
@@ -219,7 +233,7 @@ mod tests {
     #[test]
     fn a_refusal_that_comes_before_the_request_is_still_read() {
         let (ours, theirs) = UnixStream::pair().expect("pair");
-        let mut client = Client { reader: BufReader::new(ours), timeout: Duration::from_secs(5) };
+        let mut client = Client::new(ours, Path::new(""));
         let problem = r#"{"v":1,"reply":{"problem":{"kind":"limit","reason":"r","hint":""}}}"#;
         (&theirs).write_all(format!("{problem}\n").as_bytes()).expect("write");
         drop(theirs);
@@ -231,7 +245,7 @@ mod tests {
     #[test]
     fn nothing_that_steers_a_terminal_comes_out() {
         let (ours, theirs) = UnixStream::pair().expect("pair");
-        let mut client = Client { reader: BufReader::new(ours), timeout: Duration::from_secs(5) };
+        let mut client = Client::new(ours, Path::new(""));
         let event = crm_core::status::event::Event::plain("a\u{1b}[2Jb\nc");
         let event = StampedEvent { number: 1, time: String::new(), event, on: None };
         let line = crate::encode(&ReplyLine::new(Reply::Event(event))).expect("encoded");
@@ -241,9 +255,27 @@ mod tests {
     }
 
     #[test]
+    fn a_request_after_a_long_pause_uses_a_new_connection() {
+        let path = std::env::temp_dir().join(format!("crm-client-{}.sock", std::process::id()));
+        let listener = std::os::unix::net::UnixListener::bind(&path).expect("bind");
+        let mut client = Client::connect(&path).expect("connect");
+        drop(listener.accept().expect("the first connection"));
+        client.used -= RECONNECT_AFTER * 2;
+        std::thread::spawn(move || {
+            let (stream, _) = listener.accept().expect("the second connection");
+            BufReader::new(&stream).read_line(&mut String::new()).expect("a request");
+            let line = crate::encode(&ReplyLine::new(Reply::Ending)).expect("encoded");
+            (&stream).write_all(&line).expect("write");
+        });
+        let reply = client.request(Request::Version);
+        std::fs::remove_file(&path).expect("removed");
+        assert!(matches!(reply, Ok(Reply::Ending)), "{reply:?}");
+    }
+
+    #[test]
     fn silence_is_a_time_out() {
         let (ours, _theirs) = UnixStream::pair().expect("pair");
-        let mut client = Client { reader: BufReader::new(ours), timeout: Duration::from_secs(5) };
+        let mut client = Client::new(ours, Path::new(""));
         client.set_timeout(Duration::from_millis(20)).expect("set");
         assert_eq!(client.receive().expect_err("silent").exit(), Exit::TimedOut);
     }
