@@ -70,6 +70,13 @@ fn a_primary_that_is_wanted_back_while_it_stops_runs_again() {
     }
 }
 
+/// The operator chooses a standby that has never seen the timeline which two other standbys follow.
+#[test]
+fn standbys_take_a_new_copy_when_a_promotion_reuses_the_number_of_their_timeline() {
+    let plan = Plan::draw(57, layouts::find("pg-mixed").unwrap(), None);
+    assert_eq!(Runner::sound().run(&plan, Keep::Nothing).unwrap().violation, None);
+}
+
 /// R22 to R24. Each plan demands that the group runs, and must reach its end.
 #[test]
 fn a_node_of_a_pair_serves_after_a_boot_and_while_it_is_alone() {

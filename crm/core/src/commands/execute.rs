@@ -2,6 +2,7 @@
 
 use super::Origin;
 use super::refusal::refused;
+use super::service::check_copies_again;
 use crate::commands::operator::{Command, Outcome};
 use crate::consensus::record::Record;
 use crate::fencing::Why;
@@ -69,7 +70,9 @@ impl<R: Rules> Node<R> {
         match command {
             Command::Start { group } => {
                 known_group(&cluster, &group)?;
-                next.intents.stopped.remove(&group);
+                if next.intents.stopped.remove(&group) {
+                    check_copies_again(next);
+                }
                 Ok(format!("group {group} may run"))
             }
             Command::Stop { group } => {
@@ -170,7 +173,9 @@ impl<R: Rules> Node<R> {
                 Ok("every group is to stop; the cluster stays down until it is started".to_owned())
             }
             Command::StartCluster => {
-                next.intents.cluster_stopped = false;
+                if std::mem::take(&mut next.intents.cluster_stopped) {
+                    check_copies_again(next);
+                }
                 Ok("the cluster may run".to_owned())
             }
             Command::Remove { node } => Err(refused(

@@ -17,6 +17,12 @@ const KNOWS_RESTART: u8 = 4;
 /// The version that knows a ledger without a system identifier.
 const KNOWS_ADOPTION: u8 = 4;
 
+/// R30: an operator may have replaced the data of a stopped service, so earlier reports must not choose its primary.
+pub(super) fn check_copies_again(next: &mut Record) {
+    let stamp = next.stamp;
+    next.ledgers.values_mut().for_each(|ledger| ledger.vacant = ledger.vacant.and(Some(stamp)));
+}
+
 impl<R: Rules> Node<R> {
     pub(super) fn change_service(
         &self,

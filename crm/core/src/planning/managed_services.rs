@@ -163,6 +163,17 @@ fn note_primary_report<R: Rules>(
         if ledger.system.is_empty() {
             ledger.system = primary.system.clone()?;
         }
+        if ledger.is_timeline_taken(timeline) {
+            // A standby cannot tell the two timelines apart, and would mix their WAL.
+            let is_before =
+                |node| copy_of(node).and_then(|it| it.timeline).is_some_and(|it| it < timeline);
+            for node in service.nodes.iter().filter(|node| !is_before(*node)) {
+                if *node != ledger.primary {
+                    ledger.renew.entry(node.clone()).or_insert(next.stamp);
+                    ledger.names.entry(node.clone()).and_modify(|since| *since = next.stamp);
+                }
+            }
+        }
         ledger.open(timeline, primary.fork);
         ledger.progress = None;
         let (node, position) = (ledger.primary.clone(), primary.fork.map(|fork| fork.to_string()));

@@ -19,7 +19,7 @@ pub struct Ledger {
     pub primary: NodeId,
     /// The identifier that all copies of this database share. It is empty from an adoption until that primary has opened.
     pub system: String,
-    /// No node holds the grant since this record. Only a position that was read under it, or later, is final.
+    /// No node has held the grant since this record, or longer. Only a position that was read under it, or later, is final.
     pub vacant: Option<Stamp>,
     /// The primary has reported that it takes writes. Until then no other copy is changed to follow it.
     pub opened: bool,
@@ -178,6 +178,12 @@ impl Ledger {
             let joining = Standby { standing: SyncState::Joining, since };
             self.standbys.extend(others.map(|other| (other.clone(), joining)));
         }
+    }
+
+    /// Whether the previous primary had reached this timeline number. PostgreSQL uses a number again if it is promoted without
+    /// having seen that timeline.
+    pub(crate) fn is_timeline_taken(&self, timeline: u32) -> bool {
+        self.promotions.last().is_some_and(|it| it.timeline >= timeline && it.node != self.primary)
     }
 
     /// The primary has said that it takes writes, and on which timeline.

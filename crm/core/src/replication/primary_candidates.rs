@@ -106,8 +106,10 @@ impl Candidates<'_> {
     /// and one that fails is an answer.
     fn all_have_reported(&self, vacant: Stamp) -> bool {
         let has_heir = self.ledger.all(SyncState::InSync).next().is_some();
+        // A data directory that was empty may have been filled by a restore since.
+        let can_skip_primary = has_heir && self.primary_defect().is_none();
         self.copies.iter().all(|(node, copy)| {
-            (**node == self.ledger.primary && has_heir)
+            (**node == self.ledger.primary && can_skip_primary)
                 || copy.is_some_and(|copy| copy.under >= vacant || copy.server == Server::Starting)
         })
     }

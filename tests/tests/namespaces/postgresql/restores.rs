@@ -1,5 +1,6 @@
 //! Backups are restored into the pair, or are started beside it.
 
+use crm_core::replication::Data;
 use crm_tests::namespaces::FenceMode;
 use crm_tests::postgresql::{LIMIT, PASSWORD, Pair};
 
@@ -80,7 +81,12 @@ fn r30_a_restored_primary_stays_closed_until_the_operator_chooses_either_copy() 
     back_up(&pair, "alpha");
     pair.sql("alpha", "INSERT INTO t VALUES (1)");
     crm(&["stop", "pg"]);
-    pair.shell("alpha", "rm -r main; mv backup main");
+    pair.shell("alpha", "rm -r main");
+    // This report is out of date when the service starts, and must not cause a failover.
+    pair.lab.wait("the empty directory is seen", LIMIT, |_| {
+        pair.service().copies.get(&"alpha".into()).is_some_and(|copy| copy.data == Data::Empty)
+    });
+    pair.shell("alpha", "mv backup main");
     crm(&["start", "pg", "--no-wait"]);
     wait_closed();
     for name in ["alpha", "beta"] {

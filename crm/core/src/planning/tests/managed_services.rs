@@ -5,7 +5,8 @@ use crate::consensus::record::GrantState::{Ending, Held};
 use crate::model::{Failback, WaitFor};
 use crate::protocol::packet::GroupPhase;
 use crate::replication::{
-    CopyReport, Ledger, LogPoint, Position, Progress, Server, Standby, Stream, SyncState,
+    CopyReport, Data, Ledger, LogPoint, Position, Progress, Promotion, Server, Standby, Stream,
+    SyncState,
 };
 use crate::rules::{Rule, Rules, Sound};
 use crate::types::id::NodeId;
@@ -131,6 +132,36 @@ fn a_vacant_role_is_kept_for_the_last_primary_unless_that_leaves() {
     scene.next.intents.leaving.insert("a".into());
     scene.change_grants();
     assert_eq!(scene.grant_of("db"), Some(("b", Held)));
+}
+
+#[test]
+fn r30_an_old_report_of_an_empty_data_directory_causes_no_failover() {
+    for (under, owner) in [(EARLIER, None), (COMMITTED, Some(("b", Held)))] {
+        let mut scene = served();
+        scene.next.grants.clear();
+        ledger(&mut scene).vacant = Some(COMMITTED);
+        *copy(&mut scene, "a") = CopyReport {
+            under,
+            server: Server::Stopped,
+            data: Data::Empty,
+            ..CopyReport::default()
+        };
+        scene.change_grants();
+        assert_eq!(scene.grant_of("db"), owner);
+    }
+}
+
+#[test]
+fn only_a_reused_timeline_number_makes_the_copies_on_that_timeline_start_over() {
+    for (timeline, renewed) in [(2, vec!["b"]), (3, vec![])] {
+        let mut scene = served();
+        let earlier = Promotion { node: "b".into(), timeline: 2, fork: None };
+        (ledger(&mut scene).opened, ledger(&mut scene).promotions) = (false, vec![earlier]);
+        copy(&mut scene, "a").timeline = Some(timeline);
+        copy(&mut scene, "b").timeline = Some(2);
+        elect(&mut scene);
+        assert_eq!(Vec::from_iter(ledger(&mut scene).renew.keys().map(NodeId::as_str)), renewed);
+    }
 }
 
 #[test]
