@@ -36,7 +36,7 @@ impl Watchdogs {
     /// If a pipe cannot be made, or the compiler that Rust itself links with is missing.
     pub(super) fn start(laboratory: &Path, nodes: &[String], power: &SharedPower) -> Watchdogs {
         let name = laboratory.file_name().unwrap_or_default();
-        let directory = Path::new("/dev/shm").join(name);
+        let directory = Path::new("/dev/shm").join(name).with_extension("watchdogs");
         std::fs::create_dir_all(&directory).expect("a directory below /dev/shm");
         let library = laboratory.join("watchdog.so");
         let source = concat!(env!("CARGO_MANIFEST_DIR"), "/src/namespaces/watchdog.c");

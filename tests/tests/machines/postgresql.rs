@@ -16,7 +16,7 @@ const MANUAL: &str = include_str!("../../../docs/layouts/postgresql.yaml");
 const PREPARE: &str = "pg_conftool 15 main set listen_addresses '*' && cd /etc/postgresql/15/main && \
     pg_conftool 15 main set wal_receiver_timeout 30s && \
     echo 'host all,replication replicator 10.9.0.0/24 scram-sha-256' >>pg_hba.conf && \
-    echo manual >start.conf && systemctl daemon-reload && \
+    pg_ctlcluster 15 main reload && echo manual >start.conf && systemctl daemon-reload && \
     su - postgres -c 'umask 077; echo \"*:*:*:replicator:secret\" >.pgpass'";
 const PSQL: &str = "PGPASSWORD=secret /usr/lib/postgresql/15/bin/psql -XAtq \
     'host=10.9.0.100 user=replicator dbname=postgres sslmode=disable connect_timeout=10 keepalives_idle=2 tcp_user_timeout=5000'";
