@@ -58,22 +58,29 @@ fn compare(rounds: usize, table: &mut Table, is_busy: bool) {
     );
     let pairs =
         MANAGERS.map(|manager| std::thread::spawn(move || outages(manager, rounds, is_busy)));
-    let pairs = pairs
-        .map(std::thread::JoinHandle::join)
-        .map(|pair| pair.expect("a pair that comes through"));
+    let mut finished = Vec::new();
+    for (manager, pair) in MANAGERS.iter().zip(pairs) {
+        match pair.join() {
+            Ok(result) => finished.push((manager, result)),
+            Err(_) => eprintln!("  {} did not recover, and is left out", manager.name),
+        }
+    }
+    let ((first, (ours, _)), peers) = finished.split_first().expect("a pair that recovers");
+    assert!(first.name == ours::MANAGER.name && !peers.is_empty(), "nothing to compare");
     for (at, fault) in FAULTS.into_iter().enumerate() {
-        for (manager, (gaps, _)) in MANAGERS.iter().zip(&pairs) {
+        for (manager, (gaps, _)) in &finished {
             table.times(&format!("{title}, {fault}: {}", manager.name), &gaps[at], None);
         }
-        let [ours, patroni, paf] = pairs.each_ref().map(|(gaps, _)| median(&gaps[at]));
+        let quicker =
+            peers.iter().map(|(_, (gaps, _))| median(&gaps[at])).min().unwrap_or_default();
         table.values(
             "  crm / the quicker peer",
-            &[ours.div_duration_f64(patroni.min(paf))],
+            &[median(&ours[at]).div_duration_f64(quicker)],
             "",
             Some(1.0),
         );
     }
-    for (manager, (_, lost)) in MANAGERS.iter().zip(&pairs) {
+    for (manager, (_, lost)) in &finished {
         table.values(
             &format!("{title}, acknowledged and lost: {}", manager.name),
             &[*lost as f64],
