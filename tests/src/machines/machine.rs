@@ -28,7 +28,7 @@ const CONSOLE_LINES: usize = 60;
 pub enum System {
     /// busybox alone, in two or three seconds: a client, or a test of the laboratory itself.
     Bare,
-    /// Debian 12 with systemd, on its own disk `/dev/vda`.
+    /// Debian with systemd, on its own disk `/dev/vda`.
     Debian,
     /// The same disk with our package on it, without systemd: a shell instead, in three or four seconds.
     Light,

@@ -56,7 +56,7 @@ pub(super) fn follow_now(session: &Session<'_>, primary: &str) -> Outcome {
     let upstream = standby_name::settings(call, instance, peers::find(instance, primary)?);
     let pairs: Vec<_> = upstream.iter().map(|(name, value)| (*name, value.as_str())).collect();
     write_and_reload(session, &pairs)?;
-    session.ask(&[&slots::of_standby(), logical_slots::DROP_OWN]).map(drop)
+    session.ask(&[slots::of_standby().as_str(), logical_slots::DROP_OWN]).map(drop)
 }
 
 /// Changes settings of a running server. Unlike `ALTER SYSTEM` it needs no connection, and cannot be forbidden.
