@@ -2,6 +2,7 @@
 
 use crate::check;
 use nix::libc;
+use nix::unistd::{Pid, getsid};
 use std::io;
 
 /// Sets round-robin real-time scheduling for a single-threaded process, or with 0 for this thread. Children do not inherit
@@ -14,6 +15,10 @@ pub fn round_robin(pid: i32, sched_priority: i32) -> io::Result<()> {
 
 /// Gives a single-threaded process the largest share of the CPU that ordinary scheduling has (nice -20). Children inherit it.
 pub fn highest_ordinary_priority(pid: i32) -> io::Result<()> {
+    // With autogroups the kernel first divides the CPU between sessions, and a nice value counts only within one.
+    if getsid(Some(Pid::from_raw(pid))) == Ok(Pid::from_raw(pid)) {
+        let _ = std::fs::write(format!("/proc/{pid}/autogroup"), "-20");
+    }
     // SAFETY: the call takes only numbers.
     check(unsafe { libc::setpriority(libc::PRIO_PROCESS, pid.cast_unsigned(), -20) })
 }

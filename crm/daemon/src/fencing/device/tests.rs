@@ -107,10 +107,15 @@ async fn as3_a_dangerous_flag_that_is_false_is_not_passed_on() {
 async fn a_fence_agent_and_its_children_come_before_other_processes() {
     let machine = Machine::new("fence_redfish", "on");
     // It gets its input only after its priority.
-    let agent = "cat >/dev/null; nice >$(dirname $0)/niceness; echo 'Status: ON'";
+    let agent = "cat >/dev/null; cd $(dirname $0); nice >niceness; cat /proc/self/autogroup >session; echo 'Status: ON'";
     script(machine.dir.path(), "fence_redfish", agent);
     assert_eq!(machine.prove(Order::ReadPower).await, Ok(PowerProof::StillOn));
     // An ordinary user, or root in most containers, may not raise a priority.
     let permitted = std::process::Command::new("nice").args(["-n", "-40", "nice"]).output();
     assert_eq!(machine.read("niceness").as_bytes(), permitted.expect("nice").stdout);
+    // The file is missing in a kernel without autogroups.
+    let session = machine.read("session");
+    if !session.is_empty() && machine.read("niceness") == "-20\n" {
+        assert!(session.ends_with(" nice -20\n"), "{session}");
+    }
 }
