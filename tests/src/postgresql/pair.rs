@@ -55,16 +55,18 @@ impl Pair {
 
     /// Founds the cluster with the manual's service and groups.
     pub fn found(&mut self, protection: &str, keys: &[&str]) {
+        self.lab.found(&self.configuration(protection, keys));
+    }
+
+    #[must_use]
+    pub fn configuration(&self, protection: &str, keys: &[&str]) -> String {
         let (_, manual) = MANUAL.split_once("services:").expect("the manual's service");
         let manual = manual
             .replace("/15/main", "/main")
             .replace("/var/lib/postgresql", &self.servers.home)
             .replace("192.0.2.", "10.77.0.")
             .replace("sync: on", &keys.join("\n    "));
-        self.lab.found(&format!(
-            "cluster: lab\n{}{protection}services:{manual}",
-            self.lab.nodes_yaml()
-        ));
+        format!("cluster: lab\n{}{protection}services:{manual}", self.lab.nodes_yaml())
     }
 
     pub fn init(&self) {

@@ -1,5 +1,6 @@
 //! A PostgreSQL pair under crm, under Patroni with etcd, and under Pacemaker with PAF: for how long no write is acknowledged,
 //! and how many acknowledged rows are lost. The pairs run at the same time, so each meets the same load.
+//! `CRM_RELEASED` adds a fourth pair under that release of crm.
 
 mod busy;
 mod ours;
@@ -7,11 +8,11 @@ mod paf;
 mod patroni;
 pub(crate) mod silent_node;
 
-use crate::setup::{TWO, other};
+use crate::setup::{self, TWO, other};
 use crate::table::{Table, median};
 use crm_tests::namespaces::{IpmiBoards, Options};
 use crm_tests::postgresql::{Load, Pair, WRITERS};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 /// What the bench needs of a cluster manager.
@@ -56,29 +57,32 @@ fn compare(rounds: usize, table: &mut Table, is_busy: bool) {
         crate::pacemaker::is_installed() && needed.iter().all(|path| Path::new(path).exists()),
         "expected the peers: apt-get install patroni tini python3-etcd etcd-server pacemaker pacemaker-cli-utils resource-agents-paf"
     );
-    let pairs =
-        MANAGERS.map(|manager| std::thread::spawn(move || outages(manager, rounds, is_busy)));
+    let release = setup::released().map(|program| (ours::RELEASE, Some(program)));
+    let pairs: Vec<_> = (MANAGERS.map(|manager| (manager, None)).into_iter().chain(release))
+        .map(|(manager, program)| {
+            (manager, std::thread::spawn(move || outages(manager, program, rounds, is_busy)))
+        })
+        .collect();
     let mut finished = Vec::new();
-    for (manager, pair) in MANAGERS.iter().zip(pairs) {
+    for (manager, pair) in pairs {
         match pair.join() {
             Ok(result) => finished.push((manager, result)),
             Err(_) => eprintln!("  {} did not recover, and is left out", manager.name),
         }
     }
-    let ((first, (ours, _)), peers) = finished.split_first().expect("a pair that recovers");
-    assert!(first.name == ours::MANAGER.name && !peers.is_empty(), "nothing to compare");
+    let is_peer = |name: &str| ![ours::MANAGER.name, ours::RELEASE.name].contains(&name);
+    assert!(finished.iter().any(|(manager, _)| manager.name == ours::MANAGER.name), "crm failed");
     for (at, fault) in FAULTS.into_iter().enumerate() {
         for (manager, (gaps, _)) in &finished {
             table.times(&format!("{title}, {fault}: {}", manager.name), &gaps[at], None);
         }
-        let quicker =
-            peers.iter().map(|(_, (gaps, _))| median(&gaps[at])).min().unwrap_or_default();
-        table.values(
-            "  crm / the quicker peer",
-            &[median(&ours[at]).div_duration_f64(quicker)],
-            "",
-            Some(1.0),
-        );
+        let medians = finished.iter().map(|(manager, (gaps, _))| (manager.name, median(&gaps[at])));
+        let (peers, ours): (Vec<_>, Vec<_>) = medians.partition(|(name, _)| is_peer(name));
+        let quicker = peers.iter().map(|(_, gap)| *gap).min().expect("a peer that recovers");
+        for (name, gap) in ours {
+            let ratio = gap.div_duration_f64(quicker);
+            table.values(&format!("  {name} / the quicker peer"), &[ratio], "", Some(1.0));
+        }
     }
     for (manager, (_, lost)) in &finished {
         table.values(
@@ -91,8 +95,14 @@ fn compare(rounds: usize, table: &mut Table, is_busy: bool) {
 }
 
 /// The gaps for each fault, and the rows that were lost in all.
-fn outages(manager: Manager, rounds: usize, is_busy: bool) -> ([Vec<Duration>; 3], usize) {
-    let mut pair = Pair::machines(Options { beside: vec!["etcd".into()], ..Options::new(TWO, 1) });
+fn outages(
+    manager: Manager,
+    program: Option<PathBuf>,
+    rounds: usize,
+    is_busy: bool,
+) -> ([Vec<Duration>; 3], usize) {
+    let mut pair =
+        Pair::machines(Options { beside: vec!["etcd".into()], program, ..Options::new(TWO, 1) });
     let boards = IpmiBoards::start(&pair.lab, TWO);
     pair.install("--data-checksums");
     // All get the settings that `crm service init` proposes.

@@ -6,13 +6,25 @@ use crm_tests::postgresql::Pair;
 pub(super) const MANAGER: Manager = Manager {
     name: "crm",
     addresses: ONE_ADDRESS,
-    found: |pair, boards| {
-        pair.found(&boards.fencing_yaml(), &[]);
-        pair.init();
-        // The peers start their servers themselves too.
-        pair.lab.node("alpha").crm(&["migrate", "pg"]);
-    },
+    found: |pair, boards| found(pair, &pair.configuration(&boards.fencing_yaml(), &[])),
     wait_whole: |pair| pair.wait_whole().0,
     switch_to: |pair, node| drop(pair.lab.node(node).crm(&["migrate", "pg", node])),
     boot: Pair::boot,
 };
+
+pub(super) const RELEASE: Manager = Manager {
+    name: "the release",
+    found: |pair, boards| {
+        // Release 0.1 does not have this key.
+        let text = pair.configuration(&boards.fencing_yaml(), &[]);
+        found(pair, &text.replace("reset_connections: always, ", ""));
+    },
+    ..MANAGER
+};
+
+fn found(pair: &mut Pair, configuration: &str) {
+    pair.lab.found(configuration);
+    pair.init();
+    // The peers start their servers themselves too.
+    pair.lab.node("alpha").crm(&["migrate", "pg"]);
+}
