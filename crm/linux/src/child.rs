@@ -161,20 +161,20 @@ pub fn call(
     }
 }
 
-/// Wakes up when a child exits: by its pidfd or, before Linux 5.3, by polling.
-struct ExitWatch {
+/// Wakes up when a process exits: by its pidfd or, before Linux 5.3, by polling.
+pub struct ExitWatch {
     pidfd: Option<OwnedFd>,
     pause: Pause,
 }
 
 impl ExitWatch {
-    /// The child must not have been reaped yet.
-    fn new(child: i32) -> ExitWatch {
-        ExitWatch { pidfd: pidfd::open(child).ok(), pause: Pause::new() }
+    /// The pid must not have been reused, so check afterwards that a process that is not a child is still alive.
+    pub fn new(pid: i32) -> ExitWatch {
+        ExitWatch { pidfd: pidfd::open(pid).ok(), pause: Pause::new() }
     }
 
-    /// Sleeps until the child may have exited. Returns false if the deadline has passed.
-    fn sleep(&mut self, deadline: Deadline) -> bool {
+    /// Sleeps until the process may have exited. Returns false if the deadline has passed.
+    pub fn sleep(&mut self, deadline: Deadline) -> bool {
         let Some(pidfd) = self.pidfd.as_ref().filter(|_| !deadline.passed()) else {
             return self.pause.sleep(deadline);
         };

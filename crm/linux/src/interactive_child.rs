@@ -20,6 +20,7 @@ pub struct InteractiveChild {
     output: ChildStdout,
     pidfd: Option<OwnedFd>,
     buffer: Vec<u8>,
+    is_closed: bool,
     ended: bool,
 }
 
@@ -50,7 +51,17 @@ impl InteractiveChild {
         let flags = OFlag::from_bits_truncate(fcntl(&output, FcntlArg::F_GETFL)?);
         fcntl(&output, FcntlArg::F_SETFL(flags | OFlag::O_NONBLOCK))?;
         let pidfd = pidfd::open(child.id().cast_signed()).ok();
-        Ok((InteractiveChild { child, output, pidfd, buffer: Vec::new(), ended: false }, input))
+        Ok((
+            InteractiveChild {
+                child,
+                output,
+                pidfd,
+                buffer: Vec::new(),
+                is_closed: false,
+                ended: false,
+            },
+            input,
+        ))
     }
 
     /// The next line. The output ends when the child exits, because a daemon that it leaves behind may keep the pipe open.
@@ -93,25 +104,24 @@ impl InteractiveChild {
     fn wait(&self, remaining: Duration) -> io::Result<()> {
         // Before Linux 5.3 there is no pidfd, so the exit is polled.
         let most = if self.pidfd.is_some() { remaining } else { remaining.min(POLL_EVERY) };
-        let mut events = vec![PollFd::new(self.output.as_fd(), PollFlags::POLLIN)];
-        events.extend(self.pidfd.as_ref().map(|fd| PollFd::new(fd.as_fd(), PollFlags::POLLIN)));
+        // A closed pipe is always ready, so then only the exit is awaited.
+        let output = Some(self.output.as_fd()).filter(|_| !self.is_closed);
+        let watched = output.into_iter().chain(self.pidfd.as_ref().map(AsFd::as_fd));
+        let mut events: Vec<_> = watched.map(|fd| PollFd::new(fd, PollFlags::POLLIN)).collect();
         match poll(&mut events, poll_timeout(most)) {
-            Ok(_) | Err(Errno::EINTR) => {}
-            Err(error) => return Err(error.into()),
+            Ok(_) | Err(Errno::EINTR) => Ok(()),
+            Err(error) => Err(error.into()),
         }
-        // A closed pipe is always ready. Do not spin until the child exits.
-        let closed = events.first().and_then(PollFd::revents).unwrap_or(PollFlags::empty());
-        if closed.contains(PollFlags::POLLHUP) && !closed.contains(PollFlags::POLLIN) {
-            std::thread::sleep(POLL_EVERY.min(remaining));
-        }
-        Ok(())
     }
 
     /// Returns true if another read may bring more.
     fn read(&mut self) -> io::Result<bool> {
         let mut piece = [0u8; 4096];
         match self.output.read(&mut piece) {
-            Ok(0) => Ok(false),
+            Ok(0) => {
+                self.is_closed = true;
+                Ok(false)
+            }
             Ok(count) => {
                 self.buffer.extend_from_slice(piece.get(..count).unwrap_or_default());
                 Ok(true)

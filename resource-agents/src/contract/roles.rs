@@ -13,6 +13,8 @@ pub(crate) struct Roles {
     pub(crate) peers: Option<String>,
     /// A standby is not in sync yet, so `sync` has to prove that commits wait for it.
     pub(crate) joining: bool,
+    /// The choice of a primary waits for this status check.
+    pub(crate) urgent: bool,
     /// Identifies an operator's request for a new copy on this node.
     pub(crate) renew: Option<String>,
     /// The nodes for which the primary's commits wait.
@@ -43,6 +45,7 @@ impl Roles {
             system: given("CRM_ROLE_SYSTEM"),
             peers: given("CRM_ROLE_PEERS"),
             joining: given("CRM_ROLE_JOINING").is_some(),
+            urgent: given("CRM_ROLE_URGENT").is_some(),
             sync_any: given("CRM_ROLE_SYNC_ANY").is_some(),
             renew: given("CRM_ROLE_RENEW"),
             sync: sync.split(',').filter(|name| !name.is_empty()).map(str::to_owned).collect(),

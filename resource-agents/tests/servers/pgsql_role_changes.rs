@@ -6,6 +6,7 @@ use std::process::{Child, Stdio};
 
 use crate::common::{isolated, tool, wait_for};
 use crate::pgsql::{as_postgres, freeze, version};
+use crate::pgsql_managed_settings::{managed, optional};
 use crate::pgsql_pair::{Pair, attribute};
 
 fn client(directory: &Path, program: &str, port: &str, words: &[&str]) -> Child {
@@ -58,6 +59,39 @@ fn a_switchover_waits_for_no_consumer_archiver_or_reader() {
             consumer.kill().and_then(|()| consumer.wait()).expect("its end");
         },
     );
+}
+
+#[test]
+#[ignore = "needs postgresql: tests/run namespaces"]
+fn an_urgent_check_and_a_promotion_each_log_in_once() {
+    isolated("pgsql_role_changes::an_urgent_check_and_a_promotion_each_log_in_once", |directory| {
+        let pair = Pair::without_standby(directory, "log_connections=on");
+        let log = directory.join("b").with_extension("log");
+        let standby = |primary| {
+            managed(&pair, "b", primary, &[]).with("log_file", &log.display().to_string())
+        };
+        fs::write(&log, "").expect("a log file");
+        tool(&format!("chown postgres {}", log.display()));
+        standby("a").run("start").ok();
+        pair.streams("b", "a");
+        // A promotion that the server sleeps through would time out.
+        pair.sql("b", "ALTER SYSTEM SET wal_retrieve_retry_interval = '1h'");
+        pair.sql("b", "SELECT pg_reload_conf()");
+        pair.node("a", "a").run("demote").ok();
+        let logins = || fs::read_to_string(&log).expect("the log").matches("=crm-agent").count();
+        let before = logins();
+
+        let seen = standby("a").with("role_urgent", "yes").run("status").ok();
+        assert_eq!(attribute(&seen, "role"), "standby");
+        attribute(&seen, "end");
+        assert_eq!((optional(&seen, "settings").as_str(), logins()), ("", before + 1));
+        standby("b").run("promote").ok();
+        assert_eq!(logins(), before + 2);
+        assert_eq!(pair.rows("b").len(), 1000);
+        if version() >= 14 {
+            assert_eq!(pair.sql("b", "SELECT sum(sessions_abandoned) FROM pg_stat_database"), "0");
+        }
+    });
 }
 
 #[test]

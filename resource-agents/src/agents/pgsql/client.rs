@@ -2,8 +2,9 @@
 //!
 //! A password comes from a file that only the client reads: none is in an argument, a variable or a message.
 
+use std::cell::RefCell;
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use nix::libc;
@@ -12,6 +13,7 @@ use nix::sys::socket::sockopt::PeerCredentials;
 use socket2::{Domain, SockAddr, Socket, Type};
 
 use super::pid_file::PidFile;
+use super::psql::Psql;
 use super::{Instance, programs};
 use crate::contract::Failure;
 use crate::contract::deadline::Deadline;
@@ -38,83 +40,42 @@ pub(super) enum Answer {
     Failed(String),
 }
 
-/// The statements run one after the other, each in a transaction of its own; only this server may answer.
-pub(super) fn ask(
-    instance: &Instance,
-    asked: &ServerProcesses<'_>,
-    statements: &[&str],
-    deadline: Deadline,
-) -> Answer {
-    let file = match PidFile::read(instance) {
-        Ok(Some(file)) => file,
-        Ok(None) => {
-            return Answer::Silent(
-                "it has not written its socket to postmaster.pid yet".to_owned(),
-            );
-        }
-        Err(failure) => return Answer::Failed(failure.reason),
-    };
-    let Some(socket) = &file.socket else {
-        return Answer::Failed(
-            "it has no Unix socket for status checks; set its `unix_socket_directories`".to_owned(),
-        );
-    };
-    match listener(socket) {
-        Ok(pid) if asked.has(pid) => {}
-        Ok(pid) => {
-            return Answer::Failed(format!(
-                "another server answers at the socket {}: {}; give each instance its own port",
-                socket.display(),
-                procfs::describe(pid)
-            ));
-        }
-        Err(error) if error.raw_os_error() == Some(libc::EAGAIN) => {
-            return Answer::Hangs(format!("it takes no connections at {}", socket.display()));
-        }
-        Err(error) => {
-            return Answer::Silent(format!("nothing accepts at {}: {error}", socket.display()));
-        }
-    }
-    let directory = socket.parent().unwrap_or(Path::new("/"));
-    let question = Query { instance, directory, port: file.port };
-    question.run(statements, deadline)
-}
+/// A connection to the local server. It is opened by the first query, and again after a query that failed.
+#[derive(Default)]
+pub(super) struct Connection(RefCell<Option<(Endpoint, Psql)>>);
 
-/// The process that listens at a socket; `EAGAIN` if its queue is full.
-fn listener(path: &Path) -> io::Result<i32> {
-    let socket = Socket::new(Domain::UNIX, Type::STREAM.cloexec().nonblocking(), None)?;
-    socket.connect(&SockAddr::unix(path)?)?;
-    Ok(getsockopt(&socket, PeerCredentials)?.pid())
-}
-
-struct Query<'a> {
-    instance: &'a Instance,
-    directory: &'a Path,
-    port: u16,
-}
-
-impl Query<'_> {
-    fn run(&self, statements: &[&str], deadline: Deadline) -> Answer {
+impl Connection {
+    /// The statements run one after the other, each in a transaction of its own; only this server may answer.
+    pub(super) fn ask(
+        &self,
+        instance: &Instance,
+        asked: &ServerProcesses<'_>,
+        statements: &[&str],
+        deadline: Deadline,
+    ) -> Answer {
         let given = deadline.remaining().as_secs_f32();
-        let mut command = match self.client("psql") {
-            Ok(command) => command,
-            Err(failure) => return Answer::Failed(failure.reason),
+        let (open, first) = match self.0.take() {
+            Some(open) => (Ok(open), None),
+            None => (connect(instance, asked), Some(IN_ENGLISH)),
         };
-        // -q: only the rows. -X: no file of the user's changes what is printed.
-        command.args(["-XAtqw", "--field-separator=|", "--set=ON_ERROR_STOP=1"]);
-        command.arg("--set=VERBOSITY=verbose").arg(format!("--command={IN_ENGLISH}"));
-        command.args(statements.iter().map(|statement| format!("--command={statement}")));
-        match child::run_for_output(&mut command, deadline, MAX_OUTPUT) {
-            Err(error) => Answer::Failed(format!("cannot run psql: {error}")),
-            Ok((finished, _)) if finished.timed_out => {
+        let (endpoint, mut psql) = match open {
+            Ok(open) => open,
+            Err(answer) => return answer,
+        };
+        match psql.run(&[first.as_slice(), statements].concat(), deadline) {
+            Ok(Ok(rows)) => {
+                self.0.replace(Some((endpoint, psql)));
+                Answer::Rows(rows)
+            }
+            Err(error) => Answer::Failed(format!("cannot read from psql: {error}")),
+            Ok(Err(finished)) if finished.timed_out => {
                 Answer::Hangs(format!("it did not answer within {given:.1} s"))
             }
-            Ok((finished, output)) if finished.succeeded() => {
-                Answer::Rows(output.trim_end().to_owned())
-            }
             // 2: there was no connection, or it was lost.
-            Ok((finished, _)) if finished.code == Some(2) => self.classify(&finished, deadline),
-            Ok((finished, _)) => match sql_error(&finished.output) {
+            Ok(Err(finished)) if finished.code == Some(2) => {
+                endpoint.classify(instance, &finished, deadline)
+            }
+            Ok(Err(finished)) => match sql_error(&finished.output) {
                 Some((state, message)) if !is_fault_of_the_server(state) => {
                     Answer::Rejected(format!("{message} (SQLSTATE {state})"))
                 }
@@ -124,10 +85,61 @@ impl Query<'_> {
         }
     }
 
+    pub(super) fn close(&self) {
+        self.0.take();
+    }
+}
+
+fn connect(instance: &Instance, asked: &ServerProcesses<'_>) -> Result<(Endpoint, Psql), Answer> {
+    let failed = |failure: Failure| Answer::Failed(failure.reason);
+    let Some(file) = PidFile::read(instance).map_err(failed)? else {
+        return Err(Answer::Silent(
+            "it has not written its socket to postmaster.pid yet".to_owned(),
+        ));
+    };
+    let Some(socket) = &file.socket else {
+        return Err(Answer::Failed(
+            "it has no Unix socket for status checks; set its `unix_socket_directories`".to_owned(),
+        ));
+    };
+    let pid = listener(socket).map_err(|error| match error.raw_os_error() {
+        Some(libc::EAGAIN) => {
+            Answer::Hangs(format!("it takes no connections at {}", socket.display()))
+        }
+        _ => Answer::Silent(format!("nothing accepts at {}: {error}", socket.display())),
+    })?;
+    if !asked.has(pid) {
+        return Err(Answer::Failed(format!(
+            "another server answers at the socket {}: {}; give each instance its own port",
+            socket.display(),
+            procfs::describe(pid)
+        )));
+    }
+    let directory = socket.parent().unwrap_or(Path::new("/")).to_owned();
+    let endpoint = Endpoint { directory, port: file.port };
+    let psql = Psql::start(&mut endpoint.client(instance, "psql").map_err(failed)?)
+        .map_err(|error| Answer::Failed(format!("cannot run psql: {error}")))?;
+    Ok((endpoint, psql))
+}
+
+/// The process that listens at a socket; `EAGAIN` if its queue is full.
+fn listener(path: &Path) -> io::Result<i32> {
+    let socket = Socket::new(Domain::UNIX, Type::STREAM.cloexec().nonblocking(), None)?;
+    socket.connect(&SockAddr::unix(path)?)?;
+    Ok(getsockopt(&socket, PeerCredentials)?.pid())
+}
+
+/// Where the server's socket is.
+struct Endpoint {
+    directory: PathBuf,
+    port: u16,
+}
+
+impl Endpoint {
     /// Error messages are localised, so `pg_isready` classifies the failure by its error code.
-    fn classify(&self, finished: &Finished, deadline: Deadline) -> Answer {
+    fn classify(&self, instance: &Instance, finished: &Finished, deadline: Deadline) -> Answer {
         let summary = finished.summary();
-        let mut command = match self.client("pg_isready") {
+        let mut command = match self.client(instance, "pg_isready") {
             Ok(command) => command,
             Err(failure) => return Answer::Failed(failure.reason),
         };
@@ -142,8 +154,7 @@ impl Query<'_> {
         }
     }
 
-    fn client(&self, name: &str) -> Result<Command, Failure> {
-        let instance = self.instance;
+    fn client(&self, instance: &Instance, name: &str) -> Result<Command, Failure> {
         let mut command = programs::command(instance, name)?;
         command.env("PGAPPNAME", APPLICATION).env("PGCONNECT_TIMEOUT", "10");
         command
@@ -174,7 +185,6 @@ const IN_ENGLISH: &str = "SELECT 1 WHERE CASE WHEN current_setting('is_superuser
     THEN set_config('lc_messages', 'C', false) IS NULL END";
 /// The `application_name` of the agent's sessions.
 pub(super) const APPLICATION: &str = "crm-agent";
-const MAX_OUTPUT: u64 = 65_536;
 
 #[cfg(test)]
 mod tests {

@@ -18,8 +18,7 @@ pub(super) fn demote(call: &Call, instance: &Instance) -> Outcome {
         return stop::stop(call, instance);
     };
     // A checkpoint now shortens the shutdown checkpoint, during which no client is served.
-    let session =
-        Session { call, instance, pid: server.pid, deadline: deadline.at_most(PROBE_TIMEOUT) };
+    let session = Session::new(call, instance, server.pid, deadline.at_most(PROBE_TIMEOUT));
     let standbys = match session.answer(&["CHECKPOINT", SENDERS]) {
         Answer::NotYet(_) | Answer::Silent(_) => {
             return stop::stop_within(call, instance, CRASHED_STOP_TIMEOUT);

@@ -36,6 +36,7 @@ mod peers;
 mod pid_file;
 mod programs;
 mod promote;
+mod psql;
 mod rejoin;
 mod rejoin_method;
 mod replica_report;
@@ -115,8 +116,9 @@ impl Agent for Pgsql {
         if call.action == Action::MetaData {
             return Ok(());
         }
-        if call.action != Action::Stop {
+        if call.action != Action::Stop && !call.context.roles.urgent {
             // These read `/proc` and the WAL for a long time on a large server, and must not starve a fence agent.
+            // An urgent check comes only after the fencing, and is a part of the outage.
             syscall::ordinary_priority();
         }
         let instance = Instance::new(call)?;

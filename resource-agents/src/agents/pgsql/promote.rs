@@ -1,16 +1,20 @@
 //! Promotion of a standby. A promotion cannot be taken back, so the agent checks all that it can before.
 
-use std::time::Duration;
+use nix::sys::signal::Signal;
 
-use super::client::Answer;
+use super::client::{Answer, Connection};
 use super::server_state::{QUERY, ServerState};
 use super::session::{self, Session};
 use super::side_directory::SideDirectory;
 use super::{Instance, archive, restore_command, slots, standby_limits, sync};
+use crate::contract::deadline::Pause;
 use crate::contract::{Call, Failure, Outcome, Watch};
+use crate::shared::procfs::Stat;
+use crate::supervised::stop;
 
 pub(super) fn promote(call: &Call, instance: &Instance) -> Outcome {
-    let session = Session::open(call, instance)?;
+    let connection = Connection::default();
+    let session = Session::open(call, instance)?.over(&connection);
     let answer = session.ask(&[QUERY])?;
     let before = ServerState::parse(&answer).ok_or_else(|| {
         Failure::generic(format!("expected the server to report its role, found {answer:?}"))
@@ -19,23 +23,11 @@ pub(super) fn promote(call: &Call, instance: &Instance) -> Outcome {
         may_be_promoted(&session)?;
     }
     let changed = sync::name_standbys(&session)?;
-    let mut restores = restore_command::Promotion::begin(instance, session.pid);
+    let restores = restore_command::Promotion::begin(instance, session.pid);
     if before.standby {
         archive::requeue(call, instance, &before);
         session.ask(&["SELECT pg_promote(false)"])?;
-    }
-    while before.standby && session.ask(&[END_READERS, "SELECT pg_is_in_recovery()"])? != "f" {
-        if session.deadline.passed() {
-            return Err(Failure::generic(
-                "the promotion was requested but has not finished in time; it cannot be taken \
-                 back, so check the server's role",
-            ));
-        }
-        if restores.end_slow_call() {
-            call.channel
-                .progress("restore_command hangs, so the promotion continues without the archive");
-        }
-        std::thread::sleep(POLL_INTERVAL);
+        await_promotion(&session, restores)?;
     }
     if changed && !call.context.roles.sync.is_empty() {
         sync::make_commits_wait(&session)?;
@@ -55,6 +47,31 @@ pub(super) fn promote(call: &Call, instance: &Instance) -> Outcome {
     Ok(())
 }
 
+/// Waits until the recovery has ended, and removes whatever holds it up.
+fn await_promotion(session: &Session<'_>, mut restores: restore_command::Promotion<'_>) -> Outcome {
+    let mut pause = Pause::new();
+    loop {
+        let rows = session.ask(&[END_READERS, SLEEPER, "SELECT pg_is_in_recovery()"])?;
+        if rows.lines().last() == Some("f") {
+            return Ok(());
+        }
+        let sleeper = rows.lines().find_map(|row| Stat::of(row.parse().ok()?));
+        if let Some(sleeper) = sleeper.filter(|stat| stat.parent == session.pid) {
+            stop::signal(&[sleeper.pid], Signal::SIGHUP);
+        }
+        if restores.end_slow_call() {
+            let text = "restore_command hangs, so the promotion continues without the archive";
+            session.call.channel.progress(text);
+        }
+        if !pause.sleep(session.deadline) {
+            return Err(Failure::generic(
+                "the promotion was requested but has not finished in time; it cannot be taken \
+                 back, so check the server's role",
+            ));
+        }
+    }
+}
+
 fn may_be_promoted(session: &Session<'_>) -> Outcome {
     if SideDirectory::of(session.instance).has_rewind_marker()? {
         return Err(Failure::generic(
@@ -72,4 +89,8 @@ SELECT 1 FROM pg_stat_activity WHERE CASE WHEN backend_type = 'client backend' A
     AND EXISTS (SELECT FROM pg_stat_activity WHERE backend_type = 'startup' \
       AND (wait_event_type IN ('Lock', 'BufferPin') OR wait_event LIKE 'RecoveryConflict%')) \
   THEN pg_terminate_backend(pid) IS NULL END";
-const POLL_INTERVAL: Duration = Duration::from_millis(10);
+
+/// The startup process, if it sleeps. A request that arrives just as it tries to reconnect does not keep it from sleeping for
+/// `wal_retrieve_retry_interval` once more. SIGHUP wakes it.
+const SLEEPER: &str = "SELECT pid FROM pg_stat_activity \
+    WHERE backend_type = 'startup' AND wait_event = 'RecoveryRetrieveRetryInterval'";

@@ -1,7 +1,7 @@
 //! Queries for actions that fail if the running server does not answer.
 
 use super::Instance;
-use super::client::{self, Answer};
+use super::client::{Answer, Connection};
 use super::server_state::WRITE;
 use super::servers::{self, Found};
 use crate::contract::deadline::Deadline;
@@ -13,13 +13,24 @@ pub(super) struct Session<'a> {
     pub(super) instance: &'a Instance,
     pub(super) pid: i32,
     pub(super) deadline: Deadline,
+    /// Without it each query logs in anew, and so sees the settings and rules that a new client gets.
+    shared: Option<&'a Connection>,
 }
 
 impl<'a> Session<'a> {
+    pub(super) fn new(
+        call: &'a Call,
+        instance: &'a Instance,
+        pid: i32,
+        deadline: Deadline,
+    ) -> Session<'a> {
+        Session { call, instance, pid, deadline, shared: None }
+    }
+
     pub(super) fn open(call: &'a Call, instance: &'a Instance) -> Result<Session<'a>, Failure> {
         let deadline = call.context.deadline;
         match servers::find(&instance.served(), deadline)? {
-            Found::Server(server) => Ok(Session { call, instance, pid: server.pid, deadline }),
+            Found::Server(server) => Ok(Session::new(call, instance, server.pid, deadline)),
             _ => Err(Failure::not_running(format!(
                 "expected a server in {}, found none; start it first",
                 instance.datadir.display()
@@ -27,7 +38,17 @@ impl<'a> Session<'a> {
         }
     }
 
-    /// The statements run one after the other over one new connection.
+    /// Lets all queries share this connection.
+    pub(super) fn over(self, connection: &'a Connection) -> Session<'a> {
+        Session { shared: Some(connection), ..self }
+    }
+
+    /// The next query logs in anew.
+    pub(super) fn disconnect(&self) {
+        self.shared.inspect(|connection| connection.close());
+    }
+
+    /// The statements run one after the other.
     pub(super) fn ask(&self, statements: &[impl AsRef<str>]) -> Result<String, Failure> {
         rows(self.answer(statements))
     }
@@ -35,7 +56,8 @@ impl<'a> Session<'a> {
     pub(super) fn answer(&self, statements: &[impl AsRef<str>]) -> Answer {
         let statements: Vec<&str> = statements.iter().map(AsRef::as_ref).collect();
         let asked = ServerProcesses::new(self.pid, || Ok(Vec::new()));
-        client::ask(self.instance, &asked, &statements, self.deadline)
+        let own = Connection::default();
+        self.shared.unwrap_or(&own).ask(self.instance, &asked, &statements, self.deadline)
     }
 
     /// Proves that the server can write its log, and flushes that. Then it runs the statements.

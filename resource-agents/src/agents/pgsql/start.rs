@@ -1,6 +1,6 @@
 //! Starts the server on its own data, and waits until it answers.
 
-use super::client::{self, Answer};
+use super::client::{Answer, Connection};
 use super::launch::{self, Launch};
 use super::pid_file::PidFile;
 use super::servers::{self, Found};
@@ -28,8 +28,7 @@ pub(super) fn start(call: &Call, instance: &Instance) -> Outcome {
         stop::stop(call, instance)?;
         found = Found::Nobody;
     }
-    let session =
-        |pid| Session { call, instance, pid, deadline: call.context.deadline.for_probe() };
+    let session = |pid| Session::new(call, instance, pid, call.context.deadline.for_probe());
     if matches!(&found, Found::Server(server) if managed_settings::is_cured_by_restart(&session(server.pid)))
     {
         call.channel.progress(
@@ -76,7 +75,7 @@ fn follows(call: &Call, instance: &Instance, pid: i32) -> Outcome {
     let Some(primary) = call.context.roles.primary.as_ref().filter(|name| *name != node) else {
         return Ok(());
     };
-    let session = Session { call, instance, pid, deadline: call.context.deadline.for_probe() };
+    let session = Session::new(call, instance, pid, call.context.deadline.for_probe());
     match session.answer(&["SELECT pg_is_in_recovery()"]) {
         Answer::Rows(answer) if answer == "t" => settings::follow_now(&session, primary),
         Answer::Rows(_) => Err(Failure::generic(format!(
@@ -137,7 +136,8 @@ struct Answers<'a> {
 
 impl Readiness for Answers<'_> {
     fn check_ready(&self, asked: &ServerProcesses<'_>, deadline: Deadline) -> Result<(), String> {
-        match client::ask(self.instance, asked, &["SELECT 1"], deadline.at_most(PROBE_TIMEOUT)) {
+        let until = deadline.at_most(PROBE_TIMEOUT);
+        match Connection::default().ask(self.instance, asked, &["SELECT 1"], until) {
             // A rejection also shows that the server is up.
             Answer::Rows(_) | Answer::Refuses(_) | Answer::Rejected(_) => Ok(()),
             Answer::NotYet(text) => match recovers(asked.main) {

@@ -1,6 +1,6 @@
 //! Reports whether the server is running, stopped, starting or failed, and the role and position of a running one.
 
-use super::client::Answer;
+use super::client::{Answer, Connection};
 use super::disk_health::{self, Disk};
 use super::server_state::{QUERY, ServerState, WRITE};
 use super::servers::{self, Found};
@@ -60,12 +60,17 @@ pub(super) fn status(call: &Call, instance: &Instance) -> Outcome {
         }
         server_log::rotate_if_long(instance);
     }
-    let verdict = match session(call, instance, pid).answer(&[QUERY]) {
+    let connection = Connection::default();
+    let first = session(call, instance, pid).over(&connection).answer(&[QUERY]);
+    let verdict = match first {
         Answer::Rows(line) => match ServerState::parse(&line) {
             Some(facts) => {
                 let verdict = match facts.standby {
-                    true => check_standby(call, instance, pid, &facts, &mut warnings),
-                    false => check_primary(call, instance, pid, &facts, &mut warnings),
+                    true => {
+                        connection.close();
+                        check_standby(call, instance, pid, &facts, &mut warnings)
+                    }
+                    false => check_primary(call, instance, pid, connection, &facts, &mut warnings),
                 };
                 if verdict.is_ok() && !instance.peers.is_empty() {
                     warnings.extend(archive::tend(call, instance, pid, &facts));
@@ -88,7 +93,8 @@ pub(super) fn status(call: &Call, instance: &Instance) -> Outcome {
             failed(call, pid, &text)
         }
     };
-    if verdict.is_ok() && is_managed(call) && call.context.roles.primary.is_some() {
+    let roles = &call.context.roles;
+    if verdict.is_ok() && is_managed(call) && roles.primary.is_some() && !roles.urgent {
         let checked = managed_settings::apply_and_report(call, instance, pid);
         // Another warning, such as a refused login, already has the likely cause.
         if let Some(failure) = checked.err().filter(|_| warnings.is_empty()) {
@@ -122,7 +128,7 @@ fn report_stopped_copy(call: &Call, instance: &Instance) -> Outcome {
 
 /// For one query.
 fn session<'a>(call: &'a Call, instance: &'a Instance, pid: i32) -> Session<'a> {
-    Session { call, instance, pid, deadline: call.context.deadline.for_probe() }
+    Session::new(call, instance, pid, call.context.deadline.for_probe())
 }
 
 fn check_standby(
@@ -164,6 +170,7 @@ fn check_primary(
     call: &Call,
     instance: &Instance,
     pid: i32,
+    connection: Connection,
     facts: &ServerState,
     warnings: &mut Vec<String>,
 ) -> Outcome {
@@ -174,7 +181,7 @@ fn check_primary(
         return failed(call, pid, &why);
     }
     let replicas = if is_managed(call) { sync::QUERY } else { "SELECT 1" };
-    let mut answer = session(call, instance, pid).answer(&[WRITE, replicas]);
+    let mut answer = session(call, instance, pid).over(&connection).answer(&[WRITE, replicas]);
     if let Answer::Rejected(text) = &answer {
         warnings.push(format!("it rejects writes, and a failover would not help: {text}"));
         answer = session(call, instance, pid).answer(&[replicas]);

@@ -8,8 +8,9 @@ use std::time::Duration;
 use nix::sys::signal::Signal;
 
 use super::{Instance, server_log};
-use crate::contract::deadline::{Deadline, Pause};
+use crate::contract::deadline::Deadline;
 use crate::contract::{Call, Failure, Outcome};
+use crate::shared::child::ExitWatch;
 use crate::shared::tracked_processes::{Process, pids};
 use crate::supervised::record::Record;
 use crate::supervised::{ready_marker, stop};
@@ -56,9 +57,9 @@ fn shut_down(
     stop::signal(&[server.pid], Signal::SIGINT);
     // A stopped process cannot handle the signal until it is continued.
     stop::signal(&pids(&family), Signal::SIGCONT);
-    let mut pause = Pause::new();
+    let mut exit = ExitWatch::new(server.pid);
     while server.is_alive() {
-        if !pause.sleep(deadline) {
+        if !exit.sleep(deadline) {
             call.channel.progress(
                 "it did not shut down in time: it is killed, and will recover at its next start",
             );

@@ -1,5 +1,6 @@
 //! Sets `synchronous_standby_names` to the standbys that the cluster has chosen, and reports who streams.
 
+use super::client::Connection;
 use super::session::{self, Session};
 use super::{Instance, logical_slots, peers, settings, slots, standby_name};
 use crate::contract::deadline::Pause;
@@ -34,7 +35,8 @@ pub(super) const QUERY: &str = concat!(
 
 /// Sets the names, and reports the position from which on every commit waits for them.
 pub(super) fn sync(call: &Call, instance: &Instance) -> Outcome {
-    let (session, roles) = (Session::open(call, instance)?, &call.context.roles);
+    let (connection, roles) = (Connection::default(), &call.context.roles);
+    let session = Session::open(call, instance)?.over(&connection);
     let changed = name_standbys(&session)?;
     if !roles.sync.is_empty() {
         let mode = session.ask(&[concat!("SELECT ", commit_mode!())])?;
@@ -73,7 +75,12 @@ pub(super) fn name_standbys(session: &Session<'_>) -> Result<bool, Failure> {
     }
     let (mut pause, until) =
         (Pause::new(), session.deadline.at_most(crate::contract::deadline::PROBE_TIMEOUT));
-    while session.ask(&[SHOW])? != value {
+    // Only a new session proves that the postmaster has passed the reload on to all its processes.
+    let loaded = || {
+        session.disconnect();
+        session.ask(&[SHOW])
+    };
+    while loaded()? != value {
         if !pause.sleep(until) {
             return Err(Failure::generic(
                 "the server does not load the new synchronous_standby_names; remove that setting from `options`, and \

@@ -7,6 +7,8 @@
 mod log_check;
 mod next_call;
 mod outcome;
+#[cfg(test)]
+mod tests;
 
 use super::ledger::Ledger;
 use super::progress::{Progress, Rollback};
@@ -67,6 +69,12 @@ impl Orders<'_> {
         self.ledger?.restart.get(self.own).copied()
     }
 
+    /// Whether the choice of a primary needs a newer status check than one that began under this record.
+    fn needs_check_after(&self, under: Stamp) -> bool {
+        self.ledger
+            .is_some_and(|ledger| ledger.vacant > Some(under) && self.obeyed >= ledger.vacant)
+    }
+
     fn lead(&self) -> Option<Lead> {
         self.ledger.map(|ledger| Lead {
             primary: ledger.primary.clone(),
@@ -109,6 +117,8 @@ struct OpenCall {
     /// It serves the operation of the executor.
     asked: bool,
     cancelled: bool,
+    /// A status check for which the choice of a primary waits. It leaves the settings out.
+    urgent: bool,
     under: Stamp,
     lead: Option<Lead>,
     awaited: SyncOrder,

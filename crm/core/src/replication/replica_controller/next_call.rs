@@ -85,7 +85,10 @@ impl ReplicaController {
         let demotes = self.asked.as_ref().is_some_and(|asked| asked.action == Action::Stop);
         match open.action {
             _ if open.asked => false,
-            Action::Status => demotes,
+            Action::Status => {
+                demotes
+                    || (self.server() == Server::Standby && orders.needs_check_after(open.under))
+            }
             Action::Sync => demotes || open.awaited != self.awaited::<R>(orders),
             Action::Start => {
                 let leads = open.lead.as_ref().zip(self.lead.as_ref());
@@ -119,7 +122,7 @@ impl ReplicaController {
         };
         let look = (self.look_at <= orders.now).then_some(Action::Status);
         let Some(ledger) = orders.ledger else { return look };
-        if ledger.vacant > Some(copy.under) && orders.obeyed >= ledger.vacant {
+        if orders.needs_check_after(copy.under) {
             return Some(Action::Status);
         }
         let may_try = self.retry_at <= orders.now && self.asked.is_none();
@@ -221,6 +224,9 @@ impl ReplicaController {
             _ => {}
         }
         let (awaited, lead) = (self.awaited::<R>(orders), self.lead.clone());
+        let standby = self.copy.as_ref().filter(|copy| copy.server == Server::Standby);
+        let urgent = action == Action::Status
+            && standby.is_some_and(|copy| orders.needs_check_after(copy.under));
         let roles = RoleOrder {
             peers: self.peers.clone(),
             settings: self.service.settings.clone(),
@@ -229,6 +235,7 @@ impl ReplicaController {
             sync: awaited.awaited.keys().cloned().collect(),
             sync_any: awaited.any,
             joining: orders.ledger.is_some_and(|all| all.all(SyncState::Joining).next().is_some()),
+            urgent,
             renew: lead.as_ref().and_then(|lead| lead.renew),
             names: orders.ledger.map(Ledger::connection_names).unwrap_or_default(),
         };
@@ -248,6 +255,7 @@ impl ReplicaController {
             action,
             asked,
             cancelled: false,
+            urgent,
             under,
             lead,
             awaited,

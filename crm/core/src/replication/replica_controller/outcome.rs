@@ -89,6 +89,9 @@ impl ReplicaController {
             self.stale = true;
         } else {
             let mut copy = CopyReport::read(&result, call.under);
+            if call.urgent && copy.server == Server::Standby && copy.settings.is_none() {
+                copy.settings = self.copy.as_ref().and_then(|before| before.settings.clone());
+            }
             self.check_log::<R>(orders, call.known.as_ref(), &mut copy);
             if ["misnamed", "needs_restart"].iter().any(|it| result.attributes.contains_key(*it)) {
                 // The next `start` restarts the standby.

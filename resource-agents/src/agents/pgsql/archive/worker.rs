@@ -153,7 +153,7 @@ impl Worker<'_> {
 
     fn ask(&self, statement: &str) -> Result<String, Failure> {
         let Worker { call, instance, server: pid } = *self;
-        Session { call, instance, pid, deadline: Deadline::after(QUERY_TIMEOUT) }.ask(&[statement])
+        Session::new(call, instance, pid, Deadline::after(QUERY_TIMEOUT)).ask(&[statement])
     }
 
     fn remote(&self, peer: &peers::Peer) -> Upstream<'_> {

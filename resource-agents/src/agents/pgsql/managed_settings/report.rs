@@ -94,7 +94,7 @@ pub(in crate::agents::pgsql) fn apply_and_report(
     pid: i32,
 ) -> Result<(), Failure> {
     let deadline = call.context.deadline.at_most(call.context.deadline.remaining() / 2);
-    let session = Session { call, instance, pid, deadline };
+    let session = Session::new(call, instance, pid, deadline);
     let report = cached(&session).map_or_else(|| fresh(&session), Ok)?;
     let held =
         if report.lowered.is_empty() { Vec::new() } else { limits::held(instance, deadline) };

@@ -1,0 +1,144 @@
+//! The status checks of a standby when the role of the primary becomes vacant.
+
+use super::{ControllerOutput, Orders, ReplicaController};
+use crate::execution::operation::{Action, OpOutcome, OpResult, Operation};
+use crate::model::Service;
+use crate::protocol::packet::GroupPhase;
+use crate::replication::Ledger;
+use crate::rules::Sound;
+use crate::types::id::{NodeId, Stamp};
+use crate::types::time::{Span, Time};
+use crate::{model, replication};
+
+/// The controller on the node `beta`, and the record that it obeys.
+struct Standby {
+    controller: ReplicaController,
+    ledger: Ledger,
+    obeyed: Stamp,
+    now: Time,
+    calls: u64,
+}
+
+impl Standby {
+    /// Its first status check has found a standby with a setting that awaits a restart.
+    fn new() -> Standby {
+        let mut standby = Standby {
+            controller: ReplicaController::new(Time::default(), &service()),
+            ledger: Ledger { opened: true, ..Ledger::new(NodeId::new("alpha"), "") },
+            obeyed: Stamp::default(),
+            now: Time::default(),
+            calls: 0,
+        };
+        standby.controller.follows = Some(NodeId::new("alpha"));
+        let first = standby.next_check(false);
+        standby.answer(&first, &[("settings", "checked"), ("pending_restart", "shared_buffers")]);
+        standby
+    }
+
+    fn tend(&mut self) {
+        let orders = Orders {
+            now: self.now,
+            own: &NodeId::new("beta"),
+            ledger: Some(&self.ledger),
+            obeyed: Some(self.obeyed),
+            granted: false,
+            phase: GroupPhase::Stopped,
+            may_start: true,
+            may_stop: true,
+            wanted: true,
+            primary_heard: true,
+            peer_progress: Vec::new(),
+            writers_here: false,
+            readers_here: false,
+        };
+        self.controller.tend::<Sound>(&orders, &mut self.calls);
+    }
+
+    fn next_output(&mut self) -> Option<ControllerOutput> {
+        self.tend();
+        let mut all = std::iter::from_fn(|| self.controller.poll_output());
+        all.find(|output| !matches!(output, ControllerOutput::Event(_)))
+    }
+
+    #[track_caller]
+    fn next_check(&mut self, urgent: bool) -> Operation {
+        let output = self.next_output();
+        let Some(ControllerOutput::Run(call)) = output else { panic!("no call: {output:?}") };
+        let is_urgent = call.word.roles.as_ref().map(|roles| roles.urgent);
+        assert_eq!((call.action, is_urgent), (Action::Status, Some(urgent)));
+        *call
+    }
+
+    fn answer(&mut self, call: &Operation, more: &[(&str, &str)]) {
+        let all = [("role", replication::STANDBY)].into_iter().chain(more.iter().copied());
+        let attributes = all.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
+        self.controller
+            .finished(call.op, &OpResult { attributes, ..OpResult::of(OpOutcome::Done) });
+        self.tend();
+    }
+
+    fn vacate(&mut self) {
+        self.obeyed.version += 1;
+        self.ledger.vacant = Some(self.obeyed);
+    }
+
+    fn pass_an_interval(&mut self) {
+        self.now = self.now + service().interval;
+    }
+}
+
+fn service() -> Service {
+    Service {
+        id: "pg".into(),
+        agent: model::AgentRef { class: model::AgentClass::Own, name: "pgsql".to_owned() },
+        params: [].into(),
+        nodes: vec![NodeId::new("alpha"), NodeId::new("beta")],
+        kind: model::ServiceKind::Managed,
+        on_stale: None,
+        timeouts: model::Timeouts::default(),
+        interval: Span::secs(2),
+        max_lag_bytes: None,
+        max_lag_age: None,
+        roles: [].into(),
+        rise: 1,
+        fall: 2,
+        sync: model::SyncMode::On,
+        policy: model::RolePolicy::default(),
+        has_events: false,
+        check: None,
+        settings: std::sync::Arc::default(),
+    }
+}
+
+#[test]
+fn one_check_is_urgent_and_the_report_about_the_settings_outlasts_it() {
+    let mut standby = Standby::new();
+    standby.vacate();
+    let check = standby.next_check(true);
+    standby.answer(&check, &[]);
+    let report = standby.controller.copy_report().expect("a report");
+    assert_eq!(report.under, standby.obeyed);
+    assert!(report.settings.expect("the settings").pending_restart.contains("shared_buffers"));
+
+    standby.pass_an_interval();
+    let check = standby.next_check(false);
+    standby.answer(&check, &[]);
+    assert_eq!(standby.controller.copy_report().expect("a report").settings, None);
+}
+
+#[test]
+fn a_check_that_began_before_the_vacancy_is_cancelled_and_does_not_count() {
+    let mut standby = Standby::new();
+    standby.pass_an_interval();
+    let outdated = standby.next_check(false);
+    standby.vacate();
+    let output = standby.next_output();
+    assert!(
+        matches!(output, Some(ControllerOutput::Cancel(op)) if op == outdated.op),
+        "{output:?}"
+    );
+    standby.answer(&outdated, &[]);
+    assert!(standby.controller.copy_report().expect("a report").under < standby.obeyed);
+    standby.next_check(true);
+    assert!(standby.next_output().is_none());
+}
