@@ -27,7 +27,10 @@ fn a_switchover_waits_for_no_consumer_archiver_or_reader() {
             let pair = Pair::without_standby(directory, settings);
             pair.node("b", "a").run("start").ok();
             pair.streams("b", "a");
-            assert!(pair.sql("b", "SHOW primary_conninfo").contains("wal_sender_timeout=5s"));
+            assert!(
+                pair.sql("b", "SHOW primary_conninfo")
+                    .contains("wal_sender_timeout=5s -c tcp_user_timeout=5s")
+            );
             pair.sql("a", "CREATE TABLE r AS SELECT 1 n");
             pair.sql("a", "SELECT pg_create_logical_replication_slot('cdc', 'test_decoding')");
             let words = ["-d", "postgres", "-S", "cdc", "--start", "--no-loop", "-f", "-"];
@@ -92,6 +95,37 @@ fn an_urgent_check_and_a_promotion_each_log_in_once() {
             assert_eq!(pair.sql("b", "SELECT sum(sessions_abandoned) FROM pg_stat_database"), "0");
         }
     });
+}
+
+#[test]
+#[ignore = "needs postgresql: tests/run namespaces"]
+fn a_promotion_continues_when_its_sessions_are_ended() {
+    isolated(
+        "pgsql_role_changes::a_promotion_continues_when_its_sessions_are_ended",
+        |directory| {
+            // The promotion lasts until this file exists.
+            let release = directory.join("b").with_extension("released");
+            let command = format!("until test -e {}; do sleep 0.1; done", release.display());
+            let pair =
+                Pair::without_standby(directory, &format!("recovery_end_command='{command}'"));
+            pair.node("b", "a").run("start").ok();
+            pair.streams("b", "a");
+            pair.node("a", "a").run("demote").ok();
+            std::thread::scope(|scope| {
+                let promotion = scope.spawn(|| pair.node("b", "b").run("promote"));
+                let end = "SELECT pg_terminate_backend(pid) FROM pg_stat_activity \
+                       WHERE application_name = 'crm-agent' AND query LIKE '%pg_is_in_recovery()%'";
+                for _ in 0..3 {
+                    wait_for("a session to end", || {
+                        promotion.is_finished() || pair.sql("b", end) == "t"
+                    });
+                }
+                fs::write(&release, "").expect("the file");
+                promotion.join().expect("the promotion").ok();
+            });
+            assert_eq!(pair.sql("b", "SELECT pg_is_in_recovery()"), "f");
+        },
+    );
 }
 
 #[test]

@@ -42,10 +42,12 @@ pub(super) enum Answer {
 
 /// A connection to the local server. It is opened by the first query, and again after a query that failed.
 #[derive(Default)]
-pub(super) struct Connection(RefCell<Option<(Endpoint, Psql)>>);
+pub(super) struct Connection(RefCell<Option<Psql>>);
 
 impl Connection {
     /// The statements run one after the other, each in a transaction of its own; only this server may answer.
+    ///
+    /// They must be safe to repeat. If the session is ended or a statement is cancelled, all of them run again.
     pub(super) fn ask(
         &self,
         instance: &Instance,
@@ -54,35 +56,42 @@ impl Connection {
         deadline: Deadline,
     ) -> Answer {
         let given = deadline.remaining().as_secs_f32();
-        let (open, first) = match self.0.take() {
-            Some(open) => (Ok(open), None),
-            None => (connect(instance, asked), Some(IN_ENGLISH)),
-        };
-        let (endpoint, mut psql) = match open {
-            Ok(open) => open,
-            Err(answer) => return answer,
-        };
-        match psql.run(&[first.as_slice(), statements].concat(), deadline) {
-            Ok(Ok(rows)) => {
-                self.0.replace(Some((endpoint, psql)));
-                Answer::Rows(rows)
-            }
-            Err(error) => Answer::Failed(format!("cannot read from psql: {error}")),
-            Ok(Err(finished)) if finished.timed_out => {
-                Answer::Hangs(format!("it did not answer within {given:.1} s"))
-            }
-            // 2: there was no connection, or it was lost.
-            Ok(Err(finished)) if finished.code == Some(2) => {
-                endpoint.classify(instance, &finished, deadline)
-            }
-            Ok(Err(finished)) => match sql_error(&finished.output) {
-                Some((state, message)) if !is_fault_of_the_server(state) => {
-                    Answer::Rejected(format!("{message} (SQLSTATE {state})"))
+        let hangs = || Answer::Hangs(format!("it did not answer within {given:.1} s"));
+        let mut interruption = String::new();
+        for _ in 0..ATTEMPTS {
+            let (mut psql, first) = match self.0.take() {
+                Some(psql) => (psql, None),
+                None => match connect(instance, asked, deadline) {
+                    Ok(Some(psql)) => (psql, Some(IN_ENGLISH)),
+                    Ok(None) => return hangs(),
+                    Err(answer) => return answer,
+                },
+            };
+            let finished = match psql.run(&[first.as_slice(), statements].concat(), deadline) {
+                Ok(Ok(rows)) => {
+                    self.0.replace(Some(psql));
+                    return Answer::Rows(rows);
                 }
-                Some((state, message)) => Answer::Failed(format!("{message} (SQLSTATE {state})")),
-                None => Answer::Failed(finished.summary()),
-            },
+                Ok(Err(finished)) if finished.timed_out => return hangs(),
+                Ok(Err(finished)) => finished,
+                Err(error) => return Answer::Failed(format!("cannot run psql: {error}")),
+            };
+            let error = sql_error(&finished.output);
+            let text = error.map_or_else(
+                || finished.summary(),
+                |(state, message)| format!("{message} (SQLSTATE {state})"),
+            );
+            match error.map(|(state, _)| state) {
+                // If the whole server has ended, the next login shows that.
+                _ if finished.code == Some(NO_CONNECTION) => interruption = text,
+                Some(CANCELLED | RECOVERY_CONFLICT) => interruption = text,
+                Some(state) if !is_fault_of_the_server(state) => return Answer::Rejected(text),
+                _ => return Answer::Failed(text),
+            }
         }
+        Answer::Rejected(format!(
+            "the session `{APPLICATION}` was interrupted {ATTEMPTS} times in a row: {interruption}"
+        ))
     }
 
     pub(super) fn close(&self) {
@@ -90,7 +99,12 @@ impl Connection {
     }
 }
 
-fn connect(instance: &Instance, asked: &ServerProcesses<'_>) -> Result<(Endpoint, Psql), Answer> {
+/// Logs in. `None` if the deadline passes first.
+fn connect(
+    instance: &Instance,
+    asked: &ServerProcesses<'_>,
+    deadline: Deadline,
+) -> Result<Option<Psql>, Answer> {
     let failed = |failure: Failure| Answer::Failed(failure.reason);
     let Some(file) = PidFile::read(instance).map_err(failed)? else {
         return Err(Answer::Silent(
@@ -117,9 +131,18 @@ fn connect(instance: &Instance, asked: &ServerProcesses<'_>) -> Result<(Endpoint
     }
     let directory = socket.parent().unwrap_or(Path::new("/")).to_owned();
     let endpoint = Endpoint { directory, port: file.port };
-    let psql = Psql::start(&mut endpoint.client(instance, "psql").map_err(failed)?)
-        .map_err(|error| Answer::Failed(format!("cannot run psql: {error}")))?;
-    Ok((endpoint, psql))
+    let cannot_run = |error| Answer::Failed(format!("cannot run psql: {error}"));
+    let mut psql =
+        Psql::start(&mut endpoint.client(instance, "psql").map_err(failed)?).map_err(cannot_run)?;
+    // `psql` reads its input only after the login.
+    match psql.run(&[], deadline).map_err(cannot_run)? {
+        Ok(_) => Ok(Some(psql)),
+        Err(finished) if finished.timed_out => Ok(None),
+        Err(finished) if finished.code == Some(NO_CONNECTION) => {
+            Err(endpoint.classify(instance, &finished, deadline))
+        }
+        Err(finished) => Err(Answer::Failed(finished.summary())),
+    }
 }
 
 /// The process that listens at a socket; `EAGAIN` if its queue is full.
@@ -180,6 +203,12 @@ fn is_fault_of_the_server(state: &str) -> bool {
     ["53100", "57P", "58", "XX"].iter().any(|start| state.starts_with(start))
 }
 
+/// The exit code of `psql` if it could not connect, or has lost its connection.
+const NO_CONNECTION: i32 = 2;
+const CANCELLED: &str = "57014";
+const RECOVERY_CONFLICT: &str = "40001";
+/// How often a query is tried. An operator's `pg_terminate_backend` or a job that ends long queries must not cause a failover.
+const ATTEMPTS: usize = 10;
 /// Prints no row. Only a superuser may choose the language.
 const IN_ENGLISH: &str = "SELECT 1 WHERE CASE WHEN current_setting('is_superuser') = 'on' \
     THEN set_config('lc_messages', 'C', false) IS NULL END";

@@ -26,7 +26,7 @@ pub(super) fn promote(call: &Call, instance: &Instance) -> Outcome {
     let restores = restore_command::Promotion::begin(instance, session.pid);
     if before.standby {
         archive::requeue(call, instance, &before);
-        session.ask(&["SELECT pg_promote(false)"])?;
+        session.ask(&["SELECT pg_promote(false) WHERE pg_is_in_recovery()"])?;
         await_promotion(&session, restores)?;
     }
     if changed && !call.context.roles.sync.is_empty() {
@@ -51,7 +51,11 @@ pub(super) fn promote(call: &Call, instance: &Instance) -> Outcome {
 fn await_promotion(session: &Session<'_>, mut restores: restore_command::Promotion<'_>) -> Outcome {
     let mut pause = Pause::new();
     loop {
-        let rows = session.ask(&[END_READERS, SLEEPER, "SELECT pg_is_in_recovery()"])?;
+        let rows = match session.answer(&[END_READERS, SLEEPER, "SELECT pg_is_in_recovery()"]) {
+            // The server is up, and continues the promotion whether or not it answers us.
+            Answer::Refuses(_) | Answer::Rejected(_) => String::new(),
+            answer => session::rows(answer)?,
+        };
         if rows.lines().last() == Some("f") {
             return Ok(());
         }

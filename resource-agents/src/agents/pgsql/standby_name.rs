@@ -32,11 +32,11 @@ pub(super) fn settings(
 ) -> [(&'static str, String); 2] {
     let own = &call.context.node;
     let stored = Some(own.as_str()).filter(|_| arguments(call).is_empty());
-    // The worker that copies logical slots needs a database.
+    // The worker that copies logical slots needs a database. A sender that is told to end ignores `wal_sender_timeout`
+    // while it writes its last message, and a checkpoint may be waiting for its slot.
+    let (database, timeout) = (&instance.database, sender_timeout(instance));
     let options = format!(
-        "dbname='{}' options='-c wal_sender_timeout={}'",
-        instance.database,
-        sender_timeout(instance)
+        "dbname='{database}' options='-c wal_sender_timeout={timeout} -c tcp_user_timeout={timeout}'"
     );
     [
         ("primary_conninfo", format!("{} {options}", primary.connection(instance, stored))),

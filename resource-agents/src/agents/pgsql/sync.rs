@@ -67,8 +67,10 @@ pub(super) fn name_standbys(session: &Session<'_>) -> Result<bool, Failure> {
     // Written each time: the file may differ from what the server has loaded.
     let set =
         format!("ALTER SYSTEM SET synchronous_standby_names = '{}'", value.replace('\'', "''"));
-    match session.ask(&[SHOW, &set, "SELECT pg_reload_conf()"]) {
-        Ok(rows) if rows.lines().next() == Some(&value) => return Ok(false),
+    // A query of its own, because an interrupted query is repeated.
+    let was_set = session.ask(&[SHOW]).is_ok_and(|found| found == value);
+    match session.ask(&[&set, "SELECT pg_reload_conf()"]) {
+        Ok(_) if was_set => return Ok(false),
         Ok(_) => {}
         // `allow_alter_system` may be off, or commits that wait may hold every connection.
         Err(_) => settings::write_and_reload(session, &[("synchronous_standby_names", &value)])?,
