@@ -83,7 +83,7 @@ impl Standby {
     }
 
     fn pass_an_interval(&mut self) {
-        self.now = self.now + service().interval;
+        self.now += service().interval;
     }
 }
 
