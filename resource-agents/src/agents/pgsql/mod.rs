@@ -118,7 +118,7 @@ impl Agent for Pgsql {
         }
         if call.action != Action::Stop && !call.context.roles.urgent {
             // These read `/proc` and the WAL for a long time on a large server, and must not starve a fence agent.
-            // An urgent check comes only after the fencing, and is a part of the outage.
+            // An urgent check is a part of the outage, and begins only after the old primary was stopped or fenced.
             syscall::ordinary_priority();
         }
         let instance = Instance::new(call)?;

@@ -10,7 +10,7 @@ use crate::types::id::{NodeId, Stamp};
 use crate::types::time::{Span, Time};
 use crate::{model, replication};
 
-/// The controller on the node `beta`, and the record that it obeys.
+/// The controller on the node `beta`, and the cluster state that the node has applied.
 struct Standby {
     controller: ReplicaController,
     ledger: Ledger,
