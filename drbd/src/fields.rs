@@ -1,6 +1,7 @@
 //! Parses the `key:value` fields that `events2` and `status` share.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use crate::state::{
     Connection, Disk, Peer, PeerVolume, Percent, Replication, Resource, Resync, Role, Volume,
@@ -44,6 +45,7 @@ pub(crate) fn volume(volume: &mut Volume, key: &str, value: &str) {
         "disk" => volume.disk = Disk::read(value),
         "client" => volume.client = yes(value),
         "quorum" => volume.quorum = yes(value),
+        "al-suspended" => volume.activity_log_suspended = value == "yes",
         "size" => counters.size_kib = number(value),
         "read" => counters.read_kib = number(value),
         "written" => counters.written_kib = number(value),
@@ -79,6 +81,11 @@ pub(crate) fn peer_volume(volume: &mut PeerVolume, key: &str, value: &str) {
         "done" if !matches!(volume.replication, Replication::VerifyS | Replication::VerifyT) => {
             volume.resync =
                 Some(Resync { done: Percent::read(value), ..volume.resync.unwrap_or_default() });
+        }
+        "eta" => {
+            if let Some(resync) = &mut volume.resync {
+                resync.finish = number(value).map(Duration::from_secs);
+            }
         }
         "received" => counters.received_kib = number(value),
         "sent" => counters.sent_kib = number(value),

@@ -66,6 +66,7 @@ fn suspended(value: &Value) -> BTreeSet<String> {
 
 fn volume(value: &Value) -> Volume {
     Volume {
+        activity_log_suspended: value["al-suspended"] == true,
         minor: number(value, "minor").and_then(|minor| u32::try_from(minor).ok()),
         disk: Disk::read(word(value, "disk-state")),
         client: flag(value, "client"),

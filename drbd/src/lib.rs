@@ -8,7 +8,7 @@
 //! - [`eligibility`] says whether a node may become Primary, and why not.
 //! - [`refusal`] turns exit codes and messages of the tools into reasons and hints.
 //! - [`generation`] and [`split_brain`] recognise copies that have diverged.
-//! - [`names`] matches the different forms of a host name.
+//! - [`health`] says what each state means for clients and for a takeover, and [`peer_copies`] which copies are behind.
 //! - [`conf`] reads `drbd.conf` and `.res` files, finds unsafe settings in them, and writes them.
 //!
 //! An unknown state is kept as unknown ([`state::Disk::Unknown`] and its siblings); it never allows a promotion.
@@ -21,9 +21,11 @@ pub mod conf;
 pub mod eligibility;
 pub mod events;
 pub mod generation;
+pub mod health;
 pub mod json;
-pub mod names;
+pub mod peer_copies;
 pub mod proc_drbd;
+pub mod quorum;
 pub mod refusal;
 pub mod resync;
 pub mod split_brain;

@@ -40,6 +40,9 @@ pub struct Volume {
     pub client: Option<bool>,
     /// Has DRBD's own quorum (9).
     pub quorum: Option<bool>,
+    /// DRBD does not record where it writes, so a crash leads to a full resync.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub activity_log_suspended: bool,
     /// Counters.
     pub statistics: VolumeStatistics,
 }

@@ -14,7 +14,7 @@ fn configuration(text: &str) -> Configuration {
 
 fn context(nodes: &[&str], databases: &[&str]) -> Context {
     let owned = |words: &[&str]| words.iter().map(|word| (*word).to_owned()).collect();
-    Context { nodes: owned(nodes), databases: owned(databases), loaded: None }
+    Context { nodes: owned(nodes), databases: owned(databases), ..Context::default() }
 }
 
 #[test]

@@ -43,7 +43,8 @@ pub use message::{
 pub use outages::{Interruption, OutageLog, Totals};
 pub use problems::{
     ClusterProblem, DownSince, Gravity, ProblemInput, ProblemKind, degradations, is_left_broken,
-    is_served, is_successor, is_wanted_on, lost_quorum, problems, progress, steps_to_allow,
+    is_safe_target, is_served, is_successor, is_wanted_on, lost_quorum, problems, progress,
+    resync_text, resyncs, steps_to_allow,
 };
 pub use snapshot::Snapshot;
 pub use timestamps::{moment, rfc3339};

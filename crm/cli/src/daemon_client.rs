@@ -6,7 +6,7 @@ use crm_api::{Annotations, ApiError, Client, Exit, Reply, Request, Snapshot};
 use crm_core::commands::operator::{Command, Outcome};
 use crm_core::status::Status;
 use crm_core::types::id::NodeId;
-use crm_drbd::names::called;
+use crm_text::called;
 
 /// A connection for several requests.
 pub(crate) struct Session {

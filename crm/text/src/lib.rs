@@ -1,5 +1,6 @@
 //! Files that people edit: from bytes to text, and what is wrong with a word that looks right.
 //!
+//! - [`called`] matches the different forms of a host name.
 //! - [`decode`] undoes what editors, Windows and old systems do to a file without being asked.
 //! - [`lookalike`] names a character that is not the one it looks like.
 //! - [`microseconds`] reads a length of time.
@@ -13,12 +14,14 @@
 
 mod decode;
 mod duration;
+mod host_names;
 mod lookalike;
 mod nearest;
 mod printable;
 
 pub use decode::{LOST, Saved, decode, saved};
 pub use duration::{Spelling, microseconds};
+pub use host_names::called;
 pub use lookalike::{Lookalike, find_lookalike, lookalike};
 pub use nearest::nearest;
 pub use printable::{is_printable, printable};

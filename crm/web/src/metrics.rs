@@ -3,6 +3,7 @@
 use crate::status_cache::CachedStatus;
 use crm_api::replication::{can_take_over, stream};
 use crm_api::{Gravity, OutageLog, is_served};
+use crm_core::protocol::data_report::Resync;
 use crm_core::replication::SyncState;
 use crm_core::status::{ManagedStatus, NeedState, NodeState, NodeStatus, Status};
 use crm_core::types::id::NodeId;
@@ -46,6 +47,7 @@ pub(crate) fn draw(snapshot: Option<&CachedStatus>, story: &OutageLog) -> String
         nodes(&mut page, status);
         links(&mut page, status);
         groups(&mut page, snapshot, story);
+        replicated_data(&mut page, status);
         services(&mut page, status);
         devices(&mut page, snapshot);
         own(&mut page, snapshot);
@@ -194,6 +196,38 @@ fn groups(page: &mut Page, snapshot: &CachedStatus, story: &OutageLog) {
             let help = "From the death of a node to the start of its group elsewhere, at worst.";
             let labels = [("group", budget.group.as_str())];
             page.put("crm_failover_budget_seconds", help, &labels, span.as_secs_f64());
+        }
+    }
+}
+
+fn replicated_data(page: &mut Page, status: &Status) {
+    for group in status.groups.iter().filter(|it| !it.data.is_empty() || !it.bans.is_empty()) {
+        for node in &status.nodes {
+            let help = "Whether a node's copy of a group's data is marked as stale.";
+            let labels = [("group", group.id.as_str()), ("node", node.id.as_str())];
+            page.put("crm_copy_stale", help, &labels, flag(group.bans.contains_key(&node.id)));
+        }
+    }
+
+    type Value = fn(Resync) -> Option<f64>;
+    let values: [(&'static str, &str, Value); 3] = [
+        ("crm_resync_done_ratio", "The finished share of a resync.", |it| {
+            Some(it.done_per_mille? as f64 / 1000.0)
+        }),
+        ("crm_resync_remaining_bytes", "What a resync still has to copy.", |it| {
+            Some(it.left_bytes? as f64)
+        }),
+        ("crm_resync_remaining_seconds", "The estimated time until a resync ends.", |it| {
+            Some(it.left_seconds? as f64)
+        }),
+    ];
+    for (name, help, value) in values {
+        for group in &status.groups {
+            for (resource, progress) in crm_api::resyncs(group) {
+                let Some(value) = value(progress) else { continue };
+                let labels = [("group", group.id.as_str()), ("resource", resource.as_str())];
+                page.put(name, help, &labels, value);
+            }
         }
     }
 }

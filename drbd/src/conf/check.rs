@@ -1,9 +1,11 @@
 //! Finds settings that are unsafe in a cluster where only one node at a time may be Primary.
 
-use super::finding::{Finding, Place, Severity};
+use super::fencing::{self, is_ours};
+use super::finding::{Finding, Harm, Place, Severity};
 use super::model::{Configuration, Resource, Setting, Settings};
 use super::takes::Era;
 use super::{clashes, hosts};
+use crate::quorum::Hosts;
 
 /// What the check knows in addition to the files.
 #[derive(Clone, Debug, Default)]
@@ -14,6 +16,9 @@ pub struct Context {
     pub databases: Vec<String>,
     /// The DRBD version loaded here, used if the keywords do not reveal the version.
     pub loaded: Option<Era>,
+    /// This machine's host name, and whether a program exists on it. Handlers are looked for only
+    /// if the machine is a host of the resource.
+    pub machine: Option<(String, fn(&str) -> bool)>,
 }
 
 /// Checks each resource, and the conflicts between resources.
@@ -24,12 +29,13 @@ pub fn check(configuration: &Configuration, context: &Context) -> Vec<Finding> {
     for resource in &configuration.resources {
         let mut check = Check { resource, context, era, findings: &mut findings };
         for settings in resource.between_copies() {
-            check.fencing(settings);
+            fencing::check(&mut check, settings);
             check.protocol(settings);
             check.two_primaries(settings);
             check.after_a_split(settings);
         }
         check.promotion();
+        check.quorum();
         check.disks();
         check.startup();
         hosts::check(&mut check);
@@ -57,7 +63,7 @@ fn handler_timeout(configuration: &Configuration, findings: &mut Vec<Finding>) {
     let Some(global) = &configuration.global else { return };
     let ours = configuration.resources.iter().find_map(|resource| {
         let handler = resource.settings.find("handlers", "fence-peer")?;
-        is_ours(&handler.value, "crm-fence-peer").then_some(&handler.place)
+        is_ours(&handler.value).then_some(&handler.place)
     });
     let limit = global.find("global", "cmd-timeout-long");
     let Some(handler) = ours.filter(|_| limit.is_none_or(|limit| limit.value != "0")) else {
@@ -65,7 +71,7 @@ fn handler_timeout(configuration: &Configuration, findings: &mut Vec<Finding>) {
     };
     let seconds = limit.map_or("121", |limit| limit.value.as_str());
     findings.push(Finding {
-        severity: Severity::Warning,
+        severity: Severity::Warning, harm: Harm::Other,
         resource: String::new(),
         place: limit.map_or(handler, |limit| &limit.place).clone(),
         what: format!(
@@ -86,7 +92,7 @@ fn boot(configuration: &Configuration, findings: &mut Vec<Finding>) {
     if let (Some(first), Some(_)) = (silent.first(), &configuration.global) {
         let names: Vec<&str> = silent.iter().map(|resource| resource.name.as_str()).collect();
         findings.push(Finding {
-            severity: Severity::Warning,
+            severity: Severity::Warning, harm: Harm::Other,
             resource: String::new(),
             place: first.place.clone(),
             what: format!(
@@ -106,9 +112,16 @@ pub(super) struct Check<'a> {
 }
 
 impl Check<'_> {
-    fn add(&mut self, severity: Severity, place: Option<&Place>, what: &str, hint: &str) {
+    pub(super) fn add(
+        &mut self,
+        (severity, harm): (Severity, Harm),
+        place: Option<&Place>,
+        what: &str,
+        hint: &str,
+    ) {
         self.findings.push(Finding {
             severity,
+            harm,
             resource: self.resource.name.clone(),
             place: place.unwrap_or(&self.resource.place).clone(),
             what: what.to_owned(),
@@ -117,73 +130,24 @@ impl Check<'_> {
     }
 
     pub(super) fn error(&mut self, place: Option<&Place>, what: &str, hint: &str) {
-        self.add(Severity::Error, place, what, hint);
+        self.add((Severity::Error, Harm::Other), place, what, hint);
     }
 
     pub(super) fn warning(&mut self, place: Option<&Place>, what: &str, hint: &str) {
-        self.add(Severity::Warning, place, what, hint);
+        self.add((Severity::Warning, Harm::Other), place, what, hint);
     }
 
-    fn handler(&self, names: &[&str]) -> Option<Setting> {
-        names.iter().find_map(|name| self.resource.settings.find("handlers", name)).cloned()
-    }
-
-    fn fencing(&mut self, settings: &Settings) {
-        // 8.4 has it among the options of the disk, which drbdadm writes into each host when it prints them.
-        let of_a_host = || {
-            let mut hosts = self.resource.hosts.iter();
-            hosts.find_map(|host| host.settings.find("disk", "fencing"))
-        };
-        let policy = settings.find_in(&["net", "disk"], "fencing").or_else(of_a_host).cloned();
-        let place = policy.as_ref().map(|policy| &policy.place);
-        match policy.as_ref().map_or("dont-care", |policy| policy.value.as_str()) {
-            "resource-and-stonith" => {}
-            "resource-only" => self.error(
-                place,
-                "with `fencing resource-only` a Primary that is cut off keeps writing before the peer's copy is recorded as stale: those writes are lost if \
-                 the peer takes over",
-                "set `fencing resource-and-stonith;`: its writes then wait for the handler",
-            ),
-            _ => {
-                return self.error(
-                    place,
-                    "there is no fencing policy, so a node that is cut off may be made Primary with old data",
-                    "set `fencing resource-and-stonith;`, with the handler `fence-peer`",
-                );
-            }
-        }
-        // 9 never calls it by its old name.
-        let names = if self.era == Era::Nine {
-            &["fence-peer"][..]
-        } else {
-            &["fence-peer", "outdate-peer"]
-        };
-        match self.handler(names) {
-            None => self.error(
-                place,
-                "the fencing policy has no handler, so every promotion without the peer is refused",
-                "set `fence-peer \"/usr/lib/crm/crm-fence-peer\";` in `handlers`",
-            ),
-            Some(handler) if !is_ours(&handler.value, "crm-fence-peer") => self.warning(
-                Some(&handler.place),
-                "the handler `fence-peer` is not crm's, so the cluster does not learn which copy is stale",
-                "set `fence-peer \"/usr/lib/crm/crm-fence-peer\";`",
-            ),
-            Some(_) => {}
-        }
-        let today = if self.era == Era::Nine { "unfence-peer" } else { "after-resync-target" };
-        let lifted = ["unfence-peer", "after-resync-target"];
-        let handlers: Vec<Setting> =
-            lifted.iter().filter_map(|name| self.handler(&[name])).collect();
-        if !handlers.iter().any(|handler| is_ours(&handler.value, "crm-unfence-peer")) {
-            let what = match handlers.first() {
-                None => "no handler reports to the cluster when the peer's copy is up to date again".to_owned(),
-                Some(_) => "the handler that is called after a resync is not crm's, so the cluster does not learn that the peer's copy is up to date again"
-                    .to_owned(),
-            };
-            let place = handlers.first().map(|handler| &handler.place).or(place);
-            let hint = format!("set `{today} \"/usr/lib/crm/crm-unfence-peer\";` in `handlers`");
-            self.warning(place, &what, &hint);
+    fn quorum(&mut self) {
+        let resource = self.resource;
+        let diskless = resource.hosts.iter().filter(|host| host.is_diskless()).count();
+        let all = Hosts { with_disk: resource.hosts.len() - diskless, diskless };
+        if all.with_disk >= 2 && !resource.quorum().survives_a_loss(all, all) {
+            self.add(
+                (Severity::Error, Harm::NoTakeover),
+                resource.settings.find("options", "quorum").map(|setting| &setting.place),
+                "DRBD loses its own quorum when one node fails, so no node can take over",
+                "remove `quorum`, or use `quorum majority;` with a third host, which may have `disk none;`",
+            );
         }
     }
 
@@ -200,7 +164,8 @@ impl Check<'_> {
                 "protocol A under a database: acknowledged writes are lost in a takeover",
                 "set `protocol C;`",
             ),
-            "A" | "B" => self.warning(
+            "A" | "B" => self.add(
+                (Severity::Warning, Harm::LostWrites),
                 place,
                 &format!("protocol {value}: the last writes may be lost in a takeover"),
                 "set `protocol C;`, unless this is intended",
@@ -310,10 +275,4 @@ impl Check<'_> {
             }
         }
     }
-}
-
-/// `/usr/lib/crm/crm-fence-peer`, and not Pacemaker's `crm-fence-peer.9.sh`.
-fn is_ours(command: &str, name: &str) -> bool {
-    let program = command.split_whitespace().next().unwrap_or_default();
-    program.rsplit('/').next() == Some(name)
 }

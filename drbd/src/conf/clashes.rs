@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::finding::{Finding, Severity};
+use super::finding::{Finding, Harm, Severity};
 use super::hosts;
 use super::model::{Address, Configuration, Host, Resource};
 
@@ -118,6 +118,7 @@ fn finding(on: &str, thing: &str, this: Taken<'_>, other: Taken<'_>) -> Finding 
     };
     Finding {
         severity: Severity::Error,
+        harm: Harm::Other,
         resource: this.resource.name.clone(),
         place: this.host.place.clone(),
         what,

@@ -29,11 +29,24 @@ pub enum Severity {
     Error,
 }
 
+/// What it does to a takeover.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Harm {
+    /// Nothing in particular.
+    Other,
+    /// The takeover may lose acknowledged writes.
+    LostWrites,
+    /// DRBD refuses the takeover.
+    NoTakeover,
+}
+
 /// One error or warning.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
     /// How bad it is.
     pub severity: Severity,
+    /// What it does to a takeover.
+    pub harm: Harm,
     /// The resource; empty for what belongs to none.
     pub resource: String,
     /// Where.

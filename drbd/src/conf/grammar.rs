@@ -2,7 +2,7 @@
 
 use crm_text::nearest;
 
-use super::finding::{Finding, Place, Severity};
+use super::finding::{Finding, Harm, Place, Severity};
 use super::sections::{Inside, SECTIONS};
 use super::takes::{Era, Known, Takes};
 use super::tree::{Item, Section, Statement};
@@ -34,7 +34,14 @@ impl Checker {
     fn add(&mut self, severity: Severity, place: &Place, what: String, hint: String) {
         if self.findings.len() < MOST_FINDINGS {
             let resource = self.resource.clone();
-            self.findings.push(Finding { severity, resource, place: place.clone(), what, hint });
+            self.findings.push(Finding {
+                severity,
+                harm: Harm::Other,
+                resource,
+                place: place.clone(),
+                what,
+                hint,
+            });
         }
     }
 

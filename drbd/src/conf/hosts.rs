@@ -3,7 +3,7 @@
 use super::check::Check;
 use super::model::{Host, Resource, Volume};
 use super::takes::Era;
-use crate::names::called;
+use crm_text::called;
 
 pub(super) fn check(check: &mut Check<'_>) {
     let resource = check.resource;

@@ -5,6 +5,7 @@
 
 mod check;
 mod clashes;
+mod fencing;
 mod finding;
 mod grammar;
 mod hosts;
@@ -12,16 +13,19 @@ mod lex;
 mod model;
 mod options;
 mod read;
+mod same_settings;
 mod sections;
 mod takes;
 mod tree;
 mod write;
 
 pub use check::{Context, check};
-pub use finding::{Finding, Place, Severity, SyntaxError};
+pub use fencing::{SAFE_POLICY, fencing_policy};
+pub use finding::{Finding, Harm, Place, Severity, SyntaxError};
 pub use lex::Word;
 pub use model::{Address, Configuration, Connection, Host, Resource, Setting, Settings, Volume};
 pub use read::read;
+pub use same_settings::same_settings;
 pub use takes::Era;
 pub use tree::{Item, Section, Source, Statement, Tree, parse};
 pub use write::{Pair, Side, WriteError, write};

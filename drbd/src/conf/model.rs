@@ -6,6 +6,7 @@ use std::net::IpAddr;
 
 use super::finding::{Finding, Place};
 use super::takes::Era;
+use crate::quorum::Quorum;
 
 /// All files together.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -178,6 +179,22 @@ impl Resource {
         let without = self.connections.is_empty().then_some(&self.settings);
         let replicating = self.connections.iter().filter(|one| self.replicates_over(one));
         replicating.map(|connection| &connection.settings).chain(without)
+    }
+
+    /// The option `quorum`, which only DRBD 9 has.
+    #[must_use]
+    pub fn quorum(&self) -> Quorum {
+        let hosts = self.hosts.iter().map(|host| &host.settings);
+        let setting = hosts.chain([&self.settings]).find_map(|it| it.find("options", "quorum"));
+        setting.map_or(Quorum::Off, |setting| Quorum::read(&setting.value))
+    }
+
+    /// The entry for the machine of this name.
+    #[must_use]
+    pub fn host(&self, name: &str) -> Option<&Host> {
+        let names = self.hosts.iter().flat_map(|host| &host.names).map(String::as_str);
+        let name = crm_text::called(names, name)?;
+        self.hosts.iter().find(|host| host.names.iter().any(|it| it == name))
     }
 
     /// The minor numbers by volume on a host, which is how `/proc/drbd` names them.

@@ -4,7 +4,7 @@
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
-use super::finding::{Finding, Place, Severity, SyntaxError};
+use super::finding::{Finding, Harm, Place, Severity, SyntaxError};
 use super::grammar::{self, GrammarCheck};
 use super::lex::Word;
 use super::model::{Address, Configuration, Connection, Host, Resource, Setting, Settings, Volume};
@@ -26,6 +26,7 @@ pub fn read(
     if items.is_empty() {
         configuration.faults.push(Finding {
             severity: Severity::Warning,
+            harm: Harm::Other,
             resource: String::new(),
             place: Place { file: file.into(), line: 1, column: 1 },
             what: "the file is empty".to_owned(),
@@ -49,6 +50,7 @@ pub fn read(
                 let what = format!("it is already defined at {}", twin.place);
                 configuration.faults.push(Finding {
                     severity: Severity::Error,
+                    harm: Harm::Other,
                     resource: resource.name,
                     place: resource.place,
                     what,

@@ -5,7 +5,7 @@ use std::fmt;
 
 use crm_text::Saved;
 
-use super::finding::{Finding, Place, Severity, SyntaxError};
+use super::finding::{Finding, Harm, Place, Severity, SyntaxError};
 use super::lex::{Lexer, Token, Word};
 use crate::clip;
 
@@ -118,6 +118,7 @@ impl Reader<'_> {
         };
         self.tree.faults.push(Finding {
             severity: Severity::Error,
+            harm: Harm::Other,
             resource: String::new(),
             place: place.clone(),
             what: what.to_owned(),

@@ -11,7 +11,7 @@ pub fn feed(data: &[u8]) {
     };
     for loaded in [Era::Eight, Era::Nine] {
         let nodes = vec!["alpha".to_owned(), "beta".to_owned()];
-        let context = Context { nodes, databases: vec!["r0".to_owned()], loaded: Some(loaded) };
+        let context = Context { nodes, databases: vec!["r0".to_owned()], loaded: Some(loaded), machine: None };
         let findings = check(&configuration, &context);
         // Whatever DRBD does not take is told.
         assert!(configuration.faults.iter().all(|fault| findings.contains(fault)));

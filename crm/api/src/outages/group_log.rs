@@ -68,6 +68,8 @@ pub(super) struct GroupLog {
     hindrance: Option<String>,
     /// An external fault has begun the open interruption, and nothing else has happened since.
     only_hindered: bool,
+    /// Frozen I/O has begun the open interruption, and nothing has been stopped since.
+    only_frozen: bool,
     /// When a fencing device was last asked to power its node off.
     fencing: Option<Moment>,
     /// When the daemon of its node was last asked to leave.
@@ -306,8 +308,16 @@ impl GroupLog {
                 }
                 self.end(on, at, keep);
             }
+            EventCode::GroupFrozen if serves => {
+                // Other nodes may have lost sight of it, but it is alive.
+                self.forget_silence();
+                self.only_frozen = self.open.is_none();
+                self.begin(group, at.before(event.lasted), event.text.clone(), true);
+            }
+            EventCode::GroupThawed if serves && self.only_frozen => self.end(on, at, keep),
             EventCode::TakenAway | EventCode::CannotRunNow if serves => {
                 self.hindrance = Some(event.text.clone());
+                self.only_frozen = false;
                 if let (EventData::CannotRunNow { resource, reason, .. }, None) =
                     (&event.data, &self.open)
                 {
@@ -329,7 +339,7 @@ impl GroupLog {
                 if serves {
                     self.confirm(at);
                 }
-                self.only_hindered = false;
+                (self.only_hindered, self.only_frozen) = (false, false);
                 // A planned move becomes a fault when a step of it fails.
                 if let EventData::StartFailed { reason, .. } | EventData::StopFailed { reason, .. } =
                     &event.data
@@ -378,7 +388,7 @@ impl GroupLog {
                 };
                 // It has run there until now.
                 self.forget_silence();
-                self.only_hindered = false;
+                (self.only_hindered, self.only_frozen) = (false, false);
                 if self.open.is_none() {
                     let open = self.begin(group, at, cause, false);
                     (open.by_operator, open.stopped) = (by_operator, stopped);
@@ -433,7 +443,7 @@ impl GroupLog {
 
     /// Ends the open interruption. `to` serves the group from now on.
     fn close(&mut self, to: Option<&NodeId>, at: Moment, keep: usize) {
-        self.only_hindered = false;
+        (self.only_hindered, self.only_frozen) = (false, false);
         let Some(mut open) = self.open.take() else { return };
         self.downtime.add(self.stretch(&open, at.number));
         self.wanted_again = None;

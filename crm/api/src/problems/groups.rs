@@ -1,6 +1,7 @@
 //! Groups that are not served, and groups that have no other node to go to.
 
 use super::advice::{find_node, obstacles, ways_out};
+use super::replicated_data::is_safe_target;
 use super::{ClusterProblem, NAMED, ProblemInput, ProblemKind, links, quorum};
 use crate::formatting::{left, names};
 use crate::{Annotations, Remark};
@@ -113,6 +114,14 @@ fn finding(group: &GroupStatus, seen: ProblemInput<'_>) -> Option<Finding> {
     let on = owner.map_or("its node", |owner| owner.id.as_str());
     Some(match group.phase {
         GroupPhase::StopFailed => blocked(group, on, status),
+        GroupPhase::Running | GroupPhase::Starting | GroupPhase::Stopping
+            if group.frozen.is_some() =>
+        {
+            let why = format!("its clients wait on {on}{}", after(": ", group.frozen.as_deref()));
+            Finding::new(ProblemKind::GroupFrozen, why).next(
+                "remove that cause; do not stop or move GROUP, because the stop would hang too",
+            )
+        }
         _ if status.maintenance.is_none() && is_left_broken(group) => {
             let failure = group.owner.as_ref().and_then(|owner| group.failure_details.get(owner));
             let cause = failure.map_or("", |failure| last_failure(failure).1);
@@ -207,7 +216,7 @@ pub fn is_left_broken(group: &GroupStatus) -> bool {
 pub fn is_served(group: &GroupStatus, status: &Status) -> bool {
     let owner = |node: &&NodeStatus| Some(&node.id) == group.owner.as_ref();
     let heard = status.nodes.iter().find(owner).is_some_and(|node| !is_silent(node));
-    group.phase == GroupPhase::Running && heard && !is_left_broken(group)
+    group.phase == GroupPhase::Running && heard && !is_left_broken(group) && group.frozen.is_none()
 }
 
 fn is_silent(node: &NodeStatus) -> bool {
@@ -495,8 +504,10 @@ fn degraded(seen: ProblemInput<'_>) -> Vec<ClusterProblem> {
             let reason = reason.to_owned();
             let kind = ProblemKind::GroupDegraded { group: id.clone(), node, resource, reason };
             let repair = format!("repair that fault (`journalctl` on {on} may show more)");
-            let other =
-                group.verdicts.iter().find(|other| other.possible && other.node.as_str() != on);
+            let other = group
+                .verdicts
+                .iter()
+                .find(|other| other.node.as_str() != on && is_safe_target(group, &other.node));
             let next = match other {
                 Some(Verdict { node, .. }) => format!(
                     "`crm migrate {id} {node}` if the repair needs {on} free; then {repair}"

@@ -3,6 +3,7 @@
 use super::{Gravity, NAMED};
 use crate::formatting::{lasting, names};
 use crm_core::checks::CheckFailure;
+use crm_core::protocol::data_report::Resync;
 use crm_core::readiness::ReadinessFault;
 use crm_core::status::Warning;
 use crm_core::status::event::LinkFault;
@@ -54,6 +55,14 @@ pub enum ProblemKind {
     LinkFault { node: NodeId, link: u8, fault: LinkFault },
     #[error("{group} is served on {node}, but degraded: {resource}: {reason}")]
     GroupDegraded { group: GroupId, node: NodeId, resource: ResourceId, reason: String },
+    #[error("{} frozen", subject(.0, "is", "are"))]
+    GroupFrozen(Vec<GroupId>),
+    #[error("{resource} of {group} is at risk on {}", names(.nodes, NAMED))]
+    DataRisk { group: GroupId, resource: ResourceId, nodes: Vec<NodeId>, finding: String },
+    #[error("{resource} of {group} on {}", names(.nodes, NAMED))]
+    DataNote { group: GroupId, resource: ResourceId, nodes: Vec<NodeId>, finding: String },
+    #[error("{resource} of {group} is being resynchronised")]
+    Resyncing { group: GroupId, resource: ResourceId, progress: Resync },
     #[error("{} {} and {} again", subject(.groups, "was down for", "were down for up to"), lasting(Duration::from_millis(*.millis)), if .groups.len() == 1 { "runs" } else { "run" })]
     GroupRecovered { groups: Vec<GroupId>, millis: u64 },
     #[error("{group} is left running on {node}, but the check of {resource} fails")]
@@ -160,6 +169,7 @@ impl ProblemKind {
             | Self::GroupDown(_)
             | Self::GroupMaybeDown(_)
             | Self::GroupBlocked(_)
+            | Self::GroupFrozen(_)
             | Self::GroupStarting(_)
             | Self::GroupStopping(_)
             | Self::CheckFailing { .. }
@@ -174,6 +184,9 @@ impl ProblemKind {
             | Self::NodeStandby(_)
             | Self::ReadinessUnknown { .. }
             | Self::ClockSkew { .. }
+            | Self::DataNote { .. }
+            // The stale copy has a line of its own.
+            | Self::Resyncing { .. }
             | Self::NodeRestarted(_)
             | Self::GroupStopped(_)
             | Self::FailedOnNode(_)

@@ -19,6 +19,7 @@ mod quorum;
 mod readiness;
 mod recovered;
 mod repairs;
+mod replicated_data;
 mod server_settings;
 mod services;
 mod witness_store;
@@ -29,6 +30,7 @@ pub use kind::ProblemKind;
 pub use needs::is_wanted_on;
 pub use quorum::lost_quorum;
 pub use readiness::is_successor;
+pub use replicated_data::{is_safe_target, resync_text, resyncs};
 
 use crate::{Annotations, DeviceCheck, formatting};
 use crm_core::status::{Status, Warning};
@@ -114,6 +116,7 @@ pub fn problems(seen: ProblemInput<'_>) -> Vec<ClusterProblem> {
     all.extend(cluster(seen));
     all.extend(links::problems(seen));
     all.extend(groups::problems(seen));
+    all.extend(replicated_data::problems(seen.status));
     services::add(seen.status, &mut all);
     all.extend(server_settings::problems(seen.status));
     all.extend(needs::problems(seen.status));

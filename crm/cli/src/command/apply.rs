@@ -123,6 +123,9 @@ fn preview(
             "nothing was changed",
         ));
     };
+    for warning in super::drbd::warnings(&new) {
+        say(format!("warning: {warning}"));
+    }
     let in_force = in_force.ok_or_else(|| {
         Failure::new(
             Exit::NoQuorum,

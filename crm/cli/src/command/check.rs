@@ -38,7 +38,8 @@ pub(crate) fn run(place: &NodePaths, args: Check, output: &mut Output) -> Result
     let is_accepted = checked.cluster.is_some()
         && store.as_ref().is_none_or(|store| store.severity() != Some(Severity::Error));
     let not_ready = not_ready(place, checked.cluster.as_ref());
-    let warnings = count(Severity::Warning) + not_ready.len();
+    let drbd = checked.cluster.as_ref().map(super::drbd::warnings).unwrap_or_default();
+    let warnings = count(Severity::Warning) + not_ready.len() + drbd.len();
     let picture =
         checked.cluster.as_ref().and_then(|cluster| fence_timings::picture(place, cluster));
     let acting = picture.as_ref().and_then(fence_timings::devices_act);
@@ -58,6 +59,7 @@ pub(crate) fn run(place: &NodePaths, args: Check, output: &mut Output) -> Result
             "failover_budgets": budgets,
             "not_covered": uncovered,
             "not_ready": not_ready,
+            "drbd": drbd,
             "witness_store": store.as_ref().map(StoreCheck::json),
         }))?;
     } else {
@@ -65,7 +67,7 @@ pub(crate) fn run(place: &NodePaths, args: Check, output: &mut Output) -> Result
         for diagnostic in &checked.diagnostics {
             output.line(diagnostic.render(colours))?;
         }
-        for line in &not_ready {
+        for line in drbd.iter().chain(&not_ready) {
             output.line(format!("warning: {line}"))?;
         }
         if let Some(store) = &store {
@@ -96,14 +98,18 @@ pub(crate) fn run(place: &NodePaths, args: Check, output: &mut Output) -> Result
 
 /// What the readiness checks of the running cluster have found, if the file describes that cluster.
 fn not_ready(place: &NodePaths, cluster: Option<&Cluster>) -> Vec<String> {
-    use ProblemKind::{LargeDatagramsLost, NodeUnfit, NotReady, SecondCopy};
+    use ProblemKind::{DataRisk, LargeDatagramsLost, NodeUnfit, NotReady, SecondCopy};
     let picture = Session::open(place).and_then(|mut session| session.picture()).ok();
     let picture = picture.filter(|it| cluster.is_some_and(|own| own.name == it.status.cluster));
     let problems = picture.map(|picture| picture.problems()).unwrap_or_default();
     let found = problems.iter().filter(|it| {
         matches!(
             it.kind,
-            NotReady { .. } | NodeUnfit { .. } | SecondCopy { .. } | LargeDatagramsLost { .. }
+            NotReady { .. }
+                | DataRisk { .. }
+                | NodeUnfit { .. }
+                | SecondCopy { .. }
+                | LargeDatagramsLost { .. }
         )
     });
     found.map(|problem| problem.line(None)).collect()

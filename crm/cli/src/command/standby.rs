@@ -5,6 +5,7 @@ use super::everywhere;
 use crate::args::Waiting;
 use crate::daemon_client::Session;
 use crate::output::{Failure, Output, say};
+use crate::render::plan::awaits_resync;
 use crate::wait::{Progress, wait};
 use crm_api::{Exit, formatting};
 use crm_core::commands::operator::Command;
@@ -19,7 +20,11 @@ pub(super) fn begin(
     output: &mut Output,
 ) -> Result<Exit, Failure> {
     let is_empty = |status: &Status| {
-        let left: Vec<&str> = groups_on(status, id).map(|group| group.id.as_str()).collect();
+        let describe = |group: &GroupStatus| match group.ending || group.data.is_empty() {
+            true => group.id.to_string(),
+            false => format!("{} ({})", group.id, group.reason),
+        };
+        let left: Vec<String> = groups_on(status, id).map(describe).collect();
         if left.is_empty() {
             everywhere::all(status, |service| everywhere::is_stopped(service, Some(id)))
         } else {
@@ -42,6 +47,12 @@ pub(super) fn begin(
         }
     }
     let said = session.change(Command::Standby { node: id.clone() })?;
+    for group in groups_on(&status, id).filter(|group| awaits_resync(group, id)) {
+        say(format!(
+            "  {0} keeps running on {id} until another copy is up to date; `crm stop {0}` stops it now",
+            group.id
+        ));
+    }
     if waiting.no_wait {
         return done(output, &said);
     }

@@ -6,7 +6,7 @@ use crm_core::commands::operator::{Command, Outcome};
 use crm_core::model::{AgentClass, Cluster, Resource};
 use crm_core::status::{GroupStatus, Status};
 use crm_core::types::id::{GroupId, NodeId};
-use crm_drbd::names::called;
+use crm_text::called;
 use std::time::{Duration, Instant};
 
 /// First and longest delay between retries; the delay doubles each time.
@@ -104,7 +104,7 @@ pub(super) fn connect(
     })?;
     let nodes = cluster.nodes.iter().map(|node| node.id.clone()).collect();
     let promoted = cluster.group(&group).into_iter().flat_map(|group| &group.resources);
-    let copies = promoted.filter_map(copy).cloned().collect();
+    let copies = promoted.filter_map(promoted_by).cloned().collect();
     let me = status.node.clone();
     let me = me.ok_or_else(|| {
         HandlerError::Transient("the daemon does not know its name yet".to_owned())
@@ -116,11 +116,11 @@ pub(super) fn connect(
 pub(crate) fn copies_of(text: &str, group: &GroupId) -> Vec<String> {
     let cluster = crm_config::parse(text).ok();
     let group = cluster.as_ref().and_then(|cluster| cluster.group(group));
-    group.into_iter().flat_map(|group| &group.resources).filter_map(copy).cloned().collect()
+    group.into_iter().flat_map(|group| &group.resources).filter_map(promoted_by).cloned().collect()
 }
 
 /// The DRBD resource that this cluster resource promotes, if any.
-fn copy(resource: &Resource) -> Option<&String> {
+pub(crate) fn promoted_by(resource: &Resource) -> Option<&String> {
     let linbit = resource.agent.name == crm_agents::ocf::promotable::NAME
         && resource.params.get("agent").is_some_and(|agent| agent == "ocf:linbit:drbd");
     let drbd = resource.agent.class == AgentClass::Own && (resource.agent.name == "drbd" || linbit);
@@ -129,7 +129,7 @@ fn copy(resource: &Resource) -> Option<&String> {
 
 /// The group that promotes a DRBD resource.
 fn group_of(cluster: &Cluster, resource: &str) -> Option<GroupId> {
-    let promotes = |one: &Resource| copy(one).is_some_and(|name| name == resource);
+    let promotes = |one: &Resource| promoted_by(one).is_some_and(|name| name == resource);
     let group = cluster.groups.iter().find(|group| group.resources.iter().any(promotes))?;
     Some(group.id.clone())
 }

@@ -4,7 +4,7 @@
 //! stale.
 
 mod cluster;
-pub(crate) use cluster::copies_of;
+pub(crate) use cluster::{copies_of, promoted_by};
 mod fence_peer;
 mod unfence_peer;
 

@@ -87,6 +87,7 @@ pub(super) fn doing(group: &GroupStatus, status: &Status) -> &'static str {
             "unknown"
         }
         GroupPhase::Running | GroupPhase::Starting if is_left_broken(group) => "failed",
+        GroupPhase::Running if group.frozen.is_some() => "frozen",
         GroupPhase::Running if !is_served(group, status) => "unknown",
         GroupPhase::Starting if awaits_repair => "waiting",
         GroupPhase::Running if group.ending => "ending",
@@ -99,6 +100,7 @@ pub(super) fn doing(group: &GroupStatus, status: &Status) -> &'static str {
 fn in_short(group: &GroupStatus, status: &Status, background: &Annotations) -> String {
     match &group.owner {
         Some(owner) if doing(group, status) == "unknown" => format!("no report from {owner}"),
+        Some(_) if group.frozen.is_some() => "it runs, but its clients wait".to_owned(),
         Some(_) if is_left_broken(group) => "left as it is: `on_fail` is `block`".to_owned(),
         None if !group.failures.is_empty()
             && matches!(group.reasons.0[..], [Reason::NoNode { .. }, ..]) =>

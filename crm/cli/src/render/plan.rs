@@ -105,8 +105,21 @@ pub(crate) fn successor<'a>(group: &'a GroupStatus, node: &NodeId) -> Option<&'a
     verdict.map(|verdict| &verdict.node)
 }
 
+/// Whether only a stale copy keeps the group from leaving `owner`.
+pub(crate) fn awaits_resync(group: &GroupStatus, owner: &NodeId) -> bool {
+    let mut excluded = group.verdicts.iter().filter_map(|verdict| verdict.exclusion.as_ref());
+    group.data.contains_key(owner)
+        && successor(group, owner).is_none()
+        && excluded.any(|it| matches!(it.obstacle, Obstacle::Banned { .. }))
+}
+
 fn one(group: &GroupStatus, node: &NodeId, loss: Loss, proof: Option<Span>, pace: &Pace) -> String {
     let id = &group.id;
+    if loss == Loss::Standby && awaits_resync(group, node) {
+        return format!(
+            "{id}: keeps running on {node} until another copy is up to date, and then moves"
+        );
+    }
     let Some(to) = successor(group, node) else {
         let excluded = group.verdicts.iter().filter_map(|verdict| verdict.exclusion.as_ref());
         let is_last_resort =

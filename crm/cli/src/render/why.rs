@@ -174,7 +174,7 @@ fn how_it_came(group: &GroupStatus, status: &Status, story: &OutageLog) -> Strin
         .or_else(|| story.of(&group.id).filter_map(arrival).last())
         .or_else(|| Some(format!("it was on {owner} before, and has no reason to move")));
     let back = group.reasons.0.iter().find_map(|reason| match reason {
-        Reason::StaysAway { preferred } => Some(format!(
+        Reason::StaysAway { preferred } if crm_api::is_safe_target(group, preferred) => Some(format!(
             "it need not move back; `crm migrate {} {preferred}` does that, with a short outage",
             group.id
         )),

@@ -29,7 +29,12 @@ pub(crate) fn draw(group: &GroupStatus, node: &NodeStatus, status: &Status) -> S
                 None => format!("{id} runs nowhere, though {name} could run it"),
             };
             let next = match group.owner {
-                Some(_) => format!("  `crm migrate {id} {name}` moves it there\n"),
+                Some(_) if crm_api::is_safe_target(group, name) => {
+                    format!("  `crm migrate {id} {name}` moves it there\n")
+                }
+                Some(_) => {
+                    "  its data are not known to be safe for a move; see `crm status`\n".to_owned()
+                }
                 None => String::new(),
             };
             let ready = readiness.map(|it| format!("; {it}")).unwrap_or_default();

@@ -17,14 +17,10 @@ pub(super) fn stale_copy_at_stake(
 ) -> Option<(GroupId, ResourceId, NodeId)> {
     record.bans.iter().find_map(|(id, nodes)| {
         let old = before.group(id)?;
-        let node = nodes.keys().find(|node| may_run(old, node) && after.node(node).is_some())?;
+        let node = nodes.keys().find(|node| old.may_run_on(node) && after.node(node).is_some())?;
         let resource = changed(old, after.group(id))?;
         Some((id.clone(), resource, node.clone()))
     })
-}
-
-fn may_run(group: &Group, node: &NodeId) -> bool {
-    !group.only_preferred || group.prefer.contains(node)
 }
 
 /// A replicated resource that only one of the two definitions has.

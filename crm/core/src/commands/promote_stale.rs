@@ -36,9 +36,7 @@ impl<R: Rules> Node<R> {
         }
         let spec = cluster.group(&group);
         let copies = || {
-            let may_run = |id: &NodeId| {
-                spec.is_none_or(|spec| !spec.only_preferred || spec.prefer.contains(id))
-            };
+            let may_run = |id: &NodeId| spec.is_none_or(|spec| spec.may_run_on(id));
             cluster.nodes.iter().map(|node| &node.id).filter(move |id| may_run(id))
         };
         let others: Vec<&NodeId> = copies().filter(|id| **id != node).collect();
@@ -72,7 +70,7 @@ impl<R: Rules> Node<R> {
         // The group waits for a reachable node that has a better copy or has not reported yet.
         let better = others.iter().find(|id| {
             let said_no = word(id).is_some_and(|word| word.eligible == Some(false));
-            self.is_reachable_now(id) && banned(id).is_none() && !said_no
+            self.is_reachable(id) && banned(id).is_none() && !said_no
         });
         if let Some(better) = better {
             return Err(refused(
@@ -95,9 +93,5 @@ impl<R: Rules> Node<R> {
         }
         next.bans.retain(|_, nodes| !nodes.is_empty());
         Ok(format!("the copy of group {group} on {node} is now the only valid one"))
-    }
-
-    fn is_reachable_now(&self, node: &NodeId) -> bool {
-        *node == self.id || self.peers.get(node).is_some_and(|peer| peer.alive)
     }
 }

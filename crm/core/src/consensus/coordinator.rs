@@ -8,6 +8,7 @@ use crate::consensus::record::{Armed, ConfigText, Record, bound_history};
 use crate::consensus::stored_state::After;
 use crate::node::Node;
 use crate::placement::Placement;
+use crate::planning::data_checks::DataChecks;
 use crate::planning::external_fault_timers::ExternalFaultTimers;
 use crate::planning::need_timers::NeedTimers;
 use crate::protocol::packet::Message;
@@ -48,6 +49,7 @@ pub(crate) struct Coordinator {
     /// Groups that wait on their owner for an external fault to end.
     pub(crate) waiting: BTreeMap<GroupId, ExternalFaultTimers>,
     pub(crate) needs: NeedTimers,
+    pub(crate) data_checks: DataChecks,
     /// Groups that have failed, now or recently, on every node where they could run.
     pub(crate) retries: BTreeMap<GroupId, Backoff>,
     pub(crate) decisions: BTreeMap<GroupId, VecDeque<Decision>>,
@@ -65,7 +67,7 @@ pub(crate) struct Proposal {
 }
 
 // The placement is derived from the other fields, and the decisions are only displayed.
-hash_by!(Coordinator: epoch proposal committed armed acknowledged queue dirty plan_at failing_since waiting needs retries);
+hash_by!(Coordinator: epoch proposal committed armed acknowledged queue dirty plan_at failing_since waiting needs data_checks retries);
 
 impl Coordinator {
     pub(crate) fn decided(&mut self, group: &GroupId, decision: Decision) {
@@ -121,6 +123,7 @@ impl<R: Rules> Node<R> {
             failing_since: BTreeMap::new(),
             waiting: BTreeMap::new(),
             needs: NeedTimers::default(),
+            data_checks: DataChecks::new(epoch),
             retries: BTreeMap::new(),
             decisions: BTreeMap::new(),
             plan_at: None,

@@ -319,6 +319,12 @@ impl Record {
         self.grants.get(group).map(|grant| &grant.owner)
     }
 
+    /// Whether that node's copy of the group's data is marked as stale.
+    #[must_use]
+    pub fn is_stale(&self, group: &GroupId, node: &NodeId) -> bool {
+        self.bans.get(group).is_some_and(|nodes| nodes.contains_key(node))
+    }
+
     /// Whether silence alone may move this group in a cluster with `fencing: none` (H36): the
     /// resources that its owner may still run of earlier definitions also have to be stateless.
     #[must_use]

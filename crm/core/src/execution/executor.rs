@@ -8,12 +8,13 @@ use super::outputs::Outputs;
 use super::resource::Open;
 use super::{ExecuteInput, ExecuteOutput, Want};
 use crate::execution::operation::{Action, DataWord, OpResult, Operation};
-use crate::model::Cluster;
+use crate::model::{Cluster, Resource};
+use crate::protocol::data_report::{CheckRequest, DataReport};
 use crate::protocol::packet::{Eligibility, FailureReport, GroupPhase, GroupReport};
 use crate::rules::Rules;
 use crate::status::event::EventData;
 use crate::status::{NeedReport, ResourcePhase, ResourceStatus};
-use crate::types::id::{GroupId, OpId, ResourceId};
+use crate::types::id::{GroupId, NodeId, OpId, ResourceId};
 use crate::types::time::Time;
 use std::collections::{BTreeMap, BTreeSet};
 use std::marker::PhantomData;
@@ -97,10 +98,49 @@ impl<R: Rules> Executor<R> {
 
     /// Sets the facts about each group's data that operations receive from now on. Call it before
     /// `want`.
-    pub fn words(&mut self, mut words: BTreeMap<GroupId, DataWord>) {
+    pub fn words(&mut self, now: Time, mut words: BTreeMap<GroupId, DataWord>) {
         for (id, group) in &mut self.groups {
-            group.word = words.remove(id).unwrap_or_default();
+            let word = words.remove(id).unwrap_or_default();
+            // That may change whether a stopped copy is eligible.
+            if word.freshest != group.word.freshest && group.all_stopped_from(0) {
+                group.check_data(now);
+            }
+            group.word = word;
         }
+    }
+
+    /// Checks the replicated resources of these groups, once for each request (R33).
+    pub(crate) fn check_data(&mut self, now: Time, requests: &BTreeMap<GroupId, CheckRequest>) {
+        for (id, request) in requests {
+            if let Some(group) = self.groups.get_mut(id)
+                && group.data_request.replace(*request) != Some(*request)
+            {
+                group.check_data(now);
+                self.deadline = self.next_due();
+            }
+        }
+    }
+
+    /// The same as [`Executor::reports`], with what node `own` knows about the groups' data.
+    pub(crate) fn reports_with_data(
+        &self,
+        cluster: &Cluster,
+        own: &NodeId,
+    ) -> BTreeMap<GroupId, GroupReport> {
+        let mut reports = self.reports();
+        for spec in cluster.groups.iter().filter(|it| it.resources.iter().any(Resource::has_copies))
+        {
+            let (Some(group), Some(report)) =
+                (self.groups.get(&spec.id), reports.get_mut(&spec.id))
+            else {
+                continue;
+            };
+            let nodes: Vec<NodeId> = cluster.nodes.iter().map(|node| node.id.clone()).collect();
+            let candidates = nodes.iter().filter(|node| *node != own && spec.may_run_on(node));
+            let data = group.data_report(&nodes, candidates.cloned());
+            report.data = (data != DataReport::default()).then(|| Box::new(data));
+        }
+        reports
     }
 
     /// Sets the wanted state of each group on this node from now on. A group that is not named is
@@ -418,6 +458,7 @@ impl GroupState {
             cancelled: false,
             hinted: false,
             overdue: false,
+            answers: self.data_request,
         });
         let (group, spec) = (self.id.clone(), resource.spec.clone());
         let resource = spec.id.clone();

@@ -1,9 +1,11 @@
 //! The state of one group on this node.
 
 use super::Want;
+use super::frozen::Frozen;
 use super::resource::ResourceState;
 use crate::execution::operation::DataWord;
 use crate::model::{Group, OnDiskError, Resource, RestartPolicy};
+use crate::protocol::data_report::CheckRequest;
 use crate::protocol::packet::GroupPhase;
 use crate::status::ResourcePhase;
 use crate::types::backoff::Backoff;
@@ -21,6 +23,9 @@ pub(super) struct GroupState {
     pub(super) resources: Vec<ResourceState>,
     pub(super) want: Want,
     pub(super) word: DataWord,
+    /// The coordinator's last request to check the replicated resources.
+    pub(super) data_request: Option<CheckRequest>,
+    pub(super) frozen: Option<Frozen>,
     /// No longer configured: stopped, then forgotten.
     pub(super) retiring: bool,
     /// Why this node gave the group up. It stays down until it is granted again or cleared.
@@ -73,6 +78,8 @@ impl GroupState {
             resources: resources.map(|spec| ResourceState::unknown(now, spec)).collect(),
             want: Want::Hold,
             word: DataWord::default(),
+            data_request: None,
+            frozen: None,
             retiring: false,
             gave_up: None,
             retry: Backoff::default(),

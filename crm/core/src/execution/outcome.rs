@@ -39,7 +39,11 @@ impl GroupState {
             Action::Stop | Action::Demote => self.stop_ended(now, i, result, duties),
             Action::Status | Action::Sync => self.status_ended(now, i, &open, result, duties),
         }
+        self.update_frozen(now, i, duties);
+
         let resource = &mut self.resources[i];
+        resource.read_peers(&open, result);
+        resource.check_when_asked(now, result);
         let started = open.action == Action::Start && resource.phase == ResourcePhase::Running;
         match (open.hinted, started) {
             (true, true) => resource.hint_of_start(now),
@@ -164,6 +168,7 @@ impl GroupState {
         resource.look_at = now + resource.interval();
         resource.take_attributes(result);
         resource.observe(result, &reason);
+        resource.read_findings(result);
         // A resource that ran here a moment ago was started somehow, even if its agent is missing
         // now.
         let unseen = before == ResourcePhase::Unknown && !resource.touched;

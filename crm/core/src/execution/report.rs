@@ -69,6 +69,8 @@ impl GroupState {
             redefining: self.incoming.is_some(),
             in_use: self.in_use(),
             check_fault: self.check_fault(),
+            frozen: self.frozen_reason(),
+            data: None,
         }
     }
 

@@ -2,8 +2,10 @@
 
 use super::external_fault::ExternalFaults;
 use super::health_check::HealthCheck;
+use super::replicated_data::{DataState, SAME_SETTINGS};
 use crate::execution::operation::{Action, OpResult};
 use crate::model::Resource;
+use crate::protocol::data_report::CheckRequest;
 use crate::protocol::packet::Eligibility;
 use crate::status::ResourcePhase;
 use crate::types::id::OpId;
@@ -30,6 +32,7 @@ pub(super) struct ResourceState {
     pub(super) attributes: BTreeMap<String, String>,
     /// From the last status, for resources that are observed everywhere.
     pub(super) eligible: Option<Eligibility>,
+    pub(super) data: DataState,
     /// At most one operation at a time.
     pub(super) open: Option<Open>,
     /// When `status` is due.
@@ -72,6 +75,8 @@ pub(super) struct Open {
     pub(super) hinted: bool,
     /// It has been reported as overdue.
     pub(super) overdue: bool,
+    /// The last request that had arrived when it began.
+    pub(super) answers: Option<CheckRequest>,
 }
 
 /// How the executor handles a failed resource.
@@ -96,6 +101,7 @@ impl ResourceState {
             reason: None,
             attributes: BTreeMap::new(),
             eligible: None,
+            data: DataState::default(),
             open: None,
             look_at: now,
             looked: None,
@@ -176,6 +182,7 @@ impl ResourceState {
         self.attributes = result
             .attributes
             .iter()
+            .filter(|(name, _)| *name != SAME_SETTINGS)
             .take(ATTRIBUTES_MAX)
             .map(|(name, value)| (cut(name), cut(value)))
             .collect();

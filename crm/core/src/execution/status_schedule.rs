@@ -3,7 +3,7 @@
 use super::Want;
 use super::group::{Goal, GroupState};
 use super::resource::{FailureResponse, ResourceState};
-use crate::execution::operation::WATCHED;
+use crate::execution::operation::{OpResult, WATCHED};
 use crate::status::ResourcePhase;
 use crate::types::id::{GroupId, ResourceId};
 use crate::types::time::{Span, Time};
@@ -33,7 +33,10 @@ impl GroupState {
         let working = !maintenance && !self.is_stuck();
         let wanted = match resource.phase {
             ResourcePhase::Unknown | ResourcePhase::StopFailed => true,
-            ResourcePhase::Running => !(working && self.goal() == Goal::Down),
+            // A copy can also fall behind while the later resources stop.
+            ResourcePhase::Running => {
+                !(working && self.goal() == Goal::Down) || resource.data.reports_peers()
+            }
             ResourcePhase::Failed => {
                 let recovering =
                     resource.verdict == FailureResponse::Recover && self.goal() == Goal::Up;
@@ -85,6 +88,15 @@ impl ResourceState {
         let watched = self.attributes.get(WATCHED).is_some_and(|said| said == "yes");
         if watched && self.spec.may_rest {
             self.look_at = now + self.interval() * RARELY;
+        }
+    }
+
+    /// An agent may ask for an earlier check, for a change that no watch would report.
+    pub(super) fn check_when_asked(&mut self, now: Time, result: &OpResult) {
+        if let Some(millis) =
+            result.attributes.get("recheck_ms").and_then(|it| it.parse::<u32>().ok())
+        {
+            self.look_at = self.look_at.min(now + Span::millis(millis.into()).max(INTERVAL_MIN));
         }
     }
 

@@ -115,7 +115,8 @@ impl<R: Rules> Node<R> {
         // R12: a node gets no authority over a grant while an unspent proof says that it is dead.
         let committed = coordinator.committed.filter(|_| !self.withholds_authority(to));
         let (other_copies, reprobe) = (self.other_copies(to), coordinator.needs.reprobe.clone());
-        Some(Leading { lease_holds, committed, renews, other_copies, reprobe })
+        let check_data = coordinator.data_checks.addressed_to(to);
+        Some(Leading { lease_holds, committed, renews, other_copies, reprobe, check_data })
     }
 
     pub(crate) fn on_heartbeat(&mut self, link: LinkId, from: &NodeId, heartbeat: Heartbeat) {
@@ -203,6 +204,7 @@ impl<R: Rules> Node<R> {
         if newer {
             self.on_copies_listed(from, &leading.other_copies);
             self.reprobe(&leading.reprobe);
+            self.local.executor.check_data(now, &leading.check_data);
         }
         if let Some(committed) = leading.committed {
             self.on_committed(from, heartbeat.epoch, committed);

@@ -107,13 +107,18 @@ impl<R: Rules> Node<R> {
         }
         let hands_off =
             self.authority.obeyed.as_ref().is_some_and(|o| o.record.intents.maintenance.is_some());
-        if hands_off {
+        // An idle node leaves normally, because the other node of a pair needs its vote.
+        let is_idle = stopped && self.record().is_some_and(|it| it.groups_run_by(&self.id) == 0);
+        if hands_off && !is_idle {
             self.halt("left during maintenance; what runs here keeps running".to_owned(), false);
             return;
         }
         self.ask_again_to_leave();
         let can_own = self.config.as_ref().is_some_and(|c| c.node(&self.id).is_some());
-        if !stopped || !self.local.keepers.are_at_rest() || !self.services_are_at_rest() {
+        // During maintenance its services are left as they are.
+        let is_at_rest =
+            hands_off || (self.local.keepers.are_at_rest() && self.services_are_at_rest());
+        if !stopped || !is_at_rest {
             return;
         }
         // This leaving node cannot apply the others' decisions, and its reports do not count (R14).

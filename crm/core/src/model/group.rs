@@ -89,6 +89,12 @@ pub struct Follow {
 }
 
 impl Group {
+    /// Whether `only_preferred` allows the group on that node.
+    #[must_use]
+    pub fn may_run_on(&self, node: &NodeId) -> bool {
+        !self.only_preferred || self.prefer.contains(node)
+    }
+
     /// Whether every resource is stateless: only then silence may move it without a proof (H36).
     #[must_use]
     pub fn is_stateless(&self) -> bool {

@@ -15,13 +15,18 @@ use std::collections::BTreeMap;
 
 impl<R: Rules> Node<R> {
     pub(super) fn change_grants(&mut self, next: &mut Record, cluster: &Cluster) {
+        let mut questions = self.unmark_current_copies(next, cluster);
+
         let nodes = self.situations(next, cluster);
         let elections = self.elect_primaries(next, cluster, &nodes);
         let hindered = self.hindered(next);
         let may_run = self.may_run(&nodes, cluster);
         let needs = self.needs_situation(next, cluster, &nodes);
-        let placement = self.placement(next, cluster, &nodes, &elections, &hindered, &needs);
+        let mut placement = self.placement(next, cluster, &nodes, &elections, &hindered, &needs);
         self.time_failbacks(cluster, &needs, &placement);
+        questions.extend(self.delay_unconfirmed_moves(next, cluster, &nodes, &mut placement));
+        self.request_data_checks(questions);
+
         let stamp = next.stamp;
         let (decided, awaits_report) =
             self.grant_as_placed(next, cluster, &placement, &nodes, &may_run);

@@ -1,5 +1,6 @@
 //! Planning: turns placement's choices into safe changes of the record (R11, R14, R18, R19).
 
+pub(crate) mod data_checks;
 mod evidence;
 pub(crate) mod external_fault_timers;
 mod external_fault_wait;
@@ -13,6 +14,7 @@ mod placement_input;
 pub(crate) mod removed_resources;
 mod retry_backoff;
 mod rolling_restart;
+mod stale_copies;
 mod stop_proof;
 #[cfg(test)]
 mod tests;
@@ -55,6 +57,7 @@ impl<R: Rules> Node<R> {
             }
         };
         self.answer_cleared(&mut next);
+        self.mark_stale_copies(&mut next);
         self.count_failures(&mut next, &cluster);
         self.forget_what_expired(&mut next, &cluster);
         self.try_again(&mut next, &cluster);

@@ -4,6 +4,7 @@ use crate::checks::CheckFault;
 use crate::commands::operator::{Command, Outcome};
 use crate::consensus::record::Record;
 use crate::model::LeaseTimes;
+use crate::protocol::data_report::{CheckRequest, DataReport};
 use crate::replication::{CopyReport, Progress};
 use crate::status::{Duplicate, Status};
 use crate::types::hashing::hash_by;
@@ -16,7 +17,7 @@ use std::collections::BTreeMap;
 
 /// Lowest and highest minor version this build speaks (see [`crate::protocol::encoding`]).
 pub const MINOR_LOWEST: u8 = 2;
-pub const MINOR_HIGHEST: u8 = 4;
+pub const MINOR_HIGHEST: u8 = 5;
 
 /// One addressed message. The wire layer adds and authenticates the sender, its incarnation and a
 /// counter that never repeats.
@@ -240,6 +241,9 @@ pub struct Leading {
     /// on which they fail. The time of that failure identifies the request.
     #[serde(default)]
     pub reprobe: BTreeMap<String, Time>,
+    /// The groups whose replicated resources the recipient is to check at once (R33).
+    #[serde(default)]
+    pub check_data: BTreeMap<GroupId, CheckRequest>,
 }
 
 /// A node that does not own a group and may run it all the same.
@@ -306,6 +310,11 @@ pub struct GroupReport {
     /// The first resource whose check fails, or else one whose check cannot be run.
     #[serde(default)]
     pub check_fault: Option<CheckFault>,
+    /// Why clients get no service although every resource runs.
+    #[serde(default)]
+    pub frozen: Option<String>,
+    #[serde(default)]
+    pub data: Option<Box<DataReport>>,
 }
 
 /// Phases of a group on one node. Anything but `Stopped` may be running.

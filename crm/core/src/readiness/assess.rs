@@ -1,10 +1,10 @@
 //! Turns the nodes' reports into the readiness of each node for each group.
 
-use super::order::may_run;
 use super::{NodeFindings, Readiness, ReadinessFault};
 use crate::consensus::record::Record;
 use crate::model::{Cluster, Group};
 use crate::node::Node;
+use crate::protocol::data_report::FindingLevel;
 use crate::protocol::packet::{GroupPhase, Report};
 use crate::rules::Rules;
 use crate::status::Status;
@@ -37,7 +37,7 @@ impl<R: Rules> Node<R> {
             // A node that may not run the group can still have a copy of it.
             let has_copy =
                 readiness.faults().iter().any(|it| matches!(it, ReadinessFault::SecondCopy { .. }));
-            (may_run(group, node) || has_copy).then(|| (node.clone(), readiness))
+            (group.may_run_on(node) || has_copy).then(|| (node.clone(), readiness))
         });
         assessed.collect()
     }
@@ -79,12 +79,12 @@ impl<R: Rules> Node<R> {
         status.readiness.insert(self.id.clone(), own.node.clone());
     }
 
-    fn is_reachable(&self, node: &NodeId) -> bool {
+    pub(crate) fn is_reachable(&self, node: &NodeId) -> bool {
         *node == self.id || self.peers.get(node).is_some_and(|peer| peer.alive)
     }
 
     /// Only the coordinator is sent reports. What another node still has of them is outdated.
-    fn last_report(&self, node: &NodeId) -> Option<&Report> {
+    pub(crate) fn last_report(&self, node: &NodeId) -> Option<&Report> {
         if *node == self.id {
             return Some(&self.local.report);
         }
@@ -98,6 +98,14 @@ fn assess(report: &Report, group: &GroupId) -> Readiness {
     let findings = checks.groups.get(group);
     let mut faults = checks.node.faults.clone();
     faults.extend(findings.iter().flat_map(|found| found.faults.clone()));
+    let data = report.groups.get(group).and_then(|state| state.data.as_ref());
+    let unfit =
+        data.iter().flat_map(|data| &data.findings).filter(|it| it.level == FindingLevel::Unfit);
+    faults.extend(unfit.map(|it| ReadinessFault::Invalid {
+        resource: it.resource.clone(),
+        reason: it.text.clone(),
+    }));
+
     let phase = report.groups.get(group).map_or(GroupPhase::Unknown, |state| state.phase);
     let is_reported = faults.iter().any(|it| matches!(it, ReadinessFault::SecondCopy { .. }));
     if !phase.is_stopped() && phase != GroupPhase::Unknown && !is_reported {

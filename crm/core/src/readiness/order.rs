@@ -116,7 +116,7 @@ impl ReadinessOrder {
             let name = (group.id.clone(), resource.id.clone());
             order.resources.push(ResourceOrder {
                 spec: Arc::new(resource.clone()),
-                validate: may_run(group, node) && !cluster.readiness.no_validate.contains(&name),
+                validate: group.may_run_on(node) && !cluster.readiness.no_validate.contains(&name),
                 // The executor keeps checking what is observed everywhere.
                 probe: probes
                     && service.is_none()
@@ -128,10 +128,6 @@ impl ReadinessOrder {
         }
         order
     }
-}
-
-pub(super) fn may_run(group: &Group, node: &NodeId) -> bool {
-    !group.only_preferred || group.prefer.contains(node)
 }
 
 /// The group's `same_files`, without those on its own volumes: there is only one copy of these.

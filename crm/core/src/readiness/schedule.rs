@@ -1,6 +1,6 @@
 //! When each readiness check of this node is due, and for how long its result counts.
 
-use super::order::{compared_files, may_run};
+use super::order::compared_files;
 use super::same_files::OtherFiles;
 use super::{
     Findings, GroupFindings, LinkFinding, NodeFindings, ReadinessFault, ReadinessInput,
@@ -91,7 +91,7 @@ impl<R: Rules> Node<R> {
         match subject {
             Subject::Node => {}
             Subject::Files => {
-                let groups = cluster.groups.iter().filter(|group| may_run(group, &self.id));
+                let groups = cluster.groups.iter().filter(|group| group.may_run_on(&self.id));
                 order.files = groups.flat_map(|it| compared_files(cluster, it)).cloned().collect();
             }
             Subject::Group(id) => {
@@ -196,7 +196,7 @@ impl<R: Rules> Node<R> {
         faults.dedup();
         let groups = cluster.groups.iter().filter_map(|group| {
             let subject = Subject::Group(group.id.clone());
-            let compared = match may_run(group, &self.id) {
+            let compared = match group.may_run_on(&self.id) {
                 _ if !self.readiness.checks.contains_key(&subject) => return None,
                 true => self.compare_files(cluster, group, files.map(|it| &it.files)),
                 false => Some(Vec::new()),

@@ -5,7 +5,6 @@
 //! and no other node is granted the group until it is gone.
 
 use super::ReadinessFault;
-use super::order::may_run;
 use crate::consensus::record::GrantState;
 use crate::model::{AgentClass, Cluster, Group, Resource, Service};
 use crate::node::Node;
@@ -101,7 +100,7 @@ impl<R: Rules> Node<R> {
         let groups = cluster.groups.iter().filter(is_here).flat_map(|it| it.resources.clone());
         let services =
             cluster.services.iter().filter(|it| it.nodes.is_empty() || it.nodes.contains(&self.id));
-        let everywhere = cluster.everywhere.iter().filter(|it| may_run(it, &self.id));
+        let everywhere = cluster.everywhere.iter().filter(|it| it.may_run_on(&self.id));
         let everywhere = everywhere.flat_map(|service| service.resources.clone());
         groups.chain(everywhere).chain(services.map(Service::server)).collect()
     }

@@ -23,6 +23,7 @@ use crate::checks::CheckFault;
 use crate::compat::status as compat;
 use crate::consensus::record::Failures;
 use crate::model::{ConfigRisk, Follow, SyncMode, WaitFor};
+use crate::protocol::data_report::DataReport;
 use crate::protocol::packet::GroupPhase;
 use crate::readiness::{NodeFindings, Readiness};
 use crate::replication::{CopyReport, Ledger};
@@ -328,6 +329,12 @@ pub struct GroupStatus {
     /// Of each reachable node that may run it, except its owner (I11).
     #[serde(default)]
     pub readiness: BTreeMap<NodeId, Readiness>,
+    /// Why clients get no service although every resource runs.
+    #[serde(default)]
+    pub frozen: Option<String>,
+    /// What each reachable node reports about the group's replicated data.
+    #[serde(default)]
+    pub data: BTreeMap<NodeId, DataReport>,
 }
 
 /// A change of a group's placement.

@@ -40,6 +40,7 @@ use crate::watches::Watches;
 use crate::watches::resync_check::ResyncCheck;
 use crate::witness_store::WitnessStoreRequests;
 use crm_core::execution::operation::{Action, OpOutcome, WATCHED};
+use crm_core::protocol::data_report::DATA_REPORT_MINOR;
 use crm_core::readiness::ReadinessInput;
 use crm_core::status::event::{Event, EventData};
 use crm_core::types::id::{Incarnation, NodeId};
@@ -236,7 +237,10 @@ impl Daemon {
         let (node, id) = (&self.node, &self.id);
         self.parts.resync_check.poll(now, || {
             let groups = node.status(now).groups.into_iter();
-            groups.filter(|group| group.bans.contains_key(id)).map(|group| group.id).collect()
+            let stale = groups.filter(|group| group.bans.contains_key(id));
+            // The coordinator removes the mark if the agents report their peers (R33).
+            let is_current = node.all_understand(DATA_REPORT_MINOR);
+            stale.filter(|group| !is_current || group.data.is_empty()).map(|it| it.id).collect()
         });
         for hook in self.stale.poll(now, id, || node.status(now)) {
             self.parts.processes.run_hook(Box::new(hook));

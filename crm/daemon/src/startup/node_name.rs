@@ -2,7 +2,7 @@
 
 use crm_core::model::Cluster;
 use crm_core::types::id::{NodeId, is_valid_name};
-use crm_drbd::names::called;
+use crm_text::called;
 
 /// This machine's name before it is matched against a configuration.
 #[derive(Clone, Debug)]

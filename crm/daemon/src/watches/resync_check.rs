@@ -3,6 +3,8 @@
 //! DRBD calls its handler only once, when a resync ends. That may be before the ban that it would
 //! lift is committed, or while there is no quorum. So the handler is called again from here, and it
 //! alone decides.
+//!
+//! This is needed only where R33 does not apply: with LINBIT's OCF agent, and during an upgrade.
 
 use crm_core::types::id::GroupId;
 use crm_core::types::time::{Span, Time};

@@ -12,7 +12,7 @@ use crm_metadata::ClaimKind;
 use serde::Serialize;
 
 /// Attributes that agents report for the cluster's own use.
-const INTERNAL: [&str; 2] = ["eligible", "watched"];
+const INTERNAL: [&str; 4] = ["eligible", "watched", "recheck_ms", "resync_progress"];
 
 #[derive(Debug, Default, Serialize)]
 pub(super) struct Row {
@@ -78,6 +78,7 @@ fn owner_cell(group: &GroupStatus, node: &NodeStatus, tone: Tone, status: &Statu
     }
     match group.phase {
         _ if !is_reachable(node) => Tone::Bad.badge("unknown", "it ran here; the node is silent"),
+        GroupPhase::Running if group.frozen.is_some() => Tone::Bad.badge("frozen", "clients wait"),
         phase => phase_cell(phase),
     }
 }
@@ -110,7 +111,13 @@ fn standby_cell(group: &GroupStatus, node: &NodeStatus) -> Badge {
     match (obstacle, group.readiness.get(&node.id)) {
         (Some(Obstacle::Standby), _) => Tone::Idle.badge("standby", ""),
         (Some(Obstacle::NotPreferred { .. }), _) => Tone::Idle.badge("not allowed", ""),
-        (Some(Obstacle::Banned { reason }), _) => Tone::Warn.badge("stale data", reason),
+        (Some(Obstacle::Banned { reason }), _) => {
+            let resyncs = group.data.get(&node.id).into_iter().flat_map(|it| it.resyncs.values());
+            match resyncs.max_by_key(|it| it.left_seconds) {
+                Some(progress) => Tone::Warn.badge("resyncing", crm_api::resync_text(*progress)),
+                None => Tone::Warn.badge("stale data", reason),
+            }
+        }
         (_, Some(Readiness::NotReady { faults })) => {
             let faults: Vec<String> = faults.iter().map(ToString::to_string).collect();
             Tone::Warn.badge("not ready", faults.join("; "))

@@ -2,25 +2,58 @@
 
 use std::path::{Path, PathBuf};
 
-use crm_drbd::conf::{self, Source};
+use crm_drbd::conf::{self, Configuration, Context, Era, Source};
+
+use crate::shared::child;
 
 /// Returns the configuration of a resource, or `None` if we cannot be sure to read it correctly.
 pub(super) fn resource(name: &str) -> Option<conf::Resource> {
-    resource_in(Path::new(DIRECTORY), name)
+    resource_in(Path::new(DIRECTORY), loaded(), name)
 }
 
-fn resource_in(directory: &Path, name: &str) -> Option<conf::Resource> {
-    // The drbdadm of 8.4 prefers any of these files to drbd.conf.
-    if PREFERRED_FILES.iter().any(|file| directory.join(file).exists()) {
-        return None;
-    }
-    let file = directory.join("drbd.conf");
-    let bytes = std::fs::read(&file).ok()?;
-    let whole = conf::read(&file.display().to_string(), &bytes, &mut Files).ok()?;
-    if !whole.faults.is_empty() {
-        return None;
-    }
+fn resource_in(directory: &Path, loaded: Option<Era>, name: &str) -> Option<conf::Resource> {
+    let whole = read_file(&main_file_in(directory, loaded))?;
     whole.resources.into_iter().find(|resource| resource.name == name)
+}
+
+/// `None` if there is anything in the files that we do not understand.
+pub(super) fn read_file(file: &Path) -> Option<Configuration> {
+    let bytes = std::fs::read(file).ok()?;
+    let whole = conf::read(&file.display().to_string(), &bytes, &mut Files).ok()?;
+    whole.faults.is_empty().then_some(whole)
+}
+
+/// The file with which drbdadm begins.
+#[must_use]
+pub fn main_file() -> PathBuf {
+    main_file_in(Path::new(DIRECTORY), loaded())
+}
+
+fn main_file_in(directory: &Path, loaded: Option<Era>) -> PathBuf {
+    let of_nine = (loaded != Some(Era::Eight)).then_some("drbd-90.conf");
+    let mut preferred = of_nine.into_iter().chain(PREFERRED_FILES).map(|name| directory.join(name));
+    preferred.find(|file| file.exists()).unwrap_or_else(|| directory.join("drbd.conf"))
+}
+
+/// What a check of the configuration needs to know about this machine.
+#[must_use]
+pub fn this_machine() -> Context {
+    let exists: fn(&str) -> bool = |program| {
+        // The kernel gives its helpers this search path. An absolute path replaces the directory.
+        let directories = ["/sbin", "/usr/sbin", "/bin", "/usr/bin"].map(Path::new);
+        directories.iter().any(|directory| child::is_executable(&directory.join(program)))
+    };
+    Context { loaded: loaded(), machine: Some((host_name(), exists)), ..Context::default() }
+}
+
+pub(super) fn host_name() -> String {
+    nix::unistd::gethostname().unwrap_or_default().to_string_lossy().into_owned()
+}
+
+/// The DRBD version in this machine's kernel.
+fn loaded() -> Option<Era> {
+    let state = crm_drbd::proc_drbd::read(&std::fs::read_to_string("/proc/drbd").ok()?).ok()?;
+    Some(if state.version.starts_with("9.") { Era::Nine } else { Era::Eight })
 }
 
 /// Resolves `include` patterns relative to the including file, as drbdadm does.
@@ -97,18 +130,18 @@ mod tests {
             "drbd.conf",
             "global { usage-count no; }\ncommon { net { protocol C; } }\ninclude \"*.res\";\n",
         );
-        let found = resource_in(&directory, "r0").expect("r0");
+        let found = resource_in(&directory, None, "r0").expect("r0");
         let names: Vec<_> = found.hosts.iter().flat_map(|host| &host.names).collect();
         assert_eq!(names, ["alpha", "beta"]);
-        assert_eq!(resource_in(&directory, "r1"), None);
+        assert_eq!(resource_in(&directory, None, "r1"), None);
         write("r1.res", "resource r1 { something new; }");
-        assert_eq!(resource_in(&directory, "r0"), None, "there may be more to it");
+        assert_eq!(resource_in(&directory, None, "r0"), None, "there may be more to it");
         write("r1.res", "resource r1 {");
-        assert_eq!(resource_in(&directory, "r0"), None, "drbdadm would refuse it too");
+        assert_eq!(resource_in(&directory, None, "r0"), None, "drbdadm would refuse it too");
         write("r1.res", "");
-        assert!(resource_in(&directory, "r0").is_some());
+        assert!(resource_in(&directory, None, "r0").is_some());
         write("drbd-84.conf", "");
-        assert_eq!(resource_in(&directory, "r0"), None, "drbdadm reads another file");
+        assert_eq!(resource_in(&directory, None, "r0"), None, "drbdadm reads another file");
         std::fs::remove_dir_all(&directory).expect("removed");
     }
 

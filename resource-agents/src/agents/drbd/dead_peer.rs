@@ -7,8 +7,8 @@ use std::collections::BTreeSet;
 
 use crm_drbd::Resource;
 use crm_drbd::conf::{self, Address};
-use crm_drbd::names::called;
 use crm_drbd::state::Connection;
+use crm_text::called;
 
 use super::config_files;
 use super::tools::Tools;

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use crm_drbd::conf::Address;
 use crm_drbd::state::Role;
-use crm_drbd::{Resource, proc_drbd};
+use crm_drbd::{DrbdState, Resource, proc_drbd};
 
 use crate::shared::child;
 
@@ -32,6 +32,20 @@ impl Direct {
         }
         let program = programs.iter().find(|program| child::is_executable(program))?;
         Some(Direct { program: program.to_path_buf(), state: state.to_owned() })
+    }
+
+    /// 8.4 reports the progress of a resync only in `/proc/drbd`.
+    pub(super) fn add_resync_progress(&self, state: &mut DrbdState) {
+        let text = fs::read_to_string(&self.state).unwrap_or_default();
+        let devices = proc_drbd::read(&text).unwrap_or_default().devices;
+        for Resource { volumes, peers, .. } in state.values_mut() {
+            for (number, copy) in peers.values_mut().flat_map(|peer| &mut peer.volumes) {
+                if copy.replication.is_source() || copy.replication.is_target() {
+                    let reported = || devices.get(&volumes.get(number)?.minor?)?.resync;
+                    copy.resync = reported().or(copy.resync);
+                }
+            }
+        }
     }
 
     /// Whether this node is Primary of every volume. `None` if the kernel does not list them all.

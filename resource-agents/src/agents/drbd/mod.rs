@@ -4,11 +4,15 @@
 //! node could be promoted. A promotion is never forced: if DRBD refuses, we report its reason.
 
 mod await_peer;
+mod bring_up;
 mod config_check;
 mod config_files;
+mod config_findings;
 mod dead_peer;
 mod device_holders;
 mod drbdsetup;
+mod history;
+mod peers;
 mod start;
 mod status;
 mod stop;
@@ -19,7 +23,7 @@ use std::time::Duration;
 use crm_drbd::{DrbdState, RecordWord};
 
 pub use config_check::judgement;
-pub use config_files::Files;
+pub use config_files::{Files, main_file, this_machine};
 
 use crate::agents::Agent;
 use crate::contract::deadline::Deadline;

@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use crm_drbd::Resource;
-use crm_drbd::eligibility::eligibility;
 use crm_drbd::refusal::Kind;
-use crm_drbd::state::{Disk, Role};
+use crm_drbd::state::{Connection, Disk, Role};
 
+use super::history::History;
 use super::tools::{ToolError, Tools};
-use super::{await_peer, dead_peer, recorded_freshness};
+use super::{await_peer, dead_peer, peers, recorded_freshness};
 use crate::contract::deadline::Pause;
 use crate::contract::{Call, Failure, Outcome};
 
@@ -50,7 +50,9 @@ fn promote(call: &Call, tools: &Tools, name: &str, why: &mut Option<String>) -> 
         let refusal = match tools.promote(name, &resource) {
             Ok(()) => {
                 await_peer::note(call, &resource, ended);
-                return verify(tools, name, &resource);
+                verify(tools, name, &resource)?;
+                peers::report_as_primary(call, &promoted(resource, ended));
+                return Ok(());
             }
             Err(ToolError::Refused(refusal)) => refusal,
             Err(ToolError::Failed(failure)) => return Err(failure),
@@ -76,11 +78,22 @@ fn promote(call: &Call, tools: &Tools, name: &str, why: &mut Option<String>) -> 
 /// Rechecks eligibility just before the promotion (I8). An outdated copy is an external fault,
 /// because it recovers by resynchronising with its peer.
 fn may_promote(call: &Call, name: &str, resource: &Resource) -> Outcome {
-    let answer = eligibility(resource, recorded_freshness(call));
+    let mut history = History::load(call);
+    history.observe_copy(Some(resource));
+    let answer = history.eligibility(resource, recorded_freshness(call));
     match answer.is_yes() {
         true => Ok(()),
         false => Err(Failure::generic(format!("{}: {}", cannot(name), answer.reason())).outside()),
     }
+}
+
+/// The state after the promotion. Asking DRBD for it would delay the takeover.
+fn promoted(mut resource: Resource, disconnected: bool) -> Resource {
+    resource.role = Role::Primary;
+    for peer in resource.peers.values_mut().filter(|_| disconnected) {
+        peer.connection = Connection::StandAlone;
+    }
+    resource
 }
 
 fn verify(tools: &Tools, name: &str, found: &Resource) -> Outcome {

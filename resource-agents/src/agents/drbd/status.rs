@@ -1,75 +1,127 @@
-//! Status: whether this node serves the resource, and whether it could be promoted.
+//! Status: whether this node serves the resource, whether it could be promoted, and what is at risk.
 
-use crm_drbd::eligibility::eligibility;
-use crm_drbd::state::{Disk, Peer, Role};
-use crm_drbd::{Eligibility, Resource};
+use std::time::Duration;
 
-use super::tools::{ToolError, Tools};
-use super::{await_peer, dead_peer, recorded_freshness};
+use crm_drbd::health::{Condition, Effect, conditions};
+use crm_drbd::peer_copies::PeerCopy;
+use crm_drbd::quorum::Quorum;
+use crm_drbd::state::{Resync, Role};
+use crm_drbd::{Eligibility, Resource, conf};
+
+use super::history::History;
+use super::tools::Tools;
+use super::{await_peer, bring_up, config_findings, dead_peer, peers, recorded_freshness};
 use crate::contract::{Call, Failure, Outcome, Watch};
-use crate::shared::state_files;
+
+/// No event reports the first write without the peer, or the progress of a resync.
+const POLL_LOST_PEER: Duration = Duration::from_millis(100);
+const POLL_RESYNC: Duration = Duration::from_secs(3);
 
 /// The resource counts as running if this node is Primary.
 pub(super) fn status(call: &Call, tools: &Tools, name: &str) -> Outcome {
+    let mut history = History::load(call);
+    let outcome = check(call, tools, name, &mut history);
+    history.store(call);
+    outcome
+}
+
+fn check(call: &Call, tools: &Tools, name: &str, history: &mut History) -> Outcome {
+    let channel = &call.channel;
     dead_peer::reconnect(call, tools, name);
-    let found = tools.resource(name).inspect_err(|failure| {
-        call.channel.attribute("eligible", Eligibility::Unknown(failure.reason.clone()));
+    let mut found = tools.resource(name).inspect_err(|failure| {
+        channel.attribute("eligible", Eligibility::Unknown(failure.reason.clone()));
     })?;
-    let found = match found {
-        None => bring_up(call, tools, name)?,
-        found => found,
-    };
-    call.channel.watch(Watch::Drbd(name.to_owned()));
+    channel.watch(Watch::Drbd(name.to_owned()));
+
+    history.observe_copy(found.as_ref());
+    let incomplete = bring_up::advance(call, tools, name, &mut found).inspect_err(|failure| {
+        channel.attribute("eligible", Eligibility::No(failure.reason.clone()));
+    })?;
+    history.observe_copy(found.as_ref());
+    let next_attempt = incomplete.as_ref().map(bring_up::Incomplete::next_attempt_in);
+    let refusal = incomplete.and_then(|it| it.refusal).map(|it| format!("{it}; it is tried again"));
+
     let Some(resource) = found else {
-        let reason = format!("{name} is not up on this node; `drbdadm up {name}` brings it up");
-        call.channel.attribute("eligible", Eligibility::No(reason.clone()));
+        let reason = refusal.unwrap_or_else(|| {
+            format!("{name} is not up on this node; `drbdadm up {name}` brings it up")
+        });
+        channel.attribute("eligible", Eligibility::No(reason.clone()));
+        recheck(call, [next_attempt]);
         return Err(Failure::not_running(reason));
     };
     await_peer::reconnect_if_due(call, tools, name, &resource);
-    report_attributes(call, &resource);
-    match resource.role {
-        Role::Primary => check_io(&resource),
-        Role::Secondary => Err(Failure::not_running(format!("{name} is Secondary here"))),
-        Role::Unseen | Role::Unknown(_) => Err(Failure::generic(format!(
-            "expected {name} to be Primary or Secondary here, found {}",
-            resource.role
+    channel.attribute("eligible", history.eligibility(&resource, recorded_freshness(call)));
+    report_state(call, &resource);
+
+    let (config, of_config) = config_findings::check(tools, name);
+    let copies = peers::copies(&resource, config.as_ref());
+    let is_in_grace = history.is_in_grace(copies.values().any(|it| *it == PeerCopy::JustLost));
+    peers::report(call, &copies, is_in_grace);
+    let resync = history.resync(&resource).inspect(|resync| report_resync(call, resync));
+    recheck(
+        call,
+        [next_attempt, is_in_grace.then_some(POLL_LOST_PEER), resync.map(|_| POLL_RESYNC)],
+    );
+
+    let mut all = running_conditions(tools, &resource, config.as_ref(), history);
+    all.extend(refusal.map(|text| Effect::Risk.because(text)));
+    all.extend(of_config);
+    report_conditions(call, &all);
+    if let Some(config) = &config {
+        channel.attribute("same_settings", pairs(conf::same_settings(config)));
+    }
+    outcome(&resource, all.first())
+}
+
+/// The conditions of DRBD as it runs, worst first.
+fn running_conditions(
+    tools: &Tools,
+    resource: &Resource,
+    config: Option<&conf::Resource>,
+    history: &mut History,
+) -> Vec<Condition> {
+    let name = &resource.name;
+    let mut all = conditions(resource, config.map_or(Quorum::Majority, conf::Resource::quorum));
+    if history.io_hangs(resource) && resource.role == Role::Primary {
+        all.push(Effect::Frozen.because(format!(
+            "{name} completes no I/O; a disk or the replication link hangs, and `dmesg` on both nodes may show which"
+        )));
+    }
+
+    // The kernel shows all settings only with a disk and a connection. And a check that has a fault
+    // to report must not wait for another program.
+    let is_whole = all.iter().all(|it| it.effect > Effect::Degraded);
+    if let Some(settings) = config.map(config_findings::safe_settings)
+        && is_whole
+        && !history.was_recently_in_force(settings)
+        && let Ok(shown) = tools.show(name)
+    {
+        match settings.not_in_force(name, &shown) {
+            Some(condition) => all.push(condition),
+            None => history.note_in_force(settings),
+        }
+    }
+    all.sort_by_key(|condition| condition.effect);
+    all
+}
+
+fn outcome(resource: &Resource, worst: Option<&Condition>) -> Outcome {
+    let name = &resource.name;
+    match (&resource.role, worst.map(|it| (it.effect, it.text.clone()))) {
+        (Role::Primary, Some((Effect::Failed, text))) => Err(Failure::generic(text)),
+        (Role::Primary, Some((Effect::CutOff, text))) => Err(Failure::generic(text).outside()),
+        (Role::Primary, _) => Ok(()),
+        (Role::Secondary, _) => Err(Failure::not_running(format!("{name} is Secondary here"))),
+        (role, _) => Err(Failure::generic(format!(
+            "expected {name} to be Primary or Secondary here, found {role}"
         ))),
     }
 }
 
-/// Brings the resource up once per boot, without waiting for the peer (AS6). If the operator takes
-/// it down later, it stays down.
-fn bring_up(call: &Call, tools: &Tools, name: &str) -> Result<Option<Resource>, Failure> {
-    if call.parameters.text("up") != Some("boot") {
-        return Ok(None);
-    }
-    let flag = state_files::path(&call.context, "up")
-        .map_err(|error| Failure::system("cannot create the state directory", &error))?;
-    if state_files::load(&flag).is_ok_and(|flag| flag.is_some()) {
-        return Ok(None);
-    }
-    // Set the flag first, so that an attempt that hangs is not repeated forever.
-    state_files::store(&flag, name).map_err(|error| {
-        Failure::system("cannot record that the resource was brought up", &error)
-    })?;
-    call.channel.progress(format!("bringing up {name}, once after this boot"));
-    if let Err(refused) = tools.drbdadm("up", name) {
-        if let ToolError::Refused(_) = refused {
-            // The cause may go away, so let the next status check retry.
-            let _ = state_files::remove(&flag);
-        }
-        let failure = refused.into_failure(&format!("cannot bring up {name}"));
-        call.channel.attribute("eligible", Eligibility::No(failure.reason.clone()));
-        return Err(Failure::not_running(failure.reason));
-    }
-    tools.resource(name)
-}
-
 /// Reports the state of the resource as attributes.
-fn report_attributes(call: &Call, resource: &Resource) {
+fn report_state(call: &Call, resource: &Resource) {
     let channel = &call.channel;
     channel.attribute("role", &resource.role);
-    channel.attribute("eligible", eligibility(resource, recorded_freshness(call)));
     let joined = |words: Vec<String>| words.join(" ");
     let disks = resource.volumes.values().map(|volume| volume.disk.to_string()).collect();
     channel.attribute("disk", joined(disks));
@@ -87,98 +139,42 @@ fn report_attributes(call: &Call, resource: &Resource) {
     if let Some(kib) = resource.out_of_sync_kib() {
         channel.attribute("out_of_sync_kib", kib);
     }
-    if let Some(resync) = seen.iter().find_map(|volume| volume.resync) {
-        channel.attribute("resync", resync);
+}
+
+fn report_conditions(call: &Call, all: &[Condition]) {
+    let texts =
+        |effect: Effect| all.iter().filter(move |it| it.effect == effect).map(|it| &it.text);
+    for (effect, name) in [(Effect::Frozen, "frozen"), (Effect::Degraded, "degraded")] {
+        if let Some(text) = texts(effect).next() {
+            call.channel.attribute(name, text);
+        }
     }
-    if let Some(reason) = degraded(resource) {
-        channel.attribute("degraded", reason);
+    for (effect, name) in [(Effect::Unfit, "unfit"), (Effect::Risk, "risk"), (Effect::Note, "note")]
+    {
+        for (number, text) in (0..10).zip(texts(effect)) {
+            call.channel.attribute(&format!("{name}_{number}"), text);
+        }
     }
 }
 
-/// Describes lost redundancy or suspended I/O, for the operator.
-fn degraded(resource: &Resource) -> Option<String> {
-    let mut volumes = resource.volumes.iter().filter(|(_, it)| !it.is_diskless_by_design());
-    let disk = volumes.find(|(_, volume)| volume.disk != Disk::UpToDate);
-    if let Some((number, volume)) = disk {
-        return Some(match (resource.role == Role::Primary, &volume.disk) {
-            (true, Disk::Diskless | Disk::Failed) => {
-                let peer = peer_with_good_copy(resource, *number);
-                format!("volume {number} has lost its disk and is served through the peer{peer}")
-            }
-            _ => format!("volume {number} is {}", volume.disk),
-        });
-    }
-    if !resource.suspended.is_empty() {
-        let why: Vec<&str> = resource.suspended.iter().map(String::as_str).collect();
-        return Some(format!("I/O is suspended: {}", why.join(", ")));
-    }
-    if resource.data_peers().next().is_none() && !resource.peers.is_empty() {
-        return Some("its only peers are diskless: there is no second copy".to_owned());
-    }
-    if resource.stands_alone() {
-        return Some(format!(
-            "it stands alone: nothing is replicated and it does not listen for its peer; run \
-             `drbdadm connect {}`",
-            resource.data_connections().join(" ")
-        ));
-    }
-    let other = resource.peer_copies().find(|volume| volume.disk != Disk::UpToDate);
-    other.map(|volume| format!("the peer's copy is {}: there is no second good one", volume.disk))
+fn report_resync(call: &Call, resync: &Resync) {
+    let values = [
+        ("done_per_mille", resync.done.map(|done| u64::from(done.hundredths() / 10))),
+        ("left_bytes", resync.left_kib.map(|kib| kib.saturating_mul(1024))),
+        ("left_seconds", resync.finish.map(|finish| finish.as_secs())),
+    ];
+    let known = values.into_iter().filter_map(|(name, value)| Some((name, value?)));
+    call.channel.attribute("resync", resync);
+    call.channel.attribute("resync_progress", pairs(known));
 }
 
-/// A space and the name of a peer with a good copy of the volume. Empty for DRBD 8.4, which does
-/// not name its peer.
-fn peer_with_good_copy(resource: &Resource, number: u32) -> String {
-    let good = |peer: &Peer| peer.volumes.get(&number).is_some_and(|v| v.disk == Disk::UpToDate);
-    let named = resource.peers.iter().find(|(name, peer)| *name != "peer" && good(peer));
-    named.map(|(name, _)| format!(" {name}")).unwrap_or_default()
+/// Asks for the next check after the shortest of these times.
+fn recheck(call: &Call, times: impl IntoIterator<Item = Option<Duration>>) {
+    if let Some(time) = times.into_iter().flatten().min() {
+        call.channel.attribute("recheck_ms", time.as_millis());
+    }
 }
 
-/// Describes a volume that cannot be read because no good copy is local or reachable.
-fn unreadable_volume(resource: &Resource) -> Option<String> {
-    let (number, volume) = resource.volumes.iter().find(|(number, volume)| {
-        let mut others = resource.peers.values().filter_map(|peer| peer.volumes.get(number));
-        let bad = matches!(
-            volume.disk,
-            Disk::Diskless | Disk::Failed | Disk::Inconsistent | Disk::Outdated
-        );
-        bad && !others.any(|other| other.disk == Disk::UpToDate)
-    })?;
-    Some(format!("volume {number} is {} and no good copy of it can be reached", volume.disk))
-}
-
-/// Finds a volume that has lost DRBD's quorum. With `on-no-quorum io-error` its I/O fails instead
-/// of being suspended.
-fn volume_without_quorum(resource: &Resource) -> Option<u32> {
-    let mut volumes = resource.volumes.iter();
-    volumes.find(|(_, volume)| volume.quorum == Some(false)).map(|(number, _)| *number)
-}
-
-fn check_io(resource: &Resource) -> Outcome {
-    let name = &resource.name;
-    if resource.fails_io {
-        return Err(Failure::generic(format!(
-            "{name} fails all I/O (force-io-failures) because it was demoted by force; stop \
-             whatever uses it"
-        )));
-    }
-    // I/O suspended by the fencing policy resumes once the handler returns. These causes last.
-    let stuck = ["no-data", "quorum"].iter().find(|why| resource.suspended.contains(**why));
-    if let Some(why) = stuck {
-        return Err(Failure::generic(format!(
-            "I/O on {name} is suspended ({why}): no good copy or not enough peers can be reached"
-        ))
-        .outside());
-    }
-    if let Some(found) = unreadable_volume(resource) {
-        return Err(Failure::generic(format!("reads from {name} fail: {found}")));
-    }
-    match volume_without_quorum(resource) {
-        None => Ok(()),
-        Some(volume) => Err(Failure::generic(format!(
-            "I/O on {name} fails until enough peers can be reached: volume {volume} has lost \
-             DRBD's quorum"
-        ))
-        .outside()),
-    }
+fn pairs<T: std::fmt::Display>(all: impl IntoIterator<Item = (&'static str, T)>) -> String {
+    all.into_iter().map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>().join(" ")
 }

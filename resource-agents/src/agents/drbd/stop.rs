@@ -4,8 +4,8 @@ use crm_drbd::Resource;
 use crm_drbd::refusal::Kind;
 use crm_drbd::state::Role;
 
-use super::device_holders;
 use super::tools::{ToolError, Tools};
+use super::{device_holders, peers};
 use crate::contract::deadline::Pause;
 use crate::contract::{Call, Failure, Outcome};
 
@@ -39,7 +39,11 @@ fn demote(call: &Call, tools: &Tools, name: &str, why: &mut Option<String>) -> O
             }
         }
         let now = match tools.drbdadm("secondary", name) {
-            Ok(()) if is_secondary(tools, name)? => return Ok(()),
+            Ok(()) if is_secondary(tools, name)? => {
+                // The link may have broken while the resources above this one were stopping.
+                peers::report_as_primary(call, &resource);
+                return Ok(());
+            }
             Ok(()) => format!("{name} is still Primary after `drbdadm secondary`"),
             Err(ToolError::Refused(refusal)) if refusal.kind == Kind::InUse => in_use(&resource),
             Err(ToolError::Refused(refusal)) if refusal.is_passing() => {

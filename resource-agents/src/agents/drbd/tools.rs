@@ -61,7 +61,11 @@ impl Tools {
             let reason = "the output of `drbdsetup events2 --now` is incomplete";
             StateError::Failed(Failure::generic(reason))
         })?;
-        Ok(whole.clone())
+        let mut whole = whole.clone();
+        if let Some(direct) = &self.direct {
+            direct.add_resync_progress(&mut whole);
+        }
+        Ok(whole)
     }
 
     /// One resource; `None` if it is not up here.
@@ -122,6 +126,16 @@ impl Tools {
     pub(super) fn ask(&self, arguments: &[&str]) -> Result<String, Failure> {
         let what = format!("`drbdadm {}`", arguments.join(" "));
         self.run("drbdadm", arguments).map_err(|refused| refused.into_failure(&what))
+    }
+
+    /// The whole configuration, as drbdadm reads it.
+    pub(super) fn dump_all(&self) -> Result<String, ToolError> {
+        self.run("drbdadm", &["dump"])
+    }
+
+    /// The settings that the kernel uses. They may include the shared secret.
+    pub(super) fn show(&self, name: &str) -> Result<String, ToolError> {
+        self.setup(&["show", name])
     }
 
     /// Checks that the tools are installed and that DRBD's configuration defines the resource.

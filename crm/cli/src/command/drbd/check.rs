@@ -1,14 +1,16 @@
 //! `crm drbd check`: finds unsafe settings in DRBD's configuration.
 
 use crate::args;
+use crate::drbd_handler::promoted_by;
 use crate::output::{Failure, Output, Tone, counted, read_file};
-use crm_agents::agents::drbd::{Files, judgement};
+use crm_agents::agents::drbd::{Files, judgement, main_file, this_machine};
 use crm_api::Exit;
 use crm_core::model::{AgentClass, Cluster};
+use crm_daemon::OwnName;
 use crm_drbd::conf::{
-    Configuration, Context, Era, Finding, Place, Severity, SyntaxError, check, read,
+    Configuration, Context, Era, Finding, Harm, Place, Severity, SyntaxError, check, read,
 };
-use crm_drbd::names::called;
+use crm_text::called;
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
@@ -29,23 +31,10 @@ pub(super) fn run(
     let cluster = read_file(&place.cluster_file())
         .ok()
         .and_then(|text| crate::agent_catalog::read_cluster(&text));
-    let whole = read(&file.display().to_string(), &bytes, &mut Files);
-    let (configuration, findings, missing) = match whole {
-        Ok(configuration) => {
-            let mut findings = check(&configuration, &context(cluster.as_ref()));
-            if configuration.resources.is_empty() && findings.is_empty() {
-                findings.push(no_resources(file));
-            }
-            findings.extend(tiebreakers_as_candidates(&configuration, cluster.as_ref()));
-            let missing = missing(&configuration, cluster.as_ref());
-            (configuration, findings, missing)
-        }
-        Err(error) => (Configuration::default(), vec![unreadable(error)], Vec::new()),
-    };
-    let findings = cross_check_with_drbdadm(file, &configuration, findings);
+    let Review { configuration, findings, missing } = review(file, &bytes, cluster.as_ref());
     let mut lines: Vec<(Severity, String)> =
         findings.iter().map(|finding| (finding.severity, finding.to_string())).collect();
-    lines.extend(missing.into_iter().map(|line| (Severity::Error, line)));
+    lines.extend(missing.into_iter().map(|line| (Severity::Error, format!("error: {line}"))));
     let errors = lines.iter().filter(|(severity, _)| *severity == Severity::Error).count();
     let warnings = lines.len() - errors;
     if json {
@@ -73,9 +62,60 @@ pub(super) fn run(
     Ok(if errors == 0 { Exit::Done } else { Exit::Failed })
 }
 
+/// The findings about the DRBD resources that the cluster promotes, for `crm check`, `crm apply` and
+/// `crm import`. They refuse nothing, because a volume at risk serves better than none.
+pub(crate) fn warnings(cluster: &Cluster) -> Vec<String> {
+    let promoted: Vec<String> = cluster.groups.iter().flat_map(names).collect();
+    let file = main_file();
+    let Some(bytes) = std::fs::read(&file).ok().filter(|_| !promoted.is_empty()) else {
+        return Vec::new();
+    };
+    let Review { configuration, findings, missing } = review(&file, &bytes, Some(cluster));
+
+    // The files of an administrator's own machine say nothing about the cluster.
+    let own = OwnName::new(std::env::var("CRM_NODE").ok().as_deref());
+    let is_node = own.is_ok_and(|own| own.in_cluster(cluster).is_some());
+    if !is_node && !configuration.resources.iter().any(|it| promoted.contains(&it.name)) {
+        return Vec::new();
+    }
+
+    let relevant = findings.iter().filter(|it| {
+        it.resource.is_empty()
+            || promoted.contains(&it.resource)
+            || configuration.faults.contains(it)
+    });
+    relevant.map(|it| format!("{}: {}; {}", it.place, it.what, it.hint)).chain(missing).collect()
+}
+
+struct Review {
+    configuration: Configuration,
+    findings: Vec<Finding>,
+    /// One line for each resource that a group promotes and that is not configured.
+    missing: Vec<String>,
+}
+
+fn review(file: &Path, bytes: &[u8], cluster: Option<&Cluster>) -> Review {
+    let (configuration, findings, missing) =
+        match read(&file.display().to_string(), bytes, &mut Files) {
+            Ok(configuration) => {
+                let mut findings = check(&configuration, &context(cluster));
+                if configuration.resources.is_empty() && findings.is_empty() {
+                    findings.push(no_resources(file));
+                }
+                findings.extend(tiebreakers_as_candidates(&configuration, cluster));
+                let missing = missing(&configuration, cluster);
+                (configuration, findings, missing)
+            }
+            Err(error) => (Configuration::default(), vec![unreadable(error)], Vec::new()),
+        };
+    let findings = cross_check_with_drbdadm(file, &configuration, findings);
+    Review { configuration, findings, missing }
+}
+
 fn unreadable(error: SyntaxError) -> Finding {
     Finding {
         severity: Severity::Error,
+        harm: Harm::Other,
         resource: String::new(),
         place: error.place,
         what: error.what,
@@ -87,6 +127,7 @@ fn unreadable(error: SyntaxError) -> Finding {
 fn no_resources(file: &Path) -> Finding {
     Finding {
         severity: Severity::Warning,
+        harm: Harm::Other,
         resource: String::new(),
         place: Place { file: file.display().to_string().into(), line: 1, column: 1 },
         what: "no resource is defined in this file or in those that it includes".to_owned(),
@@ -102,7 +143,7 @@ fn cross_check_with_drbdadm(
     findings: Vec<Finding>,
 ) -> Vec<Finding> {
     let regular = file.metadata().is_ok_and(|file| file.is_file());
-    let era = configuration.era.or_else(loaded).unwrap_or(Era::Eight);
+    let era = configuration.era.or(this_machine().loaded).unwrap_or(Era::Eight);
     match regular.then(|| judgement(file, era, DRBDADM)).flatten() {
         Some(judgement) => compared(configuration, findings, judgement),
         None => findings,
@@ -153,6 +194,7 @@ fn compared(
     {
         findings.push(Finding {
             severity: Severity::Error,
+            harm: Harm::Other,
             resource: String::new(),
             place: resource.place.clone(),
             what,
@@ -162,18 +204,8 @@ fn compared(
     findings
 }
 
-/// The DRBD version loaded in this machine's kernel.
-fn loaded() -> Option<Era> {
-    let version =
-        crm_drbd::proc_drbd::read(&read_file(Path::new("/proc/drbd")).ok()?).ok()?.version;
-    match version.split('.').next()? {
-        "9" => Some(Era::Nine),
-        _ => Some(Era::Eight),
-    }
-}
-
 fn context(cluster: Option<&Cluster>) -> Context {
-    let Some(cluster) = cluster else { return Context { loaded: loaded(), ..Context::default() } };
+    let Some(cluster) = cluster else { return this_machine() };
     let has_database = |group: &&crm_core::model::Group| {
         group.resources.iter().any(|resource| {
             resource.agent.class == AgentClass::Own
@@ -184,16 +216,13 @@ fn context(cluster: Option<&Cluster>) -> Context {
     Context {
         nodes: cluster.nodes.iter().map(|node| node.id.as_str().to_owned()).collect(),
         databases: groups.flat_map(names).collect(),
-        loaded: loaded(),
+        ..this_machine()
     }
 }
 
 /// The DRBD resources of a group.
 fn names(group: &crm_core::model::Group) -> Vec<String> {
-    let ours = group.resources.iter().filter(|resource| {
-        resource.agent.class == AgentClass::Own && resource.agent.name == "drbd"
-    });
-    ours.filter_map(|resource| resource.params.get("drbd_resource").cloned()).collect()
+    group.resources.iter().filter_map(promoted_by).cloned().collect()
 }
 
 /// The cluster assumes that every node which may run a group has a copy of its data.
@@ -214,7 +243,7 @@ fn tiebreakers_as_candidates(
                 let node = host.names.iter().find_map(|name| called(nodes(), name));
                 let Some(node) = node.filter(may_run) else { continue };
                 findings.push(Finding {
-                    severity: Severity::Warning,
+                    severity: Severity::Warning, harm: Harm::Other,
                     resource: resource.name.clone(),
                     place: host.place.clone(),
                     what: format!(
@@ -240,7 +269,7 @@ fn missing(configuration: &Configuration, cluster: Option<&Cluster>) -> Vec<Stri
         .filter(|(_, name)| !known(name))
         .map(|(group, name)| {
             format!(
-                "error: {name}: group {} promotes it, but it is not in DRBD's configuration; \
+                "{name}: group {} promotes it, but it is not in DRBD's configuration; \
                  `crm drbd config {name}` writes one",
                 group.id
             )

@@ -1,9 +1,12 @@
-//! `crm drbd`: DRBD on this node, without the daemon.
+//! `crm drbd`: DRBD on this node. These commands also work without the daemon.
 
 mod check;
 mod config;
+mod freshness;
 mod resolve;
 mod status;
+
+pub(crate) use check::warnings;
 
 use crate::args::{Drbd, DrbdCommand, NodePaths};
 use crate::output::{Failure, Output};
@@ -12,7 +15,7 @@ use crm_api::Exit;
 pub(crate) fn run(place: &NodePaths, args: Drbd, output: &mut Output) -> Result<Exit, Failure> {
     match args.command {
         DrbdCommand::Status { resource, other, json } => {
-            status::run(resource.as_deref(), other.as_deref(), json, output)
+            status::run(place, resource.as_deref(), other.as_deref(), json, output)
         }
         DrbdCommand::Check { file, json } => check::run(place, &file, json, output),
         DrbdCommand::Resolve { resource, other, keep, keep_nothing: _, i_am_certain } => {

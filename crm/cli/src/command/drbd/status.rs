@@ -1,12 +1,13 @@
 //! `crm drbd status`: shows and interprets DRBD's state on this node.
 
+use super::freshness::{Recorded, is_newest, recorded};
+use crate::args::NodePaths;
 use crate::output::{Failure, Output, Tone};
 use crm_api::Exit;
-use crm_drbd::eligibility::eligibility;
 use crm_drbd::generation::{Generation, Relation};
 use crm_drbd::split_brain::{Verdict, View, recognise};
 use crm_drbd::state::{Amount, Connection, Disk};
-use crm_drbd::{RecordWord, Resource};
+use crm_drbd::{Eligibility, Resource};
 use std::fmt::Write;
 use std::time::Duration;
 
@@ -14,6 +15,7 @@ use std::time::Duration;
 const TIME: Duration = Duration::from_secs(10);
 
 pub(super) fn run(
+    place: &NodePaths,
     only: Option<&str>,
     other: Option<&str>,
     json: bool,
@@ -35,8 +37,11 @@ pub(super) fn run(
             "pass the output of `drbdadm get-gi RESOURCE` from the other node",
         )
     })?;
-    let all: Vec<ResourceReport> =
-        picture.values().map(|resource| inspect(resource, other)).collect();
+    let recorded = recorded(place).unwrap_or_default();
+    let all: Vec<ResourceReport> = picture
+        .values()
+        .map(|resource| inspect(resource, recorded.get(&resource.name), other))
+        .collect();
     if json {
         let all: Vec<serde_json::Value> = all.iter().map(ResourceReport::json).collect();
         output.json(&serde_json::json!({ "resources": all }))?;
@@ -54,12 +59,17 @@ pub(super) fn run(
 /// A resource with its generation identifiers and the split-brain diagnosis.
 struct ResourceReport<'a> {
     resource: &'a Resource,
+    is_newest: Eligibility,
     generations: Vec<(u32, Generation)>,
     relation: Option<Relation>,
     verdict: Verdict,
 }
 
-fn inspect<'a>(resource: &'a Resource, other: Option<Generation>) -> ResourceReport<'a> {
+fn inspect<'a>(
+    resource: &'a Resource,
+    recorded: Option<&Recorded>,
+    other: Option<Generation>,
+) -> ResourceReport<'a> {
     let generations: Vec<(u32, Generation)> = resource
         .volumes
         .keys()
@@ -78,12 +88,18 @@ fn inspect<'a>(resource: &'a Resource, other: Option<Generation>) -> ResourceRep
     let there = View { node: "the other", resource: &nothing, generations: &theirs, told: false };
     let verdict = recognise(&here, other.is_some().then_some(&there));
     let relation = generations.first().zip(other).map(|((_, own), other)| own.relation(&other));
-    ResourceReport { resource, generations, relation, verdict }
+    ResourceReport {
+        resource,
+        is_newest: is_newest(resource, recorded),
+        generations,
+        relation,
+        verdict,
+    }
 }
 
 impl ResourceReport<'_> {
     fn json(&self) -> serde_json::Value {
-        let answer = eligibility(self.resource, RecordWord::Silent);
+        let answer = &self.is_newest;
         serde_json::json!({
             "resource": self.resource,
             "eligible": answer.word(),
@@ -105,14 +121,14 @@ impl ResourceReport<'_> {
 fn draw(report: &ResourceReport<'_>, output: &Output) -> String {
     let resource = report.resource;
     let mut text = String::new();
-    let answer = eligibility(resource, RecordWord::Silent);
-    let could = match answer.is_yes() {
-        true => output.tone(Tone::Good, "this node's copy is the newest"),
-        false if resource.is_diskless_by_design() => {
-            "this node is a diskless tiebreaker".to_owned()
+    let could = match &report.is_newest {
+        Eligibility::Yes => output.tone(Tone::Good, "this node's copy is the newest"),
+        _ if resource.is_diskless_by_design() => "this node is a diskless tiebreaker".to_owned(),
+        Eligibility::No(why) => {
+            output.tone(Tone::Warn, &format!("this node cannot be promoted: {why}"))
         }
-        false => {
-            output.tone(Tone::Warn, &format!("this node cannot be promoted: {}", answer.reason()))
+        Eligibility::Unknown(why) => {
+            output.tone(Tone::Warn, &format!("this node's copy may be out of date: {why}"))
         }
     };
     // Writing to a string cannot fail.

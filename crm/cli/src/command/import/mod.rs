@@ -4,7 +4,7 @@ mod heartbeat;
 mod inputs;
 mod keepalived;
 
-use crate::agent_catalog::Installed;
+use crate::agent_catalog::{Installed, read_cluster};
 use crate::args::{Import, ImportFrom};
 use crate::output::{Failure, Output, say};
 use crm_api::Exit;
@@ -40,6 +40,9 @@ pub(crate) fn run(import: &Import, output: &mut Output) -> Result<Exit, Failure>
     // The findings are comments in the draft. If that is redirected, nobody sees them there.
     if !output.is_terminal() {
         imported.findings.iter().for_each(say);
+    }
+    for warning in read_cluster(&imported.yaml).iter().flat_map(super::drbd::warnings) {
+        say(format!("warning: {warning}"));
     }
     for file in &imported.files {
         say(format!("wrote {}", write(file, &import.files_to)?.display()));

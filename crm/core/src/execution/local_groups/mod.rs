@@ -159,7 +159,7 @@ impl<R: Rules> Node<R> {
             };
             self.local.needs.amend(&mut wants);
             self.hold_for_standby_hooks(&mut wants);
-            self.local.executor.words(BTreeMap::new());
+            self.local.executor.words(now, BTreeMap::new());
             self.local.executor.want(now, &wants);
             self.local.report_again();
             return;
@@ -220,9 +220,10 @@ impl<R: Rules> Node<R> {
         self.local.needs.amend(&mut wants);
         self.hold_for_standby_hooks(&mut wants);
         let told = obeyed.cluster.groups.iter();
-        self.local
-            .executor
-            .words(told.map(|group| (group.id.clone(), self.data_word(group, record))).collect());
+        self.local.executor.words(
+            now,
+            told.map(|group| (group.id.clone(), self.data_word(group, record))).collect(),
+        );
         // Begin maintenance before the new wanted states are set, and end it after them. Otherwise
         // the executor would act on the old ones.
         let maintenance = record.intents.maintenance.is_some();
@@ -270,13 +271,10 @@ impl<R: Rules> Node<R> {
     /// grant, so nothing that needs it was given to another node since. A node that is reachable
     /// again, with the same or a later instance, no longer counts as dead.
     fn data_word(&self, group: &Group, record: &Record) -> DataWord {
-        let banned = record.bans.get(&group.id);
-        let is_banned = |node: &NodeId| banned.is_some_and(|nodes| nodes.contains_key(node));
+        let is_banned = |node: &NodeId| record.is_stale(&group.id, node);
         let nodes = self.config.iter().flat_map(|cluster| &cluster.nodes).map(|node| &node.id);
-        let mut others = nodes
-            .filter(|node| **node != self.id)
-            .filter(|node| !group.only_preferred || group.prefer.contains(*node))
-            .peekable();
+        let mut others =
+            nodes.filter(|node| **node != self.id).filter(|node| group.may_run_on(node)).peekable();
         let freshest = !is_banned(&self.id) && others.peek().is_some() && others.all(is_banned);
         let held = record
             .grants
@@ -326,7 +324,10 @@ impl<R: Rules> Node<R> {
         let report = Report {
             obeyed: obeyed.map(|o| o.record.stamp).unwrap_or_default(),
             number: self.local.report.number,
-            groups: self.local.executor.reports(),
+            groups: match &self.config {
+                Some(cluster) => self.local.executor.reports_with_data(cluster, &self.id),
+                None => self.local.executor.reports(),
+            },
             services: self.configured_roles(),
             needs: self.local.needs.reports.clone(),
             reprobed: self.local.checks.reprobed(),

@@ -40,8 +40,7 @@ impl<R: Rules> Node<R> {
     }
 
     pub(crate) fn is_banned(&self, group: &GroupId, record: &Record) -> bool {
-        R::holds(Rule::BanIsHeeded)
-            && record.bans.get(group).is_some_and(|nodes| nodes.contains_key(&self.id))
+        R::holds(Rule::BanIsHeeded) && record.is_stale(group, &self.id)
     }
 
     /// Whether an operator has asked that this node does not start the group.

@@ -107,6 +107,8 @@ impl<R: Rules> Scene<R> {
 
     pub(super) fn says(&mut self, name: &str, group: &str, phase: GroupPhase) {
         let state = GroupReport {
+            frozen: None,
+            data: None,
             phase,
             reason: None,
             restarts_done: 0,

@@ -126,6 +126,9 @@ const LATER: &[(&str, &str, usize, u8)] = &[
     ("Report", "", 10, 4),
     ("GroupReport", "", 5, 4),
     ("RoleAnswer", "", 4, 4),
+    ("Leading", "", 5, 5),
+    ("GroupReport", "", 6, 5),
+    ("GroupStatus", "", 25, 5),
     #[cfg(test)]
     ("Grown", "", 2, 4),
     #[cfg(test)]

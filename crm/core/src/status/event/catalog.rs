@@ -239,6 +239,12 @@ events! {
     Info "repairing" Repairing { group: GroupId, resource: ResourceId, agent: String, reason: String }
         => "{resource} ({agent}) is repaired in place: {reason}";
     Warning "repair-failed" RepairFailed { group: GroupId, resource: ResourceId, reason: String } => "{reason}; it was running and is checked again";
+    Error "group-frozen" GroupFrozen { group: GroupId, resource: ResourceId, reason: String, lasted: Span }
+        => "group {group} runs, but its clients have been waiting for {lasted}: {reason}";
+    Info "group-thawed" GroupThawed { group: GroupId, lasted: Span } => "group {group} is no longer frozen, after {lasted}";
+    Warning "copy-stale" CopyStale { group: GroupId, node: NodeId, owner: NodeId }
+        => "the copy of group {group} on {node} is marked as stale, because {owner} writes without it";
+    Info "copy-current" CopyCurrent { group: GroupId, node: NodeId } => "the copy of group {group} on {node} is up to date again";
     Warning "degraded" Degraded { group: GroupId, resource: ResourceId, message: String } => "{message}";
     Info "degraded-over" DegradedOver { group: GroupId, resource: ResourceId, message: String } => "{message}";
     Info "progress" Progress { group: GroupId, resource: ResourceId, message: String } => "{message}";

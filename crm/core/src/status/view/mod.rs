@@ -1,6 +1,7 @@
 //! Builds the status from this node's view of itself and of the cluster.
 
 mod needs;
+mod replicated_data;
 mod without_quorum;
 
 use crate::compat::status as compat;
@@ -83,6 +84,7 @@ impl<R: Rules> Node<R> {
                 && group.owner.as_ref() == Some(&self.id)
             {
                 group.resources.clone_from(&own.resources);
+                group.frozen.clone_from(&own.frozen);
             }
         }
         self.merge_readiness(&mut status);
@@ -309,6 +311,8 @@ impl<R: Rules> Node<R> {
         let failures = record.failures.get(id).cloned().unwrap_or_default();
         GroupStatus {
             check_fault: of_owner.as_ref().and_then(|report| report.check_fault.clone()),
+            frozen: of_owner.as_ref().and_then(|report| report.frozen.clone()),
+            data: self.data_status(spec),
             readiness: self.readiness_for(spec, owner.as_ref()),
             in_use: of_owner.as_ref().and_then(|report| report.in_use.clone()),
             id: id.clone(),

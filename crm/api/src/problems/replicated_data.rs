@@ -1,0 +1,85 @@
+//! What the agents have found out about replicated data, and the progress of resyncs.
+
+use super::{ClusterProblem, ProblemKind, is_successor};
+use crate::formatting::lasting;
+use crm_core::protocol::data_report::{DataFinding, FindingLevel, Resync};
+use crm_core::status::{GroupStatus, Status};
+use crm_core::types::id::{NodeId, ResourceId};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+pub(super) fn problems(status: &Status) -> Vec<ClusterProblem> {
+    let mut all = Vec::new();
+    for group in &status.groups {
+        let resyncs = resyncs(group).into_iter().map(|(resource, progress)| {
+            let (group, resource) = (group.id.clone(), resource.clone());
+            ClusterProblem::new(ProblemKind::Resyncing { group, resource, progress })
+                .why(resync_text(progress))
+        });
+        let problems = findings(group, status).into_iter().chain(resyncs);
+        all.extend(problems.map(|it| ClusterProblem { groups: vec![group.id.clone()], ..it }));
+    }
+    all
+}
+
+/// Nodes with the same finding share a line.
+fn findings(group: &GroupStatus, status: &Status) -> Vec<ClusterProblem> {
+    let mut lines: Vec<(&DataFinding, Vec<NodeId>)> = Vec::new();
+    for (node, report) in &group.data {
+        for finding in &report.findings {
+            match lines.iter_mut().find(|line| line.0 == finding) {
+                Some((_, nodes)) => nodes.push(node.clone()),
+                None => lines.push((finding, vec![node.clone()])),
+            }
+        }
+    }
+
+    // A standby that is unfit is reported as not ready.
+    let is_standby =
+        |node: &NodeId| group.readiness.contains_key(node) && is_successor(group, node, status);
+    lines.retain(|(it, nodes)| it.level != FindingLevel::Unfit || !nodes.iter().any(is_standby));
+
+    let problems = lines.into_iter().map(|(it, nodes)| {
+        let (group, resource, finding) = (group.id.clone(), it.resource.clone(), it.text.clone());
+        let kind = match it.level {
+            FindingLevel::Note => ProblemKind::DataNote { group, resource, nodes, finding },
+            _ => ProblemKind::DataRisk { group, resource, nodes, finding },
+        };
+        ClusterProblem::new(kind).why(&it.text)
+    });
+    problems.collect()
+}
+
+/// Whether a move to that node is possible and known to lose no write, so that it may be suggested.
+#[must_use]
+pub fn is_safe_target(group: &GroupStatus, node: &NodeId) -> bool {
+    let of_owner = group.owner.as_ref().and_then(|owner| group.data.get(owner));
+    // The reports are missing if the coordinator runs an earlier release.
+    let is_replicated = !group.data.is_empty()
+        || group.resources.iter().any(|it| it.attributes.contains_key("peers"));
+    let mut findings = group.data.values().flat_map(|report| &report.findings);
+    let is_confirmed = of_owner.is_some_and(|report| report.is_current(node))
+        && findings.all(|it| it.level == FindingLevel::Note);
+
+    group.verdicts.iter().any(|verdict| verdict.node == *node && verdict.possible)
+        && (!is_replicated || is_confirmed)
+}
+
+/// The resyncs of a group. Both ends report each one; the owner's report is preferred.
+#[must_use]
+pub fn resyncs(group: &GroupStatus) -> BTreeMap<&ResourceId, Resync> {
+    let of_owner = group.owner.as_ref().and_then(|owner| group.data.get(owner));
+    let all = group.data.values().chain(of_owner).flat_map(|report| &report.resyncs);
+    all.map(|(resource, progress)| (resource, *progress)).collect()
+}
+
+/// `18.8 % done, about 9 s left`.
+#[must_use]
+pub fn resync_text(progress: Resync) -> String {
+    let done = progress.done_per_mille.map(|it| format!("{}.{} % done, ", it / 10, it % 10));
+    let left = match progress.left_seconds {
+        Some(seconds) => format!("about {} left", lasting(Duration::from_secs(seconds))),
+        None => "the remaining time is not known".to_owned(),
+    };
+    done.unwrap_or_default() + &left
+}

@@ -1,0 +1,153 @@
+//! Turns the attributes of replicated resources into a [`DataReport`], and repeats their status
+//! checks when the coordinator asks for that (R33).
+
+use super::group::GroupState;
+use super::resource::{Open, ResourceState, cut};
+use crate::execution::operation::OpResult;
+use crate::protocol::data_report::{
+    CheckRequest, DataFinding, DataReport, FindingLevel, PeerCopy, Resync,
+};
+use crate::types::id::NodeId;
+use crate::types::time::Time;
+use std::collections::BTreeMap;
+
+const PEERS: &str = "peers";
+/// It may be derived from secrets, so it is not shown with the other attributes.
+pub(super) const SAME_SETTINGS: &str = "same_settings";
+/// Reports of hundreds of groups must stay small.
+const FINDINGS_MAX: usize = 8;
+
+/// What the agent of one resource has reported about its data.
+#[derive(Clone, Debug, Default, Hash)]
+pub(super) struct DataState {
+    /// By host name.
+    peers: BTreeMap<String, PeerCopy>,
+    answers: Option<CheckRequest>,
+    findings: Vec<DataFinding>,
+    resync: Option<Resync>,
+    settings: BTreeMap<String, String>,
+}
+
+impl DataState {
+    pub(super) fn reports_peers(&self) -> bool {
+        !self.peers.is_empty()
+    }
+
+    /// A host that is no node, such as the nameless peer of DRBD 8.4, may be any node that is not
+    /// listed.
+    fn copy_on(&self, node: &NodeId, nodes: &[NodeId]) -> Option<PeerCopy> {
+        let worst_of = |wanted: Option<&str>| {
+            let node_of = |host: &str| crm_text::called(nodes.iter().map(NodeId::as_str), host);
+            self.peers.iter().filter(|(host, _)| node_of(host) == wanted).map(|it| *it.1).max()
+        };
+        worst_of(Some(node.as_str())).or_else(|| worst_of(None))
+    }
+}
+
+impl ResourceState {
+    /// Reads the attribute `peers` from the result of any action. A copy stays behind until it is
+    /// reported as current, so that the check after a stop cannot hide what the stop has seen.
+    pub(super) fn read_peers(&mut self, open: &Open, result: &OpResult) {
+        if !self.spec.has_copies() || open.cancelled {
+            return;
+        }
+        let before = std::mem::take(&mut self.data.peers);
+        let reported = match result.attributes.get(PEERS) {
+            Some(text) => pairs(text),
+            None => before.keys().map(|host| (host.clone(), String::new())).collect(),
+        };
+
+        for (host, state) in reported {
+            let copy = match (state.as_str(), before.get(&host)) {
+                ("current", _) => PeerCopy::Current,
+                ("behind", _) | (_, Some(PeerCopy::Behind)) => PeerCopy::Behind,
+                _ => PeerCopy::Unknown,
+            };
+            self.data.peers.insert(host, copy);
+        }
+        self.data.answers = open.answers;
+    }
+
+    /// Reads the other attributes about the data from the result of a status check.
+    pub(super) fn read_findings(&mut self, result: &OpResult) {
+        if !self.spec.has_copies() {
+            return;
+        }
+        let levels = [
+            ("unfit_", FindingLevel::Unfit),
+            ("risk_", FindingLevel::Risk),
+            ("note_", FindingLevel::Note),
+        ];
+        let findings = levels.into_iter().flat_map(|(prefix, level)| {
+            let is_meant = move |name: &str| {
+                name.strip_prefix(prefix).is_some_and(|number| number.parse::<u8>().is_ok())
+            };
+            let texts = result.attributes.iter().filter(move |(name, _)| is_meant(name));
+            texts.map(move |(_, text)| (level, cut(text)))
+        });
+        self.data.findings = findings
+            .take(FINDINGS_MAX)
+            .map(|(level, text)| DataFinding { resource: self.spec.id.clone(), level, text })
+            .collect();
+
+        self.data.resync = result.attributes.get("resync_progress").map(|text| {
+            let values = pairs(text);
+            let number = |name: &str| values.get(name)?.parse().ok();
+            Resync {
+                done_per_mille: number("done_per_mille"),
+                left_bytes: number("left_bytes"),
+                left_seconds: number("left_seconds"),
+            }
+        });
+        self.data.settings =
+            result.attributes.get(SAME_SETTINGS).map(|text| pairs(text)).unwrap_or_default();
+    }
+}
+
+impl GroupState {
+    /// Checks the resources that report their peers, now or when their open call has ended.
+    pub(super) fn check_data(&mut self, now: Time) {
+        for resource in self.resources.iter_mut().filter(|it| it.data.reports_peers()) {
+            resource.false_alarms = 0;
+            resource.hint(now);
+        }
+    }
+
+    /// `nodes` are all nodes of the cluster, and `candidates` the other ones that may run the group.
+    pub(super) fn data_report(
+        &self,
+        nodes: &[NodeId],
+        candidates: impl Iterator<Item = NodeId>,
+    ) -> DataReport {
+        let mut report = DataReport::default();
+        for resource in &self.resources {
+            let (id, data) = (&resource.spec.id, &resource.data);
+            report.findings.extend(data.findings.iter().cloned());
+            report.resyncs.extend(data.resync.map(|resync| (id.clone(), resync)));
+            if !data.settings.is_empty() {
+                report.settings.insert(id.clone(), data.settings.clone());
+            }
+        }
+
+        // The worst resource counts. One that has not been checked yet may be that one.
+        let reporting = || self.resources.iter().map(|it| &it.data).filter(|it| it.reports_peers());
+        let mut replicated = self.resources.iter().filter(|it| it.spec.has_copies());
+        let at_best = match replicated.all(|it| it.looked.is_some()) {
+            true => PeerCopy::Current,
+            false => PeerCopy::Unknown,
+        };
+        for node in candidates {
+            let worst = reporting().filter_map(|data| data.copy_on(&node, nodes)).max();
+            report.peers.extend(worst.map(|copy| (node, copy.max(at_best))));
+        }
+        report.answers =
+            self.data_request.filter(|it| reporting().all(|data| data.answers == Some(*it)));
+        report
+    }
+}
+
+/// Reads `NAME=VALUE NAME=VALUE`.
+fn pairs(text: &str) -> BTreeMap<String, String> {
+    let pairs = text.split_whitespace().filter_map(|word| word.split_once('='));
+    pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
+}

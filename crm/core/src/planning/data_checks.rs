@@ -1,0 +1,70 @@
+//! The coordinator's requests for a new check of a group's data (R33).
+//!
+//! A report that a copy is current may be older than the fault that has made it stale. So the
+//! coordinator asks again before it relies on one.
+
+use crate::protocol::data_report::{CheckRequest, DataReport};
+use crate::types::id::{Epoch, GroupId, NodeId};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// What the answer is needed for. Each new purpose needs a new check.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(super) enum Purpose {
+    /// To remove exactly this stale mark.
+    Unmark {
+        node: NodeId,
+        mark: String,
+    },
+    Move {
+        to: NodeId,
+    },
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(super) struct Question {
+    pub(super) asked: NodeId,
+    pub(super) group: GroupId,
+    pub(super) purpose: Purpose,
+}
+
+#[derive(Clone, Debug, Hash)]
+pub(crate) struct DataChecks {
+    last: CheckRequest,
+    open: BTreeMap<Question, CheckRequest>,
+}
+
+impl DataChecks {
+    pub(crate) fn new(epoch: Epoch) -> DataChecks {
+        DataChecks { last: CheckRequest { epoch, number: 0 }, open: BTreeMap::new() }
+    }
+
+    /// Whether the report comes from checks that began after the question was asked.
+    pub(super) fn is_answered(&self, question: &Question, report: &DataReport) -> bool {
+        let both = self.open.get(question).zip(report.answers);
+        both.is_some_and(|(asked, answer)| {
+            answer.epoch == asked.epoch && answer.number >= asked.number
+        })
+    }
+
+    /// Keeps exactly these questions open. Returns the nodes that have a new one.
+    pub(super) fn ask(&mut self, questions: Vec<Question>) -> BTreeSet<NodeId> {
+        let before = std::mem::take(&mut self.open);
+        let mut nodes = BTreeSet::new();
+        for question in questions {
+            let request = before.get(&question).copied().unwrap_or_else(|| {
+                nodes.insert(question.asked.clone());
+                self.last.number += 1;
+                self.last
+            });
+            self.open.insert(question, request);
+        }
+        nodes
+    }
+
+    /// The newest request for each group. Its answer also settles the earlier ones.
+    pub(crate) fn addressed_to(&self, node: &NodeId) -> BTreeMap<GroupId, CheckRequest> {
+        let mut requests: Vec<_> = self.open.iter().filter(|it| it.0.asked == *node).collect();
+        requests.sort_by_key(|(_, request)| request.number);
+        requests.into_iter().map(|(question, request)| (question.group.clone(), *request)).collect()
+    }
+}

@@ -1,0 +1,79 @@
+//! What a node reports about a group's replicated data, such as a DRBD volume.
+
+use crate::types::id::{Epoch, NodeId, ResourceId};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// The first protocol version with these reports.
+pub const DATA_REPORT_MINOR: u8 = 5;
+
+/// The results of one node's status checks of the replicated resources of one group.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(default)]
+pub struct DataReport {
+    /// The copies on the other nodes, compared with this node's data. Empty if no agent reports them.
+    pub peers: BTreeMap<NodeId, PeerCopy>,
+    /// The checks began after this request had arrived.
+    pub answers: Option<CheckRequest>,
+    pub findings: Vec<DataFinding>,
+    pub resyncs: BTreeMap<ResourceId, Resync>,
+    /// The settings that must be equal on all nodes. They are left out of the status.
+    pub settings: BTreeMap<ResourceId, BTreeMap<String, String>>,
+}
+
+/// The state of another node's copy, from best to worst.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum PeerCopy {
+    /// It has every write.
+    Current,
+    Unknown,
+    /// This node has been able to write without it.
+    Behind,
+}
+
+/// Identifies a coordinator's request to check a group's replicated resources at once.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(default)]
+pub struct CheckRequest {
+    pub epoch: Epoch,
+    pub number: u64,
+}
+
+/// Something that an operator should know about a resource that has not failed.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(default)]
+pub struct DataFinding {
+    pub resource: ResourceId,
+    pub level: FindingLevel,
+    /// What is wrong, and what to do.
+    pub text: String,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum FindingLevel {
+    #[default]
+    Note,
+    /// The copies differ, or a takeover could lose writes.
+    Risk,
+    /// A takeover by the reporting node would fail.
+    Unfit,
+}
+
+/// The progress of a resync, as far as it is known.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Resync {
+    pub done_per_mille: Option<u64>,
+    pub left_bytes: Option<u64>,
+    pub left_seconds: Option<u64>,
+}
+
+impl DataReport {
+    /// Whether that node's copy had every write at the last check.
+    #[must_use]
+    pub fn is_current(&self, node: &NodeId) -> bool {
+        self.peers.get(node) == Some(&PeerCopy::Current)
+    }
+}

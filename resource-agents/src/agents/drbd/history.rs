@@ -1,0 +1,175 @@
+//! What one status check passes on to the next, for conditions that only show over time.
+//!
+//! The file is below `/run`, so each boot begins with an empty history.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crm_drbd::eligibility::eligibility;
+use crm_drbd::health::io_counters;
+use crm_drbd::resync::Progress;
+use crm_drbd::state::{Disk, Percent, Resync, Role};
+use crm_drbd::{Eligibility, RecordWord, Resource};
+use nix::time::{ClockId, clock_gettime};
+use serde::{Deserialize, Serialize};
+
+use super::config_findings::SafeSettings;
+use crate::contract::Call;
+use crate::shared::state_files;
+
+/// Open requests without any I/O for this long mean that a disk or the link hangs.
+const HANGS_AFTER: Duration = Duration::from_secs(5);
+/// An owner that is about to lose its whole network or its power often loses the replication link
+/// first. While it has written nothing alone, it waits this long before it blocks the takeover.
+const LOST_PEER_GRACE: Duration = Duration::from_secs(2);
+/// How often the file's settings are compared with the kernel's, while they agree.
+const COMPARE_EVERY: Duration = Duration::from_secs(30);
+const FILE: &str = "history";
+
+/// Times count from the boot.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct History {
+    #[serde(skip)]
+    now: Duration,
+    /// For each volume with open requests: its I/O counter, and since when it has had that value.
+    io: BTreeMap<u32, (u64, Duration)>,
+    peer_lost: Option<Duration>,
+    resync: Progress,
+    /// The copy was down or detached, and has not been compared with a peer's since.
+    is_unverified: bool,
+    in_force: Option<(SafeSettings, Duration)>,
+}
+
+pub(super) fn since_boot() -> Duration {
+    clock_gettime(ClockId::CLOCK_MONOTONIC).map_or(Duration::ZERO, Duration::from)
+}
+
+impl History {
+    pub(super) fn load(call: &Call) -> History {
+        let text = state_files::path(&call.context, FILE).and_then(|file| state_files::load(&file));
+        let stored = text.ok().flatten().and_then(|text| serde_json::from_str(&text).ok());
+        History { now: since_boot(), ..stored.unwrap_or_default() }
+    }
+
+    /// A full `/run` is no fault of the resource, and the readiness checks report it.
+    pub(super) fn store(&self, call: &Call) {
+        if let (Ok(file), Ok(text)) =
+            (state_files::path(&call.context, FILE), serde_json::to_string(self))
+        {
+            let _ = state_files::store(&file, &text);
+        }
+    }
+
+    /// Notes whether the local copy may have missed writes without knowing it.
+    pub(super) fn observe_copy(&mut self, resource: Option<&Resource>) {
+        let is_attached =
+            |it: &&Resource| it.volumes.values().all(|volume| volume.disk != Disk::Diskless);
+        let Some(resource) = resource.filter(is_attached) else {
+            self.is_unverified = true;
+            return;
+        };
+        let has_met_peer =
+            resource.peer_copies().any(|it| !matches!(it.disk, Disk::DUnknown | Disk::Diskless));
+        self.is_unverified &= !has_met_peer && resource.role != Role::Primary;
+    }
+
+    /// Without a fencing policy, DRBD calls a disk up to date as soon as it is attached.
+    pub(super) fn eligibility(&self, resource: &Resource, record: RecordWord) -> Eligibility {
+        match eligibility(resource, record) {
+            Eligibility::Yes if self.is_unverified && record != RecordWord::Freshest => Eligibility::No(
+                "its disk has not been compared with the peer's since it was attached; bring the \
+                 peer back, or `crm promote --stale` here if it is lost for good".to_owned(),
+            ),
+            answer => answer,
+        }
+    }
+
+    pub(super) fn io_hangs(&mut self, resource: &Resource) -> bool {
+        let before = std::mem::take(&mut self.io);
+        for (volume, counter) in io_counters(resource) {
+            let unchanged = before.get(&volume).filter(|(last, _)| *last == counter);
+            self.io.insert(volume, unchanged.copied().unwrap_or((counter, self.now)));
+        }
+        self.io.values().any(|(_, since)| self.now.saturating_sub(*since) >= HANGS_AFTER)
+    }
+
+    /// Whether a peer that has missed no write was lost only a moment ago.
+    pub(super) fn is_in_grace(&mut self, is_lost: bool) -> bool {
+        self.peer_lost = is_lost.then(|| self.peer_lost.unwrap_or(self.now));
+        self.peer_lost.is_some_and(|since| self.now.saturating_sub(since) < LOST_PEER_GRACE)
+    }
+
+    /// The progress of all resyncs together. What DRBD does not report is estimated from the
+    /// amounts that were left at the earlier checks.
+    pub(super) fn resync(&mut self, resource: &Resource) -> Option<Resync> {
+        let copies = resource.peer_copies();
+        let active: Vec<_> =
+            copies.filter(|it| it.replication.is_source() || it.replication.is_target()).collect();
+        if active.is_empty() {
+            self.resync = Progress::default();
+            return None;
+        }
+        let amounts = active.iter().filter_map(|it| it.statistics.out_of_sync_kib);
+        if let Some(left) = amounts.reduce(u64::saturating_add) {
+            self.resync.observe(self.now, left);
+        }
+
+        let estimate = self.resync.resync().unwrap_or_default();
+        let reported = active.iter().filter_map(|it| it.resync);
+        let done: Option<Percent> = reported.clone().filter_map(|it| it.done).min();
+        let finish = reported.filter_map(|it| it.finish).max().or(estimate.finish);
+        let is_paused = active.iter().all(|it| !it.resync_suspended.is_empty());
+        Some(Resync {
+            done: done.or(estimate.done),
+            finish: finish.filter(|_| !is_paused),
+            ..estimate
+        })
+    }
+
+    pub(super) fn was_recently_in_force(&self, settings: SafeSettings) -> bool {
+        self.in_force.is_some_and(|(known, at)| known == settings && self.now < at + COMPARE_EVERY)
+    }
+
+    pub(super) fn note_in_force(&mut self, settings: SafeSettings) {
+        self.in_force = Some((settings, self.now));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crm_drbd::state::Volume;
+
+    #[test]
+    fn io_hangs_only_while_requests_are_open_and_nothing_moves() {
+        let mut history = History::default();
+        for (second, pending, written, hangs) in [
+            (0, 0, 8, false),
+            (10, 0, 8, false),
+            (20, 3, 8, false),
+            (30, 3, 16, false),
+            (31, 3, 16, false),
+            (40, 5, 16, true),
+            (42, 1, 24, false),
+        ] {
+            let mut volume = Volume::default();
+            volume.statistics.upper_pending = Some(pending);
+            volume.statistics.written_kib = Some(written);
+            history.now = Duration::from_secs(second);
+            let resource = Resource { volumes: [(0, volume)].into(), ..Resource::default() };
+            assert_eq!(history.io_hangs(&resource), hangs, "at {second} s");
+        }
+    }
+
+    #[test]
+    fn each_loss_of_the_peer_gets_one_grace_period() {
+        let mut history = History::default();
+        for (second, is_lost, waits) in
+            [(5, true, true), (6, true, true), (7, true, false), (8, false, false), (9, true, true)]
+        {
+            history.now = Duration::from_secs(second);
+            assert_eq!(history.is_in_grace(is_lost), waits, "at {second} s");
+        }
+    }
+}
