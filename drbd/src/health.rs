@@ -155,6 +155,9 @@ fn redundancy(resource: &Resource) -> Option<String> {
         );
     }
 
+    if resource.peer_copies().any(|volume| volume.replication.is_target()) {
+        return Some("its copy is being resynchronised".to_owned());
+    }
     if resource.data_peers().next().is_none() && !resource.peers.is_empty() {
         return Some("its only peers are diskless: there is no second copy".to_owned());
     }
@@ -236,8 +239,6 @@ fn replication(name: &str, volume: &PeerVolume, is_good_here: bool) -> Option<Co
         _ if volume.resync.is_some_and(|resync| resync.stalled) => {
             Effect::Risk.because("its resync makes no progress; check the link and both disks")
         }
-        // The target of a resync never has a complete copy, whatever its disk state says.
-        _ if volume.replication.is_target() => Effect::Degraded.because("its copy is being resynchronised"),
         _ => return None,
     })
 }

@@ -16,7 +16,7 @@ pub enum PeerCopy {
     Behind,
 }
 
-/// `peer` is `None` if DRBD does not list it, as 8.4 does not while it is `StandAlone`.
+/// `peer` is `None` if DRBD does not list it, because the connection was removed.
 #[must_use]
 pub fn peer_copy(resource: &Resource, peer: Option<&Peer>) -> PeerCopy {
     let is_writable = is_writable(resource);

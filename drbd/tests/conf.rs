@@ -195,17 +195,7 @@ fn each_unsafe_setting_is_found_on_its_own() {
         ("fencing resource-and-stonith;", "fencing dont-care;", "error there is no fencing policy"),
         ("fence-peer \"", "outdated \"", "error `outdated` is not allowed in `handlers`"),
         ("/usr/lib/crm/crm-fence-peer", "/usr/lib/drbd/crm.sh", "warning the handler `fence-peer`"),
-        (
-            "/usr/lib/crm/crm-fence-peer",
-            "/x/crm-fence-peer.9.sh",
-            "warning the handler `fence-peer`",
-        ),
-        (
-            "crm/crm-unfence-peer",
-            "drbd/crm-unfence-peer.9.sh",
-            "warning the handler that is called",
-        ),
-        ("after-resync-target", "split-brain", "warning no handler reports to the cluster when"),
+        ("/usr/lib/crm/crm-fence-peer", "/x/crm-fence-peer.9.sh", "error the handler `fence-peer`"),
         ("on-io-error detach", "disk-flushes no", "warning without `disk-flushes`"),
         ("on-io-error detach", "no-md-flushes", "warning without `md-flushes`"),
         ("stonith;", "stonith; resync-rate;", "error expected an amount"),
@@ -396,4 +386,54 @@ fn a_tiebreaker_need_not_be_a_node_and_its_connections_need_no_fencing() {
     assert_eq!(findings("none"), "");
     let with_disk = findings("/dev/sda");
     assert!(with_disk.contains("names no node") && with_disk.contains("no fencing"), "{with_disk}");
+}
+
+/// The file of the layouts, with one replacement.
+fn edited(from: &str, to: &str) -> Configuration {
+    let text = include_str!("../../docs/layouts/r0.res");
+    assert!(text.contains(from), "{from}");
+    read("r0.res", text.replace(from, to).as_bytes(), &mut ()).expect("a file")
+}
+
+#[test]
+fn a_handler_that_cannot_work_on_this_host_is_found() {
+    use crm_drbd::conf::Harm::{LostWrites, NoTakeover};
+    const OURS: &str = "/usr/lib/crm/crm-fence-peer";
+    let exists: fn(&str) -> bool = |program| program.starts_with("/usr/lib/");
+    for (host, handler, expected) in [
+        ("alpha", OURS, None),
+        ("alpha", "/usr/lib/crm/crm-fence-peer >/dev/null 2>&1", None),
+        ("alpha.example.com", "/opt/crm-fence-peer", Some(NoTakeover)),
+        ("laptop", "/opt/crm-fence-peer", None),
+        ("alpha", "crm-fence-peer", Some(NoTakeover)),
+        ("laptop", "/usr/lib/drbd/crm-fence-peer.9.sh --timeout 20", Some(NoTakeover)),
+        ("alpha", "/usr/lib/heartbeat/drbd-peer-outdater -t 5", Some(NoTakeover)),
+        ("alpha", "/usr/lib/crm/crm-fence-peer | logger", Some(LostWrites)),
+        ("alpha", "exit 7", Some(LostWrites)),
+    ] {
+        let context = Context { machine: Some((host.to_owned(), exists)), ..Context::default() };
+        let findings = check(&edited(OURS, handler), &context);
+        assert_eq!(findings.first().map(|it| it.harm), expected, "{handler} on {host}");
+    }
+}
+
+#[test]
+fn only_settings_that_matter_make_two_files_differ() {
+    let of = |from, to| crm_drbd::conf::same_settings(&edited(from, to).resources[0]);
+    let original = of("protocol C;", "protocol C;");
+    for (from, to, expected) in [
+        ("protocol C;", "# the default", None),
+        ("c-max-rate 100M", "c-max-rate 50M", None),
+        ("/dev/sda7", "/dev/sdb7", None),
+        ("protocol C;", "protocol B;", Some("protocol")),
+        ("protocol C;", "shared-secret other;", Some("shared-secret")),
+        ("fencing resource-and-stonith;", "", Some("fencing")),
+        ("10.0.0.2:7788", "10.0.0.2:7789", Some("address")),
+        ("drbd0 minor 0", "drbd1 minor 1", Some("device")),
+    ] {
+        let other = of(from, to);
+        let differing: Vec<&str> =
+            other.keys().copied().filter(|it| other[it] != original[it]).collect();
+        assert_eq!(differing, Vec::from_iter(expected), "{to}");
+    }
 }

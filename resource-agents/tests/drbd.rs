@@ -484,3 +484,43 @@ fn a_takeover_ends_the_connection_to_the_dead_peer_and_keeps_the_tiebreaker() {
     calls.retain(|call| call.contains("connect"));
     assert_eq!(calls, ["drbdadm disconnect --force r0:beta", "drbdadm connect r0:beta"]);
 }
+
+#[test]
+fn i8_start_status_and_stop_report_a_peer_that_is_behind() {
+    let stand_in = StandIn::new("peers").found_in(SECONDARY).leads_to("primary", "17-b-diskless.a");
+    let stand_in = stand_in.leads_to("secondary", SECONDARY);
+    assert_eq!(attribute(&r0(&stand_in).run("status").code(7), "peers"), "peer=unknown");
+    for action in ["start", "status", "stop"] {
+        assert_eq!(attribute(&r0(&stand_in).run(action).ok(), "peers"), "peer=behind", "{action}");
+    }
+    let stand_in = stand_in.found_in("06-a-primary.a");
+    assert_eq!(attribute(&r0(&stand_in).run("status").ok(), "peers"), "peer=current");
+}
+
+#[test]
+fn i8_a_copy_that_has_not_met_its_peer_since_the_boot_is_not_promoted() {
+    let stand_in = StandIn::new("unmet").says("exists -\n").leads_to("up", SECONDARY);
+    let eligible =
+        |resource: Resource| attribute(&resource.run("status").code(7), "eligible") == "yes";
+    assert!(!eligible(r0(&stand_in)));
+    r0(&stand_in).run("start").code(1).because("has not been compared");
+    assert!(eligible(r0(&stand_in).with("data", "freshest")));
+
+    let stand_in = stand_in.found_in("06-a-primary.b");
+    assert!(eligible(r0(&stand_in)));
+    let stand_in = stand_in.found_in(SECONDARY);
+    assert!(eligible(r0(&stand_in)), "the Primary has died since");
+}
+
+#[test]
+fn a_bring_up_that_failed_halfway_is_completed_once() {
+    let stand_in = StandIn::new("halfway").says("exists -\n").leads_to("up", "17-b-diskless.b");
+    let stand_in = stand_in.leads_to("adjust", "06-a-primary.b");
+    assert_eq!(attribute(&r0(&stand_in).run("status").code(7), "recheck_ms"), "0");
+    assert_eq!(attribute(&r0(&stand_in).run("status").code(7), "eligible"), "yes");
+
+    // An operator detaches the disk to replace it.
+    let stand_in = stand_in.found_in("17-b-diskless.b");
+    r0(&stand_in).run("status").code(7);
+    assert_eq!(stand_in.count("drbdadm adjust r0"), 1);
+}

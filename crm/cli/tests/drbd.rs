@@ -36,7 +36,7 @@ fn status_shows_and_explains_the_state() {
     assert_eq!(
         text(&output),
         "r0: Primary\n\
-         \x20 this node's copy is the newest\n\
+         \x20 this node's copy may be out of date: a peer is not connected, and may have newer data\n\
          \x20 volume 0 /dev/drbd0: UpToDate, 63.9 MiB\n\
          \x20 peer peer: Connecting, Unknown\n\
          \x20   volume 0: Off, DUnknown\n\
@@ -44,7 +44,9 @@ fn status_shows_and_explains_the_state() {
     );
     let json = crm(&stand_in, &["status", "r0", "--json"]);
     let json: serde_json::Value = serde_json::from_slice(&json.stdout).expect("JSON");
-    assert_eq!(json["resources"][0]["eligible"], "yes");
+    assert_eq!(json["resources"][0]["eligible"], "unknown");
+    let connected = StandIn::new("cli").found_in("06-a-primary.b");
+    assert!(text(&crm(&connected, &["status"])).contains("this node's copy is the newest"));
     assert_eq!(json["resources"][0]["resource"]["role"], "Primary");
     let missing = crm(&stand_in, &["status", "r9"]);
     assert_eq!(missing.status.code(), Some(3), "{}", text(&missing));

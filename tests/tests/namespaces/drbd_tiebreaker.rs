@@ -80,12 +80,16 @@ fn a_tiebreaker_is_no_copy(nodes: &[&str]) {
     assert_eq!(fence_peer(&lab, 2, "gamma"), Some(4), "writes must go on");
     lab.beats("alpha", 10);
     assert!(banned(&lab).is_empty() && !check(&lab).contains("degraded"), "{}", check(&lab));
+    lab.wait("the lost tiebreaker is reported", Duration::from_secs(30), |lab| {
+        check(lab).contains("db cannot fail over to beta")
+    });
 
     // A peer that has lost its disk stays a fault.
     write(&lab, "beta", "Connected Diskless");
     lab.wait("the lost disk is reported", Duration::from_secs(30), |lab| {
         check(lab).contains("the peer's copy is Diskless")
     });
+    lab.wait("the owner marks it", Duration::from_secs(30), |lab| banned(lab) == ["beta"]);
     write(&lab, "beta", "Connecting DUnknown");
     assert_eq!(fence_peer(&lab, 1, "beta"), Some(4));
     lab.wait("beta is banned", Duration::from_secs(30), |lab| banned(lab) == ["beta"]);

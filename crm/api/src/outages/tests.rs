@@ -226,3 +226,18 @@ fn an_outage_ends_when_an_operator_stops_the_failed_group() {
     assert_eq!(Vec::from_iter(story.all().map(|it| it.stopped)), [false, true]);
     assert_eq!(story.availability(1_000_000_000)[&"web".into()].day.percent(), Some(90.0));
 }
+
+#[test]
+fn frozen_io_is_an_outage_until_it_thaws_or_the_group_runs_elsewhere() {
+    let (group, lasted) = (GroupId::new("web"), Span::secs(2));
+    let (resource, reason) = ("drbd".into(), "I/O is suspended".to_owned());
+    let frozen = EventData::GroupFrozen { group: group.clone(), resource, reason, lasted };
+    let thawed = (50, "alpha", EventData::GroupThawed { group, lasted });
+    let moved = vec![(40, "alpha", stopping()), thawed.clone(), (55, "beta", running())];
+    for (rest, end) in [(vec![thawed], 50), (moved, 55)] {
+        let log =
+            told(&[vec![(10, "alpha", running()), (22, "alpha", frozen.clone())], rest].concat());
+        let outages: Vec<_> = log.all().map(|it| (it.began.as_secs(), it.ended)).collect();
+        assert_eq!(outages, [(20, Some(Duration::from_secs(end)))]);
+    }
+}

@@ -37,8 +37,10 @@ pub(crate) fn run(place: &NodePaths, args: Check, output: &mut Output) -> Result
     let errors = count(Severity::Error);
     let is_accepted = checked.cluster.is_some()
         && store.as_ref().is_none_or(|store| store.severity() != Some(Severity::Error));
-    let not_ready = not_ready(place, checked.cluster.as_ref());
+    let mut not_ready = not_ready(place, checked.cluster.as_ref());
     let drbd = checked.cluster.as_ref().map(super::drbd::warnings).unwrap_or_default();
+    // This node reports its own file to the cluster too.
+    not_ready.retain(|line| !drbd.iter().any(|finding| line.ends_with(finding)));
     let warnings = count(Severity::Warning) + not_ready.len() + drbd.len();
     let picture =
         checked.cluster.as_ref().and_then(|cluster| fence_timings::picture(place, cluster));

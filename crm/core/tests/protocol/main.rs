@@ -34,6 +34,7 @@ mod removed_node;
 mod roles;
 mod short_configs;
 mod sole_voter;
+mod stale_copies;
 mod survivor;
 mod tie_wait;
 mod unreadable_config;

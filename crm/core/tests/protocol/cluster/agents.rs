@@ -73,6 +73,9 @@ impl Lab {
                 false => "yes",
             };
             result.attributes.insert("eligible".into(), word.into());
+            let attributes =
+                self.data_attributes.get(&name).filter(|_| runs || op.action == Action::Start);
+            result.attributes.extend(attributes.cloned().unwrap_or_default());
         }
         if let Some(why) = outside {
             result.attributes.insert("outside".into(), why.into());

@@ -94,6 +94,8 @@ pub(crate) struct Lab {
     pub(crate) former: BTreeSet<NodeId>,
     /// Nodes whose copy of the data is not good, as their agents say.
     pub(crate) without_copy: BTreeSet<NodeId>,
+    /// Further attributes that the agent of a replicated resource reports on each node while it runs there.
+    pub(crate) data_attributes: BTreeMap<NodeId, BTreeMap<String, String>>,
     /// What the last call on each node was told of the group's data.
     pub(crate) told: BTreeMap<NodeId, DataWord>,
     /// Groups seen on two nodes at once.
@@ -158,6 +160,7 @@ impl Lab {
             former: BTreeSet::new(),
             told: BTreeMap::new(),
             without_copy: BTreeSet::new(),
+            data_attributes: BTreeMap::new(),
             twice: vec![],
             now: Time(1_000_000),
             machines: BTreeMap::new(),
