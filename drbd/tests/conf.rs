@@ -437,3 +437,13 @@ fn only_settings_that_matter_make_two_files_differ() {
         assert_eq!(differing, Vec::from_iter(expected), "{to}");
     }
 }
+
+#[test]
+fn a_quorum_that_suspends_io_is_reported() {
+    for (option, is_reported) in [("", true), ("on-no-quorum io-error;", false)] {
+        let file =
+            edited("startup {", &format!("options {{ quorum majority; {option} }} startup {{"));
+        let findings = check(&file, &Context::default());
+        assert_eq!(findings.iter().any(|it| it.hint.contains("on-no-quorum")), is_reported);
+    }
+}

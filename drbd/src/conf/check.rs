@@ -5,7 +5,7 @@ use super::finding::{Finding, Harm, Place, Severity};
 use super::model::{Configuration, Resource, Setting, Settings};
 use super::takes::Era;
 use super::{clashes, hosts};
-use crate::quorum::Hosts;
+use crate::quorum::{Hosts, Quorum};
 
 /// What the check knows in addition to the files.
 #[derive(Clone, Debug, Default)]
@@ -147,6 +147,18 @@ impl Check<'_> {
                 resource.settings.find("options", "quorum").map(|setting| &setting.place),
                 "DRBD loses its own quorum when one node fails, so no node can take over",
                 "remove `quorum`, or use `quorum majority;` with a third host, which may have `disk none;`",
+            );
+        }
+
+        let hosts = resource.hosts.iter().map(|host| &host.settings);
+        let reaction =
+            hosts.chain([&resource.settings]).find_map(|it| it.find("options", "on-no-quorum"));
+        if resource.quorum() != Quorum::Off && reaction.is_none_or(|it| it.value != "io-error") {
+            self.warning(
+                reaction.map(|it| &it.place),
+                "a Primary that loses DRBD's quorum suspends its I/O, so its group cannot be stopped, \
+                 and moves only after the stop has timed out and the node is fenced",
+                "set `on-no-quorum io-error;` in `options`",
             );
         }
     }

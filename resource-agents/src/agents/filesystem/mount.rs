@@ -177,6 +177,15 @@ pub(super) fn flush(device: &Path) -> Outcome {
     {
         // Not permitted in a user namespace. The unmount has written everything anyway.
         Err(error) if error.kind() == io::ErrorKind::PermissionDenied => Ok(()),
+        // DRBD cannot be opened without good data, its quorum or the Primary role. It takes no writes then.
+        Err(error)
+            if matches!(
+                error.raw_os_error(),
+                Some(libc::ENODATA | libc::EMEDIUMTYPE | libc::EAGAIN)
+            ) =>
+        {
+            Ok(())
+        }
         Err(error) => Err(Failure::system(format!("cannot flush {}", device.display()), &error)),
         Ok(()) => Ok(()),
     }
