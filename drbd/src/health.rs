@@ -124,7 +124,9 @@ fn io(resource: &Resource) -> Option<Condition> {
     Some(if is_primary { effect } else { Effect::Unfit }.because(text))
 }
 
-fn has_data(resource: &Resource, number: u32, disk: &Disk) -> bool {
+/// Whether a volume with this disk state can be read, here or through a peer.
+#[must_use]
+pub fn has_data(resource: &Resource, number: u32, disk: &Disk) -> bool {
     let is_bad = matches!(
         disk,
         Disk::Diskless | Disk::Failed | Disk::Detaching | Disk::Inconsistent | Disk::Outdated

@@ -29,16 +29,22 @@ impl Quorum {
         }
     }
 
+    /// How many of so many disks it asks for.
+    #[must_use]
+    pub fn of(self, disks: usize) -> usize {
+        match self {
+            Quorum::Off => 0,
+            Quorum::Majority => disks / 2 + 1,
+            Quorum::All => disks,
+            Quorum::AtLeast(number) => number,
+        }
+    }
+
     /// Whether the `present` hosts keep the quorum when one with a disk dies. Diskless hosts only
     /// break a tie among an even number of disks.
     #[must_use]
     pub fn survives_a_loss(self, all: Hosts, present: Hosts) -> bool {
-        let needed = match self {
-            Quorum::Off => 0,
-            Quorum::Majority => all.with_disk / 2 + 1,
-            Quorum::All => all.with_disk,
-            Quorum::AtLeast(number) => number,
-        };
+        let needed = self.of(all.with_disk);
         let left = present.with_disk.saturating_sub(1);
         let is_tie = all.with_disk.is_multiple_of(2) && left + 1 == needed;
         left >= needed || (is_tie && present.diskless > all.diskless / 2)

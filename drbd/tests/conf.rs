@@ -439,11 +439,19 @@ fn only_settings_that_matter_make_two_files_differ() {
 }
 
 #[test]
-fn a_quorum_that_suspends_io_is_reported() {
-    for (option, is_reported) in [("", true), ("on-no-quorum io-error;", false)] {
-        let file =
-            edited("startup {", &format!("options {{ quorum majority; {option} }} startup {{"));
+fn quorum_options_that_hinder_a_takeover_are_reported() {
+    for (option, word, is_reported) in [
+        ("", "on-no-quorum", true),
+        ("on-no-quorum io-error;", "on-no-quorum", false),
+        ("quorum-minimum-redundancy 2;", "redundancy", true),
+        ("quorum-minimum-redundancy 1;", "redundancy", false),
+    ] {
+        let file = edited("startup {", &format!("options {{ quorum 1; {option} }} startup {{"));
         let findings = check(&file, &Context::default());
-        assert_eq!(findings.iter().any(|it| it.hint.contains("on-no-quorum")), is_reported);
+        assert_eq!(
+            findings.iter().any(|it| it.to_string().contains(word)),
+            is_reported,
+            "{option}"
+        );
     }
 }

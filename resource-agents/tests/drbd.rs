@@ -524,3 +524,17 @@ fn a_bring_up_that_failed_halfway_is_completed_once() {
     r0(&stand_in).run("status").code(7);
     assert_eq!(stand_in.count("drbdadm adjust r0"), 1);
 }
+
+#[test]
+fn a_volume_without_data_fails_a_primary_only_if_it_has_had_data() {
+    let mut stand_in = StandIn::new("added").found_in("06-a-primary.a");
+    let before = std::fs::read_to_string(stand_in.directory.join("says")).expect("state");
+    r0(&stand_in).run("status").ok();
+    for (disk, code) in
+        [("Diskless", 0), ("Attaching", 0), ("Inconsistent", 0), ("UpToDate", 0), ("Diskless", 1)]
+    {
+        let added = format!("exists device name:r0 volume:1 minor:1 disk:{disk}\nexists -");
+        stand_in = stand_in.says(&before.replace("exists -", &added));
+        r0(&stand_in).run("status").code(code);
+    }
+}

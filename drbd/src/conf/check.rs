@@ -144,15 +144,28 @@ impl Check<'_> {
         if all.with_disk >= 2 && !resource.quorum().survives_a_loss(all, all) {
             self.add(
                 (Severity::Error, Harm::NoTakeover),
-                resource.settings.find("options", "quorum").map(|setting| &setting.place),
+                resource.option("quorum").map(|setting| &setting.place),
                 "DRBD loses its own quorum when one node fails, so no node can take over",
                 "remove `quorum`, or use `quorum majority;` with a third host, which may have `disk none;`",
             );
         }
 
-        let hosts = resource.hosts.iter().map(|host| &host.settings);
-        let reaction =
-            hosts.chain([&resource.settings]).find_map(|it| it.find("options", "on-no-quorum"));
+        // A tiebreaker keeps the quorum regardless of this option.
+        let has_tiebreaker = diskless > 0 && all.with_disk == 2;
+        let redundancy = resource.option("quorum-minimum-redundancy");
+        if let Some(setting) = redundancy.filter(|_| resource.quorum() != Quorum::Off)
+            && !has_tiebreaker
+            && Quorum::read(&setting.value).of(all.with_disk) >= all.with_disk
+        {
+            self.add(
+                (Severity::Error, Harm::NoTakeover),
+                Some(&setting.place),
+                "`quorum-minimum-redundancy` asks for every copy, so DRBD refuses to serve when one node fails",
+                "lower or remove it",
+            );
+        }
+
+        let reaction = resource.option("on-no-quorum");
         if resource.quorum() != Quorum::Off && reaction.is_none_or(|it| it.value != "io-error") {
             self.warning(
                 reaction.map(|it| &it.place),

@@ -184,9 +184,13 @@ impl Resource {
     /// The option `quorum`, which only DRBD 9 has.
     #[must_use]
     pub fn quorum(&self) -> Quorum {
+        self.option("quorum").map_or(Quorum::Off, |setting| Quorum::read(&setting.value))
+    }
+
+    /// A setting of `options`, for the first host that has it.
+    pub(super) fn option(&self, name: &str) -> Option<&Setting> {
         let hosts = self.hosts.iter().map(|host| &host.settings);
-        let setting = hosts.chain([&self.settings]).find_map(|it| it.find("options", "quorum"));
-        setting.map_or(Quorum::Off, |setting| Quorum::read(&setting.value))
+        hosts.chain([&self.settings]).find_map(|it| it.find("options", name))
     }
 
     /// The entry for the machine of this name.

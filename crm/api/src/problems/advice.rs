@@ -28,6 +28,9 @@ pub fn steps_to_allow(group: &GroupStatus, exclusion: &Exclusion, status: &Statu
         return steps;
     }
     vec![match &exclusion.obstacle {
+        Obstacle::Banned { .. } if group.data.get(id).is_some_and(|it| !it.resyncs.is_empty()) => {
+            "wait for the resync".to_owned()
+        }
         Obstacle::Banned { .. } | Obstacle::BadCopy { .. } => {
             format!("bring the copy on {id} up to date; `crm drbd status` there shows its state")
         }

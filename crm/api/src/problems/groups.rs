@@ -1,7 +1,7 @@
 //! Groups that are not served, and groups that have no other node to go to.
 
 use super::advice::{find_node, obstacles, ways_out};
-use super::replicated_data::is_safe_target;
+use super::replicated_data::{is_safe_target, resyncs};
 use super::{ClusterProblem, NAMED, ProblemInput, ProblemKind, links, quorum};
 use crate::formatting::{left, names};
 use crate::{Annotations, Remark};
@@ -495,8 +495,7 @@ pub fn degradations<'a>(
 fn degraded(seen: ProblemInput<'_>) -> Vec<ClusterProblem> {
     let mut all = Vec::new();
     // What a silent node reported last may no longer be so.
-    let known =
-        |group: &&GroupStatus| group.owner == seen.status.node || is_served(group, seen.status);
+    let known = |group: &&GroupStatus| is_served(group, seen.status);
     for group in seen.status.groups.iter().filter(known) {
         let (id, on) = (&group.id, group.owner.as_ref().map_or("its node", NodeId::as_str));
         for (resource, reason, since) in degradations(group, seen.background) {
@@ -509,6 +508,7 @@ fn degraded(seen: ProblemInput<'_>) -> Vec<ClusterProblem> {
                 .iter()
                 .find(|other| other.node.as_str() != on && is_safe_target(group, &other.node));
             let next = match other {
+                _ if !resyncs(group).is_empty() => "wait for the resync".to_owned(),
                 Some(Verdict { node, .. }) => format!(
                     "`crm migrate {id} {node}` if the repair needs {on} free; then {repair}"
                 ),

@@ -69,6 +69,8 @@ pub(super) fn run(
 
 /// The resources that DRBD would not promote unless forced. Fails for a partly synchronised copy, which is unusable.
 fn outdated<'a>(names: &'a [String], picture: &DrbdState) -> Result<Vec<&'a str>, Failure> {
+    // No resync helps if the other copy lacks one of the volumes.
+    let can_resync = names.iter().all(|name| picture.get(name).and_then(good_peer).is_some());
     let mut outdated = Vec::new();
     for name in names {
         let resource = picture.get(name).ok_or_else(|| {
@@ -78,7 +80,7 @@ fn outdated<'a>(names: &'a [String], picture: &DrbdState) -> Result<Vec<&'a str>
             )
         })?;
         // The other machine is alive, even if its daemon is not.
-        if let Some(peer) = good_peer(resource) {
+        if let Some(peer) = good_peer(resource).filter(|_| can_resync) {
             return Err(Failure::refused(
                 format!("{name}: DRBD is connected to {peer}, whose copy is up to date"),
                 format!("wait for the resync, which loses no data: `crm drbd status {name}`"),
@@ -100,7 +102,8 @@ fn outdated<'a>(names: &'a [String], picture: &DrbdState) -> Result<Vec<&'a str>
 fn good_peer(resource: &Resource) -> Option<&str> {
     let good = resource.peers.iter().find(|(_, peer)| {
         peer.connection == Connection::Connected
-            && peer.volumes.values().any(|volume| volume.disk == Disk::UpToDate)
+            && !peer.volumes.is_empty()
+            && peer.volumes.values().all(|volume| volume.disk == Disk::UpToDate)
     });
     good.map(|(name, _)| name.as_str())
 }

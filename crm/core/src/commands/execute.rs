@@ -123,6 +123,12 @@ impl<R: Rules> Node<R> {
                 known_group(&cluster, &group)?;
                 known_node(&cluster, &node)?;
                 may_ban(next, &group, &node, &by)?;
+                if !next.is_stale(&group, &node) && !self.has_another_copy(&group, &by, &node) {
+                    return Err(refused(
+                        format!("{node} has the only complete copy of group {group}"),
+                        "restore the replication link",
+                    ));
+                }
                 let reason: String = reason.chars().take(BAN_REASON_MAX).collect();
                 // The stamp distinguishes this ban from an earlier one with the same reason.
                 let reason = crate::compat::status::ban_text(&reason, next.stamp);

@@ -7,7 +7,7 @@ use crate::execution::operation::OpResult;
 use crate::protocol::data_report::{
     CheckRequest, DataFinding, DataReport, FindingLevel, PeerCopy, Resync,
 };
-use crate::types::id::NodeId;
+use crate::types::id::{NodeId, ResourceId};
 use crate::types::time::Time;
 use std::collections::BTreeMap;
 
@@ -22,6 +22,9 @@ const FINDINGS_MAX: usize = 8;
 pub(super) struct DataState {
     /// By host name.
     peers: BTreeMap<String, PeerCopy>,
+    incomplete: bool,
+    /// The hosts that are configured to have a copy.
+    hosts: Vec<String>,
     answers: Option<CheckRequest>,
     findings: Vec<DataFinding>,
     resync: Option<Resync>,
@@ -31,6 +34,17 @@ pub(super) struct DataState {
 impl DataState {
     pub(super) fn reports_peers(&self) -> bool {
         !self.peers.is_empty()
+    }
+
+    fn unknown_host(&self, resource: &ResourceId, nodes: &[NodeId]) -> Option<DataFinding> {
+        let is_node =
+            |host: &str| crm_text::called(nodes.iter().map(NodeId::as_str), host).is_some();
+        let host = self.hosts.iter().find(|host| !is_node(host))?;
+        let text = format!(
+            "the host {host} has a copy but is no node of the cluster, so its loss can freeze writes \
+             or block a takeover; name the nodes in cluster.yaml as `uname -n` does"
+        );
+        Some(DataFinding { resource: resource.clone(), level: FindingLevel::Risk, text })
     }
 
     /// A host that is no node, such as the nameless peer of DRBD 8.4, may be any node that is not
@@ -64,6 +78,9 @@ impl ResourceState {
                 _ => PeerCopy::Unknown,
             };
             self.data.peers.insert(host, copy);
+        }
+        if result.attributes.contains_key(PEERS) {
+            self.data.incomplete = result.attributes.contains_key("incomplete");
         }
         self.data.answers = open.answers;
     }
@@ -99,6 +116,8 @@ impl ResourceState {
                 left_seconds: number("left_seconds"),
             }
         });
+        let hosts = result.attributes.get("copy_hosts").into_iter();
+        self.data.hosts = hosts.flat_map(|text| text.split_whitespace().map(cut)).collect();
         self.data.settings =
             result.attributes.get(SAME_SETTINGS).map(|text| pairs(text)).unwrap_or_default();
     }
@@ -123,6 +142,8 @@ impl GroupState {
         for resource in &self.resources {
             let (id, data) = (&resource.spec.id, &resource.data);
             report.findings.extend(data.findings.iter().cloned());
+            report.findings.extend(data.unknown_host(id, nodes));
+            report.incomplete |= data.incomplete;
             report.resyncs.extend(data.resync.map(|resync| (id.clone(), resync)));
             if !data.settings.is_empty() {
                 report.settings.insert(id.clone(), data.settings.clone());

@@ -23,7 +23,10 @@ impl<R: Rules> Node<R> {
         for (group, grant) in &next.grants {
             let Some(data) = self.data_of(&grant.owner, group) else { continue };
             for (node, _) in data.peers.iter().filter(|(_, copy)| **copy == PeerCopy::Behind) {
-                if !next.is_stale(group, node) && !next.is_stale(group, &grant.owner) {
+                if !next.is_stale(group, node)
+                    && !next.is_stale(group, &grant.owner)
+                    && self.has_another_copy(group, &grant.owner, node)
+                {
                     found.push((group.clone(), node.clone(), grant.owner.clone()));
                 }
             }
@@ -35,6 +38,14 @@ impl<R: Rules> Node<R> {
             next.bans.entry(group.clone()).or_default().insert(node.clone(), mark);
             self.event(EventData::CopyStale { group, node, owner });
         }
+    }
+
+    /// Whether a complete copy is left if `node` is marked. An owner that has lost a disk may have
+    /// acknowledged writes that only `node` has, and the mark would make the owner's copy the newest.
+    pub(crate) fn has_another_copy(&self, group: &GroupId, owner: &NodeId, node: &NodeId) -> bool {
+        let Some(data) = self.data_of(owner, group).filter(|it| it.incomplete) else { return true };
+        let mut others = data.peers.keys().filter(|it| *it != node && data.is_current(it));
+        others.any(|other| self.data_of(other, group).is_some_and(|it| !it.incomplete))
     }
 
     /// Removes the marks of the copies that a new check has found current. The owner makes that

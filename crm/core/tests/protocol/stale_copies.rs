@@ -174,3 +174,15 @@ fn r14_an_idle_node_gives_up_its_vote_when_it_leaves_during_maintenance() {
         assert!(lab.done.is_empty(), "{:?}", lab.done);
     }
 }
+
+#[test]
+fn r33_an_owner_that_has_lost_a_disk_does_not_mark_the_only_complete_copy() {
+    let mut lab = pair("a", "b");
+    set(&mut lab, "a", "incomplete", "yes");
+    set(&mut lab, "a", "peers", "peer=behind");
+    notice(&mut lab, "a");
+    let (node, by) = ("b".into(), "a".into());
+    ask(&mut lab, "a", 1, Command::Ban { group: "db".into(), node, by, reason: "lost".into() });
+    lab.run(Span::secs(1));
+    assert!(!is_stale(&lab, "b"));
+}

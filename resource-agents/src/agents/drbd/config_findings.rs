@@ -21,8 +21,15 @@ pub(super) fn check(tools: &Tools, name: &str) -> (Option<conf::Resource>, Vec<C
     let mut findings = conf::check(&whole, &config_files::this_machine());
     findings
         .retain(|it| (it.resource == name || it.resource.is_empty()) && !whole.faults.contains(it));
-    let (minor, serious): (Vec<_>, Vec<_>) =
+    let (minor, mut serious): (Vec<_>, Vec<_>) =
         findings.iter().map(condition).partition(|it| it.effect == Effect::Note);
+    let host = config_files::host_name();
+    if resource.host(&host).is_none() && resource.hosts.iter().all(|it| !it.names.is_empty()) {
+        serious.push(Effect::Unfit.because(format!(
+            "{}: there is no `on {host}`, so drbdadm ignores {name} here; correct the file or the host name",
+            resource.place
+        )));
+    }
 
     // Settings that may be intended share one line.
     let note = minor.first().map(|first| match minor.len() {

@@ -2,11 +2,11 @@
 //!
 //! The file is below `/run`, so each boot begins with an empty history.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crm_drbd::eligibility::eligibility;
-use crm_drbd::health::io_counters;
+use crm_drbd::health::{has_data, io_counters};
 use crm_drbd::resync::Progress;
 use crm_drbd::state::{Disk, Percent, Resync, Role};
 use crm_drbd::{Eligibility, RecordWord, Resource};
@@ -38,6 +38,8 @@ pub(super) struct History {
     resync: Progress,
     /// The copy was down or detached, and has not been compared with a peer's since.
     is_unverified: bool,
+    /// The volumes that have had readable data.
+    used_volumes: BTreeSet<u32>,
     in_force: Option<(SafeSettings, Duration)>,
 }
 
@@ -83,6 +85,35 @@ impl History {
             ),
             answer => answer,
         }
+    }
+
+    pub(super) fn is_unverified(&self) -> bool {
+        self.is_unverified
+    }
+
+    /// Takes out the volumes that were added to a Primary and have no data yet, and returns their
+    /// numbers. Nothing can be using them, so they must not fail the resource.
+    pub(super) fn take_new_volumes(&mut self, resource: &mut Resource) -> Vec<u32> {
+        let numbers = resource.volumes.keys().copied();
+        let (usable, mut new): (Vec<u32>, Vec<u32>) = numbers.partition(|number| {
+            let disk = resource.volumes.get(number).map(|volume| &volume.disk);
+            disk.is_some_and(|it| {
+                !matches!(it, Disk::Attaching | Disk::Negotiating)
+                    && has_data(resource, *number, it)
+            })
+        });
+        self.used_volumes.retain(|number| resource.volumes.contains_key(number));
+        if self.used_volumes.is_empty() {
+            // Without a history, any of them may be in use.
+            self.used_volumes.extend(&new);
+        }
+        self.used_volumes.extend(usable);
+
+        new.retain(|number| resource.role == Role::Primary && !self.used_volumes.contains(number));
+        for number in &new {
+            resource.volumes.remove(number);
+        }
+        new
     }
 
     pub(super) fn io_hangs(&mut self, resource: &Resource) -> bool {

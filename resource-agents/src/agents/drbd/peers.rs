@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use crm_drbd::peer_copies::{PeerCopy, peer_copy};
+use crm_drbd::state::Disk;
 use crm_drbd::{Resource, conf};
 
 use super::config_files;
@@ -42,7 +43,12 @@ fn other_hosts(config: &conf::Resource) -> Vec<String> {
 }
 
 /// During the grace period, a peer that has missed no write yet does not count as behind.
-pub(super) fn report(call: &Call, copies: &BTreeMap<String, PeerCopy>, is_in_grace: bool) {
+pub(super) fn report(
+    call: &Call,
+    resource: &Resource,
+    copies: &BTreeMap<String, PeerCopy>,
+    is_in_grace: bool,
+) {
     let words = copies.iter().map(|(host, copy)| {
         let state = match copy {
             PeerCopy::Current => "current",
@@ -53,9 +59,17 @@ pub(super) fn report(call: &Call, copies: &BTreeMap<String, PeerCopy>, is_in_gra
         format!("{host}={state}")
     });
     call.channel.attribute("peers", words.collect::<Vec<_>>().join(" "));
+    if resource.volumes.values().any(|it| !matches!(it.disk, Disk::UpToDate | Disk::Consistent)) {
+        call.channel.attribute("incomplete", "yes");
+    }
 }
 
 /// For a start or a stop. `resource` is the state just after the promotion or before the demotion.
 pub(super) fn report_as_primary(call: &Call, resource: &Resource) {
-    report(call, &copies(resource, config_files::resource(&resource.name).as_ref()), false);
+    report(
+        call,
+        resource,
+        &copies(resource, config_files::resource(&resource.name).as_ref()),
+        false,
+    );
 }

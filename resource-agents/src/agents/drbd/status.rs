@@ -33,6 +33,7 @@ fn check(call: &Call, tools: &Tools, name: &str, history: &mut History) -> Outco
     })?;
     channel.watch(Watch::Drbd(name.to_owned()));
 
+    let new_volumes = found.as_mut().map(|it| history.take_new_volumes(it)).unwrap_or_default();
     history.observe_copy(found.as_ref());
     let incomplete = bring_up::advance(call, tools, name, &mut found).inspect_err(|failure| {
         channel.attribute("eligible", Eligibility::No(failure.reason.clone()));
@@ -56,7 +57,10 @@ fn check(call: &Call, tools: &Tools, name: &str, history: &mut History) -> Outco
     let (config, of_config) = config_findings::check(tools, name);
     let copies = peers::copies(&resource, config.as_ref());
     let is_in_grace = history.is_in_grace(copies.values().any(|it| *it == PeerCopy::JustLost));
-    peers::report(call, &copies, is_in_grace);
+    peers::report(call, &resource, &copies, is_in_grace);
+    if history.is_unverified() {
+        channel.attribute("incomplete", "yes");
+    }
     let resync = history.resync(&resource).inspect(|resync| report_resync(call, resync));
     recheck(
         call,
@@ -65,10 +69,21 @@ fn check(call: &Call, tools: &Tools, name: &str, history: &mut History) -> Outco
 
     let mut all = running_conditions(tools, &resource, config.as_ref(), history);
     all.extend(refusal.map(|text| Effect::Risk.because(text)));
+    all.extend(new_volumes.iter().map(|number| {
+        Effect::Risk.because(format!(
+            "the new volume {number} has no data yet, so {name} could not be promoted again; \
+             attach it on all nodes, and start its first synchronisation"
+        ))
+    }));
     all.extend(of_config);
     report_conditions(call, &all);
     if let Some(config) = &config {
         channel.attribute("same_settings", pairs(conf::same_settings(config)));
+        let hosts = config.hosts.iter().filter(|host| !host.is_diskless());
+        channel.attribute(
+            "copy_hosts",
+            Vec::from_iter(hosts.flat_map(|host| host.names.clone())).join(" "),
+        );
     }
     outcome(&resource, all.first())
 }
