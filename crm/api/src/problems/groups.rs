@@ -10,8 +10,8 @@ use crm_core::model::Follow;
 use crm_core::protocol::packet::GroupPhase;
 use crm_core::status::event::SilenceFinding;
 use crm_core::status::{
-    Exclusion, GroupStatus, NodeState, NodeStatus, Obstacle, Protection, Reason, Status, Verdict,
-    WithoutQuorum,
+    Exclusion, GroupStatus, NodeState, NodeStatus, Obstacle, Protection, Reason, ResourcePhase,
+    Status, Verdict, WithoutQuorum,
 };
 use crm_core::types::id::{GroupId, NodeId, ResourceId};
 use std::time::Duration;
@@ -485,7 +485,12 @@ pub fn degradations<'a>(
     let remarks: Vec<&Remark> = background.degraded.iter().filter(of_owner).collect();
     let found = group.resources.iter().filter_map(|resource| {
         let remark = remarks.iter().find(|remark| remark.resource == resource.id);
-        let reason = resource.attributes.get("degraded").or(remark.map(|remark| &remark.text))?;
+        // A stopped resource is the copy of a standby that made the status.
+        let own = resource
+            .attributes
+            .get("degraded")
+            .filter(|_| resource.phase != ResourcePhase::Stopped);
+        let reason = own.or(remark.map(|remark| &remark.text))?;
         Some((&resource.id, reason.as_str(), remark.map(|remark| remark.at)))
     });
     found.collect()
