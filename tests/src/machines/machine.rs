@@ -442,6 +442,14 @@ impl Machine {
         }
     }
 
+    /// Writes a file, and syncs it so that it survives a power cut.
+    ///
+    /// # Errors
+    /// When the file cannot be written.
+    pub fn write_file(&mut self, path: &str, text: &str) -> Result<()> {
+        self.ok(&format!("printf %s {} >{path} && sync {path}", quoted(text))).map(drop)
+    }
+
     /// Starts a command that goes on by itself.
     ///
     /// # Errors

@@ -15,6 +15,7 @@ pub mod machine;
 pub mod package;
 pub mod power;
 pub mod qmp;
+pub mod records;
 pub mod shell;
 pub mod stream_reader;
 pub mod switch;

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::net::UnixDatagram;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
@@ -45,7 +45,7 @@ pub struct Switch {
     directory: PathBuf,
     name: String,
     shared: Arc<Shared>,
-    threads: Vec<JoinHandle<()>>,
+    threads: Mutex<Vec<JoinHandle<()>>>,
 }
 
 impl Switch {
@@ -53,16 +53,20 @@ impl Switch {
     pub fn new(directory: &Path, name: &str) -> Self {
         let shared =
             Arc::new(Shared { dice: AtomicU64::new(0x9e37_79b9_7f4a_7c15), ..Shared::default() });
-        Self { directory: directory.to_owned(), name: name.to_owned(), shared, threads: Vec::new() }
+        Self {
+            directory: directory.to_owned(),
+            name: name.to_owned(),
+            shared,
+            threads: Mutex::default(),
+        }
     }
 
     /// Adds a port for `machine` and answers the emulator's `-netdev` argument for it, without its id.
     ///
     /// # Errors
     /// When the socket cannot be made.
-    pub fn port(&mut self, machine: &str) -> Result<String> {
-        let local = self.directory.join(format!("{}-{machine}.switch", self.name));
-        let remote = self.directory.join(format!("{}-{machine}.card", self.name));
+    pub fn port(&self, machine: &str) -> Result<String> {
+        let (local, remote) = self.sockets(machine);
         let what = format!("switch port {}", local.display());
         let socket = UnixDatagram::bind(&local).map_err(LabError::io(what.clone()))?;
         socket.set_read_timeout(Some(PATIENCE)).map_err(LabError::io(what.clone()))?;
@@ -79,8 +83,25 @@ impl Switch {
             .name(format!("switch-{machine}"))
             .spawn(move || shared.forward_from(&port))
             .map_err(LabError::io(what))?;
-        self.threads.push(thread);
+        self.threads.lock().unwrap_or_else(PoisonError::into_inner).push(thread);
         Ok(argument)
+    }
+
+    /// Adds a port for the test itself. Each datagram of the returned socket is one Ethernet frame.
+    ///
+    /// # Errors
+    /// When the socket cannot be made.
+    pub fn host_card(&self, name: &str) -> Result<UnixDatagram> {
+        self.port(name)?;
+        let (port, card) = self.sockets(name);
+        let connected = UnixDatagram::bind(card).and_then(|card| card.connect(port).map(|()| card));
+        connected.map_err(LabError::io(format!("connect {name} to {}", self.name)))
+    }
+
+    /// The two ends of a machine's cable: the switch's port and the machine's card.
+    fn sockets(&self, machine: &str) -> (PathBuf, PathBuf) {
+        let path = |end| self.directory.join(format!("{}-{machine}.{end}", self.name));
+        (path("switch"), path("card"))
     }
 
     /// Drops every frame that `from` sends to `to`; the other direction is not touched.
@@ -121,7 +142,7 @@ impl Switch {
 impl Drop for Switch {
     fn drop(&mut self) {
         self.shared.ended.store(true, Ordering::Relaxed);
-        for thread in self.threads.drain(..) {
+        for thread in self.threads.get_mut().unwrap_or_else(PoisonError::into_inner).drain(..) {
             let _ = thread.join();
         }
     }
@@ -168,7 +189,7 @@ mod tests {
     use super::*;
 
     /// A machine's end of a cable, as the emulator has it.
-    fn card(directory: &Path, switch: &mut Switch, machine: &str) -> (UnixDatagram, PathBuf) {
+    fn card(directory: &Path, switch: &Switch, machine: &str) -> (UnixDatagram, PathBuf) {
         switch.port(machine).unwrap();
         let card = UnixDatagram::bind(directory.join(format!("test-{machine}.card"))).unwrap();
         card.set_read_timeout(Some(Duration::from_secs(5))).unwrap();
@@ -185,10 +206,10 @@ mod tests {
     fn a_cut_stops_one_direction_of_one_path() {
         let directory = std::env::temp_dir().join(format!("crm-switch-{}", std::process::id()));
         std::fs::create_dir(&directory).unwrap();
-        let mut switch = Switch::new(&directory, "test");
-        let (alpha, to_alpha) = card(&directory, &mut switch, "alpha");
-        let (beta, to_beta) = card(&directory, &mut switch, "beta");
-        let (gamma, _) = card(&directory, &mut switch, "gamma");
+        let switch = Switch::new(&directory, "test");
+        let (alpha, to_alpha) = card(&directory, &switch, "alpha");
+        let (beta, to_beta) = card(&directory, &switch, "beta");
+        let (gamma, _) = card(&directory, &switch, "gamma");
 
         switch.cut("alpha", "beta");
         alpha.send_to(b"lost", &to_alpha).unwrap();
