@@ -6,6 +6,7 @@ use crm_tests::machines::Machine;
 
 use crate::drbd::{BOTH_GOOD, banned, wait_nobody_banned, wait_writes};
 use crate::pair::{LONG, Pair};
+use crate::resource_files::guests_have_drbd_9;
 
 /// I8: systemd, with DRBD brought up by init.
 #[test]
@@ -23,8 +24,7 @@ fn i8_init_promotes_nothing_and_stale_data_are_not_served_alone() {
     pair.alpha.power_cut().unwrap();
     pair.beta.power_cut().unwrap();
     pair.boot_both();
-    let served = pair.acknowledged();
-    assert!(served >= acknowledged, "{served} of {acknowledged}");
+    wait_writes(&mut pair, "both machines lost their power");
     pair.wait_members();
     let (disk, address) = pair.holders();
     assert_eq!(disk.len(), 1, "the disk is mounted on {disk:?}");
@@ -95,7 +95,8 @@ fn i8_init_promotes_nothing_and_stale_data_are_not_served_alone() {
 
 /// Nothing of the group is there.
 fn refuses(node: &mut Machine) {
-    assert_eq!(node.ok("drbdadm role r0").unwrap().trim(), "Secondary/Unknown");
+    let alone = if guests_have_drbd_9() { "Secondary" } else { "Secondary/Unknown" };
+    assert_eq!(node.ok("drbdadm role r0").unwrap().trim(), alone);
     assert!(promotions(node).is_empty());
     let holds = "mountpoint -q /srv/web || ip -4 -o addr show | grep -q ' 10.9.0.100/'";
     assert_ne!(node.run(holds).unwrap().code, 0, "it serves");

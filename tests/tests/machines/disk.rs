@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 
 use crm_tests::machines::{Laboratory, Specification};
 
+use crate::line_writer::WRITER;
 use crate::minimal_nodes::{FENCED, LONG, Light, Parts, WRITTEN};
-use crate::watchdog::WRITER;
 
 /// I8: it serves through its peer, says so, goes where the good copy is by policy, and does not come back
 /// before it has one.

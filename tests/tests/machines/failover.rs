@@ -2,6 +2,7 @@
 
 use crm_tests::machines::power::Request;
 
+use crate::drbd::wait_writes;
 use crate::pair::{LONG, Pair};
 
 fn only(name: &str) -> (Vec<String>, Vec<String>) {
@@ -60,8 +61,7 @@ fn a_node_without_power_is_taken_over_and_a_double_power_cycle_is_survived() {
     pair.alpha.power_cut().unwrap();
     pair.beta.power_cut().unwrap();
     pair.boot_both();
-    let served = pair.acknowledged();
-    assert!(served >= acknowledged);
+    wait_writes(&mut pair, "both machines lost their power");
     pair.wait_members();
     let (disk, address) = pair.holders();
     assert_eq!(disk.len(), 1, "the disk is mounted on {disk:?}");

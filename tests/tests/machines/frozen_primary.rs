@@ -107,11 +107,12 @@ fn late_writer(light: &mut Light, owner: &str) {
 fn assert_nothing_late(light: &mut Light, from: &str, to: &str) {
     let text = light.client.ok(&crate::minimal_nodes::fetch("lines")).unwrap();
     let last = text.lines().rev().find(|line| line.ends_with(from));
-    let last: u64 = last.map_or(0, |line| line.split(' ').next().unwrap().parse().unwrap());
+    let (last, writer) = last.and_then(|line| line.split_once(' ')).expect("it has written");
+    let last: u64 = last.parse().unwrap();
     let mut found = Vec::new();
     for name in [from, to] {
         let bytes = std::fs::read(light.lab.directory().join(format!("{name}-0.disk"))).unwrap();
-        let late = |n: u64| format!("\n{n} {from}\n");
+        let late = |n: u64| format!("\n{n} {writer}\n");
         let lines = (last + 1..last + 50).filter(|n| contains(&bytes, late(*n).as_bytes())).count();
         found.push((lines, contains(&bytes, b"LATE-WRITE ")));
     }

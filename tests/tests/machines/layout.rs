@@ -1,5 +1,7 @@
 //! The layouts of the documentation (docs/layouts), as these machines run them: what differs is named here.
 
+use crate::resource_files::for_guests;
+
 const DATABASE: &str = include_str!("../../../docs/layouts/database.yaml");
 const DATABASES: &str = include_str!("../../../docs/layouts/databases.yaml");
 const WEB: &str = include_str!("../../../docs/layouts/web.yaml");
@@ -59,7 +61,10 @@ pub(crate) fn volumes(count: u16) -> Vec<(&'static str, String)> {
         let name = text.strip_prefix("resource ").and_then(|rest| rest.split(' ').next());
         // Without a limit that is meant for links that others use too, a resync takes a second or two.
         let quick = "  disk {\n    c-plan-ahead 0;\n    resync-rate 100M;\n";
-        (name.expect("the name of a resource"), replaced(&here(text), "  disk {\n", quick))
+        (
+            name.expect("the name of a resource"),
+            for_guests(replaced(&here(text), "  disk {\n", quick)),
+        )
     };
     texts.iter().map(file).collect()
 }

@@ -5,8 +5,8 @@ use std::process::Command;
 
 use crm_tests::machines::{Laboratory, Specification};
 
+use crate::line_writer::WRITER;
 use crate::minimal_nodes::{FENCED, LONG, Light, Parts, SERVICE, WRITTEN};
-use crate::watchdog::WRITER;
 
 /// The agent is a long shell script, and the processors are emulated.
 const PROMOTABLE: &str = "promotable: {agent: \"ocf:linbit:drbd\", copies: each-node, drbd_resource: r0, \

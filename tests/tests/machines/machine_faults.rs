@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use crm_tests::machines::{Laboratory, Specification};
 
+use crate::line_writer::WRITER;
 use crate::minimal_nodes::{FENCED, LONG, Light, Parts, WRITTEN, fetch};
-use crate::watchdog::WRITER;
 
 fn pair() -> Light {
     let fill = |_: &Laboratory, tree: &Path| std::fs::write(tree.join("writer"), WRITER).unwrap();
@@ -114,7 +114,10 @@ fn h24_i8_promote_stale_serves_the_older_copy_and_bans_the_newer_one() {
     let started = light.acknowledged();
     light
         .client
-        .until(&format!("[ \"$({})\" -gt {} ]", fetch("acknowledged"), started + 10), LONG)
+        .until(
+            &format!("[ \"$({} | cut -d' ' -f1)\" -gt {} ]", fetch("acknowledged"), started + 10),
+            LONG,
+        )
         .unwrap();
     light.node("alpha").power_cut().unwrap();
     light.back("beta");

@@ -104,6 +104,10 @@ impl Shop {
     pub(crate) fn errors(&self, client: &mut Machine) -> Vec<String> {
         let file = format!("/root/{}.errors", self.name);
         let said = client.ok(&format!("sort -u {file} && : >{file}")).unwrap();
-        said.lines().map(str::to_owned).collect()
+        // The client echoes a failed statement between two rules, before the error itself.
+        let is_echo = |line: &str| {
+            line.trim_matches('-').is_empty() || line.starts_with("insert into shop.orders ")
+        };
+        said.lines().filter(|line| !is_echo(line)).map(str::to_owned).collect()
     }
 }

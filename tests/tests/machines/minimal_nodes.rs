@@ -6,9 +6,10 @@ use std::time::{Duration, Instant};
 
 use crm_tests::machines::images::copy_sparse;
 use crm_tests::machines::machine::watchdog_driver;
-use crm_tests::machines::{Laboratory, Machine, Specification};
+use crm_tests::machines::{Laboratory, Machine, Result, Specification};
 
 use crate::layout;
+use crate::line_writer::AcknowledgedLines;
 
 /// A boot, a takeover and everything after it have this long.
 pub(crate) const LONG: Duration = Duration::from_secs(120);
@@ -19,6 +20,7 @@ pub(crate) const SERVICE: &str = "10.9.0.100";
 pub(crate) struct Light {
     pub(crate) nodes: Vec<Machine>,
     pub(crate) client: Machine,
+    lines: AcknowledgedLines,
     // Ends last.
     pub(crate) lab: Laboratory,
 }
@@ -63,7 +65,7 @@ pub(crate) const WRITTEN: &str = "groups:
 
 const NAMES: [&str; 3] = ["alpha", "beta", "gamma"];
 
-const ALL_GOOD: &str = "[ \"$(drbdadm dstate all | sort -u)\" = UpToDate/UpToDate ]";
+pub(crate) const ALL_GOOD: &str = "[ \"$(drbdadm dstate all | sort -u)\" = UpToDate/UpToDate ]";
 
 impl Light {
     /// Boots everything, with disks that hold what `fill` puts into a directory, founds the cluster and starts it.
@@ -96,7 +98,7 @@ impl Light {
             nodes.push(lab.machine(&node).unwrap());
         }
         let client = lab.machine(parts.client).unwrap();
-        let mut light = Self { nodes, client, lab };
+        let mut light = Self { nodes, client, lines: AcknowledgedLines::default(), lab };
         for machine in light.nodes.iter_mut().chain([&mut light.client]) {
             machine.power_on().unwrap();
         }
@@ -106,7 +108,7 @@ impl Light {
         told("all have booted");
         light.replicate(parts.volumes);
         told("the disks are replicated");
-        light.found(parts.configuration);
+        found(&mut light.nodes, parts.configuration);
         told("all have joined");
         light
     }
@@ -130,21 +132,6 @@ impl Light {
         beta.until(ALL_GOOD, LONG).unwrap();
     }
 
-    fn found(&mut self, configuration: &str) {
-        let alpha = &mut self.nodes[0];
-        let file = "mkdir -p /etc/crm && cat >/etc/crm/cluster.yaml";
-        alpha.ok(&format!("{file} <<'CONFIGURATION'\n{configuration}\nCONFIGURATION")).unwrap();
-        println!("{}", alpha.ok("crm check && crm init 2>/dev/null").unwrap());
-        let keys = alpha.ok("cat /etc/crm/authkeys").unwrap();
-        start(alpha);
-        for node in &mut self.nodes[1..] {
-            node.ok(&format!("umask 077; printf '%s' '{keys}' >/etc/crm/authkeys")).unwrap();
-            node.until("crm join 10.9.0.1", LONG).unwrap();
-            start(node);
-        }
-        self.wait_members();
-    }
-
     /// Switches a node on again, or waits for its boot after a reset, and starts the daemon there.
     pub(crate) fn back(&mut self, name: &str) {
         let node = self.node(name);
@@ -156,7 +143,7 @@ impl Light {
     /// Waits until every node counts all as members with a vote, nobody's copy is called stale and all copies
     /// are good.
     pub(crate) fn wait_whole(&mut self) {
-        self.wait_members();
+        wait_members(&mut self.nodes);
         self.nodes[0].until(ALL_GOOD, LONG).unwrap();
         let started = Instant::now();
         while !self.banned().is_empty() {
@@ -168,22 +155,6 @@ impl Light {
     /// I11: a healthy cluster passes its readiness checks.
     pub(crate) fn wait_ready(&mut self) {
         self.nodes[0].until(IS_READY, LONG).unwrap();
-    }
-
-    fn wait_members(&mut self) {
-        let count = self.nodes.len();
-        for node in &mut self.nodes {
-            let started = Instant::now();
-            loop {
-                let said = node.run("crm status --json").unwrap().text;
-                if all_are_members(&said, count) {
-                    break;
-                }
-                let late = started.elapsed() > LONG;
-                assert!(!late, "{}: expected {count} members, found {said}", node.name());
-                std::thread::sleep(Duration::from_millis(300));
-            }
-        }
     }
 
     /// The nodes whose copies are recorded as stale.
@@ -203,26 +174,45 @@ impl Light {
 
     /// Number of the last line that the service has acknowledged to the client.
     pub(crate) fn acknowledged(&mut self) -> u64 {
-        let said = self.client.until(&format!("{} | grep .", fetch("acknowledged")), LONG);
-        said.unwrap().trim().parse().unwrap()
+        self.lines.fetch(&mut self.client)
     }
 
     /// Asserts that every acknowledged line is served, each once and in order, and that no node wrote after
     /// another had begun to. Answers how often the writer changed.
     pub(crate) fn assert_kept(&mut self, number: u64) -> usize {
-        let text = self.client.ok(&fetch("lines")).unwrap();
-        let mut writers: Vec<&str> = Vec::new();
-        let mut count = 0_u64;
-        for line in text.lines() {
-            let (at, writer) = line.split_once(' ').unwrap_or_else(|| panic!("{line:?} in {text}"));
-            count += 1;
-            assert_eq!(at, count.to_string(), "a line is missing or was written twice");
-            if writers.last() != Some(&writer) {
-                writers.push(writer);
+        self.lines.assert_kept(&mut self.client, number)
+    }
+}
+
+/// Founds the cluster on the first node, joins the others, and starts all daemons.
+pub(crate) fn found(nodes: &mut [Machine], configuration: &str) {
+    let alpha = &mut nodes[0];
+    let file = "mkdir -p /etc/crm && cat >/etc/crm/cluster.yaml";
+    alpha.ok(&format!("{file} <<'CONFIGURATION'\n{configuration}\nCONFIGURATION")).unwrap();
+    println!("{}", alpha.ok("crm check && crm init 2>/dev/null").unwrap());
+    let keys = alpha.ok("cat /etc/crm/authkeys").unwrap();
+    start(alpha);
+    for node in &mut nodes[1..] {
+        node.ok(&format!("umask 077; printf '%s' '{keys}' >/etc/crm/authkeys")).unwrap();
+        node.until("crm join 10.9.0.1", LONG).unwrap();
+        start(node);
+    }
+    wait_members(nodes);
+}
+
+fn wait_members(nodes: &mut [Machine]) {
+    let count = nodes.len();
+    for node in nodes {
+        let started = Instant::now();
+        loop {
+            let said = node.run("crm status --json").unwrap().text;
+            if all_are_members(&said, count) {
+                break;
             }
+            let late = started.elapsed() > LONG;
+            assert!(!late, "{}: expected {count} members, found {said}", node.name());
+            std::thread::sleep(Duration::from_millis(300));
         }
-        assert!(count >= number, "line {number} was acknowledged, but only {count} are there");
-        writers.len()
     }
 }
 
@@ -234,11 +224,15 @@ fn start(node: &mut Machine) {
         driver => driver.to_owned(),
     };
     node.ok(&format!("modprobe -a drbd {watchdog}")).unwrap();
-    // What the host's daemons would be told is told to these.
+    spawn_daemon(node).unwrap();
+    node.until("crm status >/dev/null 2>&1 || [ $? = 5 ]", LONG).unwrap();
+}
+
+/// Starts the loop that keeps the daemon running, with the host's log filter.
+pub(crate) fn spawn_daemon(node: &mut Machine) -> Result<()> {
     let filter =
         std::env::var("CRM_LOG_FILTER").map(|set| format!("export CRM_LOG_FILTER='{set}'; "));
-    node.spawn(&format!("{}exec lab-crmd", filter.unwrap_or_default())).unwrap();
-    node.until("crm status >/dev/null 2>&1 || [ $? = 5 ]", LONG).unwrap();
+    node.spawn(&format!("{}echo $$ >/run/lab-crmd.pid; exec lab-crmd", filter.unwrap_or_default()))
 }
 
 fn all_are_members(status: &str, count: usize) -> bool {

@@ -5,6 +5,9 @@ use std::time::{Duration, Instant};
 use crm_tests::machines::package::Package;
 use crm_tests::machines::{Laboratory, Machine, Specification};
 
+use crate::line_writer::{AcknowledgedLines, WRITER};
+use crate::resource_files::guests_have_drbd_9;
+
 /// A takeover, a boot and everything after it have this long.
 pub(crate) const LONG: Duration = Duration::from_secs(180);
 /// The address of the service.
@@ -15,6 +18,7 @@ pub(crate) struct Pair {
     pub(crate) alpha: Machine,
     pub(crate) beta: Machine,
     pub(crate) client: Machine,
+    lines: AcknowledgedLines,
     package: Package,
     storage: Storage,
     // Ends last.
@@ -70,19 +74,6 @@ const SERVICE_RESOURCES: &str = "      - process: {name: writer, command: /bin/s
       - vip: 10.9.0.100/24
 ";
 
-/// Counts lines: a number in `acknowledged` says that this line and all before it are on the disk.
-const WRITER: &str = "cd /srv/web
-hostname >served-by
-number=$(tail -n 1 lines 2>/dev/null)
-while :; do
-    number=$((${number:-0} + 1))
-    echo $number >>lines
-    sync lines
-    echo $number >acknowledged.new && mv acknowledged.new acknowledged
-    sleep 0.2
-done
-";
-
 impl Pair {
     /// Boots all three, installs the package on the nodes as an administrator would, founds the cluster on
     /// alpha, joins beta, and applies the groups. Both have one disk.
@@ -124,7 +115,15 @@ impl Pair {
         };
         let (alpha, beta) = (node("alpha"), node("beta"));
         let client = lab.machine(&Specification::bare("client")).unwrap();
-        let mut pair = Self { alpha, beta, client, package, storage, lab };
+        let mut pair = Self {
+            alpha,
+            beta,
+            client,
+            lines: AcknowledgedLines::default(),
+            package,
+            storage,
+            lab,
+        };
         let started = Instant::now();
         pair.client.power_on().unwrap();
         pair.boot_both();
@@ -187,8 +186,10 @@ impl Pair {
 
     /// As an administrator would: the file that `crm` writes, metadata, and no copy of two empty disks.
     fn replicate(&mut self) {
+        let module = if guests_have_drbd_9() { "--module 9" } else { "" };
         for node in [&mut self.alpha, &mut self.beta] {
-            node.ok(&format!("crm drbd config r0 {REPLICAS} >/etc/drbd.d/r0.res && sync")).unwrap();
+            node.ok(&format!("crm drbd config r0 {module} {REPLICAS} >/etc/drbd.d/r0.res && sync"))
+                .unwrap();
             node.ok("crm drbd check").unwrap();
             node.ok("modprobe drbd && drbdadm create-md --force r0 && drbdadm up r0").unwrap();
         }
@@ -232,19 +233,12 @@ impl Pair {
 
     /// Number of the last line that the service has acknowledged to the client.
     pub(crate) fn acknowledged(&mut self) -> u64 {
-        self.client
-            .until(&format!("{} | grep .", fetch("acknowledged")), LONG)
-            .unwrap()
-            .trim()
-            .parse()
-            .unwrap()
+        self.lines.fetch(&mut self.client)
     }
 
     /// Asserts that every acknowledged line up to `number` is served, each once and in order.
     pub(crate) fn assert_kept(&mut self, number: u64) {
-        let count = format!("{} | awk '$0 != NR {{ exit 1 }} END {{ print NR }}'", fetch("lines"));
-        let kept: u64 = self.client.ok(&count).unwrap().trim().parse().unwrap();
-        assert!(kept >= number, "line {number} was acknowledged, but only {kept} are there");
+        self.lines.assert_kept(&mut self.client, number);
     }
 
     /// Installs the package again, as an upgrade does.

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use crm_tests::machines::{Laboratory, Machine, Specification};
 
 use crate::fork_bomb::put_bomb;
+use crate::line_writer::WRITER;
 use crate::minimal_nodes::{LONG, Light, Parts};
 
 const CLUSTER: &str = "cluster: shop
@@ -56,21 +57,6 @@ const GROUP: &str = "groups:
       - process: {name: server, command: /bin/busybox httpd -f -p 80 -h /srv/web, ready_tcp: \"127.0.0.1:80\"}
       - lsb:bomb: {interval: 1s, timeouts: {status: 5s}}
       - vip: 10.9.0.100/24
-";
-
-/// Counts lines, with the name of who wrote them: a number in `acknowledged` says that this line and all before
-/// it are on both disks.
-pub(crate) const WRITER: &str = "cd /srv/web
-hostname >served-by
-number=$(tail -n 1 lines 2>/dev/null)
-number=${number%% *}
-while :; do
-    number=$((${number:-0} + 1))
-    echo $number $(hostname) >>lines
-    sync lines
-    echo $number >acknowledged.new && mv acknowledged.new acknowledged
-    sleep 0.2
-done
 ";
 
 /// Stops one thread of the daemon, the one that runs the core; all others go on. It is what a deadlock looks like

@@ -6,8 +6,9 @@ use std::time::Instant;
 use crm_tests::machines::package::Package;
 use crm_tests::machines::{Laboratory, Machine, Specification};
 
+use crate::line_writer::WRITER;
 use crate::minimal_nodes::{LONG, Light, Parts, WRITTEN};
-use crate::watchdog::{WRITER, freeze, hang, times, wait_all_armed};
+use crate::watchdog::{freeze, hang, times, wait_all_armed};
 
 /// The witness is the fourth machine: the client is the third.
 const CLUSTER: &str = "cluster: shop

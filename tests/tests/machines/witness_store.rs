@@ -7,8 +7,9 @@ use crm_tests::machines::{Laboratory, Machine, Specification};
 use crm_tests::witness_store::{Certificates, LAYOUT};
 
 use crate::layout;
+use crate::line_writer::WRITER;
 use crate::minimal_nodes::{LONG, Light, Parts, WRITTEN};
-use crate::watchdog::{HOLDS, WRITER, wait_all_armed};
+use crate::watchdog::{HOLDS, wait_all_armed};
 
 /// The fourth machine: the client is the third.
 const ETCD: &str = "10.9.0.4";
