@@ -1,0 +1,150 @@
+//! I8, I11: seeded random faults on real DRBD, while a client fsyncs numbered records.
+//!
+//! A round injects several overlapping faults, repairs them all, and looks for every acknowledged record.
+//! `CRM_FAULTS` is the least number of faults for each resource file, and `CRM_SEED` chooses them.
+//! `CRM_FIRST_ROUND` skips the rounds before the one that you want to repeat.
+
+mod inject;
+mod judge;
+mod plan;
+mod repair;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Instant;
+
+use crm_tests::machines::records::Acknowledgement;
+use crm_tests::random::Chance;
+
+use crate::recorded_pair::RecordedPair;
+use crate::resource_files::ResourceFile;
+
+#[test]
+#[ignore = "long: ten minutes; tests/run machines-long"]
+fn i8_no_record_is_lost_with_our_resource_file() {
+    run(ResourceFile::Ours);
+}
+
+#[test]
+#[ignore = "long: ten minutes; tests/run machines-long"]
+fn i8_no_record_is_lost_outside_the_window_with_drbds_defaults() {
+    run(ResourceFile::Defaults);
+}
+
+#[test]
+#[ignore = "long: ten minutes; tests/run machines-long"]
+fn i8_no_record_is_lost_outside_the_window_with_pacemakers_handlers() {
+    run(ResourceFile::Pacemaker);
+}
+
+/// The test of one resource file.
+struct Trial {
+    pair: RecordedPair,
+    file: ResourceFile,
+    started: Instant,
+    round: Round,
+    faults: u64,
+    /// How often each fault was injected and each check was made.
+    counts: BTreeMap<String, u32>,
+    /// The records that were lost inside the window.
+    excused: BTreeSet<usize>,
+}
+
+/// What has happened since the last repair.
+#[derive(Default)]
+struct Round {
+    /// The status showed the RISK about `fence-peer` when the round began.
+    risk_shown: bool,
+    links_cut: [bool; 2],
+    failed_disk: Option<usize>,
+    replication_broken: bool,
+    maintenance: bool,
+    standby: [bool; 2],
+    /// The nodes that lost their power without a shutdown.
+    crashed: BTreeSet<String>,
+    /// The cluster has had a reason to stop or suspend the service.
+    disrupted: bool,
+    /// The time of the last fault that the cluster has to detect by itself.
+    last_damage: Option<Instant>,
+}
+
+fn run(file: ResourceFile) {
+    let setting = |name, default| std::env::var(name).map_or(default, |text| text.parse().unwrap());
+    let seed: u64 = setting("CRM_SEED", 1);
+    let mut chance = Chance(seed.wrapping_mul(3).wrapping_add(file as u64));
+    let rounds = (0..).map(|number| (number, plan::round(number, &mut chance)));
+
+    let mut trial = Trial {
+        pair: RecordedPair::serving(file),
+        file,
+        started: Instant::now(),
+        round: Round::default(),
+        faults: 0,
+        counts: BTreeMap::new(),
+        excused: BTreeSet::new(),
+    };
+    trial.repair();
+
+    for (number, steps) in rounds.skip_while(|(number, _)| *number < setting("CRM_FIRST_ROUND", 0))
+    {
+        trial.log(&format!("{file:?}, seed {seed}, round {number}"));
+        trial.play(&steps);
+        if trial.faults >= setting("CRM_FAULTS", 50) {
+            break;
+        }
+    }
+    trial.report();
+}
+
+impl Trial {
+    fn play(&mut self, steps: &[plan::Step]) {
+        let began = Instant::now();
+        let fencings = self.pair.lab.power().requests().len();
+        self.round = Round { risk_shown: self.shows_handler_risk(), ..Round::default() };
+        for step in steps {
+            self.take(*step, began);
+        }
+
+        let missing = self.repair();
+        let fenced = self.pair.lab.power().requests().into_iter().skip(fencings);
+        self.round.crashed.extend(fenced.map(|request| request.target));
+        self.judge_losses(missing);
+        let is_unsafe = self.file != ResourceFile::Ours;
+        assert_eq!(self.round.risk_shown, is_unsafe, "the RISK that names fence-peer");
+    }
+
+    /// A loss is excused only if the RISK was shown and the owner crashed inside the window.
+    /// So a planned move may never lose a record.
+    fn judge_losses(&mut self, mut lost: Vec<Acknowledgement>) {
+        lost.retain(|ack| !self.excused.contains(&ack.number));
+        let all = self.pair.client.acknowledgements();
+        for ack in &lost {
+            let excused = self.round.risk_shown
+                && self.round.crashed.contains(&ack.node)
+                && judge::is_in_window(&all, ack);
+            let at = ack.received.duration_since(self.started);
+            assert!(excused, "{} records are lost, such as at {at:.1?}: {ack:?}", lost.len());
+        }
+
+        self.excused.extend(lost.iter().map(|ack| ack.number));
+        self.log(&format!("repaired; {} records were lost inside the window", lost.len()));
+    }
+
+    fn report(&self) {
+        let all = self.pair.client.acknowledgements();
+        self.log(&format!("{:?}: {} faults; {:?}", self.file, self.faults, self.counts));
+        println!(
+            "{} records acknowledged, {} lost inside the window",
+            all.len(),
+            self.excused.len()
+        );
+        println!("first write without the peer to stale mark: {:.1?}", judge::windows(&all));
+    }
+
+    fn count(&mut self, what: &str) {
+        *self.counts.entry(what.to_owned()).or_default() += 1;
+    }
+
+    fn log(&self, text: &str) {
+        println!("{:6.1} s  {text}", self.started.elapsed().as_secs_f32());
+    }
+}

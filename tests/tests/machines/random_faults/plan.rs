@@ -1,0 +1,89 @@
+//! Draws the faults of each round from the seed.
+
+use std::time::Duration;
+
+use crm_tests::random::Chance;
+
+use self::Fault::*;
+use self::Side::{Idle, Owner};
+
+/// The owner is the node that acknowledged the latest record.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Side {
+    Owner,
+    Idle,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Fault {
+    /// Heartbeats continue on the other link.
+    CutReplication,
+    /// The client still reaches both nodes.
+    CutAllLinks,
+    Disconnect(Side),
+    /// Every request to the backing device fails.
+    FailDisk(Side),
+    PowerCut(Side),
+    ShutDown(Side),
+    /// Shuts the node down if it is on, and boots it while the other faults last.
+    Reboot(Side),
+    Migrate,
+    Standby(Side),
+    /// Switches maintenance on, or off if it is on.
+    Maintenance,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Step {
+    Inject(Fault),
+    Pause(Duration),
+    /// Waits for the first write that the peer does not have.
+    AwaitWriteAlone,
+    /// Waits for the first write after the stale mark.
+    AwaitMark,
+}
+
+const REPLICATION_FAULTS: [Fault; 4] =
+    [CutReplication, Disconnect(Owner), Disconnect(Idle), FailDisk(Idle)];
+
+/// The steps between two repairs. Each round begins with a dangerous combination that chance alone would rarely
+/// produce, or with none, and continues with arbitrary faults.
+pub(super) fn round(number: u64, chance: &mut Chance) -> Vec<Step> {
+    use Step::{AwaitMark, AwaitWriteAlone, Inject, Pause};
+
+    let broken = Inject(*chance.pick(&REPLICATION_FAULTS));
+    let moved = Inject(*chance.pick(&[Migrate, Standby(Owner)]));
+    let owner_dies = Inject(PowerCut(Owner));
+    let time_for_a_takeover = Pause(Duration::from_secs(12));
+    let mut steps = match number % 8 {
+        0 => vec![Inject(CutReplication), AwaitWriteAlone, moved, AwaitMark],
+        1 => vec![Inject(Migrate), owner_dies],
+        2 => vec![broken, AwaitMark, moved, owner_dies, time_for_a_takeover],
+        3 => vec![Inject(Maintenance), Inject(ShutDown(Idle)), Inject(Maintenance)],
+        4 => vec![Inject(CutReplication), moved, AwaitWriteAlone],
+        5 => vec![broken, AwaitWriteAlone, owner_dies, time_for_a_takeover],
+        6 => vec![Inject(FailDisk(Owner))],
+        _ => Vec::new(),
+    };
+
+    for _ in 0..if steps.len() < 2 { 8 } else { 5 } {
+        let longest = *chance.pick(&[200, 2000, 5000]);
+        steps.extend([Inject(any_fault(chance)), Pause(chance.milliseconds(0, longest))]);
+    }
+    steps
+}
+
+fn any_fault(chance: &mut Chance) -> Fault {
+    let side = *chance.pick(&[Owner, Idle]);
+    match chance.between(0, 15) {
+        0..=1 => CutReplication,
+        2 => CutAllLinks,
+        3..=4 => Disconnect(side),
+        5..=6 => FailDisk(side),
+        7 => PowerCut(side),
+        8..=9 => Reboot(side),
+        10..=12 => Migrate,
+        13..=14 => Standby(side),
+        _ => Maintenance,
+    }
+}

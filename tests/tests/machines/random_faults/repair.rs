@@ -1,0 +1,154 @@
+//! Ends all faults as an operator would, and waits until the cluster is healthy.
+//! It never promotes a copy and never removes a stale mark.
+
+use std::time::{Duration, Instant};
+
+use crm_tests::machines::records::Acknowledgement;
+use serde_json::Value;
+
+use super::Trial;
+use super::judge::REPLICATED;
+use crate::minimal_nodes::LONG;
+use crate::recorded_pair::{GOOD_DISK, NAMES, change_backing, serious_problems, status};
+use crate::resource_files::ResourceFile;
+
+/// Each check of the cluster's health costs the emulated machines much time.
+const CHECK_INTERVAL: Duration = Duration::from_millis(1500);
+
+const RECONNECT: &str = "case $(drbdadm cstate r0) in StandAlone) drbdadm connect r0; esac";
+const REATTACH: &str = "case $(drbdadm dstate r0) in Diskless*) drbdadm attach r0; esac";
+const DISCARD: &str = "drbdadm disconnect r0; drbdadm connect --discard-my-data r0";
+
+impl Trial {
+    /// Returns the acknowledged records that are missing afterwards.
+    pub(super) fn repair(&mut self) -> Vec<Acknowledgement> {
+        self.log("repairing");
+        let mut split_brains = self.split_brains();
+        for link in 0..2 {
+            self.pair.lab.link(link).heal();
+        }
+        if let Some(node) = self.round.failed_disk {
+            self.command(node, &change_backing(GOOD_DISK));
+        }
+
+        let started = Instant::now();
+        loop {
+            for node in 0..2 {
+                if !self.pair.nodes[node].is_on() {
+                    self.boot(node);
+                }
+            }
+            let obstacle = match self.check_health() {
+                Ok(missing) => return missing,
+                Err(obstacle) => obstacle,
+            };
+            assert!(started.elapsed() < LONG, "the cluster does not recover: {obstacle}");
+
+            if self.split_brains() > split_brains {
+                self.resolve_split_brain();
+                split_brains = self.split_brains();
+            }
+            self.restore_replication();
+            std::thread::sleep(CHECK_INTERVAL);
+        }
+    }
+
+    /// Returns the missing records if the cluster is healthy, and otherwise what is wrong.
+    fn check_health(&mut self) -> Result<Vec<Acknowledgement>, String> {
+        let owner = self.pair.owner();
+        let status = status(&mut self.pair.nodes[owner]).ok_or("no status")?;
+        let commands = pending_commands(&status);
+        if status["quorum"] == true && !commands.is_empty() {
+            self.command(owner, &commands.join("; "));
+            return Err(format!("{commands:?} are needed"));
+        }
+
+        let group = &status["groups"][0];
+        let healthy = serious_problems(&status).iter().all(|problem| names_handler(problem))
+            && nodes(&status).all(|node| node["state"] == "online" && node["voter"] == true)
+            && group["owner"] == NAMES[owner]
+            && group["phase"] == "running"
+            && group["ending"] == false
+            && is_empty(&group["bans"])
+            && !group["readiness"].to_string().contains("pending");
+        if !healthy || !self.writes_to_both() {
+            return Err(format!("{} {group}", status["problems"]));
+        }
+        self.pair.missing().map_err(|error| error.to_string())
+    }
+
+    fn writes_to_both(&self) -> bool {
+        let write = self.pair.client.wait_write(Instant::now(), CHECK_INTERVAL / 3);
+        write.is_ok_and(|ack| ack.note == REPLICATED)
+    }
+
+    fn restore_replication(&mut self) {
+        if !self.writes_to_both() {
+            for node in 0..2 {
+                self.command(node, RECONNECT);
+            }
+        }
+        if let Some(node) = self.round.failed_disk {
+            self.command(node, REATTACH);
+        }
+    }
+
+    /// How often the kernels have refused to connect diverged copies.
+    fn split_brains(&self) -> usize {
+        let refusal = "Split-Brain detected but unresolved";
+        (0..2).map(|node| self.pair.console(node).matches(refusal).count()).sum()
+    }
+
+    /// Keeps the copy that the cluster serves, so that the judge sees what the cluster's choice has lost.
+    fn resolve_split_brain(&mut self) {
+        assert_ne!(self.file, ResourceFile::Ours, "the copies have diverged");
+        if self.pair.client.wait_write(Instant::now(), CHECK_INTERVAL).is_ok() {
+            self.log("  resolving a split brain");
+            self.command(1 - self.pair.owner(), DISCARD);
+            self.count("split brains");
+        }
+    }
+
+    pub(super) fn shows_handler_risk(&mut self) -> bool {
+        let status = status(&mut self.pair.nodes[0]).unwrap();
+        serious_problems(&status).iter().any(|problem| names_handler(problem))
+    }
+
+    /// Whether the status is clean. With DRBD's defaults, the RISK of the window is no reason for a takeover to
+    /// fail. Pacemaker's handler is one, because DRBD refuses to promote when the handler fails.
+    pub(super) fn promises_takeover(&mut self, node: usize) -> bool {
+        let harmless =
+            |problem: &String| self.file == ResourceFile::Defaults && names_handler(problem);
+        status(&mut self.pair.nodes[node]).is_some_and(|status| {
+            serious_problems(&status).iter().all(harmless)
+                && status["maintenance"].is_null()
+                && nodes(&status).all(|node| node["standby"] == false)
+        })
+    }
+}
+
+/// The commands that end maintenance, standby, failures and postponed moves.
+fn pending_commands(status: &Value) -> Vec<String> {
+    let standbys = nodes(status).filter(|node| node["standby"] == true);
+    let mut commands: Vec<_> = standbys.map(|node| format!("crm online {}", node["id"])).collect();
+    if !status["maintenance"].is_null() {
+        commands.push("crm maintenance off".to_owned());
+    }
+    let group = &status["groups"][0];
+    if !is_empty(&group["failures"]) || !group["pinned_to"].is_null() {
+        commands.push("crm clear web".to_owned());
+    }
+    commands
+}
+
+fn names_handler(problem: &str) -> bool {
+    problem.contains("fence-peer")
+}
+
+fn nodes(status: &Value) -> impl Iterator<Item = &Value> {
+    status["nodes"].as_array().unwrap().iter()
+}
+
+fn is_empty(map: &Value) -> bool {
+    map.as_object().is_none_or(serde_json::Map::is_empty)
+}

@@ -1,0 +1,176 @@
+//! Two light nodes that run the record server on DRBD, and a client that writes to it all the time.
+//!
+//! The backing device is a device-mapper volume on `/dev/vdb`, so that it can fail, grow and appear late.
+
+use std::time::{Duration, Instant};
+
+use crm_tests::machines::records::{self, Acknowledgement, RecordClient};
+use crm_tests::machines::{Laboratory, Machine, Result, Specification};
+use serde_json::Value;
+
+use crate::minimal_nodes::{self, ALL_GOOD, FENCED, LONG, SERVICE};
+use crate::resource_files::ResourceFile;
+
+pub(crate) const NAMES: [&str; 2] = ["alpha", "beta"];
+pub(crate) const BACKING: &str = "/dev/mapper/data";
+pub(crate) const RECORDS: &str = "/srv/web/records";
+/// The device-mapper table of the backing device: the first 12 MiB of the disk.
+pub(crate) const GOOD_DISK: &str = "0 24576 linear /dev/vdb 0";
+
+/// The console is a file on the host, so these logs survive a power cut.
+const EARLY_BOOT: &str = "modprobe -a drbd dm_mod && mount -t debugfs none /sys/kernel/debug && dmesg -n 7 && \
+    : >/var/log/crmd.log && { setsid tail -f /var/log/crmd.log >/dev/console 2>&1 & }";
+
+pub(crate) struct RecordedPair {
+    pub(crate) nodes: [Machine; 2],
+    pub(crate) client: RecordClient,
+    // Ends last.
+    pub(crate) lab: Laboratory,
+}
+
+impl RecordedPair {
+    /// Both nodes have the resource file and an empty backing device. Neither DRBD nor the cluster is set up.
+    pub(crate) fn booted(file: ResourceFile) -> Self {
+        let mut lab = Laboratory::new().unwrap();
+        let nodes = NAMES.map(|name| {
+            let disk = lab.blank_disk(name, 64 << 20).unwrap();
+            let mut node = lab.machine(&Specification::light(name).with_disk(&disk)).unwrap();
+            node.power_on().unwrap();
+            node
+        });
+        let interval = Duration::from_millis(100);
+        let client = RecordClient::start(&lab, SERVICE.parse().unwrap(), interval).unwrap();
+
+        let mut pair = Self { nodes, client, lab };
+        for node in &mut pair.nodes {
+            node.ok(EARLY_BOOT).unwrap();
+            node.ok(&create_backing(GOOD_DISK)).unwrap();
+            records::install_server(node).unwrap();
+            node.write_file("/root/note.py", include_str!("replication_note.py")).unwrap();
+            node.write_file("/etc/drbd.d/r0.res", &file.text(BACKING)).unwrap();
+        }
+        pair
+    }
+
+    /// The cluster runs the server on a new filesystem.
+    pub(crate) fn serving(file: ResourceFile) -> Self {
+        let mut pair = Self::booted(file);
+        pair.on_both("drbdadm create-md --force r0 && drbdadm up r0");
+        let alpha = &mut pair.nodes[0];
+        alpha.until("drbdadm dstate r0 | grep -q /Inconsistent", LONG).unwrap();
+        alpha.ok("drbdadm -- --clear-bitmap new-current-uuid r0/0").unwrap();
+        alpha.until(ALL_GOOD, LONG).unwrap();
+        alpha
+            .ok("drbdadm primary r0 && mke2fs -qt ext4 /dev/drbd0 && drbdadm secondary r0")
+            .unwrap();
+        pair.start_cluster();
+        pair
+    }
+
+    /// Founds the cluster, adds the group `web`, and waits for its first write.
+    pub(crate) fn start_cluster(&mut self) {
+        let cluster = FENCED
+            .replace("200ms, warntime: 1s, deadtime: 10s", "500ms, warntime: 3s, deadtime: 5s");
+        // Shorter than the safe default, to save time. At worst, a tie switches both nodes off.
+        let cluster = format!("{cluster}fencing_delay: 4s\n");
+        minimal_nodes::found(&mut self.nodes, &cluster);
+
+        let server = records::SERVER;
+        let with_group = format!(
+            "{cluster}groups:
+  web:
+    prefer: [alpha, beta]
+    resources:
+      - drbd: r0
+      - filesystem: {{device: /dev/drbd0, at: /srv/web, type: ext4}}
+      - process: {{name: server, command: {server} {RECORDS} /root/note.py}}
+      - vip: {SERVICE}/24
+"
+        );
+        self.nodes[0].write_file("/root/cluster.yaml", &with_group).unwrap();
+        self.nodes[0].ok("crm apply --yes /root/cluster.yaml").unwrap();
+        self.on_both("sync");
+        self.wait_write();
+    }
+
+    pub(crate) fn on_both(&mut self, command: &str) {
+        for node in &mut self.nodes {
+            node.ok(command).unwrap();
+        }
+    }
+
+    /// The index of the node that acknowledged the latest record.
+    pub(crate) fn owner(&self) -> usize {
+        usize::from(self.client.latest().unwrap().node == NAMES[1])
+    }
+
+    /// Waits until a record that is sent from now on is acknowledged.
+    #[track_caller]
+    pub(crate) fn wait_write(&self) -> Acknowledgement {
+        self.client.wait_write(Instant::now(), LONG).unwrap()
+    }
+
+    /// The acknowledged records that the owner does not have.
+    pub(crate) fn missing(&mut self) -> Result<Vec<Acknowledgement>> {
+        let owner = self.owner();
+        self.client.missing(&mut self.nodes[owner], RECORDS)
+    }
+
+    /// What the kernel and the daemon of a node have logged, over all its boots.
+    pub(crate) fn console(&self, node: usize) -> String {
+        let path = self.lab.directory().join(format!("{}.console", NAMES[node]));
+        String::from_utf8_lossy(&std::fs::read(path).unwrap_or_default()).into_owned()
+    }
+}
+
+impl Drop for RecordedPair {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            for (node, name) in NAMES.iter().enumerate() {
+                eprintln!("---- {name}: all boots\n{}", self.console(node));
+            }
+        }
+    }
+}
+
+/// The command that creates the backing device from a device-mapper table.
+pub(crate) fn create_backing(table: &str) -> String {
+    format!("DM_DISABLE_UDEV=1 dmsetup create data --table '{table}'")
+}
+
+/// The command that replaces the table while the device is in use.
+pub(crate) fn change_backing(table: &str) -> String {
+    format!(
+        "export DM_DISABLE_UDEV=1; dmsetup load data --table '{table}' && dmsetup resume --nolockfs data"
+    )
+}
+
+/// Switches a node on and starts its daemon. Without a table, the backing device is missing.
+pub(crate) fn boot(node: &mut Machine, table: Option<&str>) -> Result<()> {
+    node.power_on()?;
+    node.ok(EARLY_BOOT)?;
+    if let Some(table) = table {
+        node.ok(&create_backing(table))?;
+    }
+    minimal_nodes::spawn_daemon(node)
+}
+
+/// Shuts a node down as init would. Returns false if the daemon did not exit in time; the node is off in any case.
+pub(crate) fn shut_down(node: &mut Machine, within: Duration) -> bool {
+    let stop = "read loop </run/lab-crmd.pid; daemon=$(pgrep -x -P $loop crmd); kill $loop $daemon; \
+        tail -s 0.2 --pid $daemon -f /dev/null && { drbdadm down r0; sync; }";
+    let stopped = node.run_within(stop, within).is_ok_and(|output| output.code == 0);
+    node.power_cut().unwrap();
+    stopped
+}
+
+/// The node's `crm status --json`, unless the node is off or its daemon does not answer.
+pub(crate) fn status(node: &mut Machine) -> Option<Value> {
+    serde_json::from_str(&node.run("crm status --json 2>/dev/null").ok()?.text).ok()
+}
+
+/// The RISK and DOWN problems of a status, each as its JSON text.
+pub(crate) fn serious_problems(status: &Value) -> Vec<String> {
+    let problems = status["problems"].as_array().unwrap().iter();
+    problems.filter(|problem| problem["gravity"] != "note").map(Value::to_string).collect()
+}
