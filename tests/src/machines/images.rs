@@ -1,5 +1,7 @@
 //! What the machines boot from, as `tests/machines/prepare` has left it.
 
+pub mod drbd_modules;
+
 use std::path::{Path, PathBuf};
 use std::process::Command;
 

@@ -9,10 +9,10 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use nix::fcntl::{Flock, FlockArg};
 
-use super::images::{self, Images};
-use super::package;
+use super::images::{self, Images, drbd_modules};
+use super::machine::System;
 use super::power::{PowerController, PowerSwitch};
-use super::{LabError, Machine, Result, Specification, Switch};
+use super::{LabError, Machine, Result, Specification, Switch, package};
 
 /// Separate networks that every machine has a card on.
 pub const LINKS: usize = 2;
@@ -63,6 +63,16 @@ impl Laboratory {
         })
     }
 
+    /// The same, with Pacemaker and Heartbeat on its Debian and light machines: `tests/machines/prepare peers`.
+    ///
+    /// # Errors
+    /// As for [`Self::new`].
+    pub fn with_peers() -> Result<Self> {
+        let mut laboratory = Self::new()?;
+        laboratory.images.debian.set_file_name("peers.img");
+        Ok(laboratory)
+    }
+
     /// Builds a machine that is switched off. The first has the addresses 10.9.0.1 and 10.9.1.1 (link 0 and
     /// link 1), the second 10.9.0.2 and 10.9.1.2, and so on.
     ///
@@ -78,6 +88,7 @@ impl Laboratory {
             images::copy_sparse(origin, root)?;
             package::put_into(root, &self.directory)?;
         }
+
         self.machines += 1;
         let number = self.machines;
         let mut cards = Vec::new();
@@ -85,6 +96,13 @@ impl Laboratory {
             cards.push(link.port(&specification.name)?);
         }
         let machine = Machine::new(specification, number, &cards, &self.images, &self.directory)?;
+        if specification.system != System::Bare
+            && let Some(folder) = drbd_modules::folder()
+        {
+            let root = self.directory.join(format!("{}.root", specification.name));
+            drbd_modules::put_into(&root, &folder, &self.directory)?;
+        }
+
         let switch = machine.power();
         self.switches.insert(specification.name.clone(), Arc::clone(&switch));
         self.power.attach(&specification.name, switch, machine.fence_socket())?;

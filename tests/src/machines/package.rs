@@ -63,7 +63,12 @@ pub(super) fn put_into(image: &Path, directory: &Path) -> Result<()> {
     run(Command::new("dpkg-deb").arg("--extract").arg(file()?).arg(&tree))?;
     let mut commands = String::new();
     list(&tree, &tree, &mut commands).map_err(LabError::io(format!("read {}", tree.display())))?;
-    let script = directory.join("package.debugfs");
+    edit_image(image, &commands, directory)
+}
+
+/// Runs `debugfs` commands on an image. `directory` is for temporary files.
+pub(super) fn edit_image(image: &Path, commands: &str, directory: &Path) -> Result<()> {
+    let script = directory.join("commands.debugfs");
     std::fs::write(&script, commands)
         .map_err(LabError::io(format!("write {}", script.display())))?;
     run(Command::new("debugfs").env("PATH", TOOLS).arg("-w").arg("-f").arg(&script).arg(image))
@@ -91,7 +96,7 @@ fn list(root: &Path, at: &Path, commands: &mut String) -> std::io::Result<()> {
     Ok(())
 }
 
-fn run(command: &mut Command) -> Result<()> {
+pub(super) fn run(command: &mut Command) -> Result<()> {
     let what = format!("{command:?}");
     let output = command.output().map_err(LabError::io(what.clone()))?;
     if output.status.success() {
@@ -102,4 +107,4 @@ fn run(command: &mut Command) -> Result<()> {
 }
 
 /// debugfs is where an ordinary user's PATH does not lead.
-const TOOLS: &str = "/usr/sbin:/sbin:/usr/bin:/bin";
+pub(super) const TOOLS: &str = "/usr/sbin:/sbin:/usr/bin:/bin";
