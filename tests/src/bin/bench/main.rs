@@ -5,11 +5,12 @@
 //! ```
 //!
 //! Sections: takeover, defaults, migration, repair, idle, scale, placement, simulation, waiting-clients; when named also proxy,
-//! proxy-idle, pair, postgresql, postgresql-busy, silent-node and hour.
+//! proxy-idle, pair, postgresql, postgresql-busy, silent-node, drbd (in virtual machines) and hour.
 //! Nothing it starts outlives it: every
 //! namespace ends with the process that keeps it, and that one ends with this one.
 
 mod defaults;
+mod drbd;
 mod idle;
 mod kernel_events;
 mod machine;
@@ -34,7 +35,7 @@ mod waiting_clients;
 use table::Table;
 
 const ROUNDS: usize = 11;
-const SECTIONS: [(&str, fn(usize, &mut Table)); 16] = [
+const SECTIONS: [(&str, fn(usize, &mut Table)); 17] = [
     ("takeover", takeover::measure),
     ("defaults", defaults::measure),
     ("migration", migration::measure),
@@ -50,11 +51,12 @@ const SECTIONS: [(&str, fn(usize, &mut Table)); 16] = [
     ("postgresql", postgresql::measure),
     ("postgresql-busy", postgresql::measure_busy),
     ("silent-node", postgresql::silent_node::measure),
+    ("drbd", drbd::measure),
     ("hour", short_deadtime_hour::measure),
 ];
 /// Most need the peers, and one takes an hour.
-const ONLY_WHEN_NAMED: [&str; 7] =
-    ["proxy", "proxy-idle", "pair", "postgresql", "postgresql-busy", "silent-node", "hour"];
+const ONLY_WHEN_NAMED: [&str; 8] =
+    ["proxy", "proxy-idle", "pair", "postgresql", "postgresql-busy", "silent-node", "drbd", "hour"];
 
 fn main() -> std::process::ExitCode {
     let (mut rounds, mut wanted) = (ROUNDS, Vec::new());
