@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use crm_tests::machines::Machine;
 
 use crate::pair::{LONG, Pair};
+use crate::resource_files::guests_have_drbd_9;
 
 /// Both copies are connected and good.
 pub(crate) const BOTH_GOOD: &str = "[ \"$(drbdadm dstate r0)\" = UpToDate/UpToDate ]";
@@ -13,7 +14,7 @@ pub(crate) const BOTH_GOOD: &str = "[ \"$(drbdadm dstate r0)\" = UpToDate/UpToDa
 #[test]
 fn i8_replicated_pair_survives_power_link_and_disk_loss_and_split_brain_without_losing_a_line() {
     let mut pair = Pair::replicated();
-    assert_eq!(pair.alpha.ok("drbdadm role r0").unwrap().trim(), "Primary/Secondary");
+    assert_eq!(roles(&mut pair.alpha), "Primary/Secondary");
 
     // Power, not a clean stop: beta has alpha switched off for certain, promotes, mounts, serves.
     let acknowledged = pair.acknowledged();
@@ -21,7 +22,7 @@ fn i8_replicated_pair_survives_power_link_and_disk_loss_and_split_brain_without_
     let outage = pair.wait_served_by("beta", LONG);
     println!("power cut to service on the replica: {:.1} s", outage.as_secs_f32());
     pair.assert_kept(acknowledged);
-    assert_eq!(pair.beta.ok("drbdadm role r0").unwrap().trim(), "Primary/Unknown");
+    assert_eq!(roles(&mut pair.beta), "Primary/Unknown");
     assert_eq!(banned(&mut pair.beta), ["alpha"], "beta recorded whose copy is stale");
 
     // It comes back, brings its copy up, gets what it missed, and takes nothing: failback is manual.
@@ -36,7 +37,7 @@ fn i8_replicated_pair_survives_power_link_and_disk_loss_and_split_brain_without_
     told("power to a good replica again");
     wait_nobody_banned(&mut pair);
     told("power to a replica that may be taken again");
-    assert_eq!(pair.alpha.ok("drbdadm role r0").unwrap().trim(), "Secondary/Primary");
+    assert_eq!(roles(&mut pair.alpha), "Secondary/Primary");
     assert_eq!(pair.holders(), (vec!["beta".to_owned()], vec!["beta".to_owned()]));
 
     // One command moves it by hand, in order.
@@ -44,7 +45,7 @@ fn i8_replicated_pair_survives_power_link_and_disk_loss_and_split_brain_without_
     pair.beta.ok("crm migrate --yes web alpha").unwrap();
     pair.wait_served_by("alpha", LONG);
     pair.assert_kept(acknowledged);
-    assert_eq!(pair.alpha.ok("drbdadm role r0").unwrap().trim(), "Primary/Secondary");
+    assert_eq!(roles(&mut pair.alpha), "Primary/Secondary");
 
     // The replication link breaks while both live and hear each other elsewhere: writes go on once it is
     // recorded that beta's copy is stale, and nobody, not even by hand, makes beta Primary.
@@ -52,8 +53,13 @@ fn i8_replicated_pair_survives_power_link_and_disk_loss_and_split_brain_without_
     wait_writes(&mut pair, "the replication link broke");
     assert_eq!(banned(&mut pair.alpha), ["beta"]);
     let by_hand = pair.beta.run("drbdadm primary r0").unwrap();
-    assert_eq!(by_hand.code, 11, "{}", by_hand.text);
-    assert!(by_hand.text.contains("peer is not outdated"), "{}", by_hand.text);
+    // DRBD 9 no longer calls a copy UpToDate once it has lost its Primary.
+    let (code, reason) = match guests_have_drbd_9() {
+        true => (17, "Need access to UpToDate data"),
+        false => (11, "peer is not outdated"),
+    };
+    assert_eq!(by_hand.code, code, "{}", by_hand.text);
+    assert!(by_hand.text.contains(reason), "{}", by_hand.text);
     assert!(pair.beta.ok("crm why web").unwrap().contains("stale copy"), "crm why tells it");
     pair.lab.link(0).heal();
     pair.beta.until(BOTH_GOOD, LONG).unwrap();
@@ -112,6 +118,13 @@ fn split_and_resolve(pair: &mut Pair) {
     pair.alpha.ok("crm maintenance off").unwrap();
     let acknowledged = pair.acknowledged();
     pair.assert_kept(acknowledged);
+}
+
+/// The roles of this node and its peer, such as `Primary/Unknown`. With DRBD 9, `drbdadm role` prints only the first.
+pub(crate) fn roles(node: &mut Machine) -> String {
+    let state = node.ok("drbdsetup events2 --now r0").unwrap();
+    let roles = state.split_whitespace().filter_map(|field| field.strip_prefix("role:"));
+    roles.chain(["Unknown"]).take(2).collect::<Vec<_>>().join("/")
 }
 
 /// Ten more lines than now are acknowledged.
