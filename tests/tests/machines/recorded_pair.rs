@@ -38,7 +38,7 @@ impl RecordedPair {
             node.power_on().unwrap();
             node
         });
-        let interval = Duration::from_millis(100);
+        let interval = Duration::from_millis(200);
         let client = RecordClient::start(&lab, SERVICE.parse().unwrap(), interval).unwrap();
 
         let mut pair = Self { nodes, client, lab };
@@ -152,7 +152,8 @@ pub(crate) fn boot(node: &mut Machine, table: Option<&str>) -> Result<()> {
     if let Some(table) = table {
         node.ok(&create_backing(table))?;
     }
-    minimal_nodes::spawn_daemon(node)
+    minimal_nodes::spawn_daemon(node)?;
+    node.until("test -S /run/crm/crm.sock", LONG).map(drop)
 }
 
 /// Shuts a node down as init would. Returns false if the daemon did not exit in time; the node is off in any case.

@@ -92,7 +92,13 @@ fn run(file: ResourceFile) {
             break;
         }
     }
-    trial.report();
+}
+
+/// A failed test reports its figures too.
+impl Drop for Trial {
+    fn drop(&mut self) {
+        self.report();
+    }
 }
 
 impl Trial {

@@ -66,7 +66,8 @@ pub(super) fn round(number: u64, chance: &mut Chance) -> Vec<Step> {
         _ => Vec::new(),
     };
 
-    for _ in 0..if steps.len() < 2 { 8 } else { 5 } {
+    // A repair takes much longer than a fault, so a round has many faults.
+    for _ in 0..7 {
         let longest = *chance.pick(&[200, 2000, 5000]);
         steps.extend([Inject(any_fault(chance)), Pause(chance.milliseconds(0, longest))]);
     }

@@ -16,7 +16,9 @@ use crate::resource_files::ResourceFile;
 const CHECK_INTERVAL: Duration = Duration::from_millis(1500);
 
 const RECONNECT: &str = "case $(drbdadm cstate r0) in StandAlone) drbdadm connect r0; esac";
-const REATTACH: &str = "case $(drbdadm dstate r0) in Diskless*) drbdadm attach r0; esac";
+/// DRBD 8.4 calls a Secondary without disk and connection `Unconfigured`.
+const REATTACH: &str =
+    "case $(drbdadm dstate r0) in Diskless* | Unconfigured* | '') drbdadm attach r0; esac";
 const DISCARD: &str = "drbdadm disconnect r0; drbdadm connect --discard-my-data r0";
 
 impl Trial {
@@ -78,7 +80,7 @@ impl Trial {
     }
 
     fn writes_to_both(&self) -> bool {
-        let write = self.pair.client.wait_write(Instant::now(), CHECK_INTERVAL / 3);
+        let write = self.pair.client.wait_write(Instant::now(), CHECK_INTERVAL / 2);
         write.is_ok_and(|ack| ack.note == REPLICATED)
     }
 
