@@ -11,6 +11,7 @@ pub(crate) mod process_thread;
 pub(crate) mod requests;
 pub(crate) mod signals;
 pub(crate) mod silence_probes;
+mod spin_guard;
 pub(crate) mod stall_monitor;
 pub(crate) mod timer;
 
@@ -182,6 +183,7 @@ impl Daemon {
             return Ok(());
         }
         let mut woke = clock::now();
+        let mut spin_guard = spin_guard::SpinGuard::default();
         loop {
             if self.run_timers()? == Flow::End {
                 return Ok(());
@@ -191,6 +193,7 @@ impl Daemon {
             timer.arm(due).map_err(|error| format!("the timer failed: {error}"))?;
             let took = clock::now().since(woke);
             self.record_turn_time(took);
+            spin_guard.pause_if_busy(woke + took);
             if took >= BUSY {
                 // Otherwise another daemon with the same priority on this CPU would wait for a
                 // whole time slice of 100 ms.
