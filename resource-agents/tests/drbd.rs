@@ -538,3 +538,24 @@ fn a_volume_without_data_fails_a_primary_only_if_it_has_had_data() {
         r0(&stand_in).run("status").code(code);
     }
 }
+
+#[test]
+fn i8_a_connected_peer_that_acknowledges_nothing_is_not_current() {
+    // `n` counts the queries.
+    for (counters, state) in [
+        ("pending:1 sent:8", "unknown"),
+        ("pending:$n sent:$n", "unknown"),
+        ("pending:1 sent:$n", "current"),
+        ("pending:$((n < 3)) sent:8", "current"),
+    ] {
+        let stand_in = StandIn::new("silent").found_in("06-a-primary.a");
+        let edit =
+            format!("s/upper-pending:0/upper-pending:1/; /peer-device/s/ received:.*/ {counters}/");
+        stand_in.on(
+            "events2",
+            &format!("n=$(grep -c events2 \"$here/calls\"); exec sed \"{edit}\" \"$here/says\""),
+        );
+        let answer = r0(&stand_in).run("status").ok();
+        assert_eq!(attribute(&answer, "peers"), format!("peer={state}"), "{counters}");
+    }
+}

@@ -15,6 +15,7 @@ use crate::contract::{Call, Failure, Outcome, Watch};
 
 /// No event reports the first write without the peer, or the progress of a resync.
 const POLL_LOST_PEER: Duration = Duration::from_millis(100);
+const POLL_SILENT_PEER: Duration = Duration::from_secs(2);
 const POLL_RESYNC: Duration = Duration::from_secs(3);
 
 /// The resource counts as running if this node is Primary.
@@ -55,7 +56,11 @@ fn check(call: &Call, tools: &Tools, name: &str, history: &mut History) -> Outco
     report_state(call, &resource);
 
     let (config, of_config) = config_findings::check(tools, name);
-    let copies = peers::copies(&resource, config.as_ref());
+    let mut copies = peers::copies(&resource, config.as_ref());
+    let is_silent = peers::is_one_silent(tools, &resource);
+    for copy in copies.values_mut().filter(|it| is_silent && **it == PeerCopy::Current) {
+        *copy = PeerCopy::Unknown;
+    }
     let is_in_grace = history.is_in_grace(copies.values().any(|it| *it == PeerCopy::JustLost));
     peers::report(call, &resource, &copies, is_in_grace);
     if history.is_unverified() {
@@ -64,7 +69,12 @@ fn check(call: &Call, tools: &Tools, name: &str, history: &mut History) -> Outco
     let resync = history.resync(&resource).inspect(|resync| report_resync(call, resync));
     recheck(
         call,
-        [next_attempt, is_in_grace.then_some(POLL_LOST_PEER), resync.map(|_| POLL_RESYNC)],
+        [
+            next_attempt,
+            is_in_grace.then_some(POLL_LOST_PEER),
+            is_silent.then_some(POLL_SILENT_PEER),
+            resync.map(|_| POLL_RESYNC),
+        ],
     );
 
     let mut all = running_conditions(tools, &resource, config.as_ref(), history);
