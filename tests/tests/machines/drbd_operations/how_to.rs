@@ -60,7 +60,7 @@ pub(super) fn grow(pair: &mut RecordedPair) {
 
 /// A block that was damaged behind DRBD's back is a RISK until it is repaired.
 pub(super) fn verify(pair: &mut RecordedPair) {
-    let [adjust, verify, repair_8, repair_9] = commands(VERIFY);
+    let [adjust, verify, disconnect, connect, invalidate] = commands(VERIFY);
     let damage = format!("dd if=/dev/urandom of={BACKING} bs=4k seek=5800 count=1 oflag=direct");
     pair.nodes[ALPHA].ok(&damage).unwrap();
 
@@ -72,7 +72,13 @@ pub(super) fn verify(pair: &mut RecordedPair) {
     pair.nodes[BETA].ok("dmesg | grep 'Out of sync'").unwrap();
     wait_status_line(pair, &["RISK", "differ"]);
 
-    pair.nodes[ALPHA].ok(if guests_have_drbd_9() { &repair_9 } else { &repair_8 }).unwrap();
+    if guests_have_drbd_9() {
+        pair.nodes[ALPHA].ok(&invalidate).unwrap();
+    } else {
+        pair.nodes[ALPHA].ok(&disconnect).unwrap();
+        pair.wait_write();
+        pair.nodes[ALPHA].ok(&connect).unwrap();
+    }
     wait_healthy(pair);
     let digest =
         format!("dd if={BACKING} bs=4k skip=5800 count=1 iflag=direct status=none | md5sum");
