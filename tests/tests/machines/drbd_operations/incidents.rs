@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use super::how_to::GROWN;
-use super::{ALPHA, BETA, wait_healthy};
+use super::{ALPHA, BETA, wait_healthy, wait_status_line};
 use crate::minimal_nodes::{ALL_GOOD, LONG};
 use crate::recorded_pair::{RecordedPair, boot, create_backing, shut_down, status};
 
@@ -12,9 +12,9 @@ pub(super) fn late_backing_device(pair: &mut RecordedPair) {
     let alpha = &mut pair.nodes[ALPHA];
     assert!(shut_down(alpha, LONG));
     boot(alpha, None).unwrap();
-    let has_failed = "drbdadm dstate r0 | grep ^Diskless && ! pgrep drbdadm";
-    alpha.until(has_failed, LONG).unwrap();
+    wait_status_line(pair, &["RISK", "cannot bring up r0"]);
 
+    let alpha = &mut pair.nodes[ALPHA];
     alpha.ok(&create_backing(GROWN)).unwrap();
     let appeared = Instant::now();
     alpha.until(ALL_GOOD, LONG).unwrap();
