@@ -150,10 +150,11 @@ impl GroupState {
             }
         }
 
-        // The worst resource counts. One that has not been checked yet may be that one.
+        // The worst resource counts. One that has not been checked yet may be that one. A frozen
+        // group confirms no copy, because its stop would hang.
         let reporting = || self.resources.iter().map(|it| &it.data).filter(|it| it.reports_peers());
         let mut replicated = self.resources.iter().filter(|it| it.spec.has_copies());
-        let at_best = match replicated.all(|it| it.looked.is_some()) {
+        let at_best = match self.frozen.is_none() && replicated.all(|it| it.looked.is_some()) {
             true => PeerCopy::Current,
             false => PeerCopy::Unknown,
         };

@@ -186,3 +186,15 @@ fn r33_an_owner_that_has_lost_a_disk_does_not_mark_the_only_complete_copy() {
     lab.run(Span::secs(1));
     assert!(!is_stale(&lab, "b"));
 }
+
+#[test]
+fn r33_a_frozen_group_moves_only_after_it_has_thawed() {
+    let mut lab = pair("a", "b");
+    set(&mut lab, "a", "frozen", "its disk hangs");
+    migrate(&mut lab, "b");
+    lab.run(Span::secs(10));
+    assert!(lab.done.is_empty(), "{:?}", lab.done);
+
+    lab.data_attributes.entry("a".into()).or_default().remove("frozen");
+    until(&mut lab, |lab| lab.holders("server") == ["b"]);
+}
