@@ -559,3 +559,10 @@ fn i8_a_connected_peer_that_acknowledges_nothing_is_not_current() {
         assert_eq!(attribute(&answer, "peers"), format!("peer={state}"), "{counters}");
     }
 }
+
+#[test]
+fn a_running_resource_whose_configuration_is_gone_is_reported() {
+    let stand_in = StandIn::new("gone").found_in("06-a-primary.a");
+    stand_in.on("dump", "echo 'no resources defined!' >&2; exit 1");
+    assert!(attribute(&r0(&stand_in).run("status").ok(), "unfit_0").contains("crm drbd check"));
+}

@@ -13,9 +13,10 @@ pub(super) fn check(tools: &Tools, name: &str) -> (Option<conf::Resource>, Vec<C
         Ok(whole) => whole,
         Err(condition) => return (None, vec![condition]),
     };
-    // `validate` reports a resource that is not configured.
     let Some(resource) = whole.resources.iter().find(|it| it.name == name) else {
-        return (None, Vec::new());
+        let text =
+            format!("the configuration of {name} could not be checked; run `crm drbd check`");
+        return (None, vec![Effect::Risk.because(text)]);
     };
 
     let mut findings = conf::check(&whole, &config_files::this_machine());
@@ -43,13 +44,10 @@ pub(super) fn check(tools: &Tools, name: &str) -> (Option<conf::Resource>, Vec<C
     (Some(resource.clone()), serious.into_iter().chain(note).collect())
 }
 
-/// drbdadm has the last word on a file that we do not understand.
+/// drbdadm has the last word if we do not understand the files, or do not find the resource in them.
 fn read(tools: &Tools, name: &str) -> Result<Configuration, Condition> {
-    let file = config_files::main_file();
-    if !file.exists() {
-        return Ok(Configuration::default());
-    }
-    if let Some(whole) = config_files::read_file(&file) {
+    let whole = config_files::read_file(&config_files::main_file());
+    if let Some(whole) = whole.filter(|all| all.resources.iter().any(|it| it.name == name)) {
         return Ok(whole);
     }
 
