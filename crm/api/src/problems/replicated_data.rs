@@ -35,8 +35,10 @@ fn findings(group: &GroupStatus, status: &Status) -> Vec<ClusterProblem> {
     }
 
     // A standby that is unfit is reported as not ready.
-    let is_standby =
-        |node: &NodeId| group.readiness.contains_key(node) && is_successor(group, node, status);
+    let is_standby = |node: &NodeId| {
+        group.readiness.get(node).is_some_and(|it| !it.faults().is_empty())
+            && is_successor(group, node, status)
+    };
     lines.retain(|(it, nodes)| it.level != FindingLevel::Unfit || !nodes.iter().any(is_standby));
 
     let problems = lines.into_iter().map(|(it, nodes)| {
@@ -54,15 +56,12 @@ fn findings(group: &GroupStatus, status: &Status) -> Vec<ClusterProblem> {
 #[must_use]
 pub fn is_safe_target(group: &GroupStatus, node: &NodeId) -> bool {
     let of_owner = group.owner.as_ref().and_then(|owner| group.data.get(owner));
-    // The reports are missing if the coordinator runs an earlier release.
-    let is_replicated = !group.data.is_empty()
-        || group.resources.iter().any(|it| it.attributes.contains_key("peers"));
     let mut findings = group.data.values().flat_map(|report| &report.findings);
     let is_confirmed = of_owner.is_some_and(|report| report.is_current(node))
         && findings.all(|it| it.level == FindingLevel::Note);
 
     group.verdicts.iter().any(|verdict| verdict.node == *node && verdict.possible)
-        && (!is_replicated || is_confirmed)
+        && (group.data.is_empty() || is_confirmed)
 }
 
 /// The resyncs of a group. Both ends report each one; the owner's report is preferred.

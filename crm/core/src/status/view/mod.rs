@@ -80,9 +80,12 @@ impl<R: Rules> Node<R> {
                 .unwrap_or_default();
         }
         for group in &mut status.groups {
-            if let Some(own) = local.groups.iter().find(|own| own.id == group.id)
-                && group.owner.as_ref() == Some(&self.id)
-            {
+            let Some(own) = local.groups.iter().find(|own| own.id == group.id) else { continue };
+            if group.data.is_empty() {
+                // An older coordinator does not pass these on.
+                group.data.clone_from(&own.data);
+            }
+            if group.owner.as_ref() == Some(&self.id) {
                 group.resources.clone_from(&own.resources);
                 group.frozen.clone_from(&own.frozen);
             }
