@@ -19,19 +19,19 @@ use crate::recorded_pair::RecordedPair;
 use crate::resource_files::ResourceFile;
 
 #[test]
-#[ignore = "long: ten minutes; tests/run machines-long"]
+#[ignore = "long: fifteen minutes; tests/run machines-long"]
 fn i8_no_record_is_lost_with_our_resource_file() {
     run(ResourceFile::Ours);
 }
 
 #[test]
-#[ignore = "long: ten minutes; tests/run machines-long"]
+#[ignore = "long: fifteen minutes; tests/run machines-long"]
 fn i8_no_record_is_lost_outside_the_window_with_drbds_defaults() {
     run(ResourceFile::Defaults);
 }
 
 #[test]
-#[ignore = "long: ten minutes; tests/run machines-long"]
+#[ignore = "long: fifteen minutes; tests/run machines-long"]
 fn i8_no_record_is_lost_outside_the_window_with_pacemakers_handlers() {
     run(ResourceFile::Pacemaker);
 }
@@ -88,7 +88,7 @@ fn run(file: ResourceFile) {
     {
         trial.log(&format!("{file:?}, seed {seed}, round {number}"));
         trial.play(&steps);
-        if trial.faults >= setting("CRM_FAULTS", 50) {
+        if trial.faults >= setting("CRM_FAULTS", 70) {
             break;
         }
     }
