@@ -9,7 +9,7 @@
 // No panic on any input.
 #![cfg_attr(not(test), warn(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 
-// Unit tests share a file with `tests/protocol`, which knows this crate by its name.
+// Unit tests share a file with `tests/integration/protocol`, which knows this crate by its name.
 #[cfg(test)]
 extern crate self as crm_core;
 

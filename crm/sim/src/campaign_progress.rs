@@ -135,6 +135,7 @@ impl Ledger {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crm_test_support::TempDir;
 
     #[test]
     fn progress_adds_up_with_one_line_per_build() {
@@ -155,8 +156,8 @@ mod tests {
 
     #[test]
     fn what_was_saved_is_loaded_and_other_files_are_refused() {
-        let name = format!("crm-campaign-{}.json", std::process::id());
-        let path = std::env::temp_dir().join(name);
+        let directory = TempDir::new();
+        let path = directory.join("campaign.json");
         assert_eq!(Ledger::load(&path), Ok(Ledger::default()));
         let mut ledger = Ledger::default();
         ledger.add("one", 2, 14, &Totals { runs: 28, ..Totals::default() }, 1.5);

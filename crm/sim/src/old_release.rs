@@ -125,8 +125,11 @@ mod tests {
                 mixed += 1;
                 upgrades += count;
             }
+            if mixed > 100 && upgrades > 50 {
+                return;
+            }
         }
-        assert!(mixed > 100 && upgrades > 50, "{mixed} {upgrades}");
+        panic!("only {mixed} mixed clusters and {upgrades} upgrades");
     }
 
     /// Inside it is the present program, which would count itself among those who understand what is newer.

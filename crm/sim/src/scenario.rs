@@ -1,5 +1,5 @@
 //! Stories as text: commands, a line `----`, and what is to be seen. The runner rewrites what is
-//! to be seen when `UPDATE=1` is set, so that a change of behaviour is read as a difference.
+//! to be seen when `INSTA_UPDATE=always` is set, so that a change of behaviour is read as a difference.
 //!
 //! `cluster LAYOUT [seed=N]` · `run SPAN` · `keys add|switch|drop NODE…` · and the commands of
 //! [`crate::scenario_commands`].

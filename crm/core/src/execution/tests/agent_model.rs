@@ -7,6 +7,7 @@ use crate::protocol::packet::GroupPhase;
 use crate::rules::Sound;
 use crate::types::id::{GroupId, OpId};
 use crate::types::time::{Span, Time};
+use fastrand::Rng;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -396,13 +397,8 @@ fn a_removed_group_is_stopped_and_forgotten() {
 #[test]
 fn random_wants_and_agents_keep_the_order_and_reach_the_goal() {
     for seed in 1..400_u64 {
-        let mut random = seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1;
-        let mut next = move |bound: u64| {
-            random ^= random << 13;
-            random ^= random >> 7;
-            random ^= random << 17;
-            random % bound
-        };
+        let mut random = Rng::with_seed(seed);
+        let mut next = move |bound: u64| random.u64(..bound);
         let mut m = Model::new(&[("g", &["disk", "db", "vip"]), ("h", &["a", "b"])]);
         for _ in 0..80 {
             m.now += Span::millis(next(3_000));

@@ -10,6 +10,7 @@ use crate::rules::{Rule, Rules, Sound};
 use crate::status::ResourcePhase;
 use crate::types::id::{GroupId, OpId};
 use crate::types::time::{Span, Time};
+use fastrand::Rng;
 use std::collections::{BTreeMap, BTreeSet};
 
 const DEFINITIONS: [&str; 5] = [
@@ -23,7 +24,7 @@ const DEFINITIONS: [&str; 5] = [
 struct World<R: Rules> {
     executor: Executor<R>,
     now: Time,
-    random: u64,
+    random: Rng,
     open: BTreeMap<OpId, Operation>,
     running: BTreeSet<String>,
     trace: Vec<String>,
@@ -36,10 +37,7 @@ fn thing(op: &Operation) -> String {
 
 impl<R: Rules> World<R> {
     fn below(&mut self, bound: u64) -> u64 {
-        self.random ^= self.random << 13;
-        self.random ^= self.random >> 7;
-        self.random ^= self.random << 17;
-        self.random % bound
+        self.random.u64(..bound)
     }
 
     fn drain(&mut self) {
@@ -195,7 +193,7 @@ fn rehearse<R: Rules>(seed: u64) {
     let mut world = World::<R> {
         executor: Executor::new(),
         now: Time(1_000_000_000),
-        random: seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1,
+        random: Rng::with_seed(seed),
         open: BTreeMap::new(),
         running: BTreeSet::new(),
         trace: Vec::new(),

@@ -9,6 +9,7 @@ use crate::protocol::packet::GroupPhase;
 use crate::rules::Sound;
 use crate::types::id::{GroupId, OpId};
 use crate::types::time::{Span, Time};
+use fastrand::Rng;
 use std::collections::BTreeMap;
 
 /// The definitions in force, one at a time.
@@ -20,7 +21,7 @@ const UNIONS: [&str; 4] = ["g: a#1 a#2 b", "g: a#2 a#1 c b", "g: c a#2 b", "g: a
 struct World {
     executor: Executor<Sound>,
     now: Time,
-    random: u64,
+    random: Rng,
     /// Each with the state that a `status` call saw when it began.
     open: BTreeMap<OpId, (Operation, bool)>,
     mount: bool,
@@ -31,10 +32,7 @@ struct World {
 
 impl World {
     fn below(&mut self, bound: u64) -> u64 {
-        self.random ^= self.random << 13;
-        self.random ^= self.random >> 7;
-        self.random ^= self.random << 17;
-        self.random % bound
+        self.random.u64(..bound)
     }
 
     fn thing(&mut self, op: &Operation) -> &mut bool {
@@ -144,7 +142,7 @@ fn rehearse(seed: u64) {
     let mut world = World {
         executor: Executor::new(),
         now: Time(1_000_000_000),
-        random: seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1,
+        random: Rng::with_seed(seed),
         open: BTreeMap::new(),
         mount: false,
         above: false,

@@ -5,7 +5,7 @@ mod grants;
 mod managed_services;
 mod placement_input;
 mod retry_backoff;
-#[path = "../../../tests/protocol/short_configs.rs"]
+#[path = "../../../tests/integration/protocol/short_configs.rs"]
 mod short_configs;
 mod voters;
 mod waits;

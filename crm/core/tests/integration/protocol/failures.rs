@@ -1,0 +1,89 @@
+//! How failures come into the record, and how they leave it without an operator.
+
+use crate::protocol::cluster::Lab;
+use crate::protocol::common_steps::{ask, logged, settled, until};
+use crm_core::commands::operator::Command;
+use crm_core::consensus::record::Failures;
+use crm_core::types::time::Span;
+
+fn failures_on_a(lab: &Lab) -> Option<&Failures> {
+    lab.record().failures.get(&"g".into())?.get(&"a".into())
+}
+
+/// Every start fails on node a, and the first failure has just been counted.
+fn refused(config: &str) -> Lab {
+    let mut lab = Lab::new(config);
+    lab.refuses.insert("a".into());
+    until(&mut lab, |lab| failures_on_a(lab).is_some());
+    lab
+}
+
+#[test]
+fn failure_counts_once_until_its_node_learns_that_it_was_counted() {
+    let mut lab = refused("none a b c | g@a");
+    lab.freeze("a");
+    lab.run(Span::secs(2));
+    assert_eq!(failures_on_a(&lab).map(|failures| failures.count), Some(1));
+}
+
+/// Each run of a daemon numbers its failures from 1.
+#[test]
+fn the_first_failure_of_a_new_run_counts_too() {
+    let mut lab = refused("device a b c | g@a,c:auto");
+    lab.run(Span::secs(1));
+    lab.restart_daemon(&"a".into());
+    lab.run(Span::secs(2));
+    ask(&mut lab, "b", 1, Command::Clear { group: None, node: None });
+    lab.run(Span::secs(2));
+    assert_eq!(logged(&lab, "failure-counted"), 2);
+    assert_eq!(lab.holders("g"), ["c"]);
+}
+
+#[test]
+fn the_failure_of_a_group_that_runs_elsewhere_stays_until_it_expires() {
+    let mut lab = refused("device a b c | g@a:expiry=8");
+    let kept = until(&mut lab, |lab| lab.record().failures.is_empty());
+    assert!((7990..8010).contains(&kept.as_millis()), "{kept}");
+}
+
+#[test]
+fn r21_a_failed_stop_does_not_expire_and_ends_when_the_node_finds_the_group_stopped() {
+    let mut lab = settled("none a b c | g@a,c:expiry=2");
+    lab.stop_fails = Some("a".into());
+    ask(&mut lab, "b", 1, Command::Standby { node: "a".into() });
+    lab.run(Span::secs(5));
+    assert!(failures_on_a(&lab).is_some_and(|failures| failures.stop_failed));
+    lab.machines.get_mut(&"a".into()).expect("a").running.clear();
+    until(&mut lab, |lab| lab.holders("g") == ["c"]);
+}
+
+#[test]
+fn a_group_that_the_operator_keeps_down_is_not_tried_again() {
+    for command in [
+        Command::Stop { group: "g".into() },
+        Command::StopCluster,
+        Command::Maintenance { on: true, lasts: None },
+    ] {
+        let mut lab = refused("none a | g");
+        lab.run(Span::secs(1));
+        ask(&mut lab, "a", 1, command.clone());
+        lab.run(Span::secs(10));
+        assert_eq!(logged(&lab, "trying-again"), 0, "{command:?}");
+    }
+}
+
+#[test]
+fn the_pauses_between_tries_begin_anew_after_a_minute_of_running() {
+    let mut lab = refused("none a | g");
+    lab.refuses.clear();
+    until(&mut lab, |lab| failures_on_a(lab).is_none());
+    assert!(lab.record().failures.is_empty());
+    lab.run(Span::secs(61));
+    lab.refuses.insert("a".into());
+    ask(&mut lab, "a", 1, Command::Restart { group: "g".into() });
+    for seconds in [5, 10, 20, 40] {
+        until(&mut lab, |lab| failures_on_a(lab).is_some());
+        let pause = until(&mut lab, |lab| failures_on_a(lab).is_none());
+        assert_eq!(pause.as_millis() / 1000, seconds);
+    }
+}

@@ -1,0 +1,200 @@
+//! R33: the owner's reports decide which copies are stale, and whether a planned move may begin.
+
+use crate::protocol::cluster::Lab;
+use crate::protocol::common_steps::{ask, logged, until};
+use crm_core::commands::operator::Command;
+use crm_core::types::time::Span;
+use crm_core::{Input, Shutdown};
+
+/// The owner and the standby. In one of the two orders, the owner is the coordinator.
+const ORDERS: [(&str, &str); 2] = [("a", "b"), ("b", "a")];
+
+fn pair(owner: &str, standby: &str) -> Lab {
+    let order = format!("{owner},{standby}");
+    let mut lab = Lab::new(&format!("device a b | db@{order}:of=copy,server web@{order}:with=db"));
+    set(&mut lab, owner, "peers", &format!("{standby}.example.com=current"));
+    set(&mut lab, standby, "peers", "peer=current");
+    lab.run(Span::secs(5));
+    assert_eq!(lab.holders("server"), [owner]);
+    // The next poll is a whole interval away.
+    notice(&mut lab, owner);
+    lab.done.clear();
+    lab
+}
+
+/// The node finds this at its next status check.
+fn set(lab: &mut Lab, node: &str, name: &str, value: &str) {
+    lab.data_attributes.entry(node.into()).or_default().insert(name.into(), value.into());
+}
+
+fn notice(lab: &mut Lab, node: &str) {
+    let (group, resource) = ("db".into(), "copy".into());
+    lab.handle(&node.into(), Input::Changed { group, resource, what: String::new() });
+    lab.run(Span::millis(500));
+}
+
+fn is_stale(lab: &Lab, node: &str) -> bool {
+    lab.record().is_stale(&"db".into(), &node.into())
+}
+
+fn migrate(lab: &mut Lab, to: &str) {
+    ask(lab, to, 1, Command::Migrate { group: "db".into(), to: Some(to.into()) });
+}
+
+#[test]
+fn r33_a_copy_that_is_behind_does_not_take_over_until_it_is_current_again() {
+    for ((owner, standby), is_resynced) in
+        ORDERS.into_iter().flat_map(|it| [(it, false), (it, true)])
+    {
+        let mut lab = pair(owner, standby);
+        set(&mut lab, owner, "peers", "peer=behind");
+        notice(&mut lab, owner);
+        assert!(is_stale(&lab, standby));
+
+        set(&mut lab, owner, "peers", if is_resynced { "peer=current" } else { "peer=unknown" });
+        notice(&mut lab, owner);
+        lab.crash(&owner.into());
+        lab.run(Span::secs(30));
+        assert_eq!(lab.holders("server"), Vec::from_iter(is_resynced.then_some(standby)));
+    }
+}
+
+#[test]
+fn r33_an_owner_that_is_cut_off_does_not_block_the_takeover() {
+    for (owner, standby) in ORDERS {
+        let mut lab = pair(owner, standby);
+        lab.cut(owner, standby);
+        set(&mut lab, owner, "peers", "peer=behind");
+        notice(&mut lab, owner);
+        lab.crash(&owner.into());
+        until(&mut lab, |lab| lab.holders("server") == [standby]);
+    }
+}
+
+#[test]
+fn r33_a_move_stops_nothing_unless_a_new_check_confirms_the_target() {
+    for (owner, standby) in ORDERS {
+        for state in ["behind", "unknown", "current"] {
+            let mut lab = pair(owner, standby);
+            set(&mut lab, owner, "peers", &format!("peer={state}"));
+            migrate(&mut lab, standby);
+            lab.run(Span::secs(2));
+            match state {
+                "current" => {
+                    assert_eq!([lab.holders("server"), lab.holders("web")], [[standby]; 2])
+                }
+                _ => assert!(lab.done.is_empty(), "{state}: {:?}", lab.done),
+            }
+        }
+    }
+}
+
+#[test]
+fn r33_a_group_returns_if_the_target_falls_behind_during_the_stop() {
+    for (owner, standby) in ORDERS {
+        let mut lab = pair(owner, standby);
+        migrate(&mut lab, standby);
+        until(&mut lab, |lab| lab.holders("server").is_empty());
+        set(&mut lab, owner, "peers", "peer=behind");
+        lab.run(Span::secs(3));
+        assert_eq!(lab.holders("server"), [owner]);
+        assert!(!lab.done.contains(&format!("start copy on {standby}")), "{:?}", lab.done);
+    }
+}
+
+#[test]
+fn r33_standby_waits_for_the_resync_but_a_stop_and_a_shutdown_do_not() {
+    for end in ["resync", "stop", "shutdown"] {
+        let mut lab = pair("a", "b");
+        set(&mut lab, "a", "peers", "peer=behind");
+        ask(&mut lab, "a", 1, Command::Standby { node: "a".into() });
+        lab.run(Span::secs(30));
+        assert!(lab.done.is_empty(), "{:?}", lab.done);
+
+        match end {
+            "resync" => set(&mut lab, "a", "peers", "peer=current"),
+            "stop" => ask(&mut lab, "a", 2, Command::Stop { group: "db".into() }),
+            _ => lab.handle(&"a".into(), Input::Shutdown { how: Shutdown::Leave }),
+        }
+        lab.run(Span::secs(15));
+        assert_eq!(
+            lab.holders("server"),
+            Vec::from_iter((end == "resync").then_some("b")),
+            "{end}"
+        );
+    }
+}
+
+#[test]
+fn r33_an_older_report_does_not_remove_the_mark_of_the_handler() {
+    for (owner, standby) in ORDERS {
+        let mut lab = pair(owner, standby);
+        set(&mut lab, owner, "peers", "peer=unknown");
+        let (node, by) = (standby.into(), owner.into());
+        ask(
+            &mut lab,
+            owner,
+            1,
+            Command::Ban { group: "db".into(), node, by, reason: "lost".into() },
+        );
+        lab.run(Span::secs(15));
+        assert!(is_stale(&lab, standby));
+    }
+}
+
+#[test]
+fn a_frozen_group_is_reported_on_every_node_and_left_alone() {
+    for (owner, standby) in ORDERS {
+        let mut lab = pair(owner, standby);
+        let coordinator = lab.coordinators().pop_first().expect("a coordinator");
+        let frozen = |lab: &Lab| lab.status(&coordinator).groups[0].frozen.clone();
+        set(&mut lab, owner, "frozen", "I/O is suspended");
+        notice(&mut lab, owner);
+        assert_eq!(frozen(&lab), None, "a short pause is normal");
+        lab.run(Span::secs(60));
+        assert_eq!(frozen(&lab).as_deref(), Some("I/O is suspended"));
+
+        lab.data_attributes.clear();
+        notice(&mut lab, owner);
+        assert_eq!(frozen(&lab), None);
+        assert_eq!([logged(&lab, "group-frozen"), logged(&lab, "group-thawed")], [1, 1]);
+        assert!(lab.done.is_empty(), "{:?}", lab.done);
+    }
+}
+
+#[test]
+fn r14_an_idle_node_gives_up_its_vote_when_it_leaves_during_maintenance() {
+    for (owner, standby) in ORDERS {
+        let mut lab = pair(owner, standby);
+        ask(&mut lab, owner, 1, Command::Maintenance { on: true, lasts: None });
+        lab.run(Span::secs(1));
+        lab.handle(&standby.into(), Input::Shutdown { how: Shutdown::Leave });
+        lab.run(Span::secs(10));
+        assert!(lab.status(owner).quorum && logged(&lab, "fencing") == 0, "{:#?}", lab.log);
+        assert!(lab.done.is_empty(), "{:?}", lab.done);
+    }
+}
+
+#[test]
+fn r33_an_owner_that_has_lost_a_disk_does_not_mark_the_only_complete_copy() {
+    let mut lab = pair("a", "b");
+    set(&mut lab, "a", "incomplete", "yes");
+    set(&mut lab, "a", "peers", "peer=behind");
+    notice(&mut lab, "a");
+    let (node, by) = ("b".into(), "a".into());
+    ask(&mut lab, "a", 1, Command::Ban { group: "db".into(), node, by, reason: "lost".into() });
+    lab.run(Span::secs(1));
+    assert!(!is_stale(&lab, "b"));
+}
+
+#[test]
+fn r33_a_frozen_group_moves_only_after_it_has_thawed() {
+    let mut lab = pair("a", "b");
+    set(&mut lab, "a", "frozen", "its disk hangs");
+    migrate(&mut lab, "b");
+    lab.run(Span::secs(10));
+    assert!(lab.done.is_empty(), "{:?}", lab.done);
+
+    lab.data_attributes.entry("a".into()).or_default().remove("frozen");
+    until(&mut lab, |lab| lab.holders("server") == ["b"]);
+}
