@@ -155,6 +155,7 @@ pub fn is_masked(root: &Path, unit: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crm_test_support::TempDir;
 
     fn script(text: &str) -> InitScript {
         InitScript { text: text.to_owned(), path: "/etc/init.d/shop".into() }
@@ -204,14 +205,13 @@ mod tests {
 
     #[test]
     fn a_masked_unit_is_seen_in_the_files() {
-        let root = std::env::temp_dir().join(format!("crm-masked-{}", std::process::id()));
+        let root = TempDir::new();
         let units = root.join("etc/systemd/system");
         fs::create_dir_all(&units).expect("directory");
         std::os::unix::fs::symlink("/dev/null", units.join("a.service")).expect("link");
         fs::write(units.join("b.service"), "").expect("file");
         fs::write(units.join("c.service"), "[Service]\n").expect("file");
         let masked = ["a", "b", "c", "d"].map(|name| is_masked(&root, &format!("{name}.service")));
-        let _ = fs::remove_dir_all(&root);
         assert_eq!(masked, [true, true, false, false]);
     }
 }

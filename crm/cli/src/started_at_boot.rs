@@ -105,21 +105,13 @@ fn entries(directory: &Path) -> Vec<PathBuf> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crm_test_support::TempDir;
     use std::os::unix::fs::symlink;
-
-    /// The root of a machine; gone with the test.
-    struct Root(PathBuf);
-
-    impl Drop for Root {
-        fn drop(&mut self) {
-            let _ = fs::remove_dir_all(&self.0);
-        }
-    }
 
     #[test]
     fn resources_that_start_at_boot_are_found() {
-        let kept = Root(std::env::temp_dir().join(format!("crm-boot-{}", std::process::id())));
-        let root = &kept.0;
+        let directory = TempDir::new();
+        let root = directory.path();
         let wants = root.join("etc/systemd/system/multi-user.target.wants");
         fs::create_dir_all(&wants).expect("directories");
         fs::create_dir_all(root.join("etc/rc3.d")).expect("directories");

@@ -137,11 +137,12 @@ fn without_dots(path: &Path) -> PathBuf {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crm_test_support::TempDir;
     use std::os::unix::fs::symlink;
 
     #[test]
     fn a_path_is_on_a_volume_by_whole_names_and_through_dangling_links() {
-        let base = std::env::temp_dir().join(format!("crm-absent-{}", std::process::id()));
+        let base = TempDir::new();
         std::fs::create_dir_all(base.join("etc")).expect("made");
         for (target, link) in [("../volume/app", "etc/app"), ("loop", "loop"), ("volume", "data")] {
             symlink(target, base.join(link)).expect("a link");
@@ -155,6 +156,5 @@ mod tests {
         for path in ["volume2/file", "volume/../etc/file", "etc/other.conf", "loop"] {
             assert!(!is_below(path, "volume"), "{path}");
         }
-        std::fs::remove_dir_all(&base).expect("removed");
     }
 }

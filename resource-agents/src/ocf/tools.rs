@@ -148,11 +148,11 @@ pub(super) fn file(directory: &Path, name: &str) -> PathBuf {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crm_test_support::TempDir;
 
     #[test]
     fn the_tools_share_attributes_and_refuse_what_needs_a_cluster() {
-        let directory =
-            nix::unistd::mkdtemp(&std::env::temp_dir().join("crm-tools-XXXXXX")).unwrap();
+        let directory = TempDir::new();
         let calls = [
             ("crm_master -G", Err(NOT_FOUND)),
             ("crm_master -Q -l reboot -v -5", Ok("")),
@@ -171,7 +171,6 @@ mod tests {
             let words: Vec<String> = line.split(' ').map(str::to_owned).collect();
             answer(&words[0], &words[1..], &directory, "alpha").map_err(|(code, _)| code)
         });
-        std::fs::remove_dir_all(&directory).unwrap();
         for ((line, wanted), found) in calls.into_iter().zip(found) {
             assert_eq!(found.map(Option::unwrap_or_default), wanted.map(str::to_owned), "{line}");
         }

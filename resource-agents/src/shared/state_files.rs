@@ -53,11 +53,13 @@ pub(crate) fn remove(path: &Path) -> io::Result<()> {
 mod tests {
     use super::*;
     use crm_linux::testing::waits_for_a_descriptor;
+    use crm_test_support::TempDir;
 
     /// Running out of descriptors must not look like a resource that was never started.
     #[test]
     fn i1_without_a_free_descriptor_files_are_waited_for() {
-        let path = std::env::temp_dir().join(format!("crm-state-{}", std::process::id()));
+        let directory = TempDir::new();
+        let path = directory.join("state");
         let own = path.clone();
         let read = waits_for_a_descriptor(move || load(&own));
         assert_eq!(read.expect("no file"), None);

@@ -71,12 +71,12 @@ pub(crate) fn listener_at(path: &Path) -> io::Result<i32> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crm_test_support::TempDir;
     use std::fs::{self, File};
 
     #[test]
     fn only_a_file_that_is_open_for_update_counts() {
-        let directory =
-            nix::unistd::mkdtemp(&std::env::temp_dir().join("crm-holdings-XXXXXX")).unwrap();
+        let directory = TempDir::new();
         let me = Stat::of(std::process::id().try_into().unwrap()).unwrap();
         let (ours, other) = (directory.join("ibdata1"), directory.join("other/ibdata1"));
         fs::create_dir(directory.join("other")).unwrap();
@@ -92,7 +92,6 @@ mod tests {
             counts(&ours, false, true),
             counts(&other, true, true),
         ];
-        fs::remove_dir_all(&directory).unwrap();
         assert_eq!(found, [true, false, false, false]);
     }
 }

@@ -125,10 +125,9 @@ fn directory(context: &Context) -> PathBuf {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crm_test_support::TempDir;
 
-    fn context(resource: &str) -> Context {
-        let state = std::env::temp_dir().join(format!("crm-neighbours-{}", std::process::id()));
-        fs::create_dir_all(&state).expect("a directory");
+    fn context(state: &TempDir, resource: &str) -> Context {
         let variable = |name: &str| match name {
             "CRM_GROUP" => Some("web".to_owned()),
             "CRM_RESOURCE" => Some(resource.to_owned()),
@@ -140,7 +139,8 @@ mod tests {
 
     #[test]
     fn i1_only_the_exact_process_of_another_resource_is_skipped() {
-        let (own, other) = (context("own"), context("other"));
+        let state = TempDir::new();
+        let (own, other) = (context(&state, "own"), context(&state, "other"));
         let Stat { pid, started, .. } = Stat::of(std::process::id().cast_signed()).expect("seen");
         // The kernel keeps an inode that is open.
         let _kept = fs::File::open("/proc/self").expect("a directory");

@@ -1,14 +1,13 @@
 //! Helpers for the agents' tests. A test that needs root re-executes itself in new namespaces, so
 //! the addresses, mounts and processes that it leaves behind disappear with them.
-#![allow(dead_code, unreachable_pub)]
 
+use crm_test_support::{TempDir, may_run_as_root, run_again};
 use std::collections::BTreeMap;
 use std::fs;
 use std::io::Read;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
 const INSIDE: &str = "CRM_TEST_INSIDE";
@@ -16,65 +15,24 @@ const DIRECTORY: &str = "CRM_TEST_DIRECTORY";
 
 /// Runs `body` as root in new network, mount, IPC and process namespaces, with a directory of its own.
 /// Skips where that is not possible, unless `CRM_TEST_REQUIRE_ALL=1`.
-pub fn isolated(test: &str, body: impl FnOnce(&Path)) {
-    if std::env::var(INSIDE).is_ok_and(|name| name == test) {
+pub(crate) fn isolated(body: impl FnOnce(&Path)) {
+    if std::env::var_os(INSIDE).is_some() {
         let directory = PathBuf::from(std::env::var(DIRECTORY).expect("set by the outer run"));
         return body(&directory);
     }
-    if !may_run("root", nix::unistd::geteuid().is_root()) {
+    if !may_run_as_root() {
         return;
     }
-    let directory = Directory::new(test);
-    let output = Command::new("unshare")
-        .args([
-            "--net",
-            "--mount",
-            "--uts",
-            "--ipc",
-            "--pid",
-            "--fork",
-            "--kill-child",
-            "--mount-proc",
-            "--",
-        ])
-        .arg(std::env::current_exe().expect("own path"))
-        .args(["--exact", test, "--include-ignored", "--nocapture", "--test-threads=1"])
-        .env(INSIDE, test)
-        .env(DIRECTORY, &directory.0)
-        .output()
-        .expect("unshare runs");
-    let text = String::from_utf8_lossy(&output.stdout).into_owned()
-        + &String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "inside the namespaces:\n{text}");
-    assert!(text.contains("1 passed"), "the inner run found no test {test}:\n{text}");
-}
-
-/// Returns false and prints a message if a prerequisite of the test is missing.
-pub fn may_run(need: &str, there: bool) -> bool {
-    if !there {
-        assert!(
-            std::env::var("CRM_TEST_REQUIRE_ALL").is_err(),
-            "{need} is needed and not there, and CRM_TEST_REQUIRE_ALL is set"
-        );
-        eprintln!("skipped: {need} is needed and not there");
-    }
-    there
+    let directory = Directory(TempDir::new());
+    let mut unshare = Command::new("unshare");
+    unshare.args(["--net", "--mount", "--uts", "--ipc", "--pid"]);
+    unshare.args(["--fork", "--kill-child", "--mount-proc", "--"]);
+    unshare.arg(std::env::current_exe().expect("own path"));
+    run_again(unshare.env(INSIDE, "1").env(DIRECTORY, directory.0.path()));
 }
 
 /// A temporary directory. Dropping it also detaches the loop devices backed by its files.
-struct Directory(PathBuf);
-
-impl Directory {
-    fn new(test: &str) -> Directory {
-        static COUNT: AtomicU32 = AtomicU32::new(0);
-        let number = COUNT.fetch_add(1, Ordering::Relaxed);
-        // Keep it short, because a socket path is limited to 107 bytes.
-        let name = format!("crm-{:.24}-{}-{number}", test.replace("::", "-"), std::process::id());
-        let path = std::env::temp_dir().join(name);
-        fs::create_dir_all(&path).expect("temporary directory");
-        Directory(path)
-    }
-}
+struct Directory(TempDir);
 
 impl Drop for Directory {
     fn drop(&mut self) {
@@ -91,52 +49,51 @@ impl Drop for Directory {
                 }
             }
         }
-        let _ = fs::remove_dir_all(&self.0);
     }
 }
 
 /// The result of an action.
 #[derive(Debug)]
-pub struct Answer {
-    pub code: i32,
-    pub stdout: String,
-    pub stderr: String,
+pub(crate) struct Answer {
+    pub(crate) code: i32,
+    pub(crate) stdout: String,
+    pub(crate) stderr: String,
     /// The lines on descriptor 3.
-    pub lines: Vec<String>,
-    pub took: Duration,
+    pub(crate) lines: Vec<String>,
+    pub(crate) took: Duration,
 }
 
 impl Answer {
     #[track_caller]
-    pub fn ok(self) -> Answer {
+    pub(crate) fn ok(self) -> Answer {
         self.code(0)
     }
 
     #[track_caller]
-    pub fn code(self, code: i32) -> Answer {
+    pub(crate) fn code(self, code: i32) -> Answer {
         assert_eq!(self.code, code, "{self:#?}");
         self
     }
 
     /// Asserts that the reason contains this text.
     #[track_caller]
-    pub fn because(self, text: &str) -> Answer {
+    pub(crate) fn because(self, text: &str) -> Answer {
         assert!(self.reason().contains(text), "expected {text:?} in {self:#?}");
         assert!(self.stderr.contains(self.reason().trim()), "also for people: {self:#?}");
         self
     }
 
-    pub fn reason(&self) -> &str {
+    pub(crate) fn reason(&self) -> &str {
         self.lines.iter().find_map(|line| line.strip_prefix("reason ")).unwrap_or_default()
     }
 
-    pub fn has_line(&self, wanted: &str) -> bool {
+    pub(crate) fn has_line(&self, wanted: &str) -> bool {
         self.lines.iter().any(|line| line == wanted)
     }
 }
 
 /// A resource of one of our agents, with its parameters.
-pub struct Resource {
+pub(crate) struct Resource {
     agent: &'static str,
     name: &'static str,
     parameters: BTreeMap<String, String>,
@@ -147,7 +104,11 @@ pub struct Resource {
 }
 
 impl Resource {
-    pub fn new(agent: &'static str, directory: &Path, parameters: &[(&str, &str)]) -> Resource {
+    pub(crate) fn new(
+        agent: &'static str,
+        directory: &Path,
+        parameters: &[(&str, &str)],
+    ) -> Resource {
         Resource {
             agent,
             name: agent,
@@ -163,42 +124,42 @@ impl Resource {
     }
 
     /// Sets the resource's name, which defaults to the agent's.
-    pub fn named(mut self, name: &'static str) -> Resource {
+    pub(crate) fn named(mut self, name: &'static str) -> Resource {
         self.name = name;
         self
     }
 
     /// The directories in which the agent looks for programs.
-    pub fn search_path(mut self, path: &str) -> Resource {
+    pub(crate) fn search_path(mut self, path: &str) -> Resource {
         self.search_path = Some(path.to_owned());
         self
     }
 
-    pub fn timeout(mut self, timeout: Duration) -> Resource {
+    pub(crate) fn timeout(mut self, timeout: Duration) -> Resource {
         self.timeout = timeout;
         self
     }
 
     /// Calls the agent from this directory.
-    pub fn within(mut self, directory: &Path) -> Resource {
+    pub(crate) fn within(mut self, directory: &Path) -> Resource {
         self.within = directory.to_owned();
         self
     }
 
-    pub fn with(mut self, name: &str, value: &str) -> Resource {
+    pub(crate) fn with(mut self, name: &str, value: &str) -> Resource {
         self.parameters.insert(name.to_owned(), value.to_owned());
         self
     }
 
     /// Starts an action without waiting for it, and without descriptor 3.
-    pub fn begin(&self, action: &str) -> std::process::Child {
+    pub(crate) fn begin(&self, action: &str) -> std::process::Child {
         let mut command = Command::new(env!("CARGO_BIN_EXE_crm-agent"));
         command.args([self.agent, action]);
         self.surround(&mut command);
         command.spawn().expect("runs")
     }
 
-    pub fn surround(&self, command: &mut Command) {
+    pub(crate) fn surround(&self, command: &mut Command) {
         command
             .current_dir(&self.within)
             .env("CRM_GROUP", "group")
@@ -216,7 +177,7 @@ impl Resource {
     }
 
     /// Runs one action with descriptor 3 open.
-    pub fn run(&self, action: &str) -> Answer {
+    pub(crate) fn run(&self, action: &str) -> Answer {
         let (mut reader, writer) = std::io::pipe().expect("pipe");
         let mut command = Command::new("/bin/bash");
         // The shell moves the pipe to descriptor 3. Descriptor 9 simulates a leaked one.
@@ -248,7 +209,7 @@ impl Resource {
 
 /// Runs a tool that must succeed, and returns what it printed.
 #[track_caller]
-pub fn tool(words: &str) -> String {
+pub(crate) fn tool(words: &str) -> String {
     let mut parts = words.split_whitespace();
     let output = Command::new(parts.next().expect("a program"))
         .args(parts)
@@ -259,7 +220,7 @@ pub fn tool(words: &str) -> String {
 }
 
 /// How many processes run `sleep` with this argument. A shell or wrapper that has yet to execute it does not count.
-pub fn sleepers(seconds: &str) -> usize {
+pub(crate) fn sleepers(seconds: &str) -> usize {
     let wanted = format!("sleep\0{seconds}\0");
     let entries = fs::read_dir("/proc").expect("/proc").flatten();
     entries
@@ -270,7 +231,7 @@ pub fn sleepers(seconds: &str) -> usize {
 
 /// Waits until the process has executed `sleep`, loaded its libraries and begun to sleep.
 #[track_caller]
-pub fn wait_until_asleep(pid: u32) {
+pub(crate) fn wait_until_asleep(pid: u32) {
     wait_for("a process that sleeps", || {
         fs::read_to_string(format!("/proc/{pid}/stat"))
             .is_ok_and(|stat| stat.contains("(sleep) S "))
@@ -279,7 +240,7 @@ pub fn wait_until_asleep(pid: u32) {
 
 /// Waits for `done` for up to a minute, which allows for a busy machine.
 #[track_caller]
-pub fn wait_for(what: &str, mut done: impl FnMut() -> bool) {
+pub(crate) fn wait_for(what: &str, mut done: impl FnMut() -> bool) {
     let began = Instant::now();
     while !done() {
         assert!(began.elapsed() < Duration::from_secs(60), "waited in vain for: {what}");

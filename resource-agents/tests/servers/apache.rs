@@ -4,12 +4,13 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
-use crate::common::{Resource, isolated, may_run, tool, wait_for};
+use crate::common::{Resource, isolated, tool, wait_for};
+use crm_test_support::may_run;
 
 #[test]
 #[ignore = "needs apache2: tests/run namespaces"]
 fn apache_serves_its_own_site_and_stops_alone() {
-    isolated("apache::apache_serves_its_own_site_and_stops_alone", |directory| {
+    isolated(|directory| {
         assert!(may_run("apache2", Path::new("/usr/sbin/apache2").exists()));
         tool("ip link set lo up");
         let site = |name: &'static str, port: u16| {
@@ -108,7 +109,7 @@ fn main_process(answer: &crate::common::Answer) -> String {
 #[test]
 #[ignore = "needs apache2: tests/run namespaces"]
 fn i1_an_apache_that_was_started_by_hand_is_adopted_and_stopped() {
-    isolated("apache::i1_an_apache_that_was_started_by_hand_is_adopted_and_stopped", |directory| {
+    isolated(|directory| {
         tool("ip link set lo up");
         let config = configure(directory, "one", "127.0.0.1:80", "");
         let beside = configure(directory, "two", "127.0.0.2:80", "StartServers 5\n");
@@ -143,7 +144,7 @@ fn i1_an_apache_that_was_started_by_hand_is_adopted_and_stopped() {
 #[test]
 #[ignore = "needs apache2: tests/run namespaces"]
 fn i1_the_answer_of_another_server_counts_for_nothing() {
-    isolated("apache::i1_the_answer_of_another_server_counts_for_nothing", |directory| {
+    isolated(|directory| {
         tool("ip link set lo up");
         let site = |name: &'static str, listen: &str| {
             let config =
@@ -177,7 +178,7 @@ fn i1_the_answer_of_another_server_counts_for_nothing() {
 #[ignore = "needs apache2: tests/run namespaces"]
 fn i1_the_job_of_a_page_ends_with_apache() {
     use std::os::unix::fs::PermissionsExt;
-    isolated("apache::i1_the_job_of_a_page_ends_with_apache", |directory| {
+    isolated(|directory| {
         tool("ip link set lo up");
         let more = "LoadModule cgi_module /usr/lib/apache2/modules/mod_cgi.so\n\
              <Directory />\nOptions +ExecCGI\nSetHandler cgi-script\n</Directory>\n";
@@ -211,7 +212,7 @@ const CATALINA: &str = "#!/bin/sh\n# A stand-in: it is not Tomcat.\n[ \"$1\" = r
 #[ignore = "for the level namespaces"]
 fn tomcat_runs_from_its_base_directory() {
     use std::os::unix::fs::PermissionsExt;
-    isolated("apache::tomcat_runs_from_its_base_directory", |directory| {
+    isolated(|directory| {
         tool("ip link set lo up");
         let script = directory.join("home/bin/catalina.sh");
         fs::create_dir_all(directory.join("home/bin")).expect("home");
@@ -259,29 +260,26 @@ fn tomcat_runs_from_its_base_directory() {
 #[test]
 #[ignore = "needs apache2: tests/run namespaces"]
 fn a_standby_tests_the_configuration_unless_that_needs_the_volume() {
-    isolated(
-        "apache::a_standby_tests_the_configuration_unless_that_needs_the_volume",
-        |directory| {
-            assert!(may_run("apache2", Path::new("/usr/sbin/apache2").exists()));
-            let (config, sites) = (directory.join("httpd.conf"), directory.join("sites"));
-            fs::create_dir(&sites).expect("a directory");
-            let text = format!(
-                "ServerRoot {}\nServerName here\nErrorLog error.log\nListen 8101\n\
+    isolated(|directory| {
+        assert!(may_run("apache2", Path::new("/usr/sbin/apache2").exists()));
+        let (config, sites) = (directory.join("httpd.conf"), directory.join("sites"));
+        fs::create_dir(&sites).expect("a directory");
+        let text = format!(
+            "ServerRoot {}\nServerName here\nErrorLog error.log\nListen 8101\n\
              LoadModule mpm_event_module /usr/lib/apache2/modules/mod_mpm_event.so\n\
              DocumentRoot /volume/www\nInclude sites/*.conf\n",
-                directory.display()
-            );
-            fs::write(&config, text).expect("the configuration");
-            let apache = Resource::new("apache", directory, &[("absent_mounts", "/volume")])
-                .with("config", &config.display().to_string());
-            let with = |site: &str| {
-                fs::write(sites.join("shop.conf"), site).expect("a site");
-                apache.run("validate")
-            };
-            assert_eq!(with("").ok().lines, [""; 0]);
-            let lines = with("Include /volume/more.conf\n").ok().lines;
-            assert!(lines.iter().any(|line| line.starts_with("attribute unchecked ")), "{lines:?}");
-            with("Nonsense /volume/www\n").code(6);
-        },
-    );
+            directory.display()
+        );
+        fs::write(&config, text).expect("the configuration");
+        let apache = Resource::new("apache", directory, &[("absent_mounts", "/volume")])
+            .with("config", &config.display().to_string());
+        let with = |site: &str| {
+            fs::write(sites.join("shop.conf"), site).expect("a site");
+            apache.run("validate")
+        };
+        assert_eq!(with("").ok().lines, [""; 0]);
+        let lines = with("Include /volume/more.conf\n").ok().lines;
+        assert!(lines.iter().any(|line| line.starts_with("attribute unchecked ")), "{lines:?}");
+        with("Nonsense /volume/www\n").code(6);
+    });
 }

@@ -6,8 +6,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use crm_agents::conformance::{Agent, Options, run};
+use crm_test_support::may_run;
 
-use crate::common::{isolated, may_run, tool};
+use crate::common::{isolated, tool};
 
 fn passes(directory: &Path, name: &str, parameters: &[(&str, &str)]) {
     let own = |(name, value): &(&str, &str)| ((*name).to_owned(), (*value).to_owned());
@@ -25,7 +26,7 @@ fn passes(directory: &Path, name: &str, parameters: &[(&str, &str)]) {
 #[test]
 #[ignore = "needs mariadb-server: tests/run namespaces"]
 fn mysql_conforms() {
-    isolated("conforms::mysql_conforms", |directory| {
+    isolated(|directory| {
         assert!(may_run("mariadb-server", Path::new("/usr/bin/mariadb-install-db").exists()));
         tool("ip link set lo up");
         let data = directory.join("db").display().to_string();
@@ -38,7 +39,7 @@ fn mysql_conforms() {
 #[test]
 #[ignore = "needs apache2: tests/run namespaces"]
 fn apache_conforms() {
-    isolated("conforms::apache_conforms", |directory| {
+    isolated(|directory| {
         assert!(may_run("apache2", Path::new("/usr/sbin/apache2").exists()));
         tool("ip link set lo up");
         let modules = ["mpm_event", "authz_core", "dir"].map(|name| {
@@ -60,7 +61,7 @@ fn apache_conforms() {
 #[test]
 #[ignore = "needs samba: tests/run namespaces"]
 fn samba_conforms() {
-    isolated("conforms::samba_conforms", |directory| {
+    isolated(|directory| {
         assert!(may_run("samba", Path::new("/usr/sbin/smbd").exists()));
         tool("ip link set lo up");
         let config = directory.join("smb.conf").display().to_string();

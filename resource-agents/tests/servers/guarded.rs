@@ -6,7 +6,8 @@ use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use crate::common::{Resource, isolated, may_run, wait_for};
+use crate::common::{Resource, isolated, wait_for};
+use crm_test_support::may_run;
 
 /// Becomes systemd as process 1 of this namespace, with a child that runs the test there.
 const INSIDE: &str = r#"set -e
@@ -24,7 +25,7 @@ exec /lib/systemd/systemd --unit=nothing.target --log-target=null --show-status=
 #[ignore = "needs systemd and apache2: tests/run namespaces"]
 fn i1_a_unit_does_not_restart_a_stopped_server() {
     assert!(may_run("systemd", Path::new("/lib/systemd/systemd").exists()));
-    isolated("guarded::i1_a_unit_does_not_restart_a_stopped_server", |directory| {
+    isolated(|directory| {
         let units = directory.join("units");
         fs::create_dir_all(&units).expect("units");
         let write = |name: &str, text: &str| {

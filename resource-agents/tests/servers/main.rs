@@ -4,6 +4,7 @@
 //! `namespaces`: `cargo test -p crm-agents --test servers -- --ignored`.
 
 #[path = "../common/mod.rs"]
+#[expect(dead_code, reason = "some helpers serve only the program `integration`")]
 mod common;
 
 mod apache;

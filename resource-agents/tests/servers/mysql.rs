@@ -6,8 +6,9 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use crate::common::{Answer, Resource, isolated, may_run, tool, wait_for};
+use crate::common::{Answer, Resource, isolated, tool, wait_for};
 use crate::pgsql::freeze;
+use crm_test_support::may_run;
 
 /// Creates two databases, each on its own filesystem, as an administrator would.
 fn databases(directory: &Path) -> [PathBuf; 2] {
@@ -82,7 +83,7 @@ fn lives(pid: &str) -> bool {
 #[test]
 #[ignore = "needs mariadb-server: tests/run namespaces"]
 fn two_instances_start_answer_recover_and_stop_apart() {
-    isolated("mysql::two_instances_start_answer_recover_and_stop_apart", |directory| {
+    isolated(|directory| {
         assert!(may_run("mariadb-server", Path::new("/usr/sbin/mariadbd").exists()));
         tool("ip link set lo up");
         let volumes = databases(directory);
@@ -166,53 +167,50 @@ fn two_instances_start_answer_recover_and_stop_apart() {
 #[test]
 #[ignore = "needs mariadb-server: tests/run namespaces"]
 fn a_starting_server_is_recognised_and_an_unmanaged_one_is_stopped() {
-    isolated(
-        "mysql::a_starting_server_is_recognised_and_an_unmanaged_one_is_stopped",
-        |directory| {
-            assert!(may_run("mariadb-server", Path::new("/usr/sbin/mariadbd").exists()));
-            tool("ip link set lo up");
-            let volumes = databases(directory);
-            // It accepts no connections until this is done, as during a recovery.
-            let init = directory.join("init.sql");
-            fs::write(&init, "DO SLEEP(2);\n").expect("init");
-            let options = format!("--init-file={}", init.display());
-            let slow = instance(directory, "one", &volumes[0], "3311", &options);
-            let lock = hold_back(&volumes[0]);
-            let mut start = slow.begin("start");
-            let mut seen = slow.run("status");
-            wait_for("a server that starts", || {
-                seen = slow.run("status");
-                seen.code == 1
-            });
-            assert!(seen.has_line("attribute state starting"), "{seen:#?}");
-            seen.because("is starting");
-            drop(lock);
-            assert!(start.wait().expect("its end").success());
-            slow.run("status").ok();
-            slow.run("stop").ok();
+    isolated(|directory| {
+        assert!(may_run("mariadb-server", Path::new("/usr/sbin/mariadbd").exists()));
+        tool("ip link set lo up");
+        let volumes = databases(directory);
+        // It accepts no connections until this is done, as during a recovery.
+        let init = directory.join("init.sql");
+        fs::write(&init, "DO SLEEP(2);\n").expect("init");
+        let options = format!("--init-file={}", init.display());
+        let slow = instance(directory, "one", &volumes[0], "3311", &options);
+        let lock = hold_back(&volumes[0]);
+        let mut start = slow.begin("start");
+        let mut seen = slow.run("status");
+        wait_for("a server that starts", || {
+            seen = slow.run("status");
+            seen.code == 1
+        });
+        assert!(seen.has_line("attribute state starting"), "{seen:#?}");
+        seen.because("is starting");
+        drop(lock);
+        assert!(start.wait().expect("its end").success());
+        slow.run("status").ok();
+        slow.run("stop").ok();
 
-            let datadir = volumes[0].join("db").display().to_string();
-            let mut stranger = Command::new("mariadbd")
-                .args(["--no-defaults", "--user=mysql", "--skip-networking"])
-                .arg(format!("--datadir={datadir}"))
-                .arg(format!("--socket={datadir}/mysqld.sock"))
-                .stderr(Stdio::null())
-                .spawn()
-                .expect("mariadbd");
-            let one = instance(directory, "one", &volumes[0], "3311", "");
-            wait_for("the stranger", || one.run("status").code == 0);
-            assert_eq!(pid(&one.run("start").ok()), stranger.id().to_string(), "it is the one");
-            one.run("stop").ok();
-            assert!(stranger.wait().expect("its end").success(), "a clean shutdown");
-        },
-    );
+        let datadir = volumes[0].join("db").display().to_string();
+        let mut stranger = Command::new("mariadbd")
+            .args(["--no-defaults", "--user=mysql", "--skip-networking"])
+            .arg(format!("--datadir={datadir}"))
+            .arg(format!("--socket={datadir}/mysqld.sock"))
+            .stderr(Stdio::null())
+            .spawn()
+            .expect("mariadbd");
+        let one = instance(directory, "one", &volumes[0], "3311", "");
+        wait_for("the stranger", || one.run("status").code == 0);
+        assert_eq!(pid(&one.run("start").ok()), stranger.id().to_string(), "it is the one");
+        one.run("stop").ok();
+        assert!(stranger.wait().expect("its end").success(), "a clean shutdown");
+    });
 }
 
 /// `mysqld_safe` treats a killed server as crashed, and restarts it.
 #[test]
 #[ignore = "needs mariadb-server: tests/run namespaces"]
 fn i1_a_supervisor_does_not_restart_a_stopped_server() {
-    isolated("mysql::i1_a_supervisor_does_not_restart_a_stopped_server", |directory| {
+    isolated(|directory| {
         let volumes = databases(directory);
         let datadir = volumes[0].join("db").display().to_string();
         let one = instance(directory, "one", &volumes[0], "3311", "").with("stop_timeout", "1s");
@@ -254,7 +252,7 @@ fn i1_a_supervisor_does_not_restart_a_stopped_server() {
 #[test]
 #[ignore = "needs mariadb-server: tests/run namespaces"]
 fn i1_another_server_at_the_socket_is_not_taken_for_ours() {
-    isolated("mysql::i1_another_server_at_the_socket_is_not_taken_for_ours", |directory| {
+    isolated(|directory| {
         tool("ip link set lo up");
         let volumes = databases(directory);
         let options = directory.join("client.cnf");

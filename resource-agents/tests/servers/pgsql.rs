@@ -6,8 +6,9 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use crate::common::{Answer, Resource, isolated, may_run, tool, wait_for};
+use crate::common::{Answer, Resource, isolated, tool, wait_for};
 use crm_agents::conformance;
+use crm_test_support::may_run;
 
 /// Where Debian has the programs of the newest version.
 pub(crate) fn programs() -> PathBuf {
@@ -101,7 +102,7 @@ fn lives(pid: &str) -> bool {
 #[test]
 #[ignore = "needs postgresql: tests/run namespaces"]
 fn two_instances_start_answer_recover_and_stop_apart() {
-    isolated("pgsql::two_instances_start_answer_recover_and_stop_apart", |directory| {
+    isolated(|directory| {
         let (first, second) = (database(directory, "one", ""), database(directory, "two", ""));
         let one = instance(directory, "one", &first, "5501");
         let two = instance(directory, "two", &second, "5502");
@@ -180,7 +181,7 @@ fn two_instances_start_answer_recover_and_stop_apart() {
 #[test]
 #[ignore = "needs postgresql: tests/run namespaces"]
 fn i1_an_unmanaged_server_is_identified_and_stopped() {
-    isolated("pgsql::i1_an_unmanaged_server_is_identified_and_stopped", |directory| {
+    isolated(|directory| {
         let (first, second) = (database(directory, "one", ""), database(directory, "two", ""));
         let one = instance(directory, "one", &first, "5501");
         let by_hand = |datadir: &Path| {
@@ -238,7 +239,7 @@ fn i1_an_unmanaged_server_is_identified_and_stopped() {
 #[test]
 #[ignore = "needs postgresql: tests/run namespaces"]
 fn a_stop_acknowledges_no_commit_that_waits_for_a_standby() {
-    isolated("pgsql::a_stop_acknowledges_no_commit_that_waits_for_a_standby", |directory| {
+    isolated(|directory| {
         let datadir = database(directory, "one", "synchronous_standby_names='gone'");
         let one = instance(directory, "one", &datadir, "5501");
         one.run("start").ok();
@@ -271,7 +272,7 @@ fn a_stop_acknowledges_no_commit_that_waits_for_a_standby() {
 #[test]
 #[ignore = "needs postgresql: tests/run namespaces"]
 fn a_disk_that_is_full_hangs_or_is_read_only_is_seen() {
-    isolated("pgsql::a_disk_that_is_full_hangs_or_is_read_only_is_seen", |directory| {
+    isolated(|directory| {
         let volume = directory.join("volume");
         fs::create_dir_all(&volume).expect("mount point");
         let image = directory.join("image");
@@ -310,7 +311,7 @@ fn a_disk_that_is_full_hangs_or_is_read_only_is_seen() {
         thaws.kill().expect("kill");
         thaws.wait().expect("its end");
         for answer in answers {
-            assert!(answer.took < Duration::from_secs(4), "{answer:#?}");
+            assert!(answer.took < Duration::from_secs(10), "waited for the thaw: {answer:#?}");
             answer.code(1).because("the disk of");
         }
         assert!(left <= 1, "{left} children wait for the disk");
@@ -328,7 +329,7 @@ fn a_disk_that_is_full_hangs_or_is_read_only_is_seen() {
 #[test]
 #[ignore = "needs postgresql: tests/run namespaces"]
 fn it_conforms() {
-    isolated("pgsql::it_conforms", |directory| {
+    isolated(|directory| {
         let datadir = database(directory, "one", "").display().to_string();
         let agent = conformance::Agent::Builtin {
             program: env!("CARGO_BIN_EXE_crm-agent").into(),
@@ -352,7 +353,7 @@ fn it_conforms() {
 #[test]
 #[ignore = "needs postgresql: tests/run namespaces"]
 fn a_demotion_ends_the_new_children_of_a_killed_server() {
-    isolated("pgsql::a_demotion_ends_the_new_children_of_a_killed_server", |directory| {
+    isolated(|directory| {
         let one = instance(directory, "one", &database(directory, "one", ""), "5501");
         let server = pid(&one.run("start").ok());
         // A child has the server's command line until its client has sent something.

@@ -41,8 +41,7 @@ fn warning(pair: &Pair<'_>, name: &'static str) -> Option<String> {
 #[test]
 #[ignore = "needs postgresql: tests/run namespaces"]
 fn the_new_primary_archives_what_a_dead_one_left_and_a_duplicate_blocks_nothing() {
-    let name = "pgsql_archive::the_new_primary_archives_what_a_dead_one_left_and_a_duplicate_blocks_nothing";
-    isolated(name, |directory| {
+    isolated(|directory| {
         let pair = archiving_pair(directory);
         let is_archived = |segment: &String| directory.join("archive").join(segment).exists();
         // Without a status check, `b` does not learn that this one was archived.
@@ -73,8 +72,7 @@ fn the_new_primary_archives_what_a_dead_one_left_and_a_duplicate_blocks_nothing(
 #[test]
 #[ignore = "needs postgresql: tests/run namespaces"]
 fn segments_that_only_the_old_primary_has_survive_its_rewind_until_the_archive_is_back() {
-    let name = "pgsql_archive::segments_that_only_the_old_primary_has_survive_its_rewind_until_the_archive_is_back";
-    isolated(name, |directory| {
+    isolated(|directory| {
         let pair = archiving_pair(directory);
         fs::write(directory.join("down"), "").expect("an outage");
         let behind = [switch(&pair, "a"), switch(&pair, "a")];
@@ -106,23 +104,20 @@ fn segments_that_only_the_old_primary_has_survive_its_rewind_until_the_archive_i
 #[test]
 #[ignore = "needs postgresql: tests/run namespaces"]
 fn a_primary_that_cannot_archive_is_degraded_until_it_can() {
-    isolated(
-        "pgsql_archive::a_primary_that_cannot_archive_is_degraded_until_it_can",
-        |directory| {
-            let pair = archiving_pair(directory);
-            let is_degraded = || {
-                let seen = pair.node("a", "a").run("status").ok();
-                seen.lines.iter().any(|line| line.starts_with("attribute degraded"))
-            };
-            fs::write(directory.join("down"), "").expect("an outage");
-            switch(&pair, "a");
-            assert!(!is_degraded());
-            let queue = pair.datadir("a").join("pg_wal/archive_status");
-            tool(&format!("find {} -name *.ready -exec touch -d -2min {{}} +", queue.display()));
-            assert!(is_degraded());
-            fs::remove_file(directory.join("down")).expect("its end");
-            switch(&pair, "a");
-            wait_for("an empty queue", || !is_degraded());
-        },
-    );
+    isolated(|directory| {
+        let pair = archiving_pair(directory);
+        let is_degraded = || {
+            let seen = pair.node("a", "a").run("status").ok();
+            seen.lines.iter().any(|line| line.starts_with("attribute degraded"))
+        };
+        fs::write(directory.join("down"), "").expect("an outage");
+        switch(&pair, "a");
+        assert!(!is_degraded());
+        let queue = pair.datadir("a").join("pg_wal/archive_status");
+        tool(&format!("find {} -name *.ready -exec touch -d -2min {{}} +", queue.display()));
+        assert!(is_degraded());
+        fs::remove_file(directory.join("down")).expect("its end");
+        switch(&pair, "a");
+        wait_for("an empty queue", || !is_degraded());
+    });
 }

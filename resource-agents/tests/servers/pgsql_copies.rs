@@ -30,8 +30,7 @@ fn back_up_a(directory: &Path) -> String {
 #[test]
 #[ignore = "needs postgresql: tests/run namespaces"]
 fn a_command_creates_the_standby_and_a_wrong_result_is_never_started() {
-    let name = "pgsql_copies::a_command_creates_the_standby_and_a_wrong_result_is_never_started";
-    isolated(name, |directory| {
+    isolated(|directory| {
         let (pair, at) = (Pair::without_standby(directory, ""), directory.display());
         tool(&format!("install -d -o postgres -m 700 {at}/wal-b"));
         let start = |command: &str| {
@@ -85,48 +84,42 @@ fn a_command_creates_the_standby_and_a_wrong_result_is_never_started() {
 #[test]
 #[ignore = "needs postgresql: tests/run namespaces"]
 fn a_copy_keeps_to_its_rate_and_to_the_separate_wal_directory() {
-    isolated(
-        "pgsql_copies::a_copy_keeps_to_its_rate_and_to_the_separate_wal_directory",
-        |directory| {
-            let (pair, wal) = (Pair::without_standby(directory, ""), directory.join("wal-b"));
-            let at = wal.display();
-            // A filesystem of its own, as `mkfs` leaves it.
-            fs::create_dir(&wal).expect("a mount point");
-            tool(&format!("mount -t tmpfs -o uid=postgres,mode=700 wal {at}"));
-            tool(&format!("mkdir -m 700 {at}/lost+found"));
-            let first =
-                pair.node("b", "a").with("waldir", &at.to_string()).with("copy_rate", "5MiB");
-            fs::write(wal.join("unknown"), "").expect("a file");
-            first.run("start").code(1).because("no part of this node's data");
-            fs::remove_file(wal.join("unknown")).expect("the file is still there");
+    isolated(|directory| {
+        let (pair, wal) = (Pair::without_standby(directory, ""), directory.join("wal-b"));
+        let at = wal.display();
+        // A filesystem of its own, as `mkfs` leaves it.
+        fs::create_dir(&wal).expect("a mount point");
+        tool(&format!("mount -t tmpfs -o uid=postgres,mode=700 wal {at}"));
+        tool(&format!("mkdir -m 700 {at}/lost+found"));
+        let first = pair.node("b", "a").with("waldir", &at.to_string()).with("copy_rate", "5MiB");
+        fs::write(wal.join("unknown"), "").expect("a file");
+        first.run("start").code(1).because("no part of this node's data");
+        fs::remove_file(wal.join("unknown")).expect("the file is still there");
 
-            let size = pair.sql("a", "SELECT sum(pg_database_size(oid)) FROM pg_database");
-            let least = Duration::from_secs(size.parse::<u64>().expect("a size") / (5 << 20));
-            let begun = Instant::now();
-            first.run("start").ok();
-            assert!(begun.elapsed() >= least, "{:?} for {size} bytes", begun.elapsed());
-            pair.streams("b", "a");
+        let size = pair.sql("a", "SELECT sum(pg_database_size(oid)) FROM pg_database");
+        let least = Duration::from_secs(size.parse::<u64>().expect("a size") / (5 << 20));
+        let begun = Instant::now();
+        first.run("start").ok();
+        assert!(begun.elapsed() >= least, "{:?} for {size} bytes", begun.elapsed());
+        pair.streams("b", "a");
 
-            // Without the parameter, the link says where the WAL belongs.
-            pair.node("b", "a").run("stop").ok();
-            pair.node("b", "a").with("role_renew", "1.1").run("start").ok();
-            pair.streams("b", "a");
-            assert_eq!(fs::read_link(pair.datadir("b").join("pg_wal")).ok().as_ref(), Some(&wal));
-            let kept =
-                fs::canonicalize(directory.join("b.crm/kept-1/pg_wal")).expect("the old WAL");
-            assert!(
-                kept.starts_with(directory.join("b.crm/kept-1"))
-                    && kept.join("archive_status").exists()
-            );
-        },
-    );
+        // Without the parameter, the link says where the WAL belongs.
+        pair.node("b", "a").run("stop").ok();
+        pair.node("b", "a").with("role_renew", "1.1").run("start").ok();
+        pair.streams("b", "a");
+        assert_eq!(fs::read_link(pair.datadir("b").join("pg_wal")).ok().as_ref(), Some(&wal));
+        let kept = fs::canonicalize(directory.join("b.crm/kept-1/pg_wal")).expect("the old WAL");
+        assert!(
+            kept.starts_with(directory.join("b.crm/kept-1"))
+                && kept.join("archive_status").exists()
+        );
+    });
 }
 
 #[test]
 #[ignore = "needs postgresql: tests/run namespaces"]
 fn without_room_for_two_copies_the_wal_of_lost_transactions_is_kept_and_recovers_them() {
-    let name = "pgsql_copies::without_room_for_two_copies_the_wal_of_lost_transactions_is_kept_and_recovers_them";
-    isolated(name, |directory| {
+    isolated(|directory| {
         let (pair, at) = (Pair::new(directory), directory.display());
         let backup = back_up_a(directory);
         pair.node("a", "a").run("stop").ok();

@@ -18,8 +18,7 @@ fn replace_by_link(path: &Path, target: &Path) {
 #[test]
 #[ignore = "needs postgresql: tests/run namespaces"]
 fn lost_rows_are_kept_whatever_is_linked_and_a_copy_replaces_the_target_of_the_link() {
-    let name = "pgsql_links::lost_rows_are_kept_whatever_is_linked_and_a_copy_replaces_the_target_of_the_link";
-    isolated(name, |directory| {
+    isolated(|directory| {
         let (pair, at) = (Pair::without_standby(directory, ""), directory.display());
         tool(&format!("install -d -o postgres -m 700 {at}/space {at}/space-a {at}/disk"));
         pair.sql("a", &format!("CREATE TABLESPACE s LOCATION '{at}/space'"));

@@ -159,7 +159,7 @@ fn write(end: &AtomicBool) -> (BTreeSet<i32>, Duration) {
 #[test]
 #[ignore = "needs postgresql: tests/run namespaces"]
 fn a_switchover_under_load_loses_nothing_and_copies_nothing() {
-    isolated("pgsql_pair::a_switchover_under_load_loses_nothing_and_copies_nothing", |directory| {
+    isolated(|directory| {
         let pair = Pair::new(directory);
         pair.sql("a", &format!("CREATE ROLE writer LOGIN PASSWORD '{PASSWORD}'"));
         pair.sql("a", "GRANT ALL ON t TO writer");
@@ -212,42 +212,35 @@ fn a_switchover_under_load_loses_nothing_and_copies_nothing() {
 #[test]
 #[ignore = "needs postgresql: tests/run namespaces"]
 fn a_killed_primary_keeps_its_lost_transactions_and_is_rewound() {
-    isolated(
-        "pgsql_pair::a_killed_primary_keeps_its_lost_transactions_and_is_rewound",
-        |directory| {
-            let pair = Pair::new(directory);
-            pair.diverge();
-            // The new primary is not there yet: that is no fault of this node.
-            let early =
-                pair.node("a", "b").run("start").code(1).because("has to be promoted first");
-            assert!(
-                early.lines.iter().any(|line| line.starts_with("attribute outside")),
-                "{early:#?}"
-            );
-            let promoted = pair.node("b", "b").run("promote").ok();
-            assert_eq!(attribute(&promoted, "timeline"), "2");
-            let started = pair.node("a", "b").run("start").ok();
-            assert_eq!(attribute(&started, "lost"), "5", "{started:#?}");
-            assert!(started.lines.iter().any(|line| line.contains("rewinding")), "{started:#?}");
-            assert!(!started.lines.iter().any(|line| line.contains("a new copy")), "{started:#?}");
-            let marked = directory.join("a.crm/rewinding");
-            assert!(marked.exists(), "it has not proved itself yet");
-            pair.streams("a", "b");
-            assert!(!marked.exists(), "it streams");
-            assert_eq!(pair.rows("a").len(), 1000);
-            let beside: Vec<PathBuf> = fs::read_dir(directory.join("a.crm"))
-                .expect("kept")
-                .flatten()
-                .map(|entry| entry.path())
-                .collect();
-            let list = beside
-                .iter()
-                .find(|path| path.extension().is_some_and(|it| it == "txt"))
-                .expect("a list");
-            assert_eq!(fs::read_to_string(list).expect("the list").lines().count(), 5);
-            assert!(list.with_extension("").join("PG_VERSION").exists(), "the old data are kept");
-        },
-    );
+    isolated(|directory| {
+        let pair = Pair::new(directory);
+        pair.diverge();
+        // The new primary is not there yet: that is no fault of this node.
+        let early = pair.node("a", "b").run("start").code(1).because("has to be promoted first");
+        assert!(early.lines.iter().any(|line| line.starts_with("attribute outside")), "{early:#?}");
+        let promoted = pair.node("b", "b").run("promote").ok();
+        assert_eq!(attribute(&promoted, "timeline"), "2");
+        let started = pair.node("a", "b").run("start").ok();
+        assert_eq!(attribute(&started, "lost"), "5", "{started:#?}");
+        assert!(started.lines.iter().any(|line| line.contains("rewinding")), "{started:#?}");
+        assert!(!started.lines.iter().any(|line| line.contains("a new copy")), "{started:#?}");
+        let marked = directory.join("a.crm/rewinding");
+        assert!(marked.exists(), "it has not proved itself yet");
+        pair.streams("a", "b");
+        assert!(!marked.exists(), "it streams");
+        assert_eq!(pair.rows("a").len(), 1000);
+        let beside: Vec<PathBuf> = fs::read_dir(directory.join("a.crm"))
+            .expect("kept")
+            .flatten()
+            .map(|entry| entry.path())
+            .collect();
+        let list = beside
+            .iter()
+            .find(|path| path.extension().is_some_and(|it| it == "txt"))
+            .expect("a list");
+        assert_eq!(fs::read_to_string(list).expect("the list").lines().count(), 5);
+        assert!(list.with_extension("").join("PG_VERSION").exists(), "the old data are kept");
+    });
 }
 
 /// Two independent promotions get the same timeline number, which `pg_rewind` mistakes for one
@@ -255,48 +248,45 @@ fn a_killed_primary_keeps_its_lost_transactions_and_is_rewound() {
 #[test]
 #[ignore = "needs postgresql: tests/run namespaces"]
 fn two_promotions_with_one_number_and_a_rewind_that_was_cut_off_are_copied() {
-    isolated(
-        "pgsql_pair::two_promotions_with_one_number_and_a_rewind_that_was_cut_off_are_copied",
-        |directory| {
-            let pair = Pair::new(directory);
-            pair.node("a", "a").run("stop").ok();
-            pair.node("b", "b").run("promote").ok();
-            pair.sql("b", "INSERT INTO t VALUES (3001)");
-            pair.node("b", "b").run("stop").ok();
-            // An operator starts the old primary by hand, and promotes it too.
-            fs::write(pair.datadir("a").join("standby.signal"), "").expect("signal");
-            pair.node("a", "a").run("start").ok();
-            pair.node("a", "a").run("promote").ok();
-            pair.sql("a", "INSERT INTO t VALUES (3002)");
-            pair.node("a", "a").run("stop").ok();
+    isolated(|directory| {
+        let pair = Pair::new(directory);
+        pair.node("a", "a").run("stop").ok();
+        pair.node("b", "b").run("promote").ok();
+        pair.sql("b", "INSERT INTO t VALUES (3001)");
+        pair.node("b", "b").run("stop").ok();
+        // An operator starts the old primary by hand, and promotes it too.
+        fs::write(pair.datadir("a").join("standby.signal"), "").expect("signal");
+        pair.node("a", "a").run("start").ok();
+        pair.node("a", "a").run("promote").ok();
+        pair.sql("a", "INSERT INTO t VALUES (3002)");
+        pair.node("a", "a").run("stop").ok();
 
-            pair.node("b", "b").run("start").ok();
-            let started = pair.node("a", "b").run("start").ok();
-            let said = |text: &str| started.lines.iter().any(|line| line.contains(text));
-            assert!(
-                said("both have been the primary of timeline 2") && said("are kept in"),
-                "{started:#?}"
-            );
-            pair.streams("a", "b");
-            assert!(pair.rows("a").contains(&3001) && !pair.rows("a").contains(&3002));
-            assert!(directory.join("a.crm/kept-1/PG_VERSION").exists(), "its row is kept");
+        pair.node("b", "b").run("start").ok();
+        let started = pair.node("a", "b").run("start").ok();
+        let said = |text: &str| started.lines.iter().any(|line| line.contains(text));
+        assert!(
+            said("both have been the primary of timeline 2") && said("are kept in"),
+            "{started:#?}"
+        );
+        pair.streams("a", "b");
+        assert!(pair.rows("a").contains(&3001) && !pair.rows("a").contains(&3002));
+        assert!(directory.join("a.crm/kept-1/PG_VERSION").exists(), "its row is kept");
 
-            pair.node("a", "b").run("stop").ok();
-            fs::write(directory.join("a.crm/rewinding"), "").expect("mark");
-            pair.node("a", "a").run("start").code(1).because("cut off");
-            let started = pair.node("a", "b").run("start").ok();
-            assert!(started.lines.iter().any(|line| line.contains("was cut off")), "{started:#?}");
-            pair.streams("a", "b");
-            assert!(!directory.join("a.crm/rewinding").exists());
-            wait_for("the end of the old data", || !directory.join("a.crm/old").exists());
-        },
-    );
+        pair.node("a", "b").run("stop").ok();
+        fs::write(directory.join("a.crm/rewinding"), "").expect("mark");
+        pair.node("a", "a").run("start").code(1).because("cut off");
+        let started = pair.node("a", "b").run("start").ok();
+        assert!(started.lines.iter().any(|line| line.contains("was cut off")), "{started:#?}");
+        pair.streams("a", "b");
+        assert!(!directory.join("a.crm/rewinding").exists());
+        wait_for("the end of the old data", || !directory.join("a.crm/old").exists());
+    });
 }
 
 #[test]
 #[ignore = "needs postgresql: tests/run namespaces"]
 fn a_promotion_that_would_end_the_server_is_refused() {
-    isolated("pgsql_pair::a_promotion_that_would_end_the_server_is_refused", |directory| {
+    isolated(|directory| {
         let pair = Pair::new(directory);
         // The primary has higher limits than the standby, which then ends when it is promoted.
         pair.sql("a", "ALTER SYSTEM SET max_connections = 150");
@@ -331,8 +321,7 @@ fn a_promotion_that_would_end_the_server_is_refused() {
 #[test]
 #[ignore = "needs postgresql: tests/run namespaces"]
 fn a_cluster_of_debians_is_started_recovered_and_rewound_with_its_own_configuration() {
-    let name = "pgsql_pair::a_cluster_of_debians_is_started_recovered_and_rewound_with_its_own_configuration";
-    isolated(name, |directory| {
+    isolated(|directory| {
         let pair = Pair::new(directory);
         pair.node("a", "a").run("stop").ok();
         let datadir = pair.datadir("a");
@@ -376,22 +365,19 @@ fn a_cluster_of_debians_is_started_recovered_and_rewound_with_its_own_configurat
 #[test]
 #[ignore = "needs postgresql: tests/run namespaces"]
 fn an_old_primary_whose_log_of_the_fork_is_gone_keeps_its_data() {
-    isolated(
-        "pgsql_pair::an_old_primary_whose_log_of_the_fork_is_gone_keeps_its_data",
-        |directory| {
-            let pair = Pair::new(directory);
-            pair.node("b", "b").run("promote").ok();
-            pair.sql("a", "ALTER SYSTEM SET wal_keep_size = 0");
-            pair.sql("a", "ALTER SYSTEM SET max_slot_wal_keep_size = 0");
-            pair.sql("a", "SELECT pg_reload_conf()");
-            for number in 2001..=2003 {
-                pair.sql("a", &format!("INSERT INTO t VALUES ({number})"));
-                pair.sql("a", "SELECT pg_switch_wal(); CHECKPOINT");
-            }
-            pair.node("a", "a").run("stop").ok();
-            let started = pair.node("a", "b").run("start").ok();
-            pair.streams("a", "b");
-            assert!(directory.join("a.crm/kept-1/PG_VERSION").exists(), "{started:#?}");
-        },
-    );
+    isolated(|directory| {
+        let pair = Pair::new(directory);
+        pair.node("b", "b").run("promote").ok();
+        pair.sql("a", "ALTER SYSTEM SET wal_keep_size = 0");
+        pair.sql("a", "ALTER SYSTEM SET max_slot_wal_keep_size = 0");
+        pair.sql("a", "SELECT pg_reload_conf()");
+        for number in 2001..=2003 {
+            pair.sql("a", &format!("INSERT INTO t VALUES ({number})"));
+            pair.sql("a", "SELECT pg_switch_wal(); CHECKPOINT");
+        }
+        pair.node("a", "a").run("stop").ok();
+        let started = pair.node("a", "b").run("start").ok();
+        pair.streams("a", "b");
+        assert!(directory.join("a.crm/kept-1/PG_VERSION").exists(), "{started:#?}");
+    });
 }

@@ -24,9 +24,7 @@ fn pair_with_an_archive(directory: &Path) -> Pair<'_> {
 #[test]
 #[ignore = "needs postgresql: tests/run namespaces"]
 fn a_standby_is_promoted_although_the_archive_host_is_dead_or_hangs() {
-    let name =
-        "pgsql_restore_command::a_standby_is_promoted_although_the_archive_host_is_dead_or_hangs";
-    isolated(name, |directory| {
+    isolated(|directory| {
         let pair = pair_with_an_archive(directory);
         // As ssh does.
         fs::write(directory.join("fault"), "exit 255").expect("a dead host");
@@ -45,8 +43,7 @@ fn a_standby_is_promoted_although_the_archive_host_is_dead_or_hangs() {
 #[test]
 #[ignore = "needs postgresql: tests/run namespaces"]
 fn a_foreign_timeline_in_the_archive_is_not_followed_and_its_number_is_not_reused() {
-    let name = "pgsql_restore_command::a_foreign_timeline_in_the_archive_is_not_followed_and_its_number_is_not_reused";
-    isolated(name, |directory| {
+    isolated(|directory| {
         let pair = pair_with_an_archive(directory);
         let history = "1\t0/1000000\tno recovery target specified\n";
         fs::write(directory.join("archive/00000002.history"), history).expect("a test restore");

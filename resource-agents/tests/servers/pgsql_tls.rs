@@ -23,9 +23,7 @@ fn make_certificates(directory: &Path) {
 #[test]
 #[ignore = "needs postgresql: tests/run namespaces"]
 fn copy_streaming_and_rewind_verify_the_server_and_use_the_client_certificate() {
-    let name =
-        "pgsql_tls::copy_streaming_and_rewind_verify_the_server_and_use_the_client_certificate";
-    isolated(name, |directory| {
+    isolated(|directory| {
         let pair = Pair::without_standby(directory, "");
         make_certificates(directory);
         let file = |name: &str| directory.join(name).display().to_string();

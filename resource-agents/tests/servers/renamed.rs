@@ -33,7 +33,7 @@ fn only_the_server_counts(resource: &Resource, directory: &Path, bystander: &str
 #[test]
 #[ignore = "needs mariadb-server: tests/run namespaces"]
 fn mariadb() {
-    isolated("renamed::mariadb", |directory| {
+    isolated(|directory| {
         let data = directory.join("db").display().to_string();
         tool(&format!(
             "mariadb-install-db --no-defaults --user=mysql --datadir={data} --skip-test-db"
@@ -58,7 +58,7 @@ fn mariadb() {
 #[test]
 #[ignore = "needs postgresql: tests/run namespaces"]
 fn postgresql() {
-    isolated("renamed::postgresql", |directory| {
+    isolated(|directory| {
         let data = pgsql::database(directory, "db", "");
         let resource = pgsql::instance(directory, "db", &data, "5432");
         // It finds its libraries relative to its program, so the copy lies in a copy of that directory.
@@ -82,7 +82,7 @@ fn postgresql() {
 #[test]
 #[ignore = "needs apache2: tests/run namespaces"]
 fn apache() {
-    isolated("renamed::apache", |directory| {
+    isolated(|directory| {
         tool("ip link set lo up");
         let config = apache::configure(directory, "one", "127.0.0.1:80", "");
         fs::copy("/usr/sbin/apache2", directory.join("httpd.worker")).expect("copy");
@@ -96,7 +96,7 @@ fn apache() {
 #[test]
 #[ignore = "needs samba: tests/run namespaces"]
 fn samba() {
-    isolated("renamed::samba", |directory| {
+    isolated(|directory| {
         tool("ip link set lo up");
         let config = directory.join("smb.conf").display().to_string();
         let places = [

@@ -5,15 +5,15 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use crate::common::{Resource, isolated, may_run, tool, wait_for};
+use crate::common::{Resource, isolated, tool, wait_for};
+use crm_test_support::may_run;
 
 const ADDRESS: &str = "10.77.0.100";
 
 #[test]
 #[ignore = "needs samba and smbclient: tests/run namespaces"]
 fn samba_serves_its_own_share_on_its_own_address_and_leaves_no_process() {
-    let name = "samba::samba_serves_its_own_share_on_its_own_address_and_leaves_no_process";
-    isolated(name, |directory| {
+    isolated(|directory| {
         assert!(may_run("samba", Path::new("/usr/sbin/smbd").exists()));
         tool("ip link set lo up");
         let root = directory.join("volume");

@@ -6,7 +6,8 @@ use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use crate::common::{Resource, isolated, may_run, wait_for};
+use crate::common::{Resource, isolated, wait_for};
+use crm_test_support::may_run;
 
 /// Test units, each with one property that the agent must handle.
 const UNITS: [(&str, &str); 28] = [
@@ -91,7 +92,7 @@ exec /lib/systemd/systemd --unit=nothing.target --log-target=null --show-status=
 #[ignore = "needs systemd: tests/run namespaces"]
 fn units_are_managed_under_a_real_systemd() {
     assert!(may_run("systemd", Path::new("/lib/systemd/systemd").exists()));
-    isolated("systemd::units_are_managed_under_a_real_systemd", |directory| {
+    isolated(|directory| {
         let units = directory.join("units");
         fs::create_dir_all(&units).expect("units");
         for (name, text) in UNITS {

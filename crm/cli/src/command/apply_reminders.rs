@@ -35,10 +35,11 @@ pub(super) fn removed_nodes_warning(old: &Cluster, new: &Cluster) -> Option<Stri
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crm_test_support::TempDir;
 
     #[test]
     fn rollback_copy_keeps_the_mode_of_a_private_file() {
-        let dir = nix::unistd::mkdtemp(&std::env::temp_dir().join("crm-apply-XXXXXX")).expect("a");
+        let dir = TempDir::new();
         let (file, old) = (dir.join("cluster.yaml"), dir.join("cluster.yaml.old"));
         for path in [&file, &old] {
             std::fs::write(path, "old").expect("write");
@@ -49,19 +50,17 @@ mod tests {
         keep(&old, &file, "password: x").expect("kept");
         let mode = std::fs::metadata(&old).expect("there").permissions().mode() & 0o777;
         let text = std::fs::read_to_string(&old).expect("read");
-        std::fs::remove_dir_all(dir).expect("removed");
         assert_eq!((mode, text.as_str()), (0o600, "password: x"));
     }
 
     #[test]
     fn rollback_copy_does_not_touch_the_daemons_temporary_file() {
-        let dir = nix::unistd::mkdtemp(&std::env::temp_dir().join("crm-apply-XXXXXX")).expect("a");
+        let dir = TempDir::new();
         std::fs::write(dir.join(".cluster.yaml.old.new"), "half").expect("write");
         keep(&dir.join("cluster.yaml.old"), &dir.join("cluster.yaml"), "old").expect("kept");
         let entries = std::fs::read_dir(&dir).expect("a directory").flatten();
         let mut names: Vec<_> = entries.map(|entry| entry.file_name()).collect();
         names.sort();
-        std::fs::remove_dir_all(dir).expect("removed");
         assert_eq!(names, [".cluster.yaml.old.new", "cluster.yaml.old"]);
     }
 

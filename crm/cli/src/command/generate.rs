@@ -86,10 +86,11 @@ fn without_headings(section: &[u8], page: &mut Vec<u8>) {
     }
 }
 
-/// Generates the command reference of the manual. `UPDATE=1` rewrites it.
+/// Generates the command reference of the manual. `INSTA_UPDATE=always` rewrites it.
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crm_test_support::assert_file;
 
     const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/commands.md");
 
@@ -109,10 +110,6 @@ mod tests {
         let page = std::fs::read_to_string(PAGE).expect("the page");
         let mut current = page.split("\n## crm ").next().unwrap_or_default().to_owned();
         sections(&Args::command(), "crm", &mut current);
-        if std::env::var_os("UPDATE").is_some() {
-            std::fs::write(PAGE, &current).expect("written");
-        } else {
-            assert!(page == current, "{PAGE} is out of date; run this test with UPDATE=1");
-        }
+        assert_file(PAGE.as_ref(), &current);
     }
 }

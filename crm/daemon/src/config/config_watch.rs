@@ -63,7 +63,8 @@ impl ConfigWatch {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{Dir, until};
+    use crate::testing::until;
+    use crm_test_support::TempDir;
     use std::cell::Cell;
     use std::fs;
     use std::os::unix::fs::{PermissionsExt, symlink};
@@ -72,7 +73,7 @@ mod tests {
 
     #[tokio::test(flavor = "current_thread")]
     async fn every_kind_of_change_is_reported() {
-        let (dir, elsewhere) = (Dir::new(), Dir::new());
+        let (dir, elsewhere) = (TempDir::new(), TempDir::new());
         let (file, other) = (dir.path().join("authkeys"), elsewhere.path().join("new"));
         fs::write(&other, "moved").expect("written");
         let changes: [(&str, &dyn Fn() -> io::Result<()>); 5] = [
@@ -98,7 +99,7 @@ mod tests {
 
     #[tokio::test(flavor = "current_thread")]
     async fn a_link_and_a_missing_directory_cannot_be_watched() {
-        let dir = Dir::new();
+        let dir = TempDir::new();
         let [plain, link, lost] = ["plain", "link", "gone/file"].map(|it| dir.path().join(it));
         symlink("/dev/null", &link).expect("a link");
         let watches = |files| ConfigWatch::open(files, || {}).expect("open").watch();

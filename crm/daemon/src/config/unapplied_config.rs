@@ -155,17 +155,18 @@ fn digest_of(bytes: &[u8]) -> Digest {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crm_test_support::TempDir;
 
-    fn config_file(dir: &crate::testing::Dir) -> ConfigFile {
+    fn config_file(dir: &TempDir) -> ConfigFile {
         ConfigFile::new(dir.path().join("cluster.yaml"), dir.path().to_owned())
     }
-    fn read(dir: &crate::testing::Dir, name: &str) -> Option<String> {
+    fn read(dir: &TempDir, name: &str) -> Option<String> {
         fs::read_to_string(dir.path().join(name)).ok()
     }
 
     #[test]
     fn a_file_still_follows_after_the_daemon_died_while_it_wrote_it() {
-        let dir = crate::testing::Dir::new();
+        let dir = TempDir::new();
         // Make the last step fail: a file cannot replace a directory.
         let in_the_way = dir.path().join(APPLIED);
         fs::create_dir(&in_the_way).expect("a directory");
@@ -178,7 +179,7 @@ mod tests {
 
     #[test]
     fn an_unedited_file_is_updated_and_backed_up() {
-        let dir = crate::testing::Dir::new();
+        let dir = TempDir::new();
         let mut config_file = config_file(&dir);
         config_file.in_force("one").expect("written");
         assert_eq!(read(&dir, "cluster.yaml").as_deref(), Some("one"));
@@ -189,7 +190,7 @@ mod tests {
 
     #[test]
     fn what_only_root_may_read_stays_so_in_every_copy() {
-        let dir = crate::testing::Dir::new();
+        let dir = TempDir::new();
         let set = |name: &str, mode| {
             fs::set_permissions(dir.path().join(name), fs::Permissions::from_mode(mode))
                 .expect("chmod");
@@ -222,7 +223,7 @@ mod tests {
 
     #[test]
     fn a_file_is_ours_however_it_was_saved() {
-        let dir = crate::testing::Dir::new();
+        let dir = TempDir::new();
         let mut config_file = config_file(&dir);
         fs::write(dir.path().join("cluster.yaml"), "\u{feff}one").expect("edit");
         config_file.in_force("one").expect("the same");
@@ -234,7 +235,7 @@ mod tests {
 
     #[test]
     fn an_edited_file_is_never_overwritten_until_it_equals_what_is_in_force() {
-        let dir = crate::testing::Dir::new();
+        let dir = TempDir::new();
         let mut config_file = config_file(&dir);
         config_file.in_force("one").expect("written");
         fs::write(dir.path().join("cluster.yaml"), "mine").expect("edit");
@@ -249,7 +250,7 @@ mod tests {
 
     #[test]
     fn a_file_follows_again_after_it_was_replaced_by_the_text_in_force() {
-        let dir = crate::testing::Dir::new();
+        let dir = TempDir::new();
         let mut config_file = config_file(&dir);
         config_file.in_force("one").expect("written");
         fs::write(dir.path().join("cluster.yaml"), "mine").expect("edit");
@@ -262,7 +263,7 @@ mod tests {
 
     #[test]
     fn a_crash_between_the_commit_and_the_rewriting_is_no_edit() {
-        let dir = crate::testing::Dir::new();
+        let dir = TempDir::new();
         config_file(&dir).in_force("one").expect("written");
         // The restarted daemon finds a text in force that differs from the file.
         config_file(&dir).in_force("two").expect("written");
@@ -271,7 +272,7 @@ mod tests {
 
     #[test]
     fn a_change_of_the_file_is_reported_once() {
-        let dir = crate::testing::Dir::new();
+        let dir = TempDir::new();
         let mut config_file = config_file(&dir);
         assert_eq!(config_file.changed_digest(), Some(None), "missing is told");
         assert_eq!(config_file.changed_digest(), None);

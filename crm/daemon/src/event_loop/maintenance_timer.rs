@@ -46,10 +46,11 @@ fn read(text: &str) -> Option<MaintenanceSeen> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crm_test_support::TempDir;
 
     #[test]
     fn the_next_run_knows_since_when() {
-        let dir = crate::testing::Dir::new();
+        let dir = TempDir::new();
         let seen = |lasts| Some(MaintenanceSeen { lasts, at: Time(7_000_000) });
         let mut timer = MaintenanceTimer::open(dir.path());
         assert_eq!(timer.saved(), None);

@@ -231,10 +231,11 @@ impl AgentPaths {
 mod tests {
     use super::*;
     use crate::executor::testing::{operation, paths, script};
+    use crm_test_support::TempDir;
 
     #[test]
     fn heartbeat_scripts_get_their_arguments_before_the_action() {
-        let dir = crate::testing::Dir::new();
+        let dir = TempDir::new();
         script(dir.path(), "oractl", "exit 0");
         let mut operation = operation("heartbeat:oractl", Action::Start);
         std::sync::Arc::make_mut(&mut operation.spec).args = vec!["TEST01".into(), "x y".into()];
@@ -245,7 +246,7 @@ mod tests {
 
     #[test]
     fn a_script_without_status_uses_its_check_command() {
-        let dir = crate::testing::Dir::new();
+        let dir = TempDir::new();
         script(dir.path(), "oractl", "exit 0");
         for class in ["lsb:oractl", "heartbeat:oractl"] {
             let of = |action| {
@@ -264,7 +265,7 @@ mod tests {
 
     #[test]
     fn a_unit_is_named_to_our_own_agent() {
-        let dir = crate::testing::Dir::new();
+        let dir = TempDir::new();
         let operation = operation("systemd:nginx", Action::Status);
         let call = call(&paths(dir.path()), &operation, "t").expect("built in");
         assert_eq!(call.arguments, ["systemd", "status"]);
@@ -277,7 +278,7 @@ mod tests {
 
     #[test]
     fn a_link_to_this_program_is_the_agent_that_is_built_in() {
-        let dir = crate::testing::Dir::new();
+        let dir = TempDir::new();
         let program = std::env::current_exe().expect("a program");
         let link = dir.path().join("vip");
         std::os::unix::fs::symlink(program, &link).expect("link");
@@ -294,7 +295,7 @@ mod tests {
 
     #[test]
     fn status_of_an_ocf_agent_is_called_monitor() {
-        let dir = crate::testing::Dir::new();
+        let dir = TempDir::new();
         let provider = dir.path().join("resource.d/heartbeat");
         std::fs::create_dir_all(&provider).expect("mkdir");
         script(&provider, "Dummy", "exit 0");
@@ -305,7 +306,7 @@ mod tests {
 
     #[test]
     fn a_missing_agent_names_where_it_was_looked_for() {
-        let dir = crate::testing::Dir::new();
+        let dir = TempDir::new();
         for agent in ["nosuch", "ocf:x:nosuch", "lsb:nosuch", "heartbeat:nosuch"] {
             let error = call(&paths(dir.path()), &operation(agent, Action::Start), "t")
                 .expect_err("missing");
@@ -315,7 +316,7 @@ mod tests {
 
     #[test]
     fn an_agent_cannot_be_named_out_of_its_directory() {
-        let dir = crate::testing::Dir::new();
+        let dir = TempDir::new();
         script(dir.path(), "evil", "exit 0");
         for agent in ["../evil", "lsb:../evil", "ocf:../x:evil", "ocf:x:../evil"] {
             assert!(call(&paths(dir.path()), &operation(agent, Action::Start), "t").is_err());

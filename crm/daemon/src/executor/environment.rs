@@ -104,10 +104,11 @@ pub(super) fn clone_tools(paths: &AgentPaths, operation: &Operation) -> Option<P
 mod tests {
     use super::*;
     use crate::executor::testing::{operation, paths};
+    use crm_test_support::TempDir;
 
     #[test]
     fn an_ocf_agent_finds_the_whole_ocf_environment() {
-        let dir = crate::testing::Dir::new();
+        let dir = TempDir::new();
         let mut operation = operation("ocf:heartbeat:IPaddr2", Action::Status);
         let spec = std::sync::Arc::make_mut(&mut operation.spec);
         spec.params.insert("ip".into(), "192.0.2.1".into());
@@ -141,7 +142,7 @@ mod tests {
 
     #[test]
     fn i8_an_agent_gets_the_freshness_of_its_data_and_the_dead_peers() {
-        let dir = crate::testing::Dir::new();
+        let dir = TempDir::new();
         let mut operation = operation("drbd", Action::Start);
         operation.word.freshest = true;
         operation.word.peers_dead = ["beta", "gamma"].map(NodeId::new).into();
@@ -152,7 +153,7 @@ mod tests {
 
     #[test]
     fn a_parameter_cannot_override_the_daemons_variables() {
-        let dir = crate::testing::Dir::new();
+        let dir = TempDir::new();
         let mut operation = operation("process", Action::Start);
         let spec = std::sync::Arc::make_mut(&mut operation.spec);
         spec.params.insert("operation".into(), "mine".into());

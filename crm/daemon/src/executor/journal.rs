@@ -208,10 +208,11 @@ pub(super) fn parse(bytes: &[u8]) -> Option<JournalEntry> {
 mod tests {
     use super::*;
     use crate::executor::testing::operation;
+    use crm_test_support::TempDir;
 
     #[test]
     fn h15_an_open_call_is_found_again_and_an_ended_one_is_not() {
-        let dir = crate::testing::Dir::new();
+        let dir = TempDir::new();
         let journal = Journal::open(&dir.path().join("ops")).expect("open");
         let start = operation("process", Action::Start);
         let entry = |token: &str| JournalEntry {
@@ -231,7 +232,7 @@ mod tests {
 
     #[test]
     fn h15_a_call_of_another_version_is_still_found_by_its_traces() {
-        let dir = crate::testing::Dir::new();
+        let dir = TempDir::new();
         let journal = Journal::open(dir.path()).expect("open");
         let text = r#"{"token":"t","cgroup":"/c","leader":[7,8],"what":{"New":{}},"more":1}"#;
         fs::write(dir.path().join("t.json"), text).expect("write");

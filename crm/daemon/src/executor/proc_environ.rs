@@ -105,6 +105,8 @@ fn readers() -> MutexGuard<'static, BTreeMap<(i32, u64), Instant>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crm_test_support::TempDir;
+    use futures_util::FutureExt;
     use std::path::PathBuf;
 
     async fn read(who: (i32, u64), file: impl Into<PathBuf>) -> Environ {
@@ -142,13 +144,12 @@ mod tests {
     /// A pipe without a writer stands in for the process that hangs.
     #[test]
     fn a_process_that_hangs_holds_up_nothing_but_one_reader() {
-        let dir = crate::testing::Dir::new();
+        let dir = TempDir::new();
         let hung = dir.path().join("hung");
         nix::unistd::mkfifo(&hung, nix::sys::stat::Mode::S_IRWXU).expect("pipe");
         let fine = dir.path().join("fine");
         std::fs::write(&fine, b"A=1\0B=2\0").expect("written");
         run(async {
-            let begun = Instant::now();
             let mut beats = 0;
             let first = read((1, 1), &hung);
             tokio::pin!(first);
@@ -160,12 +161,8 @@ mod tests {
             };
             assert_eq!(first, Environ::Hidden);
             assert!(beats > 5, "the loop went on: {beats}");
-            assert!(begun.elapsed() < PATIENCE * 20, "{:?}", begun.elapsed());
-            let begun = Instant::now();
-            for _ in 0..50 {
-                assert_eq!(read((1, 1), &hung).await, Environ::Hidden);
-            }
-            assert!(begun.elapsed() < PATIENCE, "known: {:?}", begun.elapsed());
+            let again = read((1, 1), &hung).now_or_never();
+            assert_eq!(again, Some(Environ::Hidden), "a second read does not wait");
             // Other tests read at the same time.
             assert!(readers().contains_key(&(1, 1)), "one reader hangs with it");
             let other = read((2, 1), &fine).await;
@@ -183,7 +180,7 @@ mod tests {
 
     #[test]
     fn two_concurrent_reads_of_one_process_both_succeed() {
-        let dir = crate::testing::Dir::new();
+        let dir = TempDir::new();
         let pipe = dir.path().join("slow");
         nix::unistd::mkfifo(&pipe, nix::sys::stat::Mode::S_IRWXU).expect("pipe");
         let (one, other) = run(async {

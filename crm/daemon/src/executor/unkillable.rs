@@ -174,11 +174,12 @@ mod tests {
     use super::*;
     use crate::executor::testing::{call_context, operation};
     use crm_linux::cgroup::Cgroup;
+    use crm_test_support::TempDir;
     use std::fs;
 
     #[test]
     fn a_readiness_check_that_hangs_holds_up_only_the_next_such_check() {
-        let dir = crate::testing::Dir::new();
+        let dir = TempDir::new();
         fs::write(dir.path().join("cgroup.events"), "populated 1\n").expect("written");
         let cgroup = Cgroup::at(dir.path());
         let tree = ProcessTree::new(i32::MAX, Some(u64::MAX), "held.2".to_owned(), Some(cgroup));
@@ -200,7 +201,7 @@ mod tests {
     /// Plain files stand in for a cgroup and say whether it is populated.
     #[test]
     fn r21_a_process_that_has_just_exited_fails_nothing() {
-        let dir = crate::testing::Dir::new();
+        let dir = TempDir::new();
         let populated = |is: u8| {
             fs::write(dir.path().join("cgroup.events"), format!("populated {is}\n"))
                 .expect("written");

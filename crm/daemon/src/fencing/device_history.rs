@@ -120,6 +120,7 @@ pub(super) fn save(file: &Path, times: &BTreeMap<DeviceKey, DeviceHistory>) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crm_test_support::TempDir;
 
     #[test]
     fn measurements_take_precedence_over_estimates() {
@@ -148,7 +149,7 @@ mod tests {
 
     #[tokio::test]
     async fn the_readable_lines_of_a_saved_history_are_loaded() {
-        let dir = crate::testing::Dir::new();
+        let dir = TempDir::new();
         let file = dir.path().join("devices");
         assert!(load(&file).is_empty());
         let status = Some(Duration::from_millis(300));

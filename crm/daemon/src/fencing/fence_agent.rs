@@ -324,13 +324,14 @@ pub(crate) mod fuzzing {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crm_test_support::TempDir;
     use std::fs;
     use std::io::Write;
     use std::process::{Command, Stdio};
 
     #[test]
     fn a_password_goes_from_its_file_to_the_input_and_nowhere_else() {
-        let dir = crate::testing::Dir::new();
+        let dir = TempDir::new();
         let file = dir.path().join("secret");
         fs::write(&file, "hunter2\n").expect("write");
         fs::set_permissions(&file, fs::Permissions::from_mode(0o600)).expect("chmod");

@@ -82,10 +82,12 @@ fn number(line: &[u8]) -> Option<u64> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crm_test_support::TempDir;
 
     #[test]
     fn only_entries_that_are_too_old_are_skipped() {
-        let path = std::env::temp_dir().join(format!("crm-history-end-{}", std::process::id()));
+        let directory = TempDir::new();
+        let path = directory.join("history");
         let line = |number: u64| format!("{{\"number\":{number},{:1000}}}\n", "");
         std::fs::write(&path, (1..=100).map(line).collect::<String>()).expect("a file");
         let first = |after: u64| {

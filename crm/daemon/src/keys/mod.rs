@@ -175,6 +175,7 @@ fn file_stamp(path: &Path) -> FileStamp {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crm_test_support::TempDir;
 
     fn write(path: &Path, mode: u32) {
         fs::write(path, crm_wire::generate(std::array::from_fn(|place| place as u8)).as_bytes())
@@ -184,7 +185,7 @@ mod tests {
 
     #[test]
     fn a_key_file_that_others_may_read_is_refused_with_file_and_mode() {
-        let dir = crate::testing::Dir::new();
+        let dir = TempDir::new();
         let path = dir.path().join("authkeys");
         write(&path, 0o600);
         assert!(load(&path).is_ok());
@@ -197,7 +198,7 @@ mod tests {
 
     #[test]
     fn an_empty_key_file_is_refused() {
-        let dir = crate::testing::Dir::new();
+        let dir = TempDir::new();
         let path = dir.path().join("authkeys");
         write(&path, 0o600);
         assert_eq!(sync_keys(&path), Ok(()));
@@ -208,7 +209,7 @@ mod tests {
 
     #[test]
     fn a_change_is_seen_once_and_a_bad_file_says_why() {
-        let dir = crate::testing::Dir::new();
+        let dir = TempDir::new();
         let path = dir.path().join("authkeys");
         write(&path, 0o600);
         let mut file = KeyFile::new(path.clone(), None);

@@ -120,11 +120,11 @@ fn digest(path: &Path) -> io::Result<Digest> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::Dir;
+    use crm_test_support::TempDir;
 
     #[test]
     fn the_write_test_leaves_nothing_and_fails_without_its_directory() {
-        let dir = Dir::new();
+        let dir = TempDir::new();
         assert_eq!(unwritable(dir.path()), None);
         assert_eq!(fs::read_dir(dir.path()).expect("listed").count(), 0);
         let fault = unwritable(&dir.path().join("gone"));
@@ -133,7 +133,7 @@ mod tests {
 
     #[test]
     fn only_regular_files_have_a_digest_and_the_last_byte_counts() {
-        let dir = Dir::new();
+        let dir = TempDir::new();
         let of = |last: u8| {
             let path = dir.path().join("file");
             fs::write(&path, [vec![0; 40_000], vec![last]].concat()).expect("written");

@@ -3,13 +3,13 @@
 use super::Services;
 use crate::event_loop::loop_event::LoopEvent;
 use crate::executor::testing::{call_context, script};
-use crate::testing::Dir;
 use crm_core::Input;
 use crm_core::model::{
     AgentClass, AgentRef, Cluster, Fencing, Service, ServiceKind, Timeouts, Timing,
 };
 use crm_core::types::id::{NodeId, ServiceId};
 use crm_core::types::time::Span;
+use crm_test_support::TempDir;
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
@@ -87,7 +87,7 @@ fn reported_roles(dir: &Path, body: &str, service: Service, enough: usize) -> Ve
 
 #[test]
 fn a_hanging_check_is_killed_and_never_overlaps_another() {
-    let dir = Dir::new();
+    let dir = TempDir::new();
     let log = dir.path().join("log");
     // The first two checks answer. Later ones hang, and each would notice another still alive.
     let body = format!(
@@ -107,7 +107,7 @@ fn a_hanging_check_is_killed_and_never_overlaps_another() {
 
 #[test]
 fn only_a_change_of_role_is_reported() {
-    let dir = Dir::new();
+    let dir = TempDir::new();
     let log = dir.path().join("log");
     let body = format!(
         "echo look >>{0}; [ $(wc -l <{0}) -le 10 ] && echo attribute role standby >&3 || \

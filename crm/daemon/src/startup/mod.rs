@@ -281,11 +281,12 @@ async fn run(
 mod tests {
     use super::*;
     use clap::Parser;
+    use crm_test_support::TempDir;
     use std::os::unix::fs::PermissionsExt;
 
     #[test]
     fn keys_that_change_while_the_daemon_starts_are_noticed() {
-        let dir = crate::testing::Dir::new();
+        let dir = TempDir::new();
         let of = |name: &str| dir.path().join(name).display().to_string();
         let arguments = ["crmd", "--node", "alpha", "--contact", "127.0.0.1"];
         let options =

@@ -34,10 +34,11 @@ pub(crate) fn id(lock: &Flock<File>) -> Option<LockId> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crm_test_support::TempDir;
 
     #[test]
     fn r27_a_lock_id_survives_a_restart_but_not_a_copy() {
-        let dir = crate::testing::Dir::new();
+        let dir = TempDir::new();
         let name = |file: &str| id(&hold(&dir.path().join(file), "", "").expect("a lock"));
         let first = name("lock");
         assert!(first.is_some());

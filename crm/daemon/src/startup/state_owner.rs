@@ -109,6 +109,7 @@ mod tests {
     use super::*;
     use crm_core::consensus::record::Record;
     use crm_core::types::id::StoreId;
+    use crm_test_support::TempDir;
 
     /// This machine has alpha's address.
     const CONFIG: &str = "cluster: x\nfencing: none\n\
@@ -127,7 +128,7 @@ mod tests {
 
     #[test]
     fn a_store_of_an_earlier_release_belongs_to_the_voter_that_has_its_id() {
-        let dir = crate::testing::Dir::new();
+        let dir = TempDir::new();
         let node = |host, voter| node(host, dir.path(), &store(voter, 7));
         assert_eq!(node("Alpha.example.com", "alpha").as_deref(), Ok("alpha"));
         assert_eq!(node("ip-10-0-0-7", "alpha").as_deref(), Ok("alpha"));
@@ -137,7 +138,7 @@ mod tests {
 
     #[test]
     fn a_node_without_a_vote_is_remembered_as_long_as_its_store_and_its_name_last() {
-        let dir = crate::testing::Dir::new();
+        let dir = TempDir::new();
         let stored = store("beta", 8);
         remember(dir.path(), &NodeId::new("alpha"), &stored).expect("written");
         assert!(node("beta", dir.path(), &stored).is_err());

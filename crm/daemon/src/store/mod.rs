@@ -90,6 +90,7 @@ mod tests {
     use super::*;
     use crm_core::consensus::record::Record;
     use crm_core::types::id::{Epoch, NodeId, StoreId};
+    use crm_test_support::TempDir;
     use std::fs;
 
     fn stored() -> Stored {
@@ -99,7 +100,7 @@ mod tests {
 
     #[test]
     fn what_was_saved_is_loaded_again() {
-        let dir = crate::testing::Dir::new();
+        let dir = TempDir::new();
         let store = StateFile::new(dir.path());
         let files = || fs::read_dir(dir.path()).expect("list").count();
         let mut spare = Spare::default();
@@ -117,7 +118,7 @@ mod tests {
     #[test]
     fn as1_repeated_saves_need_no_new_blocks() {
         use std::os::unix::fs::MetadataExt;
-        let dir = crate::testing::Dir::new();
+        let dir = TempDir::new();
         let store = StateFile::new(dir.path());
         let file = || fs::metadata(store.file()).expect("there");
         let mut spare = Spare::default();
@@ -137,7 +138,7 @@ mod tests {
     #[test]
     fn as1_a_record_that_grows_has_its_blocks_before_it_needs_them() {
         use std::os::unix::fs::MetadataExt;
-        let dir = crate::testing::Dir::new();
+        let dir = TempDir::new();
         let store = StateFile::new(dir.path());
         let mut spare = Spare::default();
         let text = "# a longer configuration\n".repeat(8000);
@@ -162,7 +163,7 @@ mod tests {
 
     #[test]
     fn a_spare_file_that_is_gone_or_no_file_is_made_anew() {
-        let dir = crate::testing::Dir::new();
+        let dir = TempDir::new();
         let store = StateFile::new(dir.path());
         let (mut spare, path) = (Spare::default(), durable::spare_of(&store.file()));
         let mut save = |writes| {
@@ -183,13 +184,13 @@ mod tests {
 
     #[test]
     fn h22_missing_is_not_corrupt() {
-        let dir = crate::testing::Dir::new();
+        let dir = TempDir::new();
         assert_eq!(StateFile::new(dir.path()).load(), Ok(None));
     }
 
     #[test]
     fn h22_what_cannot_be_read_is_neither_missing_nor_damaged() {
-        let dir = crate::testing::Dir::new();
+        let dir = TempDir::new();
         let store = StateFile::new(dir.path());
         fs::create_dir(store.file()).expect("in the way");
         let error = store.load().expect_err("unreadable");
@@ -200,7 +201,7 @@ mod tests {
     #[test]
     fn a_replaced_file_keeps_its_mode_and_a_leftover_draft_is_replaced_too() {
         use std::os::unix::fs::PermissionsExt;
-        let dir = crate::testing::Dir::new();
+        let dir = TempDir::new();
         let file = dir.path().join("cluster.yaml");
         let mode = || fs::metadata(&file).expect("there").permissions().mode() & 0o777;
         replace_file(&file, b"one", 0o600).expect("written");
@@ -214,7 +215,7 @@ mod tests {
 
     #[test]
     fn h22_every_damaged_byte_and_every_cut_is_refused_with_path_and_way_out() {
-        let dir = crate::testing::Dir::new();
+        let dir = TempDir::new();
         let store = StateFile::new(dir.path());
         store.save(&stored(), &mut Spare::default()).expect("saved");
         let good = fs::read(store.file()).expect("read");

@@ -32,10 +32,11 @@ pub(crate) fn save(state: &Path, versions: &BTreeMap<NodeId, u8>) -> io::Result<
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crm_test_support::TempDir;
 
     #[test]
     fn the_readable_lines_of_saved_versions_are_loaded() {
-        let dir = crate::testing::Dir::new();
+        let dir = TempDir::new();
         assert_eq!(load(dir.path()), BTreeMap::new());
         let versions = [(NodeId::new("beta"), 3), (NodeId::new("witness"), 2)].into();
         save(dir.path(), &versions).expect("written");

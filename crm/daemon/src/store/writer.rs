@@ -125,10 +125,11 @@ mod tests {
     use super::*;
     use crate::event_loop::loop_event::LoopEvent;
     use crm_core::types::id::StoreId;
+    use crm_test_support::TempDir;
 
     #[test]
     fn as1_the_newest_write_is_on_the_disk_when_it_is_answered() {
-        let dir = crate::testing::Dir::new();
+        let dir = TempDir::new();
         let store = StateFile::new(dir.path());
         let (to_loop, mut inbox) = LoopSender::channel();
         let writer = StoreWriter::start(store.clone(), to_loop, ()).expect("thread");
@@ -150,7 +151,7 @@ mod tests {
 
     #[test]
     fn as1_after_a_failed_write_nothing_is_answered_any_more() {
-        let dir = crate::testing::Dir::new();
+        let dir = TempDir::new();
         let store = StateFile::new(&dir.path().join("missing"));
         let (to_loop, mut inbox) = LoopSender::channel();
         let writer = StoreWriter::start(store, to_loop, ()).expect("thread");
@@ -167,7 +168,7 @@ mod tests {
 
     #[test]
     fn as1_a_daemon_ends_without_a_write_that_hangs_and_its_store_stays_locked_till_that_is_over() {
-        let dir = crate::testing::Dir::new();
+        let dir = TempDir::new();
         let store = StateFile::new(dir.path());
         let (to_loop, mut inbox) = LoopSender::channel();
         let hold = || crate::startup::state_lock::hold(&dir.path().join("lock"), "the write", "");

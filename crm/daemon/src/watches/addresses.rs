@@ -231,6 +231,7 @@ mod tests {
     use crate::event_loop::loop_event::LoopEvent;
     use crate::testing::until;
     use crm_core::types::id::{GroupId, ResourceId};
+    use crm_test_support::skip;
     use std::process::Command;
 
     /// Runs `ip` in the network namespace of the calling thread.
@@ -243,8 +244,7 @@ mod tests {
     fn an_address_taken_away_and_a_lost_carrier_are_seen_from_the_kernel() {
         // A namespace for this thread alone, which disappears with it.
         if nix::sched::unshare(nix::sched::CloneFlags::CLONE_NEWNET).is_err() {
-            eprintln!("not checked: no network namespace for this user");
-            return;
+            return skip("the right to create a network namespace");
         }
         ip("link add w0 type veth peer name w1");
         ip("address add 192.0.2.1/24 dev w0");

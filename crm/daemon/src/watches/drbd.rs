@@ -183,6 +183,7 @@ mod tests {
     use crate::event_loop::loop_event::LoopEvent;
     use crate::executor::testing::script;
     use crm_core::types::id::{GroupId, ResourceId};
+    use crm_test_support::TempDir;
 
     /// A stand-in for drbdsetup, not real DRBD: it prints a file and follows it as it grows.
     const STAND_IN: &str = "here=$(dirname \"$0\")\necho $$ >>\"$here/pids\"\n\
@@ -191,13 +192,11 @@ mod tests {
     const DUMP: &str = "exists resource name:r0 role:Secondary suspended:no\n\
         exists device name:r0 volume:0 minor:0 disk:UpToDate\nexists -\n";
 
-    struct Fixture(PathBuf);
+    struct Fixture(TempDir);
 
     impl Fixture {
-        fn new(name: &str) -> Fixture {
-            let directory =
-                std::env::temp_dir().join(format!("crm-watch-{name}-{}", std::process::id()));
-            std::fs::create_dir_all(&directory).expect("directory");
+        fn new() -> Fixture {
+            let directory = TempDir::new();
             script(&directory, TOOL, STAND_IN);
             std::fs::write(directory.join("says"), DUMP).expect("dump");
             Fixture(directory)
@@ -212,12 +211,6 @@ mod tests {
         fn pids(&self) -> Vec<i32> {
             let text = std::fs::read_to_string(self.0.join("pids")).unwrap_or_default();
             text.lines().filter_map(|line| line.parse().ok()).collect()
-        }
-    }
-
-    impl Drop for Fixture {
-        fn drop(&mut self) {
-            let _ = std::fs::remove_dir_all(&self.0);
         }
     }
 
@@ -240,7 +233,7 @@ mod tests {
 
     #[tokio::test(flavor = "current_thread")]
     async fn a_change_of_a_watched_resource_is_passed_on_and_the_source_ends_with_the_watch() {
-        let fixture = Fixture::new("change");
+        let fixture = Fixture::new();
         let local = tokio::task::LocalSet::new();
         local
             .run_until(async {
@@ -272,7 +265,7 @@ mod tests {
 
     #[tokio::test(flavor = "current_thread")]
     async fn a_source_that_dies_is_started_again() {
-        let fixture = Fixture::new("dies");
+        let fixture = Fixture::new();
         let local = tokio::task::LocalSet::new();
         local
             .run_until(async {

@@ -101,12 +101,12 @@ fn call(handler: &Path, socket: &Path, group: &GroupId) -> io::Result<Child> {
 mod tests {
     use super::*;
     use crate::executor::testing::script;
+    use crm_test_support::TempDir;
     use std::time::{Duration, Instant};
 
     #[test]
     fn h24_a_hanging_call_is_not_repeated_and_is_killed() {
-        let directory = std::env::temp_dir().join(format!("crm-hung-bans-{}", std::process::id()));
-        std::fs::create_dir_all(&directory).expect("directory");
+        let directory = TempDir::new();
         let handler = directory.join("crm-unfence-peer");
         script(&directory, "crm-unfence-peer", "exec sleep 600");
         let start = Time(1);
@@ -140,14 +140,12 @@ mod tests {
                 std::thread::sleep(Duration::from_millis(10));
             }
         }
-        std::fs::remove_dir_all(&directory).expect("removed");
     }
 
     /// The handler is a stand-in that records its arguments.
     #[test]
     fn h24_a_banned_node_asks_again_whether_its_copy_is_whole() {
-        let directory = std::env::temp_dir().join(format!("crm-own-bans-{}", std::process::id()));
-        std::fs::create_dir_all(&directory).expect("directory");
+        let directory = TempDir::new();
         let handler = directory.join("crm-unfence-peer");
         let note = directory.join("note");
         let body = format!("echo \"$@ $CRM_SOCKET\" >{0}.new && mv {0}.new {0}\n", note.display());
@@ -167,6 +165,5 @@ mod tests {
         }
         let said = std::fs::read_to_string(&note).expect("it was called");
         assert_eq!(said, "--once db /run/crm/crm.sock\n");
-        std::fs::remove_dir_all(&directory).expect("removed");
     }
 }

@@ -193,6 +193,7 @@ mod tests {
     use super::*;
     use crate::event_loop::loop_event::LoopEvent;
     use crm_core::types::id::{GroupId, ResourceId};
+    use crm_test_support::TempDir;
     use tokio::net::UnixListener;
     use tokio::sync::mpsc::UnboundedReceiver;
 
@@ -225,11 +226,11 @@ mod tests {
         inbox: UnboundedReceiver<LoopEvent>,
         listener: UnixListener,
         owner: Owner,
-        _dir: crate::testing::Dir,
+        _dir: TempDir,
     }
 
     fn watching(timeout: Duration) -> Fixture {
-        let dir = crate::testing::Dir::new();
+        let dir = TempDir::new();
         let socket = dir.path().join("private");
         let listener = UnixListener::bind(&socket).expect("bind");
         let (to_loop, inbox) = LoopSender::channel();

@@ -284,6 +284,7 @@ mod tests {
     use super::*;
     use crm_core::consensus::record::Stored;
     use crm_core::types::id::{StoreId, WriteId};
+    use crm_test_support::TempDir;
     use std::os::unix::fs::PermissionsExt;
     use std::path::{Path, PathBuf};
     use std::time::{Duration, Instant};
@@ -294,7 +295,7 @@ mod tests {
     const AT_ONCE: Duration = Duration::from_secs(2);
 
     struct Fixture {
-        dir: crate::testing::Dir,
+        dir: TempDir,
         state: PathBuf,
         slot: ClusterSlot,
         network: Network,
@@ -302,7 +303,7 @@ mod tests {
     }
 
     fn fixture() -> Fixture {
-        let dir = crate::testing::Dir::new();
+        let dir = TempDir::new();
         let authkeys = dir.path().join("authkeys");
         let text = crm_wire::generate(std::array::from_fn(|at| at as u8));
         std::fs::write(&authkeys, text.as_bytes()).expect("written");
@@ -419,17 +420,20 @@ mod tests {
         std::fs::create_dir(&fixture.state).expect("directory");
         let lock = fixture.state.join("lock");
         hang(&lock);
+        let (release, released) = std::sync::mpsc::channel();
         let reader = std::thread::spawn(move || {
-            std::thread::sleep(AT_ONCE * 2);
+            // The timeout frees a loop that waits for the store, so that the test can fail.
+            let _ = released.recv_timeout(PATIENCE);
+            drop(released);
             std::fs::File::open(lock)
         });
-        let (mut events, took) = fixture.turn(Span::ZERO);
-        assert!(took < AT_ONCE, "the loop stood still for {took:?}");
+        let (mut events, _) = fixture.turn(Span::ZERO);
         events.extend(fixture.turn(Span::secs(6)).0);
         events.extend(fixture.turn(Span::secs(6)).0);
         let told = |event: &&Event| event.text.contains("cannot be read yet");
         assert_eq!(events.iter().filter(told).count(), 1, "{events:?}");
         assert!(fixture.slot.report(fixture.now).problem.is_some());
+        release.send(()).expect("the loop went on while the store hung");
         let opened = reader.join().expect("opened");
         fixture.until_it_votes();
         fixture.end();

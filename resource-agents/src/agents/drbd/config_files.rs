@@ -117,11 +117,11 @@ const PREFERRED_FILES: [&str; 4] = ["drbd-84.conf", "drbd-83.conf", "drbd-82.con
 mod tests {
     use super::*;
     use crm_drbd::conf::read;
+    use crm_test_support::TempDir;
 
     #[test]
     fn a_resource_is_returned_only_if_all_files_parse() {
-        let directory = std::env::temp_dir().join(format!("crm-drbd-files-{}", std::process::id()));
-        std::fs::create_dir_all(&directory).expect("directory");
+        let directory = TempDir::new();
         let write =
             |name: &str, text: &str| std::fs::write(directory.join(name), text).expect("write");
         let good = include_str!("../../../../docs/layouts/r0.res");
@@ -142,7 +142,6 @@ mod tests {
         assert!(resource_in(&directory, None, "r0").is_some());
         write("drbd-84.conf", "");
         assert_eq!(resource_in(&directory, None, "r0"), None, "drbdadm reads another file");
-        std::fs::remove_dir_all(&directory).expect("removed");
     }
 
     #[test]
@@ -164,7 +163,7 @@ mod tests {
 
     #[test]
     fn included_files_are_found_beside_the_file_that_names_them() {
-        let directory = std::env::temp_dir().join(format!("crm-drbd-check-{}", std::process::id()));
+        let directory = TempDir::new();
         std::fs::create_dir_all(directory.join("drbd.d")).expect("directory");
         let write =
             |name: &str, text: &str| std::fs::write(directory.join(name), text).expect("write");
@@ -176,7 +175,6 @@ mod tests {
         let file = directory.join("drbd.conf");
         let bytes = std::fs::read(&file).expect("read");
         let found = read(&file.display().to_string(), &bytes, &mut Files);
-        std::fs::remove_dir_all(&directory).expect("removed");
         let found = found.expect("read");
         let names: Vec<&str> = found.resources.iter().map(|one| one.name.as_str()).collect();
         assert_eq!(names, ["a", "b"]);

@@ -213,9 +213,9 @@ const MAX_OUTPUT: u64 = 4 * 1024 * 1024;
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crm_test_support::TempDir;
     use std::fs;
     use std::os::unix::fs::PermissionsExt;
-    use std::path::PathBuf;
     use std::time::Duration;
 
     use crm_drbd::state::Volume;
@@ -231,13 +231,11 @@ mod tests {
          3: cs:WFConnection ro:Secondary/Unknown ds:UpToDate/DUnknown C r-----\n\
          4: cs:WFConnection ro:Secondary/Unknown ds:UpToDate/DUnknown C r-----\n";
 
-    struct Fixture(PathBuf);
+    struct Fixture(TempDir);
 
     impl Fixture {
-        fn new(name: &str, state: &str) -> Fixture {
-            let name = format!("crm-drbd-direct-{name}-{}", std::process::id());
-            let fixture = Fixture(std::env::temp_dir().join(name));
-            fs::create_dir_all(&fixture.0).expect("directory");
+        fn new(state: &str) -> Fixture {
+            let fixture = Fixture(TempDir::new());
             fs::write(fixture.0.join("state"), state).expect("state");
             fs::write(fixture.0.join("drbdsetup-84"), STAND_IN).expect("stand-in");
             let mode = fs::Permissions::from_mode(0o755);
@@ -257,12 +255,6 @@ mod tests {
         }
     }
 
-    impl Drop for Fixture {
-        fn drop(&mut self) {
-            let _ = fs::remove_dir_all(&self.0);
-        }
-    }
-
     fn found(minors: &[Option<u32>]) -> Resource {
         let volume = |minor: &Option<u32>| Volume { minor: *minor, ..Volume::default() };
         Resource { volumes: (0..).zip(minors.iter().map(volume)).collect(), ..Resource::default() }
@@ -274,7 +266,7 @@ mod tests {
 
     #[test]
     fn i8_with_8_4_devices_are_promoted_and_verified_without_drbdadm() {
-        let fixture = Fixture::new("promote", STATE);
+        let fixture = Fixture::new(STATE);
         let tools = fixture.tools();
         let both = found(&[Some(3), Some(4)]);
         let is_primary =
@@ -295,7 +287,7 @@ mod tests {
 
     #[test]
     fn i8_with_8_4_a_disconnect_names_both_addresses() {
-        let fixture = Fixture::new("disconnect", STATE);
+        let fixture = Fixture::new(STATE);
         let ends = Some((address("10.0.0.2:7788"), address("[fd00::1]:7789")));
         assert!(fixture.tools().disconnect_dead("r0", ends).is_ok());
         assert_eq!(fixture.calls(), ["disconnect ipv4:10.0.0.2:7788 ipv6:[fd00::1]:7789 --force"]);
@@ -304,7 +296,7 @@ mod tests {
     #[test]
     fn other_drbd_versions_use_drbdadm() {
         for state in ["version: 9.2.5 (api:2/proto:86-122)\n", "version: 8.3.11 (api:88)\n", ""] {
-            assert!(Fixture::new("other", state).tools().direct.is_none(), "{state:?}");
+            assert!(Fixture::new(state).tools().direct.is_none(), "{state:?}");
         }
     }
 }

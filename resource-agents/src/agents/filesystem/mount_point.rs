@@ -42,11 +42,12 @@ const MAX_LINKS: usize = 40;
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crm_test_support::TempDir;
     use std::os::unix::fs::symlink;
 
     #[test]
     fn links_are_followed_to_the_end() {
-        let base = std::env::temp_dir().join(format!("crm-links-{}", std::process::id()));
+        let base = TempDir::new();
         fs::create_dir_all(base.join("deep/volume")).expect("directory");
         let base = fs::canonicalize(&base).expect("base");
         symlink("deep/volume", base.join("data")).expect("link");
@@ -61,6 +62,5 @@ mod tests {
         assert_eq!(find("deep/volume/.."), Ok(base.join("deep")));
         assert!(find("circle").expect_err("refused").reason.contains("symlink loop"));
         assert!(resolve(Path::new("/"), &Table::default()).is_err());
-        fs::remove_dir_all(&base).expect("removed");
     }
 }

@@ -126,18 +126,19 @@ const PIPES: &str = "/run/rpc_pipefs";
 mod tests {
     use super::*;
     use crm_linux::testing::waits_for_a_descriptor;
+    use crm_test_support::TempDir;
 
     /// Otherwise client tracking would seem lost, and a healthy server would be restarted.
     #[test]
     fn i1_without_a_free_descriptor_an_open_file_is_waited_for() {
         let me = i32::try_from(std::process::id()).expect("pid");
-        let path = std::env::temp_dir().join(format!("crm-open-{me}"));
+        let directory = TempDir::new();
+        let path = directory.join("open");
         let path = path.canonicalize().unwrap_or(path);
         let file = fs::File::create(&path).expect("file");
         let wanted = path.clone();
         assert!(waits_for_a_descriptor(move || holds_open(me, &wanted)));
         drop(file);
         assert!(!holds_open(me, &path));
-        fs::remove_file(&path).expect("removed");
     }
 }

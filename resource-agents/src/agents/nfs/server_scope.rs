@@ -50,11 +50,11 @@ const MAX_LENGTH: usize = 64;
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crm_test_support::TempDir;
 
     #[test]
     fn the_scope_is_generated_once_and_a_damaged_one_is_refused() {
-        let state = std::env::temp_dir().join(format!("crm-scope-{}", std::process::id()));
-        fs::create_dir_all(&state).expect("directory");
+        let state = TempDir::new();
         let first = of(&state).expect("drawn");
         assert!(first.len() > 20 && first.len() <= MAX_LENGTH, "{first}");
         assert_eq!(of(&state), Ok(first));
@@ -62,6 +62,5 @@ mod tests {
             fs::write(state.join(FILE), damaged).expect("write");
             assert!(of(&state).expect_err("damaged").reason.contains("damaged"), "{damaged:?}");
         }
-        fs::remove_dir_all(&state).expect("remove");
     }
 }

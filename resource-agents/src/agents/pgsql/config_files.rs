@@ -100,6 +100,7 @@ const MAX_FILES: usize = 1000;
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crm_test_support::TempDir;
 
     #[test]
     fn a_line_is_read_as_the_server_reads_it() {
@@ -119,7 +120,7 @@ mod tests {
 
     #[test]
     fn included_files_and_arguments_count_in_their_order() {
-        let directory = std::env::temp_dir().join(format!("crm-pg-config-{}", std::process::id()));
+        let directory = TempDir::new();
         fs::create_dir_all(directory.join("conf.d")).expect("a directory");
         for (name, text) in [
             ("main", "A=1\nb=1\ninclude 'base'\nc=1\ninclude_dir 'conf.d'\ninclude_if_exists 'no'"),
@@ -132,7 +133,6 @@ mod tests {
         }
         let mut config = Config::default();
         config.include(&directory.join("main"), 0);
-        fs::remove_dir_all(&directory).expect("removed");
         config.add_arguments(&["-c", "d=5", "--e-f=6"].map(String::from));
         let values = ["a", "b", "c", "d", "e_f"].map(|name| config.get(name).unwrap_or("none"));
         assert_eq!(values, ["2", "3", "1", "5", "6"]);

@@ -34,10 +34,11 @@ fn names(text: &str) -> impl Iterator<Item = &str> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crm_test_support::TempDir;
 
     #[test]
     fn a_disabled_unit_still_owns_its_aliases() {
-        let root = std::env::temp_dir().join(format!("crm-alias-{}", std::process::id()));
+        let root = TempDir::new();
         let units = root.join("lib/systemd/system");
         fs::create_dir_all(&units).expect("directory");
         let text = "[Service]\nExecStart=/x\n[Install]\nWantedBy=multi-user.target\nAlias=mysql.service mysqld.service\n";
@@ -45,7 +46,6 @@ mod tests {
         fs::write(units.join("other.service"), "# Alias=mysql.service\n").expect("unit");
         let found = ["mysql.service", "mysqld.service", "other.service", "mysql"]
             .map(|name| owner(&root, name));
-        let _ = fs::remove_dir_all(&root);
         let mariadb = Some("mariadb.service".to_owned());
         assert_eq!(found, [mariadb.clone(), mariadb, None, None]);
     }

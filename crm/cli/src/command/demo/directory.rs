@@ -53,6 +53,7 @@ fn owner(name: &str) -> Option<u32> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crm_test_support::TempDir;
 
     #[test]
     fn only_demo_directory_names_are_cleaned_up() {
@@ -64,7 +65,7 @@ mod tests {
 
     #[test]
     fn cleanup_removes_directories_of_dead_demos_only() {
-        let place = std::env::temp_dir().join(format!("crm-sweep-{}", std::process::id()));
+        let place = TempDir::new();
         // No process has a number this high.
         let (dead, living) = (place.join("crm-demo-4194399-0/x"), place.join(alive()));
         std::fs::create_dir_all(&dead).expect("directory");
@@ -72,7 +73,6 @@ mod tests {
         sweep(&place);
         assert!(!place.join("crm-demo-4194399-0").exists());
         assert!(living.exists());
-        std::fs::remove_dir_all(&place).expect("removed");
     }
 
     fn alive() -> String {

@@ -227,12 +227,12 @@ fn confirm(name: &str, given: Option<&str>, nothing_kept: bool) -> Result<(), Fa
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crm_test_support::TempDir;
 
     #[test]
     fn backup_is_complete_and_sparse() {
         use std::os::unix::fs::MetadataExt;
-        let directory = std::env::temp_dir().join(format!("crm-resolve-{}", std::process::id()));
-        std::fs::create_dir_all(&directory).expect("directory");
+        let directory = TempDir::new();
         let (from, to) = (directory.join("device"), directory.join("copy"));
         let mut bytes = vec![0; 5 * BLOCK + 4096];
         bytes[2 * BLOCK + 17] = 7;
@@ -241,7 +241,6 @@ mod tests {
         let same = std::fs::read(&to).expect("read") == bytes;
         let blocks = std::fs::metadata(&to).expect("meta").blocks();
         let again = copy(&from, &to).expect_err("a file that is there is not touched");
-        std::fs::remove_dir_all(&directory).expect("removed");
         assert!(same && blocks * 512 <= 2 * BLOCK as u64, "{blocks}");
         assert!(again.reason.contains("nothing was discarded"), "{}", again.reason);
     }

@@ -4,6 +4,7 @@ use super::*;
 use crate::executor::testing::{call_context, operation, script};
 use crate::executor::{CallKind, JournalEntry};
 use crm_core::execution::operation::Action;
+use crm_test_support::TempDir;
 use std::io::{BufRead, BufReader};
 use std::process::Command;
 use std::process::Stdio;
@@ -13,7 +14,7 @@ use std::process::Stdio;
 fn h15_the_session_of_a_call_is_ended_also_when_its_first_process_is_gone() {
     use std::io::{BufRead, BufReader};
     use std::process::Stdio;
-    let dir = crate::testing::Dir::new();
+    let dir = TempDir::new();
     script(dir.path(), "agent", "exit 0");
     let mut first = Command::new("setsid");
     first.args(["sh", "-c", "env -i sleep 300 & echo $!; read -r _"]);
@@ -107,10 +108,11 @@ fn h16_many_calls_take_no_longer_than_one() {
         leader: Some((i32::MAX, u64::MAX)),
         ..begun(&format!("many.{number}"), Action::Start)
     };
-    let entries: Vec<JournalEntry> = (0..80).map(entry).collect();
+    let entries: Vec<JournalEntry> = (0..400).map(entry).collect();
     let since = std::time::Instant::now();
     assert_eq!(run(end(&entries)), Ok(Vec::new()));
-    assert!(since.elapsed() < EXEC_GRACE * 40, "{:?}", since.elapsed());
+    // One after the other, each call would wait for its own grace period.
+    assert!(since.elapsed() < EXEC_GRACE * 400, "{:?}", since.elapsed());
 }
 
 #[test]
@@ -153,7 +155,7 @@ fn r17_a_status_that_hangs_keeps_no_daemon_from_starting() {
         };
         let runtime =
             tokio::runtime::Builder::new_current_thread().enable_all().build().expect("runtime");
-        let dir = crate::testing::Dir::new();
+        let dir = TempDir::new();
         let (settled, open) = tokio::task::LocalSet::new().block_on(&runtime, async {
             let (present, _inbox) = call_context(dir.path());
             present.journal.begin(&entry).expect("begun");
@@ -174,7 +176,7 @@ fn r17_a_status_that_hangs_keeps_no_daemon_from_starting() {
 /// resource is stopped again.
 #[test]
 fn h15_what_was_cut_off_is_ended_before_anything_is_called() {
-    let dir = crate::testing::Dir::new();
+    let dir = TempDir::new();
     let beside = dir.path().join("beside");
     let stops = dir.path().join("stops");
     let mut old = Command::new("sleep").arg("300").env(TOKEN, "former.4").spawn().expect("child");

@@ -1,6 +1,7 @@
 //! Heartbeat's `resource.d` scripts exit with 0 whatever happened, so a status check decides.
 
 use super::*;
+use crm_test_support::TempDir;
 
 /// Like Heartbeat's `drbddisk`, this exits with 0 whatever `drbdadm` returns.
 const DRBDDISK: &str = r#"res=$1; dir=$(dirname "$0")
@@ -27,7 +28,7 @@ fn drbddisk(dir: &Path, action: Action, millis: u64) -> OpResult {
 
 #[test]
 fn a_script_that_always_exits_with_0_is_verified_by_its_status() {
-    let dir = crate::testing::Dir::new();
+    let dir = TempDir::new();
     let dir = dir.path();
     script(dir, "drbddisk", DRBDDISK);
     script(dir, "drbdadm", DRBDADM);
@@ -59,7 +60,7 @@ fn a_script_that_always_exits_with_0_is_verified_by_its_status() {
 /// A start does not fail just because the status needs a moment to reflect it.
 #[test]
 fn a_status_that_lags_behind_is_waited_for() {
-    let dir = crate::testing::Dir::new();
+    let dir = TempDir::new();
     let body = "d=$(dirname $0); case $1 in start) ;; status) echo >>$d/asked; \
         [ $(wc -l <$d/asked) -gt 3 ] && echo running || echo stopped ;; esac";
     script(dir.path(), "slow", body);
@@ -76,7 +77,7 @@ fn a_status_that_lags_behind_is_waited_for() {
 /// Unknown is not stopped: a status that hangs after the stop does not confirm it.
 #[test]
 fn a_stop_whose_status_hangs_is_not_believed() {
-    let dir = crate::testing::Dir::new();
+    let dir = TempDir::new();
     script(dir.path(), "hangs", "case $1 in stop) exit 0 ;; *) exec sleep 600 ;; esac");
     let operation = with_timeout("heartbeat:hangs", Action::Stop, 3000);
     let (result, _) = run(dir.path(), &operation, None);
@@ -88,7 +89,7 @@ fn a_stop_whose_status_hangs_is_not_believed() {
 #[test]
 fn a_stop_whose_status_cannot_run_is_not_believed() {
     for answer in ["exit 126", "kill -9 $$"] {
-        let dir = crate::testing::Dir::new();
+        let dir = TempDir::new();
         script(dir.path(), "mute", &format!("case $1 in stop) exit 0 ;; *) {answer} ;; esac"));
         let (result, _) =
             run(dir.path(), &with_timeout("heartbeat:mute", Action::Stop, 3000), None);
@@ -100,7 +101,7 @@ fn a_stop_whose_status_cannot_run_is_not_believed() {
 /// Once it was seen running, a later unclear status does not make it stopped.
 #[test]
 fn an_unclear_status_does_not_override_running() {
-    let dir = crate::testing::Dir::new();
+    let dir = TempDir::new();
     let body = "d=$(dirname $0); case $1 in status) echo >>$d/asked; \
         [ $(wc -l <$d/asked) = 1 ] && echo running || echo what; esac";
     script(dir.path(), "odd", body);
@@ -118,7 +119,7 @@ fn an_unclear_status_does_not_override_running() {
 /// A stop that used nearly all of its timeout is verified like any other, and does not fail.
 #[test]
 fn a_slow_stop_is_verified_too() {
-    let dir = crate::testing::Dir::new();
+    let dir = TempDir::new();
     let body = "case $1 in stop) sleep 4.5 ;; *) sleep 2; echo stopped ;; esac";
     script(dir.path(), "slow", body);
     let (result, _) = run(dir.path(), &with_timeout("heartbeat:slow", Action::Stop, 6000), None);

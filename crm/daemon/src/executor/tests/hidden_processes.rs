@@ -3,6 +3,7 @@
 use super::super::environment::TOKEN;
 use super::super::process_tree::ProcessTree;
 use super::*;
+use crm_test_support::TempDir;
 use std::process::Command;
 
 /// Compiles a small C program, because a shell cannot do what these tests need.
@@ -29,7 +30,7 @@ fn block_on<T>(future: impl Future<Output = T>) -> T {
 /// Its main thread has exited, so /proc shows no memory for it, but another thread still runs.
 #[test]
 fn i1_a_process_without_its_first_thread_is_not_gone() {
-    let dir = crate::testing::Dir::new();
+    let dir = TempDir::new();
     let text = "#include <pthread.h>\n#include <unistd.h>\n\
         static void *on(void *x) { sleep(300); return x; }\n\
         int main(void) { pthread_t t; pthread_create(&t, 0, on, 0); pthread_exit(0); }\n";
@@ -62,7 +63,7 @@ fn i1_a_process_forked_during_a_scan_is_found() {
 
 fn fork_during_a_scan(hops: u32) {
     nix::sys::prctl::set_child_subreaper(true).expect("subreaper");
-    let dir = crate::testing::Dir::new();
+    let dir = TempDir::new();
     let text = "#include <unistd.h>\n#include <stdlib.h>\n\
         int main(int n, char **v) { usleep(atoi(v[1])); for (n = atoi(v[2]); n > 0; n--) { \
         if (fork()) return 0; setsid(); usleep(50); } sleep(300); return n; }\n";

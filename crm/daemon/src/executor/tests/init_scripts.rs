@@ -1,6 +1,7 @@
 //! Init scripts and OCF agents whose results are wrong.
 
 use super::*;
+use crm_test_support::TempDir;
 
 fn outcome(dir: &Path, operation: &Operation) -> OpOutcome {
     run(dir, operation, None).0.outcome
@@ -16,7 +17,7 @@ esac
 
 #[test]
 fn i1_an_init_script_that_always_exits_with_0_is_verified_by_its_status() {
-    let dir = crate::testing::Dir::new();
+    let dir = TempDir::new();
     let dir = dir.path();
     script(dir, "shop", SKELETON);
     let call = |action, millis| run(dir, &with_timeout("lsb:shop", action, millis), None).0;
@@ -34,7 +35,7 @@ fn i1_an_init_script_that_always_exits_with_0_is_verified_by_its_status() {
 /// A script without `status` exits with 0 for it too. That does not contradict its stop.
 #[test]
 fn an_init_script_without_a_status_is_believed() {
-    let dir = crate::testing::Dir::new();
+    let dir = TempDir::new();
     script(dir.path(), "mute", "case $1 in\nstart) ;;\nstop) ;;\nesac\nexit 0");
     let stop = with_timeout("lsb:mute", Action::Stop, 3000);
     assert_eq!(outcome(dir.path(), &stop), OpOutcome::Done);
@@ -43,7 +44,7 @@ fn an_init_script_without_a_status_is_believed() {
 /// If its package is removed or its volume is not mounted, it exits with 0 for every action.
 #[test]
 fn i1_an_init_script_without_its_program_is_not_believed() {
-    let dir = crate::testing::Dir::new();
+    let dir = TempDir::new();
     script(
         dir.path(),
         "shop",
@@ -65,7 +66,7 @@ fn i1_an_init_script_without_its_program_is_not_believed() {
 /// If the service exits later than its stop script, the whole stop timeout is available for that.
 #[test]
 fn a_stop_that_ends_before_the_service_is_waited_for() {
-    let dir = crate::testing::Dir::new();
+    let dir = TempDir::new();
     let body = "d=$(dirname $0); case $1 in stop) ;; status) echo >>$d/asked; \
         [ $(wc -l <$d/asked) -le 4 ] || exit 3 ;; esac";
     script(dir.path(), "slow", body);
@@ -79,7 +80,7 @@ fn a_stop_that_ends_before_the_service_is_waited_for() {
 /// therefore polled until the timeout.
 #[test]
 fn a_stop_after_an_unknown_probe_waits_for_a_clear_status() {
-    let dir = crate::testing::Dir::new();
+    let dir = TempDir::new();
     script(dir.path(), "db", "case $1 in status) exit 4 ;; esac");
     let mut stop = with_timeout("lsb:db", Action::Stop, 3000);
     let begun = Instant::now();
@@ -95,7 +96,7 @@ fn a_stop_after_an_unknown_probe_waits_for_a_clear_status() {
 /// The shell cannot fork for `$(...)`, so it does not find what it searched for.
 #[test]
 fn i1_a_call_that_ran_out_of_resources_is_retried() {
-    let dir = crate::testing::Dir::new();
+    let dir = TempDir::new();
     let body = "d=$(dirname $0); echo >>$d/asked; [ $(wc -l <$d/asked) -gt 2 ] && exit 0
         echo 'Cannot fork' >&2; exit $1";
     for (agent, code) in [("lsb:shop", "3"), ("ocf:x:shop", "7")] {
@@ -119,7 +120,7 @@ fn i1_a_call_that_ran_out_of_resources_is_retried() {
 /// An agent finds during its start that a program is missing, and reports the same for a stop.
 #[test]
 fn a_stop_after_a_start_that_lacked_something_may_lack_it_too() {
-    let dir = crate::testing::Dir::new();
+    let dir = TempDir::new();
     let place = dir.path().join("resource.d/x");
     fs::create_dir_all(&place).expect("directory");
     let of = |action| outcome(dir.path(), &operation("ocf:x:web", action));
@@ -141,7 +142,7 @@ fn a_stop_after_a_start_that_lacked_something_may_lack_it_too() {
 
 #[test]
 fn an_ocf_agent_that_is_degraded_runs_and_says_why() {
-    let dir = crate::testing::Dir::new();
+    let dir = TempDir::new();
     let place = dir.path().join("resource.d/x");
     fs::create_dir_all(&place).expect("directory");
     script(&place, "disk", "echo 'one of two paths is left'; exit 190");

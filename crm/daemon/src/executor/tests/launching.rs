@@ -1,10 +1,11 @@
 //! The cgroup and the priority with which a call starts.
 
 use super::*;
+use crm_test_support::TempDir;
 
 #[test]
 fn a_call_starts_in_its_cgroup() {
-    let dir = crate::testing::Dir::new();
+    let dir = TempDir::new();
     let prefix = format!("crm-test-{}", std::process::id());
     // Skip if cgroups cannot be created here; the daemon works without them.
     let Some(parent) = CgroupParent::find(&prefix).expect("seen") else { return };
@@ -36,7 +37,7 @@ fn a_call_starts_in_its_cgroup() {
 
 #[test]
 fn what_an_agent_forks_does_not_keep_its_priority() {
-    let dir = crate::testing::Dir::new();
+    let dir = TempDir::new();
     // The shell itself, and what it forks.
     script(dir.path(), "agent", "cat /proc/$$/stat /proc/self/stat; exit 1");
     let runtime =
@@ -73,7 +74,7 @@ fn what_an_agent_forks_does_not_keep_its_priority() {
 #[test]
 fn h15_a_child_without_a_pidfd_is_still_awaited_and_killed() {
     nix::sys::prctl::set_child_subreaper(true).expect("subreaper");
-    let dir = crate::testing::Dir::new();
+    let dir = TempDir::new();
     let pid = dir.path().join("pid");
     let body = format!("[ $1 = short ] && exit 7; sleep 300 & echo $! > {}; wait", pid.display());
     script(dir.path(), "agent", &body);
@@ -114,7 +115,7 @@ fn h15_a_child_without_a_pidfd_is_still_awaited_and_killed() {
 
 #[test]
 fn a_built_in_agent_gets_no_priority_while_a_fence_agent_runs() {
-    let dir = crate::testing::Dir::new();
+    let dir = TempDir::new();
     let policies = dir.path().join("policies");
     script(
         dir.path(),

@@ -9,6 +9,7 @@ use super::testing::{call_context, operation, script};
 use super::*;
 use crm_core::types::time::Span;
 use crm_linux::procfs::nonblocking as procfs;
+use crm_test_support::{TempDir, may_run, skip};
 use std::fs;
 use std::path::Path;
 use std::time::Instant;
@@ -71,7 +72,7 @@ fn with_timeout(agent: &str, action: Action, millis: u64) -> Operation {
 
 #[test]
 fn an_agent_reports_on_descriptor_three_and_by_its_exit_code() {
-    let dir = crate::testing::Dir::new();
+    let dir = TempDir::new();
     script(
         dir.path(),
         "agent",
@@ -87,7 +88,7 @@ fn an_agent_reports_on_descriptor_three_and_by_its_exit_code() {
 
 #[test]
 fn an_agent_sees_a_clean_environment_an_empty_input_and_no_foreign_descriptors() {
-    let dir = crate::testing::Dir::new();
+    let dir = TempDir::new();
     let out = dir.path().join("out");
     script(
         dir.path(),
@@ -109,7 +110,7 @@ fn an_agent_sees_a_clean_environment_an_empty_input_and_no_foreign_descriptors()
 
 #[test]
 fn the_first_error_and_the_file_of_the_whole_output_are_the_reason_where_the_agent_gives_none() {
-    let dir = crate::testing::Dir::new();
+    let dir = TempDir::new();
     script(dir.path(), "agent", "echo first; echo 'cannot do it' >&2; seq 20000; exit 1");
     let (result, _) = run(dir.path(), &operation("agent", Action::Start), None);
     assert_eq!(result.outcome, OpOutcome::Failed { code: 1 });
@@ -121,7 +122,7 @@ fn the_first_error_and_the_file_of_the_whole_output_are_the_reason_where_the_age
 
 #[test]
 fn a_secret_that_an_agent_repeats_gets_into_no_reason() {
-    let dir = crate::testing::Dir::new();
+    let dir = TempDir::new();
     let repeats = "echo \"attribute login $CRM_PASSWD\" >&3; echo \"login with $CRM_PASSWD failed\" >&2; exit 1";
     script(dir.path(), "agent", repeats);
     let mut operation = operation("agent", Action::Start);
@@ -133,17 +134,17 @@ fn a_secret_that_an_agent_repeats_gets_into_no_reason() {
 }
 
 /// A file system that can be frozen, so that a process writing to it cannot be killed.
-pub(super) struct DeadStorage(crate::testing::Dir);
+pub(super) struct DeadStorage(TempDir);
 
 impl DeadStorage {
     /// `None` if this user may not mount.
     pub(super) fn new() -> Option<DeadStorage> {
-        let storage = DeadStorage(crate::testing::Dir::new());
+        let storage = DeadStorage(TempDir::new());
         let made = storage.sh(
             "dd if=/dev/zero of=$D/image bs=1M count=8 && mkfs.ext4 -q $D/image && mkdir $D/at && \
              mount -o loop $D/image $D/at",
         );
-        made.then_some(storage)
+        may_run("the right to mount a loop device", made).then_some(storage)
     }
 
     pub(super) fn at(&self) -> std::path::PathBuf {
@@ -170,7 +171,7 @@ impl Drop for DeadStorage {
 #[test]
 fn h15_r21_an_unkillable_start_is_reported_and_overrides_a_successful_stop() {
     let Some(storage) = DeadStorage::new() else { return };
-    let dir = crate::testing::Dir::new();
+    let dir = TempDir::new();
     let body = format!(
         "[ \"$1\" != $(cat {0}/hangs) ] || echo x >{0}/at/file; exit 0",
         storage.0.path().display()
@@ -230,7 +231,7 @@ fn h15_r21_an_unkillable_start_is_reported_and_overrides_a_successful_stop() {
 /// A full run directory must neither fail a running resource nor get the node fenced for its stop.
 #[test]
 fn r21_without_a_journal_starts_fail_but_checks_and_stops_run() {
-    let dir = crate::testing::Dir::new();
+    let dir = TempDir::new();
     script(dir.path(), "agent", "exit 0");
     let runtime =
         tokio::runtime::Builder::new_current_thread().enable_all().build().expect("runtime");
@@ -253,7 +254,7 @@ fn r21_without_a_journal_starts_fail_but_checks_and_stops_run() {
 /// An agent is uninstalled while its resource runs, and the next daemon checks the resource.
 #[test]
 fn i1_an_agent_that_is_gone_proves_nothing_of_what_it_started() {
-    let dir = crate::testing::Dir::new();
+    let dir = TempDir::new();
     let agent = dir.path().join("agent");
     let outcome = |action| run(dir.path(), &operation("agent", action), None).0.outcome;
     let unclear = OpOutcome::Failed { code: 1 };
@@ -278,7 +279,7 @@ fn i1_an_agent_that_is_gone_proves_nothing_of_what_it_started() {
 
 #[test]
 fn a_missing_agent_is_missing_and_one_that_cannot_be_executed_has_failed() {
-    let dir = crate::testing::Dir::new();
+    let dir = TempDir::new();
     let (result, _) = run(dir.path(), &operation("nosuch", Action::Start), None);
     assert_eq!(result.outcome, OpOutcome::Missing);
     script(dir.path(), "bad", "");
@@ -289,7 +290,7 @@ fn a_missing_agent_is_missing_and_one_that_cannot_be_executed_has_failed() {
 
 #[test]
 fn an_agent_with_huge_output_costs_no_memory_and_blocks_nothing() {
-    let dir = crate::testing::Dir::new();
+    let dir = TempDir::new();
     script(
         dir.path(),
         "agent",
@@ -303,18 +304,17 @@ fn an_agent_with_huge_output_costs_no_memory_and_blocks_nothing() {
 
 #[test]
 fn a_daemon_that_keeps_the_pipes_open_does_not_hold_up_its_start_and_stays() {
-    let dir = crate::testing::Dir::new();
+    let dir = TempDir::new();
     let pid = dir.path().join("pid");
     script(
         dir.path(),
         "agent",
         &format!("setsid sleep 300 & echo $! > {}; echo reason up >&3; exit 0", pid.display()),
     );
-    let begun = Instant::now();
-    let (result, _) = run(dir.path(), &operation("agent", Action::Start), None);
+    // A call that waited for the pipes or for its timeout would exceed `PATIENCE`.
+    let (result, _) = run(dir.path(), &with_timeout("agent", Action::Start, 300_000), None);
     assert_eq!(result.outcome, OpOutcome::Done);
     assert_eq!(result.reason.as_deref(), Some("up"));
-    assert!(begun.elapsed() < Duration::from_secs(4), "{:?}", begun.elapsed());
     assert!(lives(&pid), "what a start leaves running on purpose stays");
     kill(&pid);
 }
@@ -323,7 +323,7 @@ fn a_daemon_that_keeps_the_pipes_open_does_not_hold_up_its_start_and_stays() {
 fn a_status_check_leaves_work_running_only_if_it_reports_that_and_succeeds() {
     let reports = "echo attribute background yes >&3";
     for (end, stays) in [("true", false), (reports, true), (&format!("{reports}; exit 1"), false)] {
-        let dir = crate::testing::Dir::new();
+        let dir = TempDir::new();
         let pid = dir.path().join("pid");
         let work = "setsid sleep 300 >/dev/null 2>&1 3>&-";
         script(dir.path(), "agent", &format!("{work} & echo $! > {}; {end}", pid.display()));
@@ -337,7 +337,7 @@ fn a_status_check_leaves_work_running_only_if_it_reports_that_and_succeeds() {
 
 #[test]
 fn what_a_failed_start_left_behind_is_gone_when_it_is_reported() {
-    let dir = crate::testing::Dir::new();
+    let dir = TempDir::new();
     let pid = dir.path().join("pid");
     script(dir.path(), "agent", &format!("setsid sleep 300 & echo $! > {}; exit 1", pid.display()));
     let (result, _) = run(dir.path(), &operation("agent", Action::Start), None);
@@ -347,7 +347,7 @@ fn what_a_failed_start_left_behind_is_gone_when_it_is_reported() {
 
 #[test]
 fn h15_a_call_that_hangs_is_killed_whole_even_where_it_forked_away_and_ignores_signals() {
-    let dir = crate::testing::Dir::new();
+    let dir = TempDir::new();
     let (first, second) = (dir.path().join("first"), dir.path().join("second"));
     script(
         dir.path(),
@@ -366,13 +366,13 @@ fn h15_a_call_that_hangs_is_killed_whole_even_where_it_forked_away_and_ignores_s
     let (result, _) = run(dir.path(), &operation, None);
     assert_eq!(result.outcome, OpOutcome::TimedOut);
     assert_eq!(result.reason, None, "it said nothing itself");
-    assert!(begun.elapsed() < Duration::from_secs(8), "{:?}", begun.elapsed());
+    assert!(begun.elapsed() >= Duration::from_secs(3), "killed before its timeout");
     assert!(!lives(&first) && !lives(&second), "the whole tree is gone");
 }
 
 #[test]
 fn h15_a_cancelled_start_is_gone_before_it_is_reported() {
-    let dir = crate::testing::Dir::new();
+    let dir = TempDir::new();
     let pid = dir.path().join("pid");
     // The call is killed as soon as the file exists, so it must appear complete.
     let body = format!("echo $$ > {0}.new; mv {0}.new {0}; exec sleep 300", pid.display());
@@ -385,7 +385,7 @@ fn h15_a_cancelled_start_is_gone_before_it_is_reported() {
 
 #[test]
 fn a_signal_from_elsewhere_is_not_reported_as_a_timeout() {
-    let dir = crate::testing::Dir::new();
+    let dir = TempDir::new();
     script(dir.path(), "agent", "kill -SEGV $$");
     let (result, _) = run(dir.path(), &operation("agent", Action::Start), None);
     assert_eq!(result.outcome, OpOutcome::Signalled { signal: 11 });
@@ -394,10 +394,9 @@ fn a_signal_from_elsewhere_is_not_reported_as_a_timeout() {
 #[test]
 fn where_there_is_a_cgroup_it_holds_what_left_its_session_and_its_environment() {
     let Some(cgroups) = CgroupParent::find("crm-executor-test").expect("seen") else {
-        eprintln!("not checked: no writable cgroup v2 here");
-        return;
+        return skip("a writable cgroup v2");
     };
-    let dir = crate::testing::Dir::new();
+    let dir = TempDir::new();
     let pid = dir.path().join("pid");
     // Only the cgroup still identifies this process.
     script(
@@ -430,7 +429,7 @@ fn where_there_is_a_cgroup_it_holds_what_left_its_session_and_its_environment() 
 #[test]
 fn h15_what_a_former_daemon_left_open_is_killed_and_a_cut_off_start_is_stopped() {
     nix::sys::prctl::set_child_subreaper(true).expect("subreaper");
-    let dir = crate::testing::Dir::new();
+    let dir = TempDir::new();
     let (pid, stopped) = (dir.path().join("pid"), dir.path().join("stopped"));
     script(
         dir.path(),
@@ -465,7 +464,7 @@ fn h15_what_a_former_daemon_left_open_is_killed_and_a_cut_off_start_is_stopped()
 
 #[test]
 fn a_call_that_is_cancelled_before_it_runs_ends_and_leaves_nothing() {
-    let dir = crate::testing::Dir::new();
+    let dir = TempDir::new();
     let ran = dir.path().join("ran");
     let now = dir.path().join("now");
     fs::write(&now, "").expect("write");

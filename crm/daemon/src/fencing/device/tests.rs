@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::executor::testing::{call_context, script};
-use crate::testing::Dir;
+use crm_test_support::TempDir;
 use std::fs;
 
 /// The file `power` holds `on`, `off` or `asleep`; only a running machine is reported as on. Orders are appended to `orders`.
@@ -20,7 +20,7 @@ esac"#;
 const CUT: Order = Order::Cut { until: None };
 
 struct Machine {
-    dir: Dir,
+    dir: TempDir,
     device: FenceDevice,
 }
 
@@ -31,7 +31,7 @@ impl Machine {
         );
         let cluster = crm_config::parse(&text).expect("a configuration");
         let device = cluster.fencing.all_devices().next().expect("a device").clone();
-        let machine = Machine { dir: Dir::new(), device };
+        let machine = Machine { dir: TempDir::new(), device };
         script(machine.dir.path(), &machine.device.agent, AGENT);
         for (file, text) in [("power", power), ("takes", "0"), ("after", "off"), ("orders", "")] {
             machine.write(file, text);

@@ -78,6 +78,7 @@ fn attribute(folder: &Path, name: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crm_test_support::TempDir;
 
     #[test]
     fn as4_only_a_driver_that_resets_after_its_user_died_counts() {
@@ -94,7 +95,7 @@ mod tests {
 
     #[test]
     fn as4_what_the_kernel_says_of_a_driver_is_read_without_opening_its_device() {
-        let dir = crate::testing::Dir::new();
+        let dir = TempDir::new();
         let say = |options: &str, nowayout: &str| {
             for (name, text) in [("options", options), ("nowayout", nowayout), ("identity", "x")] {
                 fs::write(dir.path().join(name), format!("{text}\n")).expect("write");

@@ -168,10 +168,11 @@ fn refusal(device: &File, margin: Span) -> Option<String> {
 mod tests {
     use super::*;
     use crate::event_loop::loop_event::LoopEvent;
+    use crm_test_support::TempDir;
 
     #[test]
     fn h16_configuring_a_watchdog_does_not_touch_it() {
-        let dir = crate::testing::Dir::new();
+        let dir = TempDir::new();
         let device = dir.path().join("watchdog");
         let (to_loop, mut inbox) = LoopSender::channel();
         let mut watchdog = Watchdog::new(to_loop, dir.path().join("armed"));
@@ -183,7 +184,7 @@ mod tests {
     /// The configuration dropped or changed the device while no daemon ran; it is still armed.
     #[test]
     fn h16_a_device_left_armed_is_fed_and_disarmed_whatever_is_configured() {
-        let dir = crate::testing::Dir::new();
+        let dir = TempDir::new();
         let (old, new) = (dir.path().join("old"), dir.path().join("new"));
         let marker = dir.path().join("armed");
         for configured in [None, new.to_str()] {
@@ -215,7 +216,7 @@ mod tests {
 
     #[test]
     fn a_device_that_cannot_be_armed_is_reported_once_and_never_counts_as_armed() {
-        let dir = crate::testing::Dir::new();
+        let dir = TempDir::new();
         // An ordinary file accepts writes but no timeout, and would never reset anything.
         let device = dir.path().join("watchdog");
         std::fs::write(&device, "").expect("write");

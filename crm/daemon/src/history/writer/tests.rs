@@ -1,13 +1,13 @@
 use super::*;
-use crate::testing::Dir;
+use crm_test_support::TempDir;
 
 struct Machine {
-    dir: Dir,
+    dir: TempDir,
     writer: HistoryWriter,
 }
 
 fn machine(name: &str) -> Machine {
-    let dir = Dir::new();
+    let dir = TempDir::new();
     let writer = HistoryWriter::open(name.into(), History::new(dir.path()));
     Machine { dir, writer }
 }

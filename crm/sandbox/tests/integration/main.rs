@@ -1,0 +1,3 @@
+//! The sandbox with real namespaces.
+
+mod nodes;
