@@ -213,6 +213,7 @@ impl Iterator for Stream {
 mod tests {
     use super::*;
     use crate::Exit;
+    use crm_test_support::TempDir;
 
     #[test]
     fn nobody_listening_is_exit_six() {
@@ -256,7 +257,8 @@ mod tests {
 
     #[test]
     fn a_request_after_a_long_pause_uses_a_new_connection() {
-        let path = std::env::temp_dir().join(format!("crm-client-{}.sock", std::process::id()));
+        let directory = TempDir::new();
+        let path = directory.join("crm.sock");
         let listener = std::os::unix::net::UnixListener::bind(&path).expect("bind");
         let mut client = Client::connect(&path).expect("connect");
         drop(listener.accept().expect("the first connection"));

@@ -1,6 +1,7 @@
 //! Against servers on loopback that each test starts.
 
 use super::*;
+use crm_test_support::{TempDir, run_again};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use std::io::{BufRead, BufReader, Write};
@@ -49,10 +50,8 @@ fn with_environment(variables: &[(&str, &Path)]) -> bool {
         return true;
     }
     let mut test = Command::new(std::env::current_exe().expect("this program"));
-    test.args(["--exact", std::thread::current().name().expect("a test")]);
     test.env_clear().env("CRM_INNER_TEST", "1").envs(variables.iter().copied());
-    let output = String::from_utf8(test.output().expect("it runs").stdout).expect("text");
-    assert!(output.contains(" 1 passed"), "{output}");
+    run_again(&mut test);
     false
 }
 
@@ -85,9 +84,8 @@ fn a_probe_follows_no_redirect_and_waits_only_for_what_it_needs() {
 
 #[test]
 fn https_needs_a_trusted_certificate_for_the_host_unless_that_is_switched_off() {
-    let directory = std::env::temp_dir().join(format!("crm-https-{}", std::process::id()));
     let Some(trusted) = std::env::var_os("CRM_TEST_CERTIFICATES") else {
-        std::fs::create_dir_all(&directory).expect("a directory");
+        let directory = TempDir::new();
         for name in ["trusted", "unknown"] {
             let arguments = format!(
                 "req -x509 -newkey ed25519 -nodes -subj /CN={name} -keyout {name}.key -out {name}.pem \
@@ -99,7 +97,7 @@ fn https_needs_a_trusted_certificate_for_the_host_unless_that_is_switched_off() 
         }
         let roots = directory.join("trusted.pem");
         with_environment(&[("SSL_CERT_FILE", &roots), ("CRM_TEST_CERTIFICATES", &directory)]);
-        return std::fs::remove_dir_all(&directory).expect("removed");
+        return;
     };
     let server = |name: &str| {
         let file = |kind| Path::new(&trusted).join(name).with_extension(kind);
@@ -172,8 +170,7 @@ fn a_plain_post_is_forwarded_by_its_own_proxy_without_a_tunnel() {
 
 #[test]
 fn a_check_trusts_what_its_file_lists_or_has_signed() {
-    let directory = std::env::temp_dir().join(format!("crm-ca-file-{}", std::process::id()));
-    std::fs::create_dir_all(&directory).expect("a directory");
+    let directory = TempDir::new();
     let file = |name: &str| directory.join(name).display().to_string();
     let signed = "-CA own.pem -CAkey own.key -addext subjectAltName=DNS:web.test -addext basicConstraints=CA:FALSE";
     let [own, other, signed] = [("own", ""), ("other", ""), ("signed", signed)].map(|(name, more)| {
@@ -215,14 +212,12 @@ fn a_check_trusts_what_its_file_lists_or_has_signed() {
     for unusable in [file("missing.pem"), file("own.key")] {
         assert!(CheckClient::new("https://a/", own, Trust::File(&unusable), LONG).is_err());
     }
-    std::fs::remove_dir_all(&directory).expect("removed");
 }
 
 #[test]
 fn a_post_accepts_a_trusted_authority_s_own_certificate_if_it_names_the_host() {
-    let directory = std::env::temp_dir().join(format!("crm-authority-{}", std::process::id()));
     let Some(made) = std::env::var_os("CRM_TEST_CERTIFICATES") else {
-        std::fs::create_dir_all(&directory).expect("a directory");
+        let directory = TempDir::new();
         let script = "for it in own:IP:127.0.0.1 other:DNS:web.test unknown:IP:127.0.0.1; do n=${it%%:*}; \
              openssl req -x509 -newkey ed25519 -nodes -subj /CN=$n -keyout $n.key -out $n.pem \
              -addext subjectAltName=${it#*:} || exit; done; cat own.pem other.pem > roots.pem";
@@ -230,7 +225,7 @@ fn a_post_accepts_a_trusted_authority_s_own_certificate_if_it_names_the_host() {
         assert!(made.expect("a shell").status.success());
         let roots = directory.join("roots.pem");
         with_environment(&[("SSL_CERT_FILE", &roots), ("CRM_TEST_CERTIFICATES", &directory)]);
-        return std::fs::remove_dir_all(&directory).expect("removed");
+        return;
     };
     let is_delivered = |name: &str| {
         let file = |kind| Path::new(&made).join(name).with_extension(kind);

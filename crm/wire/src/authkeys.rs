@@ -283,6 +283,7 @@ auth 1
 #[cfg(test)]
 mod tests {
     use super::*;
+    use fastrand::Rng;
 
     const ONE: &str = "AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8=";
 
@@ -416,13 +417,12 @@ mod tests {
 
     #[test]
     fn reading_never_panics_and_never_repeats_long_words() {
-        let mut state = 0x1234_5678_9abc_def0_u64;
+        let mut random = Rng::with_seed(1);
         let pieces = ["auth", "1", "2", "aead", "sha1", ONE, "\n", " ", "#", "\u{e9}", "=", "\0"];
         for _ in 0..20_000 {
             let mut text = String::new();
             for _ in 0..12 {
-                state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-                text.push_str(pieces[(state >> 33) as usize % pieces.len()]);
+                text.push_str(pieces[random.usize(..pieces.len())]);
             }
             if let Err(error) = AuthKeys::parse("f", &text) {
                 assert!(!error.to_string().contains("AAECAwQF"), "{error}");

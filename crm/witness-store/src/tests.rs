@@ -3,6 +3,7 @@
 
 use crate::Item::Vote;
 use crate::*;
+use crm_test_support::TempDir;
 use std::collections::{BTreeMap, VecDeque};
 use std::io::{BufRead, BufReader, Read, Write as _};
 use std::net::{TcpListener, TcpStream};
@@ -38,6 +39,7 @@ struct Fixture {
     server: Arc<Mutex<Server>>,
     url: String,
     credentials_file: PathBuf,
+    _directory: TempDir,
 }
 
 impl Fixture {
@@ -52,9 +54,14 @@ impl Fixture {
                 std::thread::spawn(move || serve(&server, &stream));
             }
         });
-        let name = format!("crm-store-{}-{}", std::process::id(), address.port());
-        let credentials_file = std::env::temp_dir().join(name);
-        let fixture = Fixture { server, url: format!("http://{address}"), credentials_file };
+        let directory = TempDir::new();
+        let credentials_file = directory.join("credentials");
+        let fixture = Fixture {
+            server,
+            url: format!("http://{address}"),
+            credentials_file,
+            _directory: directory,
+        };
         fixture.set_credentials("aws_access_key_id=ID\naws_secret_access_key=hush\n");
         fixture
     }
@@ -75,12 +82,6 @@ impl Fixture {
 
     fn last_header(&self, name: &str) -> String {
         self.server.lock().unwrap().requests.last().unwrap()[name].clone()
-    }
-}
-
-impl Drop for Fixture {
-    fn drop(&mut self) {
-        let _ = std::fs::remove_file(&self.credentials_file);
     }
 }
 

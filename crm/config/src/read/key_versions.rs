@@ -169,6 +169,23 @@ mod tests {
         ("service", "agent nodes kind timeouts interval max_lag max_lag_age params"),
     ];
 
+    /// The places of a part's keys, as `NEWER` writes them.
+    fn prefixes(part: &str) -> &'static [&'static str] {
+        match part {
+            "top" => &[""],
+            "node" => &["nodes/*/"],
+            "heartbeat" => &["heartbeat/"],
+            "device" => &["fencing/*/", "fencing/*/*/"],
+            "witness" => &["witness/"],
+            "tiebreak" => &["tiebreak/"],
+            "group" => &["groups/*/"],
+            "resource" => &["groups/*/resources/*/*/"],
+            "timeouts" => &["groups/*/resources/*/*/timeouts/", "services/*/timeouts/"],
+            "service" => &["services/*/"],
+            _ => panic!("the place of `{part}` is not known"),
+        }
+    }
+
     #[test]
     fn every_newer_key_has_a_protocol_version() {
         for (part, first) in FIRST {
@@ -178,11 +195,11 @@ mod tests {
                 assert!(keys.contains(&known), "`{known}` of `{part}` no longer works");
             }
             for key in keys.iter().filter(|key| !first.split_whitespace().any(|one| one == **key)) {
-                let told = NEWER.iter().any(|(place, _)| place.rsplit('/').next() == Some(key));
-                assert!(
-                    told,
-                    "the first release refuses `{key}` of `{part}`: it needs a line in NEWER"
-                );
+                for prefix in prefixes(part) {
+                    let path = format!("{prefix}{key}");
+                    let is_listed = NEWER.iter().any(|(place, _)| *place == path);
+                    assert!(is_listed, "the first release refuses `{path}`: add it to NEWER");
+                }
             }
         }
     }

@@ -1,5 +1,6 @@
 use super::*;
 use crate::testing::{waits_for_a_descriptor, without_descriptors};
+use crm_test_support::TempDir;
 use std::os::unix::ffi::OsStrExt;
 use std::process::Command;
 
@@ -29,15 +30,14 @@ fn i1_a_zombie_with_threads_is_not_dead() {
 /// The name may be in another encoding, or cut by the kernel after 15 bytes in the middle of a character.
 #[test]
 fn i1_a_name_that_is_not_utf8_hides_no_process() {
-    let directory = std::env::temp_dir().join(format!("crm-procfs-{}", own_pid()));
+    let directory = TempDir::new();
     for name in [&b"w\xe4chter"[..], "datenbankwächter-ä".as_bytes(), b"\xc3) Z 1 (\xff"] {
-        fs::create_dir_all(&directory).expect("directory");
         let program = directory.join(std::ffi::OsStr::from_bytes(name));
         std::os::unix::fs::symlink("/bin/sleep", &program).expect("link");
         let mut child = Command::new(program).arg("300").spawn().expect("child");
         let pid = child.id().cast_signed();
         let (found, user, text) = (Stat::of(pid), effective_uid(pid), describe(pid));
-        let _ = (child.kill(), child.wait(), fs::remove_dir_all(&directory));
+        let _ = (child.kill(), child.wait());
         assert!(found.is_some_and(|stat| stat.pid == pid && !stat.is_dead()), "{name:?}");
         assert_eq!(user, Some(nix::unistd::geteuid().as_raw()), "{name:?}");
         assert!(text.contains('('), "{text}");

@@ -1,0 +1,8 @@
+//! Reading and checking whole configurations.
+
+mod documentation;
+mod error_messages;
+mod malformed_input;
+mod parse;
+mod rules;
+mod server_settings;

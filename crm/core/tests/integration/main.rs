@@ -1,0 +1,6 @@
+//! The core through its public interface: protocol, placement and encoding.
+
+mod encoding;
+mod placement;
+mod placement_random;
+mod protocol;

@@ -1,0 +1,209 @@
+//! Compares our placement of an imported configuration with Pacemaker's own scheduler, `crm_simulate`.
+//!
+//! Both place generated configurations with all nodes up, with each node down or unable to ping, and after its return. They must agree, unless the
+//! import has reported a loss, a change or a guess. Where it has only noted equal scores, the same resources must run.
+//!
+//! `SEEDS=FIRST..END` chooses the configurations.
+
+mod generate;
+
+use crm_config::NoCatalog;
+use crm_core::consensus::record::{Grant, Intents};
+use crm_core::model::Cluster;
+use crm_core::placement::{NeedsSituation, NodeSituation, Situation, place};
+use crm_core::protocol::packet::{Eligibility, GroupPhase};
+use crm_core::status::{NeedState, UnmetNeed};
+use crm_core::types::id::{Epoch, GroupId, Stamp};
+use crm_import::{File, Known, Summary, pacemaker};
+use crm_test_support::TempDir;
+use fastrand::Rng;
+use generate::{Cib, Random, ping_attribute};
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+/// The node of each primitive that runs.
+type Places = BTreeMap<String, String>;
+type Grants = BTreeMap<GroupId, Grant>;
+
+#[derive(Clone, Copy, Debug)]
+enum Fault<'n> {
+    Down(&'n str),
+    NoPing(&'n str),
+}
+
+/// Lets Pacemaker settle from the saved `state`, and returns the new one.
+fn simulate(cib: &Cib, state: &str, arguments: &[String], folder: &Path) -> (String, Places) {
+    let path = folder.join("cib.xml");
+    fs::write(&path, state).unwrap();
+    let mut printed = String::new();
+    // A promotion may need a transition of its own.
+    for round in 0..if cib.has_drbd { 3 } else { 1 } {
+        let output = Command::new("crm_simulate")
+            .args(["--simulate", "--output-as=xml", "--xml-file"])
+            .args([&path, Path::new("--save-output"), &path])
+            .args(if round == 0 { arguments } else { &[] })
+            .env("CIB_shadow_dir", folder)
+            .output()
+            .expect("crm_simulate, from the package pacemaker-cli-utils");
+        printed = String::from_utf8(output.stdout).unwrap();
+        assert!(output.status.success(), "{printed}\n{state}");
+        if !printed.contains("<rsc_action") {
+            break;
+        }
+    }
+    let document = roxmltree::Document::parse(&printed).unwrap();
+    let status = document.descendants().find(|it| it.has_tag_name("revised_cluster_status"));
+    let running = status.unwrap().descendants().filter(|it| {
+        it.has_tag_name("resource") && matches!(it.attribute("role"), Some("Started" | "Promoted"))
+    });
+    let places = running.filter_map(|resource| {
+        let id = resource.attribute("id").filter(|id| cib.primitives.iter().any(|it| it == id))?;
+        Some((id.to_owned(), resource.first_element_child()?.attribute("name")?.to_owned()))
+    });
+    (fs::read_to_string(&path).unwrap(), places.collect())
+}
+
+/// Carries out our placement until nothing changes, as if every start and stop succeeded.
+fn settle(cluster: &Cluster, grants: &mut Grants, fault: Option<Fault<'_>>) -> Places {
+    let is_down = |name: &str| matches!(fault, Some(Fault::Down(node)) if node == name);
+    let ids = || cluster.nodes.iter().map(|node| node.id.clone());
+    let situation =
+        |name: &str| if is_down(name) { NodeSituation::Gone } else { NodeSituation::Online };
+    let nodes = ids().map(|id| (id.clone(), situation(id.as_str()))).collect();
+    let (mut eligible, mut needs) = (BTreeMap::new(), NeedsSituation::default());
+    for group in &cluster.groups {
+        let yes = Eligibility { eligible: Some(true), reason: String::new() };
+        eligible.insert(group.id.clone(), ids().map(|id| (id, yes.clone())).collect());
+        needs.failback_due.extend(ids().map(|id| (group.id.clone(), id)));
+        if let Some(Fault::NoPing(node)) = fault
+            && group.needs.iter().any(|need| need == "pings")
+        {
+            let unmet =
+                UnmetNeed { need: "pings".into(), state: NeedState::Failed, reason: String::new() };
+            needs.unmet.insert(group.id.clone(), [(node.into(), vec![unmet])].into());
+        }
+    }
+    grants.retain(|_, grant| !is_down(grant.owner.as_str()));
+    for _ in 0..20 {
+        let placement = place(&Situation {
+            cluster,
+            nodes: &nodes,
+            intents: &Intents::default(),
+            failures: &BTreeMap::new(),
+            bans: &BTreeMap::new(),
+            grants,
+            retired: &BTreeMap::new(),
+            phases: &grants.keys().map(|group| (group.clone(), GroupPhase::Running)).collect(),
+            eligible: &eligible,
+            hindered: &BTreeMap::new(),
+            needs: &needs,
+            unready: &BTreeMap::new(),
+            roles: &BTreeMap::new(),
+        });
+        for (group, choice) in
+            placement.groups.into_iter().filter(|(_, it)| it.stops_after.is_none())
+        {
+            let owner = grants.get(&group).map(|grant| &grant.owner);
+            match choice.node {
+                node if node.as_ref() == owner => {}
+                Some(node) if !choice.wait => {
+                    grants.insert(group, Grant::held(node, Stamp { epoch: Epoch(1), version: 1 }));
+                }
+                _ => _ = grants.remove(&group),
+            }
+        }
+    }
+    let mut places = Places::new();
+    for group in &cluster.groups {
+        let Some(grant) = grants.get(&group.id) else { continue };
+        for resource in &group.resources {
+            // Each generated agent has the name of its primitive.
+            let agent = resource.agent.to_string();
+            places.insert(agent.rsplit(':').next().unwrap().to_owned(), grant.owner.to_string());
+        }
+    }
+    places
+}
+
+/// Both results for each step.
+fn steps(cib: &Cib, cluster: &Cluster, folder: &Path) -> Vec<(String, Places, Places)> {
+    let all_up: Vec<String> = cib.nodes.iter().map(|node| format!("--node-up={node}")).collect();
+    let (start, theirs) = simulate(cib, &cib.xml(true), &all_up, folder);
+    let mut first_grants = Grants::new();
+    let mut steps = vec![("all up".to_owned(), theirs, settle(cluster, &mut first_grants, None))];
+    let cut_off = cib.nodes.iter().filter(|_| cib.has_ping).map(|node| Fault::NoPing(node));
+    for fault in cib.nodes.iter().map(|node| Fault::Down(node)).chain(cut_off) {
+        let (mut state, mut grants) = (start.clone(), first_grants.clone());
+        for is_over in [false, true] {
+            let mut arguments = Vec::new();
+            match fault {
+                Fault::Down(node) if is_over => arguments.push(format!("--node-up={node}")),
+                Fault::Down(node) => arguments.push(format!("--node-down={node}")),
+                Fault::NoPing(node) => {
+                    assert!(state.contains(&ping_attribute(node, !is_over)), "{state}");
+                    state = state
+                        .replace(&ping_attribute(node, !is_over), &ping_attribute(node, is_over));
+                }
+            }
+            let theirs;
+            (state, theirs) = simulate(cib, &state, &arguments, folder);
+            let ours = settle(cluster, &mut grants, Some(fault).filter(|_| !is_over));
+            steps.push((
+                format!("{} {fault:?}", if is_over { "after" } else { "with" }),
+                theirs,
+                ours,
+            ));
+        }
+    }
+    steps
+}
+
+#[test]
+#[ignore = "needs Pacemaker's crm_simulate; in the level `imports`"]
+fn placement_agrees_with_crm_simulate() {
+    let seeds = std::env::var("SEEDS").unwrap_or_else(|_| "0..300".to_owned());
+    let (first, end) = seeds.split_once("..").expect("SEEDS=FIRST..END");
+    let seeds: std::ops::Range<u64> = first.parse().unwrap()..end.parse().unwrap();
+    let folder = TempDir::new();
+    let (mut exact, mut tied, mut reported, mut differing, mut wrong) = (0, 0, 0, 0, Vec::new());
+    for seed in seeds.clone() {
+        let cib = Cib::generate(&mut Random(Rng::with_seed(seed)));
+        let imported =
+            pacemaker(&File::new("cib.xml", cib.xml(false)), &Known::default(), &NoCatalog)
+                .unwrap();
+        let summary = Summary::of(&imported.findings);
+        let is_reported = !summary.is_whole() || summary.guesses > 0;
+        let is_tied = imported.findings.iter().any(|it| it.why.contains("equal scores"));
+        let steps = steps(&cib, &crm_config::parse(&imported.yaml).unwrap(), &folder);
+        *(if is_reported {
+            &mut reported
+        } else if is_tied {
+            &mut tied
+        } else {
+            &mut exact
+        }) += 1;
+        let differs = steps.iter().find(|(_, theirs, ours)| match is_tied && !is_reported {
+            true => !theirs.keys().eq(ours.keys()),
+            false => theirs != ours,
+        });
+        match differs {
+            Some(_) if is_reported => differing += 1,
+            Some((step, theirs, ours)) => wrong.push(format!(
+                "--- seed {seed}, {step}: Pacemaker {theirs:?}, crm {ours:?}\n{}{}",
+                cib.xml(false),
+                imported.yaml
+            )),
+            None => {}
+        }
+    }
+    println!(
+        "{exact} configurations without a finding, {tied} with equal scores, {reported} with a finding, of which {differing} differ"
+    );
+    assert!(wrong.is_empty(), "{} differ without a finding:\n{}", wrong.len(), wrong.join("\n"));
+    assert!(
+        exact * 4 >= seeds.end - seeds.start || seeds.end - seeds.start < 100,
+        "too few were compared exactly"
+    );
+}

@@ -1,0 +1,7 @@
+//! Endpoints that exchange sealed datagrams.
+
+mod common;
+mod forged_packets;
+mod fragments;
+mod key_rotation;
+mod sealing;
