@@ -287,13 +287,15 @@ fn prepare(fds: &Descriptors, in_cgroup: bool) -> io::Result<()> {
         enter(cgroup)?;
     }
     nix::unistd::setsid()?;
+    keep_highest_priority();
     for (from, to) in [(fds.input, 0), (fds.output, 1), (fds.output, 2), (fds.channel, 3)] {
         // SAFETY: duplicates open descriptors, which all have numbers above 3.
         check(unsafe { libc::dup2(from, to) })?;
     }
     // SAFETY: the path ends with a zero byte.
     check(unsafe { libc::chdir(c"/".as_ptr()) })?;
-    give_up_oom_protection();
+    // Children must not inherit the daemon's protection from the OOM killer.
+    write_setting(c"/proc/self/oom_score_adj", b"0");
     // The agent must not get what the daemon inherited. Old kernels refuse this, but the descriptors that the daemon opened
     // are all close-on-exec anyway.
     let _ = syscall::close_others_on_exec(4);
@@ -316,13 +318,20 @@ fn enter(cgroup: RawFd) -> io::Result<()> {
     Ok(())
 }
 
-/// Children must not inherit the daemon's protection from the OOM killer. Errors do not matter.
-fn give_up_oom_protection() {
-    let path = c"/proc/self/oom_score_adj";
+/// The parent may have called [`syscall::highest_ordinary_priority`] before this child had its own session.
+fn keep_highest_priority() {
+    // SAFETY: the call takes only numbers.
+    if unsafe { libc::getpriority(libc::PRIO_PROCESS, 0) } == -20 {
+        write_setting(c"/proc/self/autogroup", b"-20");
+    }
+}
+
+/// Writes to a file in /proc. Errors do not matter.
+fn write_setting(path: &CStr, value: &[u8]) {
     // SAFETY: the path ends with a zero byte; open(2) and close(2) are async-signal-safe.
     let file = unsafe { libc::open(path.as_ptr(), libc::O_WRONLY | libc::O_CLOEXEC) };
     if file >= 0 {
-        write(file, b"0");
+        write(file, value);
         // SAFETY: opened above, closed once.
         unsafe { libc::close(file) };
     }

@@ -15,12 +15,15 @@ pub fn round_robin(pid: i32, sched_priority: i32) -> io::Result<()> {
 
 /// Gives a single-threaded process the largest share of the CPU that ordinary scheduling has (nice -20). Children inherit it.
 pub fn highest_ordinary_priority(pid: i32) -> io::Result<()> {
+    // SAFETY: the call takes only numbers.
+    check(unsafe { libc::setpriority(libc::PRIO_PROCESS, pid.cast_unsigned(), -20) })?;
+
     // With autogroups the kernel first divides the CPU between sessions, and a nice value counts only within one.
+    // A child of `Spawn` that has no session yet will find its nice value, and set that of the session itself.
     if getsid(Some(Pid::from_raw(pid))) == Ok(Pid::from_raw(pid)) {
         let _ = std::fs::write(format!("/proc/{pid}/autogroup"), "-20");
     }
-    // SAFETY: the call takes only numbers.
-    check(unsafe { libc::setpriority(libc::PRIO_PROCESS, pid.cast_unsigned(), -20) })
+    Ok(())
 }
 
 /// Gives up this thread's real-time priority, if it has one.
