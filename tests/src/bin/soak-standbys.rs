@@ -7,7 +7,7 @@
 //! instead of every minute. The course goes to standard error, and a summary as JSON to standard output.
 
 use crm_tests::namespaces::Laboratory;
-use crm_tests::random::Chance;
+use crm_tests::random::Rng;
 use crm_tests::readiness::{ADDRESS, BREAKAGES, Breakage};
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -74,14 +74,14 @@ fn run(plan: &Plan) {
     lab.found(&lab.software_yaml(interval, "prefer: [alpha, beta]"));
     let period = if plan.short { interval + CONFIRMATION } else { interval };
     let mut run = Run { lab, period, broken: BTreeMap::new(), takeovers: 0 };
-    let (begun, mut chance, mut deck) = (Instant::now(), Chance(plan.seed), Vec::new());
+    let (begun, mut rng, mut deck) = (Instant::now(), Rng::with_seed(plan.seed), Vec::new());
     run.wait_clean();
     while begun.elapsed() < plan.time || run.broken.len() < BREAKAGES.len() {
-        for _ in 0..chance.between(2, 7) {
+        for _ in 0..rng.u64(2..=7) {
             if deck.is_empty() {
                 deck = BREAKAGES.to_vec();
             }
-            let drawn = chance.between(0, deck.len() as u64 - 1);
+            let drawn = rng.u64(..deck.len() as u64);
             run.break_and_repair(deck.swap_remove(drawn as usize));
         }
         let problems = run.problems_within_a_period(|_| true);

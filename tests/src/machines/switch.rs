@@ -37,7 +37,7 @@ struct Shared {
     rules: RwLock<Rules>,
     ended: AtomicBool,
     delivered: AtomicU64,
-    dice: AtomicU64,
+    rolls: AtomicU64,
 }
 
 /// One broadcast domain. Machines have one network card on each switch of the laboratory.
@@ -51,8 +51,7 @@ pub struct Switch {
 impl Switch {
     /// A switch without ports, with its sockets in `directory`.
     pub fn new(directory: &Path, name: &str) -> Self {
-        let shared =
-            Arc::new(Shared { dice: AtomicU64::new(0x9e37_79b9_7f4a_7c15), ..Shared::default() });
+        let shared = Arc::new(Shared::default());
         Self {
             directory: directory.to_owned(),
             name: name.to_owned(),
@@ -175,12 +174,9 @@ impl Shared {
         rules.loss.get(&path).is_none_or(|&percent| self.roll() >= u64::from(percent))
     }
 
-    /// A number below 100, from a fixed seed (splitmix64).
+    /// A number below 100. Each run draws the same ones.
     fn roll(&self) -> u64 {
-        let mut x = self.dice.fetch_add(0x9e37_79b9_7f4a_7c15, Ordering::Relaxed);
-        x = (x ^ (x >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        x = (x ^ (x >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        (x ^ (x >> 31)) % 100
+        fastrand::Rng::with_seed(self.rolls.fetch_add(1, Ordering::Relaxed)).u64(..100)
     }
 }
 
@@ -204,12 +200,12 @@ mod tests {
 
     #[test]
     fn a_cut_stops_one_direction_of_one_path() {
-        let directory = std::env::temp_dir().join(format!("crm-switch-{}", std::process::id()));
-        std::fs::create_dir(&directory).unwrap();
-        let switch = Switch::new(&directory, "test");
-        let (alpha, to_alpha) = card(&directory, &switch, "alpha");
-        let (beta, to_beta) = card(&directory, &switch, "beta");
-        let (gamma, _) = card(&directory, &switch, "gamma");
+        let scratch = tempfile::tempdir().unwrap();
+        let directory = scratch.path();
+        let switch = Switch::new(directory, "test");
+        let (alpha, to_alpha) = card(directory, &switch, "alpha");
+        let (beta, to_beta) = card(directory, &switch, "beta");
+        let (gamma, _) = card(directory, &switch, "gamma");
 
         switch.cut("alpha", "beta");
         alpha.send_to(b"lost", &to_alpha).unwrap();
@@ -220,9 +216,6 @@ mod tests {
         alpha.send_to(b"healed", &to_alpha).unwrap();
         // The frame of the cut never comes: the first that beta gets is the one after the heal.
         assert_eq!(received(&beta), b"healed");
-
-        drop(switch);
-        std::fs::remove_dir_all(&directory).unwrap();
     }
 
     #[test]

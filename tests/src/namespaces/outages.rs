@@ -1,7 +1,7 @@
 //! Networks that go away for a while and come back: switches that restart, ports that flap, interfaces that are set down.
 
 use super::laboratory::Laboratory;
-use crate::random::Chance;
+use crate::random::{Draw, Rng};
 use std::process::Stdio;
 use std::time::Duration;
 
@@ -25,23 +25,23 @@ pub struct Outage {
 }
 
 /// Draws the restart of a switch, the flap of a port, or an interface that is set down, on that link.
-pub fn draw_outages(chance: &mut Chance, nodes: &[&str], link: u8) -> (&'static str, Vec<Outage>) {
-    let begins = chance.milliseconds(0, 2000);
-    let ends = begins + chance.milliseconds(50, 6000);
-    let node = (*chance.pick(nodes)).to_owned();
-    match chance.between(0, 3) {
+pub fn draw_outages(rng: &mut Rng, nodes: &[&str], link: u8) -> (&'static str, Vec<Outage>) {
+    let begins = rng.milliseconds(0, 2000);
+    let ends = begins + rng.milliseconds(50, 6000);
+    let node = (*rng.pick(nodes)).to_owned();
+    match rng.u64(0..=3) {
         0 => ("a port flaps", vec![Outage { part: Part::Port { node, link }, begins, ends }]),
         1 => {
             let part = Part::Interface { node, link };
             ("an interface is set down", vec![Outage { part, begins, ends }])
         }
-        _ => ("a switch restarts", switch_restarts(chance, nodes, link, begins, ends)),
+        _ => ("a switch restarts", switch_restarts(rng, nodes, link, begins, ends)),
     }
 }
 
 /// A switch that has no power until `ends`. It gives its ports back one after the other, and forwards a while later.
 pub fn switch_restarts(
-    chance: &mut Chance,
+    rng: &mut Rng,
     nodes: &[&str],
     link: u8,
     begins: Duration,
@@ -49,7 +49,7 @@ pub fn switch_restarts(
 ) -> Vec<Outage> {
     let ports = nodes.iter().map(|node| Part::Port { node: (*node).to_owned(), link });
     let parts = ports.chain([Part::Forwarding { link }]);
-    parts.map(|part| Outage { part, begins, ends: ends + chance.milliseconds(0, 2000) }).collect()
+    parts.map(|part| Outage { part, begins, ends: ends + rng.milliseconds(0, 2000) }).collect()
 }
 
 impl Laboratory {

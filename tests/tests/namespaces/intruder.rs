@@ -6,6 +6,7 @@ use super::support::{
 use crm_api::LinksReport;
 use crm_core::status::{NodeState, Status};
 use crm_tests::namespaces::{Laboratory, Options};
+use crm_tests::random::Rng;
 use crm_wire::{AuthKeys, ClusterId, Endpoint, Reject, generate};
 use std::collections::BTreeMap;
 use std::os::unix::fs::PermissionsExt;
@@ -104,39 +105,22 @@ fn sealed(keys: AuthKeys, cluster: &str, name: &str, count: usize) -> Vec<Vec<u8
     packets
 }
 
-/// The same numbers in every run: a failure can be looked at again.
-struct Dice(u64);
-
-impl Dice {
-    fn roll(&mut self) -> u64 {
-        // xorshift64*
-        self.0 ^= self.0 >> 12;
-        self.0 ^= self.0 << 25;
-        self.0 ^= self.0 >> 27;
-        self.0.wrapping_mul(0x2545_f491_4f6c_dd1d)
-    }
-
-    fn below(&mut self, limit: usize) -> usize {
-        usize::try_from(self.roll() % limit.max(1) as u64).unwrap_or(0)
-    }
-}
-
 /// Noise, real packets with noise behind the magic, and recorded packets with some bytes changed.
-fn rubbish(dice: &mut Dice, originals: &[Vec<u8>], count: usize) -> Vec<Vec<u8>> {
+fn rubbish(rng: &mut Rng, originals: &[Vec<u8>], count: usize) -> Vec<Vec<u8>> {
     let mut all = Vec::with_capacity(count);
     while all.len() < count {
-        let mut packet = originals[dice.below(originals.len())].clone();
-        match dice.below(4) {
+        let mut packet = originals[rng.usize(..originals.len())].clone();
+        match rng.usize(..4) {
             0 => {
-                packet = vec![0; dice.below(1400)];
-                packet.iter_mut().for_each(|byte| *byte = dice.roll() as u8);
+                packet = vec![0; rng.usize(..1400)];
+                packet.iter_mut().for_each(|byte| *byte = rng.u8(..));
             }
-            1 => packet.iter_mut().skip(6).for_each(|byte| *byte = dice.roll() as u8),
-            2 => packet.truncate(dice.below(packet.len())),
+            1 => packet.iter_mut().skip(6).for_each(|byte| *byte = rng.u8(..)),
+            2 => packet.truncate(rng.usize(..packet.len())),
             _ => {
-                for _ in 0..=dice.below(3) {
-                    let at = dice.below(packet.len());
-                    packet[at] ^= 1 << dice.below(8);
+                for _ in 0..=rng.usize(..3) {
+                    let at = rng.usize(..packet.len());
+                    packet[at] ^= 1 << rng.usize(..8);
                 }
             }
         }
@@ -192,9 +176,9 @@ fn strangers_are_counted_exactly(names: &[&str]) {
     let words = opened(keys(&lab), &to_alpha);
     assert_eq!(words.len(), to_alpha.len());
 
-    let mut dice = Dice(20_26);
+    let mut rng = Rng::with_seed(2026);
     let mut random = [0; 32];
-    random.iter_mut().for_each(|byte| *byte = dice.roll() as u8);
+    random.iter_mut().for_each(|byte| *byte = rng.u8(..));
     let stranger = generate(random);
     let unknown = stranger.replace("auth 1", "auth 9").replace("\n1 aead", "\n9 aead");
     let newer: Vec<Vec<u8>> = to_alpha
@@ -251,7 +235,7 @@ fn strangers_are_counted_exactly(names: &[&str]) {
     let mut judge =
         Endpoint::new(keys(&lab), ClusterId::of("lab"), "alpha", 5).expect("an endpoint");
     for _ in 0..10 {
-        let packets = rubbish(&mut dice, &to_alpha, 10_000);
+        let packets = rubbish(&mut rng, &to_alpha, 10_000);
         for packet in &packets {
             let reject: Reject = judge.open(0, packet).expect_err("rubbish is refused");
             *expected.entry(reject.name().to_owned()).or_default() += 1;

@@ -5,6 +5,7 @@ use crm_api::{Client, Reply, Request};
 use crm_core::protocol::packet::GroupPhase;
 use crm_core::types::time::Span;
 use crm_tests::namespaces::{Busy, Laboratory, Metronome, Options};
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 /// Groups of four small services, unless `CRM_LOAD_GROUPS` says another number.
@@ -92,6 +93,20 @@ fn step(
     *judged = gap.max(*judged);
 }
 
+/// Waits until both standbys of each group have been reported as ready. That need not be at the same moment: on busy processors,
+/// the first results of a round may expire before its last ones arrive.
+fn wait_each_checked(lab: &Laboratory, groups: usize) {
+    let mut ready = BTreeSet::new();
+    lab.wait("each standby has been ready", Duration::from_secs(180), |lab| {
+        std::thread::sleep(Duration::from_secs(1));
+        for group in lab.view().into_iter().flat_map(|status| status.groups) {
+            let nodes = group.readiness.into_iter().filter(|(_, readiness)| readiness.is_ready());
+            ready.extend(nodes.map(|(node, _)| (group.id.clone(), node)));
+        }
+        ready.len() == 2 * groups
+    });
+}
+
 #[test]
 #[ignore = "keeps every processor busy: tests/run load"]
 fn daemon_with_hundreds_of_pending_calls_sends_heartbeats_on_time() {
@@ -123,11 +138,11 @@ fn daemon_with_hundreds_of_pending_calls_sends_heartbeats_on_time() {
         std::fs::write(lab.node("alpha").etc("cluster.yaml"), text).expect("a file");
         lab.node("alpha").crm(&["apply", "--yes"]);
         wait_whole(lab);
-        lab.wait_ready();
+        wait_each_checked(lab, groups);
         // The second round also looks for second copies.
         let until = Instant::now() + Duration::from_secs(40);
-        lab.wait("a second round", Duration::from_secs(60), |_| Instant::now() > until);
-        lab.wait_ready();
+        lab.wait("the first results expire", Duration::from_secs(60), |_| Instant::now() > until);
+        wait_each_checked(lab, groups);
         groups
     });
     assert!(lab.fenced().is_empty(), "{:?}\n{}", lab.fenced(), lab.logs());

@@ -4,7 +4,7 @@
 use super::support::{HEARTBEAT, THREE, TWO, WEB, bring_home, holds, say, web_group};
 use crm_core::protocol::packet::GroupPhase;
 use crm_tests::namespaces::{Answer, Laboratory, Options, Outage, Part, Probe, draw_outages};
-use crm_tests::random::Chance;
+use crm_tests::random::Rng;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
@@ -83,15 +83,15 @@ fn come_back(names: &[&str], device: bool, seed: u64) {
     let mut lab = found(names, device);
     let probes =
         [WEB, MAIL].map(|address| lab.probe(&format!("{address}:80"), Duration::from_millis(20)));
-    let mut chance = Chance(seed + number("CRM_OUTAGE_SEED", 0) as u64);
+    let mut rng = Rng::with_seed(seed + number("CRM_OUTAGE_SEED", 0) as u64);
     let mut took = Vec::new();
     let rounds = number("CRM_OUTAGE_ROUNDS", ROUNDS);
     for round in 1..=rounds {
         let mut outages = Vec::new();
         let mut told = Vec::new();
-        for _ in 0..chance.between(1, 3) {
-            let link = u8::try_from(chance.between(0, 1)).unwrap_or(0);
-            let (what, drawn) = draw_outages(&mut chance, names, link);
+        for _ in 0..rng.u64(1..=3) {
+            let link = rng.u8(..2);
+            let (what, drawn) = draw_outages(&mut rng, names, link);
             told.push(format!("{what} on link {link}"));
             outages.extend(drawn);
         }
@@ -105,7 +105,7 @@ fn come_back(names: &[&str], device: bool, seed: u64) {
         let since = answered.into_iter().flatten().max().expect("both answer");
         took.push(since.saturating_duration_since(back));
         // Sometimes the next one comes before the nodes have settled what happened.
-        if chance.between(0, 1) == 0 {
+        if rng.u64(0..=1) == 0 {
             settled(&lab, &what);
         }
     }

@@ -9,7 +9,8 @@ use std::process::{Command, Stdio};
 #[test]
 fn i1_i7_i10_minute_of_faults_and_commands_breaks_nothing_and_idle_logs_nothing() {
     assert!(crm_program().exists());
-    let out = std::env::temp_dir().join(format!("crm-soak-test-{}", std::process::id()));
+    let scratch = tempfile::tempdir().expect("a directory");
+    let out = scratch.path().join("out");
     let done = Command::new(env!("CARGO_BIN_EXE_soak"))
         .args(["--short", "--minutes", "0.4", "--seed", "11", "--out"])
         .arg(&out)
@@ -20,7 +21,6 @@ fn i1_i7_i10_minute_of_faults_and_commands_breaks_nothing_and_idle_logs_nothing(
     let summary = std::fs::read(out.join("summary.json")).unwrap_or_default();
     let summary: serde_json::Value = serde_json::from_slice(&summary).unwrap_or_default();
     let nodes = std::fs::read_to_string(out.join("nodes.log")).unwrap_or_default();
-    let _ = std::fs::remove_dir_all(&out);
     assert!(done.status.success(), "{story}\n{nodes}");
     let number = |at: &str| summary.pointer(at).and_then(serde_json::Value::as_f64).unwrap_or(0.0);
     say(format!(

@@ -1,7 +1,7 @@
 //! A node with systemd, as every real one has it: what it does with units and scripts that crm manages.
 
 use crm_tests::namespaces::crm_program;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
@@ -66,30 +66,21 @@ exec env -i container=lab PATH=/usr/sbin:/usr/bin:/sbin:/bin \
     /lib/systemd/systemd --system --unit=test.service --log-target=null --show-status=0
 "#;
 
-/// Gone with the test.
-struct Scratch(PathBuf);
-
-impl Drop for Scratch {
-    fn drop(&mut self) {
-        let _ = std::fs::remove_dir_all(&self.0);
-    }
-}
-
 /// Boots systemd with these files. Returns the lines that the script `test` printed, and the file `log`.
 fn boot(name: &str, files: &[(&str, &str)]) -> (Vec<String>, String) {
-    let place = Scratch(std::env::temp_dir().join(format!("crm-{name}-{}", std::process::id())));
-    let path = place.0.display().to_string();
+    let place = tempfile::TempDir::with_prefix(format!("crm-{name}-")).expect("directory");
+    let path = place.path().display().to_string();
     for (name, text) in files {
-        let file = place.0.join(name);
+        let file = place.path().join(name);
         std::fs::create_dir_all(file.parent().expect("a parent")).expect("directory");
         std::fs::write(file, text.replace("PLACE", &path)).expect("file");
     }
-    let programs = place.0.join("bin");
+    let programs = place.path().join("bin");
     std::fs::create_dir(&programs).expect("directory");
     for name in ["crm", "crmd", "crm-agent"] {
         std::os::unix::fs::symlink(crm_program(), programs.join(name)).expect("link");
     }
-    std::fs::write(place.0.join("boot"), BOOT).expect("file");
+    std::fs::write(place.path().join("boot"), BOOT).expect("file");
     let mut machine = Command::new("unshare")
         .args(["-m", "-p", "-C", "-u", "-i", "-n", "--fork", "--kill-child", "--mount-proc"])
         .args(["bash", &format!("{path}/boot"), &path])
@@ -98,14 +89,14 @@ fn boot(name: &str, files: &[(&str, &str)]) -> (Vec<String>, String) {
         .expect("unshare");
     let said = |place: &Path| std::fs::read_to_string(place.join("said")).unwrap_or_default();
     let until = Instant::now() + Duration::from_secs(150);
-    while !said(&place.0).ends_with("end\n") && Instant::now() < until {
+    while !said(&place.path()).ends_with("end\n") && Instant::now() < until {
         std::thread::sleep(Duration::from_millis(50));
     }
     // Its first process ends with it, and so does the machine.
     machine.kill().expect("kill");
     machine.wait().expect("its end");
-    let log = std::fs::read_to_string(place.0.join("log")).unwrap_or_default();
-    (said(&place.0).lines().map(str::to_owned).collect(), log)
+    let log = std::fs::read_to_string(place.path().join("log")).unwrap_or_default();
+    (said(&place.path()).lines().map(str::to_owned).collect(), log)
 }
 
 #[test]

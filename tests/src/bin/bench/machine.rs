@@ -30,22 +30,21 @@ pub(crate) fn description() -> String {
 /// What a durable replacement of a small file costs here, in milliseconds: a record is two such
 /// writes, one after the other (coordinator, follower).
 fn sync_time() -> f64 {
-    let directory = std::env::temp_dir().join(format!("crm-bench-{}", std::process::id()));
     let mut times = Vec::new();
-    if std::fs::create_dir_all(&directory).is_ok() {
+    if let Ok(scratch) = tempfile::tempdir() {
+        let directory = scratch.path();
         for _ in 0..31 {
             let begun = std::time::Instant::now();
             let draft = directory.join("draft");
             let written = std::fs::write(&draft, [7; 2000])
                 .and_then(|()| std::fs::File::open(&draft)?.sync_all())
                 .and_then(|()| std::fs::rename(&draft, directory.join("file")))
-                .and_then(|()| std::fs::File::open(&directory)?.sync_all());
+                .and_then(|()| std::fs::File::open(directory)?.sync_all());
             if written.is_ok() {
                 times.push(begun.elapsed().as_secs_f64() * 1e3);
             }
         }
     }
-    let _ = std::fs::remove_dir_all(&directory);
     times.sort_by(f64::total_cmp);
     times.get(times.len() / 2).copied().unwrap_or(f64::NAN)
 }

@@ -3,7 +3,7 @@
 use crate::cluster_config::{LINKS, NODES};
 use crate::host::{self, Process};
 use crm_tests::namespaces::{FenceMode, Laboratory, Part, Rule, switch_restarts};
-use crm_tests::random::Chance;
+use crm_tests::random::{Draw, Rng};
 use nix::sys::signal::Signal;
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -65,32 +65,32 @@ impl Faults {
     pub(crate) fn begin(
         &mut self,
         lab: &Laboratory,
-        chance: &mut Chance,
+        rng: &mut Rng,
         victim: Option<&str>,
         spares: bool,
         link: u8,
         deadtime: Duration,
     ) -> Result<String, String> {
         let deadtime = u64::try_from(deadtime.as_millis()).unwrap_or(u64::MAX);
-        let kind = match (victim, chance.between(0, 9)) {
+        let kind = match (victim, rng.u64(0..=9)) {
             (Some(_), 0..=3) => {
-                let kind = *chance.pick(&DEADLY);
+                let kind = *rng.pick(&DEADLY);
                 // Of a cut pair either may be shot: the one that the others do not side with.
                 if kind == "pair cut" && spares { "node cut off" } else { kind }
             }
-            (Some(_), 4) => *chance.pick(&DEVICE),
-            _ => *chance.pick(&MILD),
+            (Some(_), 4) => *rng.pick(&DEVICE),
+            _ => *rng.pick(&MILD),
         };
         *self.counts.entry(kind).or_default() += 1;
-        let any = *chance.pick(&NODES);
+        let any = *rng.pick(&NODES);
         let others: Vec<&str> = NODES.into_iter().filter(|node| *node != any).collect();
-        let other = *chance.pick(&others);
+        let other = *rng.pick(&others);
         let target = victim.unwrap_or(any);
-        let mut lasts = chance.milliseconds(500, 12_000);
-        let long = chance.milliseconds(deadtime + 500, deadtime + 6000);
-        let short = chance.milliseconds(50, deadtime / 3);
-        let per_cent = chance.between(3, 40);
-        let mood = *chance.pick(&["start", "status"]);
+        let mut lasts = rng.milliseconds(500, 12_000);
+        let long = rng.milliseconds(deadtime + 500, deadtime + 6000);
+        let short = rng.milliseconds(50, deadtime / 3);
+        let per_cent = rng.u64(3..=40);
+        let mood = *rng.pick(&["start", "status"]);
         let on = if MILD.contains(&kind) { any } else { target };
         let server = host::named(lab.try_process_of(on).unwrap_or(0), "lab-web");
         let daemon = host::named(lab.try_process_of(on).unwrap_or(0), "crmd").into_iter().next();
@@ -105,7 +105,7 @@ impl Faults {
                 Some(Fault::Away(port))
             }
             "switch restarted" => {
-                for outage in switch_restarts(chance, &NODES, link, Duration::ZERO, lasts) {
+                for outage in switch_restarts(rng, &NODES, link, Duration::ZERO, lasts) {
                     lab.set_part(&outage.part, false);
                     self.active.push((Instant::now() + outage.ends, Fault::Away(outage.part)));
                 }
@@ -141,7 +141,7 @@ impl Faults {
             "stop hangs" => Some(feel(lab, on, "stop-hangs")?),
             "node cut off" | "node deaf" | "node mute" | "pair cut" => {
                 let peers: Vec<&str> = NODES.into_iter().filter(|node| *node != on).collect();
-                let peers = if kind == "pair cut" { vec![*chance.pick(&peers)] } else { peers };
+                let peers = if kind == "pair cut" { vec![*rng.pick(&peers)] } else { peers };
                 let links: Vec<u8> = (0..LINKS).collect();
                 let mut rules = Vec::new();
                 for peer in peers {
@@ -156,7 +156,7 @@ impl Faults {
             }
             "device slow" | "device fails" | "device lost" | "device unreported" => {
                 lab.set_fencing(match kind {
-                    "device slow" => FenceMode::Slow(chance.milliseconds(500, 8000)),
+                    "device slow" => FenceMode::Slow(rng.milliseconds(500, 8000)),
                     "device fails" => FenceMode::Fails,
                     "device lost" => FenceMode::Lost,
                     _ => FenceMode::Unreported,

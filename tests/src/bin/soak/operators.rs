@@ -2,7 +2,7 @@
 
 use crate::cluster_config::{GROUPS, NODES};
 use crm_tests::namespaces::Laboratory;
-use crm_tests::random::Chance;
+use crm_tests::random::{Draw, Rng};
 use std::collections::BTreeMap;
 use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
@@ -26,16 +26,16 @@ impl Operators {
     pub(crate) fn act(
         &mut self,
         lab: &Laboratory,
-        chance: &mut Chance,
+        rng: &mut Rng,
         node: &str,
         victim: Option<&str>,
         draft: &str,
     ) -> Option<String> {
-        let group = chance.pick(&GROUPS).0;
-        let target = *chance.pick(&NODES);
+        let group = rng.pick(&GROUPS).0;
+        let target = *rng.pick(&NODES);
         let draft_path = lab.node(node).disk.join("next.yaml");
         let draft_path = draft_path.to_string_lossy();
-        let words: Vec<&str> = match chance.between(0, 17) {
+        let words: Vec<&str> = match rng.u64(0..=17) {
             0 | 1 => vec!["stop", group, "--no-wait"],
             2 | 3 => vec!["start", group, "--timeout", "8"],
             4..=6 => vec!["migrate", group, target, "--timeout", "8"],

@@ -12,7 +12,7 @@ use crate::roles::{self, WRITER};
 use crate::summary::{Summary, say};
 use crate::{Plan, interrupted};
 use crm_tests::namespaces::{FenceMode, Laboratory};
-use crm_tests::random::Chance;
+use crm_tests::random::{Draw, Rng};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::process::Stdio;
@@ -38,7 +38,7 @@ pub(crate) struct Story<'a> {
     pub(crate) lab: Laboratory,
     pub(crate) outside: Outside,
     alerts: Option<AlertJudge>,
-    pub(crate) chance: Chance,
+    pub(crate) rng: Rng,
     pub(crate) faults: Faults,
     pub(crate) operators: Operators,
     /// When a node that is down, or whose daemon is, starts again.
@@ -103,7 +103,7 @@ impl Story<'_> {
             alerts: plan.alerts.then(|| AlertJudge::start(&lab)),
             lab,
             outside,
-            chance: Chance(plan.seed),
+            rng: Rng::with_seed(plan.seed),
             faults: Faults::default(),
             operators: Operators::default(),
             starts: BTreeMap::new(),
@@ -186,8 +186,8 @@ impl Story<'_> {
 
     fn storm(&mut self) -> Result<(), String> {
         let (least, most) = if self.plan.short { (12, 15) } else { (30, 60) };
-        let until = Instant::now() + Duration::from_secs(self.chance.between(least, most));
-        let link = u8::try_from(self.chance.between(0, u64::from(LINKS) - 1)).unwrap_or(0);
+        let until = Instant::now() + Duration::from_secs(self.rng.u64(least..=most));
+        let link = self.rng.u8(..LINKS);
         let victims = self.victims();
         let mut switchover = Instant::now() + SWITCHOVER_EVERY;
         while Instant::now() < until && !interrupted() {
@@ -198,15 +198,15 @@ impl Story<'_> {
                 *self.faults.counts.entry("switchover").or_default() += 1;
                 self.note(Some(format!("switchover to {}", NODES[self.primary])));
             }
-            let victim = *self.chance.pick(victims);
-            if self.chance.between(0, 2) == 0 {
-                let on = *self.chance.pick(&NODES);
-                let variant = self.chance.between(0, 5);
+            let victim = *self.rng.pick(victims);
+            if self.rng.u64(0..=2) == 0 {
+                let on = *self.rng.pick(&NODES);
+                let variant = self.rng.u64(0..=5);
                 let draft =
                     cluster_config::configuration(&self.lab, self.plan, &self.programs, variant);
                 if !self.faults.is_frozen(on) {
                     let done =
-                        self.operators.act(&self.lab, &mut self.chance, on, Some(victim), &draft);
+                        self.operators.act(&self.lab, &mut self.rng, on, Some(victim), &draft);
                     if let (Some(alerts), Some(command)) = (&mut self.alerts, &done) {
                         alerts.note_command(command);
                     }
@@ -216,7 +216,7 @@ impl Story<'_> {
                 let deadtime = self.deadtime();
                 let begun = self.faults.begin(
                     &self.lab,
-                    &mut self.chance,
+                    &mut self.rng,
                     Some(victim),
                     victims.len() == 1,
                     link,
@@ -224,7 +224,7 @@ impl Story<'_> {
                 )?;
                 self.note(Some(begun));
             }
-            let next = Instant::now() + self.chance.milliseconds(100, 4000);
+            let next = Instant::now() + self.rng.milliseconds(100, 4000);
             while Instant::now() < next {
                 self.turn(true)?;
             }
@@ -284,7 +284,7 @@ impl Story<'_> {
                 self.starts.remove(node);
                 continue;
             }
-            let wait = self.chance.milliseconds(0, if at_leisure { 8000 } else { 0 });
+            let wait = self.rng.milliseconds(0, if at_leisure { 8000 } else { 0 });
             let due = *self.starts.entry(node).or_insert_with(|| Instant::now() + wait);
             if Instant::now() < due {
                 continue;

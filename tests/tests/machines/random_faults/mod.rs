@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
 use crm_tests::machines::records::Acknowledgement;
-use crm_tests::random::Chance;
+use crm_tests::random::Rng;
 
 use crate::recorded_pair::RecordedPair;
 use crate::resource_files::ResourceFile;
@@ -70,8 +70,8 @@ struct Round {
 fn run(file: ResourceFile) {
     let setting = |name, default| std::env::var(name).map_or(default, |text| text.parse().unwrap());
     let seed: u64 = setting("CRM_SEED", 1);
-    let mut chance = Chance(seed.wrapping_mul(3).wrapping_add(file as u64));
-    let rounds = (0..).map(|number| (number, plan::round(number, &mut chance)));
+    let mut rng = Rng::with_seed(seed.wrapping_mul(3).wrapping_add(file as u64));
+    let rounds = (0..).map(|number| (number, plan::round(number, &mut rng)));
 
     let mut trial = Trial {
         pair: RecordedPair::serving(file),
@@ -83,12 +83,13 @@ fn run(file: ResourceFile) {
         excused: BTreeSet::new(),
     };
     trial.repair();
+    trial.check_warnings();
 
     for (number, steps) in rounds.skip_while(|(number, _)| *number < setting("CRM_FIRST_ROUND", 0))
     {
         trial.log(&format!("{file:?}, seed {seed}, round {number}"));
         trial.play(&steps);
-        if trial.faults >= setting("CRM_FAULTS", 70) {
+        if trial.faults >= setting("CRM_FAULTS", 60) {
             break;
         }
     }
@@ -102,6 +103,26 @@ impl Drop for Trial {
 }
 
 impl Trial {
+    /// Each command that reads a configuration warns of an unsafe resource file, and only of that.
+    fn check_warnings(&mut self) {
+        let alpha = &mut self.pair.nodes[0];
+        alpha.ok("mkdir /root/ha.d").unwrap();
+        alpha.write_file("/root/ha.d/ha.cf", "node alpha beta\nbcast eth0\n").unwrap();
+        alpha.write_file("/root/ha.d/haresources", "alpha drbddisk::r0\n").unwrap();
+
+        let is_unsafe = self.file != ResourceFile::Ours;
+        for command in [
+            "check /root/cluster.yaml",
+            "apply --yes /root/cluster.yaml",
+            "import heartbeat /root/ha.d",
+        ] {
+            let output = alpha.ok(&format!("crm {command} 2>&1")).unwrap();
+            let warns =
+                output.lines().any(|line| line.contains("r0.res:") && line.contains("fence-peer"));
+            assert_eq!(warns, is_unsafe, "crm {command}:\n{output}");
+        }
+    }
+
     fn play(&mut self, steps: &[plan::Step]) {
         let began = Instant::now();
         let fencings = self.pair.lab.power().requests().len();

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crm_tests::random::Chance;
+use crm_tests::random::{Draw, Rng};
 
 use self::Fault::*;
 use self::Side::{Idle, Owner};
@@ -48,11 +48,11 @@ const REPLICATION_FAULTS: [Fault; 4] =
 
 /// The steps between two repairs. Each round begins with a dangerous combination that chance alone would rarely
 /// produce, or with none, and continues with arbitrary faults.
-pub(super) fn round(number: u64, chance: &mut Chance) -> Vec<Step> {
+pub(super) fn round(number: u64, rng: &mut Rng) -> Vec<Step> {
     use Step::{AwaitMark, AwaitWriteAlone, Inject, Pause};
 
-    let broken = Inject(*chance.pick(&REPLICATION_FAULTS));
-    let moved = Inject(*chance.pick(&[Migrate, Standby(Owner)]));
+    let broken = Inject(*rng.pick(&REPLICATION_FAULTS));
+    let moved = Inject(*rng.pick(&[Migrate, Standby(Owner)]));
     let owner_dies = Inject(PowerCut(Owner));
     let time_for_a_takeover = Pause(Duration::from_secs(12));
     let mut steps = match number % 8 {
@@ -68,15 +68,15 @@ pub(super) fn round(number: u64, chance: &mut Chance) -> Vec<Step> {
 
     // A repair takes much longer than a fault, so a round has many faults.
     for _ in 0..7 {
-        let longest = *chance.pick(&[200, 2000, 5000]);
-        steps.extend([Inject(any_fault(chance)), Pause(chance.milliseconds(0, longest))]);
+        let longest = *rng.pick(&[200, 2000, 5000]);
+        steps.extend([Inject(any_fault(rng)), Pause(rng.milliseconds(0, longest))]);
     }
     steps
 }
 
-fn any_fault(chance: &mut Chance) -> Fault {
-    let side = *chance.pick(&[Owner, Idle]);
-    match chance.between(0, 15) {
+fn any_fault(rng: &mut Rng) -> Fault {
+    let side = *rng.pick(&[Owner, Idle]);
+    match rng.u64(0..=15) {
         0..=1 => CutReplication,
         2 => CutAllLinks,
         3..=4 => Disconnect(side),

@@ -1,6 +1,6 @@
 //! The files of a keepalived pair and a series of faults, from a seed.
 
-use crm_tests::random::Chance;
+use crm_tests::random::{Draw, Rng};
 use std::fmt::Write;
 use std::path::Path;
 
@@ -51,19 +51,19 @@ pub(super) struct Scenario {
     pub(super) steps: Vec<Step>,
 }
 
-fn one_in(chance: &mut Chance, count: u64) -> bool {
-    chance.between(1, count) == 1
+fn one_in(rng: &mut Rng, count: u64) -> bool {
+    rng.u64(1..=count) == 1
 }
 
 impl Scenario {
     pub(super) fn new(seed: u64) -> Scenario {
-        let chance = &mut Chance(seed);
-        let (is_weighted, is_reversed) = (one_in(chance, 3), one_in(chance, 4));
-        let weight = if is_weighted { *chance.pick(&[-80, -20, -5, 5, 20, 80]) } else { 0 };
+        let rng = &mut Rng::with_seed(seed);
+        let (is_weighted, is_reversed) = (one_in(rng, 3), one_in(rng, 4));
+        let weight = if is_weighted { *rng.pick(&[-80, -20, -5, 5, 20, 80]) } else { 0 };
         let script = format!(
             "interval 1\ntimeout 1\nfall {}\nrise {}\nweight {weight} {}",
-            chance.between(2, 3),
-            chance.between(1, 3),
+            rng.u64(2..=3),
+            rng.u64(1..=3),
             if is_reversed { "reverse" } else { "" },
         );
         let mut faults = vec![
@@ -74,15 +74,14 @@ impl Scenario {
             Fault::Shutdown,
         ];
         faults.extend((!is_reversed).then_some(Fault::ScriptHangs));
-        let mut instances: Vec<Instance> = (0..chance.between(1, 2))
-            .map(|_| Instance::new(chance, is_weighted, &mut faults))
-            .collect();
-        let is_sync_group = instances.len() == 2 && !is_weighted && one_in(chance, 2);
+        let mut instances: Vec<Instance> =
+            (0..rng.u64(1..=2)).map(|_| Instance::new(rng, is_weighted, &mut faults)).collect();
+        let is_sync_group = instances.len() == 2 && !is_weighted && one_in(rng, 2);
         if is_sync_group {
             let Instance { priorities, election, .. } = instances[0].clone();
             instances[1] = Instance { priorities, election, ..instances[1].clone() };
         }
-        let steps = steps(chance, &faults, is_weighted);
+        let steps = steps(rng, &faults, is_weighted);
         Scenario { instances, is_sync_group, script, is_reversed, is_weighted, steps }
     }
 
@@ -134,16 +133,16 @@ impl Scenario {
 
 impl Instance {
     /// Adds the faults that it tracks. The import reports a weight beside other tracked things as a change, so there is no such mix.
-    fn new(chance: &mut Chance, is_weighted: bool, faults: &mut Vec<Fault>) -> Instance {
-        let mut priorities = [100, *chance.pick(&[110, 150])];
-        if one_in(chance, 2) {
+    fn new(rng: &mut Rng, is_weighted: bool, faults: &mut Vec<Fault>) -> Instance {
+        let mut priorities = [100, *rng.pick(&[110, 150])];
+        if one_in(rng, 2) {
             priorities.reverse();
         }
         let preemption =
-            *chance.pick(&["", "", "nopreempt", if is_weighted { "" } else { "preempt_delay 2" }]);
+            *rng.pick(&["", "", "nopreempt", if is_weighted { "" } else { "preempt_delay 2" }]);
         // `state` does not follow the priority. With a weight, it must not switch `nopreempt` off on one node alone.
         let election = NODES.map(|_| {
-            let is_master = one_in(chance, 3) && (!is_weighted || preemption.is_empty());
+            let is_master = one_in(rng, 3) && (!is_weighted || preemption.is_empty());
             format!("state {}\n{preemption}", if is_master { "MASTER" } else { "BACKUP" })
         });
         let mut tracked = "track_script {\nhealth\n}\n".to_owned();
@@ -152,36 +151,36 @@ impl Instance {
             (Fault::FileSet, "track_file {\ndrain weight 0\n}\n"),
             (Fault::UplinkDown, "track_interface {\neth1\n}\n"),
         ] {
-            if !is_weighted && one_in(chance, 2) {
+            if !is_weighted && one_in(rng, 2) {
                 tracked.push_str(block);
                 faults.push(fault);
             }
         }
         let mut notify = Vec::new();
-        if !one_in(chance, 4) {
+        if !one_in(rng, 4) {
             notify.extend(["notify_master", "notify_backup", "notify_fault", "notify_stop"]);
         }
-        notify.extend(one_in(chance, 2).then_some("notify"));
+        notify.extend(one_in(rng, 2).then_some("notify"));
         Instance { priorities, election, tracked, notify }
     }
 }
 
 /// Both nodes boot, one after the other. Then at most two faults are present at once.
-fn steps(chance: &mut Chance, faults: &[Fault], is_weighted: bool) -> Vec<Step> {
-    let first = usize::from(one_in(chance, 2));
+fn steps(rng: &mut Rng, faults: &[Fault], is_weighted: bool) -> Vec<Step> {
+    let first = usize::from(one_in(rng, 2));
     let boot = |index: usize| Step { node: NODES[index], fault: Fault::Death, begins: false };
     let mut steps = vec![boot(first), boot(1 - first)];
     let mut present: Vec<Step> = Vec::new();
     let is_of_script = |step: &Step| matches!(step.fault, Fault::ScriptFails | Fault::ScriptHangs);
     let is_off = |step: &Step| matches!(step.fault, Fault::Death | Fault::Shutdown);
     while steps.len() < 2 + FAULTS {
-        if present.len() == 2 || (present.len() == 1 && one_in(chance, 2)) {
-            let index = usize::from(present.len() == 2 && one_in(chance, 2));
+        if present.len() == 2 || (present.len() == 1 && one_in(rng, 2)) {
+            let index = usize::from(present.len() == 2 && one_in(rng, 2));
             steps.push(Step { begins: false, ..present.remove(index) });
             continue;
         }
-        let node = NODES[usize::from(one_in(chance, 2))];
-        let new = Step { node, fault: *chance.pick(faults), begins: true };
+        let node = NODES[usize::from(one_in(rng, 2))];
+        let new = Step { node, fault: *rng.pick(faults), begins: true };
         // While a weighted check fails on both nodes, the addresses stay where they are, as the import says.
         let collides = |old: &Step| {
             let are_scripts = is_of_script(old) && is_of_script(&new);

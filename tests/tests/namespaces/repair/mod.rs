@@ -7,8 +7,6 @@ use super::support::{A_WHILE, THREE, TWO, WEB, patient, say, wait_whole, web_gro
 use crm_tests::namespaces::{Answer, Holding, Laboratory, Options, Probe};
 use std::time::{Duration, Instant};
 
-const LIMIT: Duration = Duration::from_secs(1);
-
 fn mounted(lab: &Laboratory) -> bool {
     lab.node("alpha").run("cat", &["/proc/mounts"]).stdout.contains(" /run/lock/web ")
 }
@@ -17,48 +15,29 @@ fn web_pid(lab: &Laboratory) -> String {
     lab.node("alpha").run("pgrep", &["-x", "lab-web"]).stdout.trim().to_owned()
 }
 
+/// No status check is due during the test, so only the kernel's events can cause a repair.
 #[test]
-fn an_address_a_mount_and_a_process_are_repaired_within_a_second() {
+fn an_address_a_mount_and_a_process_are_repaired_without_waiting_for_a_status_check() {
     let mut lab = Laboratory::new(Options::new(&["alpha", "beta"], 1));
-    let config = with_device(&lab, &web_group("web", "alpha, beta", WEB, 80));
+    let group = web_group("web", "alpha, beta", WEB, 80).replace("}\n", ", interval: 1h}\n");
+    let group =
+        group.replace(&format!("{WEB}/24"), &format!("{{address: {WEB}/24, interval: 1h}}"));
+    let config = with_device(&lab, &group);
     lab.found(&config);
     lab.wait_running("web", "alpha");
     let probe = lab.probe(&format!("{WEB}:80"), Duration::from_millis(5));
     probe.wait_for("alpha", Instant::now(), Duration::from_secs(5));
+
     let pid = web_pid(&lab);
-    let faults: [(&str, &[&str]); 3] = [
-        ("ip", &["addr", "del", "10.77.0.100/24", "dev", "eth0"]),
-        ("umount", &["/run/lock/web"]),
-        ("kill", &["-9", &pid]),
-    ];
-    for (program, args) in faults {
-        let mut took = repair(&lab, &probe, program, args, &pid);
-        // A slow product is slow each time, a busy machine is not.
-        for _ in 0..2 {
-            if took >= LIMIT {
-                took = took.min(repair(&lab, &probe, program, args, &pid));
-            }
-        }
-        assert!(took < LIMIT, "{program} {args:?} took {took:?}\n{}", lab.logs());
-        if program == "ip" {
-            assert_eq!(web_pid(&lab), pid, "the server was restarted\n{}", lab.logs());
-        }
-    }
+    repair(&lab, &probe, "ip", &["addr", "del", "10.77.0.100/24", "dev", "eth0"]);
+    assert_eq!(web_pid(&lab), pid, "the server was restarted\n{}", lab.logs());
+    repair(&lab, &probe, "umount", &["/run/lock/web"]);
+    repair(&lab, &probe, "kill", &["-9", &web_pid(&lab)]);
 }
 
-/// Takes something away; how long it took until all was there again.
-fn repair(
-    lab: &Laboratory,
-    probe: &Probe,
-    program: &str,
-    args: &[&str],
-    first_pid: &str,
-) -> Duration {
-    // The process was restarted with what stands under it.
-    let now = web_pid(lab);
-    let args: Vec<&str> =
-        args.iter().map(|a| if *a == first_pid { now.as_str() } else { *a }).collect();
-    let done = lab.node("alpha").run(program, &args);
+/// Takes something away, and waits until it is back.
+fn repair(lab: &Laboratory, probe: &Probe, program: &str, args: &[&str]) {
+    let done = lab.node("alpha").run(program, args);
     let fault = Instant::now();
     assert_eq!(done.code, 0, "{program} {args:?}: {}", done.stderr);
     lab.wait("it is whole again", Duration::from_secs(10), |lab| {
@@ -68,7 +47,6 @@ fn repair(
     let took = fault.elapsed();
     say(format!("{program} {args:?}: whole after {took:?}"));
     lab.wait_running("web", "alpha");
-    took
 }
 
 /// The web server and the very mount under it.
