@@ -83,10 +83,11 @@ fn i8_init_promotes_nothing_and_stale_data_are_not_served_alone() {
     println!("by hand: {} {}", by_hand.code, by_hand.text.trim());
     assert_ne!(by_hand.code, 0, "DRBD promoted stale data: {}", by_hand.text);
 
-    // With the newest data back everything runs on them.
+    // With the newest data back, the group runs again. That may be on beta, if DRBD has resynchronised it before
+    // alpha's daemon has started.
     pair.alpha.power_on().unwrap();
     pair.alpha.wait_running().unwrap();
-    pair.wait_served_by("alpha", LONG);
+    wait_writes(&mut pair, "the newest data came back");
     pair.wait_members();
     pair.beta.until(BOTH_GOOD, LONG).unwrap();
     wait_nobody_banned(&mut pair);

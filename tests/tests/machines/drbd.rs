@@ -5,7 +5,6 @@ use std::time::{Duration, Instant};
 use crm_tests::machines::Machine;
 
 use crate::pair::{LONG, Pair};
-use crate::resource_files::guests_have_drbd_9;
 
 /// Both copies are connected and good.
 pub(crate) const BOTH_GOOD: &str = "[ \"$(drbdadm dstate r0)\" = UpToDate/UpToDate ]";
@@ -53,13 +52,8 @@ fn i8_replicated_pair_survives_power_link_and_disk_loss_and_split_brain_without_
     wait_writes(&mut pair, "the replication link broke");
     assert_eq!(banned(&mut pair.alpha), ["beta"]);
     let by_hand = pair.beta.run("drbdadm primary r0").unwrap();
-    // DRBD 9 no longer calls a copy UpToDate once it has lost its Primary.
-    let (code, reason) = match guests_have_drbd_9() {
-        true => (17, "Need access to UpToDate data"),
-        false => (11, "peer is not outdated"),
-    };
-    assert_eq!(by_hand.code, code, "{}", by_hand.text);
-    assert!(by_hand.text.contains(reason), "{}", by_hand.text);
+    assert_eq!(by_hand.code, 11, "{}", by_hand.text);
+    assert!(by_hand.text.contains("peer is not outdated"), "{}", by_hand.text);
     assert!(pair.beta.ok("crm why web").unwrap().contains("stale copy"), "crm why tells it");
     pair.lab.link(0).heal();
     pair.beta.until(BOTH_GOOD, LONG).unwrap();

@@ -98,11 +98,28 @@ pub(super) fn replace_disk(pair: &mut RecordedPair) {
         pair.nodes[ALPHA].ok(&command).unwrap();
     }
     wait_status_line(pair, &["%", " left"]);
+    wait_resync_on_the_web(pair);
     limit_resync(pair, "100M");
     pair.nodes[ALPHA].until(ALL_GOOD, LONG).unwrap();
 
     pair.nodes[ALPHA].ok(&online).unwrap();
     assert_eq!(pair.wait_write().instance, moved.instance, "the server was restarted");
+}
+
+fn wait_resync_on_the_web(pair: &mut RecordedPair) {
+    let beta = &mut pair.nodes[BETA];
+    beta.spawn("exec crm web").unwrap();
+    for (path, pattern) in [
+        ("metrics", "^crm_resync_done_ratio{.*} 0[.]"),
+        ("metrics", "^crm_resync_remaining_bytes{.*} [1-9]"),
+        ("metrics", "^crm_resync_remaining_seconds{.*} [1-9]"),
+        ("metrics", "^crm_copy_stale{.*alpha.*} 1"),
+        ("", "% done, about .* left"),
+    ] {
+        let is_shown =
+            format!("busybox wget -qO- http://127.0.0.1:7790/{path} | grep -q '{pattern}'");
+        beta.until(&is_shown, LONG).unwrap();
+    }
 }
 
 fn limit_resync(pair: &mut RecordedPair, rate: &str) {
