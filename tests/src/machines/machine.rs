@@ -167,6 +167,8 @@ impl Machine {
         let mut words = format!(
             "console=ttyS0 panic=1 loglevel=4 no_timer_check clocksource=tsc tsc=reliable net.ifnames=0 systemd.hostname={name}"
         );
+        // These hardening features and self-tests cost an emulated machine a third of its time.
+        words.push_str(" mitigations=off norandmaps init_on_alloc=0 cryptomgr.notests");
         if let Some(rate) = super::tsc_rate::rate_khz() {
             words.push_str(&format!(" tsc_early_khz={rate}"));
         }
