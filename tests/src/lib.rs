@@ -10,4 +10,8 @@ pub mod random;
 pub mod readiness;
 #[cfg(test)]
 mod rules;
+#[cfg(test)]
+mod runner;
+#[cfg(test)]
+mod sources;
 pub mod witness_store;

@@ -2,7 +2,8 @@
 //! after it.
 
 use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
+
+use crate::sources::{functions, read, root, rust_code};
 
 /// The rules that the simulator must be able to break, and within how many seeds the promise behind each has to
 /// notice: one for each switch of the abstract model by which the protocol was checked, and six more.
@@ -35,40 +36,23 @@ const BROKEN: [(&str, u64); 26] = [
     ("stall-keeps-lease", 20),
 ];
 
-fn root() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
-}
-
-/// Names of all functions in the Rust files below a directory.
-fn functions(directory: &Path, into: &mut BTreeSet<String>) {
-    for entry in std::fs::read_dir(directory).expect("a directory").flatten() {
-        let path = entry.path();
-        let name = entry.file_name().to_string_lossy().into_owned();
-        if path.is_dir() {
-            if name != "target" && !name.starts_with('.') {
-                functions(&path, into);
-            }
-        } else if name.ends_with(".rs") {
-            let text = std::fs::read_to_string(&path).unwrap_or_default();
-            let lines = text.lines().map(str::trim_start);
-            let functions = lines
-                .filter_map(|line| line.strip_prefix("async fn ").or(line.strip_prefix("fn ")));
-            into.extend(
-                functions.filter_map(|rest| rest.split_once('(')).map(|(name, _)| name.to_owned()),
-            );
-        }
-    }
-}
-
 /// The words of a text that could name a rule.
 fn words(text: &str) -> BTreeSet<&str> {
     text.split(|c: char| !c.is_ascii_alphanumeric()).collect()
 }
 
+/// The highest number of a rule (`R`) or a hole (`H`) that the core or the manual mentions.
+fn highest(letter: char) -> u32 {
+    let text = rust_code(&root().join("crm/core/src")) + &read("docs/rules.md");
+    let numbers =
+        words(&text).into_iter().filter_map(|word| word.strip_prefix(letter)?.parse().ok());
+    numbers.max().expect("at least one")
+}
+
 #[test]
 fn every_rule_has_its_row_and_stands_in_the_files_named_there() {
-    let table = std::fs::read_to_string(root().join("docs/rules.md")).expect("the table");
-    for number in 1..=21 {
+    let table = read("docs/rules.md");
+    for number in 1..=highest('R') {
         let rule = format!("R{number}");
         let start = format!("| {rule} |");
         let row = table.lines().find(|line| line.starts_with(&start));
@@ -77,9 +61,7 @@ fn every_rule_has_its_row_and_stands_in_the_files_named_there() {
         let files: Vec<&str> = files.split('`').skip(1).step_by(2).collect();
         assert!(!files.is_empty(), "{rule} names no file");
         for file in files {
-            let path = root().join("crm/core/src").join(file);
-            let code = std::fs::read_to_string(&path)
-                .unwrap_or_else(|error| panic!("{rule} names {file}: {error}"));
+            let code = rust_code(&root().join("crm/core/src").join(file));
             assert!(words(&code).contains(rule.as_str()), "{file} does not speak of {rule}");
         }
     }
@@ -87,18 +69,17 @@ fn every_rule_has_its_row_and_stands_in_the_files_named_there() {
 
 #[test]
 fn every_hole_is_explained() {
-    let table = std::fs::read_to_string(root().join("docs/rules.md")).expect("the table");
+    let table = read("docs/rules.md");
     let words = words(&table);
-    for number in 1..=36 {
+    for number in 1..=highest('H') {
         assert!(words.contains(format!("H{number}").as_str()), "H{number} is not explained");
     }
 }
 
 #[test]
 fn every_rule_has_a_test_of_its_own_name() {
-    let mut known = BTreeSet::new();
-    functions(&root(), &mut known);
-    for number in 1..=21 {
+    let known = functions(&root());
+    for number in 1..=highest('R') {
         let own = format!("r{number}_");
         assert!(known.iter().any(|name| name.starts_with(&own)), "no test is called {own}…");
     }

@@ -1,4 +1,4 @@
-//! Generates the table of events in the reference from the catalog. `UPDATE=1` rewrites it.
+//! Generates the table of events in the reference from the catalog. `INSTA_UPDATE=always` rewrites it.
 
 use super::{read, root};
 
@@ -57,8 +57,5 @@ fn the_table_of_events_is_current() {
     let page = read(PAGE);
     let (introduction, _) = page.split_once(TABLE_HEAD).expect("the head of the table");
     let current = format!("{introduction}{TABLE_HEAD}{}", table());
-    if std::env::var_os("UPDATE").is_some() {
-        std::fs::write(root().join(PAGE), &current).expect("written");
-    }
-    assert!(read(PAGE) == current, "{PAGE} is out of date; run this test with UPDATE=1");
+    crm_test_support::assert_file(&root().join(PAGE), &current);
 }

@@ -4,7 +4,15 @@ use super::{files, read, root};
 use std::path::PathBuf;
 
 fn pages() -> Vec<PathBuf> {
-    let top = ["README.md", "CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md", "tests/README.md"];
+    let top = [
+        "README.md",
+        "drbd/README.md",
+        "resource-agents/README.md",
+        "CHANGELOG.md",
+        "CONTRIBUTING.md",
+        "SECURITY.md",
+        "tests/README.md",
+    ];
     top.iter().map(|page| root().join(page)).chain(files("docs", "md")).collect()
 }
 

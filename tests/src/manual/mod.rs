@@ -2,18 +2,12 @@
 
 mod events;
 mod links;
+mod lists;
 mod names;
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
-fn root() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
-}
-
-fn read(path: impl AsRef<Path>) -> String {
-    let path = root().join(path);
-    std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
-}
+use crate::sources::{read, root};
 
 /// The files below `directory` that have this extension.
 fn files(directory: &str, extension: &str) -> Vec<PathBuf> {

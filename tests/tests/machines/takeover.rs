@@ -32,7 +32,6 @@ while steps:
 
 /// I8 on DRBD with a database and the agent `mysql`.
 #[test]
-#[ignore = "long: two minutes; tests/run machines-long"]
 fn i8_database_on_drbd_loses_no_acknowledged_row_when_its_machine_dies() {
     let client = &Specification::light("client").with_memory(192);
     let configuration = &layout::database(HEARTBEAT, DEVICE);

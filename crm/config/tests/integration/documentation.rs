@@ -99,6 +99,27 @@ fn every_yaml_example_of_the_manual_is_accepted() {
     assert!(count > 25, "only {count} examples were found");
 }
 
+fn assert_defaults_are_listed(name: &str, page: &str) {
+    let description = crm_agents::meta_data(name).unwrap();
+    if let Some(primary) = &description.primary {
+        assert!(page.contains(&format!("`{primary}` (primary)")), "{name}: {primary}");
+    }
+    // The pages describe these two defaults in words.
+    let in_words = ["url", "verify_tls"];
+    for parameter in
+        description.parameters.iter().filter(|it| !in_words.contains(&it.name.as_str()))
+    {
+        let Some(default) = &parameter.default else { continue };
+        let is_listed = page.lines().any(|row| {
+            let mut cells = row.split('|').skip(1);
+            let mut next_has =
+                |word: &str| cells.next().is_some_and(|it| it.contains(&format!("`{word}`")));
+            next_has(&parameter.name) && next_has(default)
+        });
+        assert!(is_listed, "{name}: the default of {} is {default}", parameter.name);
+    }
+}
+
 #[test]
 fn every_parameter_of_a_built_in_agent_is_on_its_page() {
     let index = root_file("docs/reference/agents/README.md");
@@ -111,6 +132,7 @@ fn every_parameter_of_a_built_in_agent_is_on_its_page() {
         let (_, link) = index.split_once(&format!("[`{name}`](")).expect(name);
         let file = link.split([')', '#']).next().unwrap();
         let page = root_file(&format!("docs/reference/agents/{file}"));
+        assert_defaults_are_listed(name, &page);
         let rows = page.lines().filter_map(|line| line.strip_prefix("| ")?.split(" | ").next());
         let named: String = rows.collect();
         let parameters = crm_agents::meta_data(name).unwrap().parameters.into_iter();

@@ -76,6 +76,7 @@ impl<R: Rules> Node<R> {
             let before = next.grants.get(group).cloned();
             match &before {
                 None => {
+                    // R22: no grant while the group may run on another node.
                     if let Some(node) = wanted
                         && !choice.wait
                         && nodes.get(&node) == Some(&NodeSituation::Online)

@@ -1,5 +1,4 @@
-//! Predicts whether a stop would succeed. Called before a manual move, for a mount whose users must
-//! not be killed.
+//! Predicts whether a stop would succeed, for a mount whose users must not be killed.
 
 use std::path::Path;
 

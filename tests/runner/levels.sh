@@ -1,0 +1,223 @@
+# shellcheck shell=bash
+# The levels of tests/run, and the steps that they and the tiers consist of.
+
+levels=(unit simulation namespaces upgrade machines fuzz load standbys imports page stores postgresql long machines-long drbd-9
+    debian-13 aarch64 release)
+# What counts as released: a later version reads its files and talks to it.
+releases=(9ba4d64 b6502a8 52042f8)
+
+mapfile -t slow_tests < <(grep '^[a-z]' tests/runner/slow-unit-tests.txt)
+mapfile -t failover_tests < <(grep '^[a-z]' tests/runner/quick-failovers.txt)
+
+# ---------------------------------------------------------------- lints
+licences() {
+    local tool
+    tool=$(realpath -m "$target/tools/deny")
+    local PATH=$PATH:$tool/bin
+    if ! command -v cargo-deny >/dev/null; then
+        # conda-forge's build saves three minutes of compiling.
+        { command -v micromamba >/dev/null && micromamba create -q -y -p "$tool" -c conda-forge cargo-deny; } >&2 ||
+            cargo install --quiet --locked --version 0.20.2 --root "$tool" cargo-deny
+    fi
+    cargo deny --all-features check bans licenses sources
+}
+
+scripts() {
+    local file found=()
+    while read -r file; do
+        if head -n 1 "$file" | grep -qaE '^#!/bin/(ba)?sh'; then found+=("$file"); fi
+    done < <(find .ci dist tests resource-agents crm -name .cache -prune -o -type f ! -name '*.rs' -print)
+    shellcheck --severity=warning --external-sources --check-sourced "${found[@]}"
+}
+
+lints() {
+    lint_packages
+    cargo fmt --all --check
+    # In a directory of their own, because cargo locks it while the tests need it.
+    cargo clippy --target-dir "$target/lints" --all-targets -- -D warnings
+    # --all-targets omits the test programs that run only when named.
+    cargo clippy --target-dir "$target/lints" --test '*' -- -D warnings
+    RUSTDOCFLAGS='-D warnings' cargo doc --target-dir "$target/lints" --quiet --no-deps
+    licences
+    scripts
+}
+
+# ---------------------------------------------------------------- unit tests
+# Unoptimised builds never select a package. That would change the features of the libraries, and build them again.
+build_tests() {
+    cargo test --no-run
+    cargo test --no-run --test namespaces
+    export CRM_BUILT=1
+}
+
+# unit_tests [FILTER...]   nextest is faster, because it runs the tests of several programs at once
+unit_tests() {
+    local threads=--test-threads=$(($(nproc) + 2))
+    if cargo nextest --version >/dev/null 2>&1; then
+        cargo nextest run --no-fail-fast "$threads" -- "$@"
+    else
+        cargo test --no-fail-fast -- "$threads" "$@"
+    fi
+}
+
+quick_unit_tests() {
+    local name skipped=()
+    for name in "${slow_tests[@]}"; do skipped+=(--skip "$name"); done
+    unit_tests "${skipped[@]}"
+}
+
+slow_unit_tests() { unit_tests "${slow_tests[@]}"; }
+
+unit() {
+    unit_packages
+    lints
+    unit_tests
+}
+
+fuzz() {
+    need g++ c++
+    tests/fuzz --seconds "${1:-10}"
+}
+
+# ---------------------------------------------------------------- the simulator
+# With the whole workspace, cargo would also optimise the bench, the soak and a second daemon for the simulator's tests.
+# Without crm-test-support, those tests would need other features of the libraries than the programs do.
+optimised_packages=(--release -p crm-cli -p crm-sim -p crm-test-support)
+
+# crm-cli already needs the daemon's library with the same features, so crmd adds only one link step.
+optimised() { cargo build "${optimised_packages[@]}" -p crm-daemon --bin crm --bin crmd --bin crm-sim; }
+
+simulator_tests() { cargo test "${optimised_packages[@]}" --test simulation "$@"; }
+
+build_simulator_tests() { simulator_tests --no-run; }
+
+short_simulation() { cargo run --quiet --bin crm-sim -- --seeds 1; }
+
+simulation() {
+    optimised
+    # A number of seeds and no time, so that a busy machine tests as much as a quiet one.
+    "$target/release/crm-sim" --seeds "${CRM_SEEDS:-20}"
+    simulator_tests
+}
+
+long() {
+    optimised
+    "$target/release/crm-sim" --time 300
+    fuzz 60
+}
+
+# ---------------------------------------------------------------- real daemons in namespaces
+# The agents of servers, with the servers themselves.
+servers() { CRM_TEST_REQUIRE_ALL=1 cargo test --test servers -- --ignored --test-threads=3; }
+
+# Five at a time: each has daemons, agents and a client of its own, and mostly waits.
+nodes() { cargo test --test namespaces -- --test-threads=5 "$@"; }
+
+quick_failovers() { nodes --exact "${failover_tests[@]}"; }
+
+namespaces() {
+    namespaces_packages
+    servers
+    nodes
+}
+
+has_history() { tests/released "${releases[0]}" --there; }
+
+build_releases() {
+    local release
+    for release in "${releases[@]}"; do tests/released "$release"; done
+}
+
+upgrade() {
+    node_packages
+    local release program
+    for release in "${releases[@]}"; do
+        program=$(tests/released "$release")
+        CRM_RELEASED=$program nodes --ignored upgrade::
+    done
+}
+
+load() {
+    node_packages
+    optimised
+    CRM_PROGRAM=$(realpath "$target/release/crm") cargo test --test namespaces -- --ignored --nocapture --test-threads=1 load:: meet_their_goals
+}
+
+standbys() {
+    namespaces_packages
+    nodes --ignored i11_soak an_alert_that_its_sender_cannot_deliver_comes_from_another_node
+}
+
+imports() {
+    node_packages
+    need pacemaker-cli-utils crm_simulate keepalived keepalived
+    cargo test --test integration -- --ignored --nocapture every_option:: pacemaker_placement::
+    nodes --ignored --nocapture imported_files
+}
+
+page() {
+    need chromium-driver chromedriver iproute2 ip python3 python3
+    cargo build --bins
+    tests/debian/status-page
+}
+
+postgresql() {
+    namespaces_packages
+    need pgbackrest pgbackrest patroni patroni python3-etcd /usr/lib/python3/dist-packages/etcd tini tini
+    tests/postgresql-versions
+    nodes --ignored --nocapture postgresql::procedures postgresql::large
+}
+
+stores() {
+    namespaces_packages
+    CRM_MINIO=$(minio 2025.01.20.14.49.07)
+    # This one ignores a condition, and must be refused.
+    CRM_OLD_MINIO=$(minio 2023.08.23.10.07.06)
+    export CRM_MINIO CRM_OLD_MINIO
+    nodes --include-ignored --nocapture witness_store
+}
+
+# ---------------------------------------------------------------- virtual machines
+machine_images() { tests/machines/prepare; }
+
+machines() {
+    machine_packages
+    local images
+    images=$(tests/machines/prepare)
+    optimised
+    # An emulated machine would need most of a minute to decompress the package.
+    DPKG_DEB_COMPRESSOR_TYPE=none dist/build-deb "$(dirname "$images")/crm.deb"
+    cargo test --test machines -- "$@"
+}
+
+database_on_drbd() { machines --nocapture takeover::; }
+
+machines-long() {
+    need resource-agents /usr/lib/ocf/resource.d/heartbeat etcd-server etcd openssl openssl
+    tests/machines/prepare servers
+    tests/machines/prepare postgresql
+    tests/machines/prepare podman
+    note "the tests that need DRBD 9 are left to the level drbd-9"
+    machines --ignored --skip drbd9::
+}
+
+drbd-9() {
+    [ -d "${CRM_DRBD_MODULES:-}" ] || die "set CRM_DRBD_MODULES to a folder with DRBD 9's modules; see tests/README.md"
+    machines
+    machines --ignored drbd9::
+}
+
+debian-13() { CRM_DEBIAN=13 CRM_MACHINES_CACHE=$PWD/tests/.cache/machines-13 machines; }
+
+# ---------------------------------------------------------------- other platforms and packages
+aarch64() {
+    unit_packages
+    need gcc-aarch64-linux-gnu aarch64-linux-gnu-gcc libc6-dev-arm64-cross /usr/aarch64-linux-gnu/include/stdio.h
+    tests/aarch64
+}
+
+release() {
+    need lowdown lowdown rpm rpmbuild python3-venv /usr/share/doc/python3-venv lintian lintian rpmlint rpmlint
+    dist/build-packages "$target/packages"
+    tests/debian/packages "$target/packages"
+}

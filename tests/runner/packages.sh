@@ -1,0 +1,70 @@
+# shellcheck shell=bash
+# Installs the programs that the tests need.
+
+# need PACKAGE PROGRAM-OR-FILE ...   in pairs: the package is wanted when the program or file is missing
+need() {
+    local packages=()
+    while [ $# -gt 0 ]; do
+        [ -e "$2" ] || PATH=$PATH:/usr/sbin:/sbin command -v "$2" >/dev/null || packages+=("$1")
+        shift 2
+    done
+    [ ${#packages[@]} -gt 0 ] || return 0
+    [ "$(id -u)" = 0 ] || die "expected these packages, and root to install them: ${packages[*]}"
+    say "installing ${packages[*]}"
+    local policy=/usr/sbin/policy-rc.d made=
+    if [ ! -e "$policy" ]; then
+        # Installed, not started: the tests run their own servers.
+        printf '#!/bin/sh\nexit 101\n' >"$policy"
+        chmod 755 "$policy"
+        made=$policy
+    fi
+    export DEBIAN_FRONTEND=noninteractive
+    if ! { apt-get -qq update && apt-get -qq -y -o DPkg::Lock::Timeout=300 --no-install-recommends install "${packages[@]}"; } >&2; then
+        [ -z "$made" ] || rm -f "$made"
+        die "apt-get could not install: ${packages[*]}"
+    fi
+    [ -z "$made" ] || rm -f "$made"
+}
+
+unit_packages() {
+    # For the demo, which is run to its end, for processes that nothing ends, and for real filesystems.
+    need iproute2 ip util-linux unshare hostname hostname python3 python3 iputils-ping ping \
+        procps sysctl e2fsprogs mke2fs btrfs-progs mkfs.btrfs openssl openssl tmux tmux
+}
+
+node_packages() { need iproute2 ip nftables nft util-linux unshare procps ps python3 python3 curl curl iputils-ping ping; }
+
+quick_packages() {
+    unit_packages
+    node_packages
+    need mariadb-server mariadbd postgresql /usr/lib/postgresql nginx-light nginx bird2 bird etcd-server etcd etcd-client etcdctl \
+        resource-agents /usr/lib/ocf/resource.d/heartbeat
+}
+
+namespaces_packages() {
+    quick_packages
+    need apache2 apache2 systemd /lib/systemd/systemd fence-agents fence_redfish sbd sbd openipmi ipmi_sim ipmitool ipmitool \
+        samba smbd smbclient smbclient redis-server redis-server haproxy haproxy prometheus-alertmanager prometheus-alertmanager
+}
+
+lint_packages() { need shellcheck shellcheck; }
+
+machine_packages() { need util-linux setpriv lowdown lowdown; }
+
+# Before any step starts in the background, so that no two steps call apt-get at once.
+landing_packages() {
+    namespaces_packages
+    lint_packages
+    machine_packages
+}
+
+# minio VERSION   installs conda-forge's build once, and prints where it is
+minio() {
+    local prefix
+    prefix=$(realpath -m "$target/tools/minio-$1")
+    if [ ! -x "$prefix/bin/minio" ]; then
+        command -v micromamba >/dev/null || die "install micromamba, or put MinIO $1 into $prefix/bin"
+        micromamba create --quiet --yes --prefix "$prefix" --override-channels --channel conda-forge "minio-server=$1" >&2 || exit
+    fi
+    echo "$prefix/bin/minio"
+}

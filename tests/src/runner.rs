@@ -1,0 +1,102 @@
+//! Checks `tests/run`: it forgets no test, and `tests/run all` reports and resumes correctly.
+
+use std::io::Write;
+use std::path::Path;
+use std::process::Command;
+
+use crate::sources::{functions, read, root};
+
+fn listed_tests(list: &str) -> Vec<String> {
+    let text = read(format!("tests/runner/{list}.txt"));
+    text.lines().filter(|line| !line.starts_with('#')).map(str::to_owned).collect()
+}
+
+/// A filter that matches no test would pass silently.
+#[test]
+fn the_tests_that_the_tiers_name_exist() {
+    let all = functions(&root());
+    for name in listed_tests("slow-unit-tests") {
+        assert!(all.contains(&name), "no test is called {name}");
+    }
+
+    for name in listed_tests("quick-failovers") {
+        let (module, function) = name.rsplit_once("::").expect("a module and a function");
+        let file = root().join(format!("tests/tests/namespaces/{}.rs", module.replace("::", "/")));
+        assert!(functions(&file).contains(function), "no test is called {name}");
+    }
+}
+
+#[test]
+fn a_level_runs_each_test_program_that_cargo_test_leaves_out() {
+    let mut cargo = Command::new(env!("CARGO"));
+    let output = cargo.args(["metadata", "--no-deps", "--format-version=1"]).output().unwrap();
+    let metadata: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
+    let packages = metadata["packages"].as_array().unwrap().iter();
+    let left_out: Vec<&str> = packages
+        .flat_map(|package| package["targets"].as_array().unwrap())
+        .filter(|target| target["kind"][0] == "test" && target["test"] == false)
+        .map(|target| target["name"].as_str().unwrap())
+        .collect();
+
+    let levels = read("tests/runner/levels.sh");
+    for name in &left_out {
+        assert!(levels.contains(&format!("--test {name} ")), "no level runs {name}");
+    }
+
+    // The test harness would hide `eprintln!`.
+    let (names, why) = (left_out.join(", "), "they need root or an optimised build");
+    writeln!(std::io::stderr(), "note: left out: {names}; {why}. See tests/README.md").unwrap();
+}
+
+#[test]
+fn the_readme_describes_exactly_the_levels_that_exist() {
+    let help = Command::new(root().join("tests/run")).arg("--help").output().unwrap().stdout;
+    let help = String::from_utf8(help).unwrap();
+    let levels: Vec<&str> = help.split_once("Levels:").unwrap().1.split_whitespace().collect();
+
+    let readme = read("tests/README.md");
+    let table = readme.lines().skip_while(|line| !line.starts_with("| level |")).skip(2);
+    let described: Vec<&str> = table.map_while(|row| row.split('`').nth(1)).collect();
+    assert_eq!(described, levels);
+}
+
+/// Stand-ins for the levels. `first` fails in the middle until `target/repaired` exists.
+const STAND_IN_LEVELS: &str = "levels=(first second)
+first() { echo first >>target/calls; test -e target/repaired; echo finished; }
+second() { echo second >>target/calls; }
+";
+
+/// Returns whether the run passed, the levels that it ran, and the first two columns of its table.
+fn run_all(tree: &Path) -> (bool, String, Vec<String>) {
+    let mut run = Command::new(tree.join("tests/run"));
+    let output = run.arg("all").env_remove("CARGO_TARGET_DIR").output().unwrap();
+    let calls = std::fs::read_to_string(tree.join("target/calls")).unwrap();
+    std::fs::write(tree.join("target/calls"), "").unwrap();
+
+    let printed = String::from_utf8(output.stdout).unwrap();
+    let rows = printed.lines().filter(|line| line.ends_with(".log"));
+    let rows = rows.map(|row| row.split_whitespace().take(2).collect::<Vec<_>>().join(" "));
+    (output.status.success(), calls, rows.collect())
+}
+
+#[test]
+fn all_goes_on_after_a_failure_and_repeats_only_what_has_not_passed_with_these_sources() {
+    let directory = tempfile::tempdir().unwrap();
+    let tree = directory.path();
+    let mut copy = Command::new("cp");
+    copy.current_dir(root()).args(["-r", "--parents", "tests/run", "tests/runner"]).arg(tree);
+    assert!(copy.status().unwrap().success());
+    std::fs::write(tree.join("tests/runner/levels.sh"), STAND_IN_LEVELS).unwrap();
+
+    let (passed, calls, rows) = run_all(tree);
+    assert_eq!((passed, calls.as_str()), (false, "first\nsecond\n"));
+    assert_eq!(rows, ["first FAILED", "second passed"]);
+
+    std::fs::write(tree.join("target/repaired"), "").unwrap();
+    let (passed, calls, rows) = run_all(tree);
+    assert_eq!((passed, calls.as_str()), (true, "first\n"));
+    assert_eq!(rows, ["first passed", "second passed"]);
+
+    std::fs::write(tree.join("new.rs"), "").unwrap();
+    assert_eq!(run_all(tree).1, "first\nsecond\n");
+}
