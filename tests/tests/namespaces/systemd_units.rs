@@ -89,14 +89,14 @@ fn boot(name: &str, files: &[(&str, &str)]) -> (Vec<String>, String) {
         .expect("unshare");
     let said = |place: &Path| std::fs::read_to_string(place.join("said")).unwrap_or_default();
     let until = Instant::now() + Duration::from_secs(150);
-    while !said(&place.path()).ends_with("end\n") && Instant::now() < until {
+    while !said(place.path()).ends_with("end\n") && Instant::now() < until {
         std::thread::sleep(Duration::from_millis(50));
     }
     // Its first process ends with it, and so does the machine.
     machine.kill().expect("kill");
     machine.wait().expect("its end");
     let log = std::fs::read_to_string(place.path().join("log")).unwrap_or_default();
-    (said(&place.path()).lines().map(str::to_owned).collect(), log)
+    (said(place.path()).lines().map(str::to_owned).collect(), log)
 }
 
 #[test]
