@@ -114,7 +114,7 @@ fn wait_resync_on_the_web(pair: &mut RecordedPair) {
         ("metrics", "^crm_resync_remaining_bytes{.*} [1-9]"),
         ("metrics", "^crm_resync_remaining_seconds{.*} [1-9]"),
         ("metrics", "^crm_copy_stale{.*alpha.*} 1"),
-        ("", "% done, about .* left"),
+        ("dashboard.json", "% done, about .* left"),
     ] {
         let is_shown =
             format!("busybox wget -qO- http://127.0.0.1:7790/{path} | grep -q '{pattern}'");
