@@ -69,6 +69,8 @@ pub struct Specification {
     pub processors: u8,
     /// Its disks besides the one with the system.
     pub disks: Vec<Disk>,
+    /// Whether its kernel keeps Debian's hardening and self-tests, which cost an emulated machine a third of its time.
+    pub hardened: bool,
 }
 
 impl Specification {
@@ -80,6 +82,7 @@ impl Specification {
             memory: 384,
             processors: 1,
             disks: Vec::new(),
+            hardened: false,
         }
     }
 
@@ -118,6 +121,7 @@ impl Specification {
             memory: 128,
             processors: 1,
             disks: Vec::new(),
+            hardened: false,
         }
     }
 
@@ -167,8 +171,9 @@ impl Machine {
         let mut words = format!(
             "console=ttyS0 panic=1 loglevel=4 no_timer_check clocksource=tsc tsc=reliable net.ifnames=0 systemd.hostname={name}"
         );
-        // These hardening features and self-tests cost an emulated machine a third of its time.
-        words.push_str(" mitigations=off norandmaps init_on_alloc=0 cryptomgr.notests");
+        if !specification.hardened {
+            words.push_str(" mitigations=off norandmaps init_on_alloc=0 cryptomgr.notests");
+        }
         if let Some(rate) = super::tsc_rate::rate_khz() {
             words.push_str(&format!(" tsc_early_khz={rate}"));
         }
