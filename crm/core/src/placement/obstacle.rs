@@ -59,6 +59,7 @@ pub(super) fn beside_role(facts: &Facts<'_>, group: usize, node: usize) -> Optio
 /// The obstacles that stay when a silent node comes back.
 pub(super) fn lasting(facts: &Facts<'_>, group: usize, node: usize) -> Option<Obstacle> {
     let here = &facts.nodes[node];
+    let refusal = || facts.unsuitable_nodes(group, node);
     let group = &facts.groups[group];
     if here.standby {
         return Some(Obstacle::Standby);
@@ -67,7 +68,9 @@ pub(super) fn lasting(facts: &Facts<'_>, group: usize, node: usize) -> Option<Ob
         return Some(Obstacle::Leaving);
     }
     if let Some(reason) = group.bans.and_then(|bans| bans.get(here.id)) {
-        return Some(Obstacle::Banned { reason: ban_reason(reason).to_owned() });
+        // The operator must know whether the stale copy could be used at all.
+        let state = refusal().map(|why| format!(" ({why})")).unwrap_or_default();
+        return Some(Obstacle::Banned { reason: format!("{}{state}", ban_reason(reason)) });
     }
     if let Some(failures) = group.failures.and_then(|failures| failures.get(here.id))
         && !failures.is_blocked()
