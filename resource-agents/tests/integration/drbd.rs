@@ -166,6 +166,15 @@ fn a_standalone_survivor_reconnects_until_its_peer_has_returned() {
     resource.run("start").ok();
     resource.run("status").ok();
     assert_eq!(stand_in.count("drbdadm connect r0"), 0, "DRBD listens by itself");
+    // A check during the handshake must not conclude that the peer has returned.
+    let stand_in = stand_in.says(
+        "exists resource name:r0 role:Primary suspended:no\n\
+         exists connection name:r0 peer-node-id:0 conn-name:peer connection:Connected role:Unknown\n\
+         exists device name:r0 volume:0 minor:0 disk:UpToDate\n\
+         exists peer-device name:r0 peer-node-id:0 conn-name:peer volume:0 replication:Off peer-disk:Outdated\n\
+         exists -\n",
+    );
+    resource.run("status").ok();
     let stand_in = stand_in.found_in("14-split-brain.b");
     let status = resource.run("status").ok();
     assert!(attribute(&status, "degraded").contains("stands alone"), "{status:#?}");

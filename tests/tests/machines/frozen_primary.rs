@@ -112,17 +112,15 @@ fn assert_nothing_late(light: &mut Light, from: &str, to: &str) {
     let mut found = Vec::new();
     for name in [from, to] {
         let bytes = std::fs::read(light.lab.directory().join(format!("{name}-0.disk"))).unwrap();
-        let late = |n: u64| format!("\n{n} {writer}\n");
-        let lines = (last + 1..last + 50).filter(|n| contains(&bytes, late(*n).as_bytes())).count();
-        found.push((lines, contains(&bytes, b"LATE-WRITE ")));
+        let disk = String::from_utf8_lossy(&bytes);
+        let numbers =
+            disk.lines().filter_map(|line| line.strip_suffix(writer)?.trim().parse().ok());
+        let lines = numbers.filter(|number: &u64| *number > last).count();
+        found.push((lines, disk.contains("LATE-WRITE ")));
     }
     println!(
         "on the disks after line {last} of {from}: its own has {} more and a late file: {}; that of {to} {} and {}",
         found[0].0, found[0].1, found[1].0, found[1].1
     );
     assert_eq!(found[1], (0, false), "what {from} wrote late is on the disk of {to}");
-}
-
-fn contains(bytes: &[u8], what: &[u8]) -> bool {
-    bytes.windows(what.len()).any(|window| window == what)
 }

@@ -29,7 +29,9 @@ pub(super) fn note(call: &Call, found: &Resource, ended: bool) {
 pub(super) fn reconnect_if_due(call: &Call, tools: &Tools, name: &str, resource: &Resource) {
     let Ok(note) = state_files::path(&call.context, NOTE) else { return };
     let Ok(Some(checks)) = state_files::load(&note) else { return };
-    if resource.role != Role::Primary || resource.is_connected() {
+    // DRBD 8.4 reports `Connected` already during the handshake, which may still reject the peer.
+    let has_returned = resource.data_peers().any(|(_, peer)| peer.role == Role::Secondary);
+    if resource.role != Role::Primary || has_returned {
         let _ = state_files::remove(&note);
         return;
     }
