@@ -27,7 +27,8 @@ scripts() {
     while read -r file; do
         if head -n 1 "$file" | grep -qaE '^#!/bin/(ba)?sh'; then found+=("$file"); fi
     done < <(find .ci dist tests resource-agents crm -name .cache -prune -o -type f ! -name '*.rs' -print)
-    shellcheck --severity=warning --external-sources --check-sourced "${found[@]}"
+    shellcheck --severity=warning --external-sources "${found[@]}"
+    shellcheck --severity=warning --external-sources --check-sourced tests/run
 }
 
 lints() {
