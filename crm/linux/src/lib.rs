@@ -15,6 +15,7 @@ pub mod mountinfo;
 #[allow(unsafe_code)]
 pub mod pidfd;
 pub mod procfs;
+pub mod sock_diag;
 #[allow(unsafe_code)]
 pub mod spawn;
 #[allow(unsafe_code)]

@@ -3,7 +3,7 @@
 //! A tickle ACK does not reset them. The kernel keeps such a socket's route to the former owner,
 //! so the answer goes there. Their sockets are aborted instead.
 
-use super::{Connection, sock_diag};
+use super::{Connection, sockets};
 use std::collections::BTreeSet;
 use std::io;
 use std::net::IpAddr;
@@ -19,7 +19,7 @@ pub(super) fn abort(address: IpAddr, connections: &[Connection]) -> io::Result<(
     if former.is_empty() {
         return Ok(());
     }
-    let sockets = sock_diag::list(&Vec::from_iter(own), false)?;
+    let sockets = sockets::list(&Vec::from_iter(own), false)?;
     // A listed connection may have been closed long ago, and its ports be in use again.
     for served in sockets.get(&address).into_iter().flatten() {
         former.remove(&served.connection);
@@ -32,7 +32,7 @@ pub(super) fn abort(address: IpAddr, connections: &[Connection]) -> io::Result<(
         })
     });
     let stale: Vec<_> = stale.copied().collect();
-    stale.chunks(sock_diag::BATCH).try_for_each(sock_diag::abort)
+    stale.chunks(sockets::BATCH).try_for_each(sockets::abort)
 }
 
 /// The addresses of this machine's interfaces.

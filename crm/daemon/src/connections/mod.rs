@@ -15,7 +15,7 @@ mod known;
 mod local_clients;
 mod message;
 mod raw_tcp;
-mod sock_diag;
+mod sockets;
 mod worker;
 
 pub(crate) use message::MARK;

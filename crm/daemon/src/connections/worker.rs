@@ -4,7 +4,7 @@
 
 use super::known::KnownConnections;
 use super::raw_tcp::{self, SynWatch};
-use super::sock_diag::{self, BATCH, TcpSocket};
+use super::sockets::{self, BATCH, TcpSocket};
 use super::{Connection, addresses, local_clients, message};
 use crate::event_loop::loop_event::{LoopEvent, LoopSender};
 use crate::log::{self, Target};
@@ -240,7 +240,7 @@ impl Worker {
     fn reset(&mut self, address: IpAddr, sockets: &[TcpSocket], until: Instant) {
         let mut count = 0;
         for batch in sockets.chunks(BATCH).take_while(|_| Instant::now() < until) {
-            if let Err(error) = sock_diag::abort(batch) {
+            if let Err(error) = sockets::abort(batch) {
                 self.warn(format!(
                     "cannot abort TCP sockets: {error}; clients are reset only when their address \
                      starts again (the kernel needs CONFIG_INET_DIAG_DESTROY)"
@@ -374,7 +374,7 @@ impl Worker {
         if !self.orphans.is_empty() {
             // Their resets cannot be sent any more, but the server ends the sessions.
             let batch = self.orphans.split_off(self.orphans.len().saturating_sub(BATCH));
-            let _ = sock_diag::abort(&batch);
+            let _ = sockets::abort(&batch);
         }
         let now = Instant::now();
         if let Some(due) = self.tickles.first_entry().filter(|entry| entry.key().0 <= now) {
@@ -414,7 +414,7 @@ impl Worker {
         with_closed: bool,
     ) -> BTreeMap<IpAddr, Vec<TcpSocket>> {
         let wanted: Vec<_> = addresses.into_iter().filter(|it| resets(&self.modes, it)).collect();
-        sock_diag::list(&wanted, with_closed).unwrap_or_else(|error| {
+        sockets::list(&wanted, with_closed).unwrap_or_else(|error| {
             self.warn(format!(
                 "cannot list TCP sockets: {error}; clients are not reset when an address moves \
                  (the kernel needs the module tcp_diag)"

@@ -2,11 +2,12 @@
 //! never mistaken for ours. The kernel lists the listening sockets, and a process's descriptors
 //! show which of them it holds.
 
-mod sock_diag;
-
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, ErrorKind};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs};
+
+use crm_linux::sock_diag;
+use nix::libc;
 
 use crate::shared::procfs;
 
@@ -37,7 +38,18 @@ pub(crate) fn at(address: SocketAddr) -> io::Result<Vec<Listener>> {
 /// # Errors
 /// The sockets cannot be listed.
 pub(crate) fn all() -> io::Result<Vec<(SocketAddr, Listener)>> {
-    sock_diag::listeners().map_or_else(from_tables, Ok)
+    // Reading `/proc/net/tcp` walks the whole connection table, which takes milliseconds.
+    from_netlink().or_else(|_| from_tables())
+}
+
+fn from_netlink() -> io::Result<Vec<(SocketAddr, Listener)>> {
+    let mut found = Vec::new();
+    for family in [libc::AF_INET, libc::AF_INET6] {
+        sock_diag::dump(family, sock_diag::LISTENING, |socket| {
+            found.push((socket.local, Listener { inode: socket.inode.into(), uid: socket.uid }));
+        })?;
+    }
+    Ok(found)
 }
 
 fn from_tables() -> io::Result<Vec<(SocketAddr, Listener)>> {
