@@ -13,6 +13,7 @@ mod command;
 mod daemon_client;
 mod drbd_handler;
 mod fence_timings;
+mod group_state;
 mod local_time;
 mod multicall;
 mod other_tools_commands;

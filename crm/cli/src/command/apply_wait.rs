@@ -4,7 +4,6 @@ use super::change::runs;
 use crate::daemon_client::Session;
 use crate::output::{Failure, say};
 use crate::wait::{Progress, wait};
-use crm_api::is_served;
 use crm_core::commands::operator::Command;
 use crm_core::model::Cluster;
 use crm_core::protocol::packet::GroupPhase;
@@ -73,9 +72,6 @@ fn judge(status: &Status, cluster: &Cluster, committed: Stamp) -> Progress {
             _ if cluster.group(id).is_none() || stopped.contains(&id) => continue,
             Progress::Failed(_) if group.verdicts.iter().any(|verdict| verdict.possible) => {
                 Progress::Waiting(format!("group {id} is tried on another node"))
-            }
-            Progress::Done if !is_served(group, status) => {
-                Progress::Waiting(format!("group {id} is not served: {}", group.reason))
             }
             progress => progress,
         };

@@ -3,6 +3,7 @@
 use super::everywhere;
 use crate::args::{Change, NodePaths, Waiting};
 use crate::daemon_client::Session;
+use crate::group_state::{GroupState, is_running};
 use crate::output::{Failure, Output, say};
 use crate::wait::{Progress, phase, wait};
 use crm_api::{Exit, Reply, Request};
@@ -86,23 +87,23 @@ pub(super) fn find<'a>(status: &'a Status, group: &GroupId) -> Option<&'a GroupS
     status.groups.iter().find(|found| found.id == *group)
 }
 
-/// Done when the group runs (on `on`, if given) and is not being stopped.
+/// Done when `crm status` shows the group as running (on `on`, if given).
 pub(super) fn runs(status: &Status, group: &GroupId, on: Option<&NodeId>) -> Progress {
     let Some(found) = find(status, group) else {
         return Progress::Failed(format!("group {group} is no longer in the configuration"));
     };
     let there = on.is_none() || found.owner.as_ref() == on;
     match found.phase {
-        GroupPhase::Running if there && !found.ending => Progress::Done,
+        _ if there && is_running(found, status) => Progress::Done,
         GroupPhase::StopFailed => Progress::Failed(format!("group {group}: {}", found.reason)),
         _ if found.owner.is_none() && !found.failures.is_empty() => {
             Progress::Failed(format!("group {group} runs nowhere: {}", found.reason))
         }
-        other => {
+        _ => {
             let where_now = found.owner.as_ref().map_or_else(String::new, |n| format!(" on {n}"));
             Progress::Waiting(format!(
                 "group {group} is {}{where_now}: {}",
-                phase(other),
+                GroupState::of(found, status).word(),
                 found.reason
             ))
         }
@@ -440,6 +441,31 @@ fn eprint(text: &str) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crm_core::status::NodeStatus;
+
+    #[test]
+    fn a_wait_ends_only_when_the_status_shows_the_group_as_running() {
+        let web = GroupStatus {
+            owner: Some("alpha".into()),
+            phase: GroupPhase::Running,
+            ..GroupStatus::new("web".into())
+        };
+        let frozen = GroupStatus { frozen: Some("no quorum".into()), ..web.clone() };
+        let ending = GroupStatus { ending: true, ..web.clone() };
+        for (group, owner, shown) in [
+            (&web, NodeState::Online, "running"),
+            (&web, NodeState::Lost, "unknown"),
+            (&web, NodeState::Dead, "unknown"),
+            (&frozen, NodeState::Online, "frozen"),
+            (&ending, NodeState::Online, "ending"),
+        ] {
+            let nodes = vec![NodeStatus::new("alpha".into(), owner)];
+            let status = Status { nodes, groups: vec![group.clone()], ..Status::default() };
+            assert_eq!(GroupState::of(group, &status).word(), shown);
+            let is_done = matches!(runs(&status, &group.id, None), Progress::Done);
+            assert_eq!(is_done, shown == "running", "{shown}");
+        }
+    }
 
     #[test]
     fn r20_confirm_dead_prints_its_risks() {

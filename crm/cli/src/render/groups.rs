@@ -1,12 +1,12 @@
 //! The table of groups. Of many only those stand there that do not simply run, below a count of all.
 
 use super::table::table;
+use crate::group_state::{GroupState, is_running};
 use crate::output::{Output, Tone};
-use crate::wait::phase;
 use crm_api::formatting::{clause, names};
 use crm_api::{Annotations, degradations, is_left_broken, is_served, progress};
 use crm_core::protocol::packet::GroupPhase;
-use crm_core::status::{GroupStatus, NodeState, Reason, Reasons, Status};
+use crm_core::status::{GroupStatus, Reason, Reasons, Status};
 use std::collections::BTreeMap;
 
 /// So many are all shown.
@@ -28,14 +28,11 @@ pub(super) fn draw(
     if all || status.groups.len() <= ALL_SHOWN {
         return rows(&status.groups.iter().collect::<Vec<_>>(), status, background, output);
     }
-    let odd: Vec<&GroupStatus> = status
-        .groups
-        .iter()
-        .filter(|group| doing(group, status) != phase(GroupPhase::Running))
-        .collect();
+    let odd: Vec<&GroupStatus> =
+        status.groups.iter().filter(|group| !is_running(group, status)).collect();
     let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
     for group in &status.groups {
-        *counts.entry(doing(group, status)).or_default() += 1;
+        *counts.entry(GroupState::of(group, status).word()).or_default() += 1;
     }
     let counts: Vec<String> =
         counts.iter().map(|(word, count)| format!("{count} {word}")).collect();
@@ -62,12 +59,17 @@ fn rows(
         .map(|group| {
             let owner = group.owner.as_ref().map_or("-".to_owned(), ToString::to_string);
             let reason = clause(&in_short(group, status, background), REASON_CHARS);
-            vec![group.id.to_string(), doing(group, status).to_owned(), owner, reason]
+            vec![
+                group.id.to_string(),
+                GroupState::of(group, status).word().to_owned(),
+                owner,
+                reason,
+            ]
         })
         .collect();
     table(&["GROUP", "STATE", "NODE", "WHY"], &rows, |row, column, cell| {
         let tone = groups.get(row).map_or(Tone::Faint, |group| match group.phase {
-            GroupPhase::Running if !group.ending && is_served(group, status) => Tone::Good,
+            _ if is_running(group, status) => Tone::Good,
             GroupPhase::StopFailed | GroupPhase::Failed => Tone::Bad,
             GroupPhase::Stopped if group.stopped_by_operator => Tone::Faint,
             _ => Tone::Warn,
@@ -76,30 +78,12 @@ fn rows(
     })
 }
 
-/// In a word or two. What a silent node said last is not known to be so any more.
-pub(super) fn doing(group: &GroupStatus, status: &Status) -> &'static str {
-    let owner = status.nodes.iter().find(|node| Some(&node.id) == group.owner.as_ref());
-    let awaits_repair = matches!(group.reasons.0[..], [Reason::AwaitsExternalFault { .. }, ..]);
-    match group.phase {
-        _ if owner
-            .is_some_and(|node| matches!(node.state, NodeState::Lost | NodeState::Unseen)) =>
-        {
-            "unknown"
-        }
-        GroupPhase::Running | GroupPhase::Starting if is_left_broken(group) => "failed",
-        GroupPhase::Running if group.frozen.is_some() => "frozen",
-        GroupPhase::Running if !is_served(group, status) => "unknown",
-        GroupPhase::Starting if awaits_repair => "waiting",
-        GroupPhase::Running if group.ending => "ending",
-        GroupPhase::Starting if status.maintenance.is_some() => "down (maintenance)",
-        other => phase(other),
-    }
-}
-
 /// For the table; the problems above it have the details.
 fn in_short(group: &GroupStatus, status: &Status, background: &Annotations) -> String {
     match &group.owner {
-        Some(owner) if doing(group, status) == "unknown" => format!("no report from {owner}"),
+        Some(owner) if GroupState::of(group, status) == GroupState::Unknown => {
+            format!("no report from {owner}")
+        }
         Some(_) if group.frozen.is_some() => "it runs, but its clients wait".to_owned(),
         Some(_) if is_left_broken(group) => "left as it is: `on_fail` is `block`".to_owned(),
         None if !group.failures.is_empty()
@@ -130,7 +114,7 @@ pub(super) fn reason(group: &GroupStatus, status: &Status, background: &Annotati
     if let Some(Reason::AwaitsExternalFault { fault }) = group.reasons.0.first() {
         reasons.retain(|reason| !matches!(reason, Reason::Reported { text } if text == fault));
     }
-    if let Some(first) = reasons.first_mut().filter(|_| is_served(group, status) && !group.ending) {
+    if let Some(first) = reasons.first_mut().filter(|_| is_running(group, status)) {
         let history = group.owner.as_ref().and_then(|owner| background.nodes.get(owner));
         let degraded = !degradations(group, background).is_empty()
             || history.is_some_and(|it| it.failed_resources.contains_key(&group.id));
@@ -151,13 +135,16 @@ pub(super) fn reason(group: &GroupStatus, status: &Status, background: &Annotati
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crm_core::status::NodeStatus;
+    use crm_core::status::{NodeState, NodeStatus};
 
     #[test]
     fn group_of_an_unreachable_node_is_never_shown_as_stopped() {
         let group = GroupStatus { owner: Some("alpha".into()), ..GroupStatus::new("web".into()) };
         let nodes = vec![NodeStatus::new("alpha".into(), NodeState::Lost)];
-        assert_eq!(doing(&group, &Status { nodes, ..Status::default() }), "unknown");
+        assert_eq!(
+            GroupState::of(&group, &Status { nodes, ..Status::default() }).word(),
+            "unknown"
+        );
     }
 
     #[test]

@@ -2,6 +2,7 @@
 
 use super::problems::line;
 use super::table::table;
+use crate::group_state::{GroupState, is_running};
 use crate::local_time;
 use crate::output::{Output, Tone};
 use crm_api::formatting::{clause, lasting};
@@ -28,7 +29,7 @@ pub(crate) fn draw(
     output: &Output,
 ) -> String {
     let short = |text: &str| mention(group, text);
-    let doing = super::groups::doing(group, &picture.status);
+    let state = GroupState::of(group, &picture.status);
     let problems = picture.problems();
     // What this node has recorded since then is its own outage, not the group's.
     let is_out_of_sight = problems
@@ -38,11 +39,11 @@ pub(crate) fn draw(
         Some(owner) if is_out_of_sight => {
             format!("{}: unknown; it last ran on {owner}, and probably still does", group.id)
         }
-        Some(owner) if doing == "unknown" => {
+        Some(owner) if state == GroupState::Unknown => {
             format!("{}: {}", group.id, not_heard(owner, &picture.status))
         }
-        Some(owner) => format!("{}: {doing} on {owner}", group.id),
-        None => format!("{}: {doing}", group.id),
+        Some(owner) => format!("{}: {} on {owner}", group.id, state.word()),
+        None => format!("{}: {}", group.id, state.word()),
     };
     let mut text = format!("{}\n", output.tone(Tone::Strong, &place));
     text.push_str(&format!(
@@ -146,8 +147,7 @@ fn concerns(problem: &ClusterProblem, group: &GroupStatus) -> bool {
 
 /// Why a group that runs is on its node and not on another.
 fn how_it_came(group: &GroupStatus, status: &Status, story: &OutageLog) -> String {
-    let Some(owner) = group.owner.as_ref().filter(|_| is_served(group, status) && !group.ending)
-    else {
+    let Some(owner) = group.owner.as_ref().filter(|_| is_running(group, status)) else {
         return String::new();
     };
     let arrival = |past: &Interruption| {

@@ -1,6 +1,7 @@
 //! Why a group is not on a node.
 
 use super::status::state;
+use crate::group_state::GroupState;
 use crm_core::readiness::Readiness;
 use crm_core::status::{GroupStatus, NodeStatus, Status, Verdict};
 
@@ -9,7 +10,7 @@ pub(crate) fn draw(group: &GroupStatus, node: &NodeStatus, status: &Status) -> S
     if group.owner.as_ref() == Some(name) {
         let state = match crm_api::is_served(group, status) {
             true => String::new(),
-            false => format!(", where its state is: {}", super::groups::doing(group, status)),
+            false => format!(", where its state is: {}", GroupState::of(group, status).word()),
         };
         return format!("{id} is on {name}{state}\n  {}\n", group.reason);
     }

@@ -3,9 +3,9 @@
 use super::client::Client;
 use super::node::Node;
 use crate::args::Demo;
+use crate::group_state::is_running;
 use crate::output::{Failure, Output, read_file};
 use crm_api::Exit;
-use crm_core::protocol::packet::GroupPhase;
 use crm_core::status::{NodeState, Status};
 use crm_sandbox::{FenceMode, Power, SharedPower, Switchboard, ip, make_bridge, script};
 use std::collections::BTreeMap;
@@ -220,8 +220,7 @@ impl Scenario<'_> {
         self.view().is_some_and(|status| {
             status.groups.iter().any(|group| {
                 group.owner.as_ref().is_some_and(|owner| owner.as_str() == node)
-                    && group.phase == GroupPhase::Running
-                    && !group.ending
+                    && is_running(group, &status)
             })
         })
     }

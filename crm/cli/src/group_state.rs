@@ -1,0 +1,59 @@
+//! The state of a group, as `crm status` shows it and as commands wait for it.
+
+use crate::wait::phase;
+use crm_api::{is_left_broken, is_served};
+use crm_core::protocol::packet::GroupPhase;
+use crm_core::status::{GroupStatus, NodeState, Reason, Status};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum GroupState {
+    /// It is served, and is not about to stop.
+    Running,
+    /// Its owner has not reported yet, or is silent so that its last report may be outdated.
+    Unknown,
+    Frozen,
+    Ending,
+    AwaitsRepair,
+    DownInMaintenance,
+    Other(GroupPhase),
+}
+
+impl GroupState {
+    pub(crate) fn of(group: &GroupStatus, status: &Status) -> GroupState {
+        let owner = status.nodes.iter().find(|node| Some(&node.id) == group.owner.as_ref());
+        let is_silent =
+            owner.is_some_and(|node| matches!(node.state, NodeState::Lost | NodeState::Unseen));
+        let awaits_repair = matches!(group.reasons.0[..], [Reason::AwaitsExternalFault { .. }, ..]);
+        match group.phase {
+            _ if is_silent => GroupState::Unknown,
+            GroupPhase::Running if is_served(group, status) => match group.ending {
+                true => GroupState::Ending,
+                false => GroupState::Running,
+            },
+            GroupPhase::Running | GroupPhase::Starting if is_left_broken(group) => {
+                GroupState::Other(GroupPhase::Failed)
+            }
+            GroupPhase::Running if group.frozen.is_some() => GroupState::Frozen,
+            GroupPhase::Running | GroupPhase::Unknown => GroupState::Unknown,
+            GroupPhase::Starting if awaits_repair => GroupState::AwaitsRepair,
+            GroupPhase::Starting if status.maintenance.is_some() => GroupState::DownInMaintenance,
+            other => GroupState::Other(other),
+        }
+    }
+
+    pub(crate) fn word(self) -> &'static str {
+        match self {
+            GroupState::Running => phase(GroupPhase::Running),
+            GroupState::Unknown => phase(GroupPhase::Unknown),
+            GroupState::Frozen => "frozen",
+            GroupState::Ending => "ending",
+            GroupState::AwaitsRepair => "waiting",
+            GroupState::DownInMaintenance => "down (maintenance)",
+            GroupState::Other(other) => phase(other),
+        }
+    }
+}
+
+pub(crate) fn is_running(group: &GroupStatus, status: &Status) -> bool {
+    GroupState::of(group, status) == GroupState::Running
+}
