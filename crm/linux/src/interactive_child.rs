@@ -158,50 +158,76 @@ fn text(bytes: &[u8]) -> String {
 pub struct Dialogue {
     client: InteractiveChild,
     input: ChildStdin,
-    /// The query that makes the client print [`MARK`].
-    mark: &'static str,
+    /// The client's command that prints its argument.
+    echo: &'static str,
 }
 
 /// Ends each answer.
-pub const MARK: &str = "crm-end";
+const MARK: &str = "crm-end-of-answer";
+
+/// How an answer has ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum AnswerEnd {
+    Complete,
+    /// With the exit code, unless a signal ended the client.
+    Exited(Option<i32>),
+    TimedOut,
+}
 
 impl Dialogue {
     pub fn start(
         command: &mut Command,
         user: Option<Credentials>,
-        mark: &'static str,
+        echo: &'static str,
     ) -> io::Result<Dialogue> {
         let (client, input) = InteractiveChild::start(command, user, true)?;
         let input = input.ok_or_else(|| io::Error::other("it takes no input"))?;
-        Ok(Dialogue { client, input, mark })
+        Ok(Dialogue { client, input, echo })
     }
 
     /// The lines of the answer. The error includes what the client printed before it exited or timed out.
     pub fn ask(&mut self, question: &str, deadline: Deadline) -> Result<Vec<String>, String> {
-        let asked = self.input.write_all(format!("{question}\n{}\n", self.mark).as_bytes());
-        let mut lines = Vec::new();
-        let printed = |lines: &[String]| match one_line(&lines.join("\n")) {
-            words if words.is_empty() => String::new(),
-            words => format!(": {words}"),
+        let answer = self.exchange(question, deadline);
+        let (text, end) =
+            answer.map_err(|error| format!("cannot read from the client: {error}"))?;
+        let fault = match end {
+            AnswerEnd::Complete => return Ok(text.lines().map(str::to_owned).collect()),
+            AnswerEnd::Exited(_) => "the client ended",
+            AnswerEnd::TimedOut => "no answer in time",
         };
-        loop {
-            match self.client.next(deadline) {
-                Ok(Next::Line(line)) if line.trim() == MARK => break,
-                Ok(Next::Line(line)) if lines.len() < MOST_LINES => lines.push(line),
-                Ok(Next::Line(_)) => {}
-                Ok(Next::Over) => return Err(format!("the client ended{}", printed(&lines))),
-                Ok(Next::Late) => return Err(format!("no answer in time{}", printed(&lines))),
-                Err(error) => return Err(format!("cannot read from the client: {error}")),
+        Err(match one_line(&text) {
+            printed if printed.is_empty() => fault.to_owned(),
+            printed => format!("{fault}: {printed}"),
+        })
+    }
+
+    /// What the client prints in reply, and how that ends.
+    pub fn exchange(
+        &mut self,
+        question: &str,
+        deadline: Deadline,
+    ) -> io::Result<(String, AnswerEnd)> {
+        // If the client has already exited, its output and exit code show why.
+        let _ = self.input.write_all(format!("{question}\n{} {MARK}\n", self.echo).as_bytes());
+        let mut text = String::new();
+        let end = loop {
+            match self.client.next(deadline)? {
+                Next::Line(line) if line.trim() == MARK => break AnswerEnd::Complete,
+                Next::Line(line) if text.len() < LONGEST_ANSWER => {
+                    text.extend([line.as_str(), "\n"])
+                }
+                Next::Line(_) => {}
+                Next::Over => break AnswerEnd::Exited(self.client.code()),
+                Next::Late => break AnswerEnd::TimedOut,
             }
-        }
-        asked.map_err(|error| format!("cannot write to the client: {error}"))?;
-        Ok(lines)
+        };
+        Ok((text, end))
     }
 }
 
 const POLL_EVERY: Duration = Duration::from_millis(10);
 const LONGEST_LINE: usize = 64 * 1024;
-const MOST_LINES: usize = 100;
+const LONGEST_ANSWER: usize = 64 * 1024;
 
 #[cfg(test)]
 mod tests {
@@ -234,10 +260,17 @@ mod tests {
     }
 
     #[test]
+    fn a_client_that_exits_leaves_its_output_and_exit_code() {
+        let mut dialogue = Dialogue::start(&mut shell("sh"), None, "echo").expect("starts");
+        let answer = dialogue.exchange("echo row; exit 3", soon()).expect("readable");
+        assert_eq!(answer, ("row\n".to_owned(), AnswerEnd::Exited(Some(3))));
+    }
+
+    #[test]
     fn a_client_is_asked_again_and_again_and_killed_when_it_hangs() {
         let client =
             "while read -r line; do case $line in hang) sleep 600;; *) echo \"$line\";; esac; done";
-        let mut dialogue = Dialogue::start(&mut shell(client), None, MARK).expect("starts");
+        let mut dialogue = Dialogue::start(&mut shell(client), None, "").expect("starts");
         for question in ["a", "b"] {
             assert_eq!(dialogue.ask(question, soon()), Ok(vec![question.to_owned()]));
         }

@@ -163,7 +163,7 @@ impl Database {
     fn connect(call: &Call) -> Result<Database, Failure> {
         let environment = Environment::read(call)?;
         let user = environment.user.credentials.clone();
-        let dialogue = Dialogue::start(&mut environment.command()?, Some(user), "prompt crm-end")
+        let dialogue = Dialogue::start(&mut environment.command()?, Some(user), "prompt")
             .map_err(|error| Failure::system("sqlplus cannot be started", &error))?;
         let connect = environment.login.as_ref().map(Login::statement).unwrap_or_default();
         Ok(Database { dialogue, login: environment.login, preamble: connect + SETTINGS })

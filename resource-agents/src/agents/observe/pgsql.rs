@@ -96,7 +96,7 @@ impl Server {
             .env("PGCONNECT_TIMEOUT", "5")
             .env("PGAPPNAME", "crm")
             .current_dir("/");
-        let dialogue = Dialogue::start(&mut command, Some(user.credentials), "\\echo crm-end")
+        let dialogue = Dialogue::start(&mut command, Some(user.credentials), "\\echo")
             .map_err(|error| Failure::system("psql cannot be started", &error))?;
         Ok(Server { dialogue, must_stream: parameters.boolean("streams") })
     }
