@@ -4,10 +4,9 @@
 //! need no handling. The layout is in `docs/internals/wire.md`.
 
 use super::Connection;
+use crate::links::SideProtocol;
 use std::net::IpAddr;
 
-/// The first byte of the payload. No packet of the core starts with it.
-pub(crate) const MARK: u8 = 0xfc;
 /// The bytes of connections in one message. With the header they fit the smallest datagram.
 const CONNECTIONS_BYTES: usize = 1000;
 
@@ -23,7 +22,8 @@ pub(super) struct Message {
 pub(super) fn write(address: IpAddr, list: u64, connections: &[Connection]) -> Vec<Vec<u8>> {
     let own = octets(address);
     let payload = |part: &[Connection]| {
-        let mut payload = vec![MARK, if address.is_ipv4() { 4 } else { 6 }];
+        let mut payload = SideProtocol::Connections.prefix().to_vec();
+        payload.push(if address.is_ipv4() { 4 } else { 6 });
         payload.extend(list.to_be_bytes());
         payload.extend(&own);
         for connection in part {
@@ -37,9 +37,9 @@ pub(super) fn write(address: IpAddr, list: u64, connections: &[Connection]) -> V
 }
 
 pub(super) fn read(payload: &[u8]) -> Option<Message> {
-    match payload {
-        [MARK, 4, rest @ ..] => read_with::<4>(rest),
-        [MARK, 6, rest @ ..] => read_with::<16>(rest),
+    match SideProtocol::Connections.body(payload)? {
+        [4, rest @ ..] => read_with::<4>(rest),
+        [6, rest @ ..] => read_with::<16>(rest),
         _ => None,
     }
 }

@@ -18,8 +18,6 @@ mod raw_tcp;
 mod sockets;
 mod worker;
 
-pub(crate) use message::MARK;
-
 use crate::event_loop::loop_event::{LoopEvent, LoopSender};
 use crm_agents::metadata::ClaimKind;
 use crm_core::execution::operation::{Action, OpOutcome, Operation};
@@ -133,7 +131,7 @@ impl Connections {
         }
     }
 
-    /// Takes another node's payload that starts with [`MARK`].
+    /// Takes another node's message about its connections.
     pub(crate) fn receive(&self, payload: Vec<u8>) {
         self.submit(Job::Received(payload));
     }

@@ -28,13 +28,13 @@ use crate::event_loop::stall_monitor::StallMonitor;
 use crate::event_loop::timer::Timer;
 use crate::fencing::watchdog::Watchdog;
 use crate::history::recent_events::EventLog;
-use crate::links::{Links, Unconfigured};
+use crate::links::{Links, SideProtocol, Unconfigured};
 use crate::log::timing::mark;
 use crate::services::stale_primary::StalePrimaries;
 use crate::startup::node_name::OwnName;
 use crate::startup::reload::PendingReload;
 use crate::store::StoreWriter;
-use crate::support_report::{self, SupportReports};
+use crate::support_report::SupportReports;
 use crate::system::clock;
 use crate::system::systemd_notify::{self, ServiceWatchdog};
 use crate::watches::Watches;
@@ -413,10 +413,11 @@ impl Daemon {
             }
         }
         for (from, payload) in self.parts.links.take_payloads() {
-            match payload.first() {
-                Some(&connections::MARK) => self.parts.connections.receive(payload),
-                Some(&support_report::MARK) => self.parts.reports.receive(from, &payload),
-                _ => self.parts.files.history_received(from, payload),
+            match SideProtocol::of(&payload) {
+                Some(SideProtocol::Connections) => self.parts.connections.receive(payload),
+                Some(SideProtocol::SupportReport) => self.parts.reports.receive(from, &payload),
+                Some(SideProtocol::History) => self.parts.files.history_received(from, payload),
+                Some(SideProtocol::SizeProbe) | None => {}
             }
         }
         Ok(Flow::Continue)

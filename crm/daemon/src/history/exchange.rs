@@ -5,13 +5,12 @@
 //! is missing. An answer only leads to another question if it brought new entries, so two nodes
 //! that lack entries which no node has any more do not loop forever.
 
+use crate::links::SideProtocol;
 use crm_api::StampedEvent;
 use crm_core::types::id::NodeId;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The first byte of a history message. No packet of the core starts with it.
-pub(crate) const MARK: u8 = 0xfe;
 /// Bytes of entries per message. Kept small, so that they do not delay heartbeats.
 pub(super) const CHUNK_BYTES: usize = 12 * 1024;
 
@@ -55,17 +54,12 @@ pub(super) struct Part {
     pub(super) entries: Vec<StampedEvent>,
 }
 
-pub(crate) fn is_history(payload: &[u8]) -> bool {
-    payload.first() == Some(&MARK)
-}
-
-/// Parses a payload that starts with [`MARK`].
 pub(super) fn read(payload: &[u8]) -> Option<Message> {
-    serde_json::from_slice(payload.strip_prefix(&[MARK])?).ok()
+    serde_json::from_slice(SideProtocol::History.body(payload)?).ok()
 }
 
 pub(super) fn write(message: &Message) -> Vec<u8> {
-    let mut payload = vec![MARK];
+    let mut payload = SideProtocol::History.prefix().to_vec();
     // Cannot fail: the message holds only strings, numbers and unit variants.
     let _ = serde_json::to_writer(&mut payload, message);
     payload

@@ -17,7 +17,6 @@ mod sign_of_life;
 mod writer;
 
 pub(crate) use clock::Reading;
-pub(crate) use exchange::is_history;
 pub(crate) use read::entries;
 pub(crate) use sign_of_life::keep_renewing;
 pub(crate) use writer::{HistoryPayload, HistoryWriter};

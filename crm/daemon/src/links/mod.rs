@@ -9,6 +9,7 @@ mod peer_keys;
 mod receive;
 mod sealed_record;
 mod send;
+mod side_protocol;
 mod size_probe;
 mod socket;
 
@@ -16,6 +17,7 @@ pub(crate) use addresses::{Addresses, parse as parse_address};
 pub(crate) use own_faults::OwnFaults;
 pub(crate) use peer_keys::Keyring;
 pub(crate) use receive::Origin;
+pub(crate) use side_protocol::SideProtocol;
 pub(crate) use size_probe::Probe;
 pub(crate) use socket::Link;
 

@@ -1,8 +1,7 @@
 //! Receives datagrams in bounded batches, so that a flood cannot delay the loop's timers.
 
 use super::size_probe::Probe;
-use super::{Keyring, Link, Links};
-use crate::history::is_history;
+use super::{Keyring, Link, Links, SideProtocol};
 use crm_core::Input;
 use crm_core::model::WITNESS;
 use crm_core::protocol::encoding;
@@ -95,7 +94,7 @@ impl Links {
         inputs
     }
 
-    /// The history messages received since the last call.
+    /// The messages of side protocols received since the last call.
     pub(crate) fn take_payloads(&mut self) -> Vec<(NodeId, Vec<u8>)> {
         std::mem::take(&mut self.payloads)
     }
@@ -119,10 +118,7 @@ impl Links {
                 return None;
             }
         };
-        let marks = [crate::connections::MARK, crate::support_report::MARK];
-        if is_history(&opened.payload)
-            || opened.payload.first().is_some_and(|it| marks.contains(it))
-        {
+        if SideProtocol::of(&opened.payload).is_some() {
             let from = NodeId::new(&opened.sender);
             if self.entered && opened.cluster != ClusterId::ANY {
                 match Probe::read(&opened.payload) {

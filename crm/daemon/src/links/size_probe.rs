@@ -8,7 +8,7 @@
 //!
 //! A witness only answers. All paths to it count as link 0, because any one of them is enough.
 
-use super::Links;
+use super::{Links, SideProtocol};
 use crate::system::clock;
 use crm_core::model::WITNESS;
 use crm_core::readiness::LinkFinding;
@@ -16,8 +16,6 @@ use crm_core::types::id::{LinkId, NodeId};
 use crm_core::types::time::{Span, Time};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Like a history message it bypasses the core, and none of those has this second byte.
-const PREFIX: [u8; 2] = [0xfe, b'P'];
 /// The protocol minor version that introduced these probes.
 const SINCE: u8 = 4;
 /// The time between two probes of a path that works, unless `readiness: interval` is shorter.
@@ -62,7 +60,7 @@ impl Probe {
     }
 
     pub(crate) fn read(payload: &[u8]) -> Option<Probe> {
-        let (flags, rest) = payload.strip_prefix(&PREFIX)?.split_first()?;
+        let (flags, rest) = SideProtocol::SizeProbe.body(payload)?.split_first()?;
         let number = |at: usize| Some(u64::from_be_bytes(*rest.get(at * 8..)?.first_chunk()?));
         Some(Probe {
             is_answer: flags & 1 != 0,
@@ -74,7 +72,7 @@ impl Probe {
     }
 
     pub(crate) fn write(self, sender: &NodeId) -> Vec<u8> {
-        let mut payload = PREFIX.to_vec();
+        let mut payload = SideProtocol::SizeProbe.prefix().to_vec();
         payload.push(u8::from(self.is_answer) | u8::from(self.is_large) << 1);
         payload
             .extend([self.asked.0, self.large_seen.0, self.wall.0].map(u64::to_be_bytes).concat());

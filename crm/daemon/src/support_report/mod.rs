@@ -12,6 +12,7 @@ pub use collect::{ReportFiles, ReportRedactor, ReportSource};
 
 use crate::event_loop::Daemon;
 use crate::event_loop::loop_event::LoopSender;
+use crate::links::SideProtocol;
 use crm_api::{Problem, Refusal, Reply, ReportChunk};
 use crm_core::types::id::NodeId;
 use serde::{Deserialize, Serialize};
@@ -20,8 +21,6 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use worker::Worker;
 
-/// The first byte of a message. No packet of the core starts with it.
-pub(crate) const MARK: u8 = 0xfd;
 /// The protocol minor version that introduced these messages.
 const SINCE: u8 = 4;
 /// After this time the client is told to ask again.
@@ -46,7 +45,7 @@ enum Message {
 
 impl Message {
     fn payload(&self) -> Vec<u8> {
-        let mut payload = vec![MARK];
+        let mut payload = SideProtocol::SupportReport.prefix().to_vec();
         // Cannot fail: the message holds only strings and numbers.
         let _ = serde_json::to_writer(&mut payload, self);
         payload
@@ -71,9 +70,10 @@ impl SupportReports {
         SupportReports { waiting: BTreeMap::new(), sent: 0, last_received: None, worker }
     }
 
-    /// Handles a payload that starts with [`MARK`].
+    /// Handles a node's question or answer.
     pub(crate) fn receive(&mut self, from: NodeId, payload: &[u8]) {
-        match serde_json::from_slice(payload.get(1..).unwrap_or_default()) {
+        let Some(body) = SideProtocol::SupportReport.body(payload) else { return };
+        match serde_json::from_slice(body) {
             Ok(Message::Question { report, offset, number }) => {
                 let this = Some((from.clone(), report, number));
                 if std::mem::replace(&mut self.last_received, this.clone()) != this {
