@@ -56,6 +56,7 @@ pub(crate) fn group_of(condition: &str) -> Option<GroupId> {
 }
 
 /// The alert for each present condition. Of several problems with one condition, the first counts.
+/// The caller completes each text, and appends the next step.
 pub(crate) fn present(picture: &Snapshot, problems: &[ClusterProblem]) -> BTreeMap<String, Alert> {
     let mut all = BTreeMap::new();
     for problem in problems.iter().filter(|problem| problem.gravity != Gravity::Note) {
@@ -110,7 +111,7 @@ pub(crate) fn present(picture: &Snapshot, problems: &[ClusterProblem]) -> BTreeM
 fn line(problem: &ClusterProblem) -> String {
     let needs_age = matches!(problem.kind, ProblemKind::GroupDegraded { .. });
     let lasts_secs = problem.lasts_secs.filter(|secs| *secs >= 60 || needs_age);
-    ClusterProblem { lasts_secs, ..problem.clone() }.line(None)
+    ClusterProblem { lasts_secs, next: String::new(), ..problem.clone() }.line(None)
 }
 
 fn identity(code: &str, group: Option<&GroupId>, problem: &Value) -> String {

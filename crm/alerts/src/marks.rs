@@ -14,11 +14,15 @@ use crm_config::AlertKind;
 use crm_core::status::event::EventData;
 use crm_core::types::id::{GroupId, NodeId};
 use std::collections::{BTreeMap, VecDeque};
+use std::fmt;
 use std::time::Duration;
 
 /// The most keys of notices that are kept. The oldest are dropped.
 const NOTICES_MAX: usize = 2000;
 const NONE: &str = "*";
+/// Precedes the next step in an alert's text. The history stores only that text, so this is part of
+/// the stored format.
+pub(crate) const NEXT: &str = ". Next: ";
 
 #[derive(Debug, Default)]
 pub(crate) struct Marks {
@@ -41,12 +45,50 @@ pub(crate) struct Open {
     pub(crate) by: Option<NodeId>,
 }
 
+impl Open {
+    /// The alert's text without its next step.
+    pub(crate) fn headline(&self) -> &str {
+        self.alert.text.split(NEXT).next().unwrap_or_default()
+    }
+}
+
+/// One of the stored forms.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Mark<'a> {
+    Notice(&'a str),
+    Began(&'a str),
+    Ended(&'a str),
+    Description(&'a str),
+}
+
+impl Mark<'_> {
+    pub(crate) fn parse(text: &str) -> Mark<'_> {
+        match (text.split_once(' '), text.rsplit_once(' ')) {
+            (Some(("is", fields)), _) => Mark::Description(fields),
+            (_, Some((condition, "began"))) => Mark::Began(condition),
+            (_, Some((condition, "ended"))) => Mark::Ended(condition),
+            _ => Mark::Notice(text),
+        }
+    }
+}
+
+impl fmt::Display for Mark<'_> {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Mark::Notice(key) => out.write_str(key),
+            Mark::Began(condition) => write!(out, "{condition} began"),
+            Mark::Ended(condition) => write!(out, "{condition} ended"),
+            Mark::Description(fields) => write!(out, "is {fields}"),
+        }
+    }
+}
+
 pub(crate) fn began(condition: &str) -> String {
-    format!("{condition} began")
+    Mark::Began(condition).to_string()
 }
 
 pub(crate) fn ended(condition: &str) -> String {
-    format!("{condition} ended")
+    Mark::Ended(condition).to_string()
 }
 
 pub(crate) fn description(alert: &Alert) -> String {
@@ -54,11 +96,13 @@ pub(crate) fn description(alert: &Alert) -> String {
     let node = alert.node.as_ref().map_or(NONE, NodeId::as_str);
     let gravity = kind_of(alert.gravity().unwrap_or(Gravity::Risk));
     let lasted = alert.lasted.unwrap_or_default().as_millis();
-    format!("is {} {} {gravity} {group} {node} {lasted}", alert.key, alert.kind)
+    let fields = format!("{} {} {gravity} {group} {node} {lasted}", alert.key, alert.kind);
+    Mark::Description(&fields).to_string()
 }
 
 fn described(mark: &str, blank: &Alert) -> Option<Alert> {
-    let ["is", key, kind, gravity, group, node, lasted] = mark.split(' ').collect::<Vec<_>>()[..]
+    let Mark::Description(fields) = Mark::parse(mark) else { return None };
+    let [key, kind, gravity, group, node, lasted] = fields.split(' ').collect::<Vec<_>>()[..]
     else {
         return None;
     };
@@ -80,9 +124,9 @@ impl Marks {
         let EventData::AlertSent { message, keys } = &entry.event.data else { return };
         let blank = Alert::notice(AlertKind::Risk, String::new(), message.clone(), entry.at());
         let described = keys.iter().find_map(|mark| described(mark, &blank));
-        for mark in keys.iter().filter(|mark| !mark.starts_with("is ")) {
-            match mark.rsplit_once(' ') {
-                Some((name, "began")) => {
+        for mark in keys {
+            match Mark::parse(mark) {
+                Mark::Began(name) => {
                     let alert =
                         described.clone().unwrap_or_else(|| of_earlier_release(name, &blank));
                     let known = &mut self.conditions.entry(name.to_owned()).or_default().began;
@@ -90,11 +134,12 @@ impl Marks {
                         *known = Some(Open { alert, number: entry.number, by: entry.on.clone() });
                     }
                 }
-                Some((name, "ended")) => {
+                Mark::Ended(name) => {
                     let known = self.conditions.entry(name.to_owned()).or_default();
                     known.ended = known.ended.max(entry.number);
                 }
-                _ => self.mark_notice(mark),
+                Mark::Notice(key) => self.mark_notice(key),
+                Mark::Description(_) => {}
             }
         }
     }
@@ -137,4 +182,21 @@ fn of_earlier_release(condition: &str, blank: &Alert) -> Alert {
         _ => (AlertKind::NoOtherNode, Gravity::Risk),
     };
     Alert { key: condition.to_owned(), kind, state: State::Firing(gravity), ..blank.clone() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn marks_keep_their_stored_form() {
+        for (text, mark) in [
+            ("alpha 17", Mark::Notice("alpha 17")),
+            ("down/web began", Mark::Began("down/web")),
+            ("down/web ended", Mark::Ended("down/web")),
+            ("is down/web down down web * 0", Mark::Description("down/web down down web * 0")),
+        ] {
+            assert_eq!((Mark::parse(text), mark.to_string().as_str()), (mark, text));
+        }
+    }
 }

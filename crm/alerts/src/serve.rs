@@ -2,6 +2,7 @@
 
 use crate::Alert;
 use crate::duty::Duty;
+use crate::marks::Mark;
 use crate::queue::{Note, Queue};
 use crate::redelivery::{Redelivery, Task};
 use crate::spool::Spool;
@@ -278,8 +279,11 @@ type Newest = BTreeMap<Option<NodeId>, u64>;
 /// The step's marks as notes that fit into an event. Each one repeats the alert's description.
 fn notes(step: &Step) -> Vec<String> {
     let message = &step.message[..step.message.floor_char_boundary(MESSAGE_BYTES_MAX)];
-    let (head, marks): (Vec<String>, Vec<String>) =
-        step.marks.iter().cloned().partition(|mark| mark.starts_with("is "));
+    let (head, marks): (Vec<String>, Vec<String>) = step
+        .marks
+        .iter()
+        .cloned()
+        .partition(|mark| matches!(Mark::parse(mark), Mark::Description(_)));
     let longest = marks.iter().map(|mark| mark.len() + 2).max().unwrap_or(1);
     let chunks = marks.chunks((MARKS_BYTES_MAX / longest).max(1));
     chunks.map(|marks| alert_note(message, &[head.as_slice(), marks].concat())).collect()

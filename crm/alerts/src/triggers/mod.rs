@@ -7,7 +7,7 @@
 use crate::alert::{Alert, State};
 use crate::conditions::{self, ALONE, QUORUM};
 use crate::duty::Duty;
-use crate::marks::{self, Marks, Open};
+use crate::marks::{self, Marks, NEXT, Open};
 use crate::notices::{Notice, Notices, length};
 use crm_api::formatting::{lasting, names};
 use crm_api::{Gravity, Interruption, Snapshot, StampedEvent, is_served};
@@ -174,15 +174,12 @@ impl Watch {
     fn present(&self, picture: &Snapshot) -> BTreeMap<String, Alert> {
         let mut present = conditions::present(picture, &picture.problems());
         let down: Vec<GroupId> = present.keys().filter_map(|it| conditions::group_of(it)).collect();
-        if let Some(quorum) = present.get_mut(QUORUM).filter(|_| !down.is_empty()) {
-            quorum.text += &format!(". Not known to be served: {}", names(&down, 8));
-        }
+
         for group in picture.status.groups.iter().map(|group| &group.id) {
             let name = conditions::down(group);
             if let Some(alert) = present.get_mut(&name) {
                 if let Some(outage) = self.going_on(group) {
-                    let end = alert.text.find(". Next: ").unwrap_or(alert.text.len());
-                    alert.text.insert_str(end, &format!(". How it began: {}", outage.cause));
+                    alert.text += &format!(". How it began: {}", outage.cause);
                     alert.cause = match outage.cause.contains(&alert.cause) {
                         true => outage.cause.clone(),
                         false => format!("{}; {}", outage.cause, alert.cause),
@@ -191,17 +188,12 @@ impl Watch {
                 }
                 if alert.next.is_empty() {
                     alert.next = format!("`crm why {group}`");
-                    alert.text += &format!(". Next: {}", alert.next);
                 }
             } else if self.marks.open(&name).is_none()
                 && let Some(past) = self.unreported(group).next()
             {
                 let next = format!("`crm why {group}`");
-                let text = format!(
-                    "{group} was down for {}: {}. Next: {next}",
-                    length(&[past]),
-                    past.cause
-                );
+                let text = format!("{group} was down for {}: {}", length(&[past]), past.cause);
                 let alert = Alert {
                     state: State::Firing(Gravity::Down),
                     group: Some(group.clone()),
@@ -214,6 +206,13 @@ impl Watch {
                 };
                 present.insert(name, alert);
             }
+        }
+
+        for alert in present.values_mut().filter(|alert| !alert.next.is_empty()) {
+            alert.text.extend([NEXT, alert.next.as_str()]);
+        }
+        if let Some(quorum) = present.get_mut(QUORUM).filter(|_| !down.is_empty()) {
+            quorum.text += &format!(". Not known to be served: {}", names(&down, 8));
         }
         present
     }
@@ -344,7 +343,7 @@ impl Watch {
         let open_for = Duration::from_micros(absent_since.saturating_sub(open.number));
         let lasted = open_for + first.lasted.unwrap_or_default();
         let gravity = first.gravity().unwrap_or(Gravity::Risk);
-        let headline = first.text.split(". Next: ").next().unwrap_or_default();
+        let headline = open.headline();
         let mut alert = Alert {
             kind: AlertKind::Repaired,
             state: State::Resolved { kind: first.kind, gravity, since: first.at },
