@@ -20,18 +20,26 @@ impl Lookalike {
     /// Whether nobody sees it, so that nobody can have meant it.
     #[must_use]
     pub fn is_unseen(&self) -> bool {
-        self.character.is_whitespace() || self.name == UNSEEN || self.character == '\u{feff}'
+        self.character.is_whitespace()
+            || is_invisible(self.character)
+            || self.character == '\u{feff}'
     }
 
     /// Whether it is a typographic quote, single or double.
     #[must_use]
     pub fn is_quote(&self) -> bool {
-        self.name == QUOTE
+        DOUBLE_QUOTES.contains(self.character) || SINGLE_QUOTES.contains(self.character)
     }
 }
 
 const QUOTE: &str = "a typographic quote";
-const UNSEEN: &str = "an invisible character";
+const DOUBLE_QUOTES: &str = "“”„‟«»″＂";
+const SINGLE_QUOTES: &str = "‘’‚‛′´";
+
+fn is_invisible(character: char) -> bool {
+    matches!(character, '\u{ad}' | '\u{180e}' | '\u{200b}'..='\u{200f}'
+        | '\u{202a}'..='\u{202e}' | '\u{2060}'..='\u{2069}')
+}
 
 impl fmt::Display for Lookalike {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -52,16 +60,12 @@ pub fn lookalike(character: char) -> Option<Lookalike> {
             ("a space of another width", "type a blank instead")
         }
         '\u{feff}' => ("a byte-order mark", "remove it: nothing is seen of it"),
-        '\u{ad}'
-        | '\u{180e}'
-        | '\u{200b}'..='\u{200f}'
-        | '\u{202a}'..='\u{202e}'
-        | '\u{2060}'..='\u{2069}' => (UNSEEN, "type the word again"),
+        _ if is_invisible(character) => ("an invisible character", "type the word again"),
         '\u{85}' | '\u{2028}' | '\u{2029}' => {
             ("a line end of another kind", "end the line with Return")
         }
-        '“' | '”' | '„' | '‟' | '«' | '»' | '″' | '＂' => (QUOTE, "type \" instead"),
-        '‘' | '’' | '‚' | '‛' | '′' | '´' => (QUOTE, "type ' instead"),
+        _ if DOUBLE_QUOTES.contains(character) => (QUOTE, "type \" instead"),
+        _ if SINGLE_QUOTES.contains(character) => (QUOTE, "type ' instead"),
         '‐' | '‑' | '‒' | '–' | '—' | '―' | '−' => {
             ("a typographic dash", "type - instead")
         }

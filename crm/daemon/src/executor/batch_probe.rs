@@ -88,7 +88,7 @@ async fn run_batch(
     }
     let (_nobody, mut cancelled) = oneshot::channel();
     let token = format!("{token}.survey");
-    let (mut result, _) = one_call(context, &batch_probe, &token, &mut cancelled).await;
+    let mut result = one_call(context, &batch_probe, &token, &mut cancelled).await.result;
     let digits = result.attributes.remove(ABSENT)?;
     (result.outcome == OpOutcome::Done && digits.len() == lines.len()).then_some(digits)
 }

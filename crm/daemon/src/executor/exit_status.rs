@@ -25,15 +25,38 @@ pub(crate) enum Convention {
 pub(super) const CANNOT_EXECUTE: i32 = 126;
 /// Something that the agent needs is not installed on this node.
 pub(super) const NOT_INSTALLED: i32 = 5;
-/// The reason given when a status that is judged by its output prints nothing.
-pub(super) const NO_OUTPUT: &str = "status printed nothing";
-/// The reason given when a result is worthless because the machine was out of resources.
-pub(super) const OUT_OF_RESOURCES: &str = "it ran out of processes, memory or file descriptors";
 const NO_STATUS: &str =
     "the script printed its usage, so it has no `status` action: give the resource a `check`";
 /// OCF: the resource runs but is about to fail or is impaired. 191 is the promoted variant.
 const DEGRADED: i32 = 190;
 const DEGRADED_PROMOTED: i32 = 191;
+
+/// The daemon's own explanation of an outcome.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Explanation {
+    /// A status that is judged by its output has printed nothing.
+    NoOutput,
+    /// The result is worthless, because the machine was out of resources.
+    OutOfResources,
+    Other(String),
+}
+
+impl Explanation {
+    pub(super) fn text(&self) -> &str {
+        match self {
+            Explanation::NoOutput => "status printed nothing",
+            Explanation::OutOfResources => "it ran out of processes, memory or file descriptors",
+            Explanation::Other(text) => text,
+        }
+    }
+}
+
+const OUT_OF_RESOURCES: (OpOutcome, Option<Explanation>) =
+    (OpOutcome::Failed { code: CANNOT_EXECUTE }, Some(Explanation::OutOfResources));
+
+pub(super) fn failed(code: i32, why: &str) -> (OpOutcome, Option<Explanation>) {
+    (OpOutcome::Failed { code }, Some(Explanation::Other(why.to_owned())))
+}
 
 /// The outcome, with an explanation where the exit code alone would mislead.
 pub(crate) fn interpret(
@@ -41,20 +64,17 @@ pub(crate) fn interpret(
     action: Action,
     status: ExitStatus,
     output: &str,
-) -> (OpOutcome, Option<String>) {
+) -> (OpOutcome, Option<Explanation>) {
     let Some(code) = status.code() else {
         return (OpOutcome::Signalled { signal: status.signal().unwrap_or(0) }, None);
     };
-    let failed = |code, words: &str| (OpOutcome::Failed { code }, Some(words.to_owned()));
     let is_status = action == Action::Status;
     let outcome = by_exit_code(convention, action, code);
     // In every class: if the agent could not start its tools, what it did not find may still exist.
     if script_output::reports_resource_shortage(output) {
         match (action, outcome) {
-            (Action::Stop, OpOutcome::Done) => return (outcome, Some(OUT_OF_RESOURCES.to_owned())),
-            (Action::Stop, _) | (_, OpOutcome::NotRunning) => {
-                return failed(CANNOT_EXECUTE, OUT_OF_RESOURCES);
-            }
+            (Action::Stop, OpOutcome::Done) => return (outcome, Some(Explanation::OutOfResources)),
+            (Action::Stop, _) | (_, OpOutcome::NotRunning) => return OUT_OF_RESOURCES,
             _ => {}
         }
     }
@@ -115,17 +135,18 @@ pub(crate) fn degraded(convention: Convention, status: ExitStatus, output: &str)
 
 /// Heartbeat judged a status by its output alone. Output that says neither "running" nor "stopped"
 /// proves nothing, because unknown never counts as stopped.
-fn by_output(code: i32, output: &str) -> (OpOutcome, Option<String>) {
-    let failed = |code, words: &str| (OpOutcome::Failed { code }, Some(words.to_owned()));
+fn by_output(code: i32, output: &str) -> (OpOutcome, Option<Explanation>) {
     match script_output::state(output) {
         ReportedState::Running => (OpOutcome::Done, None),
         _ if [CANNOT_EXECUTE, 254].contains(&code)
             || script_output::reports_resource_shortage(output) =>
         {
-            failed(CANNOT_EXECUTE, OUT_OF_RESOURCES)
+            OUT_OF_RESOURCES
         }
         ReportedState::Stopped => (OpOutcome::NotRunning, None),
-        ReportedState::Unclear if output.trim().is_empty() => failed(code, NO_OUTPUT),
+        ReportedState::Unclear if output.trim().is_empty() => {
+            (OpOutcome::Failed { code }, Some(Explanation::NoOutput))
+        }
         ReportedState::Unclear => {
             failed(code, "the output of status says neither `running` nor `stopped` clearly")
         }
@@ -180,7 +201,7 @@ mod tests {
         assert_eq!(of(254, "bash: fork: Resource temporarily unavailable").0, not_asked);
         assert_eq!(of(2, "/etc/ha.d/resource.d/x: 7: Cannot fork").0, not_asked);
         assert_eq!(of(2, "usage").0, OpOutcome::Failed { code: 2 });
-        assert_eq!(of(3, " \n").1.as_deref(), Some(NO_OUTPUT));
+        assert_eq!(of(3, " \n").1, Some(Explanation::NoOutput));
     }
 
     /// A check with `ps
@@ -203,8 +224,8 @@ mod tests {
             ] {
                 let (outcome, words) = interpret(kind, Action::Status, exit(code), text);
                 assert_eq!(
-                    (outcome, words.as_deref()),
-                    (not_asked, Some(OUT_OF_RESOURCES)),
+                    (outcome, words),
+                    (not_asked, Some(Explanation::OutOfResources)),
                     "{kind:?} {text}"
                 );
                 assert_eq!(
@@ -215,7 +236,7 @@ mod tests {
                 let stop = interpret(kind, Action::Stop, exit(0), text);
                 assert_eq!(
                     stop,
-                    (OpOutcome::Done, Some(OUT_OF_RESOURCES.to_owned())),
+                    (OpOutcome::Done, Some(Explanation::OutOfResources)),
                     "a look is due"
                 );
             }

@@ -64,6 +64,7 @@ use crate::watches::Watch;
 use crm_core::execution::operation::{Action, OpOutcome, OpResult, Operation};
 use crm_core::readiness::ReadinessOrder;
 use crm_core::types::id::{GroupId, OpId};
+use exit_status::Explanation;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -182,11 +183,33 @@ async fn call_and_verify(
         return (result, Vec::new());
     }
     let begun = Instant::now();
-    let (result, watches) =
+    let CallResult { result, watches, explanation } =
         verify_result::call_with_retry(context, operation, &token, &mut cancelled).await;
-    let result =
-        verify_result::verify(context, operation, result, &token, begun, &mut cancelled).await;
+    let result = verify_result::verify(
+        context,
+        operation,
+        result,
+        explanation,
+        &token,
+        begun,
+        &mut cancelled,
+    )
+    .await;
     (result, watches)
+}
+
+/// The result of a single call.
+struct CallResult {
+    result: OpResult,
+    watches: Vec<Watch>,
+    /// `None` if the agent has given its own reason, or has left processes that cannot be killed.
+    explanation: Option<Explanation>,
+}
+
+impl From<OpResult> for CallResult {
+    fn from(result: OpResult) -> CallResult {
+        CallResult { result, watches: Vec::new(), explanation: None }
+    }
 }
 
 /// Makes one call as soon as a slot is free.
@@ -195,10 +218,10 @@ async fn one_call(
     operation: &Operation,
     token: &str,
     cancelled: &mut oneshot::Receiver<()>,
-) -> (OpResult, Vec<Watch>) {
+) -> CallResult {
     let slot = tokio::select! {
         biased;
-        () = cancellation(cancelled) => return (OpResult::of(OpOutcome::Cancelled), Vec::new()),
+        () = cancellation(cancelled) => return OpResult::of(OpOutcome::Cancelled).into(),
         slot = context.slots.wait(operation.action) => slot,
     };
     // Queued calls get no real-time priority: hundreds would starve services and kernel threads.
@@ -220,15 +243,15 @@ async fn call_now(
     token: &str,
     priority: Option<i32>,
     cancelled: &mut oneshot::Receiver<()>,
-) -> (OpResult, Vec<Watch>) {
+) -> CallResult {
     step(operation, "is called");
     let call = match command_line::call(&context.paths, operation, token) {
         Ok(call) => call,
-        Err(reason) => return (with_reason(OpOutcome::Missing, reason), Vec::new()),
+        Err(reason) => return with_reason(OpOutcome::Missing, reason).into(),
     };
     if let Some(missing) = command_line::missing_dependency(&context.paths, operation) {
         let outcome = OpOutcome::Failed { code: exit_status::NOT_INSTALLED };
-        return (with_reason(outcome, missing.reason()), Vec::new());
+        return with_reason(outcome, missing.reason()).into();
     }
     launch_call(context, operation, call, token, priority, cancelled).await
 }
@@ -241,7 +264,7 @@ async fn launch_call(
     token: &str,
     priority: Option<i32>,
     cancelled: &mut oneshot::Receiver<()>,
-) -> (OpResult, Vec<Watch>) {
+) -> CallResult {
     let action = operation.action;
     let (program, convention) = (call.program.display().to_string(), call.convention);
     let timeout = Duration::from_micros(operation.timeout.as_micros());
@@ -260,7 +283,7 @@ async fn launch_call(
         // started. Checks and stops still run: failing them for a full run directory would get the
         // node fenced (R21).
         let reason = format!("the call cannot be journalled: {error}; is the run directory full?");
-        return (with_reason(OpOutcome::Failed { code: 1 }, reason), Vec::new());
+        return with_reason(OpOutcome::Failed { code: 1 }, reason).into();
     }
     let launch = Launch {
         program: call.program,
@@ -285,7 +308,7 @@ async fn launch_call(
                     let _ = cgroup.remove();
                 }
                 let result = not_started(refused, &program);
-                return (result, Vec::new());
+                return result.into();
             }
         };
     entry.leader = running.tree.since.map(|since| (running.tree.leader, since));
@@ -316,7 +339,7 @@ async fn conclude(
     (program, convention): (&str, exit_status::Convention),
     mut running: launch::RunningChild,
     (end, mut left): (Option<ExitReason>, Option<String>),
-) -> (OpResult, Vec<Watch>) {
+) -> CallResult {
     let action = operation.action;
     let (raw_output, dropped) = (running.output.tail.text(), running.output.tail.dropped());
     let redactor = Redactor::of(&operation.spec.params);
@@ -333,7 +356,7 @@ async fn conclude(
     {
         fd3.attributes.entry("degraded".to_owned()).or_insert(why);
     }
-    let (outcome, words) = outcome_of(end.as_ref(), program, |status| {
+    let (outcome, explanation) = outcome_of(end.as_ref(), program, |status| {
         exit_status::interpret(convention, action, status, &raw_output)
     });
     let works_on = fd3.attributes.remove(BACKGROUND).is_some() && action == Action::Status;
@@ -346,6 +369,8 @@ async fn conclude(
         0 => output,
         _ => format!("{}[...]\n{output}", redactor.redact(running.output.tail.head(), false)),
     };
+    let words = explanation.as_ref().map(|it| it.text().to_owned());
+    let explanation = explanation.filter(|_| fd3.reason.is_none() && left.is_none());
     let mut reason = reason(outcome, fd3.reason, words, &output);
     if let Some(end) =
         fd3.attributes.remove(reaper::ENDED_PROCESS).and_then(|pid| reaper::describe_end(&pid))
@@ -372,7 +397,7 @@ async fn conclude(
         }
     }
     let result = OpResult { outcome, reason, attributes: fd3.attributes };
-    (result, fd3.watches)
+    CallResult { result, watches: fd3.watches, explanation }
 }
 
 /// With this attribute, a status check leaves work running on purpose.
@@ -392,19 +417,19 @@ fn not_started(refused: SpawnError, program: &str) -> OpResult {
 fn outcome_of(
     end: Option<&ExitReason>,
     program: &str,
-    exited: impl FnOnce(std::process::ExitStatus) -> (OpOutcome, Option<String>),
-) -> (OpOutcome, Option<String>) {
+    exited: impl FnOnce(std::process::ExitStatus) -> (OpOutcome, Option<Explanation>),
+) -> (OpOutcome, Option<Explanation>) {
     match end {
         Some(ExitReason::Exited(status)) => exited(*status),
         Some(ExitReason::NotExecuted(number)) => {
             let error = std::io::Error::from_raw_os_error(*number);
             let text = format!("{program} cannot be executed: {error}");
-            (OpOutcome::Failed { code: 126 }, Some(text))
+            exit_status::failed(exit_status::CANNOT_EXECUTE, &text)
         }
         // The outcome already says that it timed out.
         Some(ExitReason::TimedOut) => (OpOutcome::TimedOut, None),
         Some(ExitReason::Cancelled) => (OpOutcome::Cancelled, None),
-        None => (OpOutcome::Failed { code: 1 }, Some("its exit status cannot be read".to_owned())),
+        None => exit_status::failed(1, "its exit status cannot be read"),
     }
 }
 

@@ -157,6 +157,6 @@ impl ReadOnlyCalls<'_> {
             slot = context.slots.wait(operation.action) => slot,
         };
         let launched = Box::pin(launch_call(context, operation, call, token, None, cancelled));
-        slot.during(concurrency_limit::busy_for(operation.action), launched).await.0
+        slot.during(concurrency_limit::busy_for(operation.action), launched).await.result
     }
 }

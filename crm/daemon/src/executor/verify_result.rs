@@ -2,9 +2,8 @@
 //! check. Calls that ran out of resources are retried.
 
 use super::command_line::knows_status;
-use super::exit_status::{CANNOT_EXECUTE, NO_OUTPUT, NOT_INSTALLED, OUT_OF_RESOURCES};
-use super::{CallContext, one_call, with_reason};
-use crate::watches::Watch;
+use super::exit_status::{CANNOT_EXECUTE, Explanation, NOT_INSTALLED};
+use super::{CallContext, CallResult, one_call, with_reason};
 use crm_core::execution::operation::{Action, OpOutcome, OpResult, Operation};
 use crm_core::model::AgentClass;
 use crm_core::types::time::Span;
@@ -36,12 +35,12 @@ pub(super) async fn call_with_retry(
     operation: &Operation,
     token: &str,
     cancelled: &mut oneshot::Receiver<()>,
-) -> (OpResult, Vec<Watch>) {
+) -> CallResult {
     let end = Instant::now() + Duration::from_micros(operation.timeout.as_micros());
     let mut answer = one_call(context, operation, token, cancelled).await;
     let mut number = 0_u32;
-    while answer.0.outcome == (OpOutcome::Failed { code: CANNOT_EXECUTE })
-        && answer.0.reason.as_deref() == Some(OUT_OF_RESOURCES)
+    while answer.result.outcome == (OpOutcome::Failed { code: CANNOT_EXECUTE })
+        && answer.explanation == Some(Explanation::OutOfResources)
         && Instant::now() + AGAIN_AFTER < end
     {
         tokio::time::sleep(AGAIN_AFTER).await;
@@ -50,7 +49,7 @@ pub(super) async fn call_with_retry(
         let next = one_call(context, &again, &format!("{token}.again{number}"), cancelled).await;
         // The retry had only the remaining time, so the shortage is still the cause. A timeout with
         // a reason is kept, because that reports leftover processes.
-        if next.0.outcome == OpOutcome::TimedOut && next.0.reason.is_none() {
+        if next.result.outcome == OpOutcome::TimedOut && next.result.reason.is_none() {
             break;
         }
         answer = next;
@@ -63,12 +62,13 @@ pub(super) async fn verify(
     context: &CallContext,
     operation: &Operation,
     result: OpResult,
+    explanation: Option<Explanation>,
     token: &str,
     begun: Instant,
     cancelled: &mut oneshot::Receiver<()>,
 ) -> OpResult {
     let is_script = matches!(operation.spec.agent.class, AgentClass::Heartbeat | AgentClass::Lsb);
-    let was_short_of_resources = result.reason.as_deref() == Some(OUT_OF_RESOURCES);
+    let was_short_of_resources = explanation == Some(Explanation::OutOfResources);
     match (operation.action, result.outcome) {
         (Action::Stop, OpOutcome::Failed { code: NOT_INSTALLED })
             if context.journal.lacked(operation) =>
@@ -76,7 +76,7 @@ pub(super) async fn verify(
             // The start lacked the same thing, so it cannot have started anything. Only a status
             // that finds it running keeps the failure.
             let token = format!("{token}.look");
-            let (state, _) = status(context, operation, SETTLES_WITHIN, &token, cancelled).await;
+            let state = status(context, operation, SETTLES_WITHIN, &token, cancelled).await.result;
             let runs = matches!(state.outcome, OpOutcome::Done | OpOutcome::RunningPromoted);
             let outcome = if runs { result.outcome } else { OpOutcome::Done };
             return OpResult { outcome, ..result };
@@ -127,7 +127,8 @@ async fn poll_status(
             break;
         }
         let token = format!("{token}.look{number}");
-        let (result, _) = status(context, operation, left, &token, cancelled).await;
+        let CallResult { result, explanation, .. } =
+            status(context, operation, left, &token, cancelled).await;
         contradiction = match (operation.action, result.outcome) {
             (_, OpOutcome::Cancelled) => return Verification::Cancelled,
             (Action::Start, OpOutcome::NotRunning) => Some("does not run"),
@@ -136,7 +137,7 @@ async fn poll_status(
             | (Action::Stop, OpOutcome::NotRunning) => return Verification::Confirmed,
             // Old scripts print nothing for a stopped service.
             (Action::Stop, OpOutcome::Failed { .. })
-                if result.reason.as_deref() == Some(NO_OUTPUT) =>
+                if explanation == Some(Explanation::NoOutput) =>
             {
                 return Verification::Confirmed;
             }
@@ -169,7 +170,7 @@ async fn status(
     within: Duration,
     token: &str,
     cancelled: &mut oneshot::Receiver<()>,
-) -> (OpResult, Vec<Watch>) {
+) -> CallResult {
     let timeout = Span::micros(u64::try_from(within.as_micros()).unwrap_or(u64::MAX));
     let probe = operation.action == Action::Stop;
     let status = Operation { action: Action::Status, timeout, probe, ..operation.clone() };

@@ -22,7 +22,21 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-const CANCELLED: &str = "cancelled";
+/// Why a program has no result.
+#[derive(Debug)]
+enum RunError {
+    Cancelled,
+    Failed(String),
+}
+
+impl From<RunError> for String {
+    fn from(error: RunError) -> String {
+        match error {
+            RunError::Cancelled => "cancelled".to_owned(),
+            RunError::Failed(reason) => reason,
+        }
+    }
+}
 
 /// A program to run for a device.
 #[derive(Debug)]
@@ -251,7 +265,7 @@ impl DeviceRequest<'_> {
             return Err("the device's timeout is too short for its required wait".to_owned());
         }
         tokio::select! {
-            () = cancellation(&mut self.cancelled) => Err(CANCELLED.to_owned()),
+            () = cancellation(&mut self.cancelled) => Err(RunError::Cancelled.into()),
             () = tokio::time::sleep(length) => Ok(()),
         }
     }
@@ -283,11 +297,11 @@ impl DeviceRequest<'_> {
             return Ok(None);
         }
         let deadline = std::mem::replace(&mut self.deadline, ends);
-        let answer = self.run(program).await;
+        let answer = self.execute(program).await;
         self.deadline = deadline;
         match answer {
-            Err(reason) if reason != CANCELLED && Instant::now() >= ends => Ok(None),
-            answer => answer.map(Some),
+            Err(RunError::Failed(_)) if Instant::now() >= ends => Ok(None),
+            answer => Ok(Some(answer?)),
         }
     }
 
@@ -296,6 +310,10 @@ impl DeviceRequest<'_> {
     /// # Errors
     /// It could not be started, timed out or was cancelled.
     pub(super) async fn run(&mut self, program: Program) -> Result<ProgramResult, String> {
+        Ok(self.execute(program).await?)
+    }
+
+    async fn execute(&mut self, program: Program) -> Result<ProgramResult, RunError> {
         let _running = self.context.fence_programs.clone();
         self.programs += 1;
         self.last_began = Instant::now();
@@ -332,9 +350,9 @@ impl DeviceRequest<'_> {
                 Err(refused) => {
                     self.context.journal.end(&token);
                     return Err(match refused {
-                        SpawnError::Cancelled => CANCELLED.to_owned(),
+                        SpawnError::Cancelled => RunError::Cancelled,
                         SpawnError::Error(error) => {
-                            format!("cannot start {name}: {error}")
+                            RunError::Failed(format!("cannot start {name}: {error}"))
                         }
                     });
                 }
@@ -343,7 +361,7 @@ impl DeviceRequest<'_> {
         // Real-time priority would let a program that spins stall the machine.
         let _ = crm_linux::syscall::highest_ordinary_priority(running.tree.leader);
         let ended = running.wait(left, cancellation(cancelled));
-        let ended = ended.await.map_err(|error| format!("{name}: {error}"));
+        let ended = ended.await.map_err(|error| RunError::Failed(format!("{name}: {error}")));
         let leftover = running.tree.end(Duration::from_secs(10)).await;
         running.tree.remove_cgroup();
         if leftover.is_ok() {
@@ -352,10 +370,12 @@ impl DeviceRequest<'_> {
         match ended?.end {
             ExitReason::NotExecuted(number) => {
                 let error = std::io::Error::from_raw_os_error(number);
-                Err(format!("{name} cannot be executed: {error}"))
+                Err(RunError::Failed(format!("{name} cannot be executed: {error}")))
             }
-            ExitReason::TimedOut => Err(format!("{name} did not finish in time and was killed")),
-            ExitReason::Cancelled => Err(CANCELLED.to_owned()),
+            ExitReason::TimedOut => {
+                Err(RunError::Failed(format!("{name} did not finish in time and was killed")))
+            }
+            ExitReason::Cancelled => Err(RunError::Cancelled),
             ExitReason::Exited(status) => {
                 let tail = &mut running.output.tail;
                 Ok(ProgramResult {

@@ -157,8 +157,7 @@ fn reloadable(call: &Call, instance: &Instance) -> BTreeSet<String> {
         .collect()
 }
 
-/// The server's fatal error, if its output has one.
+/// The reason from the server's fatal error on, if its output has one.
 fn cause(reason: &str) -> &str {
-    let fatal = reason.split_once("FATAL:").map_or(reason, |(_, rest)| rest.trim_start());
-    fatal.split("; whole output in").next().unwrap_or(fatal)
+    reason.split_once("FATAL:").map_or(reason, |(_, rest)| rest.trim_start())
 }
