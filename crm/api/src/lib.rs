@@ -11,6 +11,7 @@
 mod annotations;
 mod availability;
 mod client;
+mod command_text;
 mod daemon_report;
 mod error;
 pub mod formatting;
@@ -31,6 +32,7 @@ mod timestamps;
 pub use annotations::{Annotations, Order, Remark, Repairs, UndeliveredAlert};
 pub use availability::{Availability, Period};
 pub use client::{Client, DEFAULT_SOCKET, Stream};
+pub use command_text::{describe_command, describe_outcome};
 pub use daemon_report::{
     ConfigReport, DeviceCheck, DevicesReport, LinkCounters, LinksReport, REPORT_PART_BYTES_MAX,
     ReportChunk, RotationReport, VersionReport, WitnessCluster, WitnessReport,

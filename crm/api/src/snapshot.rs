@@ -27,7 +27,7 @@ impl Snapshot {
     pub fn ask(client: &mut Client) -> Result<Snapshot, ApiError> {
         let status = match client.request(Request::Status)? {
             Reply::Status(status) => *status,
-            other => return Err(ApiError::Protocol(format!("expected a status, found {other:?}"))),
+            _ => return Err(ApiError::Protocol("the daemon's reply is not a status".to_owned())),
         };
         let mut devices = match client.request(Request::Devices) {
             Ok(Reply::Devices(report)) => report.devices,

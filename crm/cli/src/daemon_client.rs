@@ -96,7 +96,7 @@ impl Session {
 }
 
 fn unexpected(reply: &Reply) -> Failure {
-    let text = format!("{reply:?}");
+    let text = serde_json::to_string(reply).unwrap_or_default();
     let start: String = text.chars().take(60).collect();
     Failure::failed(format!("the daemon sent an unexpected reply: {start}"))
 }

@@ -120,7 +120,8 @@ impl From<Error> for ApiError {
                 )),
                 _,
             ) => ApiError::Certificate(format!(
-                "the server demands a valid client certificate, and has not got one ({alert:?})"
+                "the server demands a valid client certificate, and has not got one (TLS alert {})",
+                u8::from(*alert)
             )),
             (Some(problem), _) => ApiError::Protocol(format!("TLS failed: {problem}")),
             (None, Error::Timeout(_)) => ApiError::TimedOut,

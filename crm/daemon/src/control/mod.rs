@@ -1,12 +1,10 @@
 //! The control socket. It speaks JSON lines as defined by `crm-api`.
 
 mod client_rights;
-mod command_text;
 mod connection;
 mod listener;
 
 pub(crate) use client_rights::Operators;
-pub(crate) use command_text::describe;
 pub(crate) use listener::{ControlSocket, ControlState};
 
 use crm_api::{Reply, Request};

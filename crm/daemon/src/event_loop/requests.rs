@@ -83,7 +83,7 @@ impl Daemon {
             Request::Command(command) => {
                 self.record(EventData::Operator {
                     by: who,
-                    command: crate::control::describe(&command),
+                    command: crm_api::describe_command(&command),
                     action: OperatorAction::of(&command),
                 });
                 let request = self.requests.add(answer, COMMAND_TIMEOUT, false);

@@ -28,8 +28,9 @@ impl Parent {
     pub(crate) async fn find_in_time(prefix: &str) -> Option<Parent> {
         match spawn_retry::wait_for(PATIENCE, pending(), || Parent::find(prefix)).await {
             Ok((found, _)) => found,
-            Err(refused) => {
-                crate::log::event(&EventData::NoCgroups { error: format!("{refused:?}") }.into());
+            Err(spawn_retry::SpawnError::Cancelled) => None,
+            Err(spawn_retry::SpawnError::Error(error)) => {
+                crate::log::event(&EventData::NoCgroups { error: error.to_string() }.into());
                 None
             }
         }

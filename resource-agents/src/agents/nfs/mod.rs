@@ -180,9 +180,10 @@ impl Server {
         let grace = parameters.duration("grace");
         if !GRACE.contains(&grace.as_secs()) || grace.subsec_nanos() != 0 {
             return Err(Failure::configured(format!(
-                "`grace` must be whole seconds, {} to {}, found {grace:?}",
+                "`grace` must be whole seconds, {} to {}, found {}s",
                 GRACE.start(),
-                GRACE.end()
+                GRACE.end(),
+                grace.as_secs_f64()
             )));
         }
         let threads = parameters.integer("threads").unwrap_or(0);

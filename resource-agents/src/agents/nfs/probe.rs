@@ -32,9 +32,12 @@ fn check_reply(number: u32, answer: &[u8; ANSWER]) -> Result<(), String> {
     };
     // Length, number, reply, accepted, verifier (kind and length), result.
     let found = [1, 2, 3, 6].map(|n| word(n).unwrap_or(u32::MAX));
-    match found == [number, 1, 0, 0] {
-        true => Ok(()),
-        false => Err(format!("the NFS server refused the null procedure: {found:?}")),
+    match found {
+        [id, 1, 0, 0] if id == number => Ok(()),
+        [id, 1, reply, accept] if id == number => Err(format!(
+            "the NFS server refused the null procedure (reply status {reply}, accept status {accept})"
+        )),
+        _ => Err("the NFS server sent something other than a reply to the call".to_owned()),
     }
 }
 

@@ -82,9 +82,14 @@ fn follows(call: &Call, instance: &Instance, pid: i32) -> Outcome {
             "expected a standby of {primary}, found a primary that runs already; stop it first, and a start makes it a \
              standby"
         ))),
-        answer => Err(Failure::generic(format!(
-            "expected the server to report its role, found {answer:?}"
-        ))),
+        Answer::Refuses(why)
+        | Answer::NotYet(why)
+        | Answer::Silent(why)
+        | Answer::Hangs(why)
+        | Answer::Rejected(why)
+        | Answer::Failed(why) => {
+            Err(Failure::generic(format!("the server did not report its role: {why}")))
+        }
     }
 }
 

@@ -74,7 +74,10 @@ pub fn call(
 pub fn size(bytes: &[u8]) -> Result<Option<usize>, String> {
     let Some(head) = bytes.get(..16) else { return Ok(None) };
     if head[0] != b'l' || head[3] != 1 {
-        return Err(format!("expected a D-Bus message, found the bytes {:?}", &head[..4]));
+        return Err(format!(
+            "expected a D-Bus message, found the bytes `{}`",
+            head[..4].escape_ascii()
+        ));
     }
     let number = |at: usize| {
         let bytes = [head[at], head[at + 1], head[at + 2], head[at + 3]];

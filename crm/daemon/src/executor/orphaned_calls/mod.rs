@@ -49,7 +49,8 @@ pub(crate) async fn clean_up_orphaned_calls(context: &CallContext) -> Result<Vec
             let (_keep, never) = oneshot::channel();
             let (result, _) = call_agent(context, &stop, never).await;
             if result.outcome != OpOutcome::Done {
-                let reason = result.reason.unwrap_or_else(|| format!("{:?}", result.outcome));
+                let reason =
+                    result.reason.unwrap_or_else(|| crm_api::describe_outcome(result.outcome));
                 let (group, resource) = (stop.group, stop.resource);
                 events.push(EventData::OrphanCleanupFailed { group, resource, reason }.into());
             }
