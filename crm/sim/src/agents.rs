@@ -22,6 +22,16 @@ pub enum State {
 }
 
 impl State {
+    pub(crate) fn word(self) -> &'static str {
+        match self {
+            State::Stopped => "stopped",
+            State::Starting => "starting",
+            State::Running => "running",
+            State::Stopping => "stopping",
+            State::Partial => "partly running",
+        }
+    }
+
     /// Whether data may be touched or an address answered because of this resource.
     #[must_use]
     pub fn holds(self) -> bool {

@@ -235,15 +235,17 @@ impl<R: Rules> World<R> {
         let state = machine.agents.state(&child.key);
         let (group, resource) = child.key.clone();
         self.trace.note(&[10, seat as u64, self.now, state as u64, child.action as u64]);
-        if child.action != Action::Status || result.outcome != OpOutcome::Done {
+        let is_routine = child.action == Action::Status && result.outcome == OpOutcome::Done;
+        if self.trace.wanted() && !is_routine {
             self.trace.line(
                 self.now,
                 machine.id.as_str(),
                 "ended",
                 format_args!(
-                    "{} {group}/{resource}: {:?}, is {state:?}",
+                    "{} {group}/{resource}: {}, is {}",
                     child.action.as_str(),
-                    result.outcome
+                    crm_api::describe_outcome(result.outcome),
+                    state.word()
                 ),
             );
         }
@@ -329,7 +331,13 @@ impl<R: Rules> World<R> {
         self.trace.note(&[11, by as u64, self.now, u64::from(off)]);
         if self.machines[by].runs(run) {
             let name = self.machines[by].id.clone();
-            self.trace.line(self.now, name.as_str(), "fenced", format_args!("{id}: {result:?}"));
+            let answer = match &result {
+                FenceResult::Off => "off",
+                FenceResult::AlreadyOff => "already off",
+                FenceResult::On => "on",
+                FenceResult::Failed { reason } => &format!("failed: {reason}"),
+            };
+            self.trace.line(self.now, name.as_str(), "fenced", format_args!("{id}: {answer}"));
             self.give(by, Input::Fenced { request: id, result });
             self.moment(Trigger::FenceReported, by);
         }

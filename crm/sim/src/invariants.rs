@@ -50,7 +50,8 @@ pub(crate) fn a_group_runs_on_at_most_one_node<R: Rules>(world: &mut World<R>) {
             .map(|machine| &machine.id)
             .collect();
         if holders.len() > 1 {
-            let detail = format!("group {} runs on {holders:?}", group.id);
+            let detail =
+                format!("group {} runs on {}", group.id, crm_api::formatting::names(&holders, 8));
             world.blame("a_group_runs_on_at_most_one_node", detail);
             return;
         }

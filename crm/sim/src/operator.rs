@@ -109,7 +109,8 @@ impl<R: Rules> World<R> {
         self.operator.open.insert(request, Open { seat, run, promise });
         self.trace.note(&[13, seat as u64, self.now]);
         let id = self.machines[seat].id.clone();
-        self.trace.line(self.now, id.as_str(), "operator", format_args!("{request}: {wish:?}"));
+        let text = crm_api::describe_command(&command);
+        self.trace.line(self.now, id.as_str(), "operator", format_args!("{request}: {text}"));
         self.give(seat, Input::Operator { request, command });
         Some(request)
     }
@@ -166,7 +167,15 @@ impl<R: Rules> World<R> {
         }
         self.operator.open.remove(&request);
         let id = self.machines[seat].id.clone();
-        self.trace.line(self.now, id.as_str(), "answers", format_args!("{request}: {outcome:?}"));
+        let text = match &outcome {
+            Outcome::Done { stamp, message } => format!("done in version {stamp}: {message}"),
+            Outcome::Refused { reason, hint } => {
+                format!("refused: {}", crm_api::Hinted::new(reason, hint).one_line())
+            }
+            Outcome::NoQuorum { reason } => format!("not done: {reason}"),
+            Outcome::Unknown { reason } => format!("outcome unknown: {reason}"),
+        };
+        self.trace.line(self.now, id.as_str(), "answers", format_args!("{request}: {text}"));
         if let Outcome::Done { stamp, .. } = &outcome {
             self.figures.acknowledged += 1;
             let claimed = *stamp;

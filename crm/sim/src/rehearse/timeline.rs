@@ -214,6 +214,18 @@ mod tests {
     }
 
     #[test]
+    fn timeline_shows_commands_and_results_in_words() {
+        let events = "1s operator alpha migrate db beta; 60s crash beta";
+        let shown = simulate(&subject(), events, 1, None, false).unwrap();
+        for part in
+            [": crm migrate db beta", ": done in version ", ": succeeded, is running", ": off"]
+        {
+            assert!(shown.iter().any(|it| it.text.contains(part)), "{part}: {shown:#?}");
+        }
+        assert!(!shown.iter().any(|it| it.text.contains('{')), "{shown:#?}");
+    }
+
+    #[test]
     fn timeline_shows_the_outcome_of_each_group() {
         let told = simulate(&subject(), "1s crash alpha", 1, None, false).unwrap();
         let text: Vec<String> = told.iter().map(ToString::to_string).collect();
