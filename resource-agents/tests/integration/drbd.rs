@@ -244,11 +244,8 @@ fn stop_waits_for_the_users_of_the_device_to_go() {
         .refuses("secondary", "07-secondary-refused-open.a");
     let short = r0(&held).timeout(Duration::from_secs(2));
     let answer = short.run("stop").code(1).because("is still in use");
-    assert!(answer.took < GAVE_UP, "{answer:#?}");
+    assert!(answer.took < Duration::from_secs(4), "{answer:#?}");
 }
-
-/// An action with a short timeout that ends within this time has not waited for what blocks it.
-const GAVE_UP: Duration = Duration::from_secs(15);
 
 /// True if DRBD is really absent from this machine, as is usual for tests.
 fn no_drbd_here() -> bool {
@@ -290,7 +287,7 @@ fn stop_succeeds_for_a_down_resource_only_if_that_is_certain() {
     let hanging = StandIn::new().says("exists -\n");
     hanging.on("events2", "sleep 600");
     let answer = r0(&hanging).timeout(Duration::from_secs(1)).run("stop").code(1);
-    assert!(answer.because("did not end in time").took < GAVE_UP);
+    assert!(answer.because("did not end in time").took < Duration::from_secs(3));
 }
 
 #[test]

@@ -311,7 +311,7 @@ fn a_disk_that_is_full_hangs_or_is_read_only_is_seen() {
         thaws.kill().expect("kill");
         thaws.wait().expect("its end");
         for answer in answers {
-            assert!(answer.took < Duration::from_secs(10), "waited for the thaw: {answer:#?}");
+            assert!(answer.took < Duration::from_secs(4), "waited for the thaw: {answer:#?}");
             answer.code(1).because("the disk of");
         }
         assert!(left <= 1, "{left} children wait for the disk");

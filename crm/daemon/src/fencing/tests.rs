@@ -90,7 +90,7 @@ fn a_command_that_hangs_is_killed_whole_in_time() {
     let begun = Instant::now();
     let device = device("command", &[("command", &command)], 3000);
     assert!(failed(fence(dir.path(), device, None)).contains("in time"));
-    assert!(begun.elapsed() < Duration::from_secs(60), "it waited for the command");
+    assert!(begun.elapsed() < Duration::from_secs(8), "it waited for the command");
     let pid = fs::read_to_string(pid).expect("pid");
     assert!(!Path::new("/proc").join(pid.trim()).join("exe").exists(), "it is gone");
 }

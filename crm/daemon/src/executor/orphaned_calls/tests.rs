@@ -109,10 +109,21 @@ fn h16_many_calls_take_no_longer_than_one() {
         ..begun(&format!("many.{number}"), Action::Start)
     };
     let entries: Vec<JournalEntry> = (0..400).map(entry).collect();
-    let since = std::time::Instant::now();
-    assert_eq!(run(end(&entries)), Ok(Vec::new()));
-    // One after the other, each call would wait for its own grace period.
-    assert!(since.elapsed() < EXEC_GRACE * 400, "{:?}", since.elapsed());
+    let clock = nix::time::ClockId::CLOCK_THREAD_CPUTIME_ID;
+    let cpu_time = || Duration::from(clock.now().expect("the CPU time"));
+    let (before, mut wakeups) = (cpu_time(), 0);
+    let mut ending = std::pin::pin!(end(&entries));
+    let ended = run(std::future::poll_fn(|context| {
+        wakeups += 1;
+        ending.as_mut().poll(context)
+    }));
+    assert_eq!(ended, Ok(Vec::new()));
+
+    // All calls share the pauses of one grace period, and each scan of `/proc`. A busy machine adds
+    // neither pauses nor CPU time.
+    assert!(wakeups <= 10, "{wakeups} wakeups");
+    let used = cpu_time() - before;
+    assert!(used < EXEC_GRACE * 40, "{used:?}");
 }
 
 #[test]
