@@ -1,10 +1,10 @@
 //! Where `message` and `state` begin: what three real nodes say to one another and write while they elect, grant and are operated.
 
 use crate::talk::Talk;
-use crm_core::types::id::{GroupId, NodeId};
 use crm_core::commands::operator::Command;
-use crm_core::protocol::packet::Message;
 use crm_core::consensus::record::Stored;
+use crm_core::protocol::packet::Message;
+use crm_core::types::id::{GroupId, NodeId};
 use std::collections::{BTreeMap, HashSet};
 use std::io;
 use std::mem::{Discriminant, discriminant, take};
@@ -20,15 +20,15 @@ const HEARTBEATS: u64 = 4;
 
 /// Seeds of this target into this folder; of most there are none here.
 pub fn write(target: &str, folder: &Path) -> io::Result<()> {
-    let story = match target {
-        "message" | "state" => Story::told(),
+    let scenario = match target {
+        "message" | "state" => Scenario::told(),
         _ => return Ok(()),
     };
     std::fs::create_dir_all(folder)?;
-    let seeds = if target == "message" { story.messages() } else { story.states() };
+    let seeds = if target == "message" { scenario.messages() } else { scenario.states() };
     if seeds.len() < 10 {
         return Err(io::Error::other(format!(
-            "expected a whole story, found {} seeds",
+            "expected a whole scenario, found {} seeds",
             seeds.len()
         )));
     }
@@ -45,16 +45,16 @@ struct Heard {
     message: Message,
 }
 
-struct Story {
+struct Scenario {
     heard: [Vec<Heard>; 3],
     written: Vec<Stored>,
 }
 
-impl Story {
-    fn told() -> Story {
+impl Scenario {
+    fn told() -> Scenario {
         let mut nodes = [0, 1, 2].map(Talk::new);
         nodes.iter_mut().for_each(|node| node.said = Some(Vec::new()));
-        let mut story = Story { heard: [const { Vec::new() }; 3], written: Vec::new() };
+        let mut scenario = Scenario { heard: [const { Vec::new() }; 3], written: Vec::new() };
         for node in &mut nodes {
             (0..2).for_each(|peer| node.hears(peer, Message::Hello));
         }
@@ -76,15 +76,15 @@ impl Story {
                     let Some(to) = place else { continue };
                     let peer = if from > to { from - 1 } else { from };
                     nodes[to].hears(peer, packet.message.clone());
-                    story.heard[to].push(Heard { step, peer, message: packet.message });
+                    scenario.heard[to].push(Heard { step, peer, message: packet.message });
                 }
                 nodes[from].said = Some(Vec::new());
             }
             for node in &mut nodes {
-                story.written.extend(node.wrote.take());
+                scenario.written.extend(node.wrote.take());
             }
         }
-        story
+        scenario
     }
 
     /// What each node heard from the start, and the first of each kind alone.

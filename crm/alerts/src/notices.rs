@@ -18,7 +18,7 @@ const PROVES_ITSELF: u64 = 30_000_000;
 /// Reads the history in order. It sends nothing.
 #[derive(Debug)]
 pub(crate) struct Notices {
-    pub(crate) story: OutageLog,
+    pub(crate) outages: OutageLog,
     pub(crate) pending: Vec<Notice>,
     failing: BTreeMap<GroupId, Failing>,
     /// Nodes that could not be fenced since they fell silent, and whether all devices had failed.
@@ -43,7 +43,7 @@ struct Failing {
 impl Notices {
     pub(crate) fn new() -> Notices {
         Notices {
-            story: OutageLog::new(OUTAGES_KEPT),
+            outages: OutageLog::new(OUTAGES_KEPT),
             pending: Vec::new(),
             failing: BTreeMap::new(),
             unfenced: BTreeSet::new(),
@@ -59,7 +59,7 @@ impl Notices {
     }
 
     pub(crate) fn tell(&mut self, entry: &StampedEvent) {
-        self.story.tell(entry);
+        self.outages.tell(entry);
         let Some((kind, text, is_repetition)) = self.classify(entry) else { return };
         let event = &entry.event;
         let key = format!("{} {}", entry.on.as_ref().map_or("", NodeId::as_str), entry.number);
@@ -120,7 +120,7 @@ impl Notices {
     }
 
     fn ended_by(&self, entry: &StampedEvent) -> Option<&Interruption> {
-        let last = self.story.of(entry.event.group.as_ref()?).last();
+        let last = self.outages.of(entry.event.group.as_ref()?).last();
         last.filter(|past| past.ended_number == Some(entry.number))
     }
 }

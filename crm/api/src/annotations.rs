@@ -97,8 +97,8 @@ pub struct Remark {
 }
 
 impl Annotations {
-    /// Takes the next event. `story` must have read it already.
-    pub fn tell(&mut self, entry: &StampedEvent, story: &OutageLog) {
+    /// Takes the next event. `outages` must have read it already.
+    pub fn tell(&mut self, entry: &StampedEvent, outages: &OutageLog) {
         let (Some(on), event) = (&entry.on, &entry.event) else { return };
         let at = entry.at();
         crate::node_history::update(&mut self.nodes, on, &event.data, at);
@@ -151,7 +151,7 @@ impl Annotations {
                 Some(group),
             ) => {
                 self.progress.retain(|id, remark| id != group || remark.node != *on);
-                let last = story.of(group).last();
+                let last = outages.of(group).last();
                 if let Some(past) =
                     last.filter(|past| past.fault && past.ended_number == Some(entry.number))
                 {
@@ -255,12 +255,12 @@ mod tests {
 
     /// One event a second, all on alpha.
     fn after(events: &[EventData]) -> Annotations {
-        let (mut story, mut background) = (OutageLog::new(1), Annotations::default());
+        let (mut outages, mut background) = (OutageLog::new(1), Annotations::default());
         for (event, secs) in events.iter().cloned().zip(1..) {
             let (number, on) = (secs * 1_000_000, Some("alpha".into()));
             let entry = StampedEvent { number, time: String::new(), on, event: event.into() };
-            story.tell(&entry);
-            background.tell(&entry, &story);
+            outages.tell(&entry);
+            background.tell(&entry, &outages);
         }
         background
     }

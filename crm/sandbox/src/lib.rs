@@ -11,6 +11,6 @@ mod namespace_holder;
 mod network;
 mod power;
 
-pub use namespace_holder::Keeper;
+pub use namespace_holder::NamespaceHolder;
 pub use network::{add_port, ip, make_bridge};
 pub use power::{FenceMode, Power, SharedPower, Switchboard, script};

@@ -20,7 +20,7 @@ const SCRIPT: &str = "hostname \"$0\" && ip link set lo up || exit 1; \
 
 /// The first process of a PID namespace with its own network, mounts and host name.
 #[derive(Debug)]
-pub struct Keeper {
+pub struct NamespaceHolder {
     unshare: Child,
     /// Process number on the host of the first process inside.
     pub pid: i32,
@@ -28,12 +28,12 @@ pub struct Keeper {
     network: Option<File>,
 }
 
-impl Keeper {
+impl NamespaceHolder {
     /// Makes the namespaces and gives them a host name.
     ///
     /// # Errors
     /// The kernel refused, or a tool is missing. The error includes the tool's output.
-    pub fn start(name: &str) -> io::Result<Keeper> {
+    pub fn start(name: &str) -> io::Result<NamespaceHolder> {
         let mut unshare = Command::new("unshare")
             .args([
                 "--net",
@@ -65,11 +65,11 @@ impl Keeper {
             return Err(io::Error::other(format!("the namespaces of {name}: {said}")));
         }
         let id = unshare.id();
-        let mut keeper = Keeper { unshare, pid: 0, network: None };
+        let mut holder = NamespaceHolder { unshare, pid: 0, network: None };
         let pid = procfs::nonblocking::children(id.cast_signed())?.first().copied();
-        keeper.pid = pid.ok_or_else(|| io::Error::other("unshare has no child"))?;
-        keeper.network = Some(File::open(format!("/proc/{}/ns/net", keeper.pid))?);
-        Ok(keeper)
+        holder.pid = pid.ok_or_else(|| io::Error::other("unshare has no child"))?;
+        holder.network = Some(File::open(format!("/proc/{}/ns/net", holder.pid))?);
+        Ok(holder)
     }
 
     /// A command that runs inside.
@@ -136,7 +136,7 @@ impl Keeper {
     }
 }
 
-impl Drop for Keeper {
+impl Drop for NamespaceHolder {
     fn drop(&mut self) {
         if self.kill().is_err() {
             let _ = self.unshare.kill();

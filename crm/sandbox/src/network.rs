@@ -1,15 +1,15 @@
 //! Bridges and the cables to them.
 
-use crate::Keeper;
+use crate::NamespaceHolder;
 use std::io;
 use std::process::Command;
 
-/// Runs `ip` with these arguments in the network namespace of `keeper`, or else in the current one.
+/// Runs `ip` with these arguments in the network namespace of `holder`, or else in the current one.
 ///
 /// # Errors
 /// The error output of `ip`.
-pub fn ip(keeper: Option<&Keeper>, words: &str) -> io::Result<()> {
-    let mut command = keeper.map_or_else(|| Command::new("ip"), |keeper| keeper.on_network("ip"));
+pub fn ip(holder: Option<&NamespaceHolder>, words: &str) -> io::Result<()> {
+    let mut command = holder.map_or_else(|| Command::new("ip"), |holder| holder.on_network("ip"));
     let done = command.args(words.split_whitespace()).output()?;
     if done.status.success() {
         return Ok(());
@@ -22,9 +22,9 @@ pub fn ip(keeper: Option<&Keeper>, words: &str) -> io::Result<()> {
 ///
 /// # Errors
 /// The error output of `ip`.
-pub fn make_bridge(keeper: Option<&Keeper>, bridge: &str) -> io::Result<()> {
-    ip(keeper, &format!("link add {bridge} type bridge"))?;
-    ip(keeper, &format!("link set {bridge} up"))
+pub fn make_bridge(holder: Option<&NamespaceHolder>, bridge: &str) -> io::Result<()> {
+    ip(holder, &format!("link add {bridge} type bridge"))?;
+    ip(holder, &format!("link set {bridge} up"))
 }
 
 /// A cable from `port` of the bridge to `interface` of a node, with an address there.
@@ -32,10 +32,10 @@ pub fn make_bridge(keeper: Option<&Keeper>, bridge: &str) -> io::Result<()> {
 /// # Errors
 /// The error output of `ip`.
 pub fn add_port(
-    switch: Option<&Keeper>,
+    switch: Option<&NamespaceHolder>,
     bridge: &str,
     port: &str,
-    node: &Keeper,
+    node: &NamespaceHolder,
     interface: &str,
     address: &str,
 ) -> io::Result<()> {

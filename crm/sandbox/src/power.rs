@@ -1,7 +1,7 @@
 //! A simulated power switch: a `command:` device that kills every process of a node and answers
 //! when none is left. It can be set to be slow, to lose requests, or to fail.
 
-use crate::Keeper;
+use crate::NamespaceHolder;
 use nix::fcntl::OFlag;
 use std::collections::BTreeMap;
 use std::fs::OpenOptions;
@@ -35,7 +35,7 @@ pub enum FenceMode {
 #[derive(Debug)]
 pub struct Power {
     /// Nodes that are up.
-    pub keepers: BTreeMap<String, Keeper>,
+    pub holders: BTreeMap<String, NamespaceHolder>,
     /// How it behaves from now on.
     pub mode: FenceMode,
     /// Targets of every request, in order.
@@ -47,13 +47,13 @@ pub struct Power {
 impl Power {
     /// The node that a misdirected request kills.
     fn another(&self, target: &str) -> Option<String> {
-        self.keepers.keys().find(|name| *name != target).cloned()
+        self.holders.keys().find(|name| *name != target).cloned()
     }
 
     fn off(&mut self, target: &str) -> std::io::Result<()> {
-        let Some(keeper) = self.keepers.get_mut(target) else { return Ok(()) };
-        keeper.kill()?;
-        self.keepers.remove(target);
+        let Some(holder) = self.holders.get_mut(target) else { return Ok(()) };
+        holder.kill()?;
+        self.holders.remove(target);
         self.killed.push(target.to_owned());
         Ok(())
     }

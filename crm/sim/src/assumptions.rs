@@ -72,7 +72,12 @@ impl<R: Rules> World<R> {
             self.ghost.resources_moved = true;
             let (group, resource) = &key;
             let id = machine.id.clone();
-            self.trace.line(self.now, id.as_str(), "stranger", format_args!("{group}/{resource}"));
+            self.trace.line(
+                self.now,
+                id.as_str(),
+                "manual-start",
+                format_args!("{group}/{resource}"),
+            );
         }
     }
 }

@@ -24,7 +24,7 @@ pub struct Ledger {
     pub fences: u64,
     pub acknowledged: u64,
     pub faults: BTreeMap<String, u64>,
-    /// Violations by promise; found ones stay here also after they were mended.
+    /// Violations by promise; found ones stay here also after they were fixed.
     pub violations: BTreeMap<String, u64>,
     pub wall_seconds: f64,
     /// Seconds until everything ran again after the last fault (I4), and in how many runs.

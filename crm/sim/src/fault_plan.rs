@@ -180,7 +180,7 @@ impl Plan {
             let seat = random.index(machines);
             let kind = match assumption {
                 Assumption::Network => Kind::Forge { to: seat, count: 20 },
-                Assumption::Starter => Kind::Stranger { seat, which: random.index(8) },
+                Assumption::Starter => Kind::ManualStart { seat, which: random.index(8) },
                 _ => break,
             };
             let at = START + random.below(self.heals.saturating_sub(START).max(1));

@@ -118,7 +118,7 @@ pub enum Kind {
         count: u32,
     },
     /// Somebody else than crm starts a resource (AS6 is broken).
-    Stranger {
+    ManualStart {
         seat: Seat,
         which: usize,
     },
@@ -241,7 +241,7 @@ impl Kind {
             Kind::BootsFast { .. } => "boots-fast",
             Kind::Replay { .. } => "replay",
             Kind::Forge { .. } => "forge",
-            Kind::Stranger { .. } => "stranger",
+            Kind::ManualStart { .. } => "manual-start",
             Kind::Clone { .. } => "clone",
             Kind::RestoredDatabase { .. } => "restored-database",
             Kind::ClonedDatabase => "cloned-database",

@@ -92,7 +92,7 @@ impl<R: Rules> World<R> {
             Kind::BootsFast { seat } => self.machines[seat].boots_fast = true,
             Kind::Replay { to, count, rare } => self.replays(to, count, rare),
             Kind::Forge { to, count } => self.forges(to, count),
-            Kind::Stranger { seat, which } => self.somebody_starts(seat, which),
+            Kind::ManualStart { seat, which } => self.somebody_starts(seat, which),
             Kind::Clone { seat } => self.boot_clone(seat),
             Kind::RestoredDatabase { seat, writes } => _ = self.restore_database(seat, writes),
             Kind::ClonedDatabase => _ = self.clone_database(),
@@ -116,7 +116,7 @@ impl<R: Rules> World<R> {
     }
 
     pub(crate) fn fault_ends(&mut self, number: usize) {
-        self.network.mend(number);
+        self.network.repair(number);
         self.armed.remove(&number);
         let Some(fault) = self.plan.faults.get(number) else { return };
         match fault.kind {

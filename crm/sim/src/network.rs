@@ -232,7 +232,7 @@ impl Network {
         lost
     }
 
-    pub fn mend(&mut self, fault: usize) {
+    pub fn repair(&mut self, fault: usize) {
         self.cuts.remove(&fault);
         self.losses.remove(&fault);
         self.weathers.remove(&fault);
@@ -299,7 +299,7 @@ mod tests {
         assert!(network.send(0, datagram(0, 1, 1), false).is_empty());
         assert_eq!(network.send(0, datagram(0, 1, 0), false).len(), 1);
         assert_eq!(network.send(0, datagram(1, 0, 1), false).len(), 1);
-        network.mend(0);
+        network.repair(0);
         assert_eq!(network.send(0, datagram(0, 1, 1), false).len(), 1);
     }
 

@@ -1,4 +1,4 @@
-//! Stories as text: commands, a line `----`, and what is to be seen. The runner rewrites what is
+//! Scenarios as text: commands, a line `----`, and what is to be seen. The runner rewrites what is
 //! to be seen when `INSTA_UPDATE=always` is set, so that a change of behaviour is read as a difference.
 //!
 //! `cluster LAYOUT [seed=N]` · `run SPAN` · `keys add|switch|drop NODE…` · and the commands of
@@ -171,7 +171,7 @@ fn show(world: &mut World<Sound>) -> Result<String, String> {
     Ok(text)
 }
 
-/// Lines of the trace that a story shows.
+/// Lines of the trace that a scenario shows.
 const SHOWN: &[&str] = &["event", "warning", "error", "fenced", "answers", "power-off"];
-/// A story heals when it says so.
+/// A scenario heals when it says so.
 const NEVER: Micros = 1 << 60;

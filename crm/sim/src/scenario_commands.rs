@@ -1,4 +1,4 @@
-//! The commands of stories, one line each: read against a cluster's names first, carried out on a
+//! The commands of scenarios, one line each: read against a cluster's names first, carried out on a
 //! world later.
 //!
 //! `crash|boot|kill|start|leave|upgrade NODE` (`kill` and `start` mean its daemon) ·

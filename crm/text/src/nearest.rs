@@ -21,7 +21,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn slips_are_understood_and_strangers_are_not() {
+    fn slips_are_understood_and_unrelated_words_are_not() {
         let known = ["keepalive", "deadtime", "warntime", "prefer", "runs_with"];
         assert_eq!(nearest("keepalvie", known), Some("keepalive"));
         assert_eq!(nearest("dead-time", known), Some("deadtime"));

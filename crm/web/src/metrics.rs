@@ -37,7 +37,7 @@ fn escaped(value: &str) -> String {
     value.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n")
 }
 
-pub(crate) fn draw(snapshot: Option<&CachedStatus>, story: &OutageLog) -> String {
+pub(crate) fn draw(snapshot: Option<&CachedStatus>, outages: &OutageLog) -> String {
     let mut page = Page::default();
     let is_up = f64::from(u8::from(snapshot.is_some()));
     page.put("crm_up", "Whether the daemon of this node answers.", &[], is_up);
@@ -46,7 +46,7 @@ pub(crate) fn draw(snapshot: Option<&CachedStatus>, story: &OutageLog) -> String
         cluster(&mut page, snapshot);
         nodes(&mut page, status);
         links(&mut page, status);
-        groups(&mut page, snapshot, story);
+        groups(&mut page, snapshot, outages);
         replicated_data(&mut page, status);
         services(&mut page, status);
         devices(&mut page, snapshot);
@@ -144,7 +144,7 @@ fn links(page: &mut Page, status: &Status) {
     }
 }
 
-fn groups(page: &mut Page, snapshot: &CachedStatus, story: &OutageLog) {
+fn groups(page: &mut Page, snapshot: &CachedStatus, outages: &OutageLog) {
     let picture = &snapshot.picture;
     for group in &picture.status.groups {
         let owner = group.owner.as_ref().map_or("", |owner| owner.as_str());
@@ -159,11 +159,11 @@ fn groups(page: &mut Page, snapshot: &CachedStatus, story: &OutageLog) {
         let help = "For how long nobody has served a group.";
         page.put("crm_group_down_seconds", help, &[("group", group.id.as_str())], secs);
     }
-    for (group, totals) in story.totals() {
+    for (group, totals) in outages.totals() {
         let help = "Moves to another node in the history that is kept.";
         page.put("crm_group_moves_total", help, &[("group", group.as_str())], totals.moves as f64);
     }
-    for (group, totals) in story.totals() {
+    for (group, totals) in outages.totals() {
         let help = "Time without service in the history that is kept.";
         let secs = totals.down.as_secs_f64();
         page.put("crm_group_outage_seconds_total", help, &[("group", group.as_str())], secs);

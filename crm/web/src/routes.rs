@@ -37,7 +37,7 @@ pub(crate) fn answer(target: &str, source: &Source) -> Response {
         "/metrics" => Response {
             status: 200,
             kind: "text/plain; version=0.0.4; charset=utf-8",
-            body: metrics::draw(source.now().as_deref().ok(), &source.past().story),
+            body: metrics::draw(source.now().as_deref().ok(), &source.past().outages),
         },
         "/status.json" | "/dashboard.json" => match source.now() {
             Ok(snapshot) if path == "/status.json" => status(&snapshot, source),
@@ -66,7 +66,7 @@ fn status(snapshot: &CachedStatus, source: &Source) -> Response {
         problems: snapshot.picture.problems(),
         devices: &snapshot.picture.devices,
         availability: &snapshot.picture.background.availability,
-        interruptions: past.story.all().collect(),
+        interruptions: past.outages.all().collect(),
         events: past.events.iter().collect(),
     };
     json(&everything)

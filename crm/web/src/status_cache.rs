@@ -31,7 +31,7 @@ pub(crate) struct CachedStatus {
 
 #[derive(Debug, Default)]
 pub(crate) struct Past {
-    pub(crate) story: OutageLog,
+    pub(crate) outages: OutageLog,
     pub(crate) events: VecDeque<StampedEvent>,
 }
 
@@ -98,7 +98,7 @@ impl Source {
     fn follow(&self) -> Result<(), ApiError> {
         // Listen first and read afterwards, so that no entry falls between the two.
         let mut news = Client::connect(&self.control)?.history(Some(u64::MAX), true)?;
-        let mut past = Past { story: OutageLog::new(INTERRUPTIONS), events: VecDeque::new() };
+        let mut past = Past { outages: OutageLog::new(INTERRUPTIONS), events: VecDeque::new() };
         let mut newest = BTreeMap::new();
         for event in Client::connect(&self.control)?.history(None, false)? {
             let event = event?;
@@ -111,7 +111,7 @@ impl Source {
             if newest.get(&event.on).is_none_or(|newest| event.number > *newest) {
                 past.add(event);
             }
-            if past.story.is_disordered() || news.missed() > 0 {
+            if past.outages.is_disordered() || news.missed() > 0 {
                 break;
             }
         }
@@ -121,7 +121,7 @@ impl Source {
 
 impl Past {
     fn add(&mut self, event: StampedEvent) {
-        self.story.tell(&event);
+        self.outages.tell(&event);
         if event.event.severity > Severity::Info || is_told(&event.event) {
             self.events.push_back(event);
         }

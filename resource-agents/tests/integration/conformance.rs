@@ -171,7 +171,7 @@ fn each_flaw_is_caught_by_name() {
 
 /// A correct agent that keeps a process running, with `from` replaced by `to`. Its parameter is
 /// `NAME`.
-fn keeper(directory: &Path, from: &str, to: &str) -> PathBuf {
+fn sample_agent(directory: &Path, from: &str, to: &str) -> PathBuf {
     let text = r#"#!/bin/sh
 started() { until grep -qa ^sleep /proc/$1/cmdline; do :; done; }
 pids() { pgrep -f "^sleep 61[0-9]*$NAME\$"; }
@@ -193,7 +193,7 @@ exit 0
     let text =
         text.replace("NAME", "CRM_NUMBER").replace("\"name\":\"name\"", "\"name\":\"number\"");
     assert!(text.contains(from), "{from}");
-    let path = directory.join("keeper");
+    let path = directory.join("sample_agent");
     let _ = fs::remove_file(&path);
     fs::write(&path, text.replace(from, to)).expect("script");
     fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).expect("executable");
@@ -205,7 +205,8 @@ fn each_false_status_is_caught_by_name() {
     isolated(|directory| {
         let options = options(directory, &[("number", "7")]);
         fs::create_dir_all(&options.state_dir).expect("directory");
-        let report = run(&Agent::Executable(keeper(directory, "sleep 611", "sleep 611")), &options);
+        let report =
+            run(&Agent::Executable(sample_agent(directory, "sleep 611", "sleep 611")), &options);
         passes(&report);
         let skipped = report.checks.iter().filter(|one| matches!(one.verdict, Verdict::Skipped(_)));
         assert_eq!(skipped.count(), 1, "only `validate`, which it does not know:\n{report}");
@@ -233,14 +234,14 @@ fn each_false_status_is_caught_by_name() {
                 "number: 7-another",
             ),
         ] {
-            let path = keeper(directory, from, to);
+            let path = sample_agent(directory, from, to);
             let report = run(&Agent::Executable(path), &options);
             let found = report.failures().any(|failed| {
                 failed.name == check
                     && matches!(&failed.verdict, Verdict::Failed(text) if text.contains(why))
             });
             assert!(found, "{to}: expected {check:?} to fail with {why:?}:\n{report}");
-            let sound = keeper(directory, "sleep 611", "sleep 611");
+            let sound = sample_agent(directory, "sleep 611", "sleep 611");
             let mut stop = std::process::Command::new(sound);
             stop.arg("stop").env("CRM_NUMBER", "7").env("CRM_STATE_DIR", &options.state_dir);
             assert!(stop.status().expect("stop").success());

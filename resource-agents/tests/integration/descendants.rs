@@ -255,15 +255,15 @@ fn i1_processes_that_reuse_its_pids_are_not_killed() {
         fs::write("/proc/sys/kernel/ns_last_pid", (main - 1).to_string()).expect("the next number");
         let mut command = Command::new("setsid");
         command.args(["sh", "-c", "sleep 6462 & wait"]).stdin(Stdio::null()).stdout(Stdio::null());
-        let mut stranger = command.spawn().expect("a stranger");
-        assert_eq!(stranger.id().cast_signed(), main, "the number is used again");
-        wait_for("the stranger's child", || !living("6462").is_empty());
+        let mut unrelated = command.spawn().expect("an unrelated process");
+        assert_eq!(unrelated.id().cast_signed(), main, "the number is used again");
+        wait_for("the unrelated process's child", || !living("6462").is_empty());
         service.run("status").code(7);
         // It leaves a session without a leader behind, as daemons do.
-        stranger.kill().expect("kill");
-        stranger.wait().expect("its end");
+        unrelated.kill().expect("kill");
+        unrelated.wait().expect("its end");
         service.run("status").code(7);
         service.run("stop").ok();
-        assert_eq!(living("6462").len(), 1, "a stranger was hit");
+        assert_eq!(living("6462").len(), 1, "an unrelated process was hit");
     });
 }

@@ -107,7 +107,7 @@ fn i1_another_filesystem_at_the_mount_point_is_not_the_resource() {
             data.run("status").code(7).because("is there");
             data.run("start").code(1).because("unmount it first");
             data.run("stop").ok();
-            assert!(is_mounted(&at), "a stranger's disk was unmounted");
+            assert!(is_mounted(&at), "an unrelated disk was unmounted");
         }
         // The device no longer has a name that could identify it.
         let data = filesystem(directory, "/dev/disk/by-id/gone", &at, "ext4");
@@ -289,11 +289,11 @@ fn i1_a_mount_below_a_covered_directory_is_not_taken_for_another() {
         data.run("start").ok();
         tool(&format!("mount -t tmpfs cover {}", parent.display()));
         fs::create_dir(&at).expect("directory");
-        tool(&format!("mount -t tmpfs stranger {}", at.display()));
+        tool(&format!("mount -t tmpfs unrelated {}", at.display()));
         data.run("status").code(1).because("cover is mounted over tmpfs");
         data.run("start").code(1).because("cover is mounted over tmpfs");
         data.run("stop").code(1).because("unmount that first");
-        assert!(fs::read_to_string("/proc/self/mountinfo").expect("info").contains(" stranger "));
+        assert!(fs::read_to_string("/proc/self/mountinfo").expect("info").contains(" unrelated "));
         tool(&format!("umount {}", at.display()));
         tool(&format!("umount {}", parent.display()));
         data.run("stop").ok();

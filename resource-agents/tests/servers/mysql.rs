@@ -191,7 +191,7 @@ fn a_starting_server_is_recognised_and_an_unmanaged_one_is_stopped() {
         slow.run("stop").ok();
 
         let datadir = volumes[0].join("db").display().to_string();
-        let mut stranger = Command::new("mariadbd")
+        let mut unmanaged = Command::new("mariadbd")
             .args(["--no-defaults", "--user=mysql", "--skip-networking"])
             .arg(format!("--datadir={datadir}"))
             .arg(format!("--socket={datadir}/mysqld.sock"))
@@ -199,10 +199,10 @@ fn a_starting_server_is_recognised_and_an_unmanaged_one_is_stopped() {
             .spawn()
             .expect("mariadbd");
         let one = instance(directory, "one", &volumes[0], "3311", "");
-        wait_for("the stranger", || one.run("status").code == 0);
-        assert_eq!(pid(&one.run("start").ok()), stranger.id().to_string(), "it is the one");
+        wait_for("the unmanaged server", || one.run("status").code == 0);
+        assert_eq!(pid(&one.run("start").ok()), unmanaged.id().to_string(), "it is the one");
         one.run("stop").ok();
-        assert!(stranger.wait().expect("its end").success(), "a clean shutdown");
+        assert!(unmanaged.wait().expect("its end").success(), "a clean shutdown");
     });
 }
 
@@ -238,11 +238,11 @@ fn i1_a_supervisor_does_not_restart_a_stopped_server() {
         assert_eq!((answer.code, later), (0, 7), "{answer:#?}");
 
         // An unknown supervisor is named, and the stop fails.
-        let script = directory.join("keeper");
-        fs::write(&script, "#!/bin/sh\nwhile :; do mariadbd \"$@\"; done\n").expect("keeper");
+        let script = directory.join("respawner");
+        fs::write(&script, "#!/bin/sh\nwhile :; do mariadbd \"$@\"; done\n").expect("respawner");
         tool(&format!("chmod 755 {}", script.display()));
         let (answer, _) = guarded(&mut Command::new(&script));
-        answer.code(1).because("(keeper)");
+        answer.code(1).because("(respawner)");
         one.run("stop").ok();
         one.run("status").code(7);
     });

@@ -126,7 +126,7 @@ fn two_instances_start_answer_recover_and_stop_apart() {
         tool(&format!("kill -9 {own}"));
         wait_for("its end", || !lives(&own));
         one.run("status").code(7);
-        let mut stranger = Command::new("runuser")
+        let mut unrelated = Command::new("runuser")
             .args(["-u", "postgres", "--", "/bin/sleep", "600"])
             .spawn()
             .expect("sleep");
@@ -134,7 +134,7 @@ fn two_instances_start_answer_recover_and_stop_apart() {
             let found = Command::new("pgrep").args(["-u", "postgres", "-x", "sleep"]).output();
             String::from_utf8_lossy(&found.expect("pgrep").stdout).trim().to_owned()
         };
-        wait_for("the stranger", || !sleeper().is_empty());
+        wait_for("the unrelated process", || !sleeper().is_empty());
         let file = first.join("postmaster.pid");
         let text = fs::read_to_string(&file).expect("it was left behind");
         fs::write(&file, text.replacen(&own, &sleeper(), 1)).expect("another number");
@@ -142,9 +142,9 @@ fn two_instances_start_answer_recover_and_stop_apart() {
         one.run("stop").ok();
         let own = pid(&one.run("start").ok());
         assert_eq!(sql(directory, "5501", "SELECT n FROM t"), "1");
-        assert!(!sleeper().is_empty(), "the stranger was ended");
+        assert!(!sleeper().is_empty(), "the unrelated process was ended");
         tool(&format!("kill {}", sleeper()));
-        stranger.wait().expect("its end");
+        unrelated.wait().expect("its end");
 
         // A hung server is reported as failed.
         tool(&format!("kill -STOP {own}"));
@@ -192,7 +192,7 @@ fn i1_an_unmanaged_server_is_identified_and_stopped() {
                 .expect("postgres")
         };
         let mut server = by_hand(&first);
-        wait_for("the stranger", || one.run("status").code == 0);
+        wait_for("the unmanaged server", || one.run("status").code == 0);
         let own = pid(&one.run("start").ok());
         assert_eq!(
             fs::read_to_string(format!("/proc/{own}/comm")).expect("it runs").trim(),

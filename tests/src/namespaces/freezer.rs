@@ -91,9 +91,9 @@ impl Laboratory {
     /// Every process in a node's PID namespace, by its number on the host.
     fn processes_of(&self, name: &str) -> Vec<i32> {
         let power = self.power.lock().unwrap_or_else(PoisonError::into_inner);
-        let Some(keeper) = power.keepers.get(name) else { return Vec::new() };
+        let Some(holder) = power.holders.get(name) else { return Vec::new() };
         let of = |pid: i32| std::fs::read_link(format!("/proc/{pid}/ns/pid")).ok();
-        let own = of(keeper.pid);
+        let own = of(holder.pid);
         let all = std::fs::read_dir("/proc").into_iter().flatten().flatten();
         all.filter_map(|entry| entry.file_name().to_str()?.parse().ok())
             .filter(|pid| own.is_some() && of(*pid) == own)

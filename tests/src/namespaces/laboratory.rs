@@ -7,7 +7,7 @@ use super::packet_injector::Radio;
 use super::probe::Probe;
 use super::watchdog::Watchdogs;
 use crm_core::status::{LinkStatus, Status};
-use crm_sandbox::{FenceMode, Keeper, Power, SharedPower, Switchboard, script};
+use crm_sandbox::{FenceMode, NamespaceHolder, Power, SharedPower, Switchboard, script};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -50,8 +50,8 @@ pub struct Laboratory {
     pub directory: PathBuf,
     pub nodes: BTreeMap<String, Node>,
     options: Options,
-    switch: Keeper,
-    client: Keeper,
+    switch: NamespaceHolder,
+    client: NamespaceHolder,
     pub(super) power: SharedPower,
     _switchboard: Switchboard,
     watchdogs: Option<Watchdogs>,
@@ -74,14 +74,14 @@ impl Laboratory {
             std::env::temp_dir().join(format!("crm-laboratory-{}-{number}", std::process::id()));
         std::fs::create_dir_all(&directory).expect("a directory for the laboratory");
         let program = options.program.clone().unwrap_or_else(crm_program);
-        let switch = Keeper::start("switch").expect("the switch");
-        let client = Keeper::start("client").expect("the client");
+        let switch = NamespaceHolder::start("switch").expect("the switch");
+        let client = NamespaceHolder::start("client").expect("the client");
         for link in 0..options.links {
             ip(&switch, &format!("link add br{link} type bridge"));
             ip(&switch, &format!("link set br{link} up"));
         }
         let power: SharedPower = Arc::new(Mutex::new(Power {
-            keepers: BTreeMap::new(),
+            holders: BTreeMap::new(),
             mode: FenceMode::Works,
             requests: Vec::new(),
             killed: Vec::new(),
@@ -279,38 +279,38 @@ impl Laboratory {
     /// Ends every process of a node at once, and its network with it.
     pub fn power_off(&self, name: &str) {
         let mut power = self.power.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(mut keeper) = power.keepers.remove(name) {
-            keeper.kill().expect("every process of the node ends");
+        if let Some(mut holder) = power.holders.remove(name) {
+            holder.kill().expect("every process of the node ends");
         }
     }
 
     /// Gives a node fresh namespaces on its old disk. `run` is empty, as after a boot.
     pub fn power_on(&self, name: &str) {
         fresh_run(&self.node(name).disk).expect("run directory");
-        let keeper = Keeper::start(name).expect("the node's namespaces");
+        let holder = NamespaceHolder::start(name).expect("the node's namespaces");
         for link in 0..self.options.links {
             let last = self.options.machines().position(|n| n == name).unwrap_or(200) + 1;
-            self.plug(&keeper, name, link, last);
+            self.plug(&holder, name, link, last);
         }
         self.power
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
-            .keepers
-            .insert(name.to_owned(), keeper);
+            .holders
+            .insert(name.to_owned(), holder);
     }
 
-    fn plug(&self, keeper: &Keeper, name: &str, link: u8, last: usize) {
+    fn plug(&self, holder: &NamespaceHolder, name: &str, link: u8, last: usize) {
         // Interface names have 15 characters at most.
         let port = format!("p{link}{}", &name[..name.len().min(10)]);
         // What a killed node leaves may take the kernel a moment to remove.
         let _ = self.switch.on_network("ip").args(["link", "del", &port]).output();
         ip(
             &self.switch,
-            &format!("link add {port} type veth peer name eth{link} netns {}", keeper.pid),
+            &format!("link add {port} type veth peer name eth{link} netns {}", holder.pid),
         );
         ip(&self.switch, &format!("link set {port} master br{link} up"));
-        ip(keeper, &format!("addr add 10.77.{link}.{last}/24 dev eth{link}"));
-        ip(keeper, &format!("link set eth{link} up"));
+        ip(holder, &format!("addr add 10.77.{link}.{last}/24 dev eth{link}"));
+        ip(holder, &format!("link set eth{link} up"));
     }
 
     /// Pulls or plugs the cable of one link of a node.
@@ -354,7 +354,7 @@ impl Laboratory {
     #[must_use]
     pub fn try_process_of(&self, node: &str) -> Option<i32> {
         let power = self.power.lock().unwrap_or_else(PoisonError::into_inner);
-        Some(power.keepers.get(node)?.pid)
+        Some(power.holders.get(node)?.pid)
     }
 
     /// The same of the client beside the cluster.
@@ -398,16 +398,16 @@ impl Laboratory {
     pub fn probe_inside(&self, node: &str, address: &str, period: Duration) -> Probe {
         let address = address.parse().unwrap_or_else(|error| panic!("{address}: {error}"));
         let power = self.power.lock().unwrap_or_else(PoisonError::into_inner);
-        let keeper = power.keepers.get(node).unwrap_or_else(|| panic!("{node} is down"));
-        Probe::start(keeper.pid, address, period)
+        let holder = power.holders.get(node).unwrap_or_else(|| panic!("{node} is down"));
+        Probe::start(holder.pid, address, period)
     }
 
-    /// A stranger in the client's network who speaks to a node's heartbeat port.
+    /// An intruder in the client's network that sends to a node's heartbeat port.
     #[must_use]
     pub fn radio(&self, node: &str) -> Radio {
         let power = self.power.lock().unwrap_or_else(PoisonError::into_inner);
-        let keeper = power.keepers.get(node).unwrap_or_else(|| panic!("{node} is down"));
-        let receiver = PathBuf::from(format!("/proc/{}/net/udp", keeper.pid));
+        let holder = power.holders.get(node).unwrap_or_else(|| panic!("{node} is down"));
+        let receiver = PathBuf::from(format!("/proc/{}/net/udp", holder.pid));
         let target = format!("{}:694", self.address(node, 0));
         Radio { speaker: self.client.pid, receiver, target }
     }
@@ -429,7 +429,7 @@ impl Drop for Laboratory {
     fn drop(&mut self) {
         drop(self.watchdogs.take());
         let mut power = self.power.lock().unwrap_or_else(PoisonError::into_inner);
-        power.keepers.clear();
+        power.holders.clear();
         drop(power);
         for node in self.nodes.values_mut() {
             if let Some(mut daemon) = node.daemon.take() {
@@ -470,8 +470,8 @@ fn fresh_run(disk: &Path) -> std::io::Result<()> {
     Ok(())
 }
 
-fn ip(keeper: &Keeper, words: &str) {
-    let done = keeper.on_network("ip").args(words.split_whitespace()).output().expect("ip");
+fn ip(holder: &NamespaceHolder, words: &str) {
+    let done = holder.on_network("ip").args(words.split_whitespace()).output().expect("ip");
     let error = String::from_utf8_lossy(&done.stderr);
     assert!(done.status.success(), "ip {words}: {error}");
 }

@@ -25,7 +25,7 @@ mod witness;
 
 pub use address_watch::Holding;
 pub use cpu_load::Busy;
-pub use crm_sandbox::{FenceMode, Keeper};
+pub use crm_sandbox::{FenceMode, NamespaceHolder};
 pub use disk::Disk;
 pub use host_stalls::Metronome;
 pub use ipmi::IpmiBoards;

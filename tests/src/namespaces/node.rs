@@ -65,14 +65,14 @@ impl Node {
     #[must_use]
     pub fn try_command(&self, program: &str) -> Option<Command> {
         let power = self.power.lock().unwrap_or_else(PoisonError::into_inner);
-        let mut command = power.keepers.get(&self.name)?.command(program);
+        let mut command = power.holders.get(&self.name)?.command(program);
         self.environment(&mut command);
         Some(command)
     }
 
     #[must_use]
     pub fn is_up(&self) -> bool {
-        self.power.lock().unwrap_or_else(PoisonError::into_inner).keepers.contains_key(&self.name)
+        self.power.lock().unwrap_or_else(PoisonError::into_inner).holders.contains_key(&self.name)
     }
 
     /// Runs a command to its end, which must come within a minute.

@@ -133,9 +133,9 @@ impl Dog {
                     let seconds = std::str::from_utf8(line).ok().and_then(|text| text.parse().ok());
                     rest = rest.get(line.len() + 1..).unwrap_or_default();
                     let power = self.power.lock().unwrap_or_else(PoisonError::into_inner);
-                    *armed = seconds.zip(power.keepers.get(&self.node)).map(|(seconds, keeper)| {
+                    *armed = seconds.zip(power.holders.get(&self.node)).map(|(seconds, holder)| {
                         let margin = Duration::from_secs(seconds);
-                        Armed { boot: keeper.pid, margin, fed: Instant::now() }
+                        Armed { boot: holder.pid, margin, fed: Instant::now() }
                     });
                 }
                 b'V' => *armed = None,
@@ -151,12 +151,12 @@ impl Dog {
     /// Ends the boot that armed it; a later one is not its affair.
     fn reset(&self, boot: i32) {
         let mut power = self.power.lock().unwrap_or_else(PoisonError::into_inner);
-        let Some(keeper) = power.keepers.get_mut(&self.node).filter(|keeper| keeper.pid == boot)
+        let Some(holder) = power.holders.get_mut(&self.node).filter(|holder| holder.pid == boot)
         else {
             return;
         };
-        keeper.kill().expect("every process of the node ends");
-        power.keepers.remove(&self.node);
+        holder.kill().expect("every process of the node ends");
+        power.holders.remove(&self.node);
         let mut resets = self.resets.lock().unwrap_or_else(PoisonError::into_inner);
         resets.push((self.node.clone(), Instant::now()));
     }

@@ -1,7 +1,7 @@
 //! A real database on a real filesystem, by the agent `mysql`, and a client that only knows its address.
 
 use super::support::{THREE, TWO, WEB, bring_back, patient, pids, say, wait_whole, with_device};
-use crm_tests::namespaces::{Disk, Keeper, Laboratory, Options};
+use crm_tests::namespaces::{Disk, Laboratory, NamespaceHolder, Options};
 use std::collections::BTreeSet;
 use std::process::Stdio;
 use std::time::{Duration, Instant};
@@ -20,7 +20,7 @@ const OPTIONS: &str = "[mysqld]\\ntmpdir=/run/lock/data/tmp\\ninit-file=/run/loc
 
 /// Puts an empty database on the disk, as an administrator would before the cluster manages it.
 fn install(disk: &Disk) {
-    let admin = Keeper::start("admin").expect("a place to mount the disk");
+    let admin = NamespaceHolder::start("admin").expect("a place to mount the disk");
     // Its temporary files are named after its process number, which two namespaces may share.
     let steps = format!(
         "set -e; mkdir -p {AT}; mount {} {AT}; mkdir {AT}/tmp; export TMPDIR={AT}/tmp; \

@@ -157,7 +157,7 @@ fn log_of(lab: &Laboratory, node: &str) -> String {
     lines.collect::<Vec<_>>().join("\n")
 }
 
-fn strangers_are_counted_exactly(names: &[&str]) {
+fn intruders_are_counted_exactly(names: &[&str]) {
     let mut lab = Laboratory::new(Options::new(names, 1));
     let config = patient(&with_device(&lab, &web_group("web", &names.join(", "), WEB, 80)));
     lab.found(&config);
@@ -179,8 +179,8 @@ fn strangers_are_counted_exactly(names: &[&str]) {
     let mut rng = Rng::with_seed(2026);
     let mut random = [0; 32];
     random.iter_mut().for_each(|byte| *byte = rng.u8(..));
-    let stranger = generate(random);
-    let unknown = stranger.replace("auth 1", "auth 9").replace("\n1 aead", "\n9 aead");
+    let foreign_keys = generate(random);
+    let unknown = foreign_keys.replace("auth 1", "auth 9").replace("\n1 aead", "\n9 aead");
     let newer: Vec<Vec<u8>> = to_alpha
         .iter()
         .cloned()
@@ -196,7 +196,7 @@ fn strangers_are_counted_exactly(names: &[&str]) {
         ("magic", vec![b"what is this to you, a name server?".to_vec(); 50]),
         ("version", newer),
         // The wrong key, a key that nobody has, another cluster with the very same key.
-        ("authentication", sealed(other_keys(&stranger), "lab", "beta", 300)),
+        ("authentication", sealed(other_keys(&foreign_keys), "lab", "beta", 300)),
         ("unknown_key", sealed(other_keys(&unknown), "lab", "beta", 200)),
         ("cluster", sealed(keys(&lab), "another", "beta", 400)),
         // Alpha's name from another incarnation, and alpha's own words thrown back at it.
@@ -252,7 +252,7 @@ fn strangers_are_counted_exactly(names: &[&str]) {
     assert_eq!(decisions(&before), decisions(&after), "{}", lab.logs());
     let lost_now: u64 = names.iter().map(|name| missed(&lab, name)).sum();
     assert_eq!(lost_now, lost, "{}", lab.logs());
-    assert_eq!(log_of(&lab, "alpha"), log, "a stranger can fill the log");
+    assert_eq!(log_of(&lab, "alpha"), log, "an intruder can fill the log");
 
     old_packets_prove_nothing(&mut lab, &to_alpha);
     assert!(lab.fence_requests().is_empty(), "{}", lab.logs());
@@ -297,12 +297,12 @@ fn replays_keep_nobody_alive(lab: &Laboratory) {
 
 #[test]
 fn i9_of_two_nodes_foreign_packets_are_counted_exactly_and_change_nothing() {
-    strangers_are_counted_exactly(TWO);
+    intruders_are_counted_exactly(TWO);
 }
 
 #[test]
 fn i9_of_three_nodes_foreign_packets_are_counted_exactly_and_change_nothing() {
-    strangers_are_counted_exactly(THREE);
+    intruders_are_counted_exactly(THREE);
 }
 
 /// Does something to the key file of each node, and waits until each daemon has read it.

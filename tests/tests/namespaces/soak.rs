@@ -17,11 +17,11 @@ fn i1_i7_i10_minute_of_faults_and_commands_breaks_nothing_and_idle_logs_nothing(
         .stdin(Stdio::null())
         .output()
         .expect("the soak");
-    let story = String::from_utf8_lossy(&done.stderr).into_owned();
+    let printed = String::from_utf8_lossy(&done.stderr).into_owned();
     let summary = std::fs::read(out.join("summary.json")).unwrap_or_default();
     let summary: serde_json::Value = serde_json::from_slice(&summary).unwrap_or_default();
     let nodes = std::fs::read_to_string(out.join("nodes.log")).unwrap_or_default();
-    assert!(done.status.success(), "{story}\n{nodes}");
+    assert!(done.status.success(), "{printed}\n{nodes}");
     let number = |at: &str| summary.pointer(at).and_then(serde_json::Value::as_f64).unwrap_or(0.0);
     say(format!(
         "{} storms, {} boots, {} looks, {} HTTP and {} ARP answers; quiet {:.0} s, {} lines",
@@ -33,8 +33,8 @@ fn i1_i7_i10_minute_of_faults_and_commands_breaks_nothing_and_idle_logs_nothing(
         number("/quiet_seconds"),
         number("/quiet_log_lines"),
     ));
-    assert!(number("/cycles") >= 1.0 && number("/probe/looks") >= 500.0, "{story}");
+    assert!(number("/cycles") >= 1.0 && number("/probe/looks") >= 500.0, "{printed}");
     let faults =
         summary.pointer("/faults").and_then(|all| all.as_object()).map_or(0, |all| all.len());
-    assert!(faults >= 4, "{story}");
+    assert!(faults >= 4, "{printed}");
 }

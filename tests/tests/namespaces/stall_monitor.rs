@@ -25,9 +25,9 @@ while os.sched_getaffinity(loop) != allowed:
 print(round((time.monotonic() - begun) * 1000))
 ";
 
-fn lookouts(lab: &Laboratory, daemon: &str) -> usize {
+fn stall_monitors(lab: &Laboratory, daemon: &str) -> usize {
     let names = lab.node("alpha").run("sh", &["-c", &format!("cat /proc/{daemon}/task/*/comm")]);
-    names.stdout.lines().filter(|name| *name == "crmd-lookout").count()
+    names.stdout.lines().filter(|name| *name == "crmd-stall-mon").count()
 }
 
 fn apply(lab: &Laboratory, config: &str) {
@@ -45,10 +45,12 @@ fn with_a_short_dead_time_the_event_loop_leaves_a_stalled_processor() {
     lab.found(&usual);
     wait_whole(&lab);
     let daemon = lab.node("alpha").daemon_pid().expect("a daemon").to_string();
-    assert_eq!(lookouts(&lab, &daemon), 0);
+    assert_eq!(stall_monitors(&lab, &daemon), 0);
 
     apply(&lab, &usual.replace(HEARTBEAT, SHORT));
-    lab.wait("two lookouts", Duration::from_secs(10), |lab| lookouts(lab, &daemon) == 2);
+    lab.wait("two stall monitors", Duration::from_secs(10), |lab| {
+        stall_monitors(lab, &daemon) == 2
+    });
     for processor in ends {
         let arguments = ["-c", WITHHOLD, &daemon, &processor.to_string()];
         let done = lab.node("alpha").run("python3", &arguments);
@@ -59,5 +61,5 @@ fn with_a_short_dead_time_the_event_loop_leaves_a_stalled_processor() {
     assert!(!lab.logs().contains("peer-lost"), "{}", lab.logs());
 
     apply(&lab, &usual);
-    lab.wait("no lookouts", Duration::from_secs(10), |lab| lookouts(lab, &daemon) == 0);
+    lab.wait("no stall monitors", Duration::from_secs(10), |lab| stall_monitors(lab, &daemon) == 0);
 }

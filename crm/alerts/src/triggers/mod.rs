@@ -96,7 +96,7 @@ impl Watch {
     }
 
     pub(crate) fn is_disordered(&self) -> bool {
-        self.notices.story.is_disordered()
+        self.notices.outages.is_disordered()
     }
 
     /// Whether something waits for time to pass.
@@ -136,7 +136,10 @@ impl Watch {
             (self.duty, self.calm_since) = (duty, now);
         }
         for group in picture.status.groups.iter().filter(|it| is_served(it, &picture.status)) {
-            group.owner.iter().for_each(|owner| self.notices.story.assume_served(&group.id, owner));
+            group
+                .owner
+                .iter()
+                .for_each(|owner| self.notices.outages.assume_served(&group.id, owner));
         }
         let (marks, horizon) = (&self.marks, self.horizon());
         self.notices.pending.retain(|it| it.number > horizon && !marks.has_notice(&it.alert.key));
@@ -164,7 +167,7 @@ impl Watch {
     /// Finished outages that were long enough for an alert, and that no resolution has covered.
     fn unreported(&self, group: &GroupId) -> impl Iterator<Item = &Interruption> {
         let after = self.marks.ended(&conditions::down(group)).max(self.horizon());
-        self.notices.story.of(group).filter(move |past| {
+        self.notices.outages.of(group).filter(move |past| {
             past.ended_number.is_some_and(|end| end > after && deserves_alert(past, end))
                 && !past.stopped
         })
@@ -218,7 +221,7 @@ impl Watch {
     }
 
     fn going_on(&self, group: &GroupId) -> Option<&Interruption> {
-        self.notices.story.of(group).last().filter(|last| last.ended.is_none() && !last.stopped)
+        self.notices.outages.of(group).last().filter(|last| last.ended.is_none() && !last.stopped)
     }
 
     fn note_changes(&mut self, present: &BTreeMap<String, Alert>, status: &Status) {
@@ -363,7 +366,7 @@ impl Watch {
         };
         let later = self
             .notices
-            .story
+            .outages
             .of(&group)
             .filter(|past| !past.stopped && past.ended_number > Some(open.number));
         let earlier = self.unreported(&group).filter(|past| past.ended_number <= Some(open.number));

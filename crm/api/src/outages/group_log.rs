@@ -65,7 +65,8 @@ pub(super) struct GroupLog {
     pub(super) failure: Option<(Moment, String)>,
     decision: Option<(Moment, MoveMotive, String)>,
     /// A fault after which the group runs again without an event that begins an interruption.
-    hindrance: Option<String>,
+    #[serde(rename = "hindrance")]
+    external_fault: Option<String>,
     /// An external fault has begun the open interruption, and nothing else has happened since.
     only_hindered: bool,
     /// Frozen I/O has begun the open interruption, and nothing has been stopped since.
@@ -302,7 +303,8 @@ impl GroupLog {
                 }
                 // A restart after an external fault has no event of its own at its beginning.
                 let began = at.before(event.lasted);
-                let cause = self.hindrance.take().or(self.failure.take().map(|(_, cause)| cause));
+                let cause =
+                    self.external_fault.take().or(self.failure.take().map(|(_, cause)| cause));
                 if let Some(cause) = cause.filter(|_| at.since(began) >= NOTICEABLE) {
                     self.begin(group, began, cause, true);
                 }
@@ -316,7 +318,7 @@ impl GroupLog {
             }
             EventCode::GroupThawed if serves && self.only_frozen => self.end(on, at, keep),
             EventCode::TakenAway | EventCode::CannotRunNow if serves => {
-                self.hindrance = Some(event.text.clone());
+                self.external_fault = Some(event.text.clone());
                 self.only_frozen = false;
                 if let (EventData::CannotRunNow { resource, reason, .. }, None) =
                     (&event.data, &self.open)
@@ -396,7 +398,7 @@ impl GroupLog {
             }
             EventCode::GroupStarting => self.start(group, on, at),
             EventCode::ResourceRecovered if serves => {
-                self.hindrance = self.failure.take().map(|(_, cause)| cause);
+                self.external_fault = self.failure.take().map(|(_, cause)| cause);
             }
             EventCode::TakenUnfenced | EventCode::Retrying | EventCode::RetryingHere => {
                 self.note(&event.text)

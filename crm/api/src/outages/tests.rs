@@ -6,29 +6,29 @@ use crm_core::status::event::{
 use crm_core::types::time::Span;
 
 fn told(entries: &[(u64, &str, EventData)]) -> OutageLog {
-    let mut story = OutageLog::new(4);
+    let mut log = OutageLog::new(4);
     for (secs, on, event) in entries {
         let at = Duration::from_secs(*secs);
-        story.tell(&StampedEvent {
+        log.tell(&StampedEvent {
             number: secs * 1_000_000,
             time: crate::rfc3339(at),
             on: Some((*on).into()),
             event: reworded(event.clone()),
         });
     }
-    story
+    log
 }
 
 #[test]
 fn a_dead_node_s_group_was_down_from_its_last_heartbeat_until_another_one_served_it() {
-    let story = told(&[
+    let log = told(&[
         (10, "alpha", running()),
         (21, "beta", lost(Span::secs(1))),
         (22, "beta", EventData::Fenced { node: "alpha".into(), was_off: false }),
         (22, "beta", decided(GrantChange::Assigned { to: "beta".into() }, MoveMotive::Placement)),
         (24, "beta", running()),
     ]);
-    let all: Vec<&Interruption> = story.of(&"web".into()).collect();
+    let all: Vec<&Interruption> = log.of(&"web".into()).collect();
     let [only] = all[..] else { panic!("{all:?}") };
     assert_eq!((only.began, only.ended), (Duration::from_secs(20), Some(Duration::from_secs(24))));
     assert_eq!(
@@ -37,22 +37,19 @@ fn a_dead_node_s_group_was_down_from_its_last_heartbeat_until_another_one_served
     );
     assert!(only.fault && !only.by_operator);
     assert_eq!(only.evidence.len(), 2);
-    assert!(story.down_since().is_empty());
+    assert!(log.down_since().is_empty());
 }
 
 #[test]
 fn a_failure_begins_when_it_was_seen_and_goes_on_until_the_group_runs() {
-    let story = told(&[
+    let log = told(&[
         (10, "alpha", running()),
         (30, "alpha", crashed()),
         (31, "alpha", given_up()),
         (31, "alpha", stopping()),
     ]);
-    assert_eq!(story.down_since(), [("web".into(), Duration::from_secs(30))].into());
-    assert_eq!(
-        story.all().next().unwrap().lasted(Duration::from_secs(40)),
-        Duration::from_secs(10)
-    );
+    assert_eq!(log.down_since(), [("web".into(), Duration::from_secs(30))].into());
+    assert_eq!(log.all().next().unwrap().lasted(Duration::from_secs(40)), Duration::from_secs(10));
 }
 
 #[test]
@@ -75,7 +72,7 @@ fn a_node_that_was_only_cut_off_has_served_all_the_time() {
 
 #[test]
 fn a_stop_has_the_decision_before_it_as_its_cause() {
-    let story = told(&[
+    let log = told(&[
         (10, "alpha", running()),
         (
             30,
@@ -86,24 +83,24 @@ fn a_stop_has_the_decision_before_it_as_its_cause() {
         (31, "beta", running()),
         (40, "beta", running()),
     ]);
-    let causes: Vec<_> = story.all().map(|past| (past.by_operator, past.fault)).collect();
+    let causes: Vec<_> = log.all().map(|past| (past.by_operator, past.fault)).collect();
     assert_eq!(causes, [(true, false)]);
 }
 
 /// A daemon starts on `on` at `secs`, after `gone` seconds without a sign of life.
-fn boot(story: &mut OutageLog, secs: u64, on: &str, gone: Option<u64>) {
+fn boot(log: &mut OutageLog, secs: u64, on: &str, gone: Option<u64>) {
     let event = Event { lasted: gone.map(Span::secs), ..reworded(started()) };
     let (number, on) = (secs * 1_000_000, Some(on.into()));
-    story.tell(&StampedEvent { number, time: String::new(), on, event });
+    log.tell(&StampedEvent { number, time: String::new(), on, event });
 }
 
-fn add(story: &mut OutageLog, secs: u64, wall: u64, on: &str, data: EventData) {
+fn add(log: &mut OutageLog, secs: u64, wall: u64, on: &str, data: EventData) {
     let (number, time) = (secs * 1_000_000, crate::rfc3339(Duration::from_secs(wall)));
-    story.tell(&StampedEvent { number, time, on: Some(on.into()), event: reworded(data) });
+    log.tell(&StampedEvent { number, time, on: Some(on.into()), event: reworded(data) });
 }
 
-fn lengths(story: &OutageLog) -> Vec<u64> {
-    story.all().map(|past| past.lasted(Duration::MAX).as_secs()).collect()
+fn lengths(log: &OutageLog) -> Vec<u64> {
+    log.all().map(|past| past.lasted(Duration::MAX).as_secs()).collect()
 }
 
 #[test]
@@ -111,12 +108,12 @@ fn a_blackout_counts_from_the_last_sign_of_life_whichever_node_comes_back() {
     for (back, gone, length) in
         [("alpha", Some(15), 17), ("beta", Some(15), 17), ("alpha", None, 2)]
     {
-        let mut story = told(&[(10, "alpha", running())]);
-        boot(&mut story, 115, back, gone);
-        add(&mut story, 116, 116, back, EventData::GroupStarting { group: "web".into() });
-        add(&mut story, 117, 117, back, running());
-        assert_eq!(lengths(&story), [length]);
-        let past = story.all().next().unwrap();
+        let mut log = told(&[(10, "alpha", running())]);
+        boot(&mut log, 115, back, gone);
+        add(&mut log, 116, 116, back, EventData::GroupStarting { group: "web".into() });
+        add(&mut log, 117, 117, back, running());
+        assert_eq!(lengths(&log), [length]);
+        let past = log.all().next().unwrap();
         assert_eq!((past.is_upper_bound(), past.began_earlier), (back == "beta", gone.is_none()));
     }
 }
@@ -124,17 +121,17 @@ fn a_blackout_counts_from_the_last_sign_of_life_whichever_node_comes_back() {
 #[test]
 fn a_silence_is_no_outage_if_the_node_returns_with_the_group() {
     let silent = || told(&[(10, "alpha", running()), (23, "beta", lost(Span::secs(3)))]);
-    let mut story = silent();
-    boot(&mut story, 25, "alpha", Some(5));
-    add(&mut story, 26, 26, "alpha", EventData::GroupAdopted { group: "web".into() });
-    assert_eq!(lengths(&story), [0; 0]);
+    let mut log = silent();
+    boot(&mut log, 25, "alpha", Some(5));
+    add(&mut log, 26, 26, "alpha", EventData::GroupAdopted { group: "web".into() });
+    assert_eq!(lengths(&log), [0; 0]);
     for (on, end) in [
         ("beta", EventData::PeerBack { node: "alpha".into() }),
         ("alpha", EventData::Fenced { node: "beta".into(), was_off: false }),
     ] {
-        let mut story = silent();
-        add(&mut story, 30, 30, on, end);
-        assert_eq!(lengths(&story), [0; 0]);
+        let mut log = silent();
+        add(&mut log, 30, 30, on, end);
+        assert_eq!(lengths(&log), [0; 0]);
     }
 }
 
@@ -142,49 +139,49 @@ fn a_silence_is_no_outage_if_the_node_returns_with_the_group() {
 fn a_lost_carrier_is_an_outage_until_the_group_runs_again() {
     let (group, resource, agent, reason) =
         ("web".into(), "vip".into(), "vip".into(), String::new());
-    let story = told(&[
+    let log = told(&[
         (10, "alpha", running()),
         (20, "alpha", EventData::CannotRunNow { group, resource, agent, reason }),
         (24, "alpha", EventData::GroupRunning { group: "web".into(), lasted: Span::secs(4) }),
     ]);
-    assert_eq!(lengths(&story), [4]);
+    assert_eq!(lengths(&log), [4]);
 }
 
 #[test]
 fn an_ignored_failure_does_not_lengthen_a_later_move() {
-    let story = told(&[
+    let log = told(&[
         (10, "alpha", running()),
         (20, "alpha", crashed()),
         (50, "alpha", stopping()),
         (51, "beta", running()),
     ]);
-    assert_eq!(lengths(&story), [1]);
+    assert_eq!(lengths(&log), [1]);
 }
 
 #[test]
 fn a_wall_clock_that_is_a_day_ahead_changes_no_length() {
     for (first, second) in [(86_400, 0), (0, 86_400)] {
-        let mut story = told(&[(10, "alpha", running())]);
-        add(&mut story, 20, 20 + first, "alpha", stopping());
-        add(&mut story, 23, 23 + second, "beta", running());
-        assert_eq!((lengths(&story), story.all().next().unwrap().began.as_secs()), (vec![3], 20));
+        let mut log = told(&[(10, "alpha", running())]);
+        add(&mut log, 20, 20 + first, "alpha", stopping());
+        add(&mut log, 23, 23 + second, "beta", running());
+        assert_eq!((lengths(&log), log.all().next().unwrap().began.as_secs()), (vec![3], 20));
     }
 }
 
 #[test]
 fn an_operator_s_stop_does_not_lower_the_availability() {
     let stop = decided(GrantChange::StopOrdered { on: "alpha".into() }, MoveMotive::OperatorStop);
-    let mut story = told(&[
+    let mut log = told(&[
         (0, "alpha", running()),
         (50, "alpha", stop),
         (50, "alpha", stopping()),
         (950, "alpha", EventData::GroupStarting { group: "web".into() }),
         (951, "alpha", running()),
     ]);
-    assert_eq!(story.availability(1_000_000_000)[&"web".into()].day.percent(), Some(99.0));
-    assert!(!story.is_disordered());
-    add(&mut story, 40, 40, "beta", lost(Span::ZERO));
-    assert!(story.is_disordered());
+    assert_eq!(log.availability(1_000_000_000)[&"web".into()].day.percent(), Some(99.0));
+    assert!(!log.is_disordered());
+    add(&mut log, 40, 40, "beta", lost(Span::ZERO));
+    assert!(log.is_disordered());
 }
 
 #[test]
@@ -192,8 +189,8 @@ fn an_external_fault_is_an_outage_while_it_lasts_unless_it_is_over_at_once() {
     let (group, resource, agent, reason) =
         ("web".into(), "vip".into(), "vip".into(), String::new());
     let fault = (20, "alpha", EventData::CannotRunNow { group, resource, agent, reason });
-    let story = told(&[(10, "alpha", running()), fault.clone()]);
-    assert_eq!(story.availability(30_000_000)[&"web".into()].day.percent(), Some(50.0));
+    let log = told(&[(10, "alpha", running()), fault.clone()]);
+    assert_eq!(log.availability(30_000_000)[&"web".into()].day.percent(), Some(50.0));
     assert_eq!(
         lengths(&told(&[(10, "alpha", running()), fault, (20, "alpha", running())])),
         [0; 0]
@@ -203,28 +200,28 @@ fn an_external_fault_is_an_outage_while_it_lasts_unless_it_is_over_at_once() {
 #[test]
 fn a_fencing_counts_from_its_request() {
     let (node, cause) = (|| NodeId::new("alpha"), FenceCause::Operator);
-    let story = told(&[
+    let log = told(&[
         (10, "alpha", running()),
         (20, "beta", EventData::Fencing { node: node(), agents: Vec::new(), cause }),
         (23, "beta", EventData::Fenced { node: node(), was_off: false }),
         (24, "beta", running()),
     ]);
-    assert_eq!(lengths(&story), [4]);
-    assert!(story.all().all(Interruption::is_upper_bound));
+    assert_eq!(lengths(&log), [4]);
+    assert!(log.all().all(Interruption::is_upper_bound));
 }
 
 #[test]
 fn an_outage_ends_when_an_operator_stops_the_failed_group() {
     let action = Some(OperatorAction::Stop("web".into()));
-    let story = told(&[
+    let log = told(&[
         (0, "alpha", running()),
         (90, "alpha", given_up()),
         (100, "beta", EventData::Operator { by: String::new(), command: String::new(), action }),
         (1000, "alpha", EventData::GroupStarting { group: "web".into() }),
         (1000, "alpha", running()),
     ]);
-    assert_eq!(Vec::from_iter(story.all().map(|it| it.stopped)), [false, true]);
-    assert_eq!(story.availability(1_000_000_000)[&"web".into()].day.percent(), Some(90.0));
+    assert_eq!(Vec::from_iter(log.all().map(|it| it.stopped)), [false, true]);
+    assert_eq!(log.availability(1_000_000_000)[&"web".into()].day.percent(), Some(90.0));
 }
 
 #[test]

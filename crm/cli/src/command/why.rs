@@ -32,11 +32,11 @@ pub(crate) fn run(place: &NodePaths, args: &Why, output: &mut Output) -> Result<
     } else if args.json {
         output.json(group)?;
     } else {
-        let mut story = OutageLog::new(TOLD);
+        let mut outages = OutageLog::new(TOLD);
         for event in history(place, None, false)? {
-            story.tell(&event?);
+            outages.tell(&event?);
         }
-        output.text(&render::why::draw(group, &picture, &story, args.verbose, output))?;
+        output.text(&render::why::draw(group, &picture, &outages, args.verbose, output))?;
     }
     Ok(Exit::Done)
 }

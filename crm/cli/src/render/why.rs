@@ -24,7 +24,7 @@ const MENTIONED_CHARS: usize = 100;
 pub(crate) fn draw(
     group: &GroupStatus,
     picture: &Snapshot,
-    story: &OutageLog,
+    outages: &OutageLog,
     verbose: bool,
     output: &Output,
 ) -> String {
@@ -50,7 +50,7 @@ pub(crate) fn draw(
         "  {}\n",
         short(&super::groups::reason(group, &picture.status, &picture.background))
     ));
-    text.push_str(&how_it_came(group, &picture.status, story));
+    text.push_str(&how_it_came(group, &picture.status, outages));
     text.push_str(&super::services::followed(group, &picture.status));
     text.push_str(&super::needs::of_group(group, &picture.status));
     if !picture.status.complete {
@@ -64,7 +64,7 @@ pub(crate) fn draw(
     section(
         &mut text,
         "interruptions, newest last",
-        story
+        outages
             .of(&group.id)
             .filter(|past| {
                 past.ended.is_some() || !is_served(group, &picture.status) && !is_out_of_sight
@@ -146,7 +146,7 @@ fn concerns(problem: &ClusterProblem, group: &GroupStatus) -> bool {
 }
 
 /// Why a group that runs is on its node and not on another.
-fn how_it_came(group: &GroupStatus, status: &Status, story: &OutageLog) -> String {
+fn how_it_came(group: &GroupStatus, status: &Status, outages: &OutageLog) -> String {
     let Some(owner) = group.owner.as_ref().filter(|_| is_running(group, status)) else {
         return String::new();
     };
@@ -169,9 +169,9 @@ fn how_it_came(group: &GroupStatus, status: &Status, story: &OutageLog) -> Strin
         _ => None,
     });
     let origin = after_failure
-        .or_else(|| story.of(&group.id).last().and_then(arrival))
+        .or_else(|| outages.of(&group.id).last().and_then(arrival))
         .or_else(|| decided.map(|reason| format!("it was placed on {owner}: {reason}")))
-        .or_else(|| story.of(&group.id).filter_map(arrival).last())
+        .or_else(|| outages.of(&group.id).filter_map(arrival).last())
         .or_else(|| Some(format!("it was on {owner} before, and has no reason to move")));
     let back = group.reasons.0.iter().find_map(|reason| match reason {
         Reason::StaysAway { preferred } if crm_api::is_safe_target(group, preferred) => Some(format!(

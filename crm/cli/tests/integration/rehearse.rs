@@ -28,10 +28,10 @@ fn h36_verify_fails_for_unsafe_failover_and_its_token_replays() {
     let failed = report["worst"].as_array().expect("a list").iter().find(|w| w["failed"] == true);
     let token = failed.expect("a failed run")["token"].as_str().expect("a token").to_owned();
     let replay = crm(&["replay", &token, &unsafe_pair]);
-    let (story, errors) = said(&replay);
+    let (timeline, errors) = said(&replay);
     assert_eq!(replay.status.code(), Some(0), "{errors}");
-    assert!(story.contains("db IS HELD BY alpha AND beta"), "{story}");
-    // Another file is another story, and that is said.
+    assert!(timeline.contains("db IS HELD BY alpha AND beta"), "{timeline}");
+    // Another file gives another timeline, and that is reported.
     let (_, errors) = said(&crm(&["replay", &token, &file("pair-none.yaml")]));
     assert!(errors.contains("found with a different file"), "{errors}");
 }
@@ -40,9 +40,9 @@ fn h36_verify_fails_for_unsafe_failover_and_its_token_replays() {
 fn simulate_prints_a_timeline_and_locates_invalid_events() {
     let pair = file("pair-device.yaml");
     let output = crm(&["simulate", &pair, "--events", "1s crash alpha"]);
-    let (story, errors) = said(&output);
+    let (timeline, errors) = said(&output);
     assert_eq!(output.status.code(), Some(0), "{errors}");
-    assert!(story.contains("db runs on beta"), "{story}");
+    assert!(timeline.contains("db runs on beta"), "{timeline}");
     let output = crm(&["simulate", &pair, "--events", "1s crash alpha; 2s boot gamma"]);
     let (_, errors) = said(&output);
     assert_eq!(output.status.code(), Some(2));
@@ -95,8 +95,8 @@ fn a_device_time_shortens_the_wait_and_one_beyond_the_timeout_is_refused() {
         let events = ["--events", "1s hang alpha 20s", "--for", "10s"];
         crm(&[&["simulate", &file(name), "--device-time", time], &events[..]].concat())
     };
-    let (story, errors) = said(&simulate("pair-device.yaml", "300ms"));
-    assert!(story.contains("so this node waits 1."), "{story}{errors}");
+    let (timeline, errors) = said(&simulate("pair-device.yaml", "300ms"));
+    assert!(timeline.contains("so this node waits 1."), "{timeline}{errors}");
     for (name, time) in [("pair-device", "20s"), ("pair-device", "1us"), ("pair-none", "1s")] {
         let output = simulate(&format!("{name}.yaml"), time);
         assert_eq!(output.status.code(), Some(2), "{name} {time}");

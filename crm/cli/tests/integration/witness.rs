@@ -234,7 +234,7 @@ fn i9_witness_ignores_unknown_forged_and_replayed_packets() {
         said(&node.crm(&["status"])).contains("witness  online  votes only")
     });
     let before = witness.cluster("shop");
-    let stranger = UdpSocket::bind("127.0.0.1:0").expect("a socket");
+    let unknown_node = UdpSocket::bind("127.0.0.1:0").expect("a socket");
     let target = format!("{}:{PORT}", witness.address());
     let other = crm_wire::generate(std::array::from_fn(|place| place as u8));
     let other = crm_wire::AuthKeys::parse("other", &other).expect("keys");
@@ -247,7 +247,7 @@ fn i9_witness_ignores_unknown_forged_and_replayed_packets() {
         packets
     };
     for packet in of("shop").into_iter().chain(of("elsewhere")).chain(vec![b"noise".to_vec(); 50]) {
-        stranger.send_to(&packet, &target).expect("sent");
+        unknown_node.send_to(&packet, &target).expect("sent");
         std::thread::sleep(Duration::from_micros(500));
     }
     witness.wait("all of it counted", |witness| {

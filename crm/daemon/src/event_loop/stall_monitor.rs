@@ -66,7 +66,7 @@ impl StallMonitor {
             to_loop: to_loop.clone(),
         });
         for cpu in monitor_cpus {
-            let thread = Builder::new().name("crmd-lookout".to_owned()).stack_size(STACK_BYTES);
+            let thread = Builder::new().name("crmd-stall-mon".to_owned()).stack_size(STACK_BYTES);
             let monitored = monitored.clone();
             if let Err(error) = realtime::spawn(thread, move || monitored.monitor_from(cpu)) {
                 crate::log::debug(format_args!("no stall monitor on CPU {cpu}: {error}"));

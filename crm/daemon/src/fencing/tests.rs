@@ -182,11 +182,11 @@ fn cluster(devices: &[FenceDevice]) -> Cluster {
     cluster
 }
 
-/// Runs `story` while node alpha checks these devices.
+/// Runs `scenario` while node alpha checks these devices.
 fn with_checks<F: Future<Output = ()>>(
     dir: &Path,
     devices: &[FenceDevice],
-    story: impl FnOnce(Fencing, tokio::sync::mpsc::UnboundedReceiver<LoopEvent>) -> F,
+    scenario: impl FnOnce(Fencing, tokio::sync::mpsc::UnboundedReceiver<LoopEvent>) -> F,
 ) {
     nix::sys::prctl::set_child_subreaper(true).expect("subreaper");
     let runtime =
@@ -195,8 +195,8 @@ fn with_checks<F: Future<Output = ()>>(
         let (context, inbox) = call_context(dir);
         let mut fencing = Fencing::at(context.clone(), FAST);
         fencing.configure(&NodeId::new("alpha"), &cluster(devices));
-        let story = tokio::time::timeout(Duration::from_secs(60), story(fencing, inbox));
-        story.await.expect("the story ends");
+        let scenario = tokio::time::timeout(Duration::from_secs(60), scenario(fencing, inbox));
+        scenario.await.expect("the scenario ends");
         while !context.journal.open_calls().expect("journal").0.is_empty() {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }

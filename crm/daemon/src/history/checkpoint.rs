@@ -12,23 +12,25 @@ const FILE: &str = "outages.json";
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Checkpoint {
-    /// `story` has read the entries up to this number.
+    /// `outages` has read the entries up to this number.
     until: u64,
-    pub(super) story: OutageLog,
+    #[serde(rename = "story")]
+    pub(super) outages: OutageLog,
 }
 
 impl Checkpoint {
     /// An empty one if there is none that can be read.
     pub(super) fn load(directory: &Path) -> Checkpoint {
         let bytes = std::fs::read(directory.join(FILE)).unwrap_or_default();
-        serde_json::from_slice(&bytes).unwrap_or(Checkpoint { until: 0, story: OutageLog::new(1) })
+        serde_json::from_slice(&bytes)
+            .unwrap_or(Checkpoint { until: 0, outages: OutageLog::new(1) })
     }
 
     /// Takes the next stored entry, and upgrades it.
     pub(super) fn tell(&mut self, entry: &mut StampedEvent) {
         compat::events::upgrade(&mut entry.event);
         if entry.number > self.until {
-            self.story.tell(entry);
+            self.outages.tell(entry);
         }
     }
 }

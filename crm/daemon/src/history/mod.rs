@@ -36,7 +36,7 @@ const LISTENER_LAG: usize = 512;
 pub(crate) struct History {
     directory: PathBuf,
     listeners: broadcast::Sender<StampedEvent>,
-    story: Arc<Mutex<OutageLog>>,
+    outages: Arc<Mutex<OutageLog>>,
     clock: Arc<Mutex<HistoryClock>>,
     /// When the alert service last reported, or else when this daemon started.
     alert_service_seen: Arc<Mutex<Instant>>,
@@ -49,7 +49,7 @@ impl History {
         History {
             directory: state.join("history"),
             listeners,
-            story: Arc::default(),
+            outages: Arc::default(),
             clock: Arc::default(),
             alert_service_seen: Arc::new(Mutex::new(Instant::now())),
             background: Arc::default(),
@@ -67,13 +67,13 @@ impl History {
     /// The annotations that the history adds to the status.
     pub(crate) fn annotations(&self) -> Annotations {
         let clock = self.clock().read(Reading::now());
-        let availability = self.story().availability(clock);
+        let availability = self.outages().availability(clock);
         Annotations { availability, clock: Some(clock), ..self.background().clone() }
     }
 
     /// The groups that are down, and since when.
     pub(crate) fn down_since(&self) -> DownSince {
-        self.story().down_since()
+        self.outages().down_since()
     }
 
     pub(crate) fn note_alert_service(&self) {
@@ -84,8 +84,8 @@ impl History {
         locked(&self.background)
     }
 
-    fn story(&self) -> MutexGuard<'_, OutageLog> {
-        locked(&self.story)
+    fn outages(&self) -> MutexGuard<'_, OutageLog> {
+        locked(&self.outages)
     }
 
     fn clock(&self) -> MutexGuard<'_, HistoryClock> {

@@ -91,8 +91,8 @@ async fn a_joining_node_is_answered_at_its_source_address() {
 async fn only_join_requests_are_accepted_without_a_cluster_id() {
     let mut member = links("alpha", "127.0.0.1", 1, None);
     member.enter(ClusterId::of("shop")).expect("enter");
-    let mut stranger = links("beta", "127.0.0.1", 1, Some(address_of(&member)));
-    stranger.send(&Destination::Contact, &mut packet("alpha", Message::Hello), MINOR_LOWEST);
+    let mut unknown_node = links("beta", "127.0.0.1", 1, Some(address_of(&member)));
+    unknown_node.send(&Destination::Contact, &mut packet("alpha", Message::Hello), MINOR_LOWEST);
     arrival(&member).await;
     assert!(member.receive(Time(1)).is_empty());
     assert_eq!(member.report(&Default::default()).not_understood, 1);
@@ -134,9 +134,13 @@ fn i9_a_record_that_no_node_sealed_is_not_taken_from_the_witness() {
 async fn another_key_is_refused_and_counted_by_reason() {
     let mut member = links("alpha", "127.0.0.1", 1, None);
     member.enter(ClusterId::of("shop")).expect("enter");
-    let mut stranger = links("beta", "127.0.0.1", 2, Some(address_of(&member)));
+    let mut unknown_node = links("beta", "127.0.0.1", 2, Some(address_of(&member)));
     let store = crm_core::types::id::StoreId(9);
-    stranger.send(&Destination::Contact, &mut packet("", Message::Join { store }), MINOR_LOWEST);
+    unknown_node.send(
+        &Destination::Contact,
+        &mut packet("", Message::Join { store }),
+        MINOR_LOWEST,
+    );
     arrival(&member).await;
     assert!(member.receive(Time(1)).is_empty());
     let report = member.report(&Default::default());

@@ -2,7 +2,7 @@
 //! as an ordinary user inside a user namespace of its own.
 
 use crm_sandbox::{
-    FenceMode, Keeper, Power, SharedPower, Switchboard, add_port, make_bridge, script,
+    FenceMode, NamespaceHolder, Power, SharedPower, Switchboard, add_port, make_bridge, script,
 };
 use crm_test_support::{TempDir, may_use_user_namespaces, run_again};
 use std::collections::BTreeMap;
@@ -31,8 +31,8 @@ fn as_root(body: impl FnOnce()) {
     run_again(again.env(INSIDE, "1"));
 }
 
-fn start(name: &str) -> Keeper {
-    Keeper::start(name).unwrap_or_else(|error| panic!("{error}"))
+fn start(name: &str) -> NamespaceHolder {
+    NamespaceHolder::start(name).unwrap_or_else(|error| panic!("{error}"))
 }
 
 /// A namespace, held open: the kernel gives its number to no other meanwhile.
@@ -73,7 +73,7 @@ fn wait(what: &str, met: impl Fn() -> bool) {
 }
 
 /// A process that left its session and its parent, and ignores every signal that it may.
-fn stubborn(node: &Keeper) {
+fn stubborn(node: &NamespaceHolder) {
     let script = "trap '' TERM INT HUP; setsid sh -c 'trap \"\" TERM INT HUP; sleep 300' &";
     let done = node
         .command("sh")
@@ -208,7 +208,7 @@ impl Bench {
     fn new() -> Bench {
         let directory = TempDir::new();
         let power: SharedPower = Arc::new(Mutex::new(Power {
-            keepers: BTreeMap::from([("alpha".to_owned(), start("alpha"))]),
+            holders: BTreeMap::from([("alpha".to_owned(), start("alpha"))]),
             mode: FenceMode::Works,
             requests: Vec::new(),
             killed: Vec::new(),
@@ -225,7 +225,7 @@ impl Bench {
     }
 
     fn alpha(&self) -> [Namespace; 2] {
-        namespaces(self.power.lock().expect("power").keepers["alpha"].pid)
+        namespaces(self.power.lock().expect("power").holders["alpha"].pid)
     }
 }
 

@@ -6,7 +6,7 @@ use crm_sim::assumptions::Assumption;
 use crm_sim::broken_rules::Broken;
 use crm_sim::mutant::{self, Mutant};
 use crm_sim::search::layouts::{self, SEARCHED};
-use crm_sim::search::{Bounds, Cost, Found, Menu, Path, STORIES, Story, explore, replay};
+use crm_sim::search::{Bounds, Cost, Found, Menu, Path, WORKLOADS, Workload, explore, replay};
 use crm_sim::trace::Trace;
 use std::collections::BTreeSet;
 use std::io::Write;
@@ -22,10 +22,10 @@ struct Arguments {
     /// Only these layouts, with commas.
     #[arg(long)]
     layout: Option<String>,
-    /// Only these stories, with commas.
-    #[arg(long)]
-    story: Option<String>,
-    /// Faults on one path, beside what the story itself does.
+    /// Only these workloads, with commas.
+    #[arg(long, alias = "story")]
+    workload: Option<String>,
+    /// Faults on one path, beside what the workload itself does.
     #[arg(long, default_value_t = 1)]
     twists: u8,
     /// Both lengths of every fault, and packets held back.
@@ -58,13 +58,13 @@ struct Arguments {
     /// Print what each kind of fault cost.
     #[arg(long)]
     costs: bool,
-    /// List layouts and stories.
+    /// List layouts and workloads.
     #[arg(long)]
     list: bool,
 }
 
-/// One search: a layout and a story.
-type Job = (crm_sim::layouts::Layout, Story);
+/// One search: a layout and a workload.
+type Job = (crm_sim::layouts::Layout, Workload);
 
 fn main() -> ExitCode {
     match work(&Arguments::parse()) {
@@ -82,7 +82,7 @@ fn work(arguments: &Arguments) -> Result<bool, String> {
         for layout in SEARCHED {
             println!("{:<24} {}", layout.name, layout.about);
         }
-        for (name, _) in STORIES {
+        for (name, _) in WORKLOADS {
             println!("{name}");
         }
         return Ok(true);
@@ -150,11 +150,11 @@ fn work(arguments: &Arguments) -> Result<bool, String> {
     }
 }
 
-fn title((layout, story): &Job, arguments: &Arguments) -> String {
+fn title((layout, workload): &Job, arguments: &Arguments) -> String {
     let menu = if arguments.full { "full" } else { "short" };
     let without = arguments.without.as_ref().map(|name| format!("without {name} "));
     let without = without.unwrap_or_default();
-    format!("{:<22} {:<16} {} {menu:<5} {without}", layout.name, story.name(), arguments.twists)
+    format!("{:<22} {:<16} {} {menu:<5} {without}", layout.name, workload.name(), arguments.twists)
 }
 
 fn one(
@@ -171,17 +171,17 @@ fn one(
 }
 
 fn search<R: crm_core::rules::Rules>(
-    (layout, story): &Job,
+    (layout, workload): &Job,
     bounds: Bounds,
     arguments: &Arguments,
 ) -> Result<(String, String, bool), String> {
     let began = Instant::now();
-    let (found, broken) = explore(story.begin::<R>(*layout, Trace::silent())?, bounds);
+    let (found, broken) = explore(workload.begin::<R>(*layout, Trace::silent())?, bounds);
     let line = figures(&found, began.elapsed());
     let mut text = if arguments.costs { costs(&found) } else { String::new() };
     let Some((path, violation)) = broken else { return Ok((line, text, true)) };
     text += &format!("  VIOLATION {}: {}\n", violation.invariant, violation.detail);
-    let mut world = story.begin::<R>(*layout, Trace::whole())?;
+    let mut world = workload.begin::<R>(*layout, Trace::whole())?;
     let before = world.trace.lines().len();
     let again = replay(&mut world, &path);
     text.push_str(&told(&path));
@@ -231,16 +231,19 @@ fn jobs(arguments: &Arguments) -> Result<Vec<Job>, String> {
             .map(|name| layouts::find(name).ok_or_else(|| format!("no layout is called `{name}`")))
             .collect::<Result<_, _>>()?,
     };
-    let stories: Vec<Story> = match arguments.story.as_deref() {
+    let workloads: Vec<Workload> = match arguments.workload.as_deref() {
         // An operator who gives up changes breaks promises on purpose.
-        None => STORIES.iter().map(|(_, s)| *s).filter(|s| *s != Story::Parts).collect(),
+        None => WORKLOADS.iter().map(|(_, s)| *s).filter(|s| *s != Workload::Parts).collect(),
         Some(names) => names
             .split(',')
-            .map(|name| Story::find(name).ok_or_else(|| format!("no story is called `{name}`")))
+            .map(|name| {
+                Workload::find(name).ok_or_else(|| format!("no workload is called `{name}`"))
+            })
             .collect::<Result<_, _>>()?,
     };
-    let all = stories.iter().flat_map(|story| layouts.iter().map(|layout| (*layout, *story)));
-    Ok(all.filter(|(layout, story)| story.suits(layout)).collect())
+    let all =
+        workloads.iter().flat_map(|workload| layouts.iter().map(|layout| (*layout, *workload)));
+    Ok(all.filter(|(layout, workload)| workload.suits(layout)).collect())
 }
 
 /// The searches that were finished, one a line.

@@ -30,7 +30,7 @@ pub(super) fn back_too_soon<R: Rules>(driver: &mut Driver<R>) -> Option<()> {
     driver.until(9 * SECOND, |world| world.machines[back].powered)?;
     driver.until(9 * SECOND, |world| on_disk(world, back) > before)?;
     for number in slow {
-        driver.mends(number);
+        driver.repairs(number);
     }
     let slowness = driver.about(400 * MILLI);
     driver.strikes(Kind::SlowDisk { seat: coordinator, slowness }, FOR_LONG);

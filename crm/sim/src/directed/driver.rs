@@ -40,7 +40,7 @@ impl<R: Rules> Driver<R> {
         self.dice.between(least, 2 * least + 1)
     }
 
-    /// A fault begins; it ends when it is mended, or after this long.
+    /// A fault begins; it ends when it is repaired, or after this long.
     pub(super) fn strikes(&mut self, kind: Kind, lasts: Micros) -> usize {
         let number = self.world.plan.faults.len();
         self.world.plan.faults.push(Fault { at: self.world.now, lasts, kind });
@@ -49,7 +49,7 @@ impl<R: Rules> Driver<R> {
     }
 
     /// Ends a fault that [`Driver::strikes`] began.
-    pub(super) fn mends(&mut self, number: usize) {
+    pub(super) fn repairs(&mut self, number: usize) {
         let now = self.world.now;
         if let Some(fault) = self.world.plan.faults.get_mut(number) {
             fault.lasts = now - fault.at;
@@ -163,5 +163,5 @@ fn at_rest<R: Rules>(world: &World<R>) -> bool {
     still && voters && world.lacking().is_none()
 }
 
-/// Until it is mended.
+/// Until it is repaired.
 pub(super) const FOR_LONG: Micros = 10_000 * SECOND;

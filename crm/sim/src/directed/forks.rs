@@ -22,7 +22,7 @@ pub(super) fn same_version<R: Rules>(driver: &mut Driver<R>) -> Option<()> {
     let third = *driver.others(&[first, second]).first()?;
     driver.strikes(Kind::Hold { from: third, to: second }, FOR_LONG);
     driver.until(9 * SECOND, |world| on_disk(world, third).epoch > before.epoch)?;
-    driver.mends(cut);
+    driver.repairs(cut);
     driver.parts(&[first], &[second]);
     driver.until(9 * SECOND, |world| {
         committed(world).epoch > before.epoch && leader(world) == Some(first)

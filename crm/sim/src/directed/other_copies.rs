@@ -20,7 +20,7 @@ pub(super) fn copy_at_boot<R: Rules>(driver: &mut Driver<R>) -> Option<()> {
     driver.world.queue.push(driver.world.now, Happening::PowerOn { seat: first });
     driver.until(9 * SECOND, |world| world.machines[first].powered)?;
     for which in 0..driver.world.cluster.groups.first()?.resources.len() {
-        driver.strikes(Kind::Stranger { seat: first, which }, 0);
+        driver.strikes(Kind::ManualStart { seat: first, which }, 0);
     }
     let slowness = driver.about(2 * SECOND);
     let mood = Mood { slowness, only: Some(Action::Stop), ..Mood::default() };

@@ -36,7 +36,7 @@ pub(super) fn old_proof<R: Rules>(driver: &mut Driver<R>) -> Option<()> {
     driver.asks(second, Wish::Online { node: first })?;
     driver.asks(second, Wish::Migrate { group: 0, to: Some(dead) })?;
     driver.until(60 * SECOND, |world| holds(world, dead, 0) && !holds(world, third, 0))?;
-    driver.mends(cut);
+    driver.repairs(cut);
     driver.waits(4 * SECOND)?;
     // Whoever else might be elected is not answered.
     driver.loses(first, dead, Sort::PreVoteReply);

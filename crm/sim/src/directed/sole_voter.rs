@@ -18,7 +18,7 @@ pub(super) fn back_alone<R: Rules>(driver: &mut Driver<R>) -> Option<()> {
         return None;
     }
     driver.strikes(Kind::Device { target: first, device: Device::Fails }, FOR_LONG);
-    driver.mends(leave);
+    driver.repairs(leave);
     driver.until(60 * SECOND, |world| world.machines[first].daemon.is_some())?;
     driver.waits(3 * SECOND)?;
     driver.asks(first, Wish::ConfirmDead { node: last })?;
@@ -42,7 +42,7 @@ pub(super) fn parted<R: Rules>(driver: &mut Driver<R>) -> Option<()> {
         driver.until(9 * SECOND, |world| on_disk(world, last) > before)?;
     }
     driver.strikes(Kind::Crash { seat: last }, FOR_LONG);
-    driver.mends(leave);
+    driver.repairs(leave);
     driver.until(60 * SECOND, |world| world.machines[first].daemon.is_some())?;
     driver.waits(3 * SECOND)?;
     driver.asks(first, Wish::AcceptLoss { node: last })?;
@@ -53,7 +53,7 @@ pub(super) fn parted<R: Rules>(driver: &mut Driver<R>) -> Option<()> {
     joins_anew(driver, last)
 }
 
-/// Both have gone on, one runs everything and the other one is back behind a cut link. The link mends as the daemon of the
+/// Both have gone on, one runs everything and the other one is back behind a cut link. The link recovers as the daemon of the
 /// first has just restarted: it runs, and obeys nothing yet.
 pub(super) fn beside_a_restart<R: Rules>(driver: &mut Driver<R>) -> Option<()> {
     let (_, last, cut) = both_went_on(driver)?;
@@ -61,23 +61,23 @@ pub(super) fn beside_a_restart<R: Rules>(driver: &mut Driver<R>) -> Option<()> {
     driver.strikes(Kind::DaemonCrash { seat: last }, back);
     driver.until(9 * SECOND, |world| world.machines[last].daemon.is_none())?;
     driver.until(9 * SECOND, |world| world.machines[last].daemon.is_some())?;
-    driver.mends(cut);
+    driver.repairs(cut);
     driver.waits(10 * SECOND)?;
     joins_anew(driver, last)
 }
 
-/// The same, and the link mends for no longer than it takes the one that runs to hear of the other's epoch, and to be elected
+/// The same, and the link recovers for no longer than it takes the one that runs to hear of the other's epoch, and to be elected
 /// above it. The other one, which has not heard of that, has it fenced and is elected, too.
 pub(super) fn one_epoch_each<R: Rules>(driver: &mut Driver<R>) -> Option<()> {
     let (first, last, cut) = both_went_on(driver)?;
-    driver.mends(cut);
+    driver.repairs(cut);
     let above = on_disk(&driver.world, first).epoch;
     driver.until(9 * SECOND, |world| {
         world.ghost.coordinators.last_key_value().is_some_and(|(epoch, _)| *epoch > above)
     })?;
     let cut = driver.parts(&[first], &[last]);
     driver.waits(10 * SECOND)?;
-    driver.mends(cut);
+    driver.repairs(cut);
     driver.waits(10 * SECOND)?;
     let given_up = if holds(&driver.world, last, 0) { first } else { last };
     joins_anew(driver, given_up)
@@ -89,7 +89,7 @@ pub(super) fn one_epoch_each<R: Rules>(driver: &mut Driver<R>) -> Option<()> {
 fn both_went_on<R: Rules>(driver: &mut Driver<R>) -> Option<(Seat, Seat, usize)> {
     let (first, last, leave) = one_leaves(driver)?;
     driver.strikes(Kind::Crash { seat: last }, FOR_LONG);
-    driver.mends(leave);
+    driver.repairs(leave);
     driver.until(60 * SECOND, |world| world.machines[first].daemon.is_some())?;
     driver.waits(3 * SECOND)?;
     driver.asks(first, Wish::AcceptLoss { node: last })?;

@@ -44,7 +44,7 @@ pub(super) fn slow_wake<R: Rules>(driver: &mut Driver<R>) -> Option<()> {
     let ticks = driver.dice.between(1_000 * MILLI, 1_800 * MILLI);
     driver.strikes(Kind::Pause { seat: sleeper, ticks }, lasts);
     driver.waits(SECOND)?;
-    driver.mends(slow);
+    driver.repairs(slow);
     driver.until(lasts, |world| holds(world, third, 0) || holds(world, coordinator, 0))?;
     driver.until(lasts, |world| world.machines[sleeper].pause.is_none())?;
     driver.waits(2 * SECOND)

@@ -13,7 +13,7 @@ pub(super) fn race<R: Rules>(driver: &mut Driver<R>) -> Option<()> {
     let outage = driver.parts(&[0, 1], &[store]);
     driver.waits(6 * SECOND)?;
     let latency = std::mem::replace(&mut driver.world.store.latency, SECOND);
-    driver.mends(outage);
+    driver.repairs(outage);
     let waited = driver.waits(6 * SECOND);
     driver.world.store.latency = latency;
     waited
@@ -30,7 +30,7 @@ pub(super) fn deposed<R: Rules>(driver: &mut Driver<R>) -> Option<()> {
     driver.parts(&[first], &[other]);
     let outage = driver.parts(&[first], &[store]);
     driver.until(3 * SECOND, |world| leader(world) == Some(other))?;
-    driver.mends(outage);
+    driver.repairs(outage);
     driver.until(30 * SECOND, |world| holds(world, other, 0))?;
     driver.waits(SECOND)
 }

@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 /// How far a search goes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Bounds {
-    /// Twists on one path, beside what the story itself does.
+    /// Twists on one path, beside what the workload itself does.
     pub twists: u8,
     pub menu: Menu,
     /// Different states, at most; what is left is not looked at.
@@ -46,7 +46,7 @@ pub struct Found {
     /// So many of the first twists of a path, in their order, were followed to the end with every later one, or
     /// left out.
     pub until: u64,
-    /// Events of the story itself.
+    /// Events of the workload itself.
     pub length: u64,
     /// What each kind of twist cost.
     pub costs: BTreeMap<&'static str, Cost>,

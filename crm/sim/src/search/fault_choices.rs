@@ -377,7 +377,7 @@ fn in_steps(at: Micros) -> Micros {
     at.next_multiple_of(500 * MILLI)
 }
 
-/// Numbers of what a story itself lets happen are below.
+/// Numbers of what a workload itself lets happen are below.
 const FIRST: usize = 1_000;
 /// A packet that comes after the deadtime, while an earlier lease still holds.
 const LATE: Micros = 2_200 * MILLI;

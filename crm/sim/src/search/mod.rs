@@ -10,4 +10,4 @@ mod workloads;
 
 pub use explore::{Bounds, Cost, Found, Path, explore, replay};
 pub use fault_choices::{Menu, Twist};
-pub use workloads::{STORIES, Story};
+pub use workloads::{WORKLOADS, Workload};

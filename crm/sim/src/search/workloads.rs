@@ -14,7 +14,7 @@ use crm_core::rules::Rules;
 
 /// What goes on by itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Story {
+pub enum Workload {
     /// Nothing: everything runs.
     Calm,
     /// All machines get power at once: the handshake, the first election, the first grants.
@@ -46,28 +46,28 @@ pub enum Story {
     PartsCut,
 }
 
-/// Every story, with its name.
-pub const STORIES: &[(&str, Story)] = &[
-    ("calm", Story::Calm),
-    ("boots", Story::Boots),
-    ("joins", Story::Joins),
-    ("owner-dies", Story::OwnerDies),
-    ("banned", Story::Banned),
-    ("all-banned", Story::AllBanned),
-    ("daemon-restarts", Story::DaemonRestarts),
-    ("cut", Story::Cut),
-    ("isolated", Story::Isolated),
-    ("migrates", Story::Migrates),
-    ("leaves", Story::Leaves),
-    ("stops-all", Story::StopsAll),
-    ("parts", Story::Parts),
-    ("parts-cut", Story::PartsCut),
+/// Every workload, with its name.
+pub const WORKLOADS: &[(&str, Workload)] = &[
+    ("calm", Workload::Calm),
+    ("boots", Workload::Boots),
+    ("joins", Workload::Joins),
+    ("owner-dies", Workload::OwnerDies),
+    ("banned", Workload::Banned),
+    ("all-banned", Workload::AllBanned),
+    ("daemon-restarts", Workload::DaemonRestarts),
+    ("cut", Workload::Cut),
+    ("isolated", Workload::Isolated),
+    ("migrates", Workload::Migrates),
+    ("leaves", Workload::Leaves),
+    ("stops-all", Workload::StopsAll),
+    ("parts", Workload::Parts),
+    ("parts-cut", Workload::PartsCut),
 ];
 
-impl Story {
+impl Workload {
     #[must_use]
-    pub fn find(name: &str) -> Option<Story> {
-        STORIES.iter().find(|(known, _)| *known == name).map(|(_, story)| *story)
+    pub fn find(name: &str) -> Option<Workload> {
+        WORKLOADS.iter().find(|(known, _)| *known == name).map(|(_, workload)| *workload)
     }
 
     /// Whether something of it can happen in this layout.
@@ -79,12 +79,12 @@ impl Story {
     /// Whether two histories may go on in it.
     #[must_use]
     pub fn parts(self) -> bool {
-        matches!(self, Story::Parts | Story::PartsCut)
+        matches!(self, Workload::Parts | Workload::PartsCut)
     }
 
     #[must_use]
     pub fn name(self) -> &'static str {
-        STORIES.iter().find(|(_, story)| *story == self).map_or("calm", |(name, _)| name)
+        WORKLOADS.iter().find(|(_, workload)| *workload == self).map_or("calm", |(name, _)| name)
     }
 
     /// The world at the moment from which on things may go wrong.
@@ -94,18 +94,18 @@ impl Story {
     #[inline(never)]
     pub fn begin<R: Rules>(self, layout: Layout, trace: Trace) -> Result<World<R>, String> {
         let begin = match self {
-            Story::Joins => Begin::Joined,
-            Story::Banned => Begin::Banned { node: 1 },
-            Story::AllBanned => Begin::AllBanned { node: 1 },
+            Workload::Joins => Begin::Joined,
+            Workload::Banned => Begin::Banned { node: 1 },
+            Workload::AllBanned => Begin::AllBanned { node: 1 },
             _ => Begin::Founded,
         };
         let act = |at, wish| Act { at, seat: 0, wish };
         let acts = match self {
-            Story::Migrates => vec![act(START, Wish::Migrate { group: 0, to: Some(1) })],
-            Story::StopsAll => {
+            Workload::Migrates => vec![act(START, Wish::Migrate { group: 0, to: Some(1) })],
+            Workload::StopsAll => {
                 vec![act(START, Wish::StopCluster), act(START + 10 * SECOND, Wish::StartCluster)]
             }
-            Story::Parts | Story::PartsCut => {
+            Workload::Parts | Workload::PartsCut => {
                 vec![Act { at: START + 26 * SECOND, seat: 1, wish: Wish::AcceptLoss { node: 0 } }]
             }
             _ => Vec::new(),
@@ -115,7 +115,7 @@ impl Story {
         if self.parts() {
             faults.extend([dies(1, START, 22 * SECOND), dies(0, START + 20 * SECOND, 16 * SECOND)]);
         }
-        if self == Story::PartsCut {
+        if self == Workload::PartsCut {
             let paths = [(0, 1), (1, 0)].map(|(from, to)| Path { from, to, link: None });
             let kind = Kind::Cut(paths.to_vec());
             faults.push(Fault { at: START + 23 * SECOND, lasts: LONG + SECOND, kind });
@@ -132,7 +132,7 @@ impl Story {
             breaks: None,
         };
         let mut world = World::without_chance(plan, trace)?;
-        if matches!(self, Story::Boots | Story::Joins) {
+        if matches!(self, Workload::Boots | Workload::Joins) {
             return Ok(world);
         }
         if let Some(violation) = world.run_until(START - 1) {
@@ -144,20 +144,20 @@ impl Story {
             return Err(format!("{} does not come up by itself", layout.name));
         }
         match self {
-            Story::OwnerDies | Story::Banned | Story::AllBanned => {
+            Workload::OwnerDies | Workload::Banned | Workload::AllBanned => {
                 world.power_off(owner, "crash");
                 world.queue.push(START + 5 * SECOND, Happening::PowerOn { seat: owner });
             }
-            Story::DaemonRestarts => {
+            Workload::DaemonRestarts => {
                 let back = world.in_step(START + 200 * MILLI, owner);
                 world.daemon_crash(owner, back);
             }
-            Story::Cut => {
+            Workload::Cut => {
                 let paths = [(0, 1), (1, 0)].map(|(from, to)| Path { from, to, link: None });
                 world.network.cut(usize::MAX, paths.to_vec());
                 world.queue.push(START + LONG, Happening::FaultEnds { fault: usize::MAX });
             }
-            Story::Isolated => {
+            Workload::Isolated => {
                 let all = 0..world.parties();
                 let paths = all.filter(|seat| *seat != owner).flat_map(|seat| {
                     [(owner, seat), (seat, owner)].map(|(from, to)| Path { from, to, link: None })
@@ -165,7 +165,7 @@ impl Story {
                 world.network.cut(usize::MAX, paths.collect());
                 world.queue.push(START + LONG, Happening::FaultEnds { fault: usize::MAX });
             }
-            Story::Leaves => {
+            Workload::Leaves => {
                 world.shuts_down(owner, Shutdown::Leave, 60 * SECOND);
                 let boot = world.machines[owner].boot;
                 let back = world.in_step(START + 8 * SECOND, owner);

@@ -60,8 +60,9 @@ fn a_pair_with_devices_keeps_its_promises() {
 /// From a hang of the serving machine until its group starts elsewhere, in seconds.
 fn until_start_after_a_hang(subject: &Subject) -> f64 {
     let events = "1s hang alpha 100s";
-    let story = rehearse::simulate(subject, events, 1, Some(60_000_000), false).unwrap();
-    let start = story.iter().find(|line| line.who == "beta" && line.text.starts_with("start db/"));
+    let timeline = rehearse::simulate(subject, events, 1, Some(60_000_000), false).unwrap();
+    let start =
+        timeline.iter().find(|line| line.who == "beta" && line.text.starts_with("start db/"));
     start.unwrap().at as f64 / 1e6 - 1.0
 }
 
@@ -121,14 +122,14 @@ fn h36_a_pair_that_moves_data_on_silence_fails_and_shows_both_holders() {
     assert!(worst.why.contains("two nodes hold db, with its data"), "{worst:?}");
     // The token leads to the very run.
     let case = Token::parse(&worst.token).unwrap().case(&subject).unwrap();
-    let (story, trial) = rehearse::replay(&subject, &case, false).unwrap();
+    let (timeline, trial) = rehearse::replay(&subject, &case, false).unwrap();
     assert!(trial.groups[0].both > 0, "{:?}", trial.groups);
     let both = |moment: &&rehearse::Moment| moment.text.contains("db IS HELD BY");
-    assert!(story.iter().any(|moment| both(&moment)), "{story:#?}");
+    assert!(timeline.iter().any(|moment| both(&moment)), "{timeline:#?}");
     let told = worst.why.rsplit(' ').next().unwrap();
     assert_eq!(told, format!("{:.1}s", trial.groups[0].both as f64 / 1e6));
     let (again, second) = rehearse::replay(&subject, &case, false).unwrap();
-    assert_eq!((story, trial.digest), (again, second.digest));
+    assert_eq!((timeline, trial.digest), (again, second.digest));
 }
 
 #[test]

@@ -1,35 +1,35 @@
-//! Every placement of one fault in a few stories keeps every promise; and the search finds broken
+//! Every placement of one fault in a few workloads keeps every promise; and the search finds broken
 //! rules, those among them that drawn faults did not find.
 
 use crm_core::rules::{Rules, Sound};
 use crm_sim::assumptions::Assumption;
 use crm_sim::broken_rules::Broken;
 use crm_sim::mutant::{self, Mutant};
-use crm_sim::search::{Bounds, Found, Menu, Path, Story, explore, layouts, replay};
+use crm_sim::search::{Bounds, Found, Menu, Path, Workload, explore, layouts, replay};
 use crm_sim::trace::Trace;
 
 fn search<R: Rules>(
     layout: &str,
-    story: &str,
+    workload: &str,
     twists: u8,
 ) -> (Found, Option<(Path, &'static str)>) {
-    search_without::<R>(layout, story, twists, None)
+    search_without::<R>(layout, workload, twists, None)
 }
 
 fn search_without<R: Rules>(
     layout: &str,
-    story: &str,
+    workload: &str,
     twists: u8,
     breaks: Option<Assumption>,
 ) -> (Found, Option<(Path, &'static str)>) {
     let layout = layouts::find(layout).unwrap();
-    let story = Story::find(story).unwrap();
+    let workload = Workload::find(workload).unwrap();
     let bounds =
         Bounds { twists, menu: Menu::Short, states_max: STATES_MAX, lasts: None, from: 0, breaks };
-    let (found, broken) = explore(story.begin::<R>(layout, Trace::silent()).unwrap(), bounds);
+    let (found, broken) = explore(workload.begin::<R>(layout, Trace::silent()).unwrap(), bounds);
     let broken = broken.map(|(path, violation)| {
         // The path alone leads there again.
-        let mut world = story.begin::<R>(layout, Trace::tail()).unwrap();
+        let mut world = workload.begin::<R>(layout, Trace::tail()).unwrap();
         let again = replay(&mut world, &path).map(|violation| violation.invariant);
         assert_eq!(again, Some(violation.invariant), "{}", violation.detail);
         (path, violation.invariant)
@@ -45,11 +45,11 @@ fn every_placement_of_one_fault_keeps_every_promise() {
         ("pair-none", &["owner-dies", "cut"]),
         ("pair-tied", &["calm", "daemon-restarts", "parts"]),
     ];
-    for (layout, stories) in searches {
-        for story in stories {
-            let (found, broken) = search::<Sound>(layout, story, 1);
-            assert_eq!(broken, None, "{layout} {story}");
-            assert!(found.exhausted && found.branches > 50, "{layout} {story} {found:?}");
+    for (layout, workloads) in searches {
+        for workload in workloads {
+            let (found, broken) = search::<Sound>(layout, workload, 1);
+            assert_eq!(broken, None, "{layout} {workload}");
+            assert!(found.exhausted && found.branches > 50, "{layout} {workload} {found:?}");
             states += found.states;
         }
     }
@@ -63,10 +63,10 @@ fn every_placement_of_one_fault_keeps_every_promise() {
 
 #[test]
 fn r31_every_placement_of_one_fault_with_a_witness_store_keeps_every_promise() {
-    for (layout, story) in [("pair-store-watchdog", "calm"), ("pair-store", "owner-dies")] {
-        let (found, broken) = search::<Sound>(layout, story, 1);
-        assert_eq!(broken, None, "{layout} {story}");
-        assert!(found.exhausted && found.branches > 50, "{layout} {story} {found:?}");
+    for (layout, workload) in [("pair-store-watchdog", "calm"), ("pair-store", "owner-dies")] {
+        let (found, broken) = search::<Sound>(layout, workload, 1);
+        assert_eq!(broken, None, "{layout} {workload}");
+        assert!(found.exhausted && found.branches > 50, "{layout} {workload} {found:?}");
     }
 }
 
@@ -103,9 +103,10 @@ fn search_is_deterministic() {
 }
 
 /// A broken rule is found where the sound rules pass.
-fn must_be_found(name: &str, layout: &str, story: &str, twists: u8, promise: &str) {
+fn must_be_found(name: &str, layout: &str, workload: &str, twists: u8, promise: &str) {
     let broken = Broken::find(name).unwrap_or_else(|| panic!("no rule is called {name}"));
-    let (found, caught) = mutant::without(broken.rules, || search::<Mutant>(layout, story, twists));
+    let (found, caught) =
+        mutant::without(broken.rules, || search::<Mutant>(layout, workload, twists));
     let caught = caught.map(|(_, promise)| promise);
     assert_eq!(caught, Some(promise), "{name}: {found:?}");
 }

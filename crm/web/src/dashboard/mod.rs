@@ -94,7 +94,7 @@ pub(crate) fn of<'a>(cached: &'a CachedStatus, past: &'a Past) -> Dashboard<'a> 
         nodes: nodes::cards(status),
         protection: status.protection_kind.map(|kind| kind.to_string()).unwrap_or_default(),
         fencing: nodes::fencing(snapshot, cluster),
-        timeline: timeline::lanes(snapshot, &past.story),
+        timeline: timeline::lanes(snapshot, &past.outages),
         events: events.collect(),
         problems,
     }

@@ -115,7 +115,7 @@ fn joining_node_learns_the_cluster_and_members_accept_it_only_if_enabled() {
     let mut other = Endpoint::new(keys(1), ClusterId::of("other"), "delta", 4).unwrap();
     assert_eq!(joiner.open(0, &seal_one(&mut other, b"x")), Err(Reject::Cluster));
 
-    let mut stranger = Endpoint::joining(keys(9), "gamma", 3).unwrap();
+    let mut unknown_node = Endpoint::joining(keys(9), "gamma", 3).unwrap();
     member.accept_joining(true);
-    assert_eq!(member.open(0, &seal_one(&mut stranger, b"x")), Err(Reject::Authentication));
+    assert_eq!(member.open(0, &seal_one(&mut unknown_node, b"x")), Err(Reject::Authentication));
 }

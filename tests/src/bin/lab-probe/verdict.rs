@@ -28,7 +28,7 @@ pub(crate) struct Verdict {
     last: Held,
     changes: u64,
     suspicions: u64,
-    story: VecDeque<String>,
+    history: VecDeque<String>,
 }
 
 impl Verdict {
@@ -57,7 +57,7 @@ impl Verdict {
         let sure = suspected.into_iter().filter(|suspect| seen.contains(suspect));
         sure.map(|(rule, service, on)| {
             json!({"violation": rule, "service": service, "on": on, "held": second, "at": now(),
-                "story": self.story})
+                "history": self.history})
         })
         .collect()
     }
@@ -72,13 +72,14 @@ impl Verdict {
             for (sign, gone) in [("-", before.difference(after)), ("+", after.difference(before))] {
                 for (service, part) in gone {
                     self.changes += 1;
-                    self.story.push_back(format!("{:.3} {name} {sign} {service} {part:?}", now()));
+                    self.history
+                        .push_back(format!("{:.3} {name} {sign} {service} {part:?}", now()));
                     eprintln!("{:.3} {name} {sign} {service} {part:?}", now());
                 }
             }
         }
-        while self.story.len() > REMEMBERED {
-            self.story.pop_front();
+        while self.history.len() > REMEMBERED {
+            self.history.pop_front();
         }
         self.last.clone_from(held);
     }

@@ -103,10 +103,10 @@ fn name(pid: i32) -> String {
     text.trim().to_owned()
 }
 
-/// Processes of this name in the PID namespace whose first process is `keeper`, the eldest first.
-pub(crate) fn named(keeper: i32, wanted: &str) -> Vec<Process> {
+/// Processes of this name in the PID namespace whose first process is `holder`, the eldest first.
+pub(crate) fn named(holder: i32, wanted: &str) -> Vec<Process> {
     let space = |at: &Path| std::fs::read_link(at.join("ns/pid")).ok();
-    let inside = space(&PathBuf::from(format!("/proc/{keeper}")));
+    let inside = space(&PathBuf::from(format!("/proc/{holder}")));
     let all = std::fs::read_dir("/proc").into_iter().flatten().flatten();
     let mut found: Vec<Process> = all
         .filter_map(|entry| {

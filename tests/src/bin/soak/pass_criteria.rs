@@ -4,7 +4,7 @@ use crate::cluster_config::{GROUPS, NODES};
 use crate::host::{self, Process, Size};
 use crate::interrupted;
 use crate::resource_growth::Life;
-use crate::schedule::Story;
+use crate::schedule::Soak;
 use crate::summary::{least, say};
 use serde_json::Value;
 use std::time::Duration;
@@ -17,12 +17,12 @@ const LOOKS_PER_SECOND: f64 = 15.0;
 /// Lives of daemons, after those that ended.
 const LIVES_MAX: usize = 2000;
 
-impl Story<'_> {
+impl Soak<'_> {
     /// What each daemon takes now, or took before if that was less: the polls of its safety net come and go.
     pub(crate) fn measure(&self, sizes: &mut Vec<(Process, Size)>) {
         for node in NODES {
-            let keeper = self.lab.try_process_of(node).unwrap_or(0);
-            let Some(daemon) = host::named(keeper, "crmd").into_iter().next() else { continue };
+            let holder = self.lab.try_process_of(node).unwrap_or(0);
+            let Some(daemon) = host::named(holder, "crmd").into_iter().next() else { continue };
             let Some(mut now) = daemon.size() else { continue };
             now.used = host::heap(&self.lab.node(node).disk.join("run/crm.sock"));
             match sizes.iter_mut().find(|(process, _)| *process == daemon) {
@@ -37,8 +37,8 @@ impl Story<'_> {
         // Without a view it is not known what each of them runs.
         let Some(status) = self.lab.view() else { return };
         for node in NODES {
-            let keeper = self.lab.try_process_of(node).unwrap_or(0);
-            let Some(daemon) = host::named(keeper, "crmd").into_iter().next() else { continue };
+            let holder = self.lab.try_process_of(node).unwrap_or(0);
+            let Some(daemon) = host::named(holder, "crmd").into_iter().next() else { continue };
             let known = self.lives.iter().position(|life| life.process == daemon);
             if known.is_none() && self.lives.len() < LIVES_MAX {
                 self.lives.push(Life::begin(node, daemon.clone()));

@@ -31,7 +31,7 @@ const STALLED: &str = "kind=\"stalled\"";
 const LATE: &str = "kind=\"peer-late\"";
 
 /// A run.
-pub(crate) struct Story<'a> {
+pub(crate) struct Soak<'a> {
     pub(crate) plan: &'a Plan,
     pub(crate) programs: PathBuf,
     pub(crate) begun: Instant,
@@ -53,10 +53,10 @@ pub(crate) struct Story<'a> {
 /// Runs the plan; whether nothing was found.
 pub(crate) fn run(plan: &Plan) -> bool {
     let result = std::panic::catch_unwind(|| {
-        let mut story = Story::begin(plan)?;
-        let ended = story.tell();
-        story.close(ended);
-        Ok::<bool, String>(story.summary.failures.is_empty())
+        let mut soak = Soak::begin(plan)?;
+        let ended = soak.tell();
+        soak.close(ended);
+        Ok::<bool, String>(soak.summary.failures.is_empty())
     });
     match result {
         Ok(Ok(well)) => well,
@@ -71,8 +71,8 @@ pub(crate) fn run(plan: &Plan) -> bool {
     }
 }
 
-impl Story<'_> {
-    fn begin(plan: &Plan) -> Result<Story<'_>, String> {
+impl Soak<'_> {
+    fn begin(plan: &Plan) -> Result<Soak<'_>, String> {
         let text = |error: std::io::Error| error.to_string();
         let own = std::env::current_exe().map_err(text)?;
         let programs = own.parent().ok_or("the own program has no directory")?.to_path_buf();
@@ -96,7 +96,7 @@ impl Story<'_> {
             &plan.out,
             &format!("begun: seed {}, {:?}, {}", plan.seed, plan.time, lab.directory.display()),
         );
-        Ok(Story {
+        Ok(Soak {
             plan,
             programs,
             begun,
@@ -278,8 +278,8 @@ impl Story<'_> {
     /// Boots nodes that are down, starts daemons that are gone: at once, or after a while.
     fn start_again(&mut self, at_leisure: bool) -> Result<(), String> {
         for node in NODES {
-            let keeper = self.lab.try_process_of(node);
-            let runs = keeper.is_some_and(|keeper| !host::named(keeper, "crmd").is_empty());
+            let holder = self.lab.try_process_of(node);
+            let runs = holder.is_some_and(|holder| !host::named(holder, "crmd").is_empty());
             if runs {
                 self.starts.remove(node);
                 continue;
@@ -290,11 +290,11 @@ impl Story<'_> {
                 continue;
             }
             self.starts.remove(node);
-            if keeper.is_none() {
+            if holder.is_none() {
                 self.lab.power_on(node);
                 self.summary.boots += 1;
-                let Some(keeper) = self.lab.try_process_of(node) else { continue };
-                self.outside.ask(&format!("node {node} {keeper}"), "node")?;
+                let Some(holder) = self.lab.try_process_of(node) else { continue };
+                self.outside.ask(&format!("node {node} {holder}"), "node")?;
             }
             self.summary.daemon_starts += 1;
             self.lab.node_mut(node).spawn_daemon(&[]);

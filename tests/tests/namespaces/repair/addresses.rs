@@ -22,7 +22,7 @@ fn on_client(lab: &Laboratory, words: &str) -> String {
 }
 
 /// The node that gives the address up takes longer for it than the repeats of one announcement last.
-fn the_keeper_announces_after_a_split(owner: &str, keeper: &str) {
+fn the_remaining_owner_announces_after_a_split(owner: &str, remaining: &str) {
     let mut lab = Laboratory::new(Options::new(TWO, 1));
     let slow = lab.directory.join("slow");
     let group = format!(
@@ -37,28 +37,28 @@ fn the_keeper_announces_after_a_split(owner: &str, keeper: &str) {
         let link = shell(&lab, node, "ip -br link show eth0");
         link.split_whitespace().nth(2).expect("a hardware address").to_owned()
     };
-    let (old, new) = (mac(owner), mac(keeper));
-    lab.isolate(keeper, 0, true);
-    lab.wait("both hold the address", LIMIT, |lab| lab.node(keeper).has_address(WEB));
-    lab.isolate(keeper, 0, false);
+    let (old, new) = (mac(owner), mac(remaining));
+    lab.isolate(remaining, 0, true);
+    lab.wait("both hold the address", LIMIT, |lab| lab.node(remaining).has_address(WEB));
+    lab.isolate(remaining, 0, false);
     // As long as the old owner holds the address, it may answer the client's questions.
     lab.wait("the old owner gives it up", LIMIT, |lab| {
         on_client(lab, &format!("neigh replace {WEB} lladdr {old} dev eth0 nud reachable"));
         !lab.node(owner).has_address(WEB)
     });
-    lab.wait("the client has learnt the keeper", Duration::from_secs(8), |lab| {
+    lab.wait("the client has learnt the remaining owner", Duration::from_secs(8), |lab| {
         on_client(lab, &format!("neigh show {WEB}")).contains(&new)
     });
 }
 
 #[test]
 fn after_a_split_the_address_is_announced_by_the_former_follower() {
-    the_keeper_announces_after_a_split("alpha", "beta");
+    the_remaining_owner_announces_after_a_split("alpha", "beta");
 }
 
 #[test]
 fn after_a_split_the_address_is_announced_by_the_former_coordinator() {
-    the_keeper_announces_after_a_split("beta", "alpha");
+    the_remaining_owner_announces_after_a_split("beta", "alpha");
 }
 
 /// Two addresses under a server, with a hook that adds a route. Heartbeats also have a second link.

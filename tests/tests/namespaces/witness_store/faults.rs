@@ -27,7 +27,7 @@ fn r31_every_fault_with_s3() {
 }
 
 fn every_fault(mut site: Site) {
-    for story in [
+    for scenario in [
         node_dies,
         link_is_cut,
         each_node_is_cut_from_the_store,
@@ -35,7 +35,7 @@ fn every_fault(mut site: Site) {
         store_is_lost,
         store_and_node_are_lost,
     ] {
-        story(&mut site);
+        scenario(&mut site);
         site.repair();
     }
 }
@@ -134,7 +134,7 @@ fn wait_served(site: &Site, probe: &Probe, node: &str, since: Instant) -> Instan
 }
 
 /// After the fault the other node serves, and the owner has stopped before that.
-fn moves(site: &Site, story: &str, fault: impl FnOnce(&Site)) {
+fn moves(site: &Site, scenario: &str, fault: impl FnOnce(&Site)) {
     let (owner, other) = site.sides();
     let (old, new) = (probe(site, owner), probe(site, other));
     let began = Instant::now();
@@ -143,24 +143,28 @@ fn moves(site: &Site, story: &str, fault: impl FnOnce(&Site)) {
     fault(site);
     let served = wait_served(site, &new, other, began);
     let mut answers = old.answers().into_iter().filter(|it| it.from.as_deref() == Some(owner));
-    assert!(answers.all(|it| it.at < served), "{story}: both ran the group\n{}", site.lab.logs());
+    assert!(
+        answers.all(|it| it.at < served),
+        "{scenario}: both ran the group\n{}",
+        site.lab.logs()
+    );
     say(format!(
-        "{:?}: {story}; served by the other after {:.1?}",
+        "{:?}: {scenario}; served by the other after {:.1?}",
         site.store.server,
         served - failed
     ));
 }
 
 /// The group is not interrupted, and the other node never starts it.
-pub(super) fn stays(site: &Site, story: &str, fault: impl FnOnce(&Site)) {
+pub(super) fn stays(site: &Site, scenario: &str, fault: impl FnOnce(&Site)) {
     let (owner, other) = site.sides();
     let (server, inside, failed) = (site.server(owner), probe(site, other), Instant::now());
     fault(site);
     std::thread::sleep(PAST_WATCHDOG_WAIT.saturating_sub(failed.elapsed()));
-    assert!(site.lab.node(owner).is_up(), "{story}: {owner} was reset\n{}", site.lab.logs());
-    assert_eq!(site.server(owner), server, "{story}\n{}", site.lab.logs());
-    assert!(site.lab.node(owner).status().quorum, "{story}\n{}", site.lab.logs());
+    assert!(site.lab.node(owner).is_up(), "{scenario}: {owner} was reset\n{}", site.lab.logs());
+    assert_eq!(site.server(owner), server, "{scenario}\n{}", site.lab.logs());
+    assert!(site.lab.node(owner).status().quorum, "{scenario}\n{}", site.lab.logs());
     let is_idle = inside.answers().iter().all(|answer| answer.from.as_deref() != Some(other));
-    assert!(is_idle, "{story}: both ran the group\n{}", site.lab.logs());
-    say(format!("{:?}: {story}; the group keeps running", site.store.server));
+    assert!(is_idle, "{scenario}: both ran the group\n{}", site.lab.logs());
+    say(format!("{:?}: {scenario}; the group keeps running", site.store.server));
 }

@@ -3,7 +3,7 @@
 use crate::output::{Failure, read_file};
 use crm_api::{Client, Reply, Request};
 use crm_core::status::Status;
-use crm_sandbox::{Keeper, SharedPower};
+use crm_sandbox::{NamespaceHolder, SharedPower};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -36,42 +36,42 @@ impl Node {
         let run = self.directory.join("run");
         std::fs::remove_dir_all(&run)?;
         std::fs::create_dir_all(&run)?;
-        let keeper = Keeper::start(self.name)?;
+        let holder = NamespaceHolder::start(self.name)?;
         let address = format!("{}/24", self.address);
         crm_sandbox::add_port(
             None,
             "br0",
             &format!("port-{}", self.name),
-            &keeper,
+            &holder,
             "eth0",
             &address,
         )?;
         let mut power = self.power.lock().unwrap_or_else(PoisonError::into_inner);
-        power.keepers.insert(self.name.to_owned(), keeper);
+        power.holders.insert(self.name.to_owned(), holder);
         Ok(())
     }
 
     /// Kills all processes of the node at once.
     pub(super) fn power_off(&self) -> Result<(), Failure> {
         let mut power = self.power.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(mut keeper) = power.keepers.remove(self.name) {
-            keeper.kill()?;
+        if let Some(mut holder) = power.holders.remove(self.name) {
+            holder.kill()?;
         }
         Ok(())
     }
 
     pub(super) fn is_up(&self) -> bool {
-        self.power.lock().unwrap_or_else(PoisonError::into_inner).keepers.contains_key(self.name)
+        self.power.lock().unwrap_or_else(PoisonError::into_inner).holders.contains_key(self.name)
     }
 
     /// A command inside the node, with its environment.
     pub(super) fn command(&self, program: &str) -> Result<Command, Failure> {
         let power = self.power.lock().unwrap_or_else(PoisonError::into_inner);
-        let keeper = power
-            .keepers
+        let holder = power
+            .holders
             .get(self.name)
             .ok_or_else(|| Failure::failed(format!("node {} is off", self.name)))?;
-        let mut command = keeper.command(program);
+        let mut command = holder.command(program);
         let path = std::env::var("PATH").unwrap_or_default();
         command
             .env("PATH", format!("{}:{path}:/usr/sbin:/sbin", self.programs.display()))

@@ -31,7 +31,7 @@ pub(super) fn run(directory: &Path, args: &Demo, output: &mut Output) -> Result<
     super::setup::ending().thread_unblock().map_err(std::io::Error::from)?;
     hide_cgroups()?;
     let power: SharedPower = std::sync::Arc::new(std::sync::Mutex::new(Power {
-        keepers: BTreeMap::new(),
+        holders: BTreeMap::new(),
         mode: FenceMode::Works,
         requests: Vec::new(),
         killed: Vec::new(),

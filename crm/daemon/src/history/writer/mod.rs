@@ -84,7 +84,7 @@ impl HistoryWriter {
         let mut alive = sign_of_life::last(&directory);
         for mut entry in read::entries(&directory, 0) {
             checkpoint.tell(&mut entry);
-            writer.history.background().tell(&entry, &checkpoint.story);
+            writer.history.background().tell(&entry, &checkpoint.outages);
             newest = entry.number;
             if entry.on.as_ref() == Some(&writer.me) {
                 // An earlier release does not renew the file.
@@ -99,7 +99,7 @@ impl HistoryWriter {
             }
         }
         writer.announced = writer.newest(&writer.me);
-        *writer.history.story() = checkpoint.story;
+        *writer.history.outages() = checkpoint.outages;
         // Only the wall clock can tell how long this node was away.
         let now = Reading::now();
         writer.previous_alive =
@@ -169,9 +169,9 @@ impl HistoryWriter {
             (Checkpoint::load(directory), Annotations::default());
         for mut entry in read::entries(directory, 0) {
             checkpoint.tell(&mut entry);
-            annotations.tell(&entry, &checkpoint.story);
+            annotations.tell(&entry, &checkpoint.outages);
         }
-        *self.history.story() = checkpoint.story;
+        *self.history.outages() = checkpoint.outages;
         self.history.background().recovered = annotations.recovered;
     }
 
@@ -346,10 +346,10 @@ impl HistoryWriter {
         compat::events::upgrade(&mut entry.event);
         // An earlier release sends no clock.
         self.history.clock().catch_up(entry.number, Reading::now());
-        let mut story = self.history.story();
-        story.tell(&entry);
-        self.history.background().tell(&entry, &story);
-        if story.is_disordered() {
+        let mut outages = self.history.outages();
+        outages.tell(&entry);
+        self.history.background().tell(&entry, &outages);
+        if outages.is_disordered() {
             self.reread_at.get_or_insert_with(|| Instant::now() + REREAD_DELAY);
         }
     }
