@@ -180,8 +180,11 @@ impl Machine {
         words.push_str(&format!(" systemd.machine_id={:032x}", 0x1ab_0000 + u128::from(number)));
         let mut arguments: Vec<String> = Vec::new();
         let mut add = |given: &[&str]| arguments.extend(given.iter().map(|&s| s.to_owned()));
-        // A bound on translated code keeps the emulator's memory in bounds.
-        add(&["-accel", "tcg,thread=multi,tb-size=128", "-nodefaults", "-display", "none"]);
+        // When its cache of translated code is full, the emulator empties it, and the guest is slow for seconds.
+        // A boot and a takeover need 170 MiB, or 470 MiB with hardening.
+        let cache_mib = if specification.hardened { 1024 } else { 256 };
+        add(&["-accel", &format!("tcg,thread=multi,tb-size={cache_mib}")]);
+        add(&["-nodefaults", "-display", "none"]);
         add(&[
             "-m",
             &specification.memory.to_string(),
