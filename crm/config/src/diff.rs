@@ -1,6 +1,7 @@
 //! The preview of `crm apply`: the differences between two configurations.
 
-use crm_core::model::{Cluster, Fencing, Group, Resource, Service};
+use crate::keys::{PreviewKey, group, heartbeat, node, top};
+use crm_core::model::{Cluster, Fencing, Follow, Group, Resource, Service};
 use crm_core::types::id::{GroupId, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -69,6 +70,21 @@ impl Preview {
         }
     }
 
+    /// Adds a line for each of these keys whose value differs.
+    fn keys<'k, M: 'k>(
+        &mut self,
+        prefix: &str,
+        keys: impl IntoIterator<Item = &'k PreviewKey<M>>,
+        old: &M,
+        new: &M,
+    ) {
+        let mut changed: Vec<_> = keys.into_iter().filter(|key| (key.differs)(old, new)).collect();
+        changed.sort_by_key(|key| key.order);
+        for PreviewKey { name, effect, show, .. } in changed {
+            self.add(*effect, format!("{prefix}{name}: {} -> {}", show(old), show(new)));
+        }
+    }
+
     fn cluster(&mut self, old: &Cluster, new: &Cluster) {
         if old.name != new.name {
             self.add(
@@ -81,24 +97,15 @@ impl Preview {
             let process = cluster.witness.as_ref().map(|witness| witness.address.clone());
             process.or(store).unwrap_or_else(|| "none".to_owned())
         };
-        self.value("witness", &witness(old), &witness(new), Clone::clone);
+        self.value(top::WITNESS, &witness(old), &witness(new), Clone::clone);
         if witness(old) == witness(new) && old.witness_store != new.witness_store {
             self.add(Effect::Behaviour, "witness: the settings of the store change".to_owned());
         }
-        self.value("tiebreak", &old.tiebreak_ping, &new.tiebreak_ping, |ping| {
-            ping.clone().unwrap_or_else(|| "none".to_owned())
-        });
+        self.value(top::TIEBREAK, &old.tiebreak_ping, &new.tiebreak_ping, or_none);
         if old.readiness != new.readiness {
             self.add(Effect::Quiet, "the readiness checks of the standbys change".to_owned());
         }
-        for (key, old, new) in [
-            ("operators", &old.operators, &new.operators),
-            ("operate_only", &old.operate_only, &new.operate_only),
-        ] {
-            if old != new {
-                self.add(Effect::Quiet, format!("{key}: {} -> {}", words(old), words(new)));
-            }
-        }
+        self.keys("", top::PREVIEW, old, new);
     }
 
     fn nodes(&mut self, old: &Cluster, new: &Cluster) {
@@ -125,12 +132,7 @@ impl Preview {
                 let now = if node.voter { "votes from now on" } else { "no longer votes" };
                 self.add(Effect::Behaviour, format!("node {name}: {now}"));
             }
-            self.value(
-                &format!("node {name}: watchdog"),
-                &before.watchdog,
-                &node.watchdog,
-                |device| device.clone().unwrap_or_else(|| "none".to_owned()),
-            );
+            self.keys(&format!("node {name}: "), node::PREVIEW, before, node);
         }
         for node in old.nodes.iter().filter(|node| new.node(&node.id).is_none()) {
             self.add(
@@ -142,19 +144,7 @@ impl Preview {
 
     fn timing(&mut self, old: &Cluster, new: &Cluster) {
         let (a, b) = (&old.timing, &new.timing);
-        for (key, before, after) in [
-            ("keepalive", a.keepalive, b.keepalive),
-            ("warntime", a.warntime, b.warntime),
-            ("deadtime", a.deadtime, b.deadtime),
-            ("initdead", a.initdead, b.initdead),
-            ("lease", a.lease, b.lease),
-            ("stop_margin", a.stop_margin, b.stop_margin),
-            ("watchdog", a.watchdog, b.watchdog),
-            ("election", a.election, b.election),
-            ("rejoin_after", a.rejoin_after, b.rejoin_after),
-        ] {
-            self.value(key, &before, &after, ToString::to_string);
-        }
+        self.keys("", heartbeat::PREVIEW, a, b);
         if a.port != b.port {
             self.add(
                 Effect::Behaviour,
@@ -183,7 +173,7 @@ impl Preview {
                 Fencing::Devices { devices: old_devices, delay: old_delay, .. },
                 Fencing::Devices { devices, delay, .. },
             ) => {
-                self.value("fencing_delay", old_delay, delay, ToString::to_string);
+                self.value(top::FENCING_DELAY, old_delay, delay, ToString::to_string);
                 let mut nodes: Vec<&NodeId> = old_devices.keys().chain(devices.keys()).collect();
                 nodes.sort();
                 nodes.dedup();
@@ -239,30 +229,13 @@ impl Preview {
     fn group(&mut self, old: &Group, new: &Group) {
         let name = &new.id;
         self.resources(old, new);
-        let lists = [
-            ("prefer", words(&old.prefer), words(&new.prefer)),
-            ("runs_with", words(&old.runs_with), words(&new.runs_with)),
-            ("avoids", words(&old.avoids), words(&new.avoids)),
-            ("starts_after", words(&old.starts_after), words(&new.starts_after)),
-            ("failback", word(&old.failback), word(&new.failback)),
-            ("on_disk_error", word(&old.on_disk_error), word(&new.on_disk_error)),
-            ("only_preferred", old.only_preferred.to_string(), new.only_preferred.to_string()),
-            ("priority", old.priority.to_string(), new.priority.to_string()),
-            ("restarts", old.restart.count.to_string(), new.restart.count.to_string()),
-            ("restart_window", old.restart.window.to_string(), new.restart.window.to_string()),
-            ("failure_expiry", old.failure_expiry.to_string(), new.failure_expiry.to_string()),
-            ("unsafe_failover", old.unsafe_failover.to_string(), new.unsafe_failover.to_string()),
-            ("follow", follow(old), follow(new)),
-            ("needs", words(&old.needs), words(&new.needs)),
-            ("on_need_failure", on_need_failure(old), on_need_failure(new)),
-            ("failback_delay", old.failback_delay.to_string(), new.failback_delay.to_string()),
-        ];
         if old.standby_hooks != new.standby_hooks {
             self.add(Effect::Behaviour, format!("group {name}: on_standby or on_fault changes"));
         }
-        for (key, before, after) in lists {
-            self.value(&format!("group {name}: {key}"), &before, &after, Clone::clone);
-        }
+
+        // Leave out differences that are too small to be printed.
+        let visible = group::PREVIEW.iter().filter(|key| (key.show)(old) != (key.show)(new));
+        self.keys(&format!("group {name}: "), visible, old, new);
     }
 
     /// The first resource that differs is restarted together with all that follow it (I2).
@@ -427,10 +400,6 @@ impl Preview {
     }
 }
 
-fn on_need_failure(group: &Group) -> String {
-    if group.stops_on_need_failure { "stop" } else { "stay" }.to_owned()
-}
-
 /// Whether the running resource stays as it is: the same agent with the same parameters.
 fn runs_alike(a: &Resource, b: &Resource) -> bool {
     a.id == b.id && a.agent == b.agent && a.params == b.params && a.args == b.args
@@ -444,19 +413,28 @@ fn ids_in_reverse(resources: &[Resource]) -> String {
     resources.iter().rev().map(|resource| resource.id.as_str()).collect::<Vec<_>>().join(", ")
 }
 
-fn words<T: fmt::Display>(list: &[T]) -> String {
+pub(crate) fn words<T: fmt::Display>(list: &[T]) -> String {
     if list.is_empty() {
         return "nothing".to_owned();
     }
     list.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
 }
 
-fn word(value: &impl fmt::Debug) -> String {
-    format!("{value:?}").to_lowercase()
+pub(crate) fn plain(value: &impl fmt::Display) -> String {
+    value.to_string()
 }
 
-fn follow(group: &Group) -> String {
-    match &group.follow {
+pub(crate) fn or_none(value: &Option<String>) -> String {
+    value.as_deref().unwrap_or("none").to_owned()
+}
+
+/// Shows a value as the word that chooses it in the configuration.
+pub(crate) fn word<T: PartialEq>(choices: &[(&str, T)]) -> impl Fn(&T) -> String {
+    move |value| choices.iter().find(|(_, it)| it == value).map_or("", |(word, _)| word).to_owned()
+}
+
+pub(crate) fn followed_role(follow: &Option<Follow>) -> String {
+    match follow {
         None => "nothing".to_owned(),
         Some(follow) => match &follow.otherwise {
             None => format!("{} {}", follow.service, follow.role),

@@ -15,6 +15,7 @@ mod failover_budget;
 mod fence_agent_waits;
 mod fence_classes;
 mod invisible_characters;
+mod keys;
 mod outage_limits;
 mod positions;
 mod power_loss;
@@ -38,9 +39,10 @@ pub use fence_agent_waits::{agent_delay, unavoidable_wait, untried_acting};
 pub use fence_classes::{
     DeviceKind, FenceClass, FenceTraits, WeakeningFlag, reads_power, weakening_flags,
 };
+pub use keys::KEYS;
 pub use outage_limits::outage_limits;
 pub use power_loss::{loses_power_with, uncovered_power_loss};
-pub use read::{AlertKind, AlertSpec, AlertTo, Hook, HookFormat, HookHeaders, KEYS, alerts};
+pub use read::{AlertKind, AlertSpec, AlertTo, Hook, HookFormat, HookHeaders, alerts};
 pub use redact::{Redacted, redact};
 pub use rules::{Here, MeasuredGap, StartedAtBoot, UnfitWatchdog, holds_secrets, secrets_in};
 pub use sbd::{Sbd, SbdTimes};

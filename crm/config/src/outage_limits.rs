@@ -2,6 +2,7 @@
 
 use crate::diagnostic::Findings;
 use crate::duration::parse_relaxed;
+use crate::keys::{group, top};
 use crate::yaml_tree::{Entry, Tree, Value};
 use crm_core::types::id::GroupId;
 use crm_core::types::time::Span;
@@ -12,8 +13,8 @@ use std::collections::BTreeMap;
 pub fn outage_limits(text: &str) -> BTreeMap<GroupId, Span> {
     let (text, _) = crm_core::model::split_committed(text);
     let tree = crate::yaml_parser::read(text, &mut Findings::in_force(crate::FILE_NAME, text));
-    let groups = tree.as_ref().and_then(|tree| value_of(tree, "groups"));
-    let limit = |group: &Entry| match &value_of(&group.value, "max_outage")?.value {
+    let groups = tree.as_ref().and_then(|tree| value_of(tree, top::GROUPS));
+    let limit = |group: &Entry| match &value_of(&group.value, group::MAX_OUTAGE.name)?.value {
         Value::Scalar(time) => Some((GroupId::new(&group.key), parse_relaxed(time).ok()?)),
         _ => None,
     };

@@ -1,6 +1,7 @@
 //! `witness.yaml`: the clusters that a witness serves. It lists no nodes: they contact the witness, which learns the rest from their record.
 
 use crate::diagnostic::{Diagnostic, Findings};
+use crate::keys::{witness_file, witnessed};
 use crate::read::{Reader, Section};
 use crate::yaml_parser;
 use crate::yaml_tree::{Tree, Value, shorten};
@@ -9,10 +10,6 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::path::PathBuf;
 
-/// Every top-level key.
-pub(crate) const KEYS: &[&str] = &["listen", "port", "clusters"];
-/// Keys of one cluster.
-pub(crate) const CLUSTER_KEYS: &[&str] = &["authkeys"];
 /// Most clusters of one witness: each has a voter, a thread for its disk, and its own keys.
 pub const CLUSTERS_MAX: usize = 256;
 /// Most addresses to listen on.
@@ -62,12 +59,12 @@ pub fn check_witness(file_name: &str, text: &str) -> CheckedWitness {
 impl Reader<'_> {
     fn witness_file(&mut self, tree: &Tree) -> Option<WitnessConfig> {
         let what = "the witness's configuration".to_owned();
-        let top = Section::open(tree, what, self)?.allow(KEYS, self);
-        let port = match top.entry("port") {
+        let top = Section::open(tree, what, self)?.allow(witness_file::ALL, self);
+        let port = match top.entry(witness_file::PORT) {
             Some(entry) => self.number(entry, "a UDP port from 1 to 65535").unwrap_or_default(),
             None => Timing::default().port,
         };
-        if let Some(entry) = top.entry("port").filter(|_| port == 0) {
+        if let Some(entry) = top.entry(witness_file::PORT).filter(|_| port == 0) {
             self.findings
                 .error(entry.value.at.clone(), "`port` is not a port")
                 .label(format!("expected 1 to 65535, found {}", entry.value.found()));
@@ -76,7 +73,7 @@ impl Reader<'_> {
     }
 
     fn listen(&mut self, top: &Section<'_>) -> Vec<IpAddr> {
-        let Some(entry) = top.entry("listen") else { return Vec::new() };
+        let Some(entry) = top.entry(witness_file::LISTEN) else { return Vec::new() };
         let items = match &entry.value.value {
             Value::List(items) => items.as_slice(),
             _ => std::slice::from_ref(&entry.value),
@@ -104,7 +101,7 @@ impl Reader<'_> {
     }
 
     fn clusters(&mut self, top: &Section<'_>) -> Vec<WitnessedCluster> {
-        let Some(entry) = top.required("clusters", "clusters: {shop: {}}", self) else {
+        let Some(entry) = top.required(witness_file::CLUSTERS, "clusters: {shop: {}}", self) else {
             return Vec::new();
         };
         let Some(section) = Section::open(&entry.value, "`clusters`".to_owned(), self) else {
@@ -135,8 +132,8 @@ impl Reader<'_> {
         self.places.note(format!("clusters/{}", entry.key), &entry.key_at);
         self.valid_name(&entry.key, &entry.key_at, "a cluster");
         let what = format!("cluster `{}`", shorten(&entry.key));
-        let section = Section::open(&entry.value, what, self)?.allow(CLUSTER_KEYS, self);
-        let authkeys = section.entry("authkeys").and_then(|entry| {
+        let section = Section::open(&entry.value, what, self)?.allow(witnessed::ALL, self);
+        let authkeys = section.entry(witnessed::AUTHKEYS).and_then(|entry| {
             self.places.note("authkeys", &entry.value.at);
             let path =
                 PathBuf::from(self.text(&entry.value, "`authkeys`", "the path of a file")?);

@@ -3,14 +3,11 @@
 use super::Reader;
 use super::section::Section;
 use crate::diagnostic::Findings;
+use crate::keys::{alert, top};
 use crate::yaml_tree::{Entry, Tree, Value};
 use crm_core::model::Newer;
 use serde::{Deserialize, Serialize};
 use std::fmt;
-
-/// Keys of one recipient.
-pub(crate) const KEYS: &[&str] =
-    &["command", "mail", "webhook", "on", "recipient", "format", "headers", "routing_key"];
 
 /// The kinds of alert.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -40,7 +37,7 @@ const KINDS: &[(&str, AlertKind)] = &[
     ("repaired", AlertKind::Repaired),
 ];
 
-/// The protocol version that came with `down`, `risk` and the options of a web hook.
+/// The protocol version that came with `down` and `risk`.
 const PROBLEM_ALERTS_SINCE: u8 = 4;
 
 impl AlertKind {
@@ -157,7 +154,7 @@ pub fn alerts(text: &str) -> Vec<AlertSpec> {
 
 impl Reader<'_> {
     pub(super) fn alerts(&mut self, top: &Section<'_>) -> Vec<AlertSpec> {
-        let Some(entry) = top.entry("alerts") else { return Vec::new() };
+        let Some(entry) = top.entry(top::ALERTS) else { return Vec::new() };
         match &entry.value.value {
             Value::Empty => Vec::new(),
             Value::List(items) => items.iter().filter_map(|item| self.recipient(item)).collect(),
@@ -171,8 +168,8 @@ impl Reader<'_> {
 
     fn recipient(&mut self, tree: &Tree) -> Option<AlertSpec> {
         let section = Section::open(tree, "a recipient of alerts".to_owned(), self)?;
-        let section = section.allow(KEYS, self);
-        let ways = ["command", "mail", "webhook"].map(|key| section.entry(key));
+        let section = section.allow(alert::ALL, self);
+        let ways = [alert::COMMAND, alert::MAIL, alert::WEBHOOK].map(|key| section.entry(key));
         let mut ways = ways.into_iter().flatten();
         let (Some(way), None) = (ways.next(), ways.next()) else {
             self.findings
@@ -181,15 +178,16 @@ impl Reader<'_> {
                 .help("write a separate list item for each method");
             return None;
         };
+
         let what = format!("`{}`", way.key);
         let text = self.text(&way.value, &what, "a text")?.trim().to_owned();
         let (to, fits, expected) = match way.key.as_str() {
-            "mail" => {
+            alert::MAIL => {
                 let is_one = text.contains('@')
                     && !text.contains(|c: char| c.is_whitespace() || c.is_control() || c == ',');
                 (AlertTo::Mail(text), is_one, "one address such as kim@example.org")
             }
-            "webhook" => {
+            alert::WEBHOOK => {
                 let begins =
                     ["http://", "https://", "/"].iter().any(|start| text.starts_with(start));
                 let is_one = begins && !text.contains(char::is_whitespace);
@@ -206,27 +204,30 @@ impl Reader<'_> {
             self.wrong(&way.value, &what, expected);
             return None;
         }
+
+        for (key, minor) in alert::SINCE.iter().filter(|(key, _)| section.entry(key).is_some()) {
+            self.alerts_need(key, *minor);
+        }
         let hook = self.hook_options(&section, way, matches!(to, AlertTo::Webhook(_)));
-        let on = match section.entry("on") {
+        let on = match section.entry(alert::ON) {
             Some(entry) => self.kinds(entry),
             None if hook.format.is_pager() => vec![AlertKind::Down, AlertKind::Risk],
             None => KINDS.iter().map(|(_, kind)| *kind).collect(),
         };
-        let recipient = section.entry("recipient");
-        let recipient =
-            recipient.and_then(|entry| self.text(&entry.value, "`recipient`", "a text"));
-        Some(AlertSpec { to, on, recipient: recipient.map(str::to_owned), hook })
+        Some(AlertSpec { to, on, recipient: self.given(&section, alert::RECIPIENT), hook })
     }
 
-    fn needs_problem_alerts(&mut self, what: &str) {
-        self.newer = Some(Newer { what: format!("alerts/{what}"), minor: PROBLEM_ALERTS_SINCE });
+    fn alerts_need(&mut self, what: &str, minor: u8) {
+        if self.newer.as_ref().is_none_or(|newer| newer.minor <= minor) {
+            self.newer = Some(Newer { what: format!("alerts/{what}"), minor });
+        }
     }
 
     fn hook_options(&mut self, section: &Section<'_>, way: &Entry, is_hook: bool) -> Hook {
         let [format, headers, key] =
-            ["format", "headers", "routing_key"].map(|key| section.entry(key));
+            [alert::FORMAT.name, alert::HEADERS.name, alert::ROUTING_KEY.name]
+                .map(|key| section.entry(key));
         for entry in [format, headers, key].into_iter().flatten() {
-            self.needs_problem_alerts(&entry.key);
             if !is_hook {
                 self.findings
                     .error(
@@ -236,11 +237,11 @@ impl Reader<'_> {
                     .help(format!("remove it; `{}` does not use it", way.key));
             }
         }
-        let routing_key = key.and_then(|entry| self.text(&entry.value, "`routing_key`", "a text"));
+
         let hook = Hook {
-            format: format.and_then(|entry| self.hook_format(entry)).unwrap_or_default(),
-            headers: headers.map(|entry| self.hook_headers(entry)).unwrap_or_default(),
-            routing_key: routing_key.map(str::to_owned),
+            format: self.value(section, alert::FORMAT),
+            headers: self.value(section, alert::HEADERS),
+            routing_key: self.given(section, alert::ROUTING_KEY),
         };
         match (format, key, hook.format == HookFormat::PagerDuty) {
             (Some(format), None, true) => {
@@ -258,7 +259,7 @@ impl Reader<'_> {
         hook
     }
 
-    fn hook_format(&mut self, entry: &Entry) -> Option<HookFormat> {
+    pub(crate) fn hook_format(&mut self, entry: &Entry) -> Option<HookFormat> {
         let expected = "`json`, `slack`, `alertmanager` or `pagerduty`";
         let word = self.text(&entry.value, "`format`", expected)?;
         let found = FORMATS.iter().find(|(known, _)| *known == word).map(|(_, format)| *format);
@@ -268,10 +269,12 @@ impl Reader<'_> {
         found
     }
 
-    fn hook_headers(&mut self, entry: &Entry) -> HookHeaders {
+    pub(crate) fn hook_headers(&mut self, entry: &Entry) -> Option<HookHeaders> {
         let mut all = Vec::new();
         match &entry.value.value {
-            Value::Scalar(file) if file.starts_with('/') => return HookHeaders::File(file.clone()),
+            Value::Scalar(file) if file.starts_with('/') => {
+                return Some(HookHeaders::File(file.clone()));
+            }
             Value::Map(headers) => {
                 for header in headers {
                     let Some(value) = self.text(&header.value, "a header", "a text") else {
@@ -296,7 +299,7 @@ impl Reader<'_> {
                 self.wrong(&entry.value, "`headers`", expected);
             }
         }
-        HookHeaders::Listed(all)
+        Some(HookHeaders::Listed(all))
     }
 
     fn kinds(&mut self, entry: &Entry) -> Vec<AlertKind> {
@@ -307,7 +310,7 @@ impl Reader<'_> {
             match AlertKind::named(&word) {
                 Some(kind) => {
                     if matches!(kind, AlertKind::Down | AlertKind::Risk) {
-                        self.needs_problem_alerts(&format!("on/{kind}"));
+                        self.alerts_need(&format!("on/{kind}"), PROBLEM_ALERTS_SINCE);
                     }
                     kinds.push(kind);
                 }

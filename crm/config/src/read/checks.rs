@@ -2,6 +2,7 @@
 
 use super::Reader;
 use super::section::Section;
+use crate::keys::{check, top};
 use crate::yaml_tree::{Entry, Tree, Value, shorten};
 use crm_core::model::{Check, HttpProbe, NamedCheck, Probe};
 use crm_core::types::id::CheckId;
@@ -9,39 +10,25 @@ use crm_core::types::time::Span;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
-/// Keys of a check.
-pub(crate) const KEYS: &[&str] = &[
-    "command",
-    "user",
-    "http",
-    "address",
-    "status",
-    "expect",
-    "ca_file",
-    "tls_verify",
-    "tcp",
-    "ping",
-    "interval",
-    "timeout",
-    "rise",
-    "fall",
-];
-
 /// Each kind of probe, with the keys that only it has.
 const PROBES: [(&str, &[&str]); 4] = [
-    ("command", &["user"]),
-    ("http", &["address", "status", "expect", "ca_file", "tls_verify"]),
-    ("tcp", &[]),
-    ("ping", &[]),
+    (check::COMMAND, &[check::USER.name]),
+    (
+        check::HTTP,
+        &[
+            check::ADDRESS,
+            check::STATUS,
+            check::EXPECT.name,
+            check::CA_FILE,
+            check::TLS_VERIFY.name,
+        ],
+    ),
+    (check::TCP, &[]),
+    (check::PING, &[]),
 ];
 
-const INTERVAL: Span = Span::secs(2);
-const INTERVAL_MIN: Span = Span::millis(100);
-const TIMEOUT: Span = Span::secs(5);
 /// A lost echo request is never answered, so a longer wait would only delay the failover.
 const PING_TIMEOUT: Span = Span::secs(1);
-const RISE: u32 = 2;
-const FALL: u32 = 3;
 const LOCALHOST: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 
 /// Whether a key of a resource or service is its health check. With a single value, `check` is a parameter of the agent.
@@ -51,7 +38,7 @@ pub(super) fn is_health_check(entry: &Entry) -> bool {
 
 impl Reader<'_> {
     pub(super) fn named_checks(&mut self, top: &Section<'_>) -> Vec<NamedCheck> {
-        let Some(entry) = top.entry("checks") else { return Vec::new() };
+        let Some(entry) = top.entry(top::CHECKS) else { return Vec::new() };
         let Some(section) = Section::open(&entry.value, "`checks`".to_owned(), self) else {
             return Vec::new();
         };
@@ -71,30 +58,29 @@ impl Reader<'_> {
             "checks" => format!("check `{}`", shorten(&entry.key)),
             _ => "`check`".to_owned(),
         };
-        let section = Section::open(&entry.value, what, self)?.allow(KEYS, self);
+        let section = Section::open(&entry.value, what, self)?.allow(check::ALL, self);
         for key in section.entries {
             self.places.note(format!("{path}/{}", key.key), &key.value.at);
         }
+
         let probe = self.probe(&section);
-        let interval = section.entry("interval").and_then(|entry| {
-            let interval = self.positive_duration(entry)?;
-            if interval < INTERVAL_MIN {
-                self.wrong(&entry.value, "`interval`", &format!("at least {INTERVAL_MIN}"));
+        let interval = self.value(&section, check::INTERVAL);
+        let timeout = match probe {
+            Some(Probe::Ping { .. }) => {
+                self.given(&section, check::TIMEOUT).unwrap_or(PING_TIMEOUT)
             }
-            Some(interval)
-        });
-        let timeout = section.entry("timeout").and_then(|entry| self.positive_duration(entry));
-        let [rise, fall] =
-            ["rise", "fall"].map(|key| section.entry(key).and_then(|entry| self.checks(entry)));
-        let probe = probe?;
-        let usual = if matches!(probe, Probe::Ping { .. }) { PING_TIMEOUT } else { TIMEOUT };
-        Some(Arc::new(Check {
-            probe,
-            interval: interval.unwrap_or(INTERVAL),
-            timeout: timeout.unwrap_or(usual),
-            rise: rise.unwrap_or(RISE),
-            fall: fall.unwrap_or(FALL),
-        }))
+            _ => self.value(&section, check::TIMEOUT),
+        };
+        let [rise, fall] = [check::RISE, check::FALL].map(|key| self.value(&section, key));
+        Some(Arc::new(Check { probe: probe?, interval, timeout, rise, fall }))
+    }
+
+    pub(crate) fn check_interval(&mut self, entry: &Entry, least: Span) -> Option<Span> {
+        let interval = self.positive_duration(entry)?;
+        if interval < least {
+            self.wrong(&entry.value, "`interval`", &format!("at least {least}"));
+        }
+        Some(interval)
     }
 
     fn probe(&mut self, section: &Section<'_>) -> Option<Probe> {
@@ -115,6 +101,7 @@ impl Reader<'_> {
                 .help("remove one of the two, or write a `command` that does both");
             return None;
         }
+
         for (kind, keys) in PROBES.iter().filter(|(kind, _)| *kind != entry.key) {
             for other in keys.iter().filter_map(|key| section.entry(key)) {
                 let message = format!("`{}` does not apply to `{}`", other.key, entry.key);
@@ -124,13 +111,14 @@ impl Reader<'_> {
                     .help("remove it");
             }
         }
+
         match entry.key.as_str() {
-            "command" => {
-                let user = section.entry("user").and_then(|user| self.filled(user, "a user name"));
+            check::COMMAND => {
+                let user = self.given(section, check::USER);
                 Some(Probe::Command { command: self.filled(entry, "a command")?, user })
             }
-            "http" => self.http_probe(section, entry).map(Probe::Http),
-            "tcp" => self.tcp_address(&entry.value).map(|address| Probe::Tcp { address }),
+            check::HTTP => self.http_probe(section, entry).map(Probe::Http),
+            check::TCP => self.tcp_address(&entry.value).map(|address| Probe::Tcp { address }),
             _ => {
                 let items = self.one_or_more(entry, "an IP address or a list of them");
                 let addresses = items.iter().filter_map(|item| self.ip_address(item, "`ping`"));
@@ -165,7 +153,8 @@ impl Reader<'_> {
                 .help("write for example `http: \"http://127.0.0.1:8080/health\"`");
             return None;
         };
-        let ip = match (section.entry("address"), host.parse()) {
+
+        let ip = match (section.entry(check::ADDRESS), host.parse()) {
             (Some(address), _) => self.ip_address(&address.value, "`address`")?,
             (None, Ok(ip)) => ip,
             (None, Err(_)) if host == "localhost" => LOCALHOST,
@@ -177,18 +166,21 @@ impl Reader<'_> {
                 return None;
             }
         };
-        let tls_verify = section.entry("tls_verify").and_then(|entry| self.boolean(entry));
-        let ca_file = section.entry("ca_file").and_then(|entry| {
+
+        let tls_verify = self.value(section, check::TLS_VERIFY);
+        let ca_file = section.entry(check::CA_FILE).and_then(|entry| {
             let file = self.filled(entry, "the path of a PEM file")?;
             if !file.starts_with('/') {
                 self.wrong(&entry.value, "`ca_file`", "an absolute path");
             }
             Some(file)
         });
-        for entry in ["ca_file", "tls_verify"].iter().filter_map(|key| section.entry(key)) {
+        for entry in
+            [check::CA_FILE, check::TLS_VERIFY.name].iter().filter_map(|key| section.entry(key))
+        {
             let why = match (is_https, entry.key.as_str(), tls_verify) {
                 (false, ..) => "the URL does not begin with `https://`",
-                (true, "ca_file", Some(false)) => "`tls_verify` is false",
+                (true, check::CA_FILE, false) => "`tls_verify` is false",
                 _ => continue,
             };
             self.findings
@@ -196,11 +188,15 @@ impl Reader<'_> {
                 .label(why)
                 .help("remove it");
         }
+
         Some(HttpProbe {
             address: SocketAddr::new(ip, port),
-            status: section.entry("status").map(|entry| self.statuses(entry)).unwrap_or_default(),
-            expect: section.entry("expect").and_then(|entry| self.filled(entry, "a text")),
-            tls_verify: tls_verify.unwrap_or(true),
+            status: section
+                .entry(check::STATUS)
+                .map(|entry| self.statuses(entry))
+                .unwrap_or_default(),
+            expect: self.given(section, check::EXPECT),
+            tls_verify,
             ca_file,
             url,
         })
@@ -234,7 +230,7 @@ impl Reader<'_> {
     }
 
     /// A text that is not blank and that can be passed to a program.
-    fn filled(&mut self, entry: &Entry, expected: &str) -> Option<String> {
+    pub(crate) fn filled(&mut self, entry: &Entry, expected: &str) -> Option<String> {
         let what = format!("`{}`", entry.key);
         let text = self.text(&entry.value, &what, expected)?;
         if text.trim().is_empty() || text.contains('\0') {

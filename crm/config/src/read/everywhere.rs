@@ -1,29 +1,35 @@
 //! Services with `kind: everywhere`. Each is read as a group of one resource, which every node runs.
 
 use super::Reader;
-use super::groups::{FAILURE_EXPIRY, RESTARTS};
+use super::groups::service_group;
 use super::resource::Names;
 use super::section::Section;
+use crate::keys::{group, resource, service, top};
 use crate::yaml_tree::{Entry, Tree, Value};
-use crm_core::model::{Failback, Group, Newer, OnDiskError, OnFail, Resource, RestartPolicy};
-use crm_core::types::id::{GroupId, NodeId};
-use crm_core::types::time::Span;
+use crm_core::model::{Group, Newer, OnFail, Resource, RestartPolicy};
+use crm_core::types::id::GroupId;
 use crm_metadata::ClaimKind;
 
 /// The keys of such a service besides those of a resource.
-const KEYS: &[&str] = &["agent", "kind", "nodes", "restarts", "restart_window"];
+const KEYS: &[&str] = &[
+    service::AGENT,
+    service::KIND.name,
+    service::NODES.name,
+    group::RESTARTS.name,
+    group::RESTART_WINDOW.name,
+];
 /// Keys of other services and of resources that mean nothing here.
 const REFUSED: &[&str] = &[
-    "observe",
-    "roles",
-    "rise",
-    "fall",
-    "on_stale",
-    "max_lag",
-    "max_lag_age",
-    "sync",
-    "name",
-    "stateless",
+    service::OBSERVE,
+    service::ROLES,
+    service::RISE.name,
+    service::FALL.name,
+    service::ON_STALE,
+    service::MAX_LAG.name,
+    service::MAX_LAG_AGE.name,
+    service::SYNC.name,
+    resource::NAME,
+    resource::STATELESS,
 ];
 /// The protocol version that added this kind.
 const MINOR: u8 = 4;
@@ -32,12 +38,12 @@ const MINOR: u8 = 4;
 pub(super) fn is_everywhere(entry: &Entry) -> bool {
     let Value::Map(keys) = &entry.value.value else { return false };
     let says = |it: &Entry| matches!(&it.value.value, Value::Scalar(kind) if kind == "everywhere");
-    keys.iter().any(|it| it.key == "kind" && says(it))
+    keys.iter().any(|it| it.key == service::KIND.name && says(it))
 }
 
 impl Reader<'_> {
     pub(super) fn everywhere_services(&mut self, top: &Section<'_>) -> Vec<Group> {
-        let services = top.entry("services").map(|entry| &entry.value.value);
+        let services = top.entry(top::SERVICES).map(|entry| &entry.value.value);
         let Some(Value::Map(services)) = services else { return Vec::new() };
         let services = services.iter().filter(|entry| is_everywhere(entry));
         services.filter_map(|entry| self.everywhere_service(entry)).collect()
@@ -49,44 +55,30 @@ impl Reader<'_> {
         self.valid_name(&entry.key, &entry.key_at, "a service");
         self.newer = Some(Newer { what: "kind: everywhere".to_owned(), minor: MINOR });
         let section = Section::open(&entry.value, format!("service `{}`", entry.key), self)?;
-        let nodes = section.entry("nodes").map(|it| self.names(it, &format!("{path}/nodes")));
-        let nodes: Vec<NodeId> = nodes.iter().flatten().map(|name| NodeId::new(name)).collect();
-        let count =
-            section.entry("restarts").and_then(|it| self.number(it, "a number of restarts"));
-        let window = section.entry("restart_window").and_then(|it| self.positive_duration(it));
-        Some(Group {
-            id: GroupId::new(&entry.key),
-            only_preferred: !nodes.is_empty(),
-            prefer: nodes,
-            resources: vec![Resource {
-                id: entry.key.as_str().into(),
-                ..self.resource_of_service(&section, &path)?
-            }],
-            restart: RestartPolicy {
-                count: count.unwrap_or(RESTARTS.count),
-                window: window.unwrap_or(RESTARTS.window),
-            },
-            failback: Failback::Manual,
-            on_disk_error: OnDiskError::Stay,
-            runs_with: Vec::new(),
-            avoids: Vec::new(),
-            starts_after: Vec::new(),
-            follow: None,
-            priority: 0,
-            failure_expiry: FAILURE_EXPIRY,
-            unsafe_failover: false,
-            needs: Vec::new(),
-            stops_on_need_failure: false,
-            standby_hooks: None,
-            failback_delay: Span::ZERO,
-        })
+
+        let nodes = self.list(&section, &path, service::NODES);
+        let count = section
+            .entry(group::RESTARTS.name)
+            .and_then(|it| self.number(it, "a number of restarts"));
+        let restart = RestartPolicy {
+            count: count.unwrap_or(group::RESTARTS.default_value()),
+            window: self.value(&section, group::RESTART_WINDOW),
+        };
+        let resource = Resource {
+            id: entry.key.as_str().into(),
+            ..self.resource_of_service(&section, &path)?
+        };
+
+        let group = service_group(GroupId::new(&entry.key), resource);
+        Some(Group { only_preferred: !nodes.is_empty(), prefer: nodes, restart, ..group })
     }
 
     /// Reads `{agent: AGENT, KEYS}` like the resource `{AGENT: {KEYS}}`.
     fn resource_of_service(&mut self, section: &Section<'_>, path: &str) -> Option<Resource> {
-        let agent = &section.required("agent", "agent: systemd:haproxy", self)?.value;
+        let agent = &section.required(service::AGENT, "agent: systemd:haproxy", self)?.value;
         let name = self.text(agent, "`agent`", "the name of an agent")?.to_owned();
         self.places.note(format!("{path}/agent"), &agent.at);
+
         let mut keys = Vec::new();
         for entry in section.entries.iter().filter(|it| !KEYS.contains(&it.key.as_str())) {
             if REFUSED.contains(&entry.key.as_str()) {
@@ -98,17 +90,21 @@ impl Reader<'_> {
                 keys.push(entry.clone());
             }
         }
+
         let map = |entries| Tree { at: section.at.clone(), value: Value::Map(entries) };
         let tree = map(vec![Entry { key: name, key_at: agent.at.clone(), value: map(keys) }]);
         let mut resource = self.resource(&tree, path, &mut Names::default())?;
         self.agents.inspect(|agents| agents.attach_claims(&mut resource));
-        if let Some(entry) = section.entry("on_fail").filter(|_| resource.on_fail == OnFail::Move) {
+        if let Some(entry) =
+            section.entry(resource::ON_FAIL.name).filter(|_| resource.on_fail == OnFail::Move)
+        {
             self.wrong(
                 &entry.value,
                 "`on_fail`",
                 "`restart`, `ignore` or `block`, as it cannot move",
             );
         }
+
         let meta = self.description(&resource.agent);
         let harm = if meta.is_some_and(|it| it.meta.never_stateless) {
             "it holds data, and two copies of it destroy them"

@@ -3,17 +3,12 @@
 use super::Reader;
 use super::section::Section;
 use crate::fence_classes::{DeviceKind, FenceTraits};
+use crate::keys::{device, top};
 use crate::yaml_tree::{Entry, Tree, Value};
 use crm_core::model::{FenceDevice, Fencing};
 use crm_core::types::id::NodeId;
 use crm_core::types::time::Span;
 use std::collections::BTreeMap;
-
-/// How long a device may take if the configuration does not say. `fence_agent_waits::fit` extends it for an agent that waits longer.
-pub(crate) const DEVICE_TIMEOUT: Span = Span::secs(20);
-
-/// Keys of a device that are not the agent's own parameters.
-pub(crate) const KEYS: &[&str] = &["agent", "timeout"];
 
 const CHOICES: &str = "a device for each node (`fencing: {alpha: {agent: fence_ipmilan, …}}`), or `fencing: none` together with a watchdog on each node and three \
      votes (a third node's or a `witness`), or `fencing: none` alone: then groups with data wait for the operator when a node becomes unreachable";
@@ -21,7 +16,7 @@ const CHOICES: &str = "a device for each node (`fencing: {alpha: {agent: fence_i
 impl Reader<'_> {
     /// `None` when the key is missing or wrong; that has been reported.
     pub(super) fn fencing(&mut self, top: &Section<'_>) -> Option<Fencing> {
-        let Some(entry) = top.entry("fencing") else {
+        let Some(entry) = top.entry(top::FENCING) else {
             self.findings
                 .error(
                     top.at.start..top.at.start,
@@ -33,7 +28,7 @@ impl Reader<'_> {
         };
         match &entry.value.value {
             Value::Scalar(word) if word == "none" => {
-                if let Some(delay) = top.entry("fencing_delay") {
+                if let Some(delay) = top.entry(top::FENCING_DELAY) {
                     self.findings
                         .error(delay.key_at.clone(), "`fencing_delay` without a fencing device")
                         .label("nothing to delay")
@@ -69,7 +64,8 @@ impl Reader<'_> {
             }
             devices.insert(NodeId::new(&entry.key), methods);
         }
-        let written = top.entry("fencing_delay").map(|entry| {
+
+        let written = top.entry(top::FENCING_DELAY).map(|entry| {
             self.places.note("fencing_delay", &entry.value.at);
             self.duration(entry).unwrap_or_default()
         });
@@ -90,7 +86,7 @@ impl Reader<'_> {
         let Value::Map(entries) = &tree.value else { return single };
         let what = format!("a fencing level of `{node}`");
         let section = Section { what, at: tree.at.clone(), entries };
-        let (Some(all), None) = (section.entry("all"), section.entry("agent")) else {
+        let (Some(all), None) = (section.entry("all"), section.entry(device::AGENT)) else {
             return single;
         };
         section.allow(&["all"], self);
@@ -112,7 +108,7 @@ impl Reader<'_> {
         let section = Section::open(tree, what.clone(), self)?;
         let example =
             "{agent: command, command: \"/usr/local/sbin/power-off alpha\", timeout: 20s}";
-        let agent_entry = section.required("agent", example, self)?;
+        let agent_entry = section.required(device::AGENT, example, self)?;
         let path = format!("fencing/{node}/{index}");
         self.places.note(path.as_str(), &agent_entry.value.at);
         let agent =
@@ -128,15 +124,16 @@ impl Reader<'_> {
                 ))
                 .help("fence agents are programs such as fence_ipmilan; `command` runs your own");
         }
-        let timeout = match section.entry("timeout") {
-            Some(entry) => {
-                self.places.note(format!("{path}/timeout"), &entry.value.at);
-                self.positive_duration(entry).unwrap_or(DEVICE_TIMEOUT)
-            }
-            None => DEVICE_TIMEOUT,
-        };
+
+        if let Some(entry) = section.entry(device::TIMEOUT.name) {
+            self.places.note(format!("{path}/timeout"), &entry.value.at);
+        }
+        let timeout = self.value(&section, device::TIMEOUT);
+
         let mut params = BTreeMap::new();
-        for entry in section.entries.iter().filter(|entry| !KEYS.contains(&entry.key.as_str())) {
+        for entry in
+            section.entries.iter().filter(|entry| !device::ALL.contains(&entry.key.as_str()))
+        {
             let Some(text) = self.text(&entry.value, &format!("`{}`", entry.key), "a value") else {
                 continue;
             };
@@ -157,6 +154,7 @@ impl Reader<'_> {
                 .label("`command` is missing here")
                 .help(format!("write for example `{example}`"));
         }
+
         let switches_machine = matches!(
             FenceTraits::of_agent(agent).kind,
             DeviceKind::Bmc
@@ -166,15 +164,5 @@ impl Reader<'_> {
                 | DeviceKind::Sbd
         );
         Some(FenceDevice { level, agent: agent.to_owned(), params, timeout, switches_machine })
-    }
-
-    /// A duration greater than zero.
-    pub(super) fn positive_duration(&mut self, entry: &Entry) -> Option<Span> {
-        let span = self.duration(entry)?;
-        if span == Span::ZERO {
-            self.wrong(&entry.value, &format!("`{}`", entry.key), "a time longer than zero");
-            return None;
-        }
-        Some(span)
     }
 }

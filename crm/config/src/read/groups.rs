@@ -3,48 +3,41 @@
 use super::Reader;
 use super::resource::Names;
 use super::section::Section;
+use crate::keys::{group, top};
 use crate::yaml_tree::{Entry, Value, shorten};
-use crm_core::model::{Failback, Follow, Group, OnDiskError, ResetConnections, RestartPolicy};
-use crm_core::types::id::{GroupId, NodeId, ServiceId, is_valid_name};
-use crm_core::types::time::Span;
+use crm_core::model::{Follow, Group, OnDiskError, Resource, RestartPolicy};
+use crm_core::types::id::{GroupId, ServiceId, is_valid_name};
 
-/// Restarts in place before a group moves, if the configuration does not say.
-pub(crate) const RESTARTS: RestartPolicy = RestartPolicy { count: 3, window: Span::secs(600) };
-/// A failure is forgotten after this long, if the configuration does not say.
-pub(crate) const FAILURE_EXPIRY: Span = Span::secs(3600);
-
-/// Keys of a group.
-pub(crate) const KEYS: &[&str] = &[
-    "prefer",
-    "only_preferred",
-    "failback",
-    "failback_delay",
-    "needs",
-    "on_need_failure",
-    "on_disk_error",
-    "resources",
-    "runs_with",
-    "avoids",
-    "starts_after",
-    "follow",
-    "otherwise",
-    "priority",
-    "restarts",
-    "restart_window",
-    "failure_expiry",
-    "unsafe_failover",
-    "same_files",
-    "after_start",
-    "before_stop",
-    "max_outage",
-    "on_standby",
-    "on_fault",
-    "reset_connections",
-];
+/// The group that runs the one resource of a service. It stays on a node whose disk has failed.
+pub(super) fn service_group(id: GroupId, resource: Resource) -> Group {
+    Group {
+        id,
+        resources: vec![resource],
+        on_disk_error: OnDiskError::Stay,
+        only_preferred: group::ONLY_PREFERRED.default_value(),
+        failback: group::FAILBACK.default_value(),
+        failback_delay: group::FAILBACK_DELAY.default_value(),
+        priority: group::PRIORITY.default_value(),
+        failure_expiry: group::FAILURE_EXPIRY.default_value(),
+        unsafe_failover: group::UNSAFE_FAILOVER.default_value(),
+        stops_on_need_failure: group::ON_NEED_FAILURE.default_value(),
+        restart: RestartPolicy {
+            count: group::RESTARTS.default_value(),
+            window: group::RESTART_WINDOW.default_value(),
+        },
+        prefer: Vec::new(),
+        runs_with: Vec::new(),
+        avoids: Vec::new(),
+        starts_after: Vec::new(),
+        needs: Vec::new(),
+        follow: None,
+        standby_hooks: None,
+    }
+}
 
 impl Reader<'_> {
     pub(super) fn groups(&mut self, top: &Section<'_>) -> Vec<Group> {
-        let Some(entry) = top.entry("groups") else { return Vec::new() };
+        let Some(entry) = top.entry(top::GROUPS) else { return Vec::new() };
         let Some(section) = Section::open(&entry.value, "`groups`".to_owned(), self) else {
             return Vec::new();
         };
@@ -55,91 +48,48 @@ impl Reader<'_> {
         let path = format!("groups/{}", entry.key);
         self.places.note(path.as_str(), &entry.key_at);
         self.valid_name(&entry.key, &entry.key_at, "a group");
-        let section =
-            Section::open(&entry.value, format!("group `{}`", entry.key), self)?.allow(KEYS, self);
+        let section = Section::open(&entry.value, format!("group `{}`", entry.key), self)?
+            .allow(group::ALL, self);
         for key in section.entries {
             self.places.note(format!("{path}/{}", key.key), &key.key_at);
         }
-        let modes = ResetConnections::ALL.map(|mode| (mode.as_str(), mode));
-        if let Some(mode) =
-            section.entry("reset_connections").and_then(|it| self.choice(it, &modes))
-        {
+
+        if let Some(mode) = self.given(&section, group::RESET_CONNECTIONS) {
             self.reset_connections.insert(GroupId::new(&entry.key), mode);
         }
         // Only validated here. `crm verify` reads it again with `crate::outage_limits`.
-        self.time(&section, "max_outage");
-        let failback = section
-            .entry("failback")
-            .and_then(|entry| self.failback(entry))
-            .unwrap_or(Failback::Manual);
+        self.given(&section, group::MAX_OUTAGE);
+
         Some(Group {
             id: GroupId::new(&entry.key),
-            prefer: self.listed(&section, &path, "prefer", NodeId::new),
-            only_preferred: self.flag(&section, "only_preferred"),
-            failback,
-            on_disk_error: section
-                .entry("on_disk_error")
-                .and_then(|entry| {
-                    self.choice(entry, &[("move", OnDiskError::Move), ("stay", OnDiskError::Stay)])
-                })
-                .unwrap_or(OnDiskError::Move),
+            prefer: self.list(&section, &path, group::PREFER),
+            only_preferred: self.value(&section, group::ONLY_PREFERRED),
+            failback: self.value(&section, group::FAILBACK),
+            on_disk_error: self.value(&section, group::ON_DISK_ERROR),
             resources: self.resources(&section, &path),
-            runs_with: self.listed(&section, &path, "runs_with", GroupId::new),
-            avoids: self.listed(&section, &path, "avoids", GroupId::new),
-            starts_after: self.listed(&section, &path, "starts_after", GroupId::new),
+            runs_with: self.list(&section, &path, group::RUNS_WITH),
+            avoids: self.list(&section, &path, group::AVOIDS),
+            starts_after: self.list(&section, &path, group::STARTS_AFTER),
             follow: self.follow(&section),
-            priority: section
-                .entry("priority")
-                .and_then(|entry| self.number(entry, "a whole number; higher is placed first"))
-                .unwrap_or(0),
+            priority: self.value(&section, group::PRIORITY),
             restart: RestartPolicy {
-                count: section
-                    .entry("restarts")
-                    .and_then(|entry| self.number(entry, "a number of restarts before it moves"))
-                    .unwrap_or(RESTARTS.count),
-                window: self.time(&section, "restart_window").unwrap_or(RESTARTS.window),
+                count: self.value(&section, group::RESTARTS),
+                window: self.value(&section, group::RESTART_WINDOW),
             },
-            failure_expiry: self.time(&section, "failure_expiry").unwrap_or(FAILURE_EXPIRY),
-            unsafe_failover: self.flag(&section, "unsafe_failover"),
-            needs: self.listed(&section, &path, "needs", str::to_owned),
+            failure_expiry: self.value(&section, group::FAILURE_EXPIRY),
+            unsafe_failover: self.value(&section, group::UNSAFE_FAILOVER),
+            needs: self.list(&section, &path, group::NEEDS),
             standby_hooks: self.standby_hooks(&section, &path),
-            stops_on_need_failure: section
-                .entry("on_need_failure")
-                .and_then(|entry| self.choice(entry, &[("stay", false), ("stop", true)]))
-                .unwrap_or(false),
-            failback_delay: section
-                .entry("failback_delay")
-                .and_then(|entry| self.duration(entry))
-                .unwrap_or_default(),
+            stops_on_need_failure: self.value(&section, group::ON_NEED_FAILURE),
+            failback_delay: self.value(&section, group::FAILBACK_DELAY),
         })
     }
 
-    fn failback(&mut self, entry: &Entry) -> Option<Failback> {
-        self.choice(entry, &[("manual", Failback::Manual), ("auto", Failback::Auto)])
-    }
-
-    fn flag(&mut self, section: &Section<'_>, key: &str) -> bool {
-        section.entry(key).and_then(|entry| self.boolean(entry)).unwrap_or(false)
-    }
-
-    fn time(&mut self, section: &Section<'_>, key: &str) -> Option<Span> {
-        section.entry(key).and_then(|entry| self.positive_duration(entry))
-    }
-
-    fn listed<T>(
-        &mut self,
-        section: &Section<'_>,
-        path: &str,
-        key: &str,
-        name: impl Fn(&str) -> T,
-    ) -> Vec<T> {
-        let Some(entry) = section.entry(key) else { return Vec::new() };
-        self.names(entry, &format!("{path}/{key}")).iter().map(|text| name(text)).collect()
-    }
-
-    fn resources(&mut self, section: &Section<'_>, path: &str) -> Vec<crm_core::model::Resource> {
+    fn resources(&mut self, section: &Section<'_>, path: &str) -> Vec<Resource> {
         let example = "resources: [{vip: 192.0.2.7/24}]";
-        let Some(entry) = section.required("resources", example, self) else { return Vec::new() };
+        let Some(entry) = section.required(group::RESOURCES, example, self) else {
+            return Vec::new();
+        };
         let Value::List(items) = &entry.value.value else {
             self.findings
                 .error(entry.value.at.clone(), "`resources` must be a list")
@@ -163,8 +113,8 @@ impl Reader<'_> {
     }
 
     fn follow(&mut self, section: &Section<'_>) -> Option<Follow> {
-        let otherwise = section.entry("otherwise");
-        let Some(entry) = section.entry("follow") else {
+        let otherwise = section.entry(group::OTHERWISE);
+        let Some(entry) = section.entry(group::FOLLOW) else {
             if let Some(entry) = otherwise {
                 self.findings
                     .error(entry.key_at.clone(), "`otherwise` without `follow`")

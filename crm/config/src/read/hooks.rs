@@ -6,6 +6,7 @@ use super::Reader;
 use super::resource::Names;
 use super::section::Section;
 use crate::agents::HOOK;
+use crate::keys::{group, hook};
 use crate::yaml_tree::{Entry, Value};
 use crm_core::model::{AgentClass, AgentRef, OnFail, Resource, StandbyHooks, Timeouts};
 use crm_core::types::id::ResourceId;
@@ -13,14 +14,9 @@ use crm_core::types::time::Span;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Keys of a hook.
-pub(crate) const KEYS: &[&str] = &["command", "user", "timeout"];
-
 /// The hooks of a group.
-pub(super) const HOOKS: [&str; 2] = ["after_start", "before_stop"];
+pub(super) const HOOKS: [&str; 2] = [group::AFTER_START, group::BEFORE_STOP];
 
-/// How long a command may take if the configuration does not say.
-const TIMEOUT: Span = Span::secs(30);
 /// Extra time for the hook agent to report the command's result.
 const AGENT_MARGIN: Span = Span::secs(5);
 /// Check interval. The hook agent's status check only reads a marker.
@@ -35,7 +31,7 @@ impl Reader<'_> {
         taken: &mut Names,
     ) -> Option<Resource> {
         let mut params = BTreeMap::new();
-        let mut longest = [TIMEOUT; 2];
+        let mut longest = [hook::TIMEOUT.default_value(); 2];
         for (hook, longest) in HOOKS.into_iter().zip(&mut longest) {
             if let Some(entry) = section.entry(hook) {
                 *longest = self.hook(entry, path, &mut params)?;
@@ -52,7 +48,7 @@ impl Reader<'_> {
         section: &Section<'_>,
         path: &str,
     ) -> Option<Arc<StandbyHooks>> {
-        let [on_standby, on_fault] = ["on_standby", "on_fault"].map(|key| {
+        let [on_standby, on_fault] = [group::ON_STANDBY, group::ON_FAULT].map(|key| {
             let hook = self.single_hook(section.entry(key)?, path)?;
             Some(Resource { id: ResourceId::new(key), ..hook })
         });
@@ -64,7 +60,7 @@ impl Reader<'_> {
     pub(super) fn single_hook(&mut self, entry: &Entry, path: &str) -> Option<Resource> {
         let mut params = BTreeMap::new();
         let longest = self.hook(entry, path, &mut params)?;
-        Some(resource(ResourceId::new(HOOK), params, [longest, TIMEOUT]))
+        Some(resource(ResourceId::new(HOOK), params, [longest, hook::TIMEOUT.default_value()]))
     }
 
     /// Reads `after_start: COMMAND` or `after_start: {command: COMMAND, user: oracle, timeout: 1m}`.
@@ -78,19 +74,19 @@ impl Reader<'_> {
         self.places.note(format!("{path}/{name}"), &entry.key_at);
         if let Value::Scalar(command) = &entry.value.value {
             params.insert(name.clone(), command.clone());
-            return Some(TIMEOUT);
+            return Some(hook::TIMEOUT.default_value());
         }
-        let section = Section::open(&entry.value, format!("`{name}`"), self)?.allow(KEYS, self);
+        let section =
+            Section::open(&entry.value, format!("`{name}`"), self)?.allow(hook::ALL, self);
         let example = format!("{name}: {{command: /usr/local/bin/restart-listener}}");
-        let command = section.required("command", &example, self)?;
+        let command = section.required(hook::COMMAND, &example, self)?;
         let command = self.text(&command.value, "`command`", "a command")?.to_owned();
         params.insert(name.clone(), command);
-        if let Some(user) = section.entry("user") {
+        if let Some(user) = section.entry(hook::USER) {
             let user = self.text(&user.value, "`user`", "the name of a user")?.to_owned();
             params.insert(format!("{name}_user"), user);
         }
-        let timeout = section.entry("timeout").and_then(|entry| self.positive_duration(entry));
-        let timeout = timeout.unwrap_or(TIMEOUT);
+        let timeout = self.value(&section, hook::TIMEOUT);
         params.insert(format!("{name}_timeout"), format!("{}ms", timeout.as_millis()));
         Some(timeout)
     }

@@ -1,84 +1,27 @@
-//! The protocol version that introduced each key. `crm apply` refuses a key while any node is too old to know it.
+//! Finds the newest key of a configuration. `crm apply` refuses a key while any node is too old to know it.
 
+use crate::keys::{AGENT_VERSIONS, VERSIONS};
 use crate::yaml_tree::{Tree, Value, shorten};
 use crm_core::model::Newer;
 
-/// Keys that the first release does not know, by their place, each with the version of the protocol
-/// (`crm_core::protocol::packet::MINOR_HIGHEST`) that came with it. `*` stands for any name and for any place in a list; a word in a list
-/// counts as a key, so `groups/*/resources/*/pgsql` is an agent, and `groups/*/resources/*/vip/label` a parameter.
-const NEWER: &[(&str, u8)] = &[
-    ("alerts", 3),
-    ("operate_only", 3),
-    ("groups/*/resources/*/pgsql", 3),
-    ("groups/*/resources/*/promotable", 3),
-    ("groups/*/after_start", 3),
-    ("groups/*/before_stop", 3),
-    ("services/*/observe", 3),
-    ("services/*/on_stale", 3),
-    ("services/*/roles", 3),
-    ("services/*/rise", 3),
-    ("services/*/fall", 3),
-    ("services/*/sync", 3),
-    ("groups/*/resources/*/oracle/end_backup", 4),
-    ("groups/*/resources/*/oracle/params/end_backup", 4),
-    ("groups/*/reset_connections", 4),
-    ("groups/*/max_outage", 4),
-    ("services/*/copy_command", 4),
-    ("services/*/params/copy_command", 4),
-    ("services/*/copy_rate", 4),
-    ("services/*/params/copy_rate", 4),
-    ("services/*/keep_lost", 4),
-    ("services/*/params/keep_lost", 4),
-    ("services/*/waldir", 4),
-    ("services/*/params/waldir", 4),
-    ("services/*/db_password_file", 4),
-    ("services/*/params/db_password_file", 4),
-    ("services/*/events_interval", 4),
-    ("services/*/params/events_interval", 4),
-    ("services/*/prefer", 4),
-    ("services/*/failback", 4),
-    ("services/*/failback_delay", 4),
-    ("services/*/wait_for", 4),
-    ("services/*/asynchronous", 4),
-    ("services/*/never_promote", 4),
-    ("services/*/settings", 4),
-    ("services/*/hba", 4),
-    ("services/*/sslmode", 4),
-    ("services/*/params/sslmode", 4),
-    ("services/*/sslrootcert", 4),
-    ("services/*/params/sslrootcert", 4),
-    ("services/*/sslcrl", 4),
-    ("services/*/params/sslcrl", 4),
-    ("services/*/sslcert", 4),
-    ("services/*/params/sslcert", 4),
-    ("services/*/sslkey", 4),
-    ("services/*/params/sslkey", 4),
-    ("checks", 4),
-    ("groups/*/on_standby", 4),
-    ("groups/*/on_fault", 4),
-    ("groups/*/needs", 4),
-    ("groups/*/on_need_failure", 4),
-    ("groups/*/failback_delay", 4),
-    // With a single value, `check` is a parameter of the agent.
-    ("groups/*/resources/*/*/check/*", 4),
-    ("services/*/check/*", 4),
-    ("readiness", 4),
-    ("witness/etcd", 4),
-    ("witness/s3", 4),
-    ("groups/*/same_files", 4),
-    // With the agent, because a device may have a parameter that is called `all`.
-    ("fencing/*/all/*/agent", 4),
-    ("fencing/*/*/all/*/agent", 4),
-];
+/// The paths that the first release does not know, each with the protocol version that added it.
+/// `*` stands for any name and for any place in a list. A word in a list counts as a key.
+fn newer_paths() -> Vec<(Vec<&'static str>, u8)> {
+    let mut paths = Vec::new();
+    for (places, keys) in VERSIONS.iter().chain(AGENT_VERSIONS) {
+        for place in *places {
+            for (key, minor) in *keys {
+                paths.push((place.split_terminator('/').chain(key.split('/')).collect(), *minor));
+            }
+        }
+    }
+    paths
+}
 
 /// The part of a configuration that needs the newest program.
 pub(super) fn newest(tree: &Tree) -> Option<Newer> {
-    let table: Vec<(Vec<&str>, u8)> =
-        NEWER.iter().map(|(place, minor)| (place.split('/').collect(), *minor)).collect();
     let mut newest = None;
-    if !table.is_empty() {
-        visit(tree, &mut Vec::new(), &table, &mut newest);
-    }
+    visit(tree, &mut Vec::new(), &newer_paths(), &mut newest);
     newest
 }
 
@@ -169,7 +112,7 @@ mod tests {
         ("service", "agent nodes kind timeouts interval max_lag max_lag_age params"),
     ];
 
-    /// The places of a part's keys, as `NEWER` writes them.
+    /// The places of a part's keys.
     fn prefixes(part: &str) -> &'static [&'static str] {
         match part {
             "top" => &[""],
@@ -197,8 +140,8 @@ mod tests {
             for key in keys.iter().filter(|key| !first.split_whitespace().any(|one| one == **key)) {
                 for prefix in prefixes(part) {
                     let path = format!("{prefix}{key}");
-                    let is_listed = NEWER.iter().any(|(place, _)| *place == path);
-                    assert!(is_listed, "the first release refuses `{path}`: add it to NEWER");
+                    let is_listed = newer_paths().iter().any(|(place, _)| place.join("/") == path);
+                    assert!(is_listed, "the first release refuses `{path}`: it needs `since`");
                 }
             }
         }

@@ -13,7 +13,6 @@ mod nodes;
 mod observe;
 mod readiness;
 mod resource;
-mod role_policy;
 mod section;
 mod server_settings;
 mod services;
@@ -27,29 +26,6 @@ pub use alerts::{AlertKind, AlertSpec, AlertTo, Hook, HookFormat, HookHeaders, a
 pub(crate) use managed::add_primaries;
 pub(crate) use section::Section;
 pub(crate) use top::read_cluster;
-
-/// Every key that `cluster.yaml` knows, by the part it belongs to; agents add their parameters.
-pub const KEYS: &[(&str, &[&str])] = &[
-    ("top", top::KEYS),
-    ("node", nodes::KEYS),
-    ("heartbeat", timing::KEYS),
-    ("device", fencing::KEYS),
-    ("witness", top::WITNESS_KEYS),
-    ("etcd", witness_store::ETCD_KEYS),
-    ("s3", witness_store::S3_KEYS),
-    ("tiebreak", top::TIEBREAK_KEYS),
-    ("alerts", alerts::KEYS),
-    ("readiness", readiness::KEYS),
-    ("group", groups::KEYS),
-    ("resource", resource::RESERVED),
-    ("timeouts", resource::TIMEOUT_KEYS),
-    ("service", services::KEYS),
-    ("observe", observe::KEYS),
-    ("hook", hooks::KEYS),
-    ("check", checks::KEYS),
-    ("witness.yaml", crate::witness::KEYS),
-    ("cluster of a witness", crate::witness::CLUSTER_KEYS),
-];
 
 use crate::descriptions::{Description, Descriptions};
 use crate::diagnostic::Findings;

@@ -2,6 +2,7 @@
 
 use super::Reader;
 use super::section::Section;
+use crate::keys::{node, top};
 use crate::yaml_tree::{Entry, Value};
 use crm_core::model::NodeSpec;
 use crm_core::types::id::NodeId;
@@ -9,13 +10,10 @@ use crm_core::types::id::NodeId;
 /// Nodes beyond this number do not vote by default: a bigger quorum is slower, not safer.
 pub(crate) const VOTERS_BY_DEFAULT_MAX: usize = 7;
 
-/// Keys of a node.
-pub(crate) const KEYS: &[&str] = &["links", "voter", "watchdog"];
-
 impl Reader<'_> {
     pub(super) fn nodes(&mut self, top: &Section<'_>) -> Vec<NodeSpec> {
         let example = "nodes: {alpha: {links: [192.0.2.1]}, beta: {links: [192.0.2.2]}}";
-        let Some(entry) = top.required("nodes", example, self) else { return Vec::new() };
+        let Some(entry) = top.required(top::NODES, example, self) else { return Vec::new() };
         let Some(section) = Section::open(&entry.value, "`nodes`".to_owned(), self) else {
             return Vec::new();
         };
@@ -31,23 +29,20 @@ impl Reader<'_> {
         let path = format!("nodes/{}", entry.key);
         self.places.note(path.as_str(), &entry.key_at);
         self.valid_name(&entry.key, &entry.key_at, "a node");
-        let section =
-            Section::open(&entry.value, format!("node `{}`", entry.key), self)?.allow(KEYS, self);
+        let section = Section::open(&entry.value, format!("node `{}`", entry.key), self)?
+            .allow(node::ALL, self);
         Some(NodeSpec {
             id: NodeId::new(&entry.key),
             links: self.links(&section, &path),
-            voter: section
-                .entry("voter")
-                .and_then(|entry| self.boolean(entry))
-                .unwrap_or(votes_by_default),
+            voter: self.given(&section, node::VOTER).unwrap_or(votes_by_default),
             watchdog: section
-                .entry("watchdog")
+                .entry(node::WATCHDOG)
                 .and_then(|entry| self.watchdog_device(entry, &path)),
         })
     }
 
     fn links(&mut self, section: &Section<'_>, path: &str) -> Vec<String> {
-        let Some(entry) = section.required("links", "links: [192.0.2.1, 198.51.100.1]", self)
+        let Some(entry) = section.required(node::LINKS, "links: [192.0.2.1, 198.51.100.1]", self)
         else {
             return Vec::new();
         };

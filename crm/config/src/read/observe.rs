@@ -2,12 +2,10 @@
 
 use super::Reader;
 use super::section::Section;
+use crate::keys::observe;
 use crate::yaml_tree::{Entry, Value, shorten};
 use crm_core::types::id::is_valid_name;
 use std::collections::BTreeMap;
-
-/// Keys of `observe`.
-pub(crate) const KEYS: &[&str] = &["command", "user", "events"];
 
 impl Reader<'_> {
     /// Reads `observe: COMMAND` or `observe: {command: COMMAND, user: oracle}` into the parameters of the agent behind it.
@@ -25,12 +23,16 @@ impl Reader<'_> {
         let Some(section) = Section::open(&entry.value, "`observe`".to_owned(), self) else {
             return;
         };
-        let section = section.allow(KEYS, self);
-        if section.required("command", "observe: {command: /usr/local/bin/db-role}", self).is_none()
+        let section = section.allow(observe::ALL, self);
+        if section
+            .required(observe::COMMAND, "observe: {command: /usr/local/bin/db-role}", self)
+            .is_none()
         {
             return;
         }
-        for entry in section.entries.iter().filter(|entry| KEYS.contains(&entry.key.as_str())) {
+        for entry in
+            section.entries.iter().filter(|entry| observe::ALL.contains(&entry.key.as_str()))
+        {
             self.param(entry, path, params);
         }
     }

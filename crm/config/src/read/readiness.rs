@@ -2,36 +2,30 @@
 
 use super::Reader;
 use super::section::Section;
+use crate::keys::{group, readiness, top};
 use crate::yaml_tree::{Entry, Tree, Value};
 use crm_core::model::{Group, ReadinessConfig};
 use crm_core::types::id::GroupId;
-use crm_core::types::time::Span;
-
-/// Keys of `readiness`.
-pub(crate) const KEYS: &[&str] = &["interval", "no_validate"];
-
-const INTERVAL_MIN: Span = Span::secs(1);
 
 impl Reader<'_> {
     pub(super) fn readiness(&mut self, top: &Section<'_>, groups: &[Group]) -> ReadinessConfig {
         let mut config = ReadinessConfig::default();
-        for group in top.entry("groups").map(entries).unwrap_or_default() {
-            if let Some(entry) = entries(group).iter().find(|entry| entry.key == "same_files") {
+        for group in top.entry(top::GROUPS).map(|it| it.value.entries()).unwrap_or_default() {
+            if let Some(entry) = group.value.entries().iter().find(|it| it.key == group::SAME_FILES)
+            {
                 config.same_files.insert(GroupId::new(&group.key), self.same_files(entry));
             }
         }
+
         let section = top
-            .entry("readiness")
+            .entry(top::READINESS)
             .and_then(|entry| Section::open(&entry.value, "`readiness`".to_owned(), self));
-        let Some(section) = section.map(|section| section.allow(KEYS, self)) else { return config };
-        if let Some(entry) = section.entry("interval") {
-            match self.duration(entry) {
-                Some(interval) if interval >= INTERVAL_MIN => config.interval = interval,
-                Some(_) => self.wrong(&entry.value, "`interval`", "at least 1s"),
-                None => {}
-            }
-        }
-        for item in section.entry("no_validate").map(items).unwrap_or_default() {
+        let Some(section) = section.map(|section| section.allow(readiness::ALL, self)) else {
+            return config;
+        };
+        config.interval = self.value(&section, readiness::INTERVAL);
+
+        for item in section.entry(readiness::NO_VALIDATE).map(items).unwrap_or_default() {
             const EXPECTED: &str = "GROUP/RESOURCE, with the names that `crm why GROUP` shows";
             let Some(text) = self.text(item, "`no_validate`", EXPECTED) else { continue };
             let found = text.split_once('/').and_then(|(group, resource)| {
@@ -60,14 +54,6 @@ impl Reader<'_> {
             }
         }
         files
-    }
-}
-
-/// The entries of a map. Its own reader reports a value that is no map.
-fn entries(entry: &Entry) -> &[Entry] {
-    match &entry.value.value {
-        Value::Map(entries) => entries,
-        _ => &[],
     }
 }
 

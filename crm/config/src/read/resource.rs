@@ -5,19 +5,13 @@ use super::checks::is_health_check;
 use super::section::Section;
 use crate::agents::HOOK;
 use crate::descriptions::default_times;
+use crate::keys::{resource, timeouts};
 use crate::rules::suggest_agent;
 use crate::yaml_tree::{Entry, TextRange, Tree, Value, shorten};
-use crm_core::model::{AgentClass, AgentRef, OnFail, Resource, Timeouts};
+use crm_core::model::{AgentClass, AgentRef, Resource, Timeouts};
 use crm_core::types::id::{ResourceId, is_valid_name};
 use crm_metadata::{MetaData, Observe};
 use std::collections::BTreeMap;
-
-/// Keys that every resource has. An agent cannot use them as parameter names.
-pub(crate) const RESERVED: &[&str] =
-    &["name", "timeouts", "on_fail", "interval", "args", "stateless", "params"];
-
-/// Keys of `timeouts`.
-pub(crate) const TIMEOUT_KEYS: &[&str] = &["start", "stop", "status"];
 
 /// The names used in a group so far, each with the last numeric suffix that was tried.
 #[derive(Default)]
@@ -69,12 +63,14 @@ impl Reader<'_> {
             Some(agent) => (agent.as_str(), agent_at.start..body.at.end, &nothing),
             None => (agent_text, agent_at, body),
         };
+
         self.places.note(path, &agent_at);
         let agent = self.agent(agent_text, &agent_at)?;
         let description = self.description(&agent);
         let unknown = MetaData::default();
         let meta = description.as_ref().map_or(&unknown, |description| &description.meta);
         self.refuse_unless_runnable(&agent, meta, &agent_at);
+
         let (timeouts, interval) = default_times(meta);
         let mut resource = Resource {
             id: ResourceId::new(""),
@@ -84,7 +80,7 @@ impl Reader<'_> {
             interval,
             may_rest: true,
             check: None,
-            on_fail: OnFail::Restart,
+            on_fail: resource::ON_FAIL.default_value(),
             stateless: meta.stateless,
             observe_everywhere: meta.observe == Observe::Everywhere,
             described_claims: Vec::new(),
@@ -109,6 +105,7 @@ impl Reader<'_> {
                 }
             }
         }
+
         if self.is_released(&resource.agent) {
             self.replace_netmasks(meta, &mut resource.params);
         }
@@ -235,25 +232,23 @@ impl Reader<'_> {
         let mut name = None;
         for entry in section.entries {
             match entry.key.as_str() {
-                "name" => {
+                resource::NAME => {
                     name = self
                         .text(&entry.value, "`name`", "a name")
                         .map(|text| (text.to_owned(), entry.value.at.clone()));
                 }
-                "timeouts" => self.timeouts(entry, &mut resource.timeouts),
-                "on_fail" => {
-                    if let Some(chosen) = self.on_fail(entry) {
-                        resource.on_fail = chosen;
-                    }
+                resource::TIMEOUTS => self.timeouts(entry, &mut resource.timeouts),
+                key if key == resource::ON_FAIL.name => {
+                    resource.on_fail = self.value(section, resource::ON_FAIL);
                 }
                 "interval" => {
-                    if let Some(span) = self.positive_duration(entry) {
+                    if let Some(span) = self.given(section, resource::INTERVAL) {
                         (resource.interval, resource.may_rest) = (span, false);
                     }
                 }
-                "args" => self.args(entry, resource),
-                "stateless" => self.stateless(entry, resource),
-                "params" => self.external_params(entry, path, resource),
+                resource::ARGS => self.args(entry, resource),
+                resource::STATELESS => self.stateless(entry, resource),
+                resource::PARAMS => self.external_params(entry, path, resource),
                 _ if is_health_check(entry) => resource.check = self.health_check(entry, path),
                 _ => self.param(entry, path, &mut resource.params),
             }
@@ -261,32 +256,15 @@ impl Reader<'_> {
         name
     }
 
-    fn on_fail(&mut self, entry: &Entry) -> Option<OnFail> {
-        self.choice(
-            entry,
-            &[
-                ("restart", OnFail::Restart),
-                ("move", OnFail::Move),
-                ("ignore", OnFail::Ignore),
-                ("block", OnFail::Block),
-            ],
-        )
-    }
-
     /// Reads `timeouts: {start: 20s, stop: 30s, status: 5s}` over the defaults in `timeouts`.
     pub(super) fn timeouts(&mut self, entry: &Entry, timeouts: &mut Timeouts) {
         let Some(section) = Section::open(&entry.value, "`timeouts`".to_owned(), self) else {
             return;
         };
-        let section = section.allow(TIMEOUT_KEYS, self);
-        for (key, field) in [
-            ("start", &mut timeouts.start),
-            ("stop", &mut timeouts.stop),
-            ("status", &mut timeouts.status),
-        ] {
-            let span = section.entry(key).and_then(|entry| self.positive_duration(entry));
-            *field = span.unwrap_or(*field);
-        }
+        let section = section.allow(timeouts::ALL, self);
+        timeouts.start = self.given(&section, timeouts::START).unwrap_or(timeouts.start);
+        timeouts.stop = self.given(&section, timeouts::STOP).unwrap_or(timeouts.stop);
+        timeouts.status = self.given(&section, timeouts::STATUS).unwrap_or(timeouts.status);
     }
 
     fn args(&mut self, entry: &Entry, resource: &mut Resource) {

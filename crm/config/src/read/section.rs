@@ -1,6 +1,7 @@
 //! A map with known keys: unknown ones are reported with the nearest known one.
 
-use super::{Reader, timing, top};
+use super::Reader;
+use crate::keys::{heartbeat, top};
 use crate::yaml_tree::{Entry, TextRange, Tree, Value, shorten};
 use crm_text::nearest;
 
@@ -43,7 +44,7 @@ impl<'t> Section<'t> {
                 )
                 .label("unknown key");
             match nearest(&entry.key, known.iter().copied()) {
-                _ if known == top::KEYS && timing::KEYS.contains(&entry.key.as_str()) => {
+                _ if known == top::ALL && heartbeat::ALL.contains(&entry.key.as_str()) => {
                     found.help(format!("write `heartbeat: {{{}: …}}`", entry.key))
                 }
                 Some(meant) => found.help(format!("did you mean `{meant}`?")),

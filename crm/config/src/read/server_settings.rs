@@ -2,10 +2,10 @@
 
 use super::Reader;
 use super::section::Section;
+use crate::keys::service;
 use crate::yaml_tree::{Entry, Tree, Value, shorten};
 use crm_core::model::ServerSettings;
 
-pub(super) const KEYS: [&str; 2] = ["settings", "hba"];
 /// The agent gets each of the two in one environment variable, and the kernel limits those.
 const BYTES_MAX: usize = 64 * 1024;
 
@@ -13,7 +13,7 @@ impl Reader<'_> {
     pub(super) fn server_settings(&mut self, entry: &Entry, path: &str, into: &mut ServerSettings) {
         let path = format!("{path}/{}", entry.key);
         self.places.note(path.as_str(), &entry.key_at);
-        let bytes: usize = if entry.key == "hba" {
+        let bytes: usize = if entry.key == service::HBA {
             into.hba = self.access_rules(entry, &path);
             into.hba.iter().flatten().map(|rule| rule.len() + 1).sum()
         } else {

@@ -3,51 +3,23 @@
 use super::Reader;
 use super::checks::is_health_check;
 use super::everywhere::is_everywhere;
-use super::role_policy;
+use super::managed::POLICY_KEYS;
 use super::section::Section;
-use super::server_settings;
 use crate::agents::OBSERVE;
 use crate::descriptions::default_times;
+use crate::keys::{resource, service, top};
 use crate::yaml_tree::{Entry, Value, shorten};
-use crm_core::model::{AgentClass, RolePolicy, Service, ServiceKind, SyncMode};
-use crm_core::types::id::{NodeId, ServiceId};
+use crm_core::model::{AgentClass, RolePolicy, Service, ServiceKind};
+use crm_core::types::id::ServiceId;
 use crm_metadata::{EVENTS, MetaData, parse_boolean};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Keys of a service that are not the agent's own parameters.
-pub(crate) const KEYS: &[&str] = &[
-    "agent",
-    "observe",
-    "nodes",
-    "kind",
-    "roles",
-    "rise",
-    "fall",
-    "on_stale",
-    "timeouts",
-    "interval",
-    "max_lag",
-    "max_lag_age",
-    "sync",
-    "prefer",
-    "failback",
-    "failback_delay",
-    "wait_for",
-    "asynchronous",
-    "never_promote",
-    "settings",
-    "hba",
-    "params",
-];
-
-/// Default for `rise` and `fall`: the consecutive checks needed to gain or lose a role.
-const CHECKS: u32 = 2;
 const CHECKS_MAX: u32 = 100;
 
 impl Reader<'_> {
     pub(super) fn services(&mut self, top: &Section<'_>) -> Vec<Service> {
-        let Some(entry) = top.entry("services") else { return Vec::new() };
+        let Some(entry) = top.entry(top::SERVICES) else { return Vec::new() };
         let Some(section) = Section::open(&entry.value, "`services`".to_owned(), self) else {
             return Vec::new();
         };
@@ -60,10 +32,11 @@ impl Reader<'_> {
         self.places.note(path.as_str(), &entry.key_at);
         self.valid_name(&entry.key, &entry.key_at, "a service");
         let section = Section::open(&entry.value, format!("service `{}`", entry.key), self)?;
-        let observe = section.entry("observe");
+
+        let observe = section.entry(service::OBSERVE);
         let agent_entry = match observe {
             Some(entry) => entry,
-            None => section.required("agent", "agent: pgsql-role", self)?,
+            None => section.required(service::AGENT, "agent: pgsql-role", self)?,
         };
         let agent_text = match observe {
             Some(_) => OBSERVE,
@@ -71,6 +44,7 @@ impl Reader<'_> {
         };
         let agent = self.agent(agent_text, &agent_entry.value.at)?;
         self.places.note(format!("{path}/agent"), &agent_entry.value.at);
+
         let description = self.description(&agent);
         let unknown = MetaData::default();
         let meta = description.as_ref().map_or(&unknown, |description| &description.meta);
@@ -85,6 +59,7 @@ impl Reader<'_> {
                     "put it into a group instead, or run it on every node with `kind: everywhere`",
                 );
         }
+
         let mut service = Service {
             id: ServiceId::new(&entry.key),
             agent,
@@ -96,59 +71,63 @@ impl Reader<'_> {
                 false => ServiceKind::Managed,
             },
             roles: BTreeMap::new(),
-            rise: CHECKS,
-            fall: CHECKS,
+            rise: service::RISE.default_value(),
+            fall: service::FALL.default_value(),
             on_stale: None,
             timeouts,
             interval,
             max_lag_bytes: None,
             max_lag_age: None,
-            sync: SyncMode::On,
+            sync: service::SYNC.default_value(),
             policy: RolePolicy::default(),
             has_events: false,
             settings: Arc::default(),
             check: None,
         };
+
         let mut policy_entries = Vec::new();
         for entry in section.entries {
             match entry.key.as_str() {
                 // An agent that has a parameter of such a name keeps getting it.
-                key if role_policy::KEYS.contains(&key) && meta.parameter(key).is_none() => {
-                    policy_entries.push(entry);
+                key if POLICY_KEYS.contains(&key) && meta.parameter(key).is_none() => {
+                    policy_entries.push(entry.clone());
                 }
                 // With a single value, it is a parameter of the agent.
-                key if server_settings::KEYS.contains(&key)
-                    && service.is_managed()
-                    && !matches!(entry.value.value, Value::Scalar(_)) =>
+                service::SETTINGS | service::HBA
+                    if service.is_managed() && !matches!(entry.value.value, Value::Scalar(_)) =>
                 {
                     self.server_settings(entry, &path, Arc::make_mut(&mut service.settings));
                 }
-                "agent" => self.reject_agent_with_observe(observe, entry),
-                "observe" => self.observe(entry, &path, &mut service.params),
-                "roles" => service.roles = self.meanings(entry, &path),
-                "rise" => service.rise = self.checks(entry).unwrap_or(service.rise),
-                "fall" => service.fall = self.checks(entry).unwrap_or(service.fall),
-                "on_stale" => service.on_stale = self.single_hook(entry, &path),
-                "nodes" => {
-                    let names = self.names(entry, &format!("{path}/nodes"));
-                    service.nodes = names.iter().map(|name| NodeId::new(name)).collect();
+                service::AGENT => self.reject_agent_with_observe(observe, entry),
+                service::OBSERVE => self.observe(entry, &path, &mut service.params),
+                service::ROLES => service.roles = self.meanings(entry, &path),
+                key if key == service::RISE.name => {
+                    service.rise = self.value(&section, service::RISE)
                 }
-                "kind" => {
-                    let kinds = [
-                        ("managed", Some(ServiceKind::Managed)),
-                        ("observed", Some(ServiceKind::Observed)),
-                        ("everywhere", None),
-                    ];
-                    service.kind = self.choice(entry, &kinds).flatten().unwrap_or(service.kind);
+                key if key == service::FALL.name => {
+                    service.fall = self.value(&section, service::FALL)
+                }
+                service::ON_STALE => service.on_stale = self.single_hook(entry, &path),
+                key if key == service::NODES.name => {
+                    service.nodes = self.list(&section, &path, service::NODES);
+                }
+                key if key == service::KIND.name => {
+                    service.kind =
+                        self.given(&section, service::KIND).flatten().unwrap_or(service.kind);
                     self.places.note(format!("{path}/kind"), &entry.value.at);
                 }
-                "timeouts" => self.timeouts(entry, &mut service.timeouts),
-                "interval" => {
-                    service.interval = self.positive_duration(entry).unwrap_or(service.interval);
+                service::TIMEOUTS => self.timeouts(entry, &mut service.timeouts),
+                key if key == service::INTERVAL.name => {
+                    service.interval =
+                        self.given(&section, service::INTERVAL).unwrap_or(service.interval);
                 }
-                "max_lag" => service.max_lag_bytes = self.size(entry),
-                "max_lag_age" => service.max_lag_age = self.duration(entry),
-                "params" => {
+                key if key == service::MAX_LAG.name => {
+                    service.max_lag_bytes = self.given(&section, service::MAX_LAG)
+                }
+                key if key == service::MAX_LAG_AGE.name => {
+                    service.max_lag_age = self.given(&section, service::MAX_LAG_AGE)
+                }
+                service::PARAMS => {
                     if let Some(section) = Section::open(&entry.value, "`params`".to_owned(), self)
                     {
                         for entry in section.entries {
@@ -156,7 +135,7 @@ impl Reader<'_> {
                         }
                     }
                 }
-                "name" | "on_fail" | "args" | "stateless" => {
+                key if resource::ALL.contains(&key) => {
                     self.findings
                         .error(
                             entry.key_at.clone(),
@@ -165,19 +144,25 @@ impl Reader<'_> {
                         .label("only for resources in groups")
                         .help(format!(
                             "keys of a service: {}, and its agent's parameters",
-                            KEYS.join(", ")
+                            service::ALL.join(", ")
                         ));
                 }
                 _ if is_health_check(entry) => service.check = self.health_check(entry, &path),
                 _ => self.param(entry, &path, &mut service.params),
             }
         }
-        for entry in policy_entries {
-            match service.is_managed() {
-                true => self.role_policy(entry, &path, &mut service.policy),
-                false => self.param(entry, &path, &mut service.params),
-            }
+
+        if service.is_managed() {
+            let policy = Section {
+                what: section.what.clone(),
+                at: section.at.clone(),
+                entries: &policy_entries,
+            };
+            service.policy = self.role_policy(&policy, &path);
+        } else {
+            policy_entries.iter().for_each(|entry| self.param(entry, &path, &mut service.params));
         }
+
         // `observe` has events only if it is given a command for them.
         let wants_events = match service.params.get(EVENTS) {
             Some(value) => parse_boolean(value) != Some(false),
@@ -188,6 +173,7 @@ impl Reader<'_> {
         if service.is_managed() {
             self.managed(&section, &mut service);
         }
+
         // Missing parameters of `observe` have been reported already.
         if observe.is_none() {
             let at = &agent_entry.value.at;
@@ -198,7 +184,7 @@ impl Reader<'_> {
         Some(service)
     }
 
-    pub(super) fn checks(&mut self, entry: &Entry) -> Option<u32> {
+    pub(crate) fn check_count(&mut self, entry: &Entry) -> Option<u32> {
         let expected = "a number of checks from 1 to 100";
         let checks: u32 = self.number(entry, expected)?;
         if (1..=CHECKS_MAX).contains(&checks) {
@@ -209,7 +195,7 @@ impl Reader<'_> {
     }
 
     /// A number of bytes: `4096`, `16KiB`, `16MiB`, `1GiB`, or `KB`, `MB`, `GB` by thousands.
-    fn size(&mut self, entry: &Entry) -> Option<u64> {
+    pub(crate) fn size(&mut self, entry: &Entry) -> Option<u64> {
         const EXPECTED: &str = "a size such as `16MiB` or `1GiB`";
         let what = format!("`{}`", entry.key);
         let text = self.text(&entry.value, &what, EXPECTED)?;

@@ -4,32 +4,10 @@ use super::Reader;
 use super::section::Section;
 use crate::descriptions::Descriptions;
 use crate::diagnostic::Findings;
+use crate::keys::{tiebreak, top, witness};
 use crate::positions::Places;
 use crate::yaml_tree::{Tree, Value};
 use crm_core::model::{Cluster, Fencing, Timing, WitnessSpec, WitnessStore};
-
-/// Every top-level key.
-pub(crate) const KEYS: &[&str] = &[
-    "cluster",
-    "nodes",
-    "witness",
-    "heartbeat",
-    "fencing",
-    "fencing_delay",
-    "tiebreak",
-    "operators",
-    "operate_only",
-    "alerts",
-    "readiness",
-    "groups",
-    "services",
-    "checks",
-];
-
-/// Keys of `witness`, where it is a map.
-pub(crate) const WITNESS_KEYS: &[&str] = &["address", "etcd", "s3"];
-/// Keys of `tiebreak`.
-pub(crate) const TIEBREAK_KEYS: &[&str] = &["ping"];
 
 /// Reads a cluster; `None` if the text is not even a map. The result means something only if
 /// `findings` has no errors.
@@ -39,11 +17,12 @@ pub(crate) fn read_cluster(
     findings: &mut Findings,
 ) -> Option<(Cluster, Places)> {
     let mut reader = Reader { agents: Some(agents), ..Reader::new(findings) };
-    let top =
-        Section::open(tree, "the configuration".to_owned(), &mut reader)?.allow(KEYS, &mut reader);
+    let top = Section::open(tree, "the configuration".to_owned(), &mut reader)?
+        .allow(top::ALL, &mut reader);
     for entry in top.entries {
         reader.places.note(entry.key.as_str(), &entry.key_at);
     }
+
     // Only validated here. The alert service reads them again with `crate::alerts`.
     reader.alerts(&top);
     let (name, nodes) = (reader.cluster_name(&top), reader.nodes(&top));
@@ -52,10 +31,12 @@ pub(crate) fn read_cluster(
         Some(Witness::Store(store)) => (None, Some(store)),
         None => (None, None),
     };
-    let mut timing = top.entry("heartbeat").map_or_else(Timing::default, |it| reader.timing(it));
+
+    let mut timing = top.entry(top::HEARTBEAT).map_or_else(Timing::default, |it| reader.timing(it));
     if witness_store.is_some() && !reader.places.has("heartbeat/lease") {
         timing.lease = super::timing::lease_with_a_store(&timing);
     }
+
     let mut cluster = Cluster {
         name,
         nodes,
@@ -68,8 +49,8 @@ pub(crate) fn read_cluster(
         services: reader.services(&top),
         everywhere: reader.everywhere_services(&top),
         checks: reader.named_checks(&top),
-        operators: reader.users(&top, "operators"),
-        operate_only: reader.users(&top, "operate_only"),
+        operators: reader.users(&top, top::OPERATORS),
+        operate_only: reader.users(&top, top::OPERATE_ONLY),
         reset_connections: std::mem::take(&mut reader.reset_connections),
         newer: reader
             .newer
@@ -91,7 +72,7 @@ enum Witness {
 
 impl Reader<'_> {
     fn cluster_name(&mut self, top: &Section<'_>) -> String {
-        let Some(entry) = top.required("cluster", "cluster: shop", self) else {
+        let Some(entry) = top.required(top::CLUSTER, "cluster: shop", self) else {
             return String::new();
         };
         let name = self.text(&entry.value, "`cluster`", "a name").unwrap_or_default();
@@ -107,21 +88,21 @@ impl Reader<'_> {
     }
 
     fn witness(&mut self, top: &Section<'_>, cluster: &str) -> Option<Witness> {
-        let entry = top.entry("witness")?;
+        let entry = top.entry(top::WITNESS)?;
         if matches!(entry.value.value, Value::Map(_)) {
             let section = Section::open(&entry.value, "the witness".to_owned(), self)?
-                .allow(WITNESS_KEYS, self);
-            let mut kinds = section.entries.iter().filter(|it| WITNESS_KEYS.contains(&&*it.key));
+                .allow(witness::ALL, self);
+            let mut kinds = section.entries.iter().filter(|it| witness::ALL.contains(&&*it.key));
             let first = kinds.next();
             if let Some(second) = kinds.next() {
                 self.findings
                     .error(second.key_at.clone(), "a cluster has only one witness")
                     .label("expected one of `address`, `etcd` and `s3`, found a second one");
             }
-            if let Some(store) = first.filter(|first| first.key != "address") {
+            if let Some(store) = first.filter(|first| first.key != witness::ADDRESS) {
                 return self.witness_store(store, cluster).map(Witness::Store);
             }
-            let address = section.required("address", "address: 192.0.2.9", self)?;
+            let address = section.required(witness::ADDRESS, "address: 192.0.2.9", self)?;
             self.places.note("witness/address", &address.value.at);
             let address = self.address(&address.value, "the witness's `address`")?;
             return Some(Witness::Process(WitnessSpec { address }));
@@ -132,10 +113,10 @@ impl Reader<'_> {
     }
 
     fn tiebreak(&mut self, top: &Section<'_>) -> Option<String> {
-        let entry = top.entry("tiebreak")?;
+        let entry = top.entry(top::TIEBREAK)?;
         let section =
-            Section::open(&entry.value, "`tiebreak`".to_owned(), self)?.allow(TIEBREAK_KEYS, self);
-        let ping = section.required("ping", "tiebreak: {ping: 192.0.2.1}", self)?;
+            Section::open(&entry.value, "`tiebreak`".to_owned(), self)?.allow(tiebreak::ALL, self);
+        let ping = section.required(tiebreak::PING, "tiebreak: {ping: 192.0.2.1}", self)?;
         self.places.note("tiebreak/ping", &ping.value.at);
         self.address(&ping.value, "`ping`")
     }

@@ -1,7 +1,8 @@
 //! Single values: names, numbers, times, addresses, and lists of them.
 
-use super::Reader;
+use super::{Reader, Section};
 use crate::duration::{parse_duration, parse_relaxed};
+use crate::keys::{Key, ListKey};
 use crate::yaml_tree::{Entry, TextRange, Tree, Value, shorten};
 use crm_core::types::id::{NAME_BYTES_MAX, is_valid_name};
 use crm_core::types::time::Span;
@@ -9,9 +10,32 @@ use crm_metadata::parse_boolean;
 use crm_text::nearest;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
+use std::num::NonZeroU16;
 use std::str::FromStr;
 
 impl Reader<'_> {
+    /// The value of a key, or its default if the key is missing or invalid.
+    pub(super) fn value<T>(&mut self, section: &Section<'_>, key: Key<T>) -> T {
+        let default = key.default_value();
+        self.given(section, key).unwrap_or(default)
+    }
+
+    /// The value of a key, if it is written and valid.
+    pub(super) fn given<T, D>(&mut self, section: &Section<'_>, key: Key<T, D>) -> Option<T> {
+        (key.read)(self, section.entry(key.name)?)
+    }
+
+    /// The names under a key of the section at `path`.
+    pub(super) fn list<T>(&mut self, section: &Section<'_>, path: &str, key: ListKey<T>) -> Vec<T> {
+        let Some(entry) = section.entry(key.name) else { return Vec::new() };
+        let names = self.names(entry, &format!("{path}/{}", key.name));
+        names.iter().map(String::as_str).map(key.item).collect()
+    }
+
+    pub(crate) fn string(&mut self, entry: &Entry, expected: &str) -> Option<String> {
+        self.text(&entry.value, &format!("`{}`", entry.key), expected).map(str::to_owned)
+    }
+
     /// Any scalar, as written.
     pub(crate) fn text<'t>(
         &mut self,
@@ -78,6 +102,29 @@ impl Reader<'_> {
                 None
             }
         }
+    }
+
+    /// A duration greater than zero.
+    pub(crate) fn positive_duration(&mut self, entry: &Entry) -> Option<Span> {
+        let span = self.duration(entry)?;
+        if span == Span::ZERO {
+            self.wrong(&entry.value, &format!("`{}`", entry.key), "a time longer than zero");
+            return None;
+        }
+        Some(span)
+    }
+
+    pub(crate) fn duration_of_at_least(&mut self, entry: &Entry, least: Span) -> Option<Span> {
+        let span = self.duration(entry)?;
+        if span < least {
+            self.wrong(&entry.value, &format!("`{}`", entry.key), &format!("at least {least}"));
+            return None;
+        }
+        Some(span)
+    }
+
+    pub(crate) fn port(&mut self, entry: &Entry) -> Option<u16> {
+        self.number(entry, "a UDP port from 1 to 65535").map(NonZeroU16::get)
     }
 
     /// An IPv4 or IPv6 address without prefix.

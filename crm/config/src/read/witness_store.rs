@@ -2,12 +2,9 @@
 
 use super::Reader;
 use super::section::Section;
+use crate::keys::{etcd, s3, witness};
 use crate::yaml_tree::{Entry, Tree, Value};
 use crm_core::model::{EtcdStore, S3Store, WitnessStore};
-
-pub(crate) const ETCD_KEYS: &[&str] =
-    &["endpoints", "key", "ca_file", "cert_file", "key_file", "credentials_file"];
-pub(crate) const S3_KEYS: &[&str] = &["url", "region", "credentials_file", "ca_file"];
 
 /// An etcd cluster has at most seven members in practice.
 const ENDPOINTS_MAX: usize = 9;
@@ -17,12 +14,12 @@ impl Reader<'_> {
     pub(super) fn witness_store(&mut self, entry: &Entry, cluster: &str) -> Option<WitnessStore> {
         let section = Section::open(&entry.value, format!("`{}`", entry.key), self)?;
         match entry.key.as_str() {
-            "etcd" => {
-                let section = section.allow(ETCD_KEYS, self);
+            witness::ETCD => {
+                let section = section.allow(etcd::ALL, self);
                 self.etcd(&section, cluster).map(WitnessStore::Etcd)
             }
-            "s3" => {
-                let section = section.allow(S3_KEYS, self);
+            witness::S3 => {
+                let section = section.allow(s3::ALL, self);
                 self.s3(&section).map(WitnessStore::S3)
             }
             _ => None,
@@ -30,21 +27,21 @@ impl Reader<'_> {
     }
 
     fn etcd(&mut self, section: &Section<'_>, cluster: &str) -> Option<EtcdStore> {
-        let key =
-            section.entry("key").and_then(|entry| self.store_word(entry, "/crm/shop/witness"));
+        let key = self.given(section, etcd::KEY);
         let [ca_file, cert_file, key_file, credentials_file] =
-            ["ca_file", "cert_file", "key_file", "credentials_file"]
-                .map(|key| self.store_file(section.entry(key)?));
-        match (section.entry("cert_file"), section.entry("key_file")) {
+            [etcd::CA_FILE, etcd::CERT_FILE, etcd::KEY_FILE, etcd::CREDENTIALS_FILE]
+                .map(|key| self.given(section, key));
+        match (section.entry(etcd::CERT_FILE.name), section.entry(etcd::KEY_FILE.name)) {
             (Some(_), None) => {
-                _ = section.required("key_file", "key_file: /etc/crm/etcd.key", self)
+                _ = section.required(etcd::KEY_FILE.name, "key_file: /etc/crm/etcd.key", self)
             }
             (None, Some(_)) => {
-                _ = section.required("cert_file", "cert_file: /etc/crm/etcd.crt", self)
+                _ = section.required(etcd::CERT_FILE.name, "cert_file: /etc/crm/etcd.crt", self)
             }
             _ => {}
         }
-        let entry = section.required("endpoints", "endpoints: [https://etcd1:2379]", self)?;
+
+        let entry = section.required(etcd::ENDPOINTS, "endpoints: [https://etcd1:2379]", self)?;
         let items = match &entry.value.value {
             Value::List(items) => items.as_slice(),
             _ => std::slice::from_ref(&entry.value),
@@ -62,18 +59,17 @@ impl Reader<'_> {
     }
 
     fn s3(&mut self, section: &Section<'_>) -> Option<S3Store> {
-        let region = section.entry("region").and_then(|entry| self.store_word(entry, "eu-west-1"));
-        let ca_file = section.entry("ca_file").and_then(|entry| self.store_file(entry));
-        let credentials =
-            section.required("credentials_file", "credentials_file: /etc/crm/s3", self);
-        let credentials_file = credentials.and_then(|entry| self.store_file(entry));
-        let url = section.required("url", "url: https://s3.example.org/bucket/shop", self)?;
+        let region = self.given(section, s3::REGION);
+        let ca_file = self.given(section, s3::CA_FILE);
+        section.required(s3::CREDENTIALS_FILE.name, "credentials_file: /etc/crm/s3", self);
+        let credentials_file = self.given(section, s3::CREDENTIALS_FILE);
+        let url = section.required(s3::URL, "url: https://s3.example.org/bucket/shop", self)?;
         self.refuse_tls_files_without_tls(section, &url.value);
         let url = self.store_url(&url.value, "`url`", true)?;
         Some(S3Store { url, region, credentials_file: credentials_file?, ca_file })
     }
 
-    fn store_word(&mut self, entry: &Entry, example: &str) -> Option<String> {
+    pub(crate) fn store_word(&mut self, entry: &Entry, example: &str) -> Option<String> {
         let (what, expected) = (format!("`{}`", entry.key), format!("a name such as `{example}`"));
         let text = self.text(&entry.value, &what, &expected)?;
         if text.is_empty() || !text.bytes().all(|byte| byte.is_ascii_graphic()) {
@@ -83,7 +79,7 @@ impl Reader<'_> {
     }
 
     /// The value is not repeated in the error, because it may be the secret itself.
-    fn store_file(&mut self, entry: &Entry) -> Option<String> {
+    pub(crate) fn store_file(&mut self, entry: &Entry) -> Option<String> {
         match &entry.value.value {
             Value::Scalar(path) if path.starts_with('/') => return Some(path.to_string()),
             _ => self
@@ -109,7 +105,7 @@ impl Reader<'_> {
 
     fn refuse_tls_files_without_tls(&mut self, section: &Section<'_>, url: &Tree) {
         let is_plain = matches!(&url.value, Value::Scalar(url) if url.starts_with("http://"));
-        let file = section.entry("ca_file").or(section.entry("cert_file"));
+        let file = section.entry(etcd::CA_FILE.name).or(section.entry(etcd::CERT_FILE.name));
         if let Some(file) = file.filter(|_| is_plain) {
             self.findings
                 .error(url.at.clone(), format!("`{}` has no effect without TLS", file.key))
