@@ -2,6 +2,7 @@
 
 use super::Rulebook;
 use crate::failover_budget::candidates;
+use crate::keys::{group, top};
 use crate::yaml_tree::shorten;
 use crm_core::model::{Failback, Group};
 use crm_text::nearest;
@@ -14,15 +15,17 @@ impl Rulebook<'_> {
         let known: Vec<&str> = checks().chain(services).collect();
         for name in cluster.all_groups().map(|group| group.id.as_str()) {
             if checks().any(|check| check == name) {
-                let what =
-                    if cluster.everywhere_service(name).is_some() { "service" } else { "group" };
+                let (what, section) = match cluster.everywhere_service(name) {
+                    Some(_) => ("service", top::SERVICES),
+                    None => ("group", top::GROUPS),
+                };
                 self.findings
                     .error(
                         self.places.find(&format!("checks/{name}")),
                         format!("a check and a {what} are both called `{name}`"),
                     )
                     .label("`needs` and commands could not tell them apart")
-                    .also(self.places.find(&format!("{what}s/{name}")), format!("the {what}"))
+                    .also(self.places.find(&format!("{section}/{name}")), format!("the {what}"))
                     .help("rename one of them");
             }
         }
@@ -35,8 +38,8 @@ impl Rulebook<'_> {
             }
             self.needs_leave_a_node(group, &path);
             let idle_keys = [
-                ("failback_delay", group.failback != Failback::Auto, "`failback: auto`"),
-                ("on_need_failure", group.needs.is_empty(), "`needs`"),
+                (group::FAILBACK_DELAY.name, group.failback != Failback::Auto, "`failback: auto`"),
+                (group::ON_NEED_FAILURE.name, group.needs.is_empty(), "`needs`"),
             ];
             for (key, is_idle, other) in idle_keys {
                 let key_path = format!("{path}/{key}");

@@ -1,6 +1,9 @@
 //! Checks that the nodes which a managed service prefers, excludes or waits for fit together.
 
 use super::Rulebook;
+use crate::keys::service::{
+    ASYNCHRONOUS, FAILBACK, FAILBACK_DELAY, NEVER_PROMOTE, PREFER, WAIT_FOR,
+};
 use crm_core::model::{Failback, Service, SyncMode, WaitFor};
 use crm_core::types::id::NodeId;
 
@@ -12,9 +15,9 @@ impl Rulebook<'_> {
             if service.nodes.is_empty() { all.collect() } else { service.nodes.iter().collect() };
         let names: Vec<&str> = nodes.iter().map(|node| node.as_str()).collect();
         for (key, list) in [
-            ("prefer", &policy.prefer),
-            ("asynchronous", &policy.asynchronous),
-            ("never_promote", &policy.never_promote),
+            (PREFER.name, &policy.prefer),
+            (ASYNCHRONOUS.name, &policy.asynchronous),
+            (NEVER_PROMOTE.name, &policy.never_promote),
         ] {
             for (index, node) in list.iter().enumerate().filter(|(_, node)| !nodes.contains(node)) {
                 let what = format!("service `{}` has no node `{node}`", service.id);
@@ -33,7 +36,7 @@ impl Rulebook<'_> {
         }
         if policy.failback == Failback::Auto && policy.prefer.is_empty() {
             let what = "`failback: auto` has no node to return to".to_owned();
-            self.policy_error(service, "failback", what, "add `prefer: NODE` to the service");
+            self.policy_error(service, FAILBACK.name, what, "add `prefer: NODE` to the service");
         }
         // R32: if that standby had the most log, no node could be promoted.
         let is_quorum = waits && policy.wait_for == WaitFor::One;
@@ -49,12 +52,12 @@ impl Rulebook<'_> {
         let synchronous = nodes.iter().filter(|node| !is_asynchronous(node)).count();
         let promotable = nodes.iter().filter(|node| !is_barred(node)).count();
         let excluding =
-            if policy.never_promote.is_empty() { "asynchronous" } else { "never_promote" };
+            if policy.never_promote.is_empty() { ASYNCHRONOUS.name } else { NEVER_PROMOTE.name };
         if service.sync == SyncMode::Required && synchronous < nodes.len().min(2) {
             let what = "`sync: required` has no standby to wait for".to_owned();
             self.policy_error(
                 service,
-                "asynchronous",
+                ASYNCHRONOUS.name,
                 what,
                 "leave at least two nodes out of this list",
             );
@@ -72,14 +75,14 @@ impl Rulebook<'_> {
         }
         for (key, is_idle, why) in [
             (
-                "failback_delay",
+                FAILBACK_DELAY.name,
                 policy.failback != Failback::Auto,
                 "the service has no `failback: auto`",
             ),
-            ("asynchronous", !waits, "with `sync: off` every standby is asynchronous"),
-            ("wait_for", !waits, "with `sync: off` commits wait for no standby"),
+            (ASYNCHRONOUS.name, !waits, "with `sync: off` every standby is asynchronous"),
+            (WAIT_FOR.name, !waits, "with `sync: off` commits wait for no standby"),
             (
-                "wait_for",
+                WAIT_FOR.name,
                 is_quorum && synchronous < 3,
                 "it needs three nodes that are not asynchronous",
             ),
