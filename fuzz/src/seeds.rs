@@ -1,9 +1,9 @@
 //! Where `message` and `state` begin: what three real nodes say to one another and write while they elect, grant and are operated.
 
 use crate::talk::Talk;
-use crm_core::commands::operator::Command;
-use crm_core::consensus::record::Stored;
-use crm_core::protocol::packet::Message;
+use crm_core::data::command::Command;
+use crm_core::data::packet::Message;
+use crm_core::data::record::Stored;
 use crm_core::types::id::{GroupId, NodeId};
 use std::collections::{BTreeMap, HashSet};
 use std::io;
@@ -127,7 +127,7 @@ impl Scenario {
         let mut seeds = BTreeMap::new();
         for (place, stored) in self.written.iter().enumerate() {
             seeds.insert(format!("file-{place}"), crm_daemon::fuzzing::encode_state(stored));
-            if let Ok((_, bytes)) = crm_core::protocol::encoding::write_stored(stored) {
+            if let Ok((_, bytes)) = crm_core::data::encoding::write_stored(stored) {
                 seeds.insert(format!("inside-{place}"), bytes);
             }
         }

@@ -1,11 +1,11 @@
 //! What several targets share: a node that is talked to, and the ends of a wire.
 
-use crm_core::protocol::encoding::write_packet;
-use crm_core::types::id::{Incarnation, LinkId, NodeId, RequestId, StoreId};
-use crm_core::commands::operator::Command;
-use crm_core::protocol::packet::{Message, Packet};
-use crm_core::consensus::record::{Record, Stored};
+use crm_core::data::command::Command;
+use crm_core::data::encoding::write_packet;
+use crm_core::data::packet::{Message, Packet};
+use crm_core::data::record::{Record, Stored};
 use crm_core::rules::Sound;
+use crm_core::types::id::{Incarnation, LinkId, NodeId, RequestId, StoreId};
 use crm_core::types::time::Time;
 use crm_core::{Input, Node, Output, Start};
 use crm_wire::{AuthKeys, ClusterId, Endpoint};
@@ -163,8 +163,8 @@ impl Talk {
             number: self.numbers[peer % PEERS],
             echo: Some(Talk::incarnation(own.as_str())),
             seen: self.sent.get(&NodeId::new(name)).copied().unwrap_or_default(),
-            minor_lowest: crm_core::protocol::packet::MINOR_LOWEST,
-            minor_highest: crm_core::protocol::packet::MINOR_HIGHEST,
+            minor_lowest: crm_core::data::packet::MINOR_LOWEST,
+            minor_highest: crm_core::data::packet::MINOR_HIGHEST,
             message,
         };
         self.give(Input::Packet {

@@ -2,7 +2,7 @@
 //! in many ways.
 
 use crate::namespaces::{Laboratory, Node, Options};
-use crm_core::readiness::Readiness;
+use crm_core::data::readiness::Readiness;
 use serde_json::Value;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;

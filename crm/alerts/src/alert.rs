@@ -2,7 +2,7 @@
 
 use crm_api::{Gravity, Interruption};
 use crm_config::{AlertKind, AlertSpec};
-use crm_core::status::event::Event;
+use crm_core::data::status::event::Event;
 use crm_core::types::id::{GroupId, NodeId};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;

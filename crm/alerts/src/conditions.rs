@@ -7,7 +7,7 @@
 use crate::alert::{Alert, State, kind_of};
 use crm_api::{ClusterProblem, Gravity, ProblemKind, Snapshot};
 use crm_config::AlertKind;
-use crm_core::status::Warning;
+use crm_core::data::status::Warning;
 use crm_core::types::digest::digest;
 use crm_core::types::id::GroupId;
 use serde_json::Value;

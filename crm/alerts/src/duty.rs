@@ -1,7 +1,7 @@
 //! Decides which node sends. Every node derives that from the same status.
 
 use crm_api::Snapshot;
-use crm_core::status::NodeState;
+use crm_core::data::status::NodeState;
 use crm_core::types::id::NodeId;
 
 /// The protocol version since which alerts follow the problem list.

@@ -11,7 +11,7 @@ use crate::alert::{Alert, State, kind_of};
 use crate::conditions::QUORUM;
 use crm_api::{Gravity, StampedEvent};
 use crm_config::AlertKind;
-use crm_core::status::event::EventData;
+use crm_core::data::status::event::EventData;
 use crm_core::types::id::{GroupId, NodeId};
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;

@@ -4,7 +4,7 @@ use crate::Alert;
 use crm_api::formatting::lasting;
 use crm_api::{Interruption, OutageLog, StampedEvent};
 use crm_config::AlertKind;
-use crm_core::status::event::EventCode;
+use crm_core::data::status::event::EventCode;
 use crm_core::types::id::{GroupId, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -8,7 +8,7 @@ use crate::redelivery::{Redelivery, Task};
 use crate::spool::Spool;
 use crate::triggers::{Step, Watch};
 use crm_api::{ApiError, Client, Reply, Request, Snapshot, StampedEvent};
-use crm_core::compat::events::{alert_note, parse_alert_note};
+use crm_core::data::compat::events::{alert_note, parse_alert_note};
 use crm_core::types::id::{Digest, NodeId};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

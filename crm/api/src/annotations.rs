@@ -1,7 +1,7 @@
 //! What the history adds to the status: who asked for a state, what agents on any node report, and what failed lately.
 
 use crate::{Availability, Interruption, OutageLog, StampedEvent};
-use crm_core::status::event::{EventCode, EventData, OperatorAction};
+use crm_core::data::status::event::{EventCode, EventData, OperatorAction};
 use crm_core::types::id::{GroupId, NodeId, ResourceId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};

@@ -72,7 +72,7 @@ impl Client {
         match self.receive()? {
             Reply::Problem(problem) => Err(ApiError::Problem(problem)),
             Reply::Status(mut status) => {
-                crm_core::compat::status::upgrade(&mut status);
+                crm_core::data::compat::status::upgrade(&mut status);
                 Ok(Reply::Status(status))
             }
             reply => Ok(reply),
@@ -185,7 +185,7 @@ impl Iterator for Stream {
         while !self.ended {
             match self.client.receive() {
                 Ok(Reply::Event(mut entry)) => {
-                    crm_core::compat::events::upgrade(&mut entry.event);
+                    crm_core::data::compat::events::upgrade(&mut entry.event);
                     return Some(Ok(entry));
                 }
                 Ok(Reply::Missed(count)) => self.missed = self.missed.saturating_add(count),
@@ -247,7 +247,7 @@ mod tests {
     fn nothing_that_steers_a_terminal_comes_out() {
         let (ours, theirs) = UnixStream::pair().expect("pair");
         let mut client = Client::new(ours, Path::new(""));
-        let event = crm_core::status::event::Event::plain("a\u{1b}[2Jb\nc");
+        let event = crm_core::data::status::event::Event::plain("a\u{1b}[2Jb\nc");
         let event = StampedEvent { number: 1, time: String::new(), event, on: None };
         let line = crate::encode(&ReplyLine::new(Reply::Event(event))).expect("encoded");
         (&theirs).write_all(&line).expect("write");

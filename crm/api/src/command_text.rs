@@ -1,7 +1,7 @@
 //! Operators' commands and agents' outcomes as text, for the history and for `crm simulate`.
 
-use crm_core::commands::operator::{Command, ServiceStep};
-use crm_core::execution::operation::OpOutcome;
+use crm_core::data::command::{Command, ServiceStep};
+use crm_core::data::operation::OpOutcome;
 
 /// A client may send a reason of any length.
 const REASON_CHARS: usize = 200;

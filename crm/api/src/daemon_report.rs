@@ -1,6 +1,6 @@
 //! The daemon's own reports, besides the core's status.
 
-use crm_core::status::Status;
+use crm_core::data::status::Status;
 use crm_core::types::id::{Incarnation, NodeId, StoreId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

@@ -2,7 +2,7 @@
 
 use crate::Hinted;
 use crate::message::{Problem, Refusal};
-use crm_core::commands::operator::Outcome;
+use crm_core::data::command::Outcome;
 use std::io;
 use std::path::PathBuf;
 use std::process::ExitCode;

@@ -5,9 +5,9 @@ use crate::daemon_report::{
     WitnessReport,
 };
 use crate::{Annotations, ApiError, DownSince, LINE_BYTES_MAX, PROTOCOL_VERSION};
-use crm_core::commands::operator::{Command, Outcome};
-use crm_core::status::Status;
-use crm_core::status::event::Event;
+use crm_core::data::command::{Command, Outcome};
+use crm_core::data::status::Status;
+use crm_core::data::status::event::Event;
 use crm_core::types::id::{GroupId, NodeId};
 use crm_text::is_printable;
 use serde::de::DeserializeOwned;

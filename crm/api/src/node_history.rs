@@ -1,6 +1,6 @@
 //! What the history says about one node: why it was fenced, and what it reported about itself.
 
-use crm_core::status::event::{EventData, FenceCause, LinkFault, SilenceFinding};
+use crm_core::data::status::event::{EventData, FenceCause, LinkFault, SilenceFinding};
 use crm_core::types::id::{GroupId, NodeId, ResourceId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

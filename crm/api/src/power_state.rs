@@ -1,7 +1,7 @@
 //! A fencing device is read every few minutes, so its last "on" may be older than its node's end.
 
 use crate::{Annotations, DeviceCheck};
-use crm_core::status::{NodeState, Status};
+use crm_core::data::status::{NodeState, Status};
 use std::time::Duration;
 
 /// Replaces each outdated "on": by "off" if that device has confirmed a fencing since, and else by
@@ -36,7 +36,7 @@ pub(crate) fn correct(
 mod tests {
     use super::*;
     use crate::node_history::{Fenced, NodeHistory};
-    use crm_core::status::NodeStatus;
+    use crm_core::data::status::NodeStatus;
     use crm_core::types::time::Span;
 
     /// Beta has been silent for 20 s, and its device said "on" `age` seconds ago.

@@ -1,8 +1,8 @@
 //! The copies of a managed service in plain words.
 
+use crm_core::data::replication::{CopyReport, Data, Rollback, Server, Stream, SyncState};
+use crm_core::data::status::ManagedStatus;
 use crm_core::model::SyncMode;
-use crm_core::replication::{CopyReport, Data, Rollback, Server, Stream, SyncState};
-use crm_core::status::ManagedStatus;
 use crm_core::types::id::{NodeId, ServiceId};
 
 /// `512 B`, `3.4 MiB`.

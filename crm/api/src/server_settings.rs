@@ -1,7 +1,7 @@
 //! Compares and describes the nodes' reports about the settings of a managed service.
 
-use crm_core::replication::SettingsReport;
-use crm_core::status::ManagedStatus;
+use crm_core::data::replication::SettingsReport;
+use crm_core::data::status::ManagedStatus;
 use crm_core::types::id::NodeId;
 use std::collections::BTreeMap;
 

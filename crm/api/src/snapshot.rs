@@ -4,7 +4,7 @@ use crate::{
     Annotations, ApiError, Client, ClusterProblem, DeviceCheck, DownSince, ProblemInput, Reply,
     Request, problems,
 };
-use crm_core::status::Status;
+use crm_core::data::status::Status;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// The state of the cluster, as one node knows it.

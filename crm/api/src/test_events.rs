@@ -1,6 +1,6 @@
 //! Events of the group `web` and the node `alpha`, for the tests of the history's readers.
 
-use crm_core::status::event::{Event, EventData, GrantChange, MoveMotive, RestartCount};
+use crm_core::data::status::event::{Event, EventData, GrantChange, MoveMotive, RestartCount};
 use crm_core::types::time::Span;
 
 /// The same event with a text from which nothing can be learnt.

@@ -3,8 +3,8 @@
 use crate::args::NodePaths;
 use crate::output::Failure;
 use crm_api::{Annotations, ApiError, Client, Exit, Reply, Request, Snapshot};
-use crm_core::commands::operator::{Command, Outcome};
-use crm_core::status::Status;
+use crm_core::data::command::{Command, Outcome};
+use crm_core::data::status::Status;
 use crm_core::types::id::NodeId;
 use crm_text::called;
 

@@ -2,8 +2,8 @@
 
 use crate::wait::phase;
 use crm_api::{is_left_broken, is_served};
-use crm_core::protocol::packet::GroupPhase;
-use crm_core::status::{GroupStatus, NodeState, Reason, Status};
+use crm_core::data::packet::GroupPhase;
+use crm_core::data::status::{GroupStatus, NodeState, Reason, Status};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum GroupState {

@@ -3,8 +3,8 @@
 use crate::daemon_client::Session;
 use crate::output::{Failure, say};
 use crm_api::{Annotations, Exit, progress};
-use crm_core::protocol::packet::GroupPhase;
-use crm_core::status::{GroupStatus, Status};
+use crm_core::data::packet::GroupPhase;
+use crm_core::data::status::{GroupStatus, Status};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 

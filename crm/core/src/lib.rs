@@ -13,28 +13,47 @@
 #[cfg(test)]
 extern crate self as crm_core;
 
-pub mod checks;
-pub mod compat;
-pub mod consensus;
-pub mod execution;
-mod membership;
-pub mod model;
-pub mod placement;
-pub mod protocol;
-pub mod readiness;
-pub mod replication;
+// The modules stand in the order of their layers. Each imports only from earlier paragraphs, which
+// `tests/integration/layers.rs` checks.
 pub mod rules;
-pub mod status;
 pub mod types;
-pub mod witness_store;
 
-pub mod commands;
+pub mod model;
+
+pub mod data;
+
+mod env;
+mod outbox;
+pub mod placement;
+
+mod membership;
+
+mod consensus;
+
+mod maintenance;
+mod watchdog;
+
+mod witness_store;
+
+pub mod execution;
 mod fencing;
-mod node;
+mod replication;
+
+mod local_groups;
+
+mod readiness;
+
 mod planning;
 
-pub use commands::timed_maintenance::MaintenanceSeen;
-pub use node::input::{FenceResult, Input, Shutdown};
-pub use node::output::{Destination, Order, Output, WatchdogDuty};
+mod commands;
+mod status;
+
+mod leaving;
+
+mod node;
+
+pub use data::dropped_packets::DroppedPackets;
+pub use data::input::{FenceResult, Input, Shutdown};
+pub use data::output::{Destination, Order, Output, WatchdogDuty};
+pub use maintenance::MaintenanceSeen;
 pub use node::{Node, Start};
-pub use protocol::dropped_packets::DroppedPackets;

@@ -209,6 +209,9 @@ pub enum Rule {
 
 /// Which rules hold for a node.
 pub trait Rules: Clone + std::fmt::Debug + Default + 'static {
+    /// No rule is ever broken, so the invariants that follow from them can be asserted.
+    const ALL_HOLD: bool = false;
+
     fn holds(rule: Rule) -> bool;
 }
 
@@ -217,8 +220,19 @@ pub trait Rules: Clone + std::fmt::Debug + Default + 'static {
 pub struct Sound;
 
 impl Rules for Sound {
+    const ALL_HOLD: bool = true;
+
     #[inline(always)]
     fn holds(_: Rule) -> bool {
         true
     }
 }
+
+/// A debug assertion that is off where the simulator breaks a rule on purpose, because the
+/// simulator's own checks must find that fault.
+macro_rules! invariant {
+    ($rules:ty, $condition:expr, $message:literal) => {
+        debug_assert!(!<$rules>::ALL_HOLD || $condition, $message)
+    };
+}
+pub(crate) use invariant;

@@ -51,7 +51,7 @@ pub use witness_store::check_witness_store;
 
 use clap::Parser;
 use crm_core::Shutdown;
-use crm_core::status::event::EventData;
+use crm_core::data::status::event::EventData;
 use std::ffi::OsString;
 use std::io::Write;
 use std::process::ExitCode;

@@ -5,7 +5,7 @@
 
 use crate::clock::{MILLI, Micros, SECOND};
 use crate::random::Random;
-use crm_core::execution::operation::{Action, OpOutcome, OpResult, Operation, RoleOrder};
+use crm_core::data::operation::{Action, OpOutcome, OpResult, Operation, RoleOrder};
 use crm_core::types::id::{GroupId, OpId, ResourceId};
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -3,7 +3,7 @@
 use crate::clock::{MILLI, Micros};
 use crate::queue::Happening;
 use crate::random::Random;
-use crm_core::consensus::record::Stored;
+use crm_core::data::record::Stored;
 use crm_core::types::id::WriteId;
 use std::collections::VecDeque;
 

@@ -12,7 +12,7 @@ use crate::queue::{Datagram, Happening, Origin, Seat};
 use crate::sealed_packets::Opened;
 use crate::world::World;
 use crate::write_log::Entry;
-use crm_core::execution::operation::{Action, OpOutcome};
+use crm_core::data::operation::{Action, OpOutcome};
 use crm_core::rules::Rules;
 use crm_core::types::id::LinkId;
 use crm_core::{FenceResult, Input, Order};

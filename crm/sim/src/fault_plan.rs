@@ -9,7 +9,7 @@ use crate::layouts::{FEWER_VOTERS, Layout};
 use crate::network::{Path, Weather};
 use crate::queue::Seat;
 use crate::random::Random;
-use crm_core::execution::operation::Action;
+use crm_core::data::operation::Action;
 
 /// Everything that happens to a cluster from outside.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -2,7 +2,7 @@
 
 use crate::clock::Micros;
 use crate::queue::Seat;
-use crm_core::consensus::record::Record;
+use crm_core::data::record::Record;
 use crm_core::types::id::{
     Epoch, GroupId, Incarnation, NodeId, RequestId, ResourceId, Stamp, StoreId,
 };

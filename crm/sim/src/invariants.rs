@@ -7,12 +7,12 @@ use crate::ground_truth::Belief;
 use crate::queue::{Datagram, Seat};
 use crate::world::World;
 use crm_core::Output;
-use crm_core::consensus::record::{GrantState, HISTORY_MAX, Record};
-use crm_core::execution::operation::Operation;
+use crm_core::data::operation::Operation;
+use crm_core::data::packet::Message;
+use crm_core::data::record::{GrantState, HISTORY_MAX, Record};
+use crm_core::data::status::Status;
 use crm_core::model::{Fencing, Group, WITNESS};
-use crm_core::protocol::packet::Message;
 use crm_core::rules::Rules;
-use crm_core::status::Status;
 use crm_core::types::id::{NodeId, Stamp, StoreId};
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -6,10 +6,10 @@ use crate::fault_plan::Begin;
 use crate::faults::Wish;
 use crate::queue::{Happening, Seat};
 use crate::world::World;
-use crm_core::commands::operator::Outcome;
-use crm_core::execution::operation::Action;
+use crm_core::data::command::Outcome;
+use crm_core::data::operation::Action;
+use crm_core::data::packet::GroupPhase;
 use crm_core::model::Group;
-use crm_core::protocol::packet::GroupPhase;
 use crm_core::rules::Rules;
 use crm_core::types::id::{GroupId, RequestId};
 

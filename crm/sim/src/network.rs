@@ -4,7 +4,7 @@
 use crate::clock::{MILLI, Micros};
 use crate::queue::{Datagram, Origin, Seat};
 use crate::random::Random;
-use crm_core::protocol::packet::Message;
+use crm_core::data::packet::Message;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 

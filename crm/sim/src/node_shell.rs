@@ -13,12 +13,12 @@ use crate::sealed_packets::Opened;
 use crate::world::World;
 use crate::write_log::Entry;
 use crm_config::{reads_power, unavoidable_wait};
-use crm_core::consensus::record::Stored;
-use crm_core::execution::operation::{Action, OpOutcome, OpResult, Operation};
+use crm_core::data::operation::{Action, OpOutcome, OpResult, Operation};
+use crm_core::data::packet::{Message, Packet};
+use crm_core::data::record::Stored;
+use crm_core::data::status::event::Severity;
 use crm_core::model::WITNESS;
-use crm_core::protocol::packet::{Message, Packet};
 use crm_core::rules::Rules;
-use crm_core::status::event::Severity;
 use crm_core::{Destination, Input, Order, Output, WatchdogDuty};
 use std::sync::Arc;
 

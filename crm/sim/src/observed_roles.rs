@@ -5,8 +5,8 @@ use crate::clock::{MILLI, Micros, SECOND};
 use crate::queue::{Happening, Seat};
 use crate::world::World;
 use crm_core::Input;
+use crm_core::data::packet::RoleReport;
 use crm_core::model::Group;
-use crm_core::protocol::packet::RoleReport;
 use crm_core::rules::Rules;
 use std::collections::BTreeMap;
 

@@ -6,8 +6,8 @@ use crate::fault_plan::{Plan, Profile};
 use crate::queue::Seat;
 use crate::random::Random;
 use crate::world::World;
-use crm_core::consensus::record::Stored;
-use crm_core::protocol::packet::{MINOR_LOWEST, Packet};
+use crm_core::data::packet::{MINOR_LOWEST, Packet};
+use crm_core::data::record::Stored;
 use crm_core::rules::Rules;
 use std::borrow::Cow;
 

@@ -5,7 +5,7 @@ use crate::ground_truth::Lost;
 use crate::queue::Seat;
 use crate::world::World;
 use crm_core::Input;
-use crm_core::commands::operator::{Command, Outcome};
+use crm_core::data::command::{Command, Outcome};
 use crm_core::rules::Rules;
 use crm_core::types::id::{Epoch, GroupId, NodeId, RequestId};
 use std::collections::BTreeMap;

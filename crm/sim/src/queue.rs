@@ -2,9 +2,9 @@
 
 use crate::clock::Micros;
 use crate::sealed_packets::Opened;
+use crm_core::data::witness_store::{StoreAction, StoreAnswer};
 use crm_core::types::id::{Digest, GroupId, ResourceId, WriteId};
 use crm_core::types::time::Time;
-use crm_core::witness_store::{StoreAction, StoreAnswer};
 use std::cmp::Ordering;
 use std::collections::BinaryHeap;
 use std::sync::Arc;
@@ -116,14 +116,14 @@ pub enum Happening {
     Probe {
         seat: Seat,
         run: u32,
-        check: crm_core::checks::CheckRun,
+        check: crm_core::data::checks::CheckRun,
         ends: Option<(bool, Micros)>,
     },
     /// A probe that the coordinator has requested.
     Reprobe {
         seat: Seat,
         run: u32,
-        check: crm_core::checks::CheckRun,
+        check: crm_core::data::checks::CheckRun,
         request: Time,
     },
     ReadinessTurn,

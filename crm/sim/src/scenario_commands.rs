@@ -15,7 +15,7 @@ use crate::fence::Device;
 use crate::network::Path;
 use crate::queue::{Happening, Seat};
 use crate::world::World;
-use crm_core::execution::operation::Action;
+use crm_core::data::operation::Action;
 use crm_core::model::{Cluster, WITNESS};
 use crm_core::rules::Rules;
 use crm_core::{Input, Shutdown};

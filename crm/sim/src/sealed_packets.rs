@@ -2,8 +2,8 @@
 
 use crate::clock::Micros;
 use crate::random::Random;
-use crm_core::protocol::encoding;
-use crm_core::protocol::packet::Packet;
+use crm_core::data::encoding;
+use crm_core::data::packet::Packet;
 use crm_core::types::id::{Incarnation, NodeId};
 use crm_wire::{AuthKeys, ClusterId, Endpoint};
 use std::sync::Arc;

@@ -11,13 +11,13 @@ use crate::queue::{Happening, Seat};
 use crate::random::Random;
 use crate::world::World;
 use crm_core::Input;
-use crm_core::consensus::record::Record;
+use crm_core::data::record::Record;
+use crm_core::data::witness_store::{
+    StoreAction, StoreAnswer, StoreFailure, StoreFault, StoreRequest, StoreValue, StoreVersion,
+};
 use crm_core::model::WITNESS;
 use crm_core::rules::{Rule, Rules};
 use crm_core::types::id::{NodeId, StoreId};
-use crm_core::witness_store::{
-    StoreAction, StoreAnswer, StoreFailure, StoreFault, StoreRequest, StoreValue, StoreVersion,
-};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 

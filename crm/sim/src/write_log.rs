@@ -2,8 +2,8 @@
 //! on a real store, with a power cut at every step.
 
 use crate::queue::Seat;
-use crm_core::consensus::record::Stored;
-use crm_core::protocol::packet::{Message, Packet};
+use crm_core::data::packet::{Message, Packet};
+use crm_core::data::record::Stored;
 use crm_core::types::id::{Epoch, NodeId, Stamp, WriteId};
 
 /// One thing that a daemon did with its store.

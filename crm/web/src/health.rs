@@ -5,8 +5,8 @@
 
 use crate::http::Response;
 use crm_api::{Gravity, Snapshot, is_served};
-use crm_core::replication::{PRIMARY, STANDBY};
-use crm_core::status::Status;
+use crm_core::data::replication::{PRIMARY, STANDBY};
+use crm_core::data::status::Status;
 
 pub(crate) fn answer(rest: &str, query: &str, picture: &Snapshot) -> Response {
     let status = &picture.status;
@@ -66,8 +66,8 @@ fn cluster(picture: &Snapshot) -> Response {
 mod tests {
     use super::*;
     use crm_api::DownSince;
-    use crm_core::protocol::packet::GroupPhase;
-    use crm_core::status::{GroupStatus, NodeState, NodeStatus, ServiceStatus};
+    use crm_core::data::packet::GroupPhase;
+    use crm_core::data::status::{GroupStatus, NodeState, NodeStatus, ServiceStatus};
     use std::time::Duration;
 
     #[test]

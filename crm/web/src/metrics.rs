@@ -3,9 +3,9 @@
 use crate::status_cache::CachedStatus;
 use crm_api::replication::{can_take_over, stream};
 use crm_api::{Gravity, OutageLog, is_served};
-use crm_core::protocol::data_report::Resync;
-use crm_core::replication::SyncState;
-use crm_core::status::{ManagedStatus, NeedState, NodeState, NodeStatus, Status};
+use crm_core::data::data_report::Resync;
+use crm_core::data::replication::SyncState;
+use crm_core::data::status::{ManagedStatus, NeedState, NodeState, NodeStatus, Status};
 use crm_core::types::id::NodeId;
 use crm_core::types::time::Span;
 use std::fmt::Write;
@@ -107,7 +107,7 @@ fn nodes(page: &mut Page, status: &Status) {
 
 fn links(page: &mut Page, status: &Status) {
     let seconds = |span: Span| span.as_secs_f64();
-    type Value = fn(&crm_core::status::LinkStatus) -> Option<f64>;
+    type Value = fn(&crm_core::data::status::LinkStatus) -> Option<f64>;
     let values: [(&'static str, &str, Value); 5] = [
         ("crm_link_up", "Whether a link to a node is heard.", |link| Some(flag(link.up))),
         ("crm_link_loss_ratio", "Lost heartbeats of the last thousand.", |link| {

@@ -4,7 +4,7 @@ use crate::http::Response;
 use crate::status_cache::{CachedStatus, Source};
 use crate::{dashboard, health, metrics};
 use crm_api::{Availability, ClusterProblem, DeviceCheck, Interruption, StampedEvent};
-use crm_core::status::Status;
+use crm_core::data::status::Status;
 use crm_core::types::id::GroupId;
 use serde::Serialize;
 use std::collections::BTreeMap;

@@ -1,8 +1,8 @@
 //! Caches the daemon's last status, for at most a second, and its history.
 
 use crm_api::{ApiError, Client, OutageLog, Reply, Request, Snapshot, StampedEvent, VersionReport};
+use crm_core::data::status::event::{Event, EventCode, Severity};
 use crm_core::model::Cluster;
-use crm_core::status::event::{Event, EventCode, Severity};
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::path::PathBuf;

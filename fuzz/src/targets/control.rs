@@ -3,7 +3,7 @@
 use crate::planted;
 use crate::talk::Talk;
 use crm_api::{ReplyLine, Request, RequestLine, decode, encode};
-use crm_core::commands::operator::Command;
+use crm_core::data::command::Command;
 
 pub fn feed(data: &[u8]) {
     let mut talk = None;

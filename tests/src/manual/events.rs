@@ -36,7 +36,7 @@ fn row(entry: &str) -> Option<String> {
 }
 
 fn table() -> String {
-    let catalog = read("crm/core/src/status/event/catalog.rs");
+    let catalog = read("crm/core/src/data/status/event/catalog.rs");
     let mut entries: Vec<String> = Vec::new();
     for line in catalog.lines().skip_while(|line| *line != "events! {").map(str::trim) {
         if ["Info \"", "Warning \"", "Error \""].iter().any(|start| line.starts_with(start)) {

@@ -9,9 +9,9 @@ fn without_separators(text: &str) -> String {
 #[test]
 fn the_manual_names_every_variant_of_the_enums_that_it_lists() {
     let lists = [
-        ("crm/core/src/witness_store/io.rs", "StoreFault", "reference/witness-store"),
-        ("crm/core/src/readiness/report.rs", "ReadinessFault", "troubleshooting"),
-        ("crm/core/src/status/mod.rs", "NodeState", "reference/json"),
+        ("crm/core/src/data/witness_store/io.rs", "StoreFault", "reference/witness-store"),
+        ("crm/core/src/data/readiness/report.rs", "ReadinessFault", "troubleshooting"),
+        ("crm/core/src/data/status/mod.rs", "NodeState", "reference/json"),
         ("crm/metadata/src/claims.rs", "ClaimKind", "reference/agent-contract"),
         ("crm/wire/src/reject.rs", "Reject", "internals/wire"),
     ];

@@ -21,7 +21,7 @@ fn the_reference_lists_exactly_the_metrics_that_are_served() {
 
 #[test]
 fn the_reference_names_every_field_of_the_status() {
-    let (page, code) = (read("docs/reference/json.md"), read("crm/core/src/status/mod.rs"));
+    let (page, code) = (read("docs/reference/json.md"), read("crm/core/src/data/status/mod.rs"));
     let mut missing = Vec::new();
     for name in
         ["Status", "NodeStatus", "LinkStatus", "GroupStatus", "ResourceStatus", "ServiceStatus"]

@@ -6,7 +6,7 @@ use super::node::{Node, install_programs};
 use super::packet_injector::Radio;
 use super::probe::Probe;
 use super::watchdog::Watchdogs;
-use crm_core::status::{LinkStatus, Status};
+use crm_core::data::status::{LinkStatus, Status};
 use crm_sandbox::{FenceMode, NamespaceHolder, Power, SharedPower, Switchboard, script};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -256,8 +256,7 @@ impl Laboratory {
     pub fn place(&self, group: &str) -> Option<(String, bool)> {
         let status = self.view()?;
         let group = status.groups.into_iter().find(|found| found.id.as_str() == group)?;
-        let running =
-            group.phase == crm_core::protocol::packet::GroupPhase::Running && !group.ending;
+        let running = group.phase == crm_core::data::packet::GroupPhase::Running && !group.ending;
         Some((group.owner?.to_string(), running))
     }
 

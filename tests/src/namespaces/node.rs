@@ -1,6 +1,6 @@
 //! One node: its disk (a directory), its daemon, its commands.
 
-use crm_core::status::Status;
+use crm_core::data::status::Status;
 use crm_sandbox::SharedPower;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};

@@ -4,7 +4,7 @@ use super::clients::ask;
 use super::servers::Servers;
 use crate::namespaces::{Laboratory, Node, Options};
 use crm_api::replication::can_take_over;
-use crm_core::status::{ManagedStatus, Status};
+use crm_core::data::status::{ManagedStatus, Status};
 use std::time::Duration;
 
 pub const WRITERS: &str = "10.77.0.100";

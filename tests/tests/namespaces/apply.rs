@@ -4,7 +4,7 @@ use super::support::{
     A_WHILE, THREE, TWO, WEB, bring_back, decisions, patient, pids, rest, say, wait_whole,
     web_group, with_device,
 };
-use crm_core::status::{NodeState, Status};
+use crm_core::data::status::{NodeState, Status};
 use crm_tests::namespaces::{Laboratory, Options};
 use std::process::Stdio;
 use std::time::{Duration, Instant};

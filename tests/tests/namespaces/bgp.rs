@@ -1,7 +1,7 @@
 //! The BGP layout of the documentation, with real BIRD on both nodes and on a router.
 
 use super::support::{HEARTBEAT, TWO, bring_home, patient, wait_possible};
-use crm_core::status::NeedState;
+use crm_core::data::status::NeedState;
 use crm_tests::namespaces::{Laboratory, Options};
 use std::time::Duration;
 

@@ -3,7 +3,7 @@
 use super::support::{
     A_WHILE, TWO, WEB, bring_home, holds, patient, pids, wait_whole, web_group, with_device,
 };
-use crm_core::status::Status;
+use crm_core::data::status::Status;
 use crm_core::types::id::Incarnation;
 use crm_tests::namespaces::{Laboratory, Options};
 use std::process::Command;

@@ -1,7 +1,7 @@
 //! Agents that fail, hang, flood, fork away or are not there: each has a defined end and a reason.
 
 use super::support::{THREE, TWO, patient, say, with_device, without_device};
-use crm_core::protocol::packet::GroupPhase;
+use crm_core::data::packet::GroupPhase;
 use crm_tests::namespaces::{Laboratory, Options};
 use std::os::unix::fs::PermissionsExt;
 use std::time::{Duration, Instant};

@@ -65,7 +65,7 @@ fn round(lab: &mut Laboratory, number: usize) -> (&'static str, Duration) {
             status.quorum
                 && status.groups.iter().all(|group| {
                     group.owner.as_ref().is_some_and(|owner| owner.as_str() == survivor)
-                        && group.phase == crm_core::protocol::packet::GroupPhase::Running
+                        && group.phase == crm_core::data::packet::GroupPhase::Running
                 })
         })
     });
@@ -88,7 +88,7 @@ fn round(lab: &mut Laboratory, number: usize) -> (&'static str, Duration) {
     assert!(
         !own.quorum
             && own.groups.iter().all(|g| g.owner.as_ref().is_none_or(|o| o.as_str() != dead)
-                || g.phase != crm_core::protocol::packet::GroupPhase::Running),
+                || g.phase != crm_core::data::packet::GroupPhase::Running),
         "{own:?}"
     );
     assert!(!lab.node(dead).has_address(WEB) && !lab.node(dead).has_address(MAIL));

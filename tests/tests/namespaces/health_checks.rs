@@ -1,8 +1,8 @@
 //! Health checks of each kind, and the hooks of the nodes that do not run a group.
 
 use super::support::{TWO, WEB, bring_home, patient, pids, wait_whole, with_device};
-use crm_core::checks::{CheckFailure, Health};
-use crm_core::status::NeedState;
+use crm_core::data::checks::{CheckFailure, Health};
+use crm_core::data::status::NeedState;
 use crm_tests::namespaces::{Laboratory, Options};
 use std::time::Duration;
 

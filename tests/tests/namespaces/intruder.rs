@@ -4,7 +4,7 @@ use super::support::{
     A_WHILE, THREE, TWO, WEB, decisions, patient, rest, say, wait_whole, web_group, with_device,
 };
 use crm_api::LinksReport;
-use crm_core::status::{NodeState, Status};
+use crm_core::data::status::{NodeState, Status};
 use crm_tests::namespaces::{Laboratory, Options};
 use crm_tests::random::Rng;
 use crm_wire::{AuthKeys, ClusterId, Endpoint, Reject, generate};

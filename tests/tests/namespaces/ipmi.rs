@@ -2,7 +2,7 @@
 //! `ipmi_sim`, used by Debian's unmodified `fence_ipmilan`.
 
 use super::support::{TWO, WEB, bring_back, say, wait_whole, web_group};
-use crm_core::status::NodeState;
+use crm_core::data::status::NodeState;
 use crm_core::types::time::Span;
 use crm_tests::namespaces::{IpmiBoards, Laboratory, Options, Rule};
 use std::time::{Duration, Instant};

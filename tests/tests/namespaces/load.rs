@@ -2,7 +2,7 @@
 
 use super::support::{THREE, say, wait_whole};
 use crm_api::{Client, Reply, Request};
-use crm_core::protocol::packet::GroupPhase;
+use crm_core::data::packet::GroupPhase;
 use crm_core::types::time::Span;
 use crm_tests::namespaces::{Busy, Laboratory, Metronome, Options};
 use std::collections::BTreeSet;
@@ -72,7 +72,7 @@ fn step(
         // As often as `crm` asks while it waits.
         std::thread::sleep(Duration::from_millis(230));
         lab.view().is_some_and(|status| {
-            let runs = |group: &crm_core::status::GroupStatus| {
+            let runs = |group: &crm_core::data::status::GroupStatus| {
                 let owner = group.owner.as_ref().map_or("", |owner| owner.as_str());
                 group.phase == GroupPhase::Running && !group.ending && nodes.contains(&owner)
             };

@@ -1,7 +1,7 @@
 //! The order in which a group is moved, step by step, and that a step that fails is the last one.
 
 use super::support::{A_WHILE, THREE, TWO, wait_possible, with_device};
-use crm_core::protocol::packet::GroupPhase;
+use crm_core::data::packet::GroupPhase;
 use crm_tests::namespaces::{FenceMode, Laboratory, Options};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};

@@ -3,7 +3,7 @@
 use super::support::{
     A_WHILE, TWO, WEB, bring_home, holds, patient, say, wait_whole, without_device,
 };
-use crm_core::status::{NeedState, NeedStatus, Reason};
+use crm_core::data::status::{NeedState, NeedStatus, Reason};
 use crm_tests::namespaces::{Laboratory, Options, crm_program};
 use serde_json::Value;
 use std::time::{Duration, Instant};

@@ -2,7 +2,7 @@
 //! groups, and no operator was needed.
 
 use super::support::{HEARTBEAT, THREE, TWO, WEB, bring_home, holds, say, web_group};
-use crm_core::protocol::packet::GroupPhase;
+use crm_core::data::packet::GroupPhase;
 use crm_tests::namespaces::{Answer, Laboratory, Options, Outage, Part, Probe, draw_outages};
 use crm_tests::random::Rng;
 use std::collections::BTreeSet;
@@ -125,7 +125,7 @@ fn come_back(names: &[&str], device: bool, seed: u64) {
 fn settled(lab: &Laboratory, after: &str) {
     lab.wait(&format!("all is well after {after}"), Duration::from_secs(30), |lab| {
         lab.view().is_some_and(|status| {
-            let well = |group: &crm_core::status::GroupStatus| {
+            let well = |group: &crm_core::data::status::GroupStatus| {
                 group.phase == GroupPhase::Running && !group.ending && group.failures.is_empty()
             };
             status.groups.iter().all(well)

@@ -1,7 +1,7 @@
 //! Addresses that follow the roles of a database that others switch over.
 
 use super::support::{HEARTBEAT, TWO, bring_back, holds, say, wait_logged, wait_whole};
-use crm_core::status::Warning;
+use crm_core::data::status::Warning;
 use crm_tests::namespaces::{Answer, Laboratory, Metronome, Options, Probe};
 use std::os::unix::fs::PermissionsExt;
 use std::process::{Child, Stdio};

@@ -5,7 +5,7 @@ use super::support::{
     HEARTBEAT, THREE, TWO, WEB, bring_back, bring_home, holds, wait_logged, wait_whole, web_group,
 };
 use crm_api::{Client, Request};
-use crm_core::commands::operator::Command;
+use crm_core::data::command::Command;
 use crm_tests::namespaces::{Finished, Laboratory, Options, Rule};
 use std::fs;
 use std::path::PathBuf;

@@ -1,7 +1,7 @@
 //! I11: a standby that could not take over is reported before it has to.
 
 use super::support::{A_WHILE, THREE, TWO, bring_home, say, wait_whole, with_device};
-use crm_core::readiness::{Readiness, ReadinessFault};
+use crm_core::data::readiness::{Readiness, ReadinessFault};
 use crm_tests::namespaces::{Laboratory, Options, crm_program};
 use crm_tests::postgresql::Pair;
 use crm_tests::readiness::{ADDRESS, BREAKAGES, Breakage};

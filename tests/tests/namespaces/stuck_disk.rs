@@ -1,8 +1,8 @@
 //! A disk that neither writes nor fails, under a daemon whose heartbeats go on.
 
 use super::support::{TWO, WEB, say, wait_whole, web_group, with_device};
-use crm_core::protocol::packet::GroupPhase;
-use crm_core::status::Warning;
+use crm_core::data::packet::GroupPhase;
+use crm_core::data::status::Warning;
 use crm_tests::namespaces::{Laboratory, Options};
 use std::time::{Duration, Instant};
 

@@ -1,6 +1,6 @@
 //! Configurations and waits that several tests share.
 
-use crm_core::status::{NodeState, Status};
+use crm_core::data::status::{NodeState, Status};
 use crm_tests::namespaces::{Laboratory, Node};
 use std::fmt::Display;
 use std::io::Write;

@@ -4,7 +4,7 @@
 use super::support::{
     THREE, TWO, WEB, bring_back, patient, pids, wait_possible, wait_whole, web_group, with_device,
 };
-use crm_core::protocol::packet::{MINOR_HIGHEST, MINOR_LOWEST};
+use crm_core::data::packet::{MINOR_HIGHEST, MINOR_LOWEST};
 use crm_tests::namespaces::{Holding, Laboratory, Options, Probe, crm_program};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};

@@ -1,8 +1,8 @@
 //! A third machine that votes and runs nothing: what its vote decides, and what its loss does not.
 
 use super::support::{A_WHILE, HEARTBEAT, WEB, decisions, pids, rest, say, web_group};
-use crm_core::protocol::packet::GroupPhase;
-use crm_core::status::NodeState;
+use crm_core::data::packet::GroupPhase;
+use crm_core::data::status::NodeState;
 use crm_tests::namespaces::{FenceMode, Laboratory, Options};
 use crm_tests::readiness::Breakage;
 use std::io::Read;

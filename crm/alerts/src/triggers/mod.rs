@@ -12,7 +12,7 @@ use crate::notices::{Notice, Notices, length};
 use crm_api::formatting::{lasting, names};
 use crm_api::{Gravity, Interruption, Snapshot, StampedEvent, is_served};
 use crm_config::AlertKind;
-use crm_core::status::Status;
+use crm_core::data::status::Status;
 use crm_core::types::id::GroupId;
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -2,9 +2,9 @@
 
 use super::*;
 use crm_api::{Annotations, DeviceCheck, DownSince};
-use crm_core::protocol::packet::GroupPhase;
-use crm_core::status::event::EventData;
-use crm_core::status::{GroupStatus, NodeState, NodeStatus};
+use crm_core::data::packet::GroupPhase;
+use crm_core::data::status::event::EventData;
+use crm_core::data::status::{GroupStatus, NodeState, NodeStatus};
 use crm_core::types::time::Span;
 
 const NODES: [&str; 3] = ["alpha", "beta", "gamma"];

@@ -2,7 +2,7 @@
 
 use super::{Interruption, Totals};
 use crate::availability::{Downtime, Stretch};
-use crm_core::status::event::{
+use crm_core::data::status::event::{
     Event, EventCode, EventData, GrantChange, MoveMotive, OperatorAction,
 };
 use crm_core::types::id::{GroupId, NodeId};

@@ -1,6 +1,6 @@
 //! One outage of a group.
 
-use crm_core::status::event::RestartCount;
+use crm_core::data::status::event::RestartCount;
 use crm_core::types::id::{GroupId, NodeId};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;

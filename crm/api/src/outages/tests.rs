@@ -1,6 +1,6 @@
 use super::*;
 use crate::test_events::*;
-use crm_core::status::event::{
+use crm_core::data::status::event::{
     Event, EventData, FenceCause, GrantChange, MoveMotive, OperatorAction,
 };
 use crm_core::types::time::Span;

@@ -1,8 +1,8 @@
 //! Why a node cannot run a group, and the steps that change that.
 
 use crate::formatting::names;
-use crm_core::compat::status::last_failure;
-use crm_core::status::{Exclusion, GroupStatus, NodeState, NodeStatus, Obstacle, Status};
+use crm_core::data::compat::status::last_failure;
+use crm_core::data::status::{Exclusion, GroupStatus, NodeState, NodeStatus, Obstacle, Status};
 use crm_core::types::id::NodeId;
 
 /// How many nodes one line explains. `crm why` has all of them.

@@ -1,7 +1,7 @@
 //! What keeps alerts from arriving: a service that is not running, and recipients that fail.
 
 use super::{ClusterProblem, ProblemInput, ProblemKind};
-use crm_core::status::NodeState;
+use crm_core::data::status::NodeState;
 use std::collections::BTreeMap;
 
 /// A recipient that fails for a shorter time, in microseconds, is no problem. By then a second node has tried.

@@ -2,8 +2,8 @@
 
 use super::{ClusterProblem, ProblemKind, WHY_CHARS, is_served};
 use crate::formatting::clause;
-use crm_core::checks::{CheckFault, Health};
-use crm_core::status::{GroupStatus, Status};
+use crm_core::data::checks::{CheckFault, Health};
+use crm_core::data::status::{GroupStatus, Status};
 
 pub(super) fn problems(status: &Status) -> Vec<ClusterProblem> {
     let mut all = Vec::from_iter(status.groups.iter().filter_map(|group| of_group(group, status)));

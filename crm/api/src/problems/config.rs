@@ -1,8 +1,8 @@
 //! What is unsafe in the configuration in force. An older version may have accepted what `crm check` refuses now.
 
 use super::{ClusterProblem, ProblemKind};
+use crm_core::data::status::Status;
 use crm_core::model::ConfigRisk;
-use crm_core::status::Status;
 
 pub(super) fn problems(status: &Status) -> impl Iterator<Item = ClusterProblem> {
     status.config_risks.iter().map(|ConfigRisk { line, what, why, help }| {

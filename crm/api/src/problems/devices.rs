@@ -2,7 +2,7 @@
 
 use super::{ClusterProblem, ProblemInput, ProblemKind};
 use crate::node_history::UnusableDevice;
-use crm_core::status::{MiswiredDevice, NodeState};
+use crm_core::data::status::{MiswiredDevice, NodeState};
 use crm_core::types::id::NodeId;
 use std::time::Duration;
 

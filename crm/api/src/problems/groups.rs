@@ -5,14 +5,14 @@ use super::replicated_data::{is_safe_target, resyncs};
 use super::{ClusterProblem, NAMED, ProblemInput, ProblemKind, links, quorum};
 use crate::formatting::{left, names};
 use crate::{Annotations, Remark};
-use crm_core::compat::status::last_failure;
-use crm_core::model::Follow;
-use crm_core::protocol::packet::GroupPhase;
-use crm_core::status::event::SilenceFinding;
-use crm_core::status::{
+use crm_core::data::compat::status::last_failure;
+use crm_core::data::packet::GroupPhase;
+use crm_core::data::status::event::SilenceFinding;
+use crm_core::data::status::{
     Exclusion, GroupStatus, NodeState, NodeStatus, Obstacle, Protection, Reason, ResourcePhase,
     Status, Verdict, WithoutQuorum,
 };
+use crm_core::model::Follow;
 use crm_core::types::id::{GroupId, NodeId, ResourceId};
 use std::time::Duration;
 

@@ -2,11 +2,11 @@
 
 use super::{Gravity, NAMED};
 use crate::formatting::{lasting, names};
-use crm_core::checks::CheckFailure;
-use crm_core::protocol::data_report::Resync;
-use crm_core::readiness::ReadinessFault;
-use crm_core::status::Warning;
-use crm_core::status::event::LinkFault;
+use crm_core::data::checks::CheckFailure;
+use crm_core::data::data_report::Resync;
+use crm_core::data::readiness::ReadinessFault;
+use crm_core::data::status::Warning;
+use crm_core::data::status::event::LinkFault;
 use crm_core::types::id::{GroupId, NodeId, ResourceId, ServiceId};
 use serde::ser::{Error, SerializeMap};
 use serde::{Serialize, Serializer};

@@ -3,9 +3,9 @@
 use super::advice::find_node;
 use super::{ClusterProblem, Gravity, ProblemInput, ProblemKind, lost_quorum};
 use crate::formatting::names;
-use crm_core::readiness::ReadinessFault;
-use crm_core::status::event::{LinkFault, SilenceFinding};
-use crm_core::status::{NodeState, NodeStatus, Warning};
+use crm_core::data::readiness::ReadinessFault;
+use crm_core::data::status::event::{LinkFault, SilenceFinding};
+use crm_core::data::status::{NodeState, NodeStatus, Warning};
 use crm_core::types::id::NodeId;
 use std::collections::BTreeSet;
 

@@ -2,7 +2,7 @@
 
 use super::{ClusterProblem, ProblemKind};
 use crate::formatting::lasting;
-use crm_core::status::{DaemonInstance, Duplicate, OneWayLink, Status};
+use crm_core::data::status::{DaemonInstance, Duplicate, OneWayLink, Status};
 use std::time::Duration;
 
 pub(super) fn problems(status: &Status) -> Vec<ClusterProblem> {

@@ -33,7 +33,7 @@ pub use readiness::is_successor;
 pub use replicated_data::{is_safe_target, resync_text, resyncs};
 
 use crate::{Annotations, DeviceCheck, formatting};
-use crm_core::status::{Status, Warning};
+use crm_core::data::status::{Status, Warning};
 use crm_core::types::id::{GroupId, NodeId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

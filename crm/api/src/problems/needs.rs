@@ -2,8 +2,8 @@
 
 use super::{ClusterProblem, NAMED, ProblemKind, WHY_CHARS, is_served};
 use crate::formatting::{clause, names};
-use crm_core::protocol::packet::GroupPhase;
-use crm_core::status::{GroupStatus, NeedReport, NeedState, NeedStatus, Status};
+use crm_core::data::packet::GroupPhase;
+use crm_core::data::status::{GroupStatus, NeedReport, NeedState, NeedStatus, Status};
 use crm_core::types::id::{NodeId, ServiceId};
 
 pub(super) fn problems(status: &Status) -> Vec<ClusterProblem> {

@@ -3,8 +3,8 @@
 use super::{ClusterProblem, ProblemInput, ProblemKind, links, quorum};
 use crate::formatting::left;
 use crate::node_history::{Fenced, LastReport, NodeHistory};
-use crm_core::status::event::{FenceCause, SilenceFinding};
-use crm_core::status::{FencingResult, NodeState, NodeStatus, Protection};
+use crm_core::data::status::event::{FenceCause, SilenceFinding};
+use crm_core::data::status::{FencingResult, NodeState, NodeStatus, Protection};
 use crm_core::types::id::NodeId;
 use std::time::Duration;
 

@@ -2,7 +2,7 @@
 
 use super::{ClusterProblem, ProblemInput, ProblemKind, is_served, links};
 use crate::formatting::names;
-use crm_core::status::{GroupStatus, NodeState, NodeStatus, Status, Warning, WithoutQuorum};
+use crm_core::data::status::{GroupStatus, NodeState, NodeStatus, Status, Warning, WithoutQuorum};
 use crm_core::types::id::NodeId;
 
 /// What the lost quorum means for the groups.

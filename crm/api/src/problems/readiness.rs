@@ -1,8 +1,8 @@
 //! I11: nodes that could not take a group over, and nodes of which that is not known.
 
 use super::{ClusterProblem, ProblemKind};
-use crm_core::readiness::{LinkFinding, Readiness, ReadinessFault};
-use crm_core::status::{GroupStatus, NodeState, Obstacle, Status};
+use crm_core::data::readiness::{LinkFinding, Readiness, ReadinessFault};
+use crm_core::data::status::{GroupStatus, NodeState, Obstacle, Status};
 use crm_core::types::id::{GroupId, NodeId};
 use std::collections::BTreeSet;
 

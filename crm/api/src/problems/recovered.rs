@@ -4,7 +4,7 @@
 use super::{ClusterProblem, ProblemInput, ProblemKind, WHY_CHARS, is_served};
 use crate::Interruption;
 use crate::formatting::clause;
-use crm_core::status::event::RestartCount;
+use crm_core::data::status::event::RestartCount;
 use std::time::Duration;
 
 /// How long a repaired fault is shown.

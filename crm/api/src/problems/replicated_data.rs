@@ -2,8 +2,8 @@
 
 use super::{ClusterProblem, ProblemKind, is_successor};
 use crate::formatting::lasting;
-use crm_core::protocol::data_report::{DataFinding, FindingLevel, Resync};
-use crm_core::status::{GroupStatus, Status};
+use crm_core::data::data_report::{DataFinding, FindingLevel, Resync};
+use crm_core::data::status::{GroupStatus, Status};
 use crm_core::types::id::{NodeId, ResourceId};
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -3,7 +3,7 @@
 use super::{ClusterProblem, ProblemKind, WHY_CHARS};
 use crate::formatting::clause;
 use crate::server_settings::{differences, reports};
-use crm_core::status::Status;
+use crm_core::data::status::Status;
 use std::collections::BTreeSet;
 
 pub(super) fn problems(status: &Status) -> Vec<ClusterProblem> {

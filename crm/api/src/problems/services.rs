@@ -3,9 +3,9 @@
 use super::{ClusterProblem, ProblemKind, WHY_CHARS};
 use crate::formatting::clause;
 use crate::replication::{blocking_holder, can_take_over, is_ready, rollback, state, stream};
+use crm_core::data::replication::{Ledger, STANDBY, Server};
+use crm_core::data::status::{ManagedStatus, ServiceStatus, Status};
 use crm_core::model::SyncMode;
-use crm_core::replication::{Ledger, STANDBY, Server};
-use crm_core::status::{ManagedStatus, ServiceStatus, Status};
 use crm_core::types::id::{GroupId, NodeId, ServiceId};
 
 /// Adds the problems of each service. They replace what `all` says of its groups where they know the cause better.

@@ -1,7 +1,7 @@
 use super::*;
-use crm_core::consensus::record::Failures;
-use crm_core::protocol::packet::GroupPhase;
-use crm_core::status::{GroupStatus, NodeState, NodeStatus, Obstacle, Protection, Verdict};
+use crm_core::data::packet::GroupPhase;
+use crm_core::data::record::Failures;
+use crm_core::data::status::{GroupStatus, NodeState, NodeStatus, Obstacle, Protection, Verdict};
 use crm_core::types::time::Span;
 
 fn node(id: &str, state: NodeState) -> NodeStatus {
@@ -186,7 +186,7 @@ fn without_a_quorum_the_word_that_helps_is_the_next_command() {
 
 #[test]
 fn a_lost_quorum_is_an_outage_unless_this_node_maintains_every_group() {
-    use crm_core::status::WithoutQuorum;
+    use crm_core::data::status::WithoutQuorum;
     let maintained = |id| GroupStatus {
         without_quorum: Some(WithoutQuorum::Maintained),
         verdicts: Vec::new(),
@@ -227,7 +227,8 @@ fn a_disputed_role_is_an_outage_and_comes_before_its_consequences() {
 /// Scripts rely on the codes, so renaming a variant must not pass unnoticed.
 #[test]
 fn the_manual_lists_exactly_the_codes_of_all_problems_and_warnings() {
-    let sources = [include_str!("kind.rs"), include_str!("../../../core/src/status/warning.rs")];
+    let sources =
+        [include_str!("kind.rs"), include_str!("../../../core/src/data/status/warning.rs")];
     let variants = sources.iter().flat_map(|source| {
         let lines = source.lines().skip_while(|line| !line.starts_with("pub enum"));
         let lines = lines.take_while(|line| *line != "}").filter_map(|it| it.strip_prefix("    "));
@@ -251,7 +252,7 @@ fn a_group_that_has_not_started_says_what_it_waits_for() {
         let mut group = GroupStatus::new("web".into());
         change(&mut group);
         let mut status = status(vec![group]);
-        status.services.push(crm_core::status::ServiceStatus {
+        status.services.push(crm_core::data::status::ServiceStatus {
             id: "db".into(),
             roles: [("beta".into(), "standby".to_owned())].into(),
             reason: String::new(),
@@ -350,7 +351,7 @@ fn confirm_dead_is_offered_neither_for_a_running_node_nor_where_it_restores_no_q
 
 #[test]
 fn a_group_that_waits_for_a_repair_or_a_stopped_group_is_down_and_says_for_what() {
-    use crm_core::status::{Reason, Reasons};
+    use crm_core::data::status::{Reason, Reasons};
     let mut waits = running("web", "alpha", able("beta"));
     waits.phase = GroupPhase::Starting;
     waits.reasons = Reasons(vec![Reason::AwaitsExternalFault { fault: "no carrier".to_owned() }]);
@@ -383,7 +384,7 @@ fn a_lost_witness_store_is_one_risk_with_its_cause() {
     status.warn(Warning::WitnessStoreLost {
         node: node(),
         location: location(),
-        fault: crm_core::witness_store::StoreFault::Denied,
+        fault: crm_core::data::witness_store::StoreFault::Denied,
         detail: "ExpiredToken".to_owned(),
         spare_votes: Some(0),
     });

@@ -1,8 +1,8 @@
 //! The problems of a witness in etcd or S3, and what to do about each.
 
 use super::ClusterProblem;
-use crm_core::status::{Status, Warning};
-use crm_core::witness_store::StoreFault;
+use crm_core::data::status::{Status, Warning};
+use crm_core::data::witness_store::StoreFault;
 
 /// Adds the advice to a warning about the store. `None` if another line gives the reason.
 pub(super) fn advise(

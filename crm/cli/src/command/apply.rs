@@ -12,7 +12,7 @@ use crate::render::plan::draw_interrupted;
 use crm_agents::metadata::committed::decode;
 use crm_api::Exit;
 use crm_config::{Change, Effect, Severity};
-use crm_core::commands::operator::Command;
+use crm_core::data::command::Command;
 use crm_core::model::{Cluster, META_DATA_MINOR, WITNESS, split_committed};
 use crm_core::types::digest::digest;
 use crm_core::types::id::NodeId;

@@ -4,10 +4,10 @@ use super::change::runs;
 use crate::daemon_client::Session;
 use crate::output::{Failure, say};
 use crate::wait::{Progress, wait};
-use crm_core::commands::operator::Command;
+use crm_core::data::command::Command;
+use crm_core::data::packet::GroupPhase;
+use crm_core::data::status::{NodeState, Status};
 use crm_core::model::Cluster;
-use crm_core::protocol::packet::GroupPhase;
-use crm_core::status::{NodeState, Status};
 use crm_core::types::id::{GroupId, Stamp};
 use std::time::{Duration, Instant};
 

@@ -7,10 +7,10 @@ use crate::group_state::{GroupState, is_running};
 use crate::output::{Failure, Output, say};
 use crate::wait::{Progress, phase, wait};
 use crm_api::{Exit, Reply, Request};
-use crm_core::commands::operator::Command;
-use crm_core::protocol::packet::GroupPhase;
-use crm_core::replication::Server;
-use crm_core::status::{GroupStatus, NodeState, Status};
+use crm_core::data::command::Command;
+use crm_core::data::packet::GroupPhase;
+use crm_core::data::replication::Server;
+use crm_core::data::status::{GroupStatus, NodeState, Status};
 use crm_core::types::id::{GroupId, NodeId};
 use crm_core::types::time::Span;
 use crm_daemon::ReloadCheck;
@@ -441,7 +441,7 @@ fn eprint(text: &str) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crm_core::status::NodeStatus;
+    use crm_core::data::status::NodeStatus;
 
     #[test]
     fn a_wait_ends_only_when_the_status_shows_the_group_as_running() {

@@ -10,8 +10,8 @@ use crate::render::tie_wait;
 use crate::started_at_boot::started_at_boot;
 use crm_api::{Exit, ProblemKind};
 use crm_config::{Checked, Here, MeasuredGap, Severity};
+use crm_core::data::status::{NodeState, NodeStatus};
 use crm_core::model::Cluster;
-use crm_core::status::{NodeState, NodeStatus};
 use crm_daemon::OwnName;
 use std::path::Path;
 

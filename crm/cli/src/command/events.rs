@@ -4,7 +4,7 @@ use crate::args::{Events, NodePaths};
 use crate::local_time;
 use crate::output::{Failure, Output, Tone};
 use crm_api::{ApiError, Client, Exit, Refusal, StampedEvent, Stream, moment};
-use crm_core::status::event::Severity;
+use crm_core::data::status::event::Severity;
 use std::collections::VecDeque;
 use std::time::Duration;
 

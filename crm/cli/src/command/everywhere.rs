@@ -6,9 +6,9 @@ use crate::daemon_client::Session;
 use crate::output::{Failure, Output, say};
 use crate::wait::{Progress, phase, wait};
 use crm_api::{Exit, formatting, is_wanted_on};
-use crm_core::commands::operator::Command;
-use crm_core::protocol::packet::GroupPhase;
-use crm_core::status::{NeedState, NeedStatus, Status};
+use crm_core::data::command::Command;
+use crm_core::data::packet::GroupPhase;
+use crm_core::data::status::{NeedState, NeedStatus, Status};
 use crm_core::types::id::{GroupId, NodeId};
 
 const HINT: &str = "`crm status` shows the service on every node";

@@ -6,8 +6,8 @@ use crate::output::{Failure, Output};
 use crate::render;
 use crm_api::{DeviceCheck, Exit, Reply, Request};
 use crm_config::{DeviceKind, FenceTraits};
-use crm_core::commands::operator::Command;
-use crm_core::status::{NodeState, Status};
+use crm_core::data::command::Command;
+use crm_core::data::status::{NodeState, Status};
 use crm_core::types::id::NodeId;
 use std::time::{Duration, Instant};
 
@@ -197,7 +197,7 @@ fn ask(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crm_core::status::NodeStatus;
+    use crm_core::data::status::NodeStatus;
 
     #[test]
     fn only_a_standby_node_that_owns_nothing_is_cycled() {
@@ -209,7 +209,7 @@ mod tests {
             id: NodeId::new("alpha"),
             incarnation: crm_core::types::id::Incarnation(1),
             seed: 1,
-            stored: crm_core::consensus::record::Stored::new(crm_core::types::id::StoreId(1)),
+            stored: crm_core::data::record::Stored::new(crm_core::types::id::StoreId(1)),
             parse: crm_config::parse_for_core,
             joining: true,
             watchdog_left_armed: false,

@@ -5,7 +5,7 @@ use crate::args::{Keygen, NodePaths};
 use crate::daemon_client::Session;
 use crate::output::{Failure, Output, read_file, say};
 use crm_api::{Exit, Reply, Request};
-use crm_core::commands::operator::Outcome;
+use crm_core::data::command::Outcome;
 use crm_core::types::id::NodeId;
 use crm_wire::KeyId;
 use std::os::unix::fs::MetadataExt;

@@ -8,8 +8,8 @@ use crate::output::{Failure, Output, say};
 use crate::render::plan::awaits_resync;
 use crate::wait::{Progress, wait};
 use crm_api::{Exit, formatting};
-use crm_core::commands::operator::Command;
-use crm_core::status::{GroupStatus, NodeState, Status};
+use crm_core::data::command::Command;
+use crm_core::data::status::{GroupStatus, NodeState, Status};
 use crm_core::types::id::NodeId;
 use std::io::IsTerminal;
 

@@ -5,7 +5,7 @@ use crate::daemon_client::Session;
 use crate::output::{Failure, Output};
 use crate::render;
 use crm_api::{Availability, ClusterProblem, DeviceCheck, Exit, LinksReport, Reply, Request};
-use crm_core::status::Status;
+use crm_core::data::status::Status;
 use crm_core::types::id::GroupId;
 use serde::Serialize;
 use std::collections::BTreeMap;

@@ -7,7 +7,7 @@ use crate::daemon_client::Session;
 use crate::output::{Failure, Output};
 use crate::render;
 use crm_api::{Exit, OutageLog, Snapshot};
-use crm_core::status::{GroupStatus, NeedStatus, NodeStatus, Status};
+use crm_core::data::status::{GroupStatus, NeedStatus, NodeStatus, Status};
 
 /// Number of past outages shown.
 const TOLD: usize = 3;

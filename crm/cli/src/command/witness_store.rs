@@ -2,8 +2,8 @@
 
 use crate::args::NodePaths;
 use crm_config::Severity;
+use crm_core::data::witness_store::{StoreFailure, StoreFault};
 use crm_core::model::Cluster;
-use crm_core::witness_store::{StoreFailure, StoreFault};
 use std::fmt;
 
 /// What this machine has found out about the store.

@@ -2,9 +2,9 @@
 
 use super::Call;
 use crm_api::{Client, Reply, Request};
-use crm_core::commands::operator::{Command, Outcome};
+use crm_core::data::command::{Command, Outcome};
+use crm_core::data::status::{GroupStatus, Status};
 use crm_core::model::{AgentClass, Cluster, Resource};
-use crm_core::status::{GroupStatus, Status};
 use crm_core::types::id::{GroupId, NodeId};
 use crm_text::called;
 use std::time::{Duration, Instant};

@@ -7,8 +7,8 @@
 
 use super::cluster::{ClusterView, HandlerError, commit, connect, retry};
 use super::{Call, log};
-use crm_core::commands::operator::Command;
-use crm_core::status::NodeState;
+use crm_core::data::command::Command;
+use crm_core::data::status::NodeState;
 use crm_core::types::id::NodeId;
 use crm_drbd::state::Role;
 use std::time::Duration;

@@ -9,7 +9,7 @@
 
 use super::cluster::{ClusterView, HandlerError, commit, connect, retry};
 use super::{Call, log};
-use crm_core::commands::operator::Command;
+use crm_core::data::command::Command;
 use crm_core::types::id::{GroupId, NodeId};
 use crm_drbd::state::{Connection, Disk, Peer, Role};
 use crm_drbd::{Eligibility, RecordWord, Resource};

@@ -3,7 +3,7 @@
 use super::table::table;
 use crate::output::{Output, Tone};
 use crm_api::DeviceCheck;
-use crm_core::status::{NodeState, Status};
+use crm_core::data::status::{NodeState, Status};
 use crm_core::types::id::NodeId;
 
 /// Nothing where there are no devices.

@@ -5,8 +5,8 @@ use crate::group_state::{GroupState, is_running};
 use crate::output::{Output, Tone};
 use crm_api::formatting::{clause, names};
 use crm_api::{Annotations, degradations, is_left_broken, is_served, progress};
-use crm_core::protocol::packet::GroupPhase;
-use crm_core::status::{GroupStatus, Reason, Reasons, Status};
+use crm_core::data::packet::GroupPhase;
+use crm_core::data::status::{GroupStatus, Reason, Reasons, Status};
 use std::collections::BTreeMap;
 
 /// So many are all shown.
@@ -135,7 +135,7 @@ pub(super) fn reason(group: &GroupStatus, status: &Status, background: &Annotati
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crm_core::status::{NodeState, NodeStatus};
+    use crm_core::data::status::{NodeState, NodeStatus};
 
     #[test]
     fn group_of_an_unreachable_node_is_never_shown_as_stopped() {

@@ -3,7 +3,7 @@
 use super::table::table;
 use crate::output::{Output, Tone};
 use crm_api::LinksReport;
-use crm_core::status::Status;
+use crm_core::data::status::Status;
 
 pub(crate) fn draw(status: &Status, output: &Output) -> String {
     let mut rows = Vec::new();

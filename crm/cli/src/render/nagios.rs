@@ -1,7 +1,7 @@
 //! One line for monitoring: what is wrong, and performance data, as the plug-ins of Nagios and Icinga print it.
 
 use crm_api::{ClusterProblem, Gravity, is_served};
-use crm_core::status::{NodeState, Status};
+use crm_core::data::status::{NodeState, Status};
 
 /// Exit codes of such plug-ins.
 pub(crate) const OK: u8 = 0;
@@ -48,7 +48,7 @@ pub(crate) fn draw(status: &Status, problems: &[ClusterProblem]) -> (String, u8)
 mod tests {
     use super::*;
     use crm_api::{DownSince, ProblemInput, problems};
-    use crm_core::status::GroupStatus;
+    use crm_core::data::status::GroupStatus;
     use std::time::Duration;
 
     #[test]
@@ -69,7 +69,7 @@ mod tests {
             )
         };
         assert_eq!(drawn(&status).1, OK);
-        status.warn(crm_core::status::Warning::Other { text: "a | b\nc".to_owned() });
+        status.warn(crm_core::data::status::Warning::Other { text: "a | b\nc".to_owned() });
         let (line, code) = drawn(&status);
         assert_eq!(
             (code, line.matches('|').count(), line.lines().count()),

@@ -4,8 +4,8 @@ use super::table::table;
 use crate::output::{Output, Tone};
 use crm_api::formatting::{clause, names};
 use crm_api::{ClusterProblem, ProblemKind, Snapshot};
-use crm_core::protocol::packet::GroupPhase;
-use crm_core::status::{GroupStatus, NeedReport, NeedState, NeedStatus, Status};
+use crm_core::data::packet::GroupPhase;
+use crm_core::data::status::{GroupStatus, NeedReport, NeedState, NeedStatus, Status};
 
 const REASON_CHARS: usize = 70;
 /// Names of groups in one cell.

@@ -3,10 +3,10 @@
 use crm_api::{StampedEvent, formatting};
 use crm_config::Usual;
 use crm_config::{Change, Effect};
+use crm_core::data::readiness::Readiness;
+use crm_core::data::status::event::EventCode;
+use crm_core::data::status::{Exclusion, GroupStatus, NodeState, Obstacle, Status};
 use crm_core::model::Cluster;
-use crm_core::readiness::Readiness;
-use crm_core::status::event::EventCode;
-use crm_core::status::{Exclusion, GroupStatus, NodeState, Obstacle, Status};
 use crm_core::types::id::{GroupId, NodeId};
 use crm_core::types::time::Span;
 use std::collections::BTreeMap;
@@ -217,9 +217,9 @@ pub(crate) fn draw_interrupted(new: &Cluster, changes: &[Change], pace: &Pace) -
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crm_core::status::FencingTimes;
-    use crm_core::status::event::EventData;
-    use crm_core::status::{NodeStatus, Obstacle, Verdict};
+    use crm_core::data::status::FencingTimes;
+    use crm_core::data::status::event::EventData;
+    use crm_core::data::status::{NodeStatus, Obstacle, Verdict};
 
     const CLUSTER: &str = "cluster: x\nfencing: none\nnodes: {alpha: {links: [10.0.0.1]}, beta: {links: [10.0.0.2]}}\n\
         groups:\n  web: {starts_after: db, resources: [vip: 10.0.0.3/24]}\n  db: {resources: [vip: 10.0.0.4/24]}\n";

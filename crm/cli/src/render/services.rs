@@ -4,7 +4,7 @@ use super::table::table;
 use crate::output::{Output, Tone};
 use crm_api::replication::{bytes, rollback, state};
 use crm_api::server_settings;
-use crm_core::status::{GroupStatus, ManagedStatus, RoleAnswer, ServiceStatus, Status};
+use crm_core::data::status::{GroupStatus, ManagedStatus, RoleAnswer, ServiceStatus, Status};
 use crm_core::types::id::NodeId;
 use crm_core::types::time::Span;
 

@@ -4,7 +4,7 @@ use super::groups;
 use super::table::table;
 use crate::output::{Output, Tone};
 use crm_api::{ClusterProblem, Snapshot, formatting};
-use crm_core::status::{NodeState, NodeStatus, Status};
+use crm_core::data::status::{NodeState, NodeStatus, Status};
 
 /// Names of groups beside a node.
 const GROUPS_BESIDE: usize = 6;

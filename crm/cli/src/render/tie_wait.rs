@@ -2,8 +2,8 @@
 
 use crm_api::{ClusterProblem, DeviceCheck, ProblemKind};
 use crm_config::GroupBudget;
+use crm_core::data::status::Status;
 use crm_core::model::{Cluster, Fencing, device_number};
-use crm_core::status::Status;
 use crm_core::types::id::NodeId;
 use crm_core::types::time::Span;
 
@@ -98,7 +98,7 @@ fn without_check(node: &NodeId, level: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crm_core::status::FencingTimes;
+    use crm_core::data::status::FencingTimes;
 
     fn board(level: u32, acts_ms: u64) -> DeviceCheck {
         DeviceCheck {

@@ -10,9 +10,9 @@ use crm_api::{
     ClusterProblem, Gravity, Interruption, OutageLog, ProblemKind, Snapshot, degradations,
     is_served,
 };
-use crm_core::compat::status::{ban_reason, last_failure};
-use crm_core::readiness::Readiness;
-use crm_core::status::{
+use crm_core::data::compat::status::{ban_reason, last_failure};
+use crm_core::data::readiness::Readiness;
+use crm_core::data::status::{
     Decision, Exclusion, GroupStatus, NodeState, Obstacle, Reason, ResourcePhase, Status,
 };
 use crm_core::types::id::NodeId;

@@ -2,8 +2,8 @@
 
 use super::status::state;
 use crate::group_state::GroupState;
-use crm_core::readiness::Readiness;
-use crm_core::status::{GroupStatus, NodeStatus, Status, Verdict};
+use crm_core::data::readiness::Readiness;
+use crm_core::data::status::{GroupStatus, NodeStatus, Status, Verdict};
 
 pub(crate) fn draw(group: &GroupStatus, node: &NodeStatus, status: &Status) -> String {
     let (id, name) = (&group.id, &node.id);
@@ -57,7 +57,7 @@ pub(crate) fn draw(group: &GroupStatus, node: &NodeStatus, status: &Status) -> S
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crm_core::status::{NodeState, Obstacle};
+    use crm_core::data::status::{NodeState, Obstacle};
 
     #[test]
     fn why_not_shows_the_nodes_reason_and_a_command_to_fix_it() {

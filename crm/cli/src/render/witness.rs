@@ -3,7 +3,7 @@
 use super::table::table;
 use crate::output::{Output, Tone};
 use crm_api::{WitnessCluster, WitnessReport};
-use crm_core::status::{NodeState, NodeStatus};
+use crm_core::data::status::{NodeState, NodeStatus};
 
 pub(crate) fn draw(report: &WitnessReport, output: &Output) -> String {
     let rows: Vec<Vec<String>> = report

@@ -2,9 +2,9 @@
 //! control socket what the test tells it to, and notes what it was asked.
 
 use crm_api::{ConfigReport, Reply, ReplyLine, Request, RequestLine};
-use crm_core::commands::operator::{Command as Change, Outcome};
-use crm_core::protocol::packet::GroupPhase;
-use crm_core::status::{GroupStatus, NodeState, NodeStatus, Status};
+use crm_core::data::command::{Command as Change, Outcome};
+use crm_core::data::packet::GroupPhase;
+use crm_core::data::status::{GroupStatus, NodeState, NodeStatus, Status};
 use crm_core::types::id::NodeId;
 use crm_test_support::drbd_stand_in::StandIn;
 use std::io::{BufRead, BufReader, Write};

@@ -2,171 +2,173 @@
 
 use super::banned_data::stale_copy_at_stake;
 use super::reachability::{CutOff, cut_off};
-use super::refusal::refused;
-use crate::commands::operator::{Command, Outcome};
-use crate::consensus::record::{ConfigText, Record};
+use crate::consensus::View;
+use crate::data::command::{Command, Outcome, refused};
+use crate::data::encoding;
+use crate::data::packet::MINOR_LOWEST;
+use crate::data::record::{ConfigText, Record};
 use crate::model::{Cluster, Group, Newer, ResourceIndex, WITNESS};
-use crate::node::Node;
-use crate::planning::removed_resources;
-use crate::protocol::packet::MINOR_LOWEST;
+use crate::placement::removed_resources;
 use crate::rules::Rules;
-use crate::types::id::{GroupId, NodeId, ResourceId};
+use crate::types::id::{Digest, GroupId, NodeId, ResourceId};
 use std::collections::BTreeMap;
 
 /// The most resources of earlier definitions that the record keeps for one group.
 const LEFT_MAX: usize = 64;
 
-impl<R: Rules> Node<R> {
-    pub(super) fn apply(
-        &self,
-        next: &mut Record,
-        cluster: &Cluster,
-        text: &str,
-        base: Option<crate::types::id::Digest>,
-    ) -> Result<String, Outcome> {
-        let new = ConfigText::new(text);
-        // This comes before the check of `base`: a command is repeated if its coordinator dies, and
-        // may already have been carried out.
-        if new.digest == next.config.digest {
-            return Ok("this configuration is in force".to_owned());
-        }
-        if base.is_some_and(|base| base != next.config.digest && base != next.config.file_digest())
-        {
-            return Err(refused(
-                "the configuration in force is not the one this was edited from".to_owned(),
-                "compare with `crm config` and apply again",
-            ));
-        }
-        let parsed =
-            (self.parse)(text).map_err(|reason| refused(reason, "see `crm check FILE`"))?;
-        if parsed.name != cluster.name {
-            return Err(refused(
-                format!("this file is for cluster {}, not {}", parsed.name, cluster.name),
-                "a cluster keeps its name",
-            ));
-        }
-        if let Some(newer) = &parsed.newer
-            && let Some((node, shown)) = self.too_old_for(newer.minor)
-        {
-            return Err(too_new(newer, &node, shown));
-        }
-        if parsed.node(&self.id).is_none() {
-            return Err(refused(
-                format!("node {} coordinates and is not in this configuration", self.id),
-                "stop crmd there first, then apply from another node",
-            ));
-        }
-        for node in cluster.nodes.iter().filter(|node| parsed.node(&node.id).is_none()) {
-            let id = &node.id;
-            if next.grants.values().any(|grant| grant.owner == *id) {
-                return Err(refused(
-                    format!("node {id} still owns groups and cannot be removed"),
-                    &format!("`crm standby {id}` moves them away"),
-                ));
-            }
-        }
-        if let Some(cut_off) = cut_off(cluster, &parsed, |node| self.may_have_joined(next, node)) {
-            return Err(refuse_to_cut_off(&cut_off));
-        }
-        // The new configuration is used at once, so the present witness could not vote for it (R31).
-        let witness_votes = next.voters.contains_key(&NodeId::new(WITNESS));
-        if parsed.witness_store != cluster.witness_store
-            && witness_votes
-            && !self.nodes_are_a_quorum()
-        {
-            return Err(refused(
-                "the witness cannot be changed while the quorum depends on its vote".to_owned(),
-                "bring the missing nodes back, then apply again",
-            ));
-        }
-        if let Some(Group { id, .. }) =
-            parsed.everywhere.iter().find(|it| next.owner(&it.id).is_some())
-        {
-            return Err(refused(
-                format!("group {id} would become a service of the same name while it may run"),
-                &format!(
-                    "give the service another name; or `crm stop {id}`, apply, then `crm start {id}`"
-                ),
-            ));
-        }
-        let later = ResourceIndex::among(&parsed.groups);
-        if let Some((resource, from, to)) = moved_resource(cluster, &parsed, &later, next) {
-            return Err(refused(
-                format!(
-                    "resource {resource} would move from group {from} to group {to} while {from} may run"
-                ),
-                &format!("`crm stop {from}`, apply, then `crm start {from}`"),
-            ));
-        }
-        let had = removed_resources::may_run(next, cluster);
-        if let Some((resource, from, to)) = inherited_resource(&had, &parsed, &later) {
-            return Err(refused(
-                format!(
-                    "resource {resource}, which group {from} no longer has, would be in group {to} while {from} may still run it"
-                ),
-                &format!(
-                    "apply again when {from} has stopped it; `crm status` shows that, and `crm stop {from}` stops all of it"
-                ),
-            ));
-        }
-        if let Some((group, resource, node)) = stale_copy_at_stake(cluster, &parsed, next) {
-            return Err(refused(
-                format!(
-                    "the copy of group {group} on node {node} lacks writes, and this changes its resource {resource}: which copy is stale would be forgotten"
-                ),
-                &format!(
-                    "bring that copy up to date first (`crm drbd status`), or apply without it: {group} with `only_preferred` and not on {node}"
-                ),
-            ));
-        }
-        if let Some((group, left)) = overfull(had, &parsed, next) {
-            return Err(refused(
-                format!(
-                    "group {group} may still run {left} resources of earlier definitions, more than are kept"
-                ),
-                &format!(
-                    "let them stop first (`crm maintenance off`, `crm clear {group}`), and apply again"
-                ),
-            ));
-        }
-        next.config = new;
-        Ok("the configuration is in force".to_owned())
+pub(super) fn apply<R: Rules>(
+    view: View<'_, R>,
+    next: &mut Record,
+    cluster: &Cluster,
+    text: &str,
+    base: Option<Digest>,
+) -> Result<String, Outcome> {
+    let new = ConfigText::new(text);
+    // This comes before the check of `base`: a command is repeated if its coordinator dies, and
+    // may already have been carried out.
+    if new.digest == next.config.digest {
+        return Ok("this configuration is in force".to_owned());
     }
-
-    /// False if the node is configured to vote, has no vote yet and has never reported a record.
-    /// Such a node knows no configuration of this cluster.
-    fn may_have_joined(&self, record: &Record, node: &NodeId) -> bool {
-        let to_vote = self.config.as_ref().is_some_and(|cluster| cluster.is_voter(node));
-        let heard = self.peers.get(node).and_then(|peer| peer.heartbeat.as_ref());
-        *node == self.id
-            || !to_vote
-            || record.voters.contains_key(node)
-            || record.old_voters.contains_key(node)
-            || self.store.newest.company.contains_key(node)
-            || heard.is_some_and(|beat| beat.stamp != Default::default())
+    if base.is_some_and(|base| base != next.config.digest && base != next.config.file_digest()) {
+        return Err(refused(
+            "the configuration in force is not the one this was edited from".to_owned(),
+            "compare with `crm config` and apply again",
+        ));
     }
+    let parsed =
+        (view.env.parse)(text).map_err(|reason| refused(reason, "see `crm check FILE`"))?;
+    if parsed.name != cluster.name {
+        return Err(refused(
+            format!("this file is for cluster {}, not {}", parsed.name, cluster.name),
+            "a cluster keeps its name",
+        ));
+    }
+    if let Some(newer) = &parsed.newer
+        && let Some((node, shown)) = view.too_old_for(newer.minor)
+    {
+        return Err(too_new(newer, &node, shown));
+    }
+    if parsed.node(&view.env.id).is_none() {
+        return Err(refused(
+            format!("node {} coordinates and is not in this configuration", view.env.id),
+            "stop crmd there first, then apply from another node",
+        ));
+    }
+    for node in cluster.nodes.iter().filter(|node| parsed.node(&node.id).is_none()) {
+        let id = &node.id;
+        if next.grants.values().any(|grant| grant.owner == *id) {
+            return Err(refused(
+                format!("node {id} still owns groups and cannot be removed"),
+                &format!("`crm standby {id}` moves them away"),
+            ));
+        }
+    }
+    if let Some(cut_off) = cut_off(cluster, &parsed, |node| may_have_joined(view, next, node)) {
+        return Err(refuse_to_cut_off(&cut_off));
+    }
+    // The new configuration is used at once, so the present witness could not vote for it (R31).
+    let witness_votes = next.voters.contains_key(&NodeId::new(WITNESS));
+    if parsed.witness_store != cluster.witness_store && witness_votes && !view.nodes_are_a_quorum()
+    {
+        return Err(refused(
+            "the witness cannot be changed while the quorum depends on its vote".to_owned(),
+            "bring the missing nodes back, then apply again",
+        ));
+    }
+    if let Some(Group { id, .. }) = parsed.everywhere.iter().find(|it| next.owner(&it.id).is_some())
+    {
+        return Err(refused(
+            format!("group {id} would become a service of the same name while it may run"),
+            &format!(
+                "give the service another name; or `crm stop {id}`, apply, then `crm start {id}`"
+            ),
+        ));
+    }
+    let later = ResourceIndex::among(&parsed.groups);
+    if let Some((resource, from, to)) = moved_resource(cluster, &parsed, &later, next) {
+        return Err(refused(
+            format!(
+                "resource {resource} would move from group {from} to group {to} while {from} may \
+                 run"
+            ),
+            &format!("`crm stop {from}`, apply, then `crm start {from}`"),
+        ));
+    }
+    let had = removed_resources::may_run(next, cluster);
+    if let Some((resource, from, to)) = inherited_resource(&had, &parsed, &later) {
+        return Err(refused(
+            format!(
+                "resource {resource}, which group {from} no longer has, would be in group {to} \
+                 while {from} may still run it"
+            ),
+            &format!(
+                "apply again when {from} has stopped it; `crm status` shows that, and `crm stop \
+                 {from}` stops all of it"
+            ),
+        ));
+    }
+    if let Some((group, resource, node)) = stale_copy_at_stake(cluster, &parsed, next) {
+        return Err(refused(
+            format!(
+                "the copy of group {group} on node {node} lacks writes, and this changes its \
+                 resource {resource}: which copy is stale would be forgotten"
+            ),
+            &format!(
+                "bring that copy up to date first (`crm drbd status`), or apply without it: \
+                 {group} with `only_preferred` and not on {node}"
+            ),
+        ));
+    }
+    if let Some((group, left)) = overfull(had, &parsed, next) {
+        return Err(refused(
+            format!(
+                "group {group} may still run {left} resources of earlier definitions, more than \
+                 are kept"
+            ),
+            &format!(
+                "let them stop first (`crm maintenance off`, `crm clear {group}`), and apply again"
+            ),
+        ));
+    }
+    next.config = new;
+    Ok("the configuration is in force".to_owned())
 }
 
-impl<R: Rules> Node<R> {
-    /// Refuses a configuration that some node is known to be too old for. An old coordinator would
-    /// only report it as invalid.
-    pub(super) fn is_surely_too_new(&self, text: &str) -> Option<Outcome> {
-        let newer = (self.parse)(text).ok()?.newer?;
-        let (node, shown) = self.too_old_for(newer.minor)?;
-        shown.is_some().then(|| too_new(&newer, &node, shown))
-    }
+/// False if the node is configured to vote, has no vote yet and has never reported a record.
+/// Such a node knows no configuration of this cluster.
+fn may_have_joined<R: Rules>(view: View<'_, R>, record: &Record, node: &NodeId) -> bool {
+    let to_vote = view.env.config.as_ref().is_some_and(|cluster| cluster.is_voter(node));
+    let heard = view.peers().get(node).and_then(|peer| peer.heartbeat.as_ref());
+    *node == view.env.id
+        || !to_vote
+        || record.voters.contains_key(node)
+        || record.old_voters.contains_key(node)
+        || view.stored().company.contains_key(node)
+        || heard.is_some_and(|beat| beat.stamp != Default::default())
+}
 
-    /// Refuses a command that needs a later protocol version than the coordinator's.
-    pub(super) fn is_unknown_to(&self, leader: &NodeId, command: &Command) -> Option<Outcome> {
-        let shown = *self.versions.get(leader)?;
-        let needs = crate::protocol::encoding::needs(command).unwrap_or(MINOR_LOWEST);
-        (needs > shown).then(|| {
-            refused(
-                format!("node {leader} coordinates and is too old for this command"),
-                &format!("upgrade node {leader}, then ask again"),
-            )
-        })
-    }
+/// Refuses a configuration that some node is known to be too old for. An old coordinator would
+/// only report it as invalid.
+pub(super) fn is_surely_too_new<R: Rules>(view: View<'_, R>, text: &str) -> Option<Outcome> {
+    let newer = (view.env.parse)(text).ok()?.newer?;
+    let (node, shown) = view.too_old_for(newer.minor)?;
+    shown.is_some().then(|| too_new(&newer, &node, shown))
+}
+
+/// Refuses a command that needs a later protocol version than the coordinator's.
+pub(super) fn is_unknown_to<R: Rules>(
+    view: View<'_, R>,
+    leader: &NodeId,
+    command: &Command,
+) -> Option<Outcome> {
+    let shown = *view.members.versions().get(leader)?;
+    let needs = encoding::needs(command).unwrap_or(MINOR_LOWEST);
+    (needs > shown).then(|| {
+        refused(
+            format!("node {leader} coordinates and is too old for this command"),
+            &format!("upgrade node {leader}, then ask again"),
+        )
+    })
 }
 
 fn too_new(newer: &Newer, node: &NodeId, shown: Option<u8>) -> Outcome {
@@ -174,14 +176,16 @@ fn too_new(newer: &Newer, node: &NodeId, shown: Option<u8>) -> Outcome {
     match shown {
         Some(shown) => refused(
             format!(
-                "node {node} is too old for `{what}`: it speaks version {shown} of the protocol, and that needs version {minor}"
+                "node {node} is too old for `{what}`: it speaks version {shown} of the protocol, \
+                 and that needs version {minor}"
             ),
             &format!("upgrade node {node}, then apply again; or apply without `{what}`"),
         ),
         None => refused(
             format!("node {node} has not been reachable yet, so it may be too old for `{what}`"),
             &format!(
-                "start crmd on node {node} and apply again; or first apply a configuration without that node"
+                "start crmd on node {node} and apply again; or first apply a configuration \
+                 without that node"
             ),
         ),
     }
@@ -190,12 +194,18 @@ fn too_new(newer: &Newer, node: &NodeId, shown: Option<u8>) -> Outcome {
 fn refuse_to_cut_off(cut_off: &CutOff) -> Outcome {
     match cut_off {
         CutOff::Everybody => refused(
-            "the port of the heartbeats would change, and the nodes would lose contact during the change".to_owned(),
+            "the port of the heartbeats would change, and the nodes would lose contact during the \
+             change"
+                .to_owned(),
             "a running cluster keeps its port",
         ),
         CutOff::Node(node) => refused(
-            format!("node {node} would keep none of its addresses, and would be unreachable during the change"),
-            "change one of its `links` after the other; or remove the node, apply, and let it join again",
+            format!(
+                "node {node} would keep none of its addresses, and would be unreachable during \
+                 the change"
+            ),
+            "change one of its `links` after the other; or remove the node, apply, and let it \
+             join again",
         ),
     }
 }

@@ -4,7 +4,7 @@
 //! Under another group name, the stale copy would no longer be banned. Other data moved into the
 //! group would be mistaken for the newest copy.
 
-use crate::consensus::record::Record;
+use crate::data::record::Record;
 use crate::model::{Cluster, Group, Resource};
 use crate::types::id::{GroupId, NodeId, ResourceId};
 

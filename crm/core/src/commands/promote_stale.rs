@@ -4,94 +4,90 @@
 //! other copies, and bans those copies instead.
 
 use super::execute::{known_group, known_node};
-use super::refusal::refused;
-use crate::commands::operator::Outcome;
-use crate::consensus::record::Record;
+use crate::consensus::View;
+use crate::data::command::{Outcome, refused};
+use crate::data::compat::status::ban_text;
+use crate::data::record::Record;
+use crate::local_groups::LocalGroups;
 use crate::model::Cluster;
-use crate::node::Node;
 use crate::rules::Rules;
 use crate::types::id::{GroupId, NodeId};
 
-impl<R: Rules> Node<R> {
-    /// `ban` is the ban that the operator saw on this copy. The command is refused if another ban
-    /// is in force now.
-    pub(super) fn promote_stale(
-        &self,
-        next: &mut Record,
-        cluster: &Cluster,
-        (group, node): (GroupId, NodeId),
-        ban: Option<&str>,
-    ) -> Result<String, Outcome> {
-        known_group(cluster, &group)?;
-        known_node(cluster, &node)?;
-        if cluster.managed_by(&group).is_some() {
-            let hint = format!("use `crm service promote {group} {node}`");
-            return Err(refused(format!("{group} is a managed service"), &hint));
-        }
-        if let Some(owner) = next.owner(&group) {
-            return Err(refused(
-                format!("group {group} is granted to node {owner}"),
-                &format!("if {owner} is off for good: `crm confirm-dead {owner}`"),
-            ));
-        }
-        let spec = cluster.group(&group);
-        let copies = || {
-            let may_run = |id: &NodeId| spec.is_none_or(|spec| spec.may_run_on(id));
-            cluster.nodes.iter().map(|node| &node.id).filter(move |id| may_run(id))
-        };
-        let others: Vec<&NodeId> = copies().filter(|id| **id != node).collect();
-        let banned = |id: &NodeId| next.bans.get(&group).and_then(|nodes| nodes.get(id));
-        let now = banned(&node).map(String::as_str);
-        let reports = self.reports();
-        let word = |id: &NodeId| reports.get(id).and_then(|report| report.eligible.get(&group));
-        if now.is_none() && others.iter().all(|id| banned(id).is_some()) {
-            return Ok(format!(
-                "the copy of group {group} on {node} is already the only valid one"
-            ));
-        }
-        if now != ban {
-            return Err(refused(
-                format!("the state of the copy of {group} on {node} has changed meanwhile"),
-                &format!("check `crm why {group}` again"),
-            ));
-        }
-        if !copies().any(|id| *id == node) {
-            return Err(refused(
-                format!("group {group} may not run on {node}"),
-                "see `only_preferred`",
-            ));
-        }
-        if now.is_none() && word(&node).is_none_or(|own| own.eligible == Some(true)) {
-            return Err(refused(
-                format!("the copy of group {group} on {node} is not known to be stale"),
-                &format!("`crm why {group}` shows why the group does not run"),
-            ));
-        }
-        // The group waits for a reachable node that has a better copy or has not reported yet.
-        let better = others.iter().find(|id| {
-            let said_no = word(id).is_some_and(|word| word.eligible == Some(false));
-            self.is_reachable(id) && banned(id).is_none() && !said_no
-        });
-        if let Some(better) = better {
-            return Err(refused(
-                format!(
-                    "node {better} is reachable, and its copy of group {group} is not known to be stale"
-                ),
-                &format!("`crm why {group}` shows what it waits for"),
-            ));
-        }
-        let reason = crate::compat::status::ban_text(
-            &format!("an operator promoted the older copy on {node}"),
-            next.stamp,
-        );
-        let missing: Vec<NodeId> =
-            others.iter().filter(|id| banned(id).is_none()).map(|id| (*id).clone()).collect();
-        let bans = next.bans.entry(group.clone()).or_default();
-        bans.remove(&node);
-        for other in missing {
-            bans.insert(other, reason.clone());
-        }
-        next.bans.retain(|_, nodes| !nodes.is_empty());
-        Ok(format!("the copy of group {group} on {node} is now the only valid one"))
+/// `ban` is the ban that the operator saw on this copy. The command is refused if another ban
+/// is in force now.
+pub(super) fn promote_stale<R: Rules>(
+    view: View<'_, R>,
+    local: &LocalGroups<R>,
+    next: &mut Record,
+    cluster: &Cluster,
+    (group, node): (GroupId, NodeId),
+    ban: Option<&str>,
+) -> Result<String, Outcome> {
+    known_group(cluster, &group)?;
+    known_node(cluster, &node)?;
+    if cluster.managed_by(&group).is_some() {
+        let hint = format!("use `crm service promote {group} {node}`");
+        return Err(refused(format!("{group} is a managed service"), &hint));
     }
+    if let Some(owner) = next.owner(&group) {
+        return Err(refused(
+            format!("group {group} is granted to node {owner}"),
+            &format!("if {owner} is off for good: `crm confirm-dead {owner}`"),
+        ));
+    }
+    let spec = cluster.group(&group);
+    let copies = || {
+        let may_run = |id: &NodeId| spec.is_none_or(|spec| spec.may_run_on(id));
+        cluster.nodes.iter().map(|node| &node.id).filter(move |id| may_run(id))
+    };
+    let others: Vec<&NodeId> = copies().filter(|id| **id != node).collect();
+    let banned = |id: &NodeId| next.bans.get(&group).and_then(|nodes| nodes.get(id));
+    let now = banned(&node).map(String::as_str);
+    let reports = local.reports(view);
+    let word = |id: &NodeId| reports.get(id).and_then(|report| report.eligible.get(&group));
+    if now.is_none() && others.iter().all(|id| banned(id).is_some()) {
+        return Ok(format!("the copy of group {group} on {node} is already the only valid one"));
+    }
+    if now != ban {
+        return Err(refused(
+            format!("the state of the copy of {group} on {node} has changed meanwhile"),
+            &format!("check `crm why {group}` again"),
+        ));
+    }
+    if !copies().any(|id| *id == node) {
+        return Err(refused(
+            format!("group {group} may not run on {node}"),
+            "see `only_preferred`",
+        ));
+    }
+    if now.is_none() && word(&node).is_none_or(|own| own.eligible == Some(true)) {
+        return Err(refused(
+            format!("the copy of group {group} on {node} is not known to be stale"),
+            &format!("`crm why {group}` shows why the group does not run"),
+        ));
+    }
+    // The group waits for a reachable node that has a better copy or has not reported yet.
+    let better = others.iter().find(|id| {
+        let said_no = word(id).is_some_and(|word| word.eligible == Some(false));
+        view.members.is_reachable(view.env, id) && banned(id).is_none() && !said_no
+    });
+    if let Some(better) = better {
+        return Err(refused(
+            format!(
+                "node {better} is reachable, and its copy of group {group} is not known to be \
+                 stale"
+            ),
+            &format!("`crm why {group}` shows what it waits for"),
+        ));
+    }
+    let reason = ban_text(&format!("an operator promoted the older copy on {node}"), next.stamp);
+    let missing: Vec<NodeId> =
+        others.iter().filter(|id| banned(id).is_none()).map(|id| (*id).clone()).collect();
+    let bans = next.bans.entry(group.clone()).or_default();
+    bans.remove(&node);
+    for other in missing {
+        bans.insert(other, reason.clone());
+    }
+    next.bans.retain(|_, nodes| !nodes.is_empty());
+    Ok(format!("the copy of group {group} on {node} is now the only valid one"))
 }

@@ -1,12 +1,12 @@
 //! The operator's commands for a managed service, besides those for every group.
 
-use super::refusal::refused;
-use crate::commands::operator::{Outcome, ServiceStep};
-use crate::consensus::record::Record;
+use crate::consensus::View;
+use crate::data::command::{Outcome, ServiceStep, refused};
+use crate::data::record::Record;
+use crate::data::replication::{CopyReport, Data, Ledger, Server, Standby, SyncState};
+use crate::local_groups::LocalGroups;
 use crate::model::{Cluster, Service};
-use crate::node::Node;
-use crate::planning::forget_failures;
-use crate::replication::{CopyReport, Data, Ledger, Server, Standby, SyncState};
+use crate::planning::managed_services::forget_failures;
 use crate::rules::Rules;
 use crate::types::id::{GroupId, NodeId};
 
@@ -23,181 +23,172 @@ pub(super) fn check_copies_again(next: &mut Record) {
     next.ledgers.values_mut().for_each(|ledger| ledger.vacant = ledger.vacant.and(Some(stamp)));
 }
 
-impl<R: Rules> Node<R> {
-    pub(super) fn change_service(
-        &self,
-        next: &mut Record,
-        cluster: &Cluster,
-        (id, node): (&GroupId, &NodeId),
-        step: ServiceStep,
-    ) -> Result<String, Outcome> {
-        let Some(service) = cluster.managed_by(id) else {
-            return Err(refused(format!("there is no managed service {id}"), "see `crm status`"));
-        };
-        let Some(copy) = self.copy_on(service, node) else {
-            return Err(refused(
-                format!("node {node} has not reported a copy of service {id}"),
-                &format!("`crm service status {id}` shows its nodes"),
-            ));
-        };
-        let (stamp, owner) = (next.stamp, next.owner(id).cloned());
-        match (step, next.ledgers.get_mut(&service.id)) {
-            (ServiceStep::Init, None) => {
-                next.ledgers.insert(service.id.clone(), self.first_ledger(service, node, copy)?);
-                Ok(format!("node {node} is the first primary of service {id}"))
-            }
-            (_, None) => Err(refused(
-                format!("service {id} has no primary yet"),
-                &format!("run `crm service init {id}` on the node that has the data"),
-            )),
-            (ServiceStep::Init | ServiceStep::Promote, Some(ledger))
-                if ledger.primary == *node
-                    && (step == ServiceStep::Init || ledger.rollback.is_none()) =>
-            {
-                Ok(format!("the data of service {id} on node {node} count already"))
-            }
-            (ServiceStep::Init, Some(ledger)) => Err(refused(
-                format!("service {id} is set up, and its primary is node {}", ledger.primary),
-                &format!("`crm migrate {id} {node}` switches over"),
-            )),
-            (ServiceStep::Promote | ServiceStep::Adopt, Some(ledger))
-                if ledger.primary != *node && service.policy.never_promote.contains(node) =>
-            {
-                Err(refused(
-                    format!("node {node} is listed in `never_promote` of service {id}"),
-                    "choose another node, or remove it from that list and run `crm apply`",
-                ))
-            }
-            (ServiceStep::Adopt, Some(ledger)) => {
-                self.may_adopt(service, node, copy, owner.as_ref())?;
-                ledger.adopt(node, service, stamp);
-                forget_failures(next, id, node);
-                Ok(format!(
-                    "the data of service {id} on node {node} replace those of all other nodes"
-                ))
-            }
-            (ServiceStep::Restart, Some(ledger)) => {
-                if let Some((old, _)) = self.too_old_for(KNOWS_RESTART) {
-                    let reason = format!("node {old} has not shown that it can restart a standby");
-                    return Err(refused(reason, "start crmd there, in this version"));
-                }
-                if ledger.primary == *node || !ledger.is_served() {
-                    return Err(refused(
-                        format!(
-                            "node {node} is not the standby of a running primary of service {id}"
-                        ),
-                        &format!("see `crm service status {id}`"),
-                    ));
-                }
-                ledger.restart.insert(node.clone(), stamp);
-                Ok(format!("the standby of service {id} on node {node} restarts"))
-            }
-            (ServiceStep::Renew, Some(ledger)) => {
-                if ledger.primary == *node || !(ledger.is_served() || ledger.promotions.is_empty())
-                {
-                    return Err(refused(
-                        format!("no other node than {node} is a running primary of service {id}"),
-                        &format!("a new copy needs one; see `crm service status {id}`"),
-                    ));
-                }
-                ledger.renew.insert(node.clone(), stamp);
-                if let Some(standby) = ledger.standbys.get_mut(node) {
-                    *standby = Standby { standing: SyncState::Joining, since: stamp };
-                }
-                Ok(format!("node {node} sets its data of service {id} aside and takes a new copy"))
-            }
-            (ServiceStep::Promote, Some(ledger)) => {
-                if let Some(owner) = owner.filter(|owner| owner != node) {
-                    if ledger.rollback.is_some() {
-                        return Err(refused(
-                            format!("the server of service {id} on node {owner} has to stop first"),
-                            "end a maintenance with `crm maintenance off`, then try again",
-                        ));
-                    }
-                    return Err(refused(
-                        format!("node {owner} may still be the primary of service {id}"),
-                        &format!(
-                            "`crm migrate {id} {node}` switches over; if {owner} is off, `crm confirm-dead {owner}`"
-                        ),
-                    ));
-                }
-                if let Some(why) = ledger.defect(copy) {
-                    let reason =
-                        format!("node {node} cannot be the primary of service {id}: {why}");
-                    let hint = "choose another node; after a restore or an upgrade, use `crm service adopt`";
-                    return Err(refused(reason, hint));
-                }
-                ledger.force(node, service, stamp);
-                forget_failures(next, id, node);
-                Ok(format!("the data of service {id} on node {node} count from now on"))
-            }
+pub(super) fn change_service<R: Rules>(
+    view: View<'_, R>,
+    local: &LocalGroups<R>,
+    next: &mut Record,
+    cluster: &Cluster,
+    (id, node): (&GroupId, &NodeId),
+    step: ServiceStep,
+) -> Result<String, Outcome> {
+    let Some(service) = cluster.managed_by(id) else {
+        return Err(refused(format!("there is no managed service {id}"), "see `crm status`"));
+    };
+    let Some(copy) = local.copy_on(view, service, node) else {
+        return Err(refused(
+            format!("node {node} has not reported a copy of service {id}"),
+            &format!("`crm service status {id}` shows its nodes"),
+        ));
+    };
+    let (stamp, owner) = (next.stamp, next.owner(id).cloned());
+    match (step, next.ledgers.get_mut(&service.id)) {
+        (ServiceStep::Init, None) => {
+            next.ledgers
+                .insert(service.id.clone(), first_ledger(view, local, service, node, copy)?);
+            Ok(format!("node {node} is the first primary of service {id}"))
         }
-    }
-
-    /// The last report of a reachable node about its copy.
-    pub(crate) fn copy_on(&self, service: &Service, node: &NodeId) -> Option<&CopyReport> {
-        let heard = self.peers.get(node).filter(|peer| peer.alive);
-        let report = if *node == self.id { &self.local.report } else { heard?.report.as_ref()? };
-        report.copies.get(&service.id).filter(|_| service.nodes.contains(node))
-    }
-
-    /// No other node may write while the cluster forgets what it knew about the data.
-    fn may_adopt(
-        &self,
-        service: &Service,
-        node: &NodeId,
-        copy: &CopyReport,
-        owner: Option<&NodeId>,
-    ) -> Result<(), Outcome> {
-        let id = &service.id;
-        if let Some((old, _)) = self.too_old_for(KNOWS_ADOPTION) {
-            let reason = format!("node {old} has not shown that it knows this command");
-            return Err(refused(reason, "start crmd there, in this version"));
+        (_, None) => Err(refused(
+            format!("service {id} has no primary yet"),
+            &format!("run `crm service init {id}` on the node that has the data"),
+        )),
+        (ServiceStep::Init | ServiceStep::Promote, Some(ledger))
+            if ledger.primary == *node
+                && (step == ServiceStep::Init || ledger.rollback.is_none()) =>
+        {
+            Ok(format!("the data of service {id} on node {node} count already"))
         }
-        let runs = |other: &&NodeId| {
-            *other != node
-                && self.copy_on(service, other).is_some_and(|copy| copy.server != Server::Stopped)
-        };
-        if let Some(other) = owner.or_else(|| service.nodes.iter().find(runs)) {
-            return Err(refused(
-                format!("a server of service {id} may still run on node {other}"),
-                &format!("run `crm stop {id}` first"),
-            ));
+        (ServiceStep::Init, Some(ledger)) => Err(refused(
+            format!("service {id} is set up, and its primary is node {}", ledger.primary),
+            &format!("`crm migrate {id} {node}` switches over"),
+        )),
+        (ServiceStep::Promote | ServiceStep::Adopt, Some(ledger))
+            if ledger.primary != *node && service.policy.never_promote.contains(node) =>
+        {
+            Err(refused(
+                format!("node {node} is listed in `never_promote` of service {id}"),
+                "choose another node, or remove it from that list and run `crm apply`",
+            ))
         }
-        if !matches!(copy.data, Data::Primary | Data::Standby) {
-            return Err(refused(
-                format!("node {node} reports no complete database of service {id}"),
-                &format!(
-                    "check `datadir`, and wait until `crm service status {id}` shows the data"
-                ),
-            ));
+        (ServiceStep::Adopt, Some(ledger)) => {
+            may_adopt(view, local, service, node, copy, owner.as_ref())?;
+            ledger.adopt(node, service, stamp);
+            forget_failures(next, id, node);
+            Ok(format!("the data of service {id} on node {node} replace those of all other nodes"))
         }
-        Ok(())
-    }
-
-    fn first_ledger(
-        &self,
-        service: &Service,
-        node: &NodeId,
-        copy: &CopyReport,
-    ) -> Result<Ledger, Outcome> {
-        if let Some((old, _)) = self.too_old_for(MINOR) {
-            let reason = format!("node {old} has not shown that it knows managed services");
-            return Err(refused(reason, "start crmd there, in this version"));
-        }
-        let Some(system) = copy.system.as_ref().filter(|_| copy.data == Data::Primary) else {
-            let reason = format!("expected the data of a primary on node {node}, found none");
-            return Err(refused(reason, "run this on the node whose server takes writes"));
-        };
-        for other in service.nodes.iter().filter(|other| *other != node) {
-            let server = self.copy_on(service, other).map(|copy| copy.server);
-            if !matches!(server, Some(Server::Stopped | Server::Standby)) {
+        (ServiceStep::Restart, Some(ledger)) => {
+            if let Some((old, _)) = view.too_old_for(KNOWS_RESTART) {
+                let reason = format!("node {old} has not shown that it can restart a standby");
+                return Err(refused(reason, "start crmd there, in this version"));
+            }
+            if ledger.primary == *node || !ledger.is_served() {
                 return Err(refused(
-                    format!("a second primary of service {} may run on node {other}", service.id),
-                    &format!("on {other}, stop the database server and let crmd run"),
+                    format!("node {node} is not the standby of a running primary of service {id}"),
+                    &format!("see `crm service status {id}`"),
                 ));
             }
+            ledger.restart.insert(node.clone(), stamp);
+            Ok(format!("the standby of service {id} on node {node} restarts"))
         }
-        Ok(Ledger::new(node.clone(), system))
+        (ServiceStep::Renew, Some(ledger)) => {
+            if ledger.primary == *node || !(ledger.is_served() || ledger.promotions.is_empty()) {
+                return Err(refused(
+                    format!("no other node than {node} is a running primary of service {id}"),
+                    &format!("a new copy needs one; see `crm service status {id}`"),
+                ));
+            }
+            ledger.renew.insert(node.clone(), stamp);
+            if let Some(standby) = ledger.standbys.get_mut(node) {
+                *standby = Standby { standing: SyncState::Joining, since: stamp };
+            }
+            Ok(format!("node {node} sets its data of service {id} aside and takes a new copy"))
+        }
+        (ServiceStep::Promote, Some(ledger)) => {
+            if let Some(owner) = owner.filter(|owner| owner != node) {
+                if ledger.rollback.is_some() {
+                    return Err(refused(
+                        format!("the server of service {id} on node {owner} has to stop first"),
+                        "end a maintenance with `crm maintenance off`, then try again",
+                    ));
+                }
+                return Err(refused(
+                    format!("node {owner} may still be the primary of service {id}"),
+                    &format!(
+                        "`crm migrate {id} {node}` switches over; if {owner} is off, `crm \
+                         confirm-dead {owner}`"
+                    ),
+                ));
+            }
+            if let Some(why) = ledger.defect(copy) {
+                let reason = format!("node {node} cannot be the primary of service {id}: {why}");
+                let hint =
+                    "choose another node; after a restore or an upgrade, use `crm service adopt`";
+                return Err(refused(reason, hint));
+            }
+            ledger.force(node, service, stamp);
+            forget_failures(next, id, node);
+            Ok(format!("the data of service {id} on node {node} count from now on"))
+        }
     }
+}
+
+/// No other node may write while the cluster forgets what it knew about the data.
+fn may_adopt<R: Rules>(
+    view: View<'_, R>,
+    local: &LocalGroups<R>,
+    service: &Service,
+    node: &NodeId,
+    copy: &CopyReport,
+    owner: Option<&NodeId>,
+) -> Result<(), Outcome> {
+    let id = &service.id;
+    if let Some((old, _)) = view.too_old_for(KNOWS_ADOPTION) {
+        let reason = format!("node {old} has not shown that it knows this command");
+        return Err(refused(reason, "start crmd there, in this version"));
+    }
+    let runs = |other: &&NodeId| {
+        *other != node
+            && local
+                .copy_on(view, service, other)
+                .is_some_and(|copy| copy.server != Server::Stopped)
+    };
+    if let Some(other) = owner.or_else(|| service.nodes.iter().find(runs)) {
+        return Err(refused(
+            format!("a server of service {id} may still run on node {other}"),
+            &format!("run `crm stop {id}` first"),
+        ));
+    }
+    if !matches!(copy.data, Data::Primary | Data::Standby) {
+        return Err(refused(
+            format!("node {node} reports no complete database of service {id}"),
+            &format!("check `datadir`, and wait until `crm service status {id}` shows the data"),
+        ));
+    }
+    Ok(())
+}
+
+fn first_ledger<R: Rules>(
+    view: View<'_, R>,
+    local: &LocalGroups<R>,
+    service: &Service,
+    node: &NodeId,
+    copy: &CopyReport,
+) -> Result<Ledger, Outcome> {
+    if let Some((old, _)) = view.too_old_for(MINOR) {
+        let reason = format!("node {old} has not shown that it knows managed services");
+        return Err(refused(reason, "start crmd there, in this version"));
+    }
+    let Some(system) = copy.system.as_ref().filter(|_| copy.data == Data::Primary) else {
+        let reason = format!("expected the data of a primary on node {node}, found none");
+        return Err(refused(reason, "run this on the node whose server takes writes"));
+    };
+    for other in service.nodes.iter().filter(|other| *other != node) {
+        let server = local.copy_on(view, service, other).map(|copy| copy.server);
+        if !matches!(server, Some(Server::Stopped | Server::Standby)) {
+            return Err(refused(
+                format!("a second primary of service {} may run on node {other}", service.id),
+                &format!("on {other}, stop the database server and let crmd run"),
+            ));
+        }
+    }
+    Ok(Ledger::new(node.clone(), system))
 }

@@ -1,62 +1,62 @@
 //! A daemon instance needs three things to act: a committed record, a lease, and a history that has
 //! not diverged. It starts without authority (R16).
 
-use crate::consensus::record::Record;
+use crate::data::record::Record;
 use crate::model::Cluster;
 use crate::types::id::{Epoch, Stamp};
 use crate::types::time::Time;
 use std::sync::Arc;
 
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Authority {
+pub(super) struct Authority {
     /// The committed record that this instance has applied (R10).
-    pub(crate) obeyed: Option<Obeyed>,
+    pub(super) applied: Option<Applied>,
     /// This instance may decide a tie (R6, H6).
-    pub(crate) joined: bool,
+    pub(super) joined: bool,
     /// The record that a coordinator announced as committed, in case the write is still under way.
-    pub(crate) committed_hint: Option<(Epoch, Stamp)>,
+    pub(super) committed_hint: Option<(Epoch, Stamp)>,
     /// Why the node cannot read the newest record's configuration. It stores that record and votes
     /// with it, but does not apply it: with an older configuration its grants would mean something
     /// else (I1).
-    pub(crate) misread: Option<String>,
+    pub(super) unreadable_config: Option<String>,
     lease_until: Option<Time>,
     fork: Option<String>,
 }
 
 impl Authority {
     /// The end of the node's lease as a follower (R13).
-    pub(crate) fn lease_until(&self) -> Option<Time> {
+    pub(super) fn lease_until(&self) -> Option<Time> {
         self.lease_until
     }
 
     /// A renewal that arrives late never shortens the lease.
-    pub(crate) fn extend_lease(&mut self, until: Time) {
+    pub(super) fn extend_lease(&mut self, until: Time) {
         self.lease_until = self.lease_until.max(Some(until));
     }
 
-    pub(crate) fn shorten_lease(&mut self, latest: Time) {
+    pub(super) fn shorten_lease(&mut self, latest: Time) {
         self.lease_until = self.lease_until.map(|until| until.min(latest));
     }
 
     /// The lease has lapsed, or a coordinator that steps down keeps the rest of its own.
-    pub(crate) fn replace_lease(&mut self, until: Option<Time>) {
+    pub(super) fn replace_lease(&mut self, until: Option<Time>) {
         self.lease_until = until;
     }
 
     /// Why this node's history has diverged from another node's (H35).
-    pub(crate) fn fork(&self) -> Option<&String> {
+    pub(super) fn fork(&self) -> Option<&String> {
         self.fork.as_ref()
     }
 
     /// Marks the history as diverged, for the life of this daemon instance.
-    pub(crate) fn part(&mut self, reason: String) {
+    pub(super) fn part(&mut self, reason: String) {
         self.fork = Some(reason);
     }
 }
 
 /// A committed record and its configuration.
 #[derive(Clone, Debug)]
-pub(crate) struct Obeyed {
+pub(crate) struct Applied {
     pub(crate) record: Arc<Record>,
     pub(crate) cluster: Arc<Cluster>,
     /// The record no longer includes this node (R19).

@@ -6,12 +6,15 @@
 //! node lead. In the end the node treats the write as failed (AS1), and its daemon exits. The peers
 //! then handle it like any silent node.
 
+use super::{Consensus, Effect, View};
+use crate::data::status::Warning;
+use crate::data::status::event::EventData;
+use crate::env::Env;
+use crate::membership::Membership;
 use crate::model::Cluster;
-use crate::node::{Node, whole};
+use crate::outbox::Outbox;
 use crate::rules::{Rule, Rules};
-use crate::status::Warning;
-use crate::status::event::EventData;
-use crate::types::time::{Span, Time};
+use crate::types::time::{Span, Time, whole};
 
 /// A write that takes longer is reported. A healthy disk needs milliseconds, a very busy one a
 /// second.
@@ -25,72 +28,82 @@ pub(crate) const STUCK: Span = Span::secs(40);
 /// help.
 const GIVES_WAY_AGAIN: Span = Span::secs(60);
 
-impl<R: Rules> Node<R> {
+impl<R: Rules> Consensus<R> {
     /// Reports a slow write, and ends the daemon if the write takes too long.
-    pub(crate) fn watch_store(&mut self) {
-        let Some(waits) = self.store_waits() else { return };
+    pub(crate) fn watch_store(
+        &mut self,
+        env: &Env,
+        members: &Membership<R>,
+        out: &mut Outbox<Effect>,
+    ) {
+        let Some(waits) = self.store_waits(env) else { return };
         if waits >= STUCK && R::holds(Rule::StuckDiskFails) {
-            self.halt(
-                format!(
-                    "the store has not answered for {}: its disk hangs. Until it answers this \
-                     node votes for nothing and starts nothing. The kernel's log names the disk",
-                    whole(waits)
-                ),
-                true,
-            );
+            out.push(Effect::Halt(format!(
+                "the store has not answered for {}: its disk hangs. Until it answers this node \
+                 votes for nothing and starts nothing. The kernel's log names the disk",
+                whole(waits)
+            )));
             return;
         }
         if waits >= SLOW && !self.store.slow {
             self.store.slow = true;
-            self.event(EventData::StoreSlow { message: slow(waits).to_string() });
+            out.event(EventData::StoreSlow { message: slow(waits).to_string() });
         }
         // Leases are renewed only for nodes that have the newest record, and it has not been sent
         // yet (H8).
         if self.coordinating().is_some()
-            && waits >= self.may_still_coordinate_for()
-            && self.store.gave_way.is_none_or(|at| self.now.since(at) >= GIVES_WAY_AGAIN)
-            && self.another_can_lead(self.store.durable().stamp)
+            && waits >= self.may_still_coordinate_for(env)
+            && self.store.gave_way.is_none_or(|at| env.now.since(at) >= GIVES_WAY_AGAIN)
+            && self.view(env, members).another_can_lead(self.store.durable().stamp)
         {
-            self.store.gave_way = Some(self.now);
-            self.step_down("its store does not answer, and another node can lead");
-            self.standing.stand_at = Some(self.now + STUCK);
+            self.store.gave_way = Some(env.now);
+            self.step_aside(
+                env,
+                members,
+                "its store does not answer, and another node can lead",
+                STUCK,
+                out,
+            );
         }
     }
 
     /// How long a coordinator waits for its own disk before it steps down. With watchdogs, this
     /// leaves time for an election before the leases expire, because they are not renewed
     /// meanwhile.
-    fn may_still_coordinate_for(&self) -> Span {
+    fn may_still_coordinate_for(&self, env: &Env) -> Span {
         let counted = |cluster: &Cluster| cluster.nodes.iter().any(|node| node.watchdog.is_some());
-        match self.config.as_deref().is_some_and(counted) {
-            true => SLOW.min(Span(self.timing.lease.0 / 4)),
+        match env.config.as_deref().is_some_and(counted) {
+            true => SLOW.min(Span(env.timing.lease.0 / 4)),
             false => SLOW,
         }
     }
 
     /// A write has completed.
-    pub(crate) fn store_answers(&mut self, waited: Span) {
+    pub(super) fn store_answers(&mut self, waited: Span, out: &mut Outbox<Effect>) {
         if self.store.slow && self.store.writes_since().is_none() {
             self.store.slow = false;
-            self.event(EventData::StoreAnswers { waited: whole(waited) });
+            out.event(EventData::StoreAnswers { waited: whole(waited) });
         }
     }
 
-    pub(crate) fn store_deadline(&self) -> Option<Time> {
-        let given = self.store.writes_since()?;
-        let leads_on = self.coordinating().map(|_| self.may_still_coordinate_for());
+    /// How long the oldest write has been under way.
+    fn store_waits(&self, env: &Env) -> Option<Span> {
+        self.store.writes_since().map(|given| env.now.since(given))
+    }
+}
+
+impl<R: Rules> View<'_, R> {
+    pub(super) fn store_deadline(self) -> Option<Time> {
+        let given = self.consensus.store.writes_since()?;
+        let leads_on =
+            self.coordinating().map(|_| self.consensus.may_still_coordinate_for(self.env));
         let after = [Some(SLOW), Some(STUCK), leads_on].into_iter().flatten();
-        after.map(|span| given + span).filter(|due| *due > self.now).min()
+        after.map(|span| given + span).filter(|due| *due > self.env.now).min()
     }
 
     /// For `crm status`.
-    pub(crate) fn store_warning(&self) -> Option<Warning> {
-        self.store_waits().filter(|_| self.store.slow).map(slow)
-    }
-
-    /// How long the oldest write has been under way.
-    fn store_waits(&self) -> Option<Span> {
-        self.store.writes_since().map(|given| self.now.since(given))
+    pub(crate) fn store_warning(self) -> Option<Warning> {
+        self.consensus.store_waits(self.env).filter(|_| self.consensus.store.slow).map(slow)
     }
 }
 

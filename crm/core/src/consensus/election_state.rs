@@ -6,31 +6,31 @@ use crate::types::id::{Epoch, NodeId};
 use crate::types::time::Time;
 
 #[derive(Clone)]
-pub(crate) struct ElectionState {
-    pub(crate) role: Role,
+pub(super) struct ElectionState {
+    pub(super) role: Role,
     highest_epoch: Epoch,
     /// When the node stands for election, unless a coordinator's heartbeat arrives first.
-    pub(crate) stand_at: Option<Time>,
+    pub(super) stand_at: Option<Time>,
     /// The coordinator whose last heartbeat showed a valid lease.
-    pub(crate) leader: Option<Leader>,
+    pub(super) leader: Option<Leader>,
 }
 
 impl ElectionState {
-    pub(crate) fn new(highest_epoch: Epoch) -> ElectionState {
+    pub(super) fn new(highest_epoch: Epoch) -> ElectionState {
         ElectionState { role: Role::Follower, highest_epoch, stand_at: None, leader: None }
     }
 
     /// The highest epoch that the node has heard of. It only grows.
-    pub(crate) fn highest_epoch(&self) -> Epoch {
+    pub(super) fn highest_epoch(&self) -> Epoch {
         self.highest_epoch
     }
 
-    pub(crate) fn hear_of(&mut self, epoch: Epoch) {
+    pub(super) fn hear_of(&mut self, epoch: Epoch) {
         self.highest_epoch = self.highest_epoch.max(epoch);
     }
 
     /// R1: a node that can reach a live coordinator does not stand.
-    pub(crate) fn follow(&mut self, leader: Leader) {
+    pub(super) fn follow(&mut self, leader: Leader) {
         (self.leader, self.stand_at) = (Some(leader), None);
     }
 }

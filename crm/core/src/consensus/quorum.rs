@@ -1,6 +1,6 @@
 //! Determines whether a set of voters may decide (docs/rules.md; R5, R6, R8, H10).
 
-use crate::consensus::record::{Record, Voters};
+use crate::data::record::{Record, Voters};
 use crate::rules::{Rule, Rules};
 use crate::types::id::NodeId;
 use std::collections::BTreeSet;

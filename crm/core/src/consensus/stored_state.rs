@@ -1,28 +1,28 @@
 //! The state on the disk, and the writes that are under way.
 
-use crate::consensus::record::Stored;
+use crate::data::record::Stored;
 use crate::types::hashing::hash_by;
 use crate::types::id::{Digest, Epoch, NodeId, Stamp, WriteId};
 use crate::types::time::{Span, Time};
 use std::collections::VecDeque;
 
 #[derive(Clone, Debug)]
-pub(crate) struct Store {
+pub(super) struct Store {
     /// The state that the disk holds once every open write is done.
-    pub(crate) newest: Stored,
+    pub(super) newest: Stored,
     durable: Durable,
     writing: VecDeque<Pending>,
     next_write: WriteId,
     /// The slow disk has been reported.
-    pub(crate) slow: bool,
+    pub(super) slow: bool,
     /// When this node last stepped down because of a slow disk.
-    pub(crate) gave_way: Option<Time>,
+    pub(super) gave_way: Option<Time>,
 }
 
 hash_by!(Store: newest durable writing);
 
 impl Store {
-    pub(crate) fn new(found: Stored) -> Store {
+    pub(super) fn new(found: Stored) -> Store {
         Store {
             newest: found,
             durable: Durable::default(),
@@ -34,12 +34,12 @@ impl Store {
     }
 
     /// Changes only when the shell reports a write.
-    pub(crate) fn durable(&self) -> Durable {
+    pub(super) fn durable(&self) -> Durable {
         self.durable
     }
 
     /// Notes a write of `newest`, and the action to follow it.
-    pub(crate) fn begin_write(&mut self, now: Time, after: After) -> WriteId {
+    pub(super) fn begin_write(&mut self, now: Time, after: After) -> WriteId {
         self.newest.writes += 1;
         let (write, newest) = (self.next_write, &self.newest);
         self.next_write = WriteId(write.0 + 1);
@@ -55,24 +55,24 @@ impl Store {
 
     /// Ends the oldest open write if `written` covers it. Returns the action that follows it, and
     /// when it began.
-    pub(crate) fn end_write(&mut self, written: WriteId) -> Option<(After, Time)> {
+    pub(super) fn end_write(&mut self, written: WriteId) -> Option<(After, Time)> {
         let pending = self.writing.pop_front_if(|pending| pending.write <= written)?;
         self.durable = pending.durable;
         Some((pending.after, pending.given))
     }
 
     /// Only for a rule that the simulator breaks: treats the last write as complete.
-    pub(crate) fn believe_too_early(&mut self) {
+    pub(super) fn believe_too_early(&mut self) {
         self.durable = self.writing.back().map_or(self.durable, |pending| pending.durable);
     }
 
     /// When the oldest open write began.
-    pub(crate) fn writes_since(&self) -> Option<Time> {
+    pub(super) fn writes_since(&self) -> Option<Time> {
         self.writing.front().map(|pending| pending.given)
     }
 
     /// The node did not run for `gap`. That time does not count against the disk.
-    pub(crate) fn after_stall(&mut self, now: Time, gap: Span) {
+    pub(super) fn after_stall(&mut self, now: Time, gap: Span) {
         for pending in &mut self.writing {
             pending.given = now.min(pending.given + gap);
         }
@@ -105,7 +105,7 @@ hash_by!(Pending: write durable after);
 
 /// The action that follows a write.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(crate) enum After {
+pub(super) enum After {
     Nothing,
     /// R2: answer the candidate.
     Vote {

@@ -2,11 +2,11 @@
 //! that group into those of a service.
 
 use super::group::{Goal, GroupState};
-use crate::checks::Health;
-use crate::protocol::packet::GroupPhase;
+use crate::data::checks::Health;
+use crate::data::packet::GroupPhase;
+use crate::data::status::event::{Event, EventData};
+use crate::data::status::{NeedReport, NeedState, ResourcePhase};
 use crate::rules::Rules;
-use crate::status::event::{Event, EventData};
-use crate::status::{NeedReport, NeedState, ResourcePhase};
 use crate::types::id::{GroupId, ServiceId};
 
 impl GroupState {

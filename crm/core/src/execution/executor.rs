@@ -7,13 +7,13 @@ use super::next_step::{self, Step};
 use super::outputs::Outputs;
 use super::resource::Open;
 use super::{ExecuteInput, ExecuteOutput, Want};
-use crate::execution::operation::{Action, DataWord, OpResult, Operation};
+use crate::data::data_report::{CheckRequest, DataReport};
+use crate::data::operation::{Action, DataWord, OpResult, Operation};
+use crate::data::packet::{Eligibility, FailureReport, GroupPhase, GroupReport};
+use crate::data::status::event::EventData;
+use crate::data::status::{NeedReport, ResourcePhase, ResourceStatus};
 use crate::model::{Cluster, Resource};
-use crate::protocol::data_report::{CheckRequest, DataReport};
-use crate::protocol::packet::{Eligibility, FailureReport, GroupPhase, GroupReport};
 use crate::rules::Rules;
-use crate::status::event::EventData;
-use crate::status::{NeedReport, ResourcePhase, ResourceStatus};
 use crate::types::id::{GroupId, NodeId, OpId, ResourceId};
 use crate::types::time::Time;
 use std::collections::{BTreeMap, BTreeSet};
@@ -294,7 +294,7 @@ impl<R: Rules> Executor<R> {
     }
 
     /// Notes whether the last probe of a service's check failed, although the check still passes.
-    pub(crate) fn note_wavering(&mut self, run: crate::checks::CheckRun, wavering: bool) {
+    pub(crate) fn note_wavering(&mut self, run: crate::data::checks::CheckRun, wavering: bool) {
         let services = self.groups.iter_mut().filter(|(id, _)| self.services.contains(id));
         for resource in services.flat_map(|(_, service)| &mut service.resources) {
             resource.check.note_wavering(run, wavering);

@@ -9,11 +9,11 @@ use super::group::{Goal, GroupState};
 use super::outputs::Outputs;
 use super::resource::{FailureResponse, ResourceState, cut};
 use super::status_schedule::RARELY;
-use crate::execution::operation::{OpOutcome, OpResult, WATCHED};
+use crate::data::operation::{OpOutcome, OpResult, WATCHED};
+use crate::data::packet::GroupPhase;
+use crate::data::status::ResourcePhase;
+use crate::data::status::event::EventData;
 use crate::model::OnFail;
-use crate::protocol::packet::GroupPhase;
-use crate::status::ResourcePhase;
-use crate::status::event::EventData;
 use crate::types::time::{Span, Time};
 
 /// The attribute by which an agent reports an external fault.
@@ -44,7 +44,7 @@ pub(super) struct ExternalFault {
 #[derive(Clone, Debug, Default, Hash)]
 pub(super) struct ExternalFaults {
     /// The current fault.
-    pub(super) hindrance: Option<ExternalFault>,
+    pub(super) fault: Option<ExternalFault>,
     /// The number of consecutive fault reports, and the time of the last one.
     words: u32,
     last: Option<Time>,
@@ -75,7 +75,7 @@ pub(super) fn is_ineligible(result: &OpResult) -> bool {
 impl ResourceState {
     /// Why it cannot work here now.
     pub(super) fn hindered(&self) -> Option<&str> {
-        self.outside.hindrance.as_ref().map(|hindrance| hindrance.why.as_str())
+        self.outside.fault.as_ref().map(|fault| fault.why.as_str())
     }
 
     /// Counts one more report of an external fault. Returns when to check or to retry.
@@ -112,11 +112,11 @@ impl ResourceState {
 
     /// Decides after a status check whether the fault is over.
     pub(super) fn assess_external_fault(&mut self, now: Time, result: &OpResult, goal: Goal) {
-        let hindrance = self.outside.hindrance.take();
+        let fault = self.outside.fault.take();
         if self.phase != ResourcePhase::Stopped {
             return;
         }
-        let Some(mut hindrance) = hindrance else {
+        let Some(mut fault) = fault else {
             // The agent reports only where the resource could run, and no data is involved. Its own
             // events announce a change.
             if self.spec.is_like_an_address() {
@@ -135,12 +135,12 @@ impl ResourceState {
             self.reason = Some(why.clone());
             let again_at =
                 if goal == Goal::Up { self.pause_while_waiting(now) } else { self.pause(now) };
-            hindrance = ExternalFault { why, seen: true, again_at };
-        } else if hindrance.seen || now >= hindrance.again_at {
+            fault = ExternalFault { why, seen: true, again_at };
+        } else if fault.seen || now >= fault.again_at {
             return;
         }
-        self.look_at = hindrance.again_at;
-        self.outside.hindrance = Some(hindrance);
+        self.look_at = fault.again_at;
+        self.outside.fault = Some(fault);
     }
 }
 
@@ -198,13 +198,13 @@ impl GroupState {
     ) {
         let resource = &mut self.resources[i];
         let again_at = if seen { resource.pause_while_waiting(now) } else { resource.pause(now) };
-        if resource.outside.hindrance.is_none() {
+        if resource.outside.fault.is_none() {
             resource.false_alarms = 0;
         }
         resource.doubts = 0;
         resource.reason = Some(why.clone());
         resource.look_at = again_at;
-        resource.outside.hindrance = Some(ExternalFault { why, seen, again_at });
+        resource.outside.fault = Some(ExternalFault { why, seen, again_at });
         self.report_cause(i, false, duties);
     }
 
@@ -219,7 +219,7 @@ impl GroupState {
         resource.outside.in_place = could && resource.is_put_back(now);
         resource.false_alarms = 0;
         let often = resource.outside.words > 1 && !resource.outside.in_place;
-        resource.outside.hindrance =
+        resource.outside.fault =
             often.then(|| ExternalFault { why: why.clone(), seen: false, again_at });
         self.report_cause(i, true, duties);
     }

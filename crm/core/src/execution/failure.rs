@@ -5,11 +5,11 @@ use super::Want;
 use super::group::{Goal, GroupState};
 use super::outputs::Outputs;
 use super::resource::{FailureResponse, ResourceState, cut};
-use crate::execution::operation::{Action, OpOutcome, OpResult};
+use crate::data::operation::{Action, OpOutcome, OpResult};
+use crate::data::packet::{FailureKind, GroupPhase};
+use crate::data::status::ResourcePhase;
+use crate::data::status::event::{EventData, RestartCount};
 use crate::model::{AgentClass, OnFail, Resource};
-use crate::protocol::packet::{FailureKind, GroupPhase};
-use crate::status::ResourcePhase;
-use crate::status::event::{EventData, RestartCount};
 use crate::types::time::Time;
 
 /// The most restarts that are remembered, whatever the configuration says.
@@ -191,7 +191,8 @@ pub(super) fn describe(spec: &Resource, asked: Action, result: &OpResult) -> Str
         OpOutcome::NotRunning => format!("{id} ({agent}) is not running"),
         outcome if lacks_something(spec, asked, outcome) => {
             format!(
-                "{action} of {id} ({agent}) reports that something it needs is not installed on this node"
+                "{action} of {id} ({agent}) reports that something it needs is not installed on \
+                 this node"
             )
         }
         // The agent reported success, but its own `status` contradicts that.

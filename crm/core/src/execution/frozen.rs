@@ -4,8 +4,8 @@
 
 use super::group::GroupState;
 use super::outputs::Outputs;
-use crate::status::ResourcePhase;
-use crate::status::event::EventData;
+use crate::data::status::ResourcePhase;
+use crate::data::status::event::EventData;
 use crate::types::time::{Span, Time};
 
 /// The attribute by which an agent reports it.

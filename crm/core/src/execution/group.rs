@@ -3,11 +3,11 @@
 use super::Want;
 use super::frozen::Frozen;
 use super::resource::ResourceState;
-use crate::execution::operation::DataWord;
+use crate::data::data_report::CheckRequest;
+use crate::data::operation::DataWord;
+use crate::data::packet::GroupPhase;
+use crate::data::status::ResourcePhase;
 use crate::model::{Group, OnDiskError, Resource, RestartPolicy};
-use crate::protocol::data_report::CheckRequest;
-use crate::protocol::packet::GroupPhase;
-use crate::status::ResourcePhase;
 use crate::types::backoff::Backoff;
 use crate::types::id::GroupId;
 use crate::types::time::Time;

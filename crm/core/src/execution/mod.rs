@@ -14,17 +14,13 @@ mod failure;
 mod frozen;
 mod group;
 mod health_check;
-pub(crate) mod local_groups;
-pub(crate) mod local_state;
 mod next_step;
-pub mod operation;
 mod outcome;
 mod outputs;
 mod reconfigure;
 mod repeat_start;
 mod replicated_data;
 mod report;
-pub(crate) mod report_rate;
 mod resource;
 mod status_schedule;
 #[cfg(test)]
@@ -32,8 +28,8 @@ mod tests;
 
 pub use executor::Executor;
 
-use crate::checks::{CheckOrder, CheckRun, Health};
-use crate::execution::operation::{OpResult, Operation};
+use crate::data::checks::{CheckOrder, CheckRun, Health};
+use crate::data::operation::{OpResult, Operation};
 use crate::types::id::{GroupId, OpId, ResourceId};
 
 /// The state that the node's record wants for a group here.
@@ -63,5 +59,5 @@ pub enum ExecuteOutput {
     Unwatch { group: GroupId, resource: ResourceId },
     StartCheck(Box<CheckOrder>),
     StopCheck { run: CheckRun },
-    Event(crate::status::event::Event),
+    Event(crate::data::status::event::Event),
 }

@@ -6,8 +6,8 @@
 use super::group::{Goal, GroupState};
 use super::repeat_start;
 use super::resource::{FailureResponse, ResourceState};
+use crate::data::status::ResourcePhase;
 use crate::rules::{Rule, Rules};
-use crate::status::ResourcePhase;
 use crate::types::time::Time;
 
 /// One step of one group; numbers are positions in the group.

@@ -5,10 +5,10 @@ use super::failure::{describe, lacks_something};
 use super::group::{Goal, GroupState};
 use super::outputs::Outputs;
 use super::resource::{FailureResponse, Open, ResourceState, cut};
-use crate::execution::operation::{Action, OpOutcome, OpResult};
-use crate::protocol::packet::{Eligibility, FailureKind};
-use crate::status::ResourcePhase;
-use crate::status::event::EventData;
+use crate::data::operation::{Action, OpOutcome, OpResult};
+use crate::data::packet::{Eligibility, FailureKind};
+use crate::data::status::ResourcePhase;
+use crate::data::status::event::EventData;
 use crate::types::id::{GroupId, ResourceId};
 use crate::types::time::Time;
 

@@ -1,9 +1,9 @@
 //! The outputs of the groups: operations, events and failures, numbered in one place.
 
 use super::ExecuteOutput;
-use crate::checks::CheckRun;
-use crate::protocol::packet::{FailureKind, FailureReport};
-use crate::status::event::Event;
+use crate::data::checks::CheckRun;
+use crate::data::packet::{FailureKind, FailureReport};
+use crate::data::status::event::Event;
 use crate::types::id::{GroupId, OpId, ResourceId};
 use std::collections::VecDeque;
 

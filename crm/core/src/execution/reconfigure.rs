@@ -7,9 +7,9 @@ use super::ExecuteOutput;
 use super::group::{GroupState, Incoming};
 use super::outputs::Outputs;
 use super::resource::{FailureResponse, ResourceState};
-use crate::execution::operation::Action;
+use crate::data::operation::Action;
+use crate::data::status::ResourcePhase;
 use crate::model::{Group, Resource};
-use crate::status::ResourcePhase;
 use crate::types::time::Time;
 use std::sync::Arc;
 

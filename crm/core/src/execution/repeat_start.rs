@@ -9,9 +9,9 @@ use super::group::GroupState;
 use super::next_step::Step;
 use super::outputs::Outputs;
 use super::resource::{Open, ResourceState, cut};
-use crate::execution::operation::{Action, OpOutcome, OpResult};
-use crate::status::ResourcePhase;
-use crate::status::event::EventData;
+use crate::data::operation::{Action, OpOutcome, OpResult};
+use crate::data::status::ResourcePhase;
+use crate::data::status::event::EventData;
 use crate::types::time::Time;
 
 /// The attribute by which a `status` asks for a `start`, with the reason.

@@ -3,10 +3,10 @@
 
 use super::group::GroupState;
 use super::resource::{Open, ResourceState, cut};
-use crate::execution::operation::OpResult;
-use crate::protocol::data_report::{
+use crate::data::data_report::{
     CheckRequest, DataFinding, DataReport, FindingLevel, PeerCopy, Resync,
 };
+use crate::data::operation::OpResult;
 use crate::types::id::{NodeId, ResourceId};
 use crate::types::time::Time;
 use std::collections::BTreeMap;
@@ -41,8 +41,8 @@ impl DataState {
             |host: &str| crm_text::called(nodes.iter().map(NodeId::as_str), host).is_some();
         let host = self.hosts.iter().find(|host| !is_node(host))?;
         let text = format!(
-            "the host {host} has a copy but is no node of the cluster, so its loss can freeze writes \
-             or block a takeover; name the nodes in cluster.yaml as `uname -n` does"
+            "the host {host} has a copy but is no node of the cluster, so its loss can freeze \
+             writes or block a takeover; name the nodes in cluster.yaml as `uname -n` does"
         );
         Some(DataFinding { resource: resource.clone(), level: FindingLevel::Risk, text })
     }

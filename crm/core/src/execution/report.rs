@@ -2,12 +2,12 @@
 
 use super::group::{Goal, GroupState};
 use super::resource::{Open, ResourceState};
-use crate::execution::operation::Action;
+use crate::data::operation::Action;
+use crate::data::packet::{Eligibility, GroupPhase, GroupReport};
+use crate::data::status::event::EventData;
+use crate::data::status::{ResourcePhase, ResourceStatus};
 use crate::model::OnDiskError;
-use crate::protocol::packet::{Eligibility, GroupPhase, GroupReport};
 use crate::rules::{Rule, Rules};
-use crate::status::event::EventData;
-use crate::status::{ResourcePhase, ResourceStatus};
 use crate::types::time::{Span, Time};
 
 /// The attribute by which an agent names them.

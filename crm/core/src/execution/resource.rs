@@ -3,11 +3,11 @@
 use super::external_fault::ExternalFaults;
 use super::health_check::HealthCheck;
 use super::replicated_data::{DataState, SAME_SETTINGS};
-use crate::execution::operation::{Action, OpResult};
+use crate::data::data_report::CheckRequest;
+use crate::data::operation::{Action, OpResult};
+use crate::data::packet::Eligibility;
+use crate::data::status::ResourcePhase;
 use crate::model::Resource;
-use crate::protocol::data_report::CheckRequest;
-use crate::protocol::packet::Eligibility;
-use crate::status::ResourcePhase;
 use crate::types::id::OpId;
 use crate::types::time::{Span, Time};
 use std::collections::BTreeMap;

@@ -3,8 +3,8 @@
 use super::Want;
 use super::group::{Goal, GroupState};
 use super::resource::{FailureResponse, ResourceState};
-use crate::execution::operation::{OpResult, WATCHED};
-use crate::status::ResourcePhase;
+use crate::data::operation::{OpResult, WATCHED};
+use crate::data::status::ResourcePhase;
 use crate::types::id::{GroupId, ResourceId};
 use crate::types::time::{Span, Time};
 

@@ -5,15 +5,19 @@
 //!    that stays silent does not.
 //! 3. A node that was sending heartbeats must have stopped.
 
-use super::{LAG, Why};
+use super::{Effect, Fences, LAG, Why};
+use crate::consensus::View;
+use crate::data::input::FenceResult;
+use crate::data::output::{Order, Output};
+use crate::env::Env;
 use crate::model::FenceDevice;
-use crate::node::Node;
-use crate::rules::{Rule, Rules};
+use crate::outbox::Outbox;
+use crate::rules::{Rule, Rules, invariant};
 use crate::types::hashing::hash_by;
 use crate::types::id::{Epoch, FenceId, Incarnation, NodeId};
 use crate::types::time::{Span, Time};
-use crate::{FenceResult, Order, Output};
 use std::collections::BTreeMap;
+use std::hash::Hash;
 
 /// How long after a device's timeout the shell must have answered.
 const SHELL_MARGIN: Span = Span::secs(5);
@@ -88,52 +92,77 @@ impl Attempt {
     }
 }
 
-impl<R: Rules> Node<R> {
-    pub(super) fn begin_attempt(&mut self, target: &NodeId, why: Why, level: u32, order: Order) {
-        let Some(cluster) = self.config.clone() else { return };
-        let peer = self.peers.get(target);
+impl Fences {
+    pub(super) fn begin_attempt<R: Rules>(
+        &mut self,
+        view: View<'_, R>,
+        target: &NodeId,
+        why: Why,
+        level: u32,
+        order: Order,
+        out: &mut Outbox<Effect>,
+    ) {
+        invariant!(R, *target != view.env.id, "a node fences itself");
+        invariant!(R, !self.open.contains_key(target), "a second attempt begins");
+
+        let Some(cluster) = view.env.config.clone() else { return };
+        let peer = view.peers().get(target);
         let mut attempt = Attempt {
             why,
-            epoch: self.store.newest.epoch,
+            epoch: view.stored().epoch,
             incarnation: peer.and_then(|peer| peer.session.live()),
             authority: peer.and_then(|peer| peer.authority_to),
             level,
             order,
-            issued: self.now,
+            issued: view.env.now,
             devices: cluster.fencing.devices_of(target).to_vec(),
             calls: BTreeMap::new(),
             switched: false,
             stage: Stage::Ordered,
-            until: self.now,
+            until: view.env.now,
         };
         let devices = attempt.level().to_vec();
         if devices.is_empty() {
-            return self.attempt_failed(target, attempt, "its configuration has changed");
+            return self.attempt_failed(
+                view,
+                target,
+                attempt,
+                "its configuration has changed",
+                out,
+            );
         }
         // It gets no order either: it may belong to another machine.
-        if let Some(device) = devices.iter().find(|device| self.is_miswired(target, device)) {
+        if let Some(device) = devices.iter().find(|device| self.is_miswired(view, target, device)) {
             let reason = miswired(&attempt.name(device));
-            return self.attempt_failed(target, attempt, &reason);
+            return self.attempt_failed(view, target, attempt, &reason, out);
         }
         // A BMC may serve one session at a time.
-        self.end_power_checks(target);
-        self.announce(target, &attempt);
+        self.end_power_checks(view.env, target, out);
+        self.announce(view, target, &attempt, out);
         for device in devices {
-            self.call(target, &mut attempt, device, order);
+            self.call(view.env, target, &mut attempt, device, order, out);
         }
         let incarnation = attempt.incarnation;
-        self.fences.open.insert(target.clone(), attempt);
+        self.open.insert(target.clone(), attempt);
         if !R::holds(Rule::FenceIsAwaited) {
-            self.prove(target, incarnation, crate::membership::peer::ProofBy::Device);
+            out.push(Effect::Proved(target.clone(), incarnation));
         }
     }
 
-    fn call(&mut self, target: &NodeId, attempt: &mut Attempt, device: FenceDevice, order: Order) {
-        self.fences.next += 1;
-        let request = FenceId(self.fences.next);
-        attempt.until = attempt.until.max(self.now + device.timeout + SHELL_MARGIN);
-        attempt.calls.insert(request, (device.clone(), self.now));
-        self.push(Output::Fence {
+    fn call(
+        &mut self,
+        env: &Env,
+        target: &NodeId,
+        attempt: &mut Attempt,
+        device: FenceDevice,
+        order: Order,
+        out: &mut Outbox<Effect>,
+    ) {
+        self.next += 1;
+        let request = FenceId(self.next);
+        attempt.until = attempt.until.max(env.now + device.timeout + SHELL_MARGIN);
+        attempt.calls.insert(request, (device.clone(), env.now));
+        out.output(Output::Fence {
             request,
             target: target.clone(),
             device: Box::new(device),
@@ -141,39 +170,40 @@ impl<R: Rules> Node<R> {
         });
     }
 
-    pub(super) fn cancel_calls(&mut self, attempt: &mut Attempt) {
-        for request in std::mem::take(&mut attempt.calls).into_keys() {
-            self.push(Output::CancelFence { request });
-        }
-    }
-
     /// A reply counts for its own request only (AS3).
-    pub(crate) fn on_fenced(&mut self, id: FenceId, result: FenceResult) {
-        let found = self.fences.open.iter().find(|(_, attempt)| attempt.calls.contains_key(&id));
+    pub(crate) fn on_fenced<R: Rules>(
+        &mut self,
+        view: View<'_, R>,
+        id: FenceId,
+        result: FenceResult,
+        out: &mut Outbox<Effect>,
+    ) {
+        let found = self.open.iter().find(|(_, attempt)| attempt.calls.contains_key(&id));
         let Some(target) = found.map(|(target, _)| target.clone()) else {
-            return self.on_power_checked(id, &result);
+            return self.on_power_checked(view, id, &result, out);
         };
-        let Some(mut attempt) = self.fences.open.remove(&target) else { return };
+        let Some(mut attempt) = self.open.remove(&target) else { return };
         let Some((device, asked)) = attempt.calls.remove(&id) else { return };
         let outcome = match attempt.stage {
-            Stage::Ordered => self.on_order_ended(&target, &mut attempt, &device, result),
-            _ => self.on_cross_check(&target, &mut attempt, &device, &result, asked),
+            Stage::Ordered => self.on_order_ended(view.env, &target, &mut attempt, &device, result),
+            _ => self.on_cross_check(view, &target, &mut attempt, &device, &result, asked),
         };
         match outcome {
-            Ok(()) => self.advance(&target, attempt),
-            Err(reason) => self.attempt_failed(&target, attempt, &reason),
+            Ok(()) => self.advance(view, &target, attempt, out),
+            Err(reason) => self.attempt_failed(view, &target, attempt, &reason, out),
         }
     }
 
     fn on_order_ended(
         &mut self,
+        env: &Env,
         target: &NodeId,
         attempt: &mut Attempt,
         device: &FenceDevice,
         result: FenceResult,
     ) -> Result<(), String> {
-        let readings = self.fences.readings.entry(target.clone()).or_default();
-        readings.note(device.id(), &result, attempt.issued, self.now);
+        let readings = self.readings.entry(target.clone()).or_default();
+        readings.note(device.id(), &result, attempt.issued, env.now);
         let reason = match result {
             FenceResult::Off | FenceResult::AlreadyOff => {
                 attempt.switched |= result == FenceResult::Off && attempt.order != Order::Confirm;
@@ -182,22 +212,23 @@ impl<R: Rules> Node<R> {
             FenceResult::On => "the power is on".to_owned(),
             FenceResult::Failed { reason } => reason,
         };
-        readings.note_failed_order(device.id(), self.now.since(attempt.issued));
+        readings.note_failed_order(device.id(), env.now.since(attempt.issued));
         match attempt.level() {
             [_] => Err(reason),
             _ => Err(format!("{}: {reason}", attempt.name(device))),
         }
     }
 
-    fn on_cross_check(
+    fn on_cross_check<R: Rules>(
         &mut self,
+        view: View<'_, R>,
         target: &NodeId,
         attempt: &mut Attempt,
         device: &FenceDevice,
         result: &FenceResult,
         asked: Time,
     ) -> Result<(), String> {
-        self.note_answer(target, device, result, asked);
+        self.note_answer(view, target, device, result, asked);
         if *result != FenceResult::On {
             return Ok(());
         }
@@ -207,7 +238,7 @@ impl<R: Rules> Node<R> {
             && attempt.switched
             && asked < *since + LAG
         {
-            lagging.insert(position, self.now + ASK_AGAIN);
+            lagging.insert(position, view.env.now + ASK_AGAIN);
             return Ok(());
         }
         Err(format!(
@@ -217,104 +248,142 @@ impl<R: Rules> Node<R> {
         ))
     }
 
-    /// Advances every attempt that is due.
-    pub(crate) fn advance_fences(&mut self) {
-        let targets: Vec<NodeId> = self.fences.open.keys().cloned().collect();
-        for target in targets {
-            if let Some(attempt) = self.fences.open.remove(&target) {
-                self.advance(&target, attempt);
-            }
+    /// Advances the attempt on that node, if there still is one.
+    pub(crate) fn advance_attempt<R: Rules>(
+        &mut self,
+        view: View<'_, R>,
+        target: &NodeId,
+        out: &mut Outbox<Effect>,
+    ) {
+        if let Some(attempt) = self.open.remove(target) {
+            self.advance(view, target, attempt, out);
         }
     }
 
-    fn advance(&mut self, target: &NodeId, mut attempt: Attempt) {
-        match self.run_stages(target, &mut attempt) {
-            Ok(true) => self.attempt_succeeded(target, attempt),
-            Ok(false) => drop(self.fences.open.insert(target.clone(), attempt)),
-            Err(reason) => self.attempt_failed(target, attempt, &reason),
+    fn advance<R: Rules>(
+        &mut self,
+        view: View<'_, R>,
+        target: &NodeId,
+        mut attempt: Attempt,
+        out: &mut Outbox<Effect>,
+    ) {
+        match self.run_stages(view, target, &mut attempt, out) {
+            Ok(true) => self.attempt_succeeded(view, target, attempt, out),
+            Ok(false) => drop(self.open.insert(target.clone(), attempt)),
+            Err(reason) => self.attempt_failed(view, target, attempt, &reason, out),
         }
     }
 
     /// Returns whether the target is proved off.
-    fn run_stages(&mut self, target: &NodeId, attempt: &mut Attempt) -> Result<bool, String> {
+    fn run_stages<R: Rules>(
+        &mut self,
+        view: View<'_, R>,
+        target: &NodeId,
+        attempt: &mut Attempt,
+        out: &mut Outbox<Effect>,
+    ) -> Result<bool, String> {
         if let Stage::Ordered = attempt.stage {
             if !attempt.calls.is_empty() {
-                return self.wait_until(attempt.until, "no answer in time");
+                return wait_until(view.env, attempt.until, "no answer in time");
             }
-            self.begin_cross_check(target, attempt);
+            self.begin_cross_check(view, target, attempt, out);
         }
         if let Stage::CrossCheck { lagging, .. } = &mut attempt.stage {
-            let due: Vec<_> = lagging.extract_if(.., |_, at| *at <= self.now).collect();
+            let due: Vec<_> = lagging.extract_if(.., |_, at| *at <= view.env.now).collect();
             let is_lagging = !lagging.is_empty();
             for (position, _) in due {
                 let Some(device) = attempt.devices.get(position).cloned() else { continue };
-                self.ask_witness(target, attempt, device);
+                self.ask_witness(view.env, target, attempt, device, out);
             }
             // Only the shell can tell that a device is silent: after a stall, its answer may be waiting in the queue.
             if !attempt.calls.is_empty() {
-                return self.wait_until(attempt.until, "no answer in time");
+                return wait_until(view.env, attempt.until, "no answer in time");
             }
             if is_lagging {
                 return Ok(false);
             }
             attempt.stage = Stage::AwaitingSilence;
-            attempt.until = self.now + LAG + self.timing.deadtime;
+            attempt.until = view.env.now + LAG + view.env.timing.deadtime;
         }
-        self.check_evidence(target, attempt)?;
-        let is_sending = self.peers.get(target).is_some_and(|peer| {
+        self.check_evidence::<R>(target, attempt)?;
+        let is_sending = view.peers().get(target).is_some_and(|peer| {
             // A node that is cut off counts as lost although its packets arrive (R28).
-            let is_recent = |at: Time| self.now.since(at) < self.timing.warntime;
+            let is_recent = |at: Time| view.env.now.since(at) < view.env.timing.warntime;
             let unanswered = peer.cut_off && peer.instances.last_packet.is_some_and(is_recent);
             (unanswered || (peer.alive && !peer.late)) && peer.session.live() == attempt.incarnation
         });
         if is_sending && R::holds(Rule::MiswiredProvesNothing) {
-            return self.wait_until(attempt.until, "it still sends heartbeats after the power-off");
+            return wait_until(
+                view.env,
+                attempt.until,
+                "it still sends heartbeats after the power-off",
+            );
         }
         Ok(true)
     }
 
-    fn wait_until(&self, until: Time, reason: &str) -> Result<bool, String> {
-        if self.now < until { Ok(false) } else { Err(reason.to_owned()) }
-    }
-
-    fn begin_cross_check(&mut self, target: &NodeId, attempt: &mut Attempt) {
+    fn begin_cross_check<R: Rules>(
+        &mut self,
+        view: View<'_, R>,
+        target: &NodeId,
+        attempt: &mut Attempt,
+        out: &mut Outbox<Effect>,
+    ) {
         for device in attempt.level() {
             match attempt.switched {
-                true => self.on_switched_off(target, device.id(), attempt.issued),
-                false => self.on_power_read(target, device.id(), false, attempt.issued),
+                true => self.on_switched_off(view, target, device.id(), attempt.issued),
+                false => self.on_power_read(view, target, device.id(), false, attempt.issued),
             }
         }
-        attempt.stage = Stage::CrossCheck { since: self.now, lagging: BTreeMap::new() };
+        attempt.stage = Stage::CrossCheck { since: view.env.now, lagging: BTreeMap::new() };
         if R::holds(Rule::OnOutweighsOff) {
             for device in attempt.witnesses() {
-                self.ask_witness(target, attempt, device);
+                self.ask_witness(view.env, target, attempt, device, out);
             }
         }
     }
 
-    fn ask_witness(&mut self, target: &NodeId, attempt: &mut Attempt, device: FenceDevice) {
-        let timeout = self.fences.readings.entry(target.clone()).or_default().patience(&device);
-        self.call(target, attempt, FenceDevice { timeout, ..device }, Order::ReadPower);
+    fn ask_witness(
+        &mut self,
+        env: &Env,
+        target: &NodeId,
+        attempt: &mut Attempt,
+        device: FenceDevice,
+        out: &mut Outbox<Effect>,
+    ) {
+        let timeout = self.readings.entry(target.clone()).or_default().patience(&device);
+        self.call(env, target, attempt, FenceDevice { timeout, ..device }, Order::ReadPower, out);
     }
 
     /// Fails if earlier or newer evidence contradicts the level.
-    fn check_evidence(&self, target: &NodeId, attempt: &Attempt) -> Result<(), String> {
+    fn check_evidence<R: Rules>(&self, target: &NodeId, attempt: &Attempt) -> Result<(), String> {
         // Another node's verdict does not count here: it may have checked one outlet while the level was half switched off.
         let level = attempt.level();
-        if let Some(device) = level.iter().find(|device| self.found_miswired(target, device)) {
+        if let Some(device) = level.iter().find(|device| self.found_miswired::<R>(target, device)) {
             return Err(miswired(&attempt.name(device)));
         }
-        let readings = self.fences.readings.get(target).filter(|_| R::holds(Rule::OnOutweighsOff));
+        let readings = self.readings.get(target).filter(|_| R::holds(Rule::OnOutweighsOff));
         let witnesses = attempt.witnesses();
         match readings.and_then(|readings| readings.contradicts(level, &witnesses)) {
             Some(device) => Err(format!(
-                "level {} reports \"off\", but {} reported \"on\" at the same time and does not answer now",
+                "level {} reports \"off\", but {} reported \"on\" at the same time and does not \
+                 answer now",
                 attempt.level,
                 attempt.name(device)
             )),
             None => Ok(()),
         }
     }
+}
+
+pub(super) fn cancel_calls(attempt: &mut Attempt, out: &mut Outbox<Effect>) {
+    for request in std::mem::take(&mut attempt.calls).into_keys() {
+        out.output(Output::CancelFence { request });
+    }
+}
+
+fn wait_until(env: &Env, until: Time, reason: &str) -> Result<bool, String> {
+    if env.now < until { Ok(false) } else { Err(reason.to_owned()) }
 }
 
 fn miswired(name: &str) -> String {

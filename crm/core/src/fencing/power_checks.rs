@@ -3,16 +3,19 @@
 //! case the node need not wait for its turn.
 
 use super::attempt::Attempt;
-use crate::consensus::election::Role;
+use super::{Effect, Fences};
+use crate::consensus::View;
+use crate::consensus::fence_slots::Turn;
 use crate::consensus::quorum::{Weight, weigh};
-use crate::fencing::fence_slots::Turn;
+use crate::data::input::FenceResult;
+use crate::data::output::{Order, Output};
+use crate::env::Env;
 use crate::model::FenceDevice;
-use crate::node::Node;
+use crate::outbox::Outbox;
 use crate::rules::{Rule, Rules};
 use crate::types::hashing::hash_by;
 use crate::types::id::{FenceId, NodeId};
 use crate::types::time::{Span, Time};
-use crate::{FenceResult, Order, Output};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Time between the end of one power check and the next.
@@ -33,61 +36,72 @@ pub(crate) struct PowerCheck {
 
 hash_by!(PowerCheck: open off again);
 
-impl<R: Rules> Node<R> {
+impl Fences {
     /// Starts as soon as a peer is late, so that the answer is there when the dead time is over.
-    pub(crate) fn check_power_while_waiting(&mut self) {
-        if self.is_witness() || self.peers.values().all(|peer| peer.alive && !peer.late) {
+    pub(crate) fn check_power_while_waiting<R: Rules>(
+        &mut self,
+        view: View<'_, R>,
+        out: &mut Outbox<Effect>,
+    ) {
+        if view.env.is_witness() || view.peers().values().all(|peer| peer.alive && !peer.late) {
             return;
         }
-        for node in self.nodes_to_check() {
-            let Some(cluster) = self.config.clone() else { return };
+        for node in self.nodes_to_check(view) {
+            let Some(cluster) = view.env.config.clone() else { return };
             let devices = cluster.fencing.devices_of(&node);
             let Some(longest) = devices.iter().map(|device| device.timeout).max() else { continue };
-            let again = self.now + longest + AGAIN;
-            let mut look = PowerCheck { open: BTreeMap::new(), asked: self.now, off: None, again };
+            let again = view.env.now + longest + AGAIN;
+            let mut look =
+                PowerCheck { open: BTreeMap::new(), asked: view.env.now, off: None, again };
             for (number, device) in devices.iter().enumerate() {
-                self.fences.next += 1;
-                let request = FenceId(self.fences.next);
+                self.next += 1;
+                let request = FenceId(self.next);
                 look.open.insert(request, number);
                 let (target, device) = (node.clone(), Box::new(device.clone()));
-                self.push(Output::Fence { request, target, device, order: Order::ReadPower });
+                out.output(Output::Fence { request, target, device, order: Order::ReadPower });
             }
-            self.fences.looks.insert(node, look);
+            self.looks.insert(node, look);
         }
     }
 
     /// The silent half of a tie, as long as this node's own turn is not near.
-    fn nodes_to_check(&self) -> Vec<NodeId> {
-        let Some(record) = self.record() else { return Vec::new() };
-        let heard = self.peers.iter().filter(|(_, peer)| peer.alive && !peer.late);
+    fn nodes_to_check<R: Rules>(&self, view: View<'_, R>) -> Vec<NodeId> {
+        let Some(record) = view.record() else { return Vec::new() };
+        let heard = view.peers().iter().filter(|(_, peer)| peer.alive && !peer.late);
         let here: BTreeSet<NodeId> = heard
             .map(|(name, _)| name.clone())
-            .chain([self.id.clone()])
-            .chain(self.reachable_store())
+            .chain([view.env.id.clone()])
+            .chain(view.reachable_store())
             .collect();
         let intents = &record.intents;
-        if intents.cluster_stopped || intents.maintenance.is_some() || !self.tie_authority() {
+        if intents.cluster_stopped || intents.maintenance.is_some() || !view.tie_authority() {
             return Vec::new();
         }
-        let Weight::Tie(missing) = weigh::<R>(record, &here, &self.proved(), true) else {
+        let Weight::Tie(missing) = weigh::<R>(record, &here, &view.proved(), true) else {
             return Vec::new();
         };
-        let Turn::Later { at } = self.turn(&missing) else { return Vec::new() };
-        if at.since(self.now) <= self.timing.deadtime {
+        let Turn::Later { at } = view.turn(&missing) else { return Vec::new() };
+        if at.since(view.env.now) <= view.env.timing.deadtime {
             return Vec::new();
         }
         let due = |node: &NodeId| {
-            let look = self.fences.looks.get(node);
-            let asked = self.fences.open.contains_key(node);
-            !asked && look.is_none_or(|look| look.off.is_none() && look.again <= self.now)
+            let look = self.looks.get(node);
+            let asked = self.open.contains_key(node);
+            !asked && look.is_none_or(|look| look.off.is_none() && look.again <= view.env.now)
         };
         missing.into_iter().filter(due).collect()
     }
 
     /// Handles the answer to a power check. An answer that is no longer awaited is ignored.
-    pub(super) fn on_power_checked(&mut self, id: FenceId, result: &FenceResult) {
-        let now = self.now;
-        let mut looks = self.fences.looks.iter_mut();
+    pub(super) fn on_power_checked<R: Rules>(
+        &mut self,
+        view: View<'_, R>,
+        id: FenceId,
+        result: &FenceResult,
+        out: &mut Outbox<Effect>,
+    ) {
+        let now = view.env.now;
+        let mut looks = self.looks.iter_mut();
         let Some((node, look)) = looks.find(|(_, look)| look.open.contains_key(&id)) else {
             return;
         };
@@ -96,58 +110,63 @@ impl<R: Rules> Node<R> {
             look.again = now + AGAIN;
         }
         let (node, asked) = (node.clone(), look.asked);
-        let Some(cluster) = self.config.clone() else { return };
+        let Some(cluster) = view.env.config.clone() else { return };
         let Some(device) = cluster.fencing.devices_of(&node).get(position) else { return };
-        self.note_answer(&node, device, result, asked);
-        let off = self.level_that_is_off(&node);
-        if let Some(look) = self.fences.looks.get_mut(&node).filter(|look| look.off != off) {
+        self.note_answer(view, &node, device, result, asked);
+        let off = self.level_that_is_off(view, &node);
+        if let Some(look) = self.looks.get_mut(&node).filter(|look| look.off != off) {
             look.off = off;
-            self.coordinator_dirty();
+            out.push(Effect::Replan);
         }
     }
 
     /// Keeps a device's answer to a power query.
-    pub(super) fn note_answer(
+    pub(super) fn note_answer<R: Rules>(
         &mut self,
+        view: View<'_, R>,
         node: &NodeId,
         device: &FenceDevice,
         result: &FenceResult,
         asked: Time,
     ) {
-        let readings = self.fences.readings.entry(node.clone()).or_default();
-        readings.note(device.id(), result, asked, self.now);
+        let readings = self.readings.entry(node.clone()).or_default();
+        readings.note(device.id(), result, asked, view.env.now);
         if !matches!(result, FenceResult::Failed { .. }) {
-            self.on_power_read(node, device.id(), *result == FenceResult::On, asked);
+            self.on_power_read(view, node, device.id(), *result == FenceResult::On, asked);
         }
     }
 
     /// Devices that have not answered yet are not waited for here. The attempt that follows asks them again and waits.
-    fn level_that_is_off(&self, node: &NodeId) -> Option<u32> {
-        let (fencing, readings) = (&self.config.as_ref()?.fencing, self.fences.readings.get(node)?);
+    fn level_that_is_off<R: Rules>(&self, view: View<'_, R>, node: &NodeId) -> Option<u32> {
+        let (fencing, readings) = (&view.env.config.as_ref()?.fencing, self.readings.get(node)?);
         let is_outweighed = |level| {
             readings.is_any_on() || readings.contradicts(level, fencing.devices_of(node)).is_some()
         };
         let counts = |level| {
             readings.is_off(level)
-                && !level.iter().any(|device| self.is_miswired(node, device))
+                && !level.iter().any(|device| self.is_miswired(view, node, device))
                 && !(R::holds(Rule::OnOutweighsOff) && is_outweighed(level))
         };
         Some(fencing.levels(node).find(|level| counts(level))?.first()?.level)
     }
 
     /// Whether a level of that silent node reports that its power is off, and no device contradicts it so far.
-    pub(crate) fn reports_off(&self, node: &NodeId) -> bool {
-        self.fences.looks.get(node).is_some_and(|look| look.off.is_some())
+    pub(super) fn reports_off(&self, node: &NodeId) -> bool {
+        self.looks.get(node).is_some_and(|look| look.off.is_some())
     }
 
     /// The level of `target` to use now in a tie, and the order that it may be given.
-    pub(super) fn order_in_tie(&self, target: &NodeId) -> Option<(u32, Order)> {
-        if let Some(level) = self.fences.looks.get(target).and_then(|look| look.off) {
+    pub(super) fn order_in_tie<R: Rules>(
+        &self,
+        view: View<'_, R>,
+        target: &NodeId,
+    ) -> Option<(u32, Order)> {
+        if let Some(level) = self.looks.get(target).and_then(|look| look.off) {
             return Some((level, Order::Confirm));
         }
         let next =
-            self.fences.next_level.get(target).copied().unwrap_or_else(|| self.first_level(target));
-        match self.turn(&self.silent_voters()) {
+            self.next_level.get(target).copied().unwrap_or_else(|| self.first_level(view, target));
+        match view.turn(&view.silent_voters()) {
             Turn::Mine { until } => Some((next, Order::Cut { until })),
             Turn::Later { .. } => None,
         }
@@ -155,64 +174,74 @@ impl<R: Rules> Node<R> {
 
     /// True if no device is being asked about these nodes, and none may be before this node's next
     /// turn.
-    pub(crate) fn waits_for_its_turn(&self, missing: &BTreeSet<NodeId>) -> bool {
-        let idle = |node: &NodeId| !self.fences.open.contains_key(node) && !self.reports_off(node);
-        missing.iter().all(idle) && matches!(self.turn(missing), Turn::Later { .. })
-    }
-
-    /// The silent voters.
-    pub(crate) fn silent_voters(&self) -> BTreeSet<NodeId> {
-        let Some(record) = self.record() else { return BTreeSet::new() };
-        let voters = record.voters.keys().chain(record.old_voters.keys());
-        let silent = |node: &&NodeId| self.peers.get(*node).is_some_and(|peer| !peer.alive);
-        voters.filter(silent).cloned().collect()
+    pub(crate) fn waits_for_its_turn<R: Rules>(
+        &self,
+        view: View<'_, R>,
+        missing: &BTreeSet<NodeId>,
+    ) -> bool {
+        let idle = |node: &NodeId| !self.open.contains_key(node) && !self.reports_off(node);
+        missing.iter().all(idle) && matches!(view.turn(missing), Turn::Later { .. })
     }
 
     /// The device no longer reports "off": the machine is starting, or the reading was wrong. A
     /// candidate returns to the pre-vote, so that it repeats the last check before fencing.
-    pub(super) fn is_on_after_all(&mut self, target: &NodeId) {
-        if let Some(look) = self.fences.looks.get_mut(target) {
-            (look.off, look.again) = (None, self.now + AGAIN);
+    pub(super) fn is_on_after_all<R: Rules>(
+        &mut self,
+        view: View<'_, R>,
+        target: &NodeId,
+        out: &mut Outbox<Effect>,
+    ) {
+        if let Some(look) = self.looks.get_mut(target) {
+            (look.off, look.again) = (None, view.env.now + AGAIN);
         }
-        if matches!(self.standing.role, Role::Candidate(_)) {
-            self.ask_anew();
+        if view.is_candidate() {
+            out.push(Effect::RestartElection);
         }
-        self.coordinator_dirty();
+        out.push(Effect::Replan);
     }
 
     /// Cancels the power queries about that node, and keeps their results.
-    pub(super) fn end_power_checks(&mut self, node: &NodeId) {
-        let Some(look) = self.fences.looks.get_mut(node) else { return };
+    pub(super) fn end_power_checks(&mut self, env: &Env, node: &NodeId, out: &mut Outbox<Effect>) {
+        let Some(look) = self.looks.get_mut(node) else { return };
         let open = std::mem::take(&mut look.open);
-        look.again = self.now + AGAIN;
+        look.again = env.now + AGAIN;
         for request in open.into_keys() {
-            self.push(Output::CancelFence { request });
+            out.output(Output::CancelFence { request });
         }
     }
 
     /// Whether a pending fencing would give this node a quorum. A new election would only repeat
     /// it.
-    pub(crate) fn awaits_proof(&self) -> bool {
-        let Some(record) = self.record() else { return false };
-        let heard = self.peers.iter().filter(|(_, peer)| peer.alive).map(|(name, _)| name);
+    pub(crate) fn awaits_proof<R: Rules>(&self, view: View<'_, R>) -> bool {
+        let Some(record) = view.record() else { return false };
+        let heard = view.peers().iter().filter(|(_, peer)| peer.alive).map(|(name, _)| name);
         let here: BTreeSet<NodeId> =
-            heard.chain([&self.id]).cloned().chain(self.reachable_store()).collect();
-        let mut dead = self.proved();
-        dead.extend(self.fences.open.keys().cloned());
-        !self.fences.open.is_empty()
-            && !self.lease_protects()
-            && weigh::<R>(record, &here, &dead, self.tie_authority()) == Weight::Decisive
+            heard.chain([&view.env.id]).cloned().chain(view.reachable_store()).collect();
+        let mut dead = view.proved();
+        dead.extend(self.open.keys().cloned());
+        !self.open.is_empty()
+            && weigh::<R>(record, &here, &dead, view.tie_authority()) == Weight::Decisive
     }
 
-    /// Measures a power-off as the time from the order to the target's last heartbeat. If the
-    /// target was already silent, only the shell's time for the device's answer is known.
-    pub(super) fn record_fencing_time(&mut self, target: &NodeId, attempt: &Attempt) {
-        let peer = self.peers.get(target).filter(|peer| peer.session.live() == attempt.incarnation);
-        let heard = peer.and_then(|peer| peer.heard);
-        let Some(heard) = heard.filter(|heard| *heard > attempt.issued) else { return };
-        let took = heard.since(attempt.issued) + self.timing.keepalive;
-        for device in attempt.level().iter().cloned().map(Box::new) {
-            self.push(Output::Acted { target: target.clone(), device, took });
-        }
+    /// The nodes for which [`Self::reports_off`] holds.
+    pub(crate) fn powered_off(&self) -> BTreeSet<NodeId> {
+        self.looks.keys().filter(|node| self.reports_off(node)).cloned().collect()
+    }
+}
+
+/// Measures a power-off as the time from the order to the target's last heartbeat. If the
+/// target was already silent, only the shell's time for the device's answer is known.
+pub(super) fn record_fencing_time<R: Rules>(
+    view: View<'_, R>,
+    target: &NodeId,
+    attempt: &Attempt,
+    out: &mut Outbox<Effect>,
+) {
+    let peer = view.peers().get(target).filter(|peer| peer.session.live() == attempt.incarnation);
+    let heard = peer.and_then(|peer| peer.heard);
+    let Some(heard) = heard.filter(|heard| *heard > attempt.issued) else { return };
+    let took = heard.since(attempt.issued) + view.env.timing.keepalive;
+    for device in attempt.level().iter().cloned().map(Box::new) {
+        out.output(Output::Acted { target: target.clone(), device, took });
     }
 }

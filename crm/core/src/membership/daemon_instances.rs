@@ -3,7 +3,7 @@
 //! One of them is *admitted*: it is the peer. Any other one is a successor after a restart, or a
 //! duplicate on a cloned or replacement machine. `membership/duplicate_nodes.rs` decides which.
 
-use crate::protocol::packet::{Heartbeat, Message, Packet};
+use crate::data::packet::{Heartbeat, Message, Packet};
 use crate::types::id::{Incarnation, LockId, Stamp, StoreId};
 use crate::types::time::{Span, Time};
 

@@ -4,60 +4,40 @@
 //! the admitted instance is sending, no other one is admitted: it gets no vote and no grant, and
 //! is told that the name is in use.
 
-use crate::membership::peer::{Instance, Peer, Proof};
-use crate::node::Node;
-use crate::protocol::packet::{Heartbeat, Message, Packet};
+use super::peer::{Instance, Peer, Proof};
+use super::{Effect, Membership};
+use crate::data::packet::{Heartbeat, Message, Packet};
+use crate::data::status::event::EventData;
+use crate::data::status::{DaemonInstance, Duplicate};
+use crate::env::Env;
+use crate::outbox::Outbox;
 use crate::rules::{Rule, Rules};
-use crate::status::event::EventData;
-use crate::status::{DaemonInstance, Duplicate};
 use crate::types::id::{Incarnation, LockId, NodeId, Stamp};
 use crate::types::time::{Span, Time};
 
 /// What this daemon instance knows about its own right to the node's name.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct OwnInstance {
-    pub(crate) lock: Option<LockId>,
+pub(super) struct OwnInstance {
+    pub(super) lock: Option<LockId>,
     /// A peer has admitted that other instance in place of this one. This one stops its groups
     /// and takes no part in elections until a coordinator admits it.
-    pub(crate) refused_for: Option<Incarnation>,
+    pub(super) refused_for: Option<Incarnation>,
 }
 
-impl<R: Rules> Node<R> {
-    /// Names the lock that this daemon holds on its state directory. A peer admits an instance at
-    /// once if the previous one held the same lock.
-    pub fn holds_lock(&mut self, lock: LockId) {
-        self.own_instance.lock = Some(lock);
-    }
-
-    /// The shell announces this node's link addresses whenever this changes to another `Some`.
-    ///
-    /// A peer may be late because a machine with the same addresses has drawn its packets away.
-    /// A clone announces too, because it must receive its refusal. One announcement can lose
-    /// against the original's, so an instance that was never admitted repeats it each dead time,
-    /// even if it has not received anything yet.
-    #[must_use]
-    pub fn link_announcement(&self) -> Option<u64> {
-        if self.is_refused() {
-            return None;
-        }
-        let round = |peer: &Peer<R>| {
-            if peer.alive {
-                return peer.late.then_some(0);
-            }
-            let silence = self.now.since(peer.heard.unwrap_or(self.started));
-            let round = silence.0 / self.timing.deadtime.0.max(1);
-            let repeats = (1..=ANNOUNCEMENT_REPEATS).contains(&round);
-            (repeats && self.authority.obeyed.is_none()).then_some(round)
-        };
-        self.peers.values().filter_map(round).min()
-    }
-
+impl<R: Rules> Membership<R> {
     pub(crate) fn is_refused(&self) -> bool {
         self.own_instance.refused_for.is_some()
     }
 
     /// Whether an instance that has just answered this node may replace the admitted one.
-    pub(crate) fn may_admit(&self, name: &NodeId, incarnation: Incarnation) -> bool {
+    /// `is_dispensable`: this node coordinates, that one owns nothing, and a quorum is there without it.
+    pub(crate) fn may_admit(
+        &self,
+        env: &Env,
+        name: &NodeId,
+        incarnation: Incarnation,
+        is_dispensable: bool,
+    ) -> bool {
         let Some(peer) = self.peers.get(name) else { return false };
         let Some(new) = peer.instances.other(incarnation) else { return false };
         if !R::holds(Rule::OneInstanceAtATime) || new.shares(peer.instances.lock) {
@@ -68,32 +48,28 @@ impl<R: Rules> Node<R> {
             return true;
         }
         let last_packet = peer.instances.last_packet;
-        let silent_for = |span: Span| last_packet.is_none_or(|at| self.now.since(at) >= span);
+        let silent_for = |span: Span| last_packet.is_none_or(|at| env.now.since(at) >= span);
         if !new.duplicate {
             // A reboot takes longer. The wait ends in time for the node not to count as lost.
-            let timing = &self.timing;
+            let timing = &env.timing;
             return silent_for(Span(timing.deadtime.0 / 2).min(timing.keepalive * 5));
         }
         // The original may only be cut off, and may come back: its silence is not enough.
         let ends_it = |proof: &Proof| proof.incarnation == peer.session.live();
         let proved_dead = peer.proof.iter().chain(&peer.past_proof).any(ends_it);
-        silent_for(self.timing.deadtime)
-            && (proved_dead || new.in_service() || self.needs_no_proof(name, peer, new))
-    }
-
-    /// A machine with another disk cannot repeat the original's vote (R18). The coordinator admits
-    /// it if the original owns nothing, and a quorum is there without it.
-    fn needs_no_proof(&self, name: &NodeId, peer: &Peer<R>, new: &Instance) -> bool {
-        let Some(record) = self.record().filter(|_| self.coordinating().is_some()) else {
-            return false;
-        };
-        let owns = record.grants.values().any(|grant| grant.owner == *name)
-            || record.roles.values().any(|roles| roles.contains_key(name));
-        !owns && !has_same_disk(peer, new) && !peer.alive && self.reaches_a_quorum(record)
+        // A machine with another disk cannot repeat the original's vote (R18).
+        let needs_no_proof = is_dispensable && !has_same_disk(peer, new) && !peer.alive;
+        silent_for(env.timing.deadtime) && (proved_dead || new.in_service() || needs_no_proof)
     }
 
     /// Makes this instance the peer.
-    pub(crate) fn admit(&mut self, name: &NodeId, incarnation: Incarnation) {
+    pub(crate) fn admit(
+        &mut self,
+        env: &Env,
+        name: &NodeId,
+        incarnation: Incarnation,
+        out: &mut Outbox<Effect>,
+    ) {
         let Some(peer) = self.peers.get_mut(name) else { return };
         let is_original = peer.instances.other(incarnation).is_some_and(Instance::in_service);
         if is_original && !is_in_service(peer) {
@@ -102,18 +78,25 @@ impl<R: Rules> Node<R> {
         }
         peer.session.admit(incarnation, self.next_number);
         peer.instances.admit(incarnation);
-        peer.forget_instance(self.now);
+        peer.forget_instance(env.now);
         peer.version_refused = false;
-        self.cancel_fences_of_earlier_instance(name);
-        self.local.reconsider();
-        self.event(EventData::PeerJoined { node: name.clone() });
+        out.push(Effect::NewInstance(name.clone()));
+        out.push(Effect::ReviewGroups);
+        out.event(EventData::PeerJoined { node: name.clone() });
     }
 
     /// Answers an instance that was not admitted. Only heartbeats are answered, or two duplicates
     /// would answer each other without end.
-    pub(crate) fn refuse(&mut self, name: &NodeId, incarnation: Incarnation, packet: &Packet) {
+    pub(crate) fn refuse(
+        &mut self,
+        env: &Env,
+        name: &NodeId,
+        incarnation: Incarnation,
+        packet: &Packet,
+        out: &mut Outbox<Effect>,
+    ) {
         self.refused.duplicate += 1;
-        self.report_duplicates(name);
+        self.report_duplicates(name, out);
         let Some(peer) = self.peers.get(name) else { return };
         if !matches!(packet.message, Message::Heartbeat(_)) {
             return;
@@ -121,18 +104,18 @@ impl<R: Rules> Node<R> {
         let is_duplicate = peer.instances.other(incarnation).is_some_and(|other| other.duplicate);
         let understands = packet.minor_highest >= NAME_IN_USE_SINCE;
         let message = match peer.session.live() {
-            Some(by) if is_duplicate && understands && !self.is_witness() => {
+            Some(by) if is_duplicate && understands && !env.is_witness() => {
                 Message::NameInUse { by }
             }
             _ => Message::Hello,
         };
-        self.send_answer(name, incarnation, packet, message);
+        self.send_answer(name, incarnation, packet, message, out);
     }
 
     /// A daemon that has just started admits the first instance that answers. That may be the
     /// duplicate, while the original has the same address and so receives nothing. The admitted
     /// instance is ignored while it is not in service and another one that is keeps sending.
-    pub(crate) fn is_contested(&self, name: &NodeId) -> bool {
+    pub(crate) fn is_contested(&self, env: &Env, name: &NodeId) -> bool {
         let Some(peer) = self.peers.get(name) else { return false };
         let stamp = peer.heartbeat.as_ref().map(|beat| beat.stamp).unwrap_or_default();
         let outranks = |other: &Instance| {
@@ -142,55 +125,56 @@ impl<R: Rules> Node<R> {
         R::holds(Rule::OneInstanceAtATime)
             && !peer.instances.replaced
             && !is_in_service(peer)
-            && peer.instances.sending(self.now, self.timing.deadtime).any(outranks)
+            && peer.instances.sending(env.now, env.timing.deadtime).any(outranks)
     }
 
     /// Whether this node ignores a request for its vote. For a little more than a keepalive after
     /// its start it may not have received a heartbeat from the original yet.
-    pub(crate) fn withholds_vote(&self, candidate: &NodeId) -> bool {
-        let just_started = self.now.since(self.started) * 2 < self.timing.keepalive * 3;
+    pub(super) fn withholds_vote(&self, env: &Env, candidate: &NodeId) -> bool {
+        let just_started = env.now.since(env.started) * 2 < env.timing.keepalive * 3;
         self.is_refused() || (just_started && !self.peers.get(candidate).is_some_and(is_in_service))
     }
 
-    /// A peer has admitted another instance under this node's name. Where there is a coordinator,
-    /// only its decision counts.
-    pub(crate) fn on_name_in_use(&mut self, from: &NodeId, by: Incarnation) {
-        if self.coordinator().is_some_and(|coordinator| coordinator != *from)
-            || self.own_instance.refused_for.replace(by).is_some()
-        {
+    /// A peer has admitted another instance under this node's name.
+    pub(crate) fn on_name_in_use(
+        &mut self,
+        env: &Env,
+        from: &NodeId,
+        by: Incarnation,
+        out: &mut Outbox<Effect>,
+    ) {
+        if self.own_instance.refused_for.replace(by).is_some() {
             return;
         }
-        self.step_down("another machine runs under this node's name");
-        self.standing.leader = None;
-        self.local.reconsider();
-        let (node, reported_by) = (self.id.clone(), from.clone());
-        let (instance, other_instance) = (self.incarnation.to_string(), by.to_string());
-        self.event(EventData::NameInUse { node, reported_by, instance, other_instance });
+        out.push(Effect::NameInUse);
+        let (node, reported_by) = (env.id.clone(), from.clone());
+        let (instance, other_instance) = (env.incarnation.to_string(), by.to_string());
+        out.event(EventData::NameInUse { node, reported_by, instance, other_instance });
     }
 
     /// A coordinator sends heartbeats only to the instance that it has admitted.
-    pub(crate) fn note_own_admission(&mut self, beat: &Heartbeat) {
+    pub(super) fn note_own_admission(&mut self, beat: &Heartbeat, out: &mut Outbox<Effect>) {
         let leads = beat.leading.as_ref().is_some_and(|leading| leading.lease_holds);
         if leads && self.own_instance.refused_for.take().is_some() {
-            self.local.reconsider();
+            out.push(Effect::ReviewGroups);
         }
     }
 
     /// Logs each duplicate once.
-    pub(crate) fn report_duplicates(&mut self, name: &NodeId) {
+    pub(super) fn report_duplicates(&mut self, name: &NodeId, out: &mut Outbox<Effect>) {
         let Some(peer) = self.peers.get_mut(name) else { return };
         let Some(second) = peer.instances.take_unreported() else { return };
         let (node, instance) = (name.clone(), second.to_string());
         let other_instance = peer.session.live().map(|first| first.to_string());
-        self.event(EventData::DuplicateNode { node, instance, other_instance });
+        out.event(EventData::DuplicateNode { node, instance, other_instance });
     }
 
     /// A duplicate of this peer that is still sending.
-    pub(crate) fn duplicate_of(&self, name: &NodeId, now: Time) -> Option<Duplicate> {
+    pub(crate) fn duplicate_of(&self, env: &Env, name: &NodeId, now: Time) -> Option<Duplicate> {
         let peer = self.peers.get(name)?;
-        let second = peer.instances.sending(now, self.timing.deadtime).find(|it| it.duplicate)?;
+        let second = peer.instances.sending(now, env.timing.deadtime).find(|it| it.duplicate)?;
         let last_packet = peer.instances.last_packet;
-        let sends = last_packet.is_some_and(|at| now.since(at) < self.timing.deadtime);
+        let sends = last_packet.is_some_and(|at| now.since(at) < env.timing.deadtime);
         let describe = |incarnation, sent: Option<Time>| DaemonInstance {
             incarnation,
             uptime: sent.map(|sent| sent.since(Time(0))),
@@ -204,16 +188,37 @@ impl<R: Rules> Node<R> {
     }
 
     /// The duplicates that this node sees, that its peers see of it, and itself if it is one.
-    pub(crate) fn duplicates(&self, now: Time) -> Vec<Duplicate> {
+    pub(crate) fn duplicates(&self, env: &Env, now: Time) -> Vec<Duplicate> {
         let own = self.own_instance.refused_for.map(|first| Duplicate {
-            node: self.id.clone(),
+            node: env.id.clone(),
             first: Some(DaemonInstance { incarnation: first, uptime: None }),
-            second: DaemonInstance { incarnation: self.incarnation, uptime: None },
+            second: DaemonInstance { incarnation: env.incarnation, uptime: None },
         });
         let alive = self.peers.values().filter(|peer| peer.alive);
         let mut of_this_node = alive.filter_map(|peer| peer.heartbeat.as_ref()?.duplicate.clone());
-        let of_peers = self.peers.keys().filter_map(|name| self.duplicate_of(name, now));
+        let of_peers = self.peers.keys().filter_map(|name| self.duplicate_of(env, name, now));
         own.or_else(|| of_this_node.next()).into_iter().chain(of_peers).collect()
+    }
+
+    pub(crate) fn note_lock(&mut self, lock: LockId) {
+        self.own_instance.lock = Some(lock);
+    }
+
+    /// See [`crate::Node::link_announcement`].
+    pub(crate) fn announcement_round(&self, env: &Env, has_applied: bool) -> Option<u64> {
+        if self.is_refused() {
+            return None;
+        }
+        let round = |peer: &Peer<R>| {
+            if peer.alive {
+                return peer.late.then_some(0);
+            }
+            let silence = env.now.since(peer.heard.unwrap_or(env.started));
+            let round = silence.0 / env.timing.deadtime.0.max(1);
+            let repeats = (1..=ANNOUNCEMENT_REPEATS).contains(&round);
+            (repeats && !has_applied).then_some(round)
+        };
+        self.peers.values().filter_map(round).min()
     }
 }
 

@@ -1,64 +1,82 @@
 //! Heartbeats and failure detection.
 
-use crate::consensus::election_state::Leader;
-use crate::consensus::record::GrantState;
-use crate::node::{Node, whole};
-use crate::protocol::packet::{Heartbeat, Leading, Message};
-use crate::rules::{Rule, Rules};
-use crate::status::event::EventData;
-use crate::types::id::{LinkId, NodeId};
-use crate::types::time::Span;
-use crate::{Destination, Output};
+use super::{Effect, Membership};
+use crate::data::output::Destination;
+use crate::data::packet::{Heartbeat, Message};
+use crate::data::record::{GrantState, Record};
+use crate::data::status::Warning;
+use crate::data::status::event::EventData;
+use crate::env::Env;
+use crate::outbox::Outbox;
+use crate::rules::Rules;
+use crate::types::id::{LinkId, NodeId, StoreId};
+use crate::types::time::{Span, Time, whole};
 
-impl<R: Rules> Node<R> {
-    /// Sends a heartbeat on every link when it is due.
-    pub(crate) fn send_heartbeats(&mut self) {
-        if self.now < self.next_heartbeat {
-            return;
+/// What a heartbeat has shown about its sender.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct HeartbeatNews {
+    /// No later heartbeat has overtaken it.
+    pub(crate) newer: bool,
+    /// It differs from the last one in something that planning reads.
+    pub(crate) changed: bool,
+    /// The sender's disk has not been restored to an earlier state (H20).
+    pub(crate) trusted: bool,
+}
+
+impl<R: Rules> Membership<R> {
+    /// Whether a round of heartbeats is due. If so, the next one is scheduled.
+    pub(crate) fn begin_heartbeats(
+        &mut self,
+        env: &Env,
+        store: StoreId,
+        out: &mut Outbox<Effect>,
+    ) -> bool {
+        if env.now < self.next_heartbeat {
+            return false;
         }
         // Count from now, not from the last due time, so that a late node does not send a burst.
-        self.next_heartbeat = self.now + self.timing.keepalive;
-        if self.store.newest.record.is_none() && self.joining {
-            self.send_to_contact();
+        self.next_heartbeat = env.now + env.timing.keepalive;
+        if self.joining {
+            self.send_to_contact(store, out);
         }
-        let names: Vec<NodeId> = self.peers.keys().cloned().collect();
-        for name in names {
-            self.send_heartbeat(&name);
-        }
-        self.resend_what_was_lost();
+        true
     }
 
-    pub(crate) fn send_heartbeat(&mut self, to: &NodeId) {
-        let now = self.now;
-        if self.is_witness_store(to) {
-            return;
-        }
-        // The peer orders heartbeats by their time. Two of one moment could be swapped, and look like a restored disk (H20).
-        if self.peers.get_mut(to).is_none_or(|peer| peer.beat_sent.replace(now) == Some(now)) {
-            return;
-        }
-        let leading = self.leading_for(to);
-        if leading.as_ref().is_some_and(|leading| leading.committed.is_some()) {
+    /// Makes a round of heartbeats due now, as the answer to a peer's.
+    pub(crate) fn advance_heartbeats(&mut self, env: &Env) {
+        self.next_heartbeat = env.now;
+    }
+
+    /// Delays this node's timer after such an answer, so that the peer's next heartbeat comes first.
+    pub(crate) fn delay_heartbeats(&mut self, env: &Env) {
+        self.next_heartbeat += Span(env.timing.keepalive.0 / 16);
+    }
+
+    /// The peer orders heartbeats by their time. Two of one moment could be swapped, and look like a restored disk (H20).
+    pub(crate) fn may_send_heartbeat(&self, env: &Env, to: &NodeId) -> bool {
+        !env.is_witness_store(to)
+            && self.peers.get(to).is_some_and(|peer| peer.beat_sent != Some(env.now))
+    }
+
+    /// Sends the heartbeat on every link, with the count and the times of that link.
+    pub(crate) fn send_on_links(
+        &mut self,
+        env: &Env,
+        to: &NodeId,
+        heartbeat: Heartbeat,
+        out: &mut Outbox<Effect>,
+    ) {
+        let (now, leading) = (env.now, heartbeat.leading.as_ref());
+        if leading.is_some_and(|leading| leading.committed.is_some()) {
             self.spend_proof(to);
         }
-        let renews = leading.as_ref().is_some_and(|leading| leading.renews.is_some());
-        let coordinator = self.coordinator();
-        let taken = self.silence.taken_groups();
-        let hears: Vec<NodeId> = self
-            .peers
-            .iter()
-            .filter(|(_, peer)| peer.alive)
-            .map(|(name, _)| name.clone())
-            .chain(self.reachable_store())
-            .collect();
-        let duplicate = self.duplicate_of(to, now);
-        let to_coordinator = coordinator.as_ref() == Some(to);
-        let receiving_you = if to_coordinator { self.nodes_that_receive(to) } else { Vec::new() };
         let Some(peer) = self.peers.get_mut(to) else { return };
-        if renews {
+        peer.beat_sent = Some(now);
+        if leading.is_some_and(|leading| leading.renews.is_some()) {
             // The peer's report may have advanced `renewed` beyond the time of this heartbeat.
             peer.renewed = peer.renewed.max(peer.heartbeat_at);
         }
+
         let echo = peer.session.live();
         let mut beats = Vec::with_capacity(peer.links.len());
         for link in &mut peer.links {
@@ -66,74 +84,34 @@ impl<R: Rules> Node<R> {
             let heard = link.last_sent.map(|(sent, came)| (sent, now.since(came)));
             beats.push((link.next_beat, heard));
         }
-        let report_seen = peer.report.as_ref().map_or(0, |report| report.number);
-        for (number, (beat, heard)) in beats.into_iter().enumerate() {
-            let heartbeat = Heartbeat {
-                beat,
-                sent: now,
-                heard,
-                epoch: self.store.durable().epoch,
-                stamp: self.store.durable().stamp,
-                obeyed: self.authority.obeyed.as_ref().map(|o| o.record.stamp).unwrap_or_default(),
-                store: self.store.newest.store,
-                writes: self.store.durable().writes,
-                config: self.store.durable().config,
-                coordinator: coordinator.clone(),
-                leading: leading.clone(),
-                report: self.local.report.number,
-                report_seen,
-                hears: hears.clone(),
-                taken: taken.clone(),
-                keys: Default::default(),
-                miswired: self.fences.wiring.miswired(),
-                duplicate: duplicate.clone(),
-                receiving_you: receiving_you.clone(),
-                progress: self.local.keepers.progress(),
-                config_differs: self.draft.differs.is_some(),
-            };
+
+        let copies = std::iter::repeat_n(heartbeat, beats.len());
+        for (number, ((beat, heard), copy)) in beats.into_iter().zip(copies).enumerate() {
             let link = LinkId(u8::try_from(number).unwrap_or(u8::MAX));
             let destination = Destination::Link { node: to.clone(), link };
-            self.send_to(destination, to, echo, Message::Heartbeat(heartbeat));
+            self.send_to(
+                destination,
+                to,
+                echo,
+                Message::Heartbeat(Heartbeat { beat, heard, ..copy }),
+                out,
+            );
         }
     }
 
-    fn leading_for(&self, to: &NodeId) -> Option<Leading> {
-        let coordinator = self.coordinating()?;
-        let left = self.coordinator_lease_left();
-        let lease_holds = coordinator.committed.is_some() && left > Span::ZERO;
-        let peer = self.peers.get(to)?;
-        // R13 in its strict form: only for a node that has persisted the newest record.
-        let newest = peer.heartbeat.as_ref().is_some_and(|heartbeat| {
-            heartbeat.epoch == self.store.durable().epoch && heartbeat.stamp == self.stamp()
-        });
-        let may = newest || !R::holds(Rule::LeaseNeedsRecord);
-        let renews = if lease_holds && may && !self.armed_by_another_instance(to) {
-            peer.heartbeat.as_ref().map(|heartbeat| (heartbeat.sent, left))
-        } else {
-            None
-        };
-        // R12: a node gets no authority over a grant while an unspent proof says that it is dead.
-        let committed = coordinator.committed.filter(|_| !self.withholds_authority(to));
-        let (other_copies, reprobe) = (self.other_copies(to), coordinator.needs.reprobe.clone());
-        let check_data = coordinator.data_checks.addressed_to(to);
-        Some(Leading { lease_holds, committed, renews, other_copies, reprobe, check_data })
-    }
-
-    pub(crate) fn on_heartbeat(&mut self, link: LinkId, from: &NodeId, heartbeat: Heartbeat) {
-        let answers = self.is_paced_by(from);
-        self.take_heartbeat(link, from, heartbeat);
-        if answers {
-            self.answer_heartbeat();
-        }
-    }
-
-    fn take_heartbeat(&mut self, link: LinkId, from: &NodeId, heartbeat: Heartbeat) {
-        let now = self.now;
-        let deadtime = self.timing.deadtime;
-        self.standing.hear_of(heartbeat.epoch);
-        self.compare_verdicts(from, &heartbeat);
-        let settled = self.authority.obeyed.is_some() && heartbeat.obeyed != Default::default();
-        let Some(peer) = self.peers.get_mut(from) else { return };
+    /// `has_applied`: this node has applied a record.
+    pub(crate) fn note_heartbeat(
+        &mut self,
+        env: &Env,
+        link: LinkId,
+        from: &NodeId,
+        heartbeat: &Heartbeat,
+        has_applied: bool,
+        out: &mut Outbox<Effect>,
+    ) -> HeartbeatNews {
+        let (now, deadtime) = (env.now, env.timing.deadtime);
+        let settled = has_applied && heartbeat.obeyed != Default::default();
+        let Some(peer) = self.peers.get_mut(from) else { return HeartbeatNews::default() };
         if let Some(seen_on) = peer.links.get_mut(usize::from(link.0)) {
             seen_on.beat(now, (heartbeat.beat, heartbeat.sent), deadtime, settled);
             if let Some((sent, held)) = heartbeat.heard {
@@ -150,7 +128,7 @@ impl<R: Rules> Node<R> {
         });
         // An earlier daemon instance used the same clock, but its heartbeats do not count.
         if let Some((sent, _)) = heartbeat.heard
-            && sent >= self.started
+            && sent >= env.started
             && sent <= now
         {
             peer.acknowledged = peer.acknowledged.max(Some(sent));
@@ -163,61 +141,42 @@ impl<R: Rules> Node<R> {
         }
         let trusted = !peer.rolled_back;
         if restored {
-            let message =
-                crate::status::Warning::StateRolledBack { node: from.clone() }.to_string();
-            self.event(EventData::RolledBack { node: from.clone(), message });
-            self.coordinator_dirty();
+            let message = Warning::StateRolledBack { node: from.clone() }.to_string();
+            out.event(EventData::RolledBack { node: from.clone(), message });
+            out.push(Effect::Replan);
         }
         if changed {
-            self.coordinator_dirty();
+            out.push(Effect::Replan);
         }
-        self.remember_successors(from);
-        self.note_own_admission(&heartbeat);
-        self.on_taken(from, &heartbeat);
-        if let Some((sent, _)) = heartbeat.heard
-            && trusted
-        {
-            self.on_acknowledged_beat(from, &heartbeat, sent);
+        self.note_own_admission(heartbeat, out);
+        HeartbeatNews { newer, changed, trusted }
+    }
+
+    /// R13: a gap in the own timer of more than three keepalives means that this node did not run. It then listens again before it judges its peers. Returns the gap.
+    pub(crate) fn detect_stall(&mut self, env: &Env, now: Time) -> Option<Span> {
+        if now <= self.next_heartbeat + env.timing.keepalive * 3 {
+            return None;
         }
-        if trusted && newer && changed {
-            self.renew_if_asked(from, &heartbeat);
+        for peer in self.peers.values_mut().filter(|peer| peer.alive) {
+            peer.heard = Some(now);
         }
-        // A heartbeat reports only durable state (H21), so it replaces a lost acknowledgement.
-        if trusted {
-            self.on_accepted(from, heartbeat.epoch, heartbeat.stamp, heartbeat.store);
-        }
-        let Some(leading) = &heartbeat.leading else { return };
-        if heartbeat.epoch < self.store.newest.epoch {
-            let epoch = self.store.durable().epoch;
-            self.send(from, Message::Behind { epoch });
-            return;
-        }
-        if leading.lease_holds {
-            self.standing.follow(Leader {
-                node: from.clone(),
-                epoch: heartbeat.epoch,
-                heard: now,
-                report_seen: heartbeat.report_seen,
-            });
-            self.drop_asking();
-        }
-        if newer {
-            self.on_copies_listed(from, &leading.other_copies);
-            self.reprobe(&leading.reprobe);
-            self.local.executor.check_data(now, &leading.check_data);
-        }
-        if let Some(committed) = leading.committed {
-            self.on_committed(from, heartbeat.epoch, committed);
-        }
-        if let Some((sent, left)) = leading.renews {
-            self.renew_lease(heartbeat.epoch, sent, left);
-        }
+        Some(now.since(self.next_heartbeat))
+    }
+
+    /// When the next heartbeat is due, or a silent peer becomes late or lost.
+    pub(crate) fn deadline(&self, env: &Env) -> Time {
+        let peers = self.peers.values().filter_map(|peer| {
+            let dead = peer.dead_at(env.timing.deadtime);
+            let late = peer.late_at(env.timing.warntime);
+            [dead, late].into_iter().flatten().min()
+        });
+        peers.fold(self.next_heartbeat, Time::min)
     }
 
     /// Marks silent peers as late or lost.
-    pub(crate) fn detect(&mut self) {
-        let now = self.now;
-        let timing = self.timing;
+    pub(crate) fn detect(&mut self, env: &Env, record: Option<&Record>, out: &mut Outbox<Effect>) {
+        let now = env.now;
+        let timing = env.timing;
         let mut late = Vec::new();
         let mut dead = Vec::new();
         let mut links = Vec::new();
@@ -245,79 +204,31 @@ impl<R: Rules> Node<R> {
             }
         }
         for (node, silent) in late {
-            self.event(EventData::PeerLate { node, silent });
+            out.event(EventData::PeerLate { node, silent });
         }
         for event in links {
-            self.event(event);
+            out.event(event);
         }
         for (name, lasted) in dead {
-            let owns_groups = self.record().is_some_and(|record| {
+            let owns_groups = record.is_some_and(|record| {
                 record.grants.values().any(|g| g.owner == name && g.state == GrantState::Held)
             });
             let (node, deadtime) = (name.clone(), timing.deadtime);
-            self.event(EventData::PeerLost { node, lasted, deadtime, owns_groups });
-            self.on_lost(&name);
-        }
-    }
-
-    pub(crate) fn on_lost(&mut self, name: &NodeId) {
-        self.local.reconsider();
-        self.coordinator_dirty();
-        if self.standing.leader.as_ref().is_some_and(|leader| leader.node == *name) {
-            self.standing.leader = None;
-        }
-        let none_leads = self.standing.leader.is_none() && self.coordinating().is_none();
-        if none_leads && self.standing.stand_at.is_none() {
-            self.standing.stand_at = Some(self.now + self.standing_delay());
+            out.event(EventData::PeerLost { node, lasted, deadtime, owns_groups });
+            out.push(Effect::Lost(name));
         }
     }
 
     /// A peer that was late, but not yet lost, is sending again. Reports how close it came to the
     /// `deadtime`, and which value would leave enough room.
-    pub(crate) fn report_near_miss(&mut self, name: &NodeId) {
-        let (now, timing) = (self.now, self.timing);
+    pub(super) fn report_near_miss(&mut self, env: &Env, name: &NodeId, out: &mut Outbox<Effect>) {
+        let (now, timing) = (env.now, env.timing);
         let Some(peer) = self.peers.get(name).filter(|peer| peer.late && peer.alive) else {
             return;
         };
         let lasted = whole(peer.silent_for(now).unwrap_or_default());
         let (node, deadtime, links) = (name.clone(), timing.deadtime, peer.links.len());
         let suggested = whole(lasted * 2 + timing.keepalive);
-        self.event(EventData::NearMiss { node, lasted, deadtime, links, suggested });
-    }
-
-    /// A peer that counted as lost is reachable again.
-    pub(crate) fn on_alive_again(&mut self, name: &NodeId) {
-        self.local.reconsider();
-        self.commands.forget_confirmation(Some(name));
-        self.cancel_fences_of_reachable(name);
-        self.coordinator_dirty();
-        self.send_heartbeat(name);
-    }
-
-    /// Repeats whatever a lost packet would leave undone.
-    fn resend_what_was_lost(&mut self) {
-        self.resend_report();
-        self.resend_election();
-        self.resend_record();
-    }
-
-    /// The coordinator, as far as this node knows.
-    pub(crate) fn coordinator(&self) -> Option<NodeId> {
-        if self.coordinating().is_some() {
-            return Some(self.id.clone());
-        }
-        self.live_leader().map(|leader| leader.node.clone())
-    }
-
-    /// The last coordinator that reported a valid lease, unless it has been silent for a deadtime.
-    pub(crate) fn live_leader(&self) -> Option<&Leader> {
-        self.standing.leader.as_ref().filter(|leader| {
-            leader.epoch >= self.store.newest.epoch
-                && self.now.since(leader.heard) < self.timing.deadtime
-        })
-    }
-
-    pub(crate) fn push(&mut self, output: Output) {
-        self.outputs.push_back(output);
+        out.event(EventData::NearMiss { node, lasted, deadtime, links, suggested });
     }
 }

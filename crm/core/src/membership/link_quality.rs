@@ -1,6 +1,6 @@
 //! One link to one peer: the heartbeats received and lost on it, and how long it was silent.
 
-use crate::status::LinkStatus;
+use crate::data::status::LinkStatus;
 use crate::types::hashing::hash_by;
 use crate::types::time::{Span, Time};
 use std::collections::VecDeque;

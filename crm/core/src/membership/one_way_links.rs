@@ -3,22 +3,29 @@
 //!
 //! Such a peer counts this node as lost, and may fence it although it is healthy and serving.
 
-use crate::consensus::quorum::{Weight, weigh};
-use crate::membership::link_quality::Link;
-use crate::membership::peer::Peer;
-use crate::node::Node;
-use crate::protocol::packet::Heartbeat;
+use super::link_quality::Link;
+use super::peer::Peer;
+use super::{Effect, Membership};
+use crate::data::packet::Heartbeat;
+use crate::data::status::OneWayLink;
+use crate::data::status::event::EventData;
+use crate::env::Env;
+use crate::outbox::Outbox;
 use crate::rules::{Rule, Rules};
-use crate::status::OneWayLink;
-use crate::status::event::EventData;
 use crate::types::id::{LinkId, NodeId};
 use crate::types::time::Time;
-use std::collections::BTreeSet;
 
-impl<R: Rules> Node<R> {
+impl<R: Rules> Membership<R> {
     /// Notes from a heartbeat whether its sender receives this node's heartbeats on that link.
-    pub(crate) fn judge_direction(&mut self, link: LinkId, from: &NodeId, beat: &Heartbeat) {
-        let (now, deadtime) = (self.now, self.timing.deadtime);
+    pub(super) fn judge_direction(
+        &mut self,
+        env: &Env,
+        link: LinkId,
+        from: &NodeId,
+        beat: &Heartbeat,
+        out: &mut Outbox<Effect>,
+    ) {
+        let (now, deadtime) = (env.now, env.timing.deadtime);
         let Some(peer) = self.peers.get_mut(from) else { return };
         let Some(state) = peer.links.get_mut(usize::from(link.0)) else { return };
         let became_one_way = state.note_answer(now, beat.heard.map(|(_, ago)| ago), deadtime);
@@ -28,47 +35,19 @@ impl<R: Rules> Node<R> {
             // It is ignored, but this node's heartbeats must still show that it is received.
             state.beat(now, (beat.beat, beat.sent), deadtime, false);
         }
-        let is_lost_there = !peer.cut_off && !beat.hears.contains(&self.id);
+        let is_lost_there = !peer.cut_off && !beat.hears.contains(&env.id);
         if became_one_way {
-            let (sender, port) = (self.id.clone(), self.timing.port);
-            self.event(EventData::LinkOneWay { node: from.clone(), link: link.0, sender, port });
+            let (sender, port) = (env.id.clone(), env.timing.port);
+            out.event(EventData::LinkOneWay { node: from.clone(), link: link.0, sender, port });
         }
         if one_way && is_lost_there {
-            self.cut_off_before_a_tie();
-        }
-    }
-
-    /// The peers that receive nothing are about to fence this node in a tie. If this node has the
-    /// first turn, it counts them as lost and uses that turn, as it would after a cut link.
-    fn cut_off_before_a_tie(&mut self) {
-        let (Some(record), Some(cluster)) = (self.record(), self.config.as_ref()) else { return };
-        let alive = self.peers.iter().filter(|(_, peer)| peer.alive);
-        let (deaf, receiving): (Vec<_>, Vec<_>) =
-            alive.partition(|(_, peer)| self.receives_nothing(peer, self.now));
-        let present: BTreeSet<NodeId> =
-            receiving.into_iter().map(|(name, _)| name).chain([&self.id]).cloned().collect();
-        let Weight::Tie(missing) = weigh::<R>(record, &present, &self.proved(), true) else {
-            return;
-        };
-        let can_win = missing.iter().all(|node| cluster.has_device(node))
-            && !self.fences_second(&missing)
-            && R::holds(Rule::OneWayIsLost);
-        let deaf = deaf.into_iter().map(|(name, _)| name.clone());
-        let deaf: Vec<NodeId> = deaf.filter(|name| can_win && missing.contains(name)).collect();
-        for name in deaf {
-            let Some(peer) = self.peers.get_mut(&name) else { continue };
-            // Both directions last worked when the peer last received something.
-            peer.heard = peer.links.iter().filter_map(Link::answered).max().or(peer.heard);
-            (peer.alive, peer.cut_off) = (false, true);
-            let lasted = peer.silent_for(self.now).unwrap_or_default();
-            self.event(EventData::PeerCutOff { node: name.clone(), lasted });
-            self.on_lost(&name);
+            out.push(Effect::LostByPeer);
         }
     }
 
     /// Whether the peer counts this node as lost, and every link that delivers anything is one-way.
-    fn receives_nothing(&self, peer: &Peer<R>, now: Time) -> bool {
-        let deadtime = self.timing.deadtime;
+    pub(crate) fn receives_nothing(&self, env: &Env, peer: &Peer<R>, now: Time) -> bool {
+        let deadtime = env.timing.deadtime;
         let mut up = peer.links.iter().filter(|link| link.delivers(now, deadtime)).peekable();
         up.peek().is_some() && up.all(|link| link.is_one_way(now, deadtime))
     }
@@ -96,23 +75,25 @@ impl<R: Rules> Node<R> {
     }
 
     /// The one-way links that this node knows of.
-    pub(crate) fn one_way_links(&self, now: Time) -> Vec<OneWayLink> {
-        let (deadtime, port) = (self.timing.deadtime, self.timing.port);
+    pub(crate) fn one_way_links(&self, env: &Env, now: Time) -> Vec<OneWayLink> {
+        let (deadtime, port) = (env.timing.deadtime, env.timing.port);
         let mut all = Vec::new();
         for (name, peer) in &self.peers {
             let from_here =
-                |link| OneWayLink { from: self.id.clone(), to: name.clone(), link, port };
+                |link| OneWayLink { from: env.id.clone(), to: name.clone(), link, port };
             // An instance that starts behind a firewall sends, but never answers.
             let never_answers = peer.instances.sending(now, deadtime).any(|other| {
                 !other.proven && other.last_packet.since(other.first_packet) >= deadtime * 2
             });
             let no_other_sends =
                 peer.instances.last_packet.is_none_or(|at| now.since(at) >= deadtime);
-            if peer.cut_off || self.receives_nothing(peer, now) || (never_answers && no_other_sends)
+            if peer.cut_off
+                || self.receives_nothing(env, peer, now)
+                || (never_answers && no_other_sends)
             {
                 all.push(from_here(None));
             } else if self.is_only_lost_to_me(name) {
-                all.push(OneWayLink { from: name.clone(), to: self.id.clone(), link: None, port });
+                all.push(OneWayLink { from: name.clone(), to: env.id.clone(), link: None, port });
             } else {
                 let links = peer.links.iter().zip(0u8..);
                 let one_way = links.filter(|(link, _)| link.is_one_way(now, deadtime));
@@ -120,5 +101,16 @@ impl<R: Rules> Node<R> {
             }
         }
         all
+    }
+
+    /// Counts a peer that receives nothing as lost.
+    pub(crate) fn cut_off_peer(&mut self, env: &Env, name: NodeId, out: &mut Outbox<Effect>) {
+        let Some(peer) = self.peers.get_mut(&name) else { return };
+        // Both directions last worked when the peer last received something.
+        peer.heard = peer.links.iter().filter_map(Link::answered).max().or(peer.heard);
+        (peer.alive, peer.cut_off) = (false, true);
+        let lasted = peer.silent_for(env.now).unwrap_or_default();
+        out.event(EventData::PeerCutOff { node: name.clone(), lasted });
+        out.push(Effect::Lost(name));
     }
 }

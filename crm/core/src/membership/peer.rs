@@ -2,9 +2,9 @@
 
 pub(crate) use crate::membership::daemon_instances::{Instance, Instances};
 
+use crate::data::packet::{Heartbeat, Report};
 use crate::membership::link_quality::Link;
 use crate::membership::session::Session;
-use crate::protocol::packet::{Heartbeat, Report};
 use crate::rules::Rules;
 use crate::types::hashing::hash_by;
 use crate::types::id::{Incarnation, LinkId, NodeId, StoreId};

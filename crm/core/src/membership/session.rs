@@ -52,11 +52,6 @@ impl<R: Rules> Session<R> {
         Session { live: None, pending: VecDeque::new(), rules: PhantomData }
     }
 
-    /// A session that needs no handshake, because the peer is in the same process.
-    pub(crate) fn with_live(incarnation: Incarnation) -> Session<R> {
-        Session { live: Some(Run::new(incarnation, 0)), ..Session::new() }
-    }
-
     pub(crate) fn live(&self) -> Option<Incarnation> {
         self.live.as_ref().map(|run| run.incarnation)
     }

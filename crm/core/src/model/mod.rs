@@ -28,6 +28,9 @@ pub(crate) use resource_index::ResourceIndex;
 pub use role_policy::{RolePolicy, WaitFor};
 pub use server_settings::ServerSettings;
 pub use service::{SERVER, Service, ServiceKind, SyncMode};
+pub(crate) use timing::slack;
+#[cfg(test)]
+pub(crate) use timing::{DEVICE_MARGIN, first_turn};
 pub use timing::{LeaseTimes, Timing};
 pub use witness_store::{EtcdStore, S3Store, WitnessStore};
 

@@ -80,10 +80,7 @@ impl Timing {
     #[must_use]
     pub fn tie_wait(&self, acting: Span) -> Span {
         const STEP: u64 = 10_000;
-        let wait = crate::fencing::fence_slots::first_turn(
-            acting,
-            crate::fencing::fence_slots::slack(self.keepalive),
-        );
+        let wait = first_turn(acting, slack(self.keepalive));
         Span(wait.0.div_ceil(STEP).saturating_mul(STEP))
     }
 
@@ -106,4 +103,22 @@ impl Timing {
         let sum = times.lease + times.stop_margin + times.watchdog * 2;
         Span(sum.0.saturating_mul(1000 + u64::from(self.drift_per_mille)) / 1000) + self.keepalive
     }
+}
+
+/// A turn is never shorter than this, however quick the devices are.
+const SHORTEST_TURN: Span = Span::secs(1);
+
+/// A device may take this many times its measured time.
+pub(crate) const DEVICE_MARGIN: u64 = 3;
+
+/// The length of the first turn if devices power a machine off within `acting`: three times that,
+/// plus a window in which to begin.
+pub(crate) fn first_turn(acting: Span, slack: Span) -> Span {
+    (acting * DEVICE_MARGIN + acting.max(slack)).max(SHORTEST_TURN)
+}
+
+/// The allowed skew between two nodes: half for when they start counting, half for how soon they
+/// act.
+pub(crate) fn slack(keepalive: Span) -> Span {
+    keepalive * 5
 }

@@ -13,73 +13,39 @@
 //! [`Epoch`]: crate::types::id::Epoch
 //! [`Stamp`]: crate::types::id::Stamp
 
+use super::Node;
 use crate::membership::peer::Peer;
 use crate::model::Cluster;
-use crate::node::Node;
 use crate::rules::Rules;
-use crate::types::id::{NodeId, StoreId};
+use crate::types::id::NodeId;
 use crate::types::time::{Span, Time};
 use std::hash::{Hash, Hasher};
 
 impl<R: Rules> Hash for Node<R> {
     fn hash<H: Hasher>(&self, state: &mut H) {
-        self.id.hash(state);
-        self.incarnation.hash(state);
-        (self.joining, self.halted, self.authority.joined, self.is_refused()).hash(state);
-        self.past(self.started, state);
-        self.store.hash(state);
-        for (name, peer) in &self.peers {
-            name.hash(state);
-            peer.hash(state);
-            self.moments_of(name, peer, state);
-            // Whether its newest report is here; the numbers themselves say nothing.
+        let view = self.base.view();
+        (&view.env.id, view.env.incarnation, self.halted).hash(state);
+        self.past(view.env.started, state);
+
+        (&self.base.members, &self.base.consensus, &self.watchdog, &self.witness_store).hash(state);
+        (&self.fences, &self.local, &self.commands, &self.leaving).hash(state);
+        view.coordinating().map(|_| &self.planner).hash(state);
+        // The remaining time matters only for a timed maintenance.
+        self.maintenance_seen().filter(|seen| seen.lasts.is_some()).hash(state);
+
+        // Whether the newest reports have arrived; their numbers themselves say nothing.
+        view.last_leader().map(|it| it.report_seen < self.local.report().number).hash(state);
+        for (name, peer) in view.peers() {
             let told = peer.heartbeat.as_ref().map_or(0, |beat| beat.report);
             let known = peer.report.as_ref().map_or(0, |report| report.number);
             (told > known).hash(state);
+            self.moments_of(name, peer, state);
         }
-        self.next_heartbeat.hash(state);
-        self.awaits_follower_until().is_some().hash(state);
-        self.standing.role.hash(state);
-        self.standing.highest_epoch().hash(state);
-        self.standing.stand_at.hash(state);
-        if let Some(leader) = &self.standing.leader {
-            (&leader.node, leader.epoch, leader.heard).hash(state);
-            (leader.report_seen < self.local.report.number).hash(state);
-        }
-        self.authority.obeyed.as_ref().map(|obeyed| obeyed.record.stamp).hash(state);
-        self.authority.lease_until().hash(state);
-        self.authority.committed_hint.hash(state);
-        self.fences.hash(state);
-        self.local.executor.hash(state);
-        self.local.keepers.hash(state);
-        self.local.checks.hash(state);
-        self.local.hooks.hash(state);
-        self.local.staleness().hash(state);
-        self.local.report.hash(state);
-        self.local.roles.hash(state);
-        self.local.needs.hash(state);
-        self.commands.hash(state);
-        self.silence.hash(state);
-        self.strangers.hash(state);
-        self.leaving.hash(state);
-        self.watchdog.hash(state);
-        self.witness_store.hash(state);
-        self.authority.fork().is_some().hash(state);
-        self.authority.misread.is_some().hash(state);
-        self.local.failures_known.hash(state);
-        self.local.forgotten.hash(state);
-        (&self.local.other_copies, &self.local.established, self.local.repairs_alone).hash(state);
-        // The remaining time matters only for a timed maintenance.
-        self.maintenance.filter(|seen| seen.lasts.is_some()).hash(state);
+        view.awaits_follower_until().is_some().hash(state);
     }
 }
 
 impl<R: Rules> Node<R> {
-    /// The highest write counter that this node knows of each peer's store (H20).
-    pub fn writes_known(&self) -> impl Iterator<Item = (StoreId, u64)> {
-        self.peers.values().filter_map(|peer| peer.writes)
-    }
-
     /// Hashes the times of a peer that only serve as starting points.
     fn moments_of<H: Hasher>(&self, name: &NodeId, peer: &Peer<R>, state: &mut H) {
         self.past(peer.alive_since, state);
@@ -88,12 +54,12 @@ impl<R: Rules> Node<R> {
         if let Some(at) = peer.proposed_at {
             self.past(at, state);
         }
-        let Some(coordinator) = self.coordinating() else { return };
+        let Some(coordinator) = self.base.view().coordinating() else { return };
         self.past(coordinator.elected, state);
         // T_out counts from the later one (H9), and only for a node that may have a watchdog.
         let armed =
             |cluster: &Cluster| cluster.node(name).is_some_and(|node| node.watchdog.is_some());
-        if self.config.as_deref().is_some_and(armed) {
+        if self.base.env.config.as_deref().is_some_and(armed) {
             peer.renewed.max(coordinator.elected).hash(state);
         }
     }
@@ -101,10 +67,10 @@ impl<R: Rules> Node<R> {
     /// Hashes a time that matters only until the longest wait counted from it is over. All earlier
     /// times hash the same.
     fn past<H: Hasher>(&self, at: Time, state: &mut H) {
-        let timing = &self.timing;
+        let timing = &self.base.env.timing;
         let lengths = [timing.initdead, timing.lease, timing.deadtime, timing.rejoin_after];
         let longest = lengths.into_iter().max().unwrap_or_default() + MARGIN;
-        if self.now.since(at) > longest { Time(0) } else { at }.hash(state);
+        if self.base.env.now.since(at) > longest { Time(0) } else { at }.hash(state);
     }
 }
 

@@ -96,7 +96,7 @@ impl Occupancy {
     }
 
     /// Whether the unit has to leave `node` to a group that it avoids.
-    pub(super) fn gives_way(
+    pub(super) fn must_give_way(
         &self,
         facts: &Facts<'_>,
         units: &[Unit],

@@ -10,8 +10,8 @@ use super::obstacle::obstacle;
 use super::preference::{best, better_than};
 use super::start_conditions::{WaitsFor, awaited, waits_for};
 use super::stop_order::stops_after;
+use crate::data::packet::GroupPhase;
 use crate::model::{Failback, OnDiskError};
-use crate::protocol::packet::GroupPhase;
 use crate::types::id::NodeId;
 
 /// Every decision, by position of the group.
@@ -286,7 +286,7 @@ fn place_unit(
     let roomy = best(unit, &free, &hosts);
     if let Some(present) = present {
         if let Some(other) = roomy.filter(|_| !free[present])
-            && let Some(group) = board.gives_way(facts, units, pinned, number, present)
+            && let Some(group) = board.must_give_way(facts, units, pinned, number, present)
         {
             return (Some(other), Why::GivesWay(group));
         }

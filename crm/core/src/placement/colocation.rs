@@ -5,7 +5,7 @@ use super::indexed_input::{Hold, Stuck};
 use super::needs::narrow;
 use super::obstacle::obstacle;
 use super::preference::{self, ReadinessRank};
-use crate::status::Obstacle;
+use crate::data::status::Obstacle;
 use std::collections::BTreeMap;
 
 /// Groups tied together by `runs_with`, and where they could be.

@@ -8,7 +8,7 @@ use super::needs::{failback_wait, first_unmet};
 use super::node_reasons::{unit_obstacle, verdicts};
 use super::obstacle::{exclusion, obstacle};
 use super::preference::better_than;
-use crate::status::{Exclusion, NeedState, Obstacle, Reason, Reasons};
+use crate::data::status::{Exclusion, NeedState, Obstacle, Reason, Reasons};
 use crate::types::id::NodeId;
 
 /// The choice of one group, with its reasons.

@@ -3,8 +3,8 @@
 use super::NodeSituation;
 use super::indexed_input::Facts;
 use super::obstacle;
-use crate::protocol::packet::GroupPhase;
-use crate::status::Obstacle;
+use crate::data::packet::GroupPhase;
+use crate::data::status::Obstacle;
 use crate::types::id::{NodeId, ServiceId};
 use std::collections::BTreeMap;
 

@@ -2,9 +2,9 @@
 
 use super::follow_role::{Followed, followed};
 use super::{Hindered, NodeSituation, Situation};
-use crate::consensus::record::{Failures, GrantState};
+use crate::data::packet::{Eligibility, GroupPhase};
+use crate::data::record::{Failures, GrantState};
 use crate::model::{Fencing, Group, Resource};
-use crate::protocol::packet::{Eligibility, GroupPhase};
 use crate::types::id::{GroupId, NodeId, Stamp};
 use std::collections::BTreeMap;
 

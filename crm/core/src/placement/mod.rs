@@ -15,6 +15,7 @@ mod needs;
 mod node_reasons;
 mod obstacle;
 mod preference;
+pub(crate) mod removed_resources;
 mod start_conditions;
 mod stop_order;
 
@@ -22,11 +23,11 @@ pub use follow_role::is_exclusive;
 pub use needs::NeedsSituation;
 pub use stop_order::stop_order;
 
-use crate::consensus::record::{Failures, Grant, Intents};
+use crate::data::packet::{Eligibility, GroupPhase};
+use crate::data::readiness::Readiness;
+use crate::data::record::{Failures, Grant, Intents};
+use crate::data::status::{Reasons, Verdict};
 use crate::model::{Cluster, Group};
-use crate::protocol::packet::{Eligibility, GroupPhase};
-use crate::readiness::Readiness;
-use crate::status::{Reasons, Verdict};
 use crate::types::id::{GroupId, NodeId, ServiceId};
 use indexed_input::Facts;
 use std::collections::BTreeMap;

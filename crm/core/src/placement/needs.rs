@@ -5,8 +5,8 @@
 
 use super::colocation::Unit;
 use super::indexed_input::{Facts, Hold};
+use crate::data::status::{NeedState, Obstacle, UnmetNeed};
 use crate::model::Group;
-use crate::status::{NeedState, Obstacle, UnmetNeed};
 use crate::types::id::{GroupId, NodeId};
 use crate::types::time::Span;
 use std::collections::{BTreeMap, BTreeSet};

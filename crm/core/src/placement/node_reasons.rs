@@ -5,8 +5,8 @@ use super::colocation::{Apart, Unit};
 use super::indexed_input::Facts;
 use super::obstacle::{exclusion, obstacle};
 use super::preference::{has_copy, rank, readiness};
-use crate::readiness::Readiness;
-use crate::status::{Obstacle, Verdict};
+use crate::data::readiness::Readiness;
+use crate::data::status::{Obstacle, Verdict};
 use std::fmt::Write;
 
 /// Every node: the chosen one, the possible ones from the best on, then the others.

@@ -3,8 +3,8 @@
 use super::NodeSituation;
 use super::indexed_input::Facts;
 use super::needs::binding_need;
-use crate::compat::status::ban_reason;
-use crate::status::{Exclusion, NeedState, Obstacle};
+use crate::data::compat::status::ban_reason;
+use crate::data::status::{Exclusion, NeedState, Obstacle};
 
 impl Obstacle {
     /// Nothing is known against the node: its report has not come yet.

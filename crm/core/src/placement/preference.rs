@@ -4,7 +4,7 @@
 
 use super::colocation::Unit;
 use super::indexed_input::Facts;
-use crate::readiness::Readiness;
+use crate::data::readiness::Readiness;
 
 /// How a node's readiness counts, from best to worst.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -7,7 +7,7 @@ use super::colocation::Unit;
 use super::indexed_input::{Facts, Hold};
 use super::obstacle::lasting;
 use super::preference::rank;
-use crate::protocol::packet::GroupPhase;
+use crate::data::packet::GroupPhase;
 use crate::types::id::GroupId;
 
 /// Something that `starts_after` waits for.

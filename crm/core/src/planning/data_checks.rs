@@ -3,7 +3,7 @@
 //! A report that a copy is current may be older than the fault that has made it stale. So the
 //! coordinator asks again before it relies on one.
 
-use crate::protocol::data_report::{CheckRequest, DataReport};
+use crate::data::data_report::{CheckRequest, DataReport};
 use crate::types::id::{Epoch, GroupId, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 

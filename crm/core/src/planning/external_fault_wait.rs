@@ -3,28 +3,45 @@
 //! A switch that restarts takes the carrier from one node a moment before it takes it from the next, and gives it back in
 //! some order. So a group leaves for such a cause only when another node has been without it for a while.
 
-use crate::consensus::record::{GrantState, Record};
-use crate::node::Node;
+use super::Planner;
+use crate::consensus::View;
+use crate::data::packet::GroupPhase;
+use crate::data::record::{GrantState, Record};
+use crate::local_groups::LocalGroups;
 use crate::placement::Hindered;
-use crate::planning::external_fault_timers::ExternalFaultTimers;
-use crate::protocol::packet::GroupPhase;
 use crate::rules::Rules;
 use crate::types::id::{GroupId, NodeId};
 use crate::types::time::{Span, Time};
 use std::collections::BTreeMap;
+use std::hash::Hash;
 
 /// After this long, a node is tried even if it does not report whether it could run the group.
 const ANY_NODE_AFTER: Span = Span::secs(30);
 
-impl<R: Rules> Node<R> {
+/// A group that waits on its owner.
+#[derive(Clone, Debug, Hash)]
+pub(super) struct ExternalFaultTimers {
+    owner: NodeId,
+    since: Time,
+    /// Since when another node says that it could run the group.
+    could: Option<Time>,
+}
+
+impl Planner {
     /// Those that have waited for long enough to go elsewhere.
-    pub(super) fn hindered(&mut self, next: &Record) -> BTreeMap<GroupId, Hindered> {
-        let (now, awhile) = (self.now, self.timing.deadtime);
-        let reports = self.reports();
+    pub(super) fn hindered<R: Rules>(
+        &mut self,
+        view: View<'_, R>,
+        local: &LocalGroups<R>,
+        next: &Record,
+    ) -> BTreeMap<GroupId, Hindered> {
+        let (now, awhile) = (view.env.now, view.env.timing.deadtime);
+        let reports = local.reports(view);
         let word =
             |node: &NodeId, group: &GroupId| reports.get(node)?.eligible.get(group)?.eligible;
-        let alive =
-            |node: &NodeId| *node == self.id || self.peers.get(node).is_some_and(|peer| peer.alive);
+        let alive = |node: &NodeId| {
+            *node == view.env.id || view.peers().get(node).is_some_and(|peer| peer.alive)
+        };
         let held = next.grants.iter().filter(|(_, grant)| grant.state == GrantState::Held);
         let waiting: Vec<(GroupId, ExternalFaultTimers)> = held
             .filter_map(|(group, grant)| {
@@ -41,8 +58,7 @@ impl<R: Rules> Node<R> {
                 })
             })
             .collect();
-        let Some(coordinator) = self.coordinating_mut() else { return BTreeMap::new() };
-        let before = std::mem::take(&mut coordinator.waiting);
+        let before = std::mem::take(&mut self.waiting);
         let mut look_again: Option<Time> = None;
         let mut long_enough = BTreeMap::new();
         for (group, mut waits) in waiting {
@@ -62,7 +78,7 @@ impl<R: Rules> Node<R> {
                     look_again = Some(look_again.map_or(at, |other| other.min(at)));
                 }
             }
-            coordinator.waiting.insert(group, waits);
+            self.waiting.insert(group, waits);
         }
         self.plan_again_at(look_again);
         long_enough

@@ -4,13 +4,14 @@
 //! only on a primary would therefore cause an outage after every `failback_delay`. So the delay
 //! doubles with each failback to a node, until that node has stayed the primary for an hour.
 
-use crate::consensus::record::Record;
+use super::Planner;
+use crate::consensus::View;
+use crate::data::record::Record;
+use crate::data::status::Reason;
+use crate::data::status::event::GrantChange;
 use crate::model::Cluster;
-use crate::node::Node;
 use crate::placement::Placement;
 use crate::rules::Rules;
-use crate::status::Reason;
-use crate::status::event::GrantChange;
 use crate::types::id::{GroupId, NodeId};
 use crate::types::time::Span;
 use std::collections::BTreeMap;
@@ -35,10 +36,11 @@ pub(super) fn longer_delays(next: &Record, cluster: &Cluster) -> BTreeMap<(Group
     delays
 }
 
-impl<R: Rules> Node<R> {
+impl Planner {
     /// Counts the failbacks that begin with these decisions, and forgets those that have lasted.
-    pub(super) fn count_failbacks(
+    pub(super) fn count_failbacks<R: Rules>(
         &mut self,
+        view: View<'_, R>,
         next: &mut Record,
         cluster: &Cluster,
         placement: &Placement,
@@ -49,11 +51,10 @@ impl<R: Rules> Node<R> {
             let Some(ledger) = next.ledgers.get_mut(&service.id) else { continue };
             ledger.failbacks.retain(|node, _| service.policy.prefer.contains(node));
             let key = (group.clone(), ledger.primary.clone());
-            let fit_since =
-                self.coordinating().and_then(|it| it.needs.fit_since.get(&key).copied());
+            let fit_since = self.needs.fit_since.get(&key).copied();
             let is_counted = ledger.failbacks.contains_key(&ledger.primary);
             match fit_since.filter(|_| is_counted).map(|since| since + LONGEST) {
-                Some(due) if due <= self.now => {
+                Some(due) if due <= view.env.now => {
                     ledger.failbacks.remove(&ledger.primary);
                 }
                 due => self.plan_again_at(due),
@@ -62,7 +63,7 @@ impl<R: Rules> Node<R> {
                 *id == group && matches!(change, GrantChange::StopOrdered { .. })
             });
             let reasons = placement.groups.get(&group).into_iter().flat_map(|it| &it.reason.0);
-            for reason in reasons.filter(|_| stops && self.all_understand(KNOWS_FAILBACKS)) {
+            for reason in reasons.filter(|_| stops && view.all_understand(KNOWS_FAILBACKS)) {
                 if let Reason::Failback { node } = reason {
                     let count = ledger.failbacks.entry(node.clone()).or_default();
                     *count = count.saturating_add(1);

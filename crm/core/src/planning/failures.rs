@@ -1,12 +1,17 @@
-//! The coordinator records failures, and removes expired entries from the record: failures,
-//! maintenance and a node's leave.
+//! The coordinator records failures, and removes expired entries from the record: failures
+//! and a node's leave.
 
-use crate::consensus::record::Record;
+use super::watchdog_proof::is_proved_reset;
+use super::{Effect, Planner};
+use crate::consensus::View;
+use crate::data::packet::FailureKind;
+use crate::data::record::Record;
+use crate::data::status::event::EventData;
+use crate::local_groups::LocalGroups;
+use crate::membership::peer::Peer;
 use crate::model::Cluster;
-use crate::node::Node;
-use crate::protocol::packet::FailureKind;
+use crate::outbox::Outbox;
 use crate::rules::Rules;
-use crate::status::event::EventData;
 use crate::types::id::{GroupId, NodeId};
 use crate::types::time::Time;
 use std::collections::BTreeSet;
@@ -14,70 +19,39 @@ use std::collections::BTreeSet;
 /// The highest failure count for one group on one node.
 const FAILURES_MAX: u32 = 1_000_000;
 
-impl<R: Rules> Node<R> {
-    pub(super) fn count_failures(&mut self, next: &mut Record, cluster: &Cluster) {
-        let mut lines = Vec::new();
-        let reports = self.reports();
-        for (name, report) in reports {
-            let incarnation = if *name == self.id {
-                Some(self.incarnation)
-            } else {
-                self.peers.get(name).and_then(|peer| peer.session.live())
-            };
-            let Some(incarnation) = incarnation else { continue };
-            let counted = match next.failures_counted.get(name) {
-                Some((run, number)) if *run == incarnation => *number,
-                _ => 0,
-            };
-            for failure in report.failures.iter().filter(|failure| failure.number > counted) {
-                next.failures_counted.insert(name.clone(), (incarnation, failure.number));
-                // One that the configuration dropped is still being stopped, and can fail at that.
-                if cluster.group(&failure.group).is_none() && next.owner(&failure.group).is_none() {
-                    continue;
-                }
-                let known =
-                    next.failures.entry(failure.group.clone()).or_default().entry(name.clone());
-                let entry = known.or_default();
-                if failure.kind != FailureKind::Block {
-                    entry.count = (entry.count + 1).min(FAILURES_MAX);
-                }
-                entry.reason = format!("{}: {}", failure.resource, failure.reason);
-                entry.stop_failed |= failure.kind == FailureKind::Stop;
-                lines.push((name.clone(), failure.group.clone(), entry.reason.clone()));
-            }
-        }
-        for (node, group, reason) in lines {
-            self.event(EventData::FailureCounted { node, group, reason });
-        }
-    }
-
-    /// Removes expired failures, a maintenance that is over, and the leave of a node that is back.
-    pub(super) fn forget_what_expired(&mut self, next: &mut Record, cluster: &Cluster) {
-        let now = self.now;
-        let mut proved = self.proved();
-        proved.extend(self.peers.keys().filter(|name| self.is_proved_reset(name)).cloned());
+impl Planner {
+    /// Removes expired failures, and the leave of a node that is back.
+    pub(super) fn forget_what_expired<R: Rules>(
+        &mut self,
+        view: View<'_, R>,
+        local: &LocalGroups<R>,
+        next: &mut Record,
+        cluster: &Cluster,
+    ) {
+        let now = view.env.now;
+        let mut proved = view.proved();
+        proved.extend(view.peers().keys().filter(|name| is_proved_reset(view, name)).cloned());
         let back: Vec<NodeId> = next
             .intents
             .leaving
             .iter()
-            .filter(|name| self.reports().get(name).is_some_and(|report| !report.leaving))
+            .filter(|name| local.reports(view).get(name).is_some_and(|report| !report.leaving))
             .filter(|name| {
-                **name == self.id || self.peers.get(*name).is_some_and(|peer| peer.alive)
+                **name == view.env.id || view.peers().get(*name).is_some_and(|peer| peer.alive)
             })
             .cloned()
             .collect();
         for name in back {
             next.intents.leaving.remove(&name);
         }
-        let stopped = self.settled_stops(next);
-        let Some(coordinator) = self.coordinating_mut() else { return };
+        let stopped = settled_stops(view, local, next);
         let mut look_again: Option<Time> = None;
         let present: BTreeSet<(GroupId, NodeId)> = next
             .failures
             .iter()
             .flat_map(|(group, nodes)| nodes.keys().map(|node| (group.clone(), node.clone())))
             .collect();
-        coordinator.failing_since.retain(|key, _| present.contains(key));
+        self.failing_since.retain(|key, _| present.contains(key));
         for (group, node) in present {
             let dropped = next
                 .retired
@@ -88,8 +62,7 @@ impl<R: Rules> Node<R> {
                 next.failures.remove(&group);
                 continue;
             };
-            let since =
-                *coordinator.failing_since.entry((group.clone(), node.clone())).or_insert(now);
+            let since = *self.failing_since.entry((group.clone(), node.clone())).or_insert(now);
             let expires = since + spec.failure_expiry;
             let Some(nodes) = next.failures.get_mut(&group) else { continue };
             let Some(failures) = nodes.get_mut(&node) else { continue };
@@ -104,7 +77,7 @@ impl<R: Rules> Node<R> {
                 }
             } else if now >= expires && !failures.stop_failed {
                 nodes.remove(&node);
-                coordinator.failing_since.remove(&(group.clone(), node));
+                self.failing_since.remove(&(group.clone(), node));
             } else if now < expires {
                 look_again = Some(look_again.map_or(expires, |at| at.min(expires)));
             }
@@ -112,9 +85,7 @@ impl<R: Rules> Node<R> {
                 next.failures.remove(&group);
             }
         }
-        if let Some(ends) = self.end_maintenance(next) {
-            look_again = Some(look_again.map_or(ends, |at| at.min(ends)));
-        }
+
         next.intents.pins.retain(|group, _| cluster.group(group).is_some());
         next.intents.stopped.retain(|id| {
             cluster.group(id).or_else(|| cluster.everywhere_service(id.as_str())).is_some()
@@ -123,18 +94,102 @@ impl<R: Rules> Node<R> {
         self.plan_again_at(look_again);
     }
 
-    /// Failed stops whose node has since checked again, perhaps after a boot, and reports the group
-    /// stopped.
-    fn settled_stops(&self, next: &Record) -> BTreeSet<(GroupId, NodeId)> {
-        let reports = self.reports();
-        let failed = next.failures.iter().flat_map(|(group, nodes)| {
-            let failed = nodes.iter().filter(|(_, failures)| failures.stop_failed);
-            failed.map(|(node, _)| (group.clone(), node.clone()))
-        });
-        let says = |(group, node): &(GroupId, NodeId)| {
-            let word = reports.get(node).and_then(|report| report.groups.get(group));
-            word.is_some_and(|state| state.phase.is_stopped())
-        };
-        failed.filter(says).collect()
+    /// A new coordinator sees all earlier failures at once, and does not know their order.
+    pub(crate) fn failed_last(&self, group: &GroupId) -> Option<NodeId> {
+        let all = self.failing_since.iter().filter(|((of, _), _)| of == group);
+        let latest = all.clone().map(|(_, since)| since).max()?;
+        let mut nodes = all.filter(|(_, since)| *since == latest).map(|((_, node), _)| node);
+        nodes.next().filter(|_| nodes.next().is_none()).cloned()
     }
+}
+
+pub(super) fn count_failures<R: Rules>(
+    view: View<'_, R>,
+    local: &LocalGroups<R>,
+    next: &mut Record,
+    cluster: &Cluster,
+    out: &mut Outbox<Effect>,
+) {
+    let mut lines = Vec::new();
+    let reports = local.reports(view);
+    for (name, report) in reports {
+        let incarnation = if *name == view.env.id {
+            Some(view.env.incarnation)
+        } else {
+            view.peers().get(name).and_then(|peer| peer.session.live())
+        };
+        let Some(incarnation) = incarnation else { continue };
+        let counted = match next.failures_counted.get(name) {
+            Some((run, number)) if *run == incarnation => *number,
+            _ => 0,
+        };
+        for failure in report.failures.iter().filter(|failure| failure.number > counted) {
+            next.failures_counted.insert(name.clone(), (incarnation, failure.number));
+            // One that the configuration dropped is still being stopped, and can fail at that.
+            if cluster.group(&failure.group).is_none() && next.owner(&failure.group).is_none() {
+                continue;
+            }
+            let known = next.failures.entry(failure.group.clone()).or_default().entry(name.clone());
+            let entry = known.or_default();
+            if failure.kind != FailureKind::Block {
+                entry.count = (entry.count + 1).min(FAILURES_MAX);
+            }
+            entry.reason = format!("{}: {}", failure.resource, failure.reason);
+            entry.stop_failed |= failure.kind == FailureKind::Stop;
+            lines.push((name.clone(), failure.group.clone(), entry.reason.clone()));
+        }
+    }
+    for (node, group, reason) in lines {
+        out.event(EventData::FailureCounted { node, group, reason });
+    }
+}
+
+/// Failed stops whose node has since checked again, perhaps after a boot, and reports the group
+/// stopped.
+fn settled_stops<R: Rules>(
+    view: View<'_, R>,
+    local: &LocalGroups<R>,
+    next: &Record,
+) -> BTreeSet<(GroupId, NodeId)> {
+    let reports = local.reports(view);
+    let failed = next.failures.iter().flat_map(|(group, nodes)| {
+        let failed = nodes.iter().filter(|(_, failures)| failures.stop_failed);
+        failed.map(|(node, _)| (group.clone(), node.clone()))
+    });
+    let says = |(group, node): &(GroupId, NodeId)| {
+        let word = reports.get(node).and_then(|report| report.groups.get(group));
+        word.is_some_and(|state| state.phase.is_stopped())
+    };
+    failed.filter(says).collect()
+}
+
+/// Drops a request to reset the restart count once the owner has applied the record with it. For an
+/// everywhere service, all nodes that follow this coordinator must have applied it.
+pub(super) fn answer_cleared<R: Rules>(view: View<'_, R>, next: &mut Record) {
+    let Some(current) = view.record() else { return };
+    let obeys = |node: &NodeId| match *node == view.env.id {
+        true => view.applied().is_some_and(|applied| applied.record.stamp == current.stamp),
+        false => {
+            let beat = view.peers().get(node).and_then(|peer| peer.heartbeat.as_ref());
+            beat.is_some_and(|beat| beat.obeyed == current.stamp)
+        }
+    };
+    let Record { intents, grants, .. } = next;
+    intents.forget.retain(|group| {
+        let told = current.intents.forget.contains(group);
+        if view
+            .env
+            .config
+            .as_ref()
+            .is_some_and(|it| it.everywhere_service(group.as_str()).is_some())
+        {
+            let follows = |peer: &Peer<R>| {
+                let applied = peer.heartbeat.as_ref().map(|beat| beat.obeyed.epoch);
+                peer.alive && applied == Some(current.stamp.epoch)
+            };
+            let mut followers = view.peers().iter().filter(|(_, peer)| follows(peer));
+            return !(told && obeys(&view.env.id) && followers.all(|(node, _)| obeys(node)));
+        }
+        grants.get(group).is_some_and(|grant| !(told && obeys(&grant.owner)))
+    });
 }

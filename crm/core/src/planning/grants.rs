@@ -1,259 +1,295 @@
 //! Turns placement's choices into the grants of the next record, one safe step at a time (R11).
 
-use super::stop_proof::MayRun;
-use super::{managed_services, removed_resources};
-use crate::consensus::record::{Grant, GrantState, Intents, Record};
-use crate::model::Cluster;
-use crate::node::Node;
-use crate::placement::{Choice, NodeSituation, Placement};
-use crate::protocol::packet::GroupPhase;
+use super::evidence::evidence;
+use super::placement_input::Survey;
+use super::rolling_restart::advance_restarts;
+use super::stop_proof::{MayRun, owner_is_proved_off};
+use super::{Effect, Planner, managed_services};
+use crate::consensus::View;
+use crate::data::packet::GroupPhase;
+use crate::data::record::{Grant, GrantState, Intents, Record};
+use crate::data::status::Decision;
+use crate::data::status::event::{EventData, GrantChange, MoveMotive, StopProof};
+use crate::local_groups::LocalGroups;
+use crate::model::{Cluster, Fencing};
+use crate::outbox::Outbox;
+use crate::placement::{Choice, NodeSituation, Placement, removed_resources};
 use crate::rules::{Rule, Rules};
-use crate::status::Decision;
-use crate::status::event::{EventData, GrantChange, MoveMotive, StopProof};
 use crate::types::id::{GroupId, Incarnation, NodeId};
 use std::collections::BTreeMap;
 
-impl<R: Rules> Node<R> {
-    pub(super) fn change_grants(&mut self, next: &mut Record, cluster: &Cluster) {
-        let mut questions = self.unmark_current_copies(next, cluster);
-
-        let nodes = self.situations(next, cluster);
-        let elections = self.elect_primaries(next, cluster, &nodes);
-        let hindered = self.hindered(next);
-        let may_run = self.may_run(&nodes, cluster);
-        let needs = self.needs_situation(next, cluster, &nodes);
-        let mut placement = self.placement(next, cluster, &nodes, &elections, &hindered, &needs);
-        self.time_failbacks(cluster, &needs, &placement);
-        questions.extend(self.delay_unconfirmed_moves(next, cluster, &nodes, &mut placement));
-        self.request_data_checks(questions);
+impl Planner {
+    pub(crate) fn change_grants<R: Rules>(
+        &mut self,
+        view: View<'_, R>,
+        local: &LocalGroups<R>,
+        next: &mut Record,
+        cluster: &Cluster,
+        survey: Survey,
+        placement: Placement,
+        out: &mut Outbox<Effect>,
+    ) {
+        let Survey { nodes, may_run, .. } = survey;
 
         let stamp = next.stamp;
         let (decided, awaits_report) =
-            self.grant_as_placed(next, cluster, &placement, &nodes, &may_run);
+            grant_as_placed(view, local, next, cluster, &placement, &nodes, &may_run);
         // The wait for a node's first report can end by time alone.
-        self.plan_again_at(awaits_report.then_some(self.now + self.timing.keepalive));
-        self.end_dropped_groups(next, cluster, &nodes, &may_run);
-        self.count_failbacks(next, cluster, &placement, &decided);
+        self.plan_again_at(awaits_report.then_some(view.env.now + view.env.timing.keepalive));
+        end_dropped_groups(view, local, next, cluster, &nodes, &may_run);
+        self.count_failbacks(view, next, cluster, &placement, &decided);
         managed_services::note_grants(next, cluster);
-        self.advance_restarts(next, cluster, &nodes, &placement);
+        advance_restarts(view, local, next, cluster, &nodes, &placement, out);
 
-        let initdead = (self.started + self.timing.initdead).max(self.now + self.timing.keepalive);
+        let initdead = (view.env.started + view.env.timing.initdead)
+            .max(view.env.now + view.env.timing.keepalive);
         let awaits = nodes.values().any(|situation| *situation == NodeSituation::Awaited);
         self.plan_again_at(awaits.then_some(initdead));
-        self.plan_again_when_reset(next);
+        self.plan_again_when_reset(view, next);
         for (group, change) in decided {
             let Some(choice) = placement.groups.get(&group) else { continue };
             let (reason, motive) =
                 (choice.reason.to_string(), motive(&next.intents, &group, choice));
-            let (reasons, evidence) = (choice.reason.clone(), self.evidence(&group));
+            let (reasons, evidence) = (choice.reason.clone(), evidence(view, local, &group));
             let decision = Decision { stamp, change: change.to_string(), reasons, evidence };
-            if let Some(coordinator) = self.coordinating_mut() {
-                coordinator.decided(&group, decision);
-            }
-            self.event(EventData::Decided { group, change, motive, reason });
+            self.decided(&group, decision);
+            out.event(EventData::Decided { group, change, motive, reason });
         }
-        if let Some(coordinator) = self.coordinating_mut() {
-            coordinator.placement = placement;
-        }
+        self.placement = placement;
     }
+}
 
-    /// Takes the next safe step for each configured group. Returns the decisions, for `crm why`,
-    /// and whether a grant waits for a node that has not joined yet.
-    fn grant_as_placed(
-        &self,
-        next: &mut Record,
-        cluster: &Cluster,
-        placement: &Placement,
-        nodes: &BTreeMap<NodeId, NodeSituation>,
-        may_run: &MayRun,
-    ) -> (Vec<(GroupId, GrantChange)>, bool) {
-        let stamp = next.stamp;
-        let mut awaits_report = false;
-        let mut decided: Vec<(GroupId, GrantChange)> = Vec::new();
-        let leftovers = removed_resources::Leftovers::default();
-        for (group, choice) in &placement.groups {
-            let wanted = choice.node.clone();
-            let before = next.grants.get(group).cloned();
-            match &before {
-                None => {
-                    // R22: no grant while the group may run on another node.
-                    if let Some(node) = wanted
-                        && !choice.wait
-                        && nodes.get(&node) == Some(&NodeSituation::Online)
-                        && !may_run.elsewhere_but(group, &node, &node)
-                        && !leftovers.may_run_elsewhere(cluster, group, next)
-                    {
-                        let copy = self.other_copy(group, &node);
-                        if copy.or_else(|| self.reported_copy(group, &node)).is_some() {
-                            awaits_report = true;
-                        } else {
-                            decided
-                                .push((group.clone(), GrantChange::Assigned { to: node.clone() }));
-                            let held = Grant { deaths: self.deaths(), ..Grant::held(node, stamp) };
-                            next.grants.insert(group.clone(), held);
-                        }
+/// Takes the next safe step for each configured group. Returns the decisions, for `crm why`,
+/// and whether a grant waits for a node that has not joined yet.
+fn grant_as_placed<R: Rules>(
+    view: View<'_, R>,
+    local: &LocalGroups<R>,
+    next: &mut Record,
+    cluster: &Cluster,
+    placement: &Placement,
+    nodes: &BTreeMap<NodeId, NodeSituation>,
+    may_run: &MayRun,
+) -> (Vec<(GroupId, GrantChange)>, bool) {
+    let stamp = next.stamp;
+    let mut awaits_report = false;
+    let mut decided: Vec<(GroupId, GrantChange)> = Vec::new();
+    let leftovers = removed_resources::Leftovers::default();
+    for (group, choice) in &placement.groups {
+        let wanted = choice.node.clone();
+        let before = next.grants.get(group).cloned();
+        match &before {
+            None => {
+                // R22: no grant while the group may run on another node.
+                if let Some(node) = wanted
+                    && !choice.wait
+                    && nodes.get(&node) == Some(&NodeSituation::Online)
+                    && !may_run.elsewhere_but(group, &node, &node)
+                    && !leftovers.may_run_elsewhere(cluster, group, next)
+                {
+                    let copy = local.other_copy(view, group, &node);
+                    if copy.or_else(|| local.reported_copy(view, group, &node)).is_some() {
+                        awaits_report = true;
+                    } else {
+                        decided.push((group.clone(), GrantChange::Assigned { to: node.clone() }));
+                        let held = Grant { deaths: deaths(view), ..Grant::held(node, stamp) };
+                        next.grants.insert(group.clone(), held);
                     }
                 }
-                Some(grant) => {
-                    // A group that starts after this one stops first; a proof that the owner is off
-                    // needs no order.
-                    let in_turn = choice.stops_after.is_none()
-                        || self.owner_is_proved_off(next, cluster, group, grant).is_some();
-                    let change = if in_turn {
-                        self.change_grant(
-                            next,
-                            cluster,
-                            group,
-                            grant,
-                            wanted,
-                            choice.wait,
-                            nodes,
-                            may_run,
-                        )
-                    } else {
-                        None
-                    };
-                    decided.extend(change.map(|change| (group.clone(), change)));
-                }
             }
-            if choice.pin_finished.is_some() {
-                next.intents.pins.remove(group);
-            }
-        }
-        (decided, awaits_report)
-    }
-
-    /// A group that the configuration has dropped ends like any other, and not during maintenance.
-    fn end_dropped_groups(
-        &self,
-        next: &mut Record,
-        cluster: &Cluster,
-        nodes: &BTreeMap<NodeId, NodeSituation>,
-        may_run: &MayRun,
-    ) {
-        let hands_off = next.intents.maintenance.is_some();
-        let gone: Vec<GroupId> = next
-            .grants
-            .keys()
-            .filter(|group| cluster.group(group).is_none() && !hands_off)
-            .cloned()
-            .collect();
-        for group in gone {
-            let Some(grant) = next.grants.get(&group).cloned() else { continue };
-            // As above. A node that is proved dead gets no authority again while it owns something.
-            let in_turn = grant.state != GrantState::Held
-                || !self.stops_later(next, cluster, &group, nodes)
-                || self.owner_is_proved_off(next, cluster, &group, &grant).is_some();
-            if in_turn {
-                self.change_grant(next, cluster, &group, &grant, None, false, nodes, may_run);
+            Some(grant) => {
+                // A group that starts after this one stops first; a proof that the owner is off
+                // needs no order.
+                let in_turn = choice.stops_after.is_none()
+                    || owner_is_proved_off(view, local, next, cluster, group, grant).is_some();
+                let change = if in_turn {
+                    change_grant(
+                        view,
+                        local,
+                        next,
+                        cluster,
+                        group,
+                        grant,
+                        wanted,
+                        choice.wait,
+                        nodes,
+                        may_run,
+                    )
+                } else {
+                    None
+                };
+                decided.extend(change.map(|change| (group.clone(), change)));
             }
         }
+        if choice.pin_finished.is_some() {
+            next.intents.pins.remove(group);
+        }
     }
+    (decided, awaits_report)
+}
 
-    /// Whether another dropped group that starts after this one must stop first. As with configured
-    /// groups, there is no wait for a silent owner or a failed stop. An owner that has not checked
-    /// yet may be running it.
-    fn stops_later(
-        &self,
-        next: &Record,
-        cluster: &Cluster,
-        group: &GroupId,
-        nodes: &BTreeMap<NodeId, NodeSituation>,
-    ) -> bool {
-        let reports = self.reports();
-        let dropped = next.retired.iter().filter(|(other, _)| cluster.group(other).is_none());
-        let mut after = dropped.filter(|(_, spec)| spec.starts_after.contains(group));
-        after.any(|(other, _)| {
-            let Some(owner) = next.owner(other) else { return false };
-            let heard =
-                matches!(nodes.get(owner), Some(NodeSituation::Online | NodeSituation::Joining));
-            let report = reports.get(owner).and_then(|report| report.groups.get(other));
-            heard
-                && report.is_none_or(|report| {
-                    !report.phase.is_stopped() && report.phase != GroupPhase::StopFailed
-                })
-        })
+/// A group that the configuration has dropped ends like any other, and not during maintenance.
+fn end_dropped_groups<R: Rules>(
+    view: View<'_, R>,
+    local: &LocalGroups<R>,
+    next: &mut Record,
+    cluster: &Cluster,
+    nodes: &BTreeMap<NodeId, NodeSituation>,
+    may_run: &MayRun,
+) {
+    let hands_off = next.intents.maintenance.is_some();
+    let gone: Vec<GroupId> = next
+        .grants
+        .keys()
+        .filter(|group| cluster.group(group).is_none() && !hands_off)
+        .cloned()
+        .collect();
+    for group in gone {
+        let Some(grant) = next.grants.get(&group).cloned() else { continue };
+        // As above. A node that is proved dead gets no authority again while it owns something.
+        let in_turn = grant.state != GrantState::Held
+            || !stops_later(view, local, next, cluster, &group, nodes)
+            || owner_is_proved_off(view, local, next, cluster, &group, &grant).is_some();
+        if in_turn {
+            change_grant(view, local, next, cluster, &group, &grant, None, false, nodes, may_run);
+        }
     }
+}
 
-    /// The daemon instances that a device or the operator has proved dead. Silence and T_out do not
-    /// count, because the machine may only be paused (H25).
-    fn deaths(&self) -> BTreeMap<NodeId, Incarnation> {
-        let proofs = self.peers.iter().filter_map(|(name, peer)| {
-            let run = peer.proof.as_ref()?.incarnation?;
-            (peer.session.live() == Some(run)).then(|| (name.clone(), run))
-        });
-        proofs.collect()
-    }
-
-    /// R11 for one group that has an owner. Returns the change, for `crm why`.
-    fn change_grant(
-        &self,
-        next: &mut Record,
-        cluster: &Cluster,
-        group: &GroupId,
-        grant: &Grant,
-        wanted: Option<NodeId>,
-        wait: bool,
-        nodes: &BTreeMap<NodeId, NodeSituation>,
-        may_run: &MayRun,
-    ) -> Option<GrantChange> {
-        let (owner, from) = (&grant.owner, grant.owner.clone());
-        let stamp = next.stamp;
-        let free = self.owner_is_proved_off(next, cluster, group, grant);
-        let goes_to = |node: &NodeId| {
-            !wait
-                && nodes.get(node) == Some(&NodeSituation::Online)
-                && !may_run.elsewhere_but(group, node, owner)
-        };
-        // A primary is chosen only while no node has the role, so a stopped one gives it up even if it is wanted back.
-        let vacates = grant.state == GrantState::Ending
-            && free.is_some()
-            && cluster.managed_by(group).is_some()
-            && next.intents.maintenance.is_none();
-        if wanted.as_ref() == Some(owner) && !vacates {
-            // Ending and wanted back: only after its stop is proved (R11).
-            if grant.state == GrantState::Ending && free.is_some() && goes_to(owner) {
-                next.grants.insert(group.clone(), Grant::held(owner.clone(), stamp));
-                return Some(GrantChange::Returned { to: from });
-            }
-            return None;
-        }
-        if let Some(proof) = free {
-            let is_clear = |node: &NodeId| self.reported_copy(group, node).is_none();
-            return match wanted.filter(|node| goes_to(node) && is_clear(node)) {
-                Some(node) => {
-                    let change = GrantChange::Moved { from, to: node.clone(), proof };
-                    let held = Grant { deaths: self.deaths(), ..Grant::held(node, stamp) };
-                    next.grants.insert(group.clone(), held);
-                    Some(change)
-                }
-                None => {
-                    next.grants.remove(group);
-                    Some(GrantChange::Released { from, proof })
-                }
-            };
-        }
-        if !R::holds(Rule::OwnerStays) && grant.state == GrantState::Held {
-            next.grants.remove(group);
-            return Some(GrantChange::Released { from, proof: StopProof::Missing });
-        }
-        if !R::holds(Rule::StopBeforeStart)
-            && let Some(node) = wanted
-            && nodes.get(&node) == Some(&NodeSituation::Online)
-        {
-            next.grants.insert(group.clone(), Grant::held(node, stamp));
-            return Some(GrantChange::Released { from, proof: StopProof::Missing });
-        }
-        let reachable =
+/// Whether another dropped group that starts after this one must stop first. As with configured
+/// groups, there is no wait for a silent owner or a failed stop. An owner that has not checked
+/// yet may be running it.
+fn stops_later<R: Rules>(
+    view: View<'_, R>,
+    local: &LocalGroups<R>,
+    next: &Record,
+    cluster: &Cluster,
+    group: &GroupId,
+    nodes: &BTreeMap<NodeId, NodeSituation>,
+) -> bool {
+    let reports = local.reports(view);
+    let dropped = next.retired.iter().filter(|(other, _)| cluster.group(other).is_none());
+    let mut after = dropped.filter(|(_, spec)| spec.starts_after.contains(group));
+    after.any(|(other, _)| {
+        let Some(owner) = next.owner(other) else { return false };
+        let heard =
             matches!(nodes.get(owner), Some(NodeSituation::Online | NodeSituation::Joining));
-        if grant.state == GrantState::Held && reachable {
-            next.grants.insert(
-                group.clone(),
-                Grant { state: GrantState::Ending, ..Grant::held(owner.clone(), stamp) },
-            );
-            return Some(GrantChange::StopOrdered { on: from });
+        let report = reports.get(owner).and_then(|report| report.groups.get(other));
+        heard
+            && report.is_none_or(|report| {
+                !report.phase.is_stopped() && report.phase != GroupPhase::StopFailed
+            })
+    })
+}
+
+/// The daemon instances that a device or the operator has proved dead. Silence and T_out do not
+/// count, because the machine may only be paused (H25).
+fn deaths<R: Rules>(view: View<'_, R>) -> BTreeMap<NodeId, Incarnation> {
+    let proofs = view.peers().iter().filter_map(|(name, peer)| {
+        let run = peer.proof.as_ref()?.incarnation?;
+        (peer.session.live() == Some(run)).then(|| (name.clone(), run))
+    });
+    proofs.collect()
+}
+
+/// R11 for one group that has an owner. Returns the change, for `crm why`.
+fn change_grant<R: Rules>(
+    view: View<'_, R>,
+    local: &LocalGroups<R>,
+    next: &mut Record,
+    cluster: &Cluster,
+    group: &GroupId,
+    grant: &Grant,
+    wanted: Option<NodeId>,
+    wait: bool,
+    nodes: &BTreeMap<NodeId, NodeSituation>,
+    may_run: &MayRun,
+) -> Option<GrantChange> {
+    let (owner, from) = (&grant.owner, grant.owner.clone());
+    let stamp = next.stamp;
+    let free = owner_is_proved_off(view, local, next, cluster, group, grant);
+    let goes_to = |node: &NodeId| {
+        !wait
+            && nodes.get(node) == Some(&NodeSituation::Online)
+            && !may_run.elsewhere_but(group, node, owner)
+    };
+    // A primary is chosen only while no node has the role, so a stopped one gives it up even if it is wanted back.
+    let vacates = grant.state == GrantState::Ending
+        && free.is_some()
+        && cluster.managed_by(group).is_some()
+        && next.intents.maintenance.is_none();
+    if wanted.as_ref() == Some(owner) && !vacates {
+        // Ending and wanted back: only after its stop is proved (R11).
+        if grant.state == GrantState::Ending && free.is_some() && goes_to(owner) {
+            next.grants.insert(group.clone(), Grant::held(owner.clone(), stamp));
+            return Some(GrantChange::Returned { to: from });
         }
-        None
+        return None;
+    }
+    if let Some(proof) = free {
+        let is_clear = |node: &NodeId| local.reported_copy(view, group, node).is_none();
+        return match wanted.filter(|node| goes_to(node) && is_clear(node)) {
+            Some(node) => {
+                let change = GrantChange::Moved { from, to: node.clone(), proof };
+                let held = Grant { deaths: deaths(view), ..Grant::held(node, stamp) };
+                next.grants.insert(group.clone(), held);
+                Some(change)
+            }
+            None => {
+                next.grants.remove(group);
+                Some(GrantChange::Released { from, proof })
+            }
+        };
+    }
+    if !R::holds(Rule::OwnerStays) && grant.state == GrantState::Held {
+        next.grants.remove(group);
+        return Some(GrantChange::Released { from, proof: StopProof::Missing });
+    }
+    if !R::holds(Rule::StopBeforeStart)
+        && let Some(node) = wanted
+        && nodes.get(&node) == Some(&NodeSituation::Online)
+    {
+        next.grants.insert(group.clone(), Grant::held(node, stamp));
+        return Some(GrantChange::Released { from, proof: StopProof::Missing });
+    }
+    let reachable =
+        matches!(nodes.get(owner), Some(NodeSituation::Online | NodeSituation::Joining));
+    if grant.state == GrantState::Held && reachable {
+        next.grants.insert(
+            group.clone(),
+            Grant { state: GrantState::Ending, ..Grant::held(owner.clone(), stamp) },
+        );
+        return Some(GrantChange::StopOrdered { on: from });
+    }
+    None
+}
+
+/// When the nodes meet again, a group that was taken on silence becomes a grant like any other:
+/// the newer holder keeps it.
+pub(super) fn reconcile_taken<R: Rules>(
+    view: View<'_, R>,
+    local: &LocalGroups<R>,
+    next: &mut Record,
+    cluster: &Cluster,
+) {
+    if cluster.fencing != Fencing::None || !view.reaches_a_quorum(next) {
+        return;
+    }
+    let stamp = next.stamp;
+    let mut taken: Vec<(GroupId, NodeId)> =
+        local.taken_groups().into_iter().map(|group| (group, view.env.id.clone())).collect();
+    for (name, peer) in view.peers().iter().filter(|(_, peer)| peer.alive) {
+        let Some(beat) = &peer.heartbeat else { continue };
+        // A grant that is newer than the record that the taker had applied takes precedence.
+        let open = beat.taken.iter().filter(|group| {
+            next.grants.get(*group).is_some_and(|grant| grant.since <= beat.obeyed)
+        });
+        taken.extend(open.map(|group| (group.clone(), name.clone())));
+    }
+    for (group, node) in taken {
+        let exempt = cluster.group(&group).is_some_and(|spec| next.moves_on_silence(spec));
+        if exempt && next.owner(&group).is_some_and(|owner| *owner != node) {
+            next.grants.insert(group, Grant::held(node, stamp));
+        }
     }
 }
 

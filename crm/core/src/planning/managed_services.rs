@@ -1,14 +1,17 @@
 //! Managed services in the next record: which node may be the primary, and which standby is in sync.
 
-use crate::consensus::record::{GrantState, Record};
+use super::Effect;
+use crate::consensus::View;
+use crate::data::record::{GrantState, Record};
+use crate::data::replication::{CopyReport, Ledger, Progress, Server, SyncState};
+use crate::data::status::event::{Event, EventData};
+use crate::local_groups::LocalGroups;
 use crate::model::{Cluster, Service, SyncMode};
-use crate::node::Node;
+use crate::outbox::Outbox;
 use crate::placement::NodeSituation;
 use crate::replication::primary_candidates::{Candidates, Election};
 use crate::replication::sync_standby::{Evidence, settle};
-use crate::replication::{CopyReport, Ledger, Progress, Server, SyncState};
 use crate::rules::{Rule, Rules};
-use crate::status::event::{Event, EventData};
 use crate::types::id::{GroupId, NodeId, ServiceId};
 use std::collections::BTreeMap;
 
@@ -19,53 +22,57 @@ type Situations = BTreeMap<NodeId, NodeSituation>;
 /// The online nodes of a service, each with its last report.
 type Copies<'a> = BTreeMap<&'a NodeId, Option<&'a CopyReport>>;
 
-impl<R: Rules> Node<R> {
-    /// Brings the ledgers up to date, and says for the group of each service which nodes may get it.
-    pub(super) fn elect_primaries(
-        &mut self,
-        next: &mut Record,
-        cluster: &Cluster,
-        nodes: &Situations,
-    ) -> BTreeMap<GroupId, Election> {
-        self.forget_dropped_ledgers(next, cluster);
-        if !R::holds(Rule::PromotionAwaitsProof) {
-            let lost = |owner: &NodeId| nodes.get(owner) == Some(&NodeSituation::Lost);
-            next.grants.retain(|id, grant| cluster.managed_by(id).is_none() || !lost(&grant.owner));
-        }
-        for (id, known) in self.local.keepers.progress() {
-            let recorded = next.ledgers.get_mut(&id).and_then(|ledger| ledger.progress.as_mut());
-            recorded.into_iter().for_each(|recorded| recorded.merge(&known));
-        }
-        note_grants(next, cluster);
-        let (mut elections, mut events) = (BTreeMap::new(), Vec::new());
-        for service in cluster.managed() {
-            let reports = self.reports();
-            let online = |node: &&NodeId| nodes.get(*node) == Some(&NodeSituation::Online);
-            let copy = |node| reports.get(node).and_then(|report| report.copies.get(&service.id));
-            let copies: Copies<'_> =
-                service.nodes.iter().filter(online).map(|node| (node, copy(node))).collect();
-            let upgraded = self.all_understand(KNOWS_PROGRESS);
-            let mut told = Vec::from_iter(note_rollback(next, service, &copies));
-            let reported = note_primary_report::<R>(next, service, &copies, nodes, upgraded);
-            told.extend(reported.unwrap_or_default());
-            events
-                .extend(told.into_iter().map(|data| Event::from(data).group(&service.group_id())));
-            elections.insert(service.group_id(), elect::<R>(next, service, copies, nodes));
-        }
-        events.into_iter().for_each(|event| self.event(event));
-        elections
+/// Brings the ledgers up to date, and says for the group of each service which nodes may get it.
+pub(super) fn elect_primaries<R: Rules>(
+    view: View<'_, R>,
+    local: &LocalGroups<R>,
+    next: &mut Record,
+    cluster: &Cluster,
+    nodes: &Situations,
+    out: &mut Outbox<Effect>,
+) -> BTreeMap<GroupId, Election> {
+    forget_dropped_ledgers(view, local, next, cluster);
+    if !R::holds(Rule::PromotionAwaitsProof) {
+        let lost = |owner: &NodeId| nodes.get(owner) == Some(&NodeSituation::Lost);
+        next.grants.retain(|id, grant| cluster.managed_by(id).is_none() || !lost(&grant.owner));
     }
+    for (id, known) in local.progress() {
+        let recorded = next.ledgers.get_mut(&id).and_then(|ledger| ledger.progress.as_mut());
+        recorded.into_iter().for_each(|recorded| recorded.merge(&known));
+    }
+    note_grants(next, cluster);
+    let (mut elections, mut events) = (BTreeMap::new(), Vec::new());
+    for service in cluster.managed() {
+        let reports = local.reports(view);
+        let online = |node: &&NodeId| nodes.get(*node) == Some(&NodeSituation::Online);
+        let copy = |node| reports.get(node).and_then(|report| report.copies.get(&service.id));
+        let copies: Copies<'_> =
+            service.nodes.iter().filter(online).map(|node| (node, copy(node))).collect();
+        let upgraded = view.all_understand(KNOWS_PROGRESS);
+        let mut told = Vec::from_iter(note_rollback(next, service, &copies));
+        let reported = note_primary_report::<R>(next, service, &copies, nodes, upgraded);
+        told.extend(reported.unwrap_or_default());
+        events.extend(told.into_iter().map(|data| Event::from(data).group(&service.group_id())));
+        elections.insert(service.group_id(), elect::<R>(next, service, copies, nodes));
+    }
+    events.into_iter().for_each(|event| out.event(event));
+    elections
+}
 
-    /// The ledger of a dropped service stays until the nodes have stopped its servers.
-    fn forget_dropped_ledgers(&self, next: &mut Record, cluster: &Cluster) {
-        let Record { ledgers, retired, .. } = next;
-        ledgers.retain(|id, _| {
-            let group = GroupId::new(id.as_str());
-            cluster.managed_by(&group).is_some()
-                || retired.contains_key(&group)
-                || self.reports().values().any(|report| report.copies.contains_key(id))
-        });
-    }
+/// The ledger of a dropped service stays until the nodes have stopped its servers.
+fn forget_dropped_ledgers<R: Rules>(
+    view: View<'_, R>,
+    local: &LocalGroups<R>,
+    next: &mut Record,
+    cluster: &Cluster,
+) {
+    let Record { ledgers, retired, .. } = next;
+    ledgers.retain(|id, _| {
+        let group = GroupId::new(id.as_str());
+        cluster.managed_by(&group).is_some()
+            || retired.contains_key(&group)
+            || local.reports(view).values().any(|report| report.copies.contains_key(id))
+    });
 }
 
 /// Whether the ledgers need a new record. Small advances of the log do not.

@@ -1,100 +1,224 @@
 //! Planning: turns placement's choices into safe changes of the record (R11, R14, R18, R19).
 
-pub(crate) mod data_checks;
+mod data_checks;
 mod evidence;
-pub(crate) mod external_fault_timers;
 mod external_fault_wait;
 mod failback_backoff;
 mod failures;
 mod grants;
-mod managed_services;
-pub(crate) mod need_timers;
+pub(crate) mod managed_services;
 mod needs;
 mod placement_input;
-pub(crate) mod removed_resources;
 mod retry_backoff;
-mod rolling_restart;
+pub(crate) mod rolling_restart;
 mod stale_copies;
 mod stop_proof;
 #[cfg(test)]
 mod tests;
-mod tie_wait;
+pub(crate) mod tie_wait;
 mod voters;
 mod watchdog_proof;
 
-pub(crate) use managed_services::forget_failures;
-
-use crate::consensus::record::Record;
+use crate::consensus::View;
+use crate::data::data_report::CheckRequest;
+use crate::data::packet::Leading;
+use crate::data::record::Record;
+use crate::data::status::Decision;
+use crate::env::Env;
+use crate::local_groups::LocalGroups;
 use crate::model::Cluster;
-use crate::node::Node;
-use crate::protocol::packet::Report;
+use crate::outbox::Outbox;
+use crate::placement::{Choice, Placement, removed_resources};
 use crate::rules::Rules;
-use crate::types::id::NodeId;
-use std::collections::BTreeMap;
+use crate::types::backoff::Backoff;
+use crate::types::hashing::hash_by;
+use crate::types::id::{Epoch, GroupId, NodeId};
+use crate::types::time::Time;
+use crate::witness_store::client::StoreClient;
+use data_checks::DataChecks;
+use external_fault_wait::ExternalFaultTimers;
+use failures::{answer_cleared, count_failures};
+use grants::reconcile_taken;
+use needs::NeedTimers;
+use stale_copies::mark_stale_copies;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
+use tie_wait::measure_tie_wait;
 
-impl<R: Rules> Node<R> {
-    /// Makes the next record from commands, reports and placement, and proposes it if it differs.
-    pub(crate) fn plan(&mut self) {
-        let (Some(current), Some(cluster)) =
-            (self.store.newest.record.clone(), self.config.clone())
-        else {
-            return;
+/// Decisions remembered per group, for `crm why`.
+const DECISIONS_MAX: usize = 8;
+
+/// What a coordinator remembers from one plan to the next. Each term begins with a new one.
+#[derive(Clone, Debug)]
+pub(crate) struct Planner {
+    /// An input of the placement has changed.
+    dirty: bool,
+    placement: Placement,
+    /// When each failure was first seen by this coordinator, for its expiry.
+    failing_since: BTreeMap<(GroupId, NodeId), Time>,
+    /// Groups that wait on their owner for an external fault to end.
+    waiting: BTreeMap<GroupId, ExternalFaultTimers>,
+    needs: NeedTimers,
+    data_checks: DataChecks,
+    /// Groups that have failed, now or recently, on every node where they could run.
+    retries: BTreeMap<GroupId, Backoff>,
+    decisions: BTreeMap<GroupId, VecDeque<Decision>>,
+    /// Next moment at which time alone may change the plan.
+    plan_at: Option<Time>,
+}
+
+// The placement is derived from the other fields, and the decisions are only displayed.
+hash_by!(Planner: dirty plan_at failing_since waiting needs data_checks retries);
+
+/// The effects of planning on the other components.
+#[derive(Debug)]
+pub(crate) enum Effect {
+    /// All nodes are to probe these named checks now.
+    Reprobe(BTreeMap<String, Time>),
+    /// This node is to check these groups' replicated data.
+    CheckData(BTreeMap<GroupId, CheckRequest>),
+    /// That node has a new request, which does not wait for the next heartbeat.
+    SendHeartbeat(NodeId),
+}
+
+impl Planner {
+    pub(crate) fn new(epoch: Epoch) -> Planner {
+        Planner {
+            dirty: true,
+            placement: Placement::default(),
+            failing_since: BTreeMap::new(),
+            waiting: BTreeMap::new(),
+            needs: NeedTimers::default(),
+            data_checks: DataChecks::new(epoch),
+            retries: BTreeMap::new(),
+            decisions: BTreeMap::new(),
+            plan_at: None,
+        }
+    }
+
+    /// Where the last plan wanted the group, and why.
+    pub(crate) fn choice(&self, group: &GroupId) -> Option<&Choice> {
+        self.placement.groups.get(group)
+    }
+
+    pub(crate) fn decisions(&self, group: &GroupId) -> Vec<Decision> {
+        self.decisions.get(group).into_iter().flatten().cloned().collect()
+    }
+
+    /// Adds the open requests for that node to a heartbeat.
+    pub(crate) fn add_requests(&self, to: &NodeId, leading: &mut Leading) {
+        leading.reprobe.clone_from(&self.needs.reprobe);
+        leading.check_data = self.data_checks.addressed_to(to);
+    }
+
+    fn decided(&mut self, group: &GroupId, decision: Decision) {
+        let decisions = self.decisions.entry(group.clone()).or_default();
+        if decisions.len() == DECISIONS_MAX {
+            decisions.pop_front();
+        }
+        decisions.push_back(decision);
+    }
+
+    /// An input of the plan has changed.
+    pub(crate) fn replan(&mut self) {
+        self.dirty = true;
+    }
+
+    pub(crate) fn plan_again_at(&mut self, at: Option<Time>) {
+        self.plan_at = self.plan_at.into_iter().chain(at).min();
+    }
+
+    /// Whether a plan is to be made now. Only one record is in flight at a time (R8).
+    pub(crate) fn take_due_plan<R: Rules>(
+        &mut self,
+        view: View<'_, R>,
+        has_commands: bool,
+    ) -> bool {
+        self.dirty |= self.plan_at.take_if(|at| *at <= view.env.now).is_some();
+        view.may_propose() && (std::mem::take(&mut self.dirty) || has_commands)
+    }
+
+    /// When the coordinator has to plan, or its lease ends.
+    pub(crate) fn deadline<R: Rules>(&self, view: View<'_, R>, has_commands: bool) -> Option<Time> {
+        let lease = view.coordinator_lease_until().filter(|until| *until > view.env.now)?;
+        let has_work = view.may_propose() && (self.dirty || has_commands);
+        let work = has_work.then(|| view.awaits_follower_until().unwrap_or(view.env.now));
+        [Some(lease), self.plan_at, work].into_iter().flatten().min()
+    }
+
+    /// Brings everything in `next` up to date, except the grants. Returns the configuration by which the grants are changed then.
+    ///
+    /// A node that cannot read a new configuration reports that once it has it, and must be given nothing. So the result is `None` if the configuration changes, and grants follow one round later.
+    pub(crate) fn update_record<R: Rules>(
+        &mut self,
+        view: View<'_, R>,
+        witness_store: &StoreClient,
+        local: &LocalGroups<R>,
+        next: &mut Record,
+        out: &mut Outbox<Effect>,
+    ) -> Option<Arc<Cluster>> {
+        let (current, in_force) = (view.record()?, view.env.config.as_ref()?);
+        let planned = planned_cluster(view.env, current, next);
+        match &planned {
+            Some(planned) => removed_resources::keep(next, in_force, planned),
+            None => forget_what_ended(view, local, current, next, in_force),
+        }
+        let cluster = planned.as_ref().unwrap_or(in_force);
+
+        // Update the stale marks and the failures, because placement reads them.
+        answer_cleared(view, next);
+        mark_stale_copies(view, local, next, out);
+        count_failures(view, local, next, cluster, out);
+        self.forget_what_expired(view, local, next, cluster);
+        self.try_again(view, local, next, cluster, out);
+
+        // Record which nodes have watchdogs and votes.
+        self.note_armed(view, local, next, cluster);
+        self.change_voters(view, witness_store, local, next, cluster, out);
+
+        reconcile_taken(view, local, next, cluster);
+        measure_tie_wait(view, local, next, cluster);
+        planned.is_none().then(|| in_force.clone())
+    }
+}
+
+/// The configuration that `next` carries, when a command just changed it.
+fn planned_cluster(env: &Env, current: &Record, next: &Record) -> Option<Arc<Cluster>> {
+    if current.config.digest == next.config.digest {
+        return None;
+    }
+    (env.parse)(&next.config.text).ok().map(Arc::new)
+}
+
+/// Completes `next`. Returns whether it has to be proposed even if no command waits for it.
+pub(crate) fn finish_plan<R: Rules>(view: View<'_, R>, next: &mut Record) -> bool {
+    let Record { retired, grants, .. } = next;
+    retired.retain(|group, _| grants.contains_key(group));
+    view.record()
+        .is_some_and(|current| differs(current, next) || current.old_voters != current.voters)
+}
+
+/// Forgets a group's old definition once its owner has applied the current record and runs
+/// nothing of it. A dropped group's definition is removed with its grant.
+fn forget_what_ended<R: Rules>(
+    view: View<'_, R>,
+    local: &LocalGroups<R>,
+    current: &Record,
+    next: &mut Record,
+    cluster: &Cluster,
+) {
+    if view.coordinating().is_none_or(|own| own.committed != Some(current.stamp)) {
+        return;
+    }
+    let reports = local.reports(view);
+    let Record { retired, grants, .. } = next;
+    retired.retain(|id, _| {
+        let Some(grant) = grants.get(id).filter(|_| cluster.group(id).is_some()) else {
+            return true;
         };
-        let Some(epoch) = self.coordinating().map(|coordinator| coordinator.epoch) else { return };
-        let mut next = current.successor(epoch);
-        let replies = self.carry_out_commands(&mut next);
-        let planned = self.planned_cluster(&current, &next);
-        let same = planned.is_none();
-        let cluster = match planned {
-            Some(planned) => {
-                removed_resources::keep(&mut next, &cluster, &planned);
-                planned
-            }
-            None => {
-                self.forget_what_ended(&current, &mut next, &cluster);
-                cluster
-            }
-        };
-        self.answer_cleared(&mut next);
-        self.mark_stale_copies(&mut next);
-        self.count_failures(&mut next, &cluster);
-        self.forget_what_expired(&mut next, &cluster);
-        self.try_again(&mut next, &cluster);
-        self.note_armed(&mut next, &cluster);
-        self.change_voters(&mut next, &cluster);
-        self.reconcile_taken(&mut next, &cluster);
-        self.measure_tie_wait(&mut next, &cluster);
-        // A node that cannot read this configuration reports that once it has it, and must be given
-        // nothing. So grants follow one round later.
-        if same {
-            self.change_grants(&mut next, &cluster);
-        }
-        let Record { retired, grants, .. } = &mut next;
-        retired.retain(|group, _| grants.contains_key(group));
-        if !replies.is_empty() || differs(&current, &next) || current.old_voters != current.voters {
-            self.propose(next, replies);
-        }
-    }
-
-    /// The configuration that `next` carries, when a command just changed it.
-    fn planned_cluster(&self, current: &Record, next: &Record) -> Option<Arc<Cluster>> {
-        if current.config.digest == next.config.digest {
-            return None;
-        }
-        (self.parse)(&next.config.text).ok().map(Arc::new)
-    }
-
-    /// Newest report of every member, this node's own included.
-    pub(crate) fn reports(&self) -> BTreeMap<&NodeId, &Report> {
-        let mut reports: BTreeMap<&NodeId, &Report> = self
-            .peers
-            .iter()
-            .filter_map(|(name, peer)| peer.report.as_ref().map(|report| (name, report)))
-            .collect();
-        reports.insert(&self.id, &self.local.report);
-        reports
-    }
+        let report = reports.get(&grant.owner).filter(|report| report.obeyed == current.stamp);
+        report.and_then(|report| report.groups.get(id)).is_none_or(|group| group.redefining)
+    });
 }
 
 /// Whether two records differ in more than their stamps and history.

@@ -5,16 +5,20 @@
 //! and one that passes ends the wait after a failure.
 
 use super::failback_backoff::longer_delays;
-use super::need_timers::NeedTimers;
-use crate::consensus::record::{GrantState, Record};
+use super::{Effect, Planner};
+use crate::consensus::View;
+use crate::data::record::{GrantState, Record};
+use crate::data::status::{NeedReport, NeedState, UnmetNeed};
+use crate::env::Env;
+use crate::local_groups::LocalGroups;
 use crate::model::{Cluster, Failback, Group};
-use crate::node::Node;
+use crate::outbox::Outbox;
 use crate::placement::{NeedsSituation, NodeSituation, Placement};
 use crate::rules::{Rule, Rules};
-use crate::status::{NeedReport, NeedState, UnmetNeed};
 use crate::types::id::{CheckId, GroupId, NodeId};
 use crate::types::time::{Span, Time};
 use std::collections::BTreeMap;
+use std::hash::Hash;
 
 /// Covers the way of a report, and the jitter of the nodes' timers.
 const MARGIN: Span = Span::millis(100);
@@ -45,27 +49,42 @@ fn skew(cluster: &Cluster, need: &str, has_reprobed: bool) -> Skew {
     Skew { failure, recovery: round + check.timeout + MARGIN }
 }
 
-impl<R: Rules> Node<R> {
-    pub(super) fn needs_situation(
+/// What the coordinator remembers about needs from one plan to the next.
+#[derive(Clone, Debug, Default, Hash)]
+pub(super) struct NeedTimers {
+    /// The state of each need on each online node, and since when.
+    pub(super) since: BTreeMap<(String, NodeId), (NeedState, Time)>,
+    /// The present requests for probes: see [`crate::data::packet::Leading::reprobe`].
+    pub(super) reprobe: BTreeMap<String, Time>,
+    /// The failed needs of each group on its owner.
+    pub(super) failed_on_owner: BTreeMap<GroupId, Vec<UnmetNeed>>,
+    /// Since when a node has been fit for a group with a `failback_delay`.
+    pub(super) fit_since: BTreeMap<(GroupId, NodeId), Time>,
+}
+
+impl Planner {
+    pub(super) fn needs_situation<R: Rules>(
         &mut self,
+        view: View<'_, R>,
+        local: &LocalGroups<R>,
         next: &Record,
         cluster: &Cluster,
         nodes: &BTreeMap<NodeId, NodeSituation>,
+        out: &mut Outbox<Effect>,
     ) -> NeedsSituation {
-        let now = self.now;
+        let now = view.env.now;
         let mut reports: BTreeMap<&str, Reports<'_>> = BTreeMap::new();
         for need in cluster.groups.iter().flat_map(|group| &group.needs) {
-            reports.entry(need).or_insert_with(|| self.reports_on(need, next, nodes));
+            reports.entry(need).or_insert_with(|| reports_on(view, local, need, next, nodes));
         }
-        let node_reports = self.reports().into_iter();
+        let node_reports = local.reports(view).into_iter();
         let reprobed: BTreeMap<NodeId, BTreeMap<String, Time>> =
             node_reports.map(|(node, report)| (node.clone(), report.reprobed.clone())).collect();
         let mut situation = NeedsSituation {
             longer_delays: longer_delays(next, cluster),
             ..NeedsSituation::default()
         };
-        let Some(coordinator) = self.coordinating_mut() else { return situation };
-        let timers = &mut coordinator.needs;
+        let timers = &mut self.needs;
         timers.note_states(&reports, now);
         let failed_before = std::mem::take(&mut timers.failed_on_owner);
         let (mut wake_ups, mut requests) = (Vec::new(), BTreeMap::new());
@@ -122,61 +141,29 @@ impl<R: Rules> Node<R> {
                 situation.failback_due.insert(key.clone());
             }
         }
-        self.request_probes(requests);
+        self.request_probes(requests, out);
         self.plan_again_at(wake_ups.into_iter().min());
         situation
     }
 
     /// A new request does not wait for the next heartbeat.
-    fn request_probes(&mut self, requests: BTreeMap<String, Time>) {
-        let Some(coordinator) = self.coordinating_mut() else { return };
-        let before = std::mem::replace(&mut coordinator.needs.reprobe, requests.clone());
+    fn request_probes(&mut self, requests: BTreeMap<String, Time>, out: &mut Outbox<Effect>) {
+        let before = std::mem::replace(&mut self.needs.reprobe, requests.clone());
         if requests.iter().any(|(need, request)| before.get(need) != Some(request)) {
-            self.reprobe(&requests);
-            for peer in Vec::from_iter(self.peers.keys().cloned()) {
-                self.send_heartbeat(&peer);
-            }
+            out.push(Effect::Reprobe(requests));
         }
-    }
-
-    /// What an operator has ordered counts before the nodes report it, because they carry it out a moment apart.
-    fn reports_on<'a>(
-        &self,
-        need: &str,
-        next: &Record,
-        nodes: &'a BTreeMap<NodeId, NodeSituation>,
-    ) -> Reports<'a> {
-        let (reports, id) = (self.reports(), GroupId::new(need));
-        let failed = |reason: &str| NeedReport {
-            state: NeedState::Failed,
-            reason: reason.to_owned(),
-            ..NeedReport::default()
-        };
-        let restarted = next.intents.rolling.get(&id).and_then(|restart| restart.nodes.first());
-        let online = nodes.iter().filter(|(_, situation)| **situation == NodeSituation::Online);
-        let report_of = |node: &NodeId| {
-            if next.intents.stopped.contains(&id) {
-                failed("an operator stopped it")
-            } else if restarted == Some(node) {
-                failed("an operator restarts it")
-            } else {
-                let report = reports.get(node).and_then(|report| report.needs.get(need));
-                report.cloned().unwrap_or_else(NeedReport::missing)
-            }
-        };
-        online.map(|(node, _)| (node, report_of(node))).collect()
     }
 
     /// Notes since when each node has been fit for the groups that have a `failback_delay`.
     pub(super) fn time_failbacks(
         &mut self,
+        env: &Env,
         cluster: &Cluster,
         needs: &NeedsSituation,
         placement: &Placement,
     ) {
-        let now = self.now;
-        let Some(coordinator) = self.coordinating_mut() else { return };
-        let before = std::mem::take(&mut coordinator.needs.fit_since);
+        let now = env.now;
+        let before = std::mem::take(&mut self.needs.fit_since);
         let is_delayed = |it: &&Group| {
             let has_longer = needs.longer_delays.keys().any(|(group, _)| *group == it.id);
             it.failback == Failback::Auto && (it.failback_delay > Span::ZERO || has_longer)
@@ -190,11 +177,40 @@ impl<R: Rules> Node<R> {
                 let since = before.get(&key).copied().unwrap_or(now);
                 let due = since + needs.failback_delay(group, &verdict.node);
                 wake_ups.extend(Some(due).filter(|at| *at > now));
-                coordinator.needs.fit_since.insert(key, since);
+                self.needs.fit_since.insert(key, since);
             }
         }
         self.plan_again_at(wake_ups.into_iter().min());
     }
+}
+
+/// What an operator has ordered counts before the nodes report it, because they carry it out a moment apart.
+fn reports_on<'a, R: Rules>(
+    view: View<'_, R>,
+    local: &LocalGroups<R>,
+    need: &str,
+    next: &Record,
+    nodes: &'a BTreeMap<NodeId, NodeSituation>,
+) -> Reports<'a> {
+    let (reports, id) = (local.reports(view), GroupId::new(need));
+    let failed = |reason: &str| NeedReport {
+        state: NeedState::Failed,
+        reason: reason.to_owned(),
+        ..NeedReport::default()
+    };
+    let restarted = next.intents.rolling.get(&id).and_then(|restart| restart.nodes.first());
+    let online = nodes.iter().filter(|(_, situation)| **situation == NodeSituation::Online);
+    let report_of = |node: &NodeId| {
+        if next.intents.stopped.contains(&id) {
+            failed("an operator stopped it")
+        } else if restarted == Some(node) {
+            failed("an operator restarts it")
+        } else {
+            let report = reports.get(node).and_then(|report| report.needs.get(need));
+            report.cloned().unwrap_or_else(NeedReport::missing)
+        }
+    };
+    online.map(|(node, _)| (node, report_of(node))).collect()
 }
 
 impl NeedTimers {

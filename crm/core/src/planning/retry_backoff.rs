@@ -3,19 +3,30 @@
 //! The coordinator clears the group's failures in the record, as `crm clear` does. Their cause may
 //! be gone, and a retry costs nothing while the group runs nowhere.
 
-use crate::consensus::record::{Failures, Record};
+use super::{Effect, Planner};
+use crate::consensus::View;
+use crate::data::packet::GroupPhase;
+use crate::data::record::{Failures, Record};
+use crate::data::status::event::EventData;
+use crate::local_groups::LocalGroups;
 use crate::model::Cluster;
-use crate::node::Node;
-use crate::protocol::packet::GroupPhase;
+use crate::outbox::Outbox;
 use crate::rules::Rules;
-use crate::status::event::EventData;
 use crate::types::id::GroupId;
+use crate::types::time::Time;
 
-impl<R: Rules> Node<R> {
+impl Planner {
     /// Forgets the failures of groups whose pause is over.
-    pub(super) fn try_again(&mut self, next: &mut Record, cluster: &Cluster) {
-        let now = self.now;
-        let reports = self.reports();
+    pub(super) fn try_again<R: Rules>(
+        &mut self,
+        view: View<'_, R>,
+        local: &LocalGroups<R>,
+        next: &mut Record,
+        cluster: &Cluster,
+        out: &mut Outbox<Effect>,
+    ) {
+        let now = view.env.now;
+        let reports = local.reports(view);
         let runs = |group: &GroupId| {
             let report = next.owner(group).and_then(|owner| reports.get(owner));
             let state = report.and_then(|report| report.groups.get(group));
@@ -23,36 +34,45 @@ impl<R: Rules> Node<R> {
         };
         let groups: Vec<(&GroupId, bool)> =
             cluster.groups.iter().map(|group| (&group.id, runs(&group.id))).collect();
-        let Some(coordinator) = self.coordinating_mut() else { return };
-        coordinator.retries.retain(|group, _| cluster.group(group).is_some());
+        self.retries.retain(|group, _| cluster.group(group).is_some());
         let intents = &next.intents;
         let mut tried = Vec::new();
         for (group, runs) in groups {
             // The last placement says where the group stands.
-            let choice = coordinator.placement.groups.get(group);
+            let choice = self.placement.groups.get(group);
             let nowhere = choice.is_some_and(|choice| choice.node.is_none() && !choice.wait);
             let wanted = intents.maintenance.is_none()
                 && !intents.cluster_stopped
                 && !intents.stopped.contains(group);
             let failed = next.failures.get(group).is_some_and(|nodes| nodes.values().any(passes));
             if nowhere && wanted && failed && !next.grants.contains_key(group) {
-                let retry = coordinator.retries.entry(group.clone()).or_default();
+                let retry = self.retries.entry(group.clone()).or_default();
                 if retry.is_due(now) {
                     tried.push((group.clone(), retry.pause()));
                 }
-            } else if let Some(retry) = coordinator.retries.get_mut(group) {
+            } else if let Some(retry) = self.retries.get_mut(group) {
                 if runs { retry.works(now) } else { retry.rests() }
             }
         }
-        let look_again = coordinator.retries.values().filter_map(|retry| retry.at).min();
+        let look_again = self.retries.values().filter_map(|retry| retry.at).min();
         for (group, pause) in tried {
             if let Some(nodes) = next.failures.get_mut(&group) {
                 nodes.retain(|_, failures| !passes(failures));
             }
             next.failures.retain(|_, nodes| !nodes.is_empty());
-            self.event(EventData::Retrying { group, next_in: pause });
+            out.event(EventData::Retrying { group, next_in: pause });
         }
         self.plan_again_at(look_again);
+    }
+
+    /// When a group that has failed everywhere is tried again.
+    pub(crate) fn retry_at(&self, group: &GroupId) -> Option<Time> {
+        self.retries.get(group)?.at
+    }
+
+    /// `crm clear` resets the pause of one group, or of all.
+    pub(crate) fn reset_retries(&mut self, group: Option<&GroupId>) {
+        self.retries.retain(|name, _| group.is_some_and(|group| group != name));
     }
 }
 

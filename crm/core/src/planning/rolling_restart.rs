@@ -2,14 +2,18 @@
 //!
 //! Each step is in the record, so the restart outlives the command, a daemon's reload and a change of the coordinator.
 
-use crate::consensus::record::{GrantState, Record, RestartStep, RollingRestart};
+use super::Effect;
+use super::placement_input::situations;
+use crate::consensus::View;
+use crate::data::packet::GroupPhase;
+use crate::data::record::{GrantState, Record, RestartStep, RollingRestart};
+use crate::data::status::NeedState;
+use crate::data::status::event::EventData;
+use crate::local_groups::LocalGroups;
 use crate::model::{Cluster, Group};
-use crate::node::Node;
+use crate::outbox::Outbox;
 use crate::placement::{NodeSituation, Placement};
-use crate::protocol::packet::GroupPhase;
 use crate::rules::Rules;
-use crate::status::NeedState;
-use crate::status::event::EventData;
 use crate::types::id::{NodeId, ServiceId};
 use std::collections::BTreeMap;
 
@@ -22,94 +26,101 @@ enum Next {
     Abort(String),
 }
 
-impl<R: Rules> Node<R> {
-    /// The nodes in the order of a restart. A fault in the service's new settings then shows first where it costs least: on a node
-    /// where the service is down anyway, or that has none of its groups.
-    pub(crate) fn restart_order(
-        &self,
-        service: &Group,
-        next: &Record,
-        cluster: &Cluster,
-    ) -> Vec<NodeId> {
-        let (name, reports) = (service.id.as_str(), self.reports());
-        let online = self.situations(next, cluster).into_iter();
-        let online = online.filter(|(_, situation)| *situation == NodeSituation::Online);
-        let mut nodes: Vec<NodeId> = online.map(|(node, _)| node).collect();
-        nodes.retain(|node| service.is_allowed_on(node) && !next.intents.standby.contains(node));
-        nodes.sort_by_cached_key(|node| {
-            let report = reports.get(node).and_then(|report| report.needs.get(name));
-            let owned = cluster.dependents(name).filter(|it| next.owner(&it.id) == Some(node));
-            (report.is_some_and(|it| it.state == NeedState::Healthy), owned.count())
-        });
-        nodes
-    }
+/// The nodes in the order of a restart. A fault in the service's new settings then shows first where it costs least: on a node
+/// where the service is down anyway, or that has none of its groups.
+pub(crate) fn restart_order<R: Rules>(
+    view: View<'_, R>,
+    local: &LocalGroups<R>,
+    service: &Group,
+    next: &Record,
+    cluster: &Cluster,
+) -> Vec<NodeId> {
+    let (name, reports) = (service.id.as_str(), local.reports(view));
+    let online = situations(view, next, cluster).into_iter();
+    let online = online.filter(|(_, situation)| *situation == NodeSituation::Online);
+    let mut nodes: Vec<NodeId> = online.map(|(node, _)| node).collect();
+    nodes.retain(|node| service.is_allowed_on(node) && !next.intents.standby.contains(node));
+    nodes.sort_by_cached_key(|node| {
+        let report = reports.get(node).and_then(|report| report.needs.get(name));
+        let owned = cluster.dependents(name).filter(|it| next.owner(&it.id) == Some(node));
+        (report.is_some_and(|it| it.state == NeedState::Healthy), owned.count())
+    });
+    nodes
+}
 
-    pub(super) fn advance_restarts(
-        &mut self,
-        next: &mut Record,
-        cluster: &Cluster,
-        nodes: &BTreeMap<NodeId, NodeSituation>,
-        placement: &Placement,
-    ) {
-        if next.intents.maintenance.is_some() {
-            return;
-        }
-        for (id, mut restart) in std::mem::take(&mut next.intents.rolling) {
-            let is_wanted = !next.intents.cluster_stopped && !next.intents.stopped.contains(&id);
-            let service = cluster.everywhere_service(id.as_str()).filter(|_| is_wanted);
-            let (Some(spec), Some(node)) = (service, restart.nodes.first().cloned()) else {
-                continue;
-            };
-            let service = ServiceId::new(id.as_str());
-            let follows = match nodes.get(&node) {
-                _ if !spec.is_allowed_on(&node) || next.intents.standby.contains(&node) => {
-                    Next::NodeDone
-                }
-                Some(NodeSituation::Online) if restart.step == RestartStep::MoveGroups => {
-                    match groups_have_left(spec, &node, next, cluster, placement) {
-                        true => Next::Step(RestartStep::Stop),
-                        false => Next::Wait,
-                    }
-                }
-                Some(NodeSituation::Online) => self.after_report(spec, &node, &restart),
-                Some(NodeSituation::Joining | NodeSituation::Awaited) => Next::Wait,
-                _ => Next::Abort("the node is no longer reachable".to_owned()),
-            };
-            match follows {
-                Next::Wait => {}
-                Next::Step(step) => (restart.step, restart.since) = (step, next.stamp),
-                Next::NodeDone => {
-                    restart.nodes.remove(0);
-                    (restart.step, restart.since) = (RestartStep::MoveGroups, next.stamp);
-                }
-                Next::Abort(reason) => {
-                    self.event(EventData::ServiceRestartAborted { node, service, reason });
-                    continue;
-                }
-            }
-            if !restart.nodes.is_empty() {
-                next.intents.rolling.insert(id, restart);
-            }
-        }
+pub(super) fn advance_restarts<R: Rules>(
+    view: View<'_, R>,
+    local: &LocalGroups<R>,
+    next: &mut Record,
+    cluster: &Cluster,
+    nodes: &BTreeMap<NodeId, NodeSituation>,
+    placement: &Placement,
+    out: &mut Outbox<Effect>,
+) {
+    if next.intents.maintenance.is_some() {
+        return;
     }
-
-    /// Only a report that was made under the present step counts.
-    fn after_report(&self, service: &Group, node: &NodeId, restart: &RollingRestart) -> Next {
-        let report = self.reports().remove(node).filter(|report| report.obeyed >= restart.since);
-        let Some(report) = report.and_then(|report| report.needs.get(service.id.as_str())) else {
-            return Next::Wait;
+    for (id, mut restart) in std::mem::take(&mut next.intents.rolling) {
+        let is_wanted = !next.intents.cluster_stopped && !next.intents.stopped.contains(&id);
+        let service = cluster.everywhere_service(id.as_str()).filter(|_| is_wanted);
+        let (Some(spec), Some(node)) = (service, restart.nodes.first().cloned()) else {
+            continue;
         };
-        match (restart.step, report.phase.unwrap_or_default()) {
-            (RestartStep::Stop, phase) if phase.is_stopped() => Next::Step(RestartStep::Start),
-            (RestartStep::Start, GroupPhase::Running) if report.state == NeedState::Healthy => {
+        let service = ServiceId::new(id.as_str());
+        let follows = match nodes.get(&node) {
+            _ if !spec.is_allowed_on(&node) || next.intents.standby.contains(&node) => {
                 Next::NodeDone
             }
-            (RestartStep::Start, GroupPhase::Running) if report.state != NeedState::Pending => {
-                Next::Abort(report.reason.clone())
+            Some(NodeSituation::Online) if restart.step == RestartStep::MoveGroups => {
+                match groups_have_left(spec, &node, next, cluster, placement) {
+                    true => Next::Step(RestartStep::Stop),
+                    false => Next::Wait,
+                }
             }
-            (_, GroupPhase::Failed | GroupPhase::StopFailed) => Next::Abort(report.reason.clone()),
-            _ => Next::Wait,
+            Some(NodeSituation::Online) => after_report(view, local, spec, &node, &restart),
+            Some(NodeSituation::Joining | NodeSituation::Awaited) => Next::Wait,
+            _ => Next::Abort("the node is no longer reachable".to_owned()),
+        };
+        match follows {
+            Next::Wait => {}
+            Next::Step(step) => (restart.step, restart.since) = (step, next.stamp),
+            Next::NodeDone => {
+                restart.nodes.remove(0);
+                (restart.step, restart.since) = (RestartStep::MoveGroups, next.stamp);
+            }
+            Next::Abort(reason) => {
+                out.event(EventData::ServiceRestartAborted { node, service, reason });
+                continue;
+            }
         }
+        if !restart.nodes.is_empty() {
+            next.intents.rolling.insert(id, restart);
+        }
+    }
+}
+
+/// Only a report that was made under the present step counts.
+fn after_report<R: Rules>(
+    view: View<'_, R>,
+    local: &LocalGroups<R>,
+    service: &Group,
+    node: &NodeId,
+    restart: &RollingRestart,
+) -> Next {
+    let report = local.reports(view).remove(node).filter(|report| report.obeyed >= restart.since);
+    let Some(report) = report.and_then(|report| report.needs.get(service.id.as_str())) else {
+        return Next::Wait;
+    };
+    match (restart.step, report.phase.unwrap_or_default()) {
+        (RestartStep::Stop, phase) if phase.is_stopped() => Next::Step(RestartStep::Start),
+        (RestartStep::Start, GroupPhase::Running) if report.state == NeedState::Healthy => {
+            Next::NodeDone
+        }
+        (RestartStep::Start, GroupPhase::Running) if report.state != NeedState::Pending => {
+            Next::Abort(report.reason.clone())
+        }
+        (_, GroupPhase::Failed | GroupPhase::StopFailed) => Next::Abort(report.reason.clone()),
+        _ => Next::Wait,
     }
 }
 

@@ -1,98 +1,91 @@
 //! The evidence that a group runs neither on its owner nor on any other node (R11, R12, H13, H36).
 
-use crate::consensus::quorum::{Weight, weigh};
-use crate::consensus::record::{Grant, GrantState, Record};
+use super::watchdog_proof::is_proved_reset;
+use crate::consensus::View;
+use crate::data::record::{Grant, GrantState, Record};
+use crate::data::status::event::StopProof;
+use crate::local_groups::LocalGroups;
 use crate::membership::peer::ProofBy;
 use crate::model::{Cluster, Fencing};
-use crate::node::Node;
 use crate::placement::NodeSituation;
 use crate::rules::{Rule, Rules};
-use crate::status::event::StopProof;
 use crate::types::id::{GroupId, NodeId};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-impl<R: Rules> Node<R> {
-    /// Whether the owner is known not to run the group, and how that is known.
-    pub(super) fn owner_is_proved_off(
-        &self,
-        next: &Record,
-        cluster: &Cluster,
-        group: &GroupId,
-        grant: &Grant,
-    ) -> Option<StopProof> {
-        let owner = &grant.owner;
-        if let Some(proof) = self.peers.get(owner).and_then(|peer| peer.proof.as_ref()) {
-            return Some(match proof.by {
-                ProofBy::Device => StopProof::Fenced,
-                ProofBy::Operator => StopProof::ConfirmedDead,
-            });
-        }
-        if self.is_proved_reset(owner) {
-            return Some(StopProof::WatchdogReset);
-        }
-        let report = if *owner == self.id {
-            Some(&self.local.report)
-        } else {
-            self.peers.get(owner).and_then(|peer| peer.report.as_ref())
+/// Whether the owner is known not to run the group, and how that is known.
+pub(super) fn owner_is_proved_off<R: Rules>(
+    view: View<'_, R>,
+    local: &LocalGroups<R>,
+    next: &Record,
+    cluster: &Cluster,
+    group: &GroupId,
+    grant: &Grant,
+) -> Option<StopProof> {
+    let owner = &grant.owner;
+    if let Some(proof) = view.peers().get(owner).and_then(|peer| peer.proof.as_ref()) {
+        return Some(match proof.by {
+            ProofBy::Device => StopProof::Fenced,
+            ProofBy::Operator => StopProof::ConfirmedDead,
+        });
+    }
+    if is_proved_reset(view, owner) {
+        return Some(StopProof::WatchdogReset);
+    }
+    let report = if *owner == view.env.id {
+        Some(local.report())
+    } else {
+        view.peers().get(owner).and_then(|peer| peer.report.as_ref())
+    };
+    // H13: only a report made under the version that ended the grant, or a later one.
+    let reported = report.is_some_and(|report| {
+        let bound = report.obeyed >= grant.since || !R::holds(Rule::ReportIsBound);
+        let stopped = match report.groups.get(group) {
+            Some(state) => state.phase.is_stopped(),
+            // A node that has applied this record knows the group. It omits the group from its
+            // report until it has probed it.
+            None => false,
         };
-        // H13: only a report made under the version that ended the grant, or a later one.
-        let reported = report.is_some_and(|report| {
-            let bound = report.obeyed >= grant.since || !R::holds(Rule::ReportIsBound);
-            let stopped = match report.groups.get(group) {
-                Some(state) => state.phase.is_stopped(),
-                // A node that has applied this record knows the group. It omits the group from its
-                // report until it has probed it.
-                None => false,
-            };
-            bound && stopped
-        });
-        if grant.state == GrantState::Ending && reported {
-            return Some(StopProof::Stopped);
-        }
-        // H36: silence is enough where the admin has allowed it. A node that could not commit the
-        // move takes the group without a record (`fencing/unfenced_takeover.rs`). A record that no other node has
-        // would outlive the silence, even if nothing came of it.
-        let silent = self.peers.get(owner).is_some_and(|peer| {
-            !peer.alive && (peer.heard.is_some() || self.startup_wait_is_over())
-        });
-        let waived = cluster.fencing == Fencing::None
-            && !next.armed.contains_key(owner)
-            && cluster.group(group).is_some_and(|spec| next.moves_on_silence(spec));
-        if waived && silent && self.reaches_a_quorum(next) {
-            return Some(StopProof::Silence);
-        }
-        None
+        bound && stopped
+    });
+    if grant.state == GrantState::Ending && reported {
+        return Some(StopProof::Stopped);
     }
-
-    /// Whether enough voters are reachable to commit a record now.
-    pub(crate) fn reaches_a_quorum(&self, record: &Record) -> bool {
-        let heard = self.peers.iter().filter(|(_, peer)| peer.alive).map(|(name, _)| name.clone());
-        let present: BTreeSet<NodeId> =
-            heard.chain([self.id.clone()]).chain(self.confirming_store()).collect();
-        weigh::<R>(record, &present, &self.proved(), self.tie_authority()) == Weight::Decisive
+    // H36: silence is enough where the admin has allowed it. A node that could not commit the
+    // move takes the group without a record (`fencing/unfenced_takeover.rs`). A record that no other node has
+    // would outlive the silence, even if nothing came of it.
+    let silent = view.peers().get(owner).is_some_and(|peer| {
+        !peer.alive && (peer.heard.is_some() || view.env.startup_wait_is_over())
+    });
+    let waived = cluster.fencing == Fencing::None
+        && !next.armed.contains_key(owner)
+        && cluster.group(group).is_some_and(|spec| next.moves_on_silence(spec));
+    if waived && silent && view.reaches_a_quorum(next) {
+        return Some(StopProof::Silence);
     }
+    None
+}
 
-    /// The reachable nodes that have not reported each group stopped. A node that does not know a
-    /// group yet has not probed it.
-    pub(super) fn may_run(
-        &self,
-        nodes: &BTreeMap<NodeId, NodeSituation>,
-        cluster: &Cluster,
-    ) -> MayRun {
-        let mut may_run = MayRun::default();
-        for (node, report) in self.reports() {
-            if nodes.get(node) == Some(&NodeSituation::Online) {
-                for (group, _) in report.groups.iter().filter(|(_, g)| !g.phase.is_stopped()) {
-                    may_run.0.entry(group.clone()).or_default().push(node.clone());
-                }
-                let all = cluster.groups.iter().map(|group| &group.id);
-                for group in all.filter(|group| !report.groups.contains_key(*group)) {
-                    may_run.0.entry(group.clone()).or_default().push(node.clone());
-                }
+/// The reachable nodes that have not reported each group stopped. A node that does not know a
+/// group yet has not probed it.
+pub(super) fn may_run<R: Rules>(
+    view: View<'_, R>,
+    local: &LocalGroups<R>,
+    nodes: &BTreeMap<NodeId, NodeSituation>,
+    cluster: &Cluster,
+) -> MayRun {
+    let mut may_run = MayRun::default();
+    for (node, report) in local.reports(view) {
+        if nodes.get(node) == Some(&NodeSituation::Online) {
+            for (group, _) in report.groups.iter().filter(|(_, g)| !g.phase.is_stopped()) {
+                may_run.0.entry(group.clone()).or_default().push(node.clone());
+            }
+            let all = cluster.groups.iter().map(|group| &group.id);
+            for group in all.filter(|group| !report.groups.contains_key(*group)) {
+                may_run.0.entry(group.clone()).or_default().push(node.clone());
             }
         }
-        may_run
     }
+    may_run
 }
 
 /// The nodes on which each group may be running, by their reports.

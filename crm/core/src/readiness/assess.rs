@@ -1,38 +1,36 @@
 //! Turns the nodes' reports into the readiness of each node for each group.
 
-use super::{NodeFindings, Readiness, ReadinessFault};
-use crate::consensus::record::Record;
+use super::schedule::ReadinessChecks;
+use crate::consensus::View;
+use crate::data::data_report::FindingLevel;
+use crate::data::packet::{GroupPhase, Report};
+use crate::data::readiness::{NodeFindings, Readiness, ReadinessFault};
+use crate::data::record::Record;
+use crate::data::status::Status;
+use crate::env::Env;
+use crate::local_groups::LocalGroups;
 use crate::model::{Cluster, Group};
-use crate::node::Node;
-use crate::protocol::data_report::FindingLevel;
-use crate::protocol::packet::{GroupPhase, Report};
 use crate::rules::Rules;
-use crate::status::Status;
 use crate::types::id::{GroupId, NodeId};
 use std::collections::BTreeMap;
 
-impl<R: Rules> Node<R> {
-    /// Why this node could not take the group over, by its own checks.
-    #[must_use]
-    pub fn unready_here(&self, group: &GroupId) -> Option<&ReadinessFault> {
-        let report = self.readiness.report.as_ref()?;
-        let of_group = report.groups.get(group).into_iter().flat_map(|found| &found.faults);
-        report.node.faults.iter().chain(of_group).next()
-    }
-
+impl ReadinessChecks {
     /// The readiness of each reachable node that may run the group and does not own it.
-    pub(crate) fn readiness_for(
+    pub(crate) fn readiness_for<R: Rules>(
         &self,
+        view: View<'_, R>,
+        local: &LocalGroups<R>,
         group: &Group,
         owner: Option<&NodeId>,
     ) -> BTreeMap<NodeId, Readiness> {
-        if self.readiness.report.is_none() {
+        if self.report.is_none() {
             return BTreeMap::new();
         }
-        let nodes = self.config.iter().flat_map(|cluster| &cluster.nodes).map(|node| &node.id);
-        let nodes = nodes.filter(|node| Some(*node) != owner && self.is_reachable(node));
+        let nodes = view.env.config.iter().flat_map(|cluster| &cluster.nodes).map(|node| &node.id);
+        let nodes =
+            nodes.filter(|node| Some(*node) != owner && view.members.is_reachable(view.env, node));
         let assessed = nodes.filter_map(|node| {
-            let report = self.last_report(node);
+            let report = local.last_report(view, node);
             let readiness = report.map_or(Readiness::Pending, |it| assess(it, &group.id));
             // A node that may not run the group can still have a copy of it.
             let has_copy =
@@ -43,32 +41,25 @@ impl<R: Rules> Node<R> {
     }
 
     /// For placement: the nodes that are not known to be ready.
-    pub(crate) fn unready_nodes(
+    pub(crate) fn unready_nodes<R: Rules>(
         &self,
+        view: View<'_, R>,
+        local: &LocalGroups<R>,
         cluster: &Cluster,
         record: &Record,
     ) -> BTreeMap<GroupId, BTreeMap<NodeId, Readiness>> {
         let groups = cluster.groups.iter().filter_map(|group| {
-            let mut nodes = self.readiness_for(group, record.owner(&group.id));
+            let mut nodes = self.readiness_for(view, local, group, record.owner(&group.id));
             nodes.retain(|_, readiness| !readiness.is_ready());
             (!nodes.is_empty()).then(|| (group.id.clone(), nodes))
         });
         groups.collect()
     }
 
-    /// The findings of each reachable node about itself and its links.
-    pub(crate) fn node_findings(&self) -> BTreeMap<NodeId, NodeFindings> {
-        let nodes = self.peers.keys().chain([&self.id]).filter(|node| self.is_reachable(node));
-        let findings = nodes.filter_map(|node| {
-            Some((node.clone(), self.last_report(node)?.readiness.as_ref()?.node.clone()))
-        });
-        findings.collect()
-    }
-
     /// Adds this node's own findings to the coordinator's status. A coordinator of an older release
     /// passes on no results, which must not look as if all nodes were ready.
-    pub(crate) fn merge_readiness(&self, status: &mut Status) {
-        let Some(own) = &self.readiness.report else { return };
+    pub(crate) fn merge_readiness(&self, env: &Env, status: &mut Status) {
+        let Some(own) = &self.report else { return };
         if status.readiness.is_empty() {
             for group in &mut status.groups {
                 let nodes = group.verdicts.iter().map(|verdict| &verdict.node);
@@ -76,21 +67,24 @@ impl<R: Rules> Node<R> {
                 group.readiness = others.map(|it| (it.clone(), Readiness::Unsupported)).collect();
             }
         }
-        status.readiness.insert(self.id.clone(), own.node.clone());
+        status.readiness.insert(env.id.clone(), own.node.clone());
     }
+}
 
-    pub(crate) fn is_reachable(&self, node: &NodeId) -> bool {
-        *node == self.id || self.peers.get(node).is_some_and(|peer| peer.alive)
-    }
-
-    /// Only the coordinator is sent reports. What another node still has of them is outdated.
-    pub(crate) fn last_report(&self, node: &NodeId) -> Option<&Report> {
-        if *node == self.id {
-            return Some(&self.local.report);
-        }
-        let epoch = self.coordinating()?.epoch;
-        self.peers.get(node)?.report.as_ref().filter(|report| report.obeyed.epoch == epoch)
-    }
+/// The findings of each reachable node about itself and its links.
+pub(crate) fn node_findings<R: Rules>(
+    view: View<'_, R>,
+    local: &LocalGroups<R>,
+) -> BTreeMap<NodeId, NodeFindings> {
+    let nodes = view
+        .peers()
+        .keys()
+        .chain([&view.env.id])
+        .filter(|node| view.members.is_reachable(view.env, node));
+    let findings = nodes.filter_map(|node| {
+        Some((node.clone(), local.last_report(view, node)?.readiness.as_ref()?.node.clone()))
+    });
+    findings.collect()
 }
 
 fn assess(report: &Report, group: &GroupId) -> Readiness {

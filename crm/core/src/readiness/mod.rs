@@ -1,23 +1,24 @@
 //! I11: whether a node could take a group over, as far as that can be known without starting it.
 //!
-//! 1. The shell asks [`crate::Node::readiness_due`] for the next check (`schedule.rs`, `order.rs`).
-//! 2. It answers with a [`ReadinessInput`]. The node keeps the result, deals with a second copy
+//! 1. The shell asks [`crate::Node::readiness_due`] for the next check (`schedule.rs`).
+//! 2. It answers with a `ReadinessInput`. The node keeps the result, deals with a second copy
 //!    (`stray.rs`), and puts what still counts into its report.
-//! 3. The coordinator turns the reports into a [`Readiness`] for each group and node (`assess.rs`),
+//! 3. The coordinator turns the reports into a `Readiness` for each group and node (`assess.rs`),
 //!    for placement and for the status.
 //!
-//! A shell that never sends [`ReadinessInput::Enabled`] gets none of this.
+//! A shell that never sends `ReadinessInput::Enabled` gets none of this.
 
-mod assess;
-mod order;
-mod report;
+pub(crate) mod assess;
 mod same_files;
-mod schedule;
+pub(crate) mod schedule;
 mod stray;
 
-pub use order::{AbsentParts, Findings, ReadinessInput, ReadinessOrder, ResourceOrder, Subject};
-pub use report::{
-    FileState, GroupFindings, LinkFinding, NodeFindings, Readiness, ReadinessFault, ReadinessReport,
-};
-pub use same_files::FileDigests;
-pub(crate) use schedule::ReadinessChecks;
+use crate::types::id::{GroupId, ResourceId};
+
+/// The effects of the readiness checks on the other components.
+#[derive(Debug)]
+pub(crate) enum Effect {
+    ReportChanged,
+    /// These resources of a group that this node does not own are to be checked and stopped.
+    StopCopy(GroupId, Vec<ResourceId>),
+}

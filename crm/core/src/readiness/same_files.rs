@@ -1,10 +1,14 @@
 //! `same_files`: each node sends its digests to the others, and compares its own with the owner's.
 //! So a node still knows of a difference when the owner and the coordinator have died.
 
-use super::{FileState, ReadinessFault};
+use super::Effect;
+use super::schedule::ReadinessChecks;
+use crate::consensus::View;
+use crate::data::packet::Message;
+use crate::data::readiness::{FileDigests, FileState, ReadinessFault, compared_files};
+use crate::env::Env;
 use crate::model::{Cluster, Group};
-use crate::node::Node;
-use crate::protocol::packet::Message;
+use crate::outbox::Outbox;
 use crate::rules::Rules;
 use crate::types::id::{GroupId, NodeId};
 use crate::types::time::Time;
@@ -12,9 +16,6 @@ use std::collections::BTreeMap;
 
 /// The first protocol version with [`Message::FileDigests`].
 const SINCE: u8 = 4;
-
-/// By path.
-pub type FileDigests = BTreeMap<String, FileState>;
 
 /// What this node knows of the others' files.
 #[derive(Clone, Debug, Default)]
@@ -24,23 +25,14 @@ pub(super) struct OtherFiles {
     owners: BTreeMap<GroupId, NodeId>,
 }
 
-impl<R: Rules> Node<R> {
-    pub(super) fn send_digests(&mut self, cluster: &Cluster, digests: &FileDigests) {
-        for node in cluster.nodes.iter().map(|node| &node.id) {
-            let understands = self.versions.get(node).is_some_and(|minor| *minor >= SINCE);
-            if understands && self.peers.get(node).is_some_and(|peer| peer.alive) {
-                self.send(node, Message::FileDigests(digests.clone()));
-            }
-        }
+impl ReadinessChecks {
+    pub(crate) fn on_digests(&mut self, env: &Env, from: &NodeId, digests: FileDigests) {
+        self.other_files.received.insert(from.clone(), (env.now, digests));
     }
 
-    pub(crate) fn on_digests(&mut self, from: &NodeId, digests: FileDigests) {
-        self.readiness.other_files.received.insert(from.clone(), (self.now, digests));
-    }
-
-    pub(super) fn note_file_owners(&mut self, cluster: &Cluster) {
-        let record = self.store.newest.record.as_ref();
-        let OtherFiles { received, owners } = &mut self.readiness.other_files;
+    pub(super) fn note_file_owners<R: Rules>(&mut self, view: View<'_, R>, cluster: &Cluster) {
+        let record = view.record();
+        let OtherFiles { received, owners } = &mut self.other_files;
         received.retain(|node, _| cluster.node(node).is_some());
         let owner_of = |group: &GroupId| {
             let owner = record.and_then(|record| record.owner(group)).or(owners.get(group))?;
@@ -53,16 +45,17 @@ impl<R: Rules> Node<R> {
     /// missing or too old.
     pub(super) fn compare_files(
         &self,
+        env: &Env,
         cluster: &Cluster,
         group: &Group,
         own: Option<&FileDigests>,
     ) -> Option<Vec<ReadinessFault>> {
-        let OtherFiles { received, owners } = &self.readiness.other_files;
-        let owner = owners.get(&group.id).filter(|owner| **owner != self.id);
+        let OtherFiles { received, owners } = &self.other_files;
+        let owner = owners.get(&group.id).filter(|owner| **owner != env.id);
         let theirs = owner.and_then(|owner| received.get(owner));
-        let is_recent = theirs.is_some_and(|it| self.now.since(it.0) < cluster.readiness.interval);
+        let is_recent = theirs.is_some_and(|it| env.now.since(it.0) < cluster.readiness.interval);
         let (mut faults, mut is_complete) = (Vec::new(), true);
-        for path in super::order::compared_files(cluster, group) {
+        for path in compared_files(cluster, group) {
             let unreadable = |node: &NodeId, reason: &String| ReadinessFault::FileUnreadable {
                 path: path.clone(),
                 node: node.clone(),
@@ -71,7 +64,7 @@ impl<R: Rules> Node<R> {
             let original = theirs.and_then(|(_, digests)| digests.get(path));
             match (own.and_then(|own| own.get(path)), owner.zip(original)) {
                 (Some(FileState::Unreadable(reason)), _) => {
-                    faults.push(unreadable(&self.id, reason))
+                    faults.push(unreadable(&env.id, reason))
                 }
                 (_, Some((owner, FileState::Unreadable(why)))) => {
                     faults.push(unreadable(owner, why))
@@ -86,5 +79,19 @@ impl<R: Rules> Node<R> {
             }
         }
         (is_complete || !faults.is_empty()).then_some(faults)
+    }
+}
+
+pub(super) fn send_digests<R: Rules>(
+    view: View<'_, R>,
+    cluster: &Cluster,
+    digests: &FileDigests,
+    out: &mut Outbox<Effect>,
+) {
+    for node in cluster.nodes.iter().map(|node| &node.id) {
+        let understands = view.members.versions().get(node).is_some_and(|minor| *minor >= SINCE);
+        if understands && view.peers().get(node).is_some_and(|peer| peer.alive) {
+            out.send(node, Message::FileDigests(digests.clone()));
+        }
     }
 }

@@ -1,15 +1,19 @@
 //! When each readiness check of this node is due, and for how long its result counts.
 
-use super::order::compared_files;
-use super::same_files::OtherFiles;
-use super::{
+use super::Effect;
+use super::same_files::{OtherFiles, send_digests};
+use super::stray::on_found_running;
+use crate::consensus::View;
+use crate::data::readiness::{
     Findings, GroupFindings, LinkFinding, NodeFindings, ReadinessFault, ReadinessInput,
-    ReadinessOrder, ReadinessReport, Subject,
+    ReadinessOrder, ReadinessReport, Subject, compared_files,
 };
+use crate::data::status::event::EventData;
+use crate::env::Env;
+use crate::local_groups::LocalGroups;
 use crate::model::{Cluster, Group};
-use crate::node::Node;
+use crate::outbox::Outbox;
 use crate::rules::Rules;
-use crate::status::event::EventData;
 use crate::types::time::{Span, Time};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -32,7 +36,7 @@ const REVIEW_SOON: Span = Span::millis(100);
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ReadinessChecks {
     /// `None` while the shell makes no checks.
-    pub(crate) report: Option<ReadinessReport>,
+    pub(super) report: Option<ReadinessReport>,
     /// The configuration that the checks belong to.
     cluster: Option<Arc<Cluster>>,
     checks: BTreeMap<Subject, Check>,
@@ -69,21 +73,25 @@ impl Check {
     }
 }
 
-impl<R: Rules> Node<R> {
-    /// The check that has been due for longest, of those that the shell can begin now. It stays
-    /// due until the shell answers it.
-    #[must_use]
-    pub fn readiness_due(
+impl ReadinessChecks {
+    pub(crate) fn report(&self) -> Option<&ReadinessReport> {
+        self.report.as_ref()
+    }
+
+    /// See [`crate::Node::readiness_due`].
+    pub(crate) fn readiness_due<R: Rules>(
         &self,
+        view: View<'_, R>,
+        local: &LocalGroups<R>,
         now: Time,
         can_begin: impl Fn(&Subject) -> bool,
     ) -> Option<ReadinessOrder> {
-        let cluster = self.readiness.cluster.as_ref().filter(|_| !self.leaving.has_begun())?;
+        let cluster = self.cluster.as_ref().filter(|_| !view.members.is_leaving())?;
         let is_at_rest = |subject: &Subject| match subject {
-            Subject::Group(id) => self.local.executor.phase(id).is_stopped() && !self.owns(id),
+            Subject::Group(id) => local.executor().phase(id).is_stopped() && !view.owns(id),
             Subject::Node | Subject::Files => true,
         };
-        let checks = self.readiness.checks.iter().filter(|(_, check)| check.due <= now);
+        let checks = self.checks.iter().filter(|(_, check)| check.due <= now);
         let (subject, check) = checks
             .filter(|(subject, _)| can_begin(subject) && is_at_rest(subject))
             .min_by_key(|(_, check)| check.due)?;
@@ -91,104 +99,124 @@ impl<R: Rules> Node<R> {
         match subject {
             Subject::Node => {}
             Subject::Files => {
-                let groups = cluster.groups.iter().filter(|group| group.may_run_on(&self.id));
+                let groups = cluster.groups.iter().filter(|group| group.may_run_on(&view.env.id));
                 order.files = groups.flat_map(|it| compared_files(cluster, it)).cloned().collect();
             }
             Subject::Group(id) => {
                 let (group, probes) = (cluster.group(id)?, check.last.is_some());
-                order = ReadinessOrder::of_group(now, cluster, group, &self.id, probes);
+                order = ReadinessOrder::of_group(now, cluster, group, &view.env.id, probes);
             }
         }
         Some(order)
     }
 
-    pub(crate) fn on_readiness(&mut self, input: ReadinessInput) {
+    pub(crate) fn on_input<R: Rules>(
+        &mut self,
+        view: View<'_, R>,
+        local: &LocalGroups<R>,
+        input: ReadinessInput,
+        out: &mut Outbox<Effect>,
+    ) {
         match input {
             ReadinessInput::Enabled => {
-                self.readiness.report.get_or_insert_default();
-                self.local.report_again();
+                self.report.get_or_insert_default();
+                out.push(Effect::ReportChanged);
             }
-            ReadinessInput::Checked { order, findings } => self.on_result(&order, findings),
-            ReadinessInput::Links(links) => self.on_link_findings(links),
+            ReadinessInput::Checked { order, findings } => {
+                self.on_result(view, local, &order, findings, out)
+            }
+            ReadinessInput::Links(links) => self.on_link_findings(links, out),
         }
-        self.readiness.review_at = self.readiness.review_at.min(self.now + REVIEW_SOON);
+        self.review_at = self.review_at.min(view.env.now + REVIEW_SOON);
     }
 
-    fn on_link_findings(&mut self, links: BTreeSet<LinkFinding>) {
-        let before = std::mem::replace(&mut self.readiness.links, links.clone());
+    fn on_link_findings(&mut self, links: BTreeSet<LinkFinding>, out: &mut Outbox<Effect>) {
+        let before = std::mem::replace(&mut self.links, links.clone());
         for finding in links.difference(&before).cloned() {
             if let LinkFinding::LargeDatagramsLost { from, to, link } = finding {
-                self.event(EventData::LargeDatagramsLost { from, to, link });
+                out.event(EventData::LargeDatagramsLost { from, to, link });
             }
         }
     }
 
-    fn on_result(&mut self, order: &ReadinessOrder, mut findings: Findings) {
-        let Some(cluster) = self.readiness.cluster.clone() else { return };
+    fn on_result<R: Rules>(
+        &mut self,
+        view: View<'_, R>,
+        local: &LocalGroups<R>,
+        order: &ReadinessOrder,
+        mut findings: Findings,
+        out: &mut Outbox<Effect>,
+    ) {
+        let Some(cluster) = self.cluster.clone() else { return };
         let subject = &order.subject;
-        if !self.readiness.checks.contains_key(subject)
-            || differs(subject, &order.cluster, &cluster)
-        {
+        if !self.checks.contains_key(subject) || differs(subject, &order.cluster, &cluster) {
             return;
         }
         if let Subject::Group(id) = subject {
-            findings.faults.extend(self.on_found_running(&cluster, id, &findings.running));
+            findings.faults.extend(on_found_running(
+                view,
+                local,
+                &cluster,
+                id,
+                &findings.running,
+                out,
+            ));
         }
         let interval = cluster.readiness.interval;
         // The next result should be there before this one expires.
         let mut pause = Span(interval.0 / 6 * 5);
         if *subject == Subject::Files {
             pause = pause.min(FILES_INTERVAL);
-            self.send_digests(&cluster, &findings.files);
+            send_digests(view, &cluster, &findings.files, out);
         }
         let mut due = order.at + pause;
         if !findings.faults.is_empty() {
-            let failed = self.readiness.checks.values().filter(|check| check.has_failed()).count();
-            due = self.now + pause.min(RETRY + RETRY_FOR_EACH * failed as u64);
+            let failed = self.checks.values().filter(|check| check.has_failed()).count();
+            due = view.env.now + pause.min(RETRY + RETRY_FOR_EACH * failed as u64);
         }
         let check = Check { due, expires: order.at + interval, last: Some(findings) };
-        self.readiness.checks.insert(subject.clone(), check);
+        self.checks.insert(subject.clone(), check);
     }
 
     /// Follows the configuration and the grants, and reports the results that still count. It needs
     /// no deadline, because every heartbeat leads here.
-    pub(crate) fn review_readiness(&mut self) {
-        if self.readiness.report.is_none() {
+    pub(crate) fn review<R: Rules>(&mut self, view: View<'_, R>, out: &mut Outbox<Effect>) {
+        if self.report.is_none() {
             return;
         }
-        let obeyed = self.authority.obeyed.as_ref().map(|obeyed| &obeyed.cluster);
-        let Some(cluster) = obeyed.or(self.config.as_ref()).cloned() else { return };
-        let is_known = self.readiness.cluster.as_ref().is_some_and(|it| Arc::ptr_eq(it, &cluster));
-        if is_known && self.now < self.readiness.review_at {
+        let applied = view.applied().map(|applied| &applied.cluster);
+        let Some(cluster) = applied.or(view.env.config.as_ref()).cloned() else { return };
+        let is_known = self.cluster.as_ref().is_some_and(|it| Arc::ptr_eq(it, &cluster));
+        if is_known && view.env.now < self.review_at {
             return;
         }
-        self.readiness.review_at = self.now + REVIEW;
-        let former = self.readiness.cluster.replace(cluster.clone());
+        self.review_at = view.env.now + REVIEW;
+        let former = self.cluster.replace(cluster.clone());
         let former = former.filter(|former| !is_known && **former != *cluster);
-        let mut before = std::mem::take(&mut self.readiness.checks);
-        for subject in self.subjects(&cluster) {
+        let mut before = std::mem::take(&mut self.checks);
+        for subject in subjects(view, &cluster) {
             let known = before.remove(&subject).filter(|_| {
                 former.as_ref().is_none_or(|former| !differs(&subject, former, &cluster))
             });
-            let check = known.unwrap_or_else(|| Check::new(self.now, &subject));
-            self.readiness.checks.insert(subject, check);
+            let check = known.unwrap_or_else(|| Check::new(view.env.now, &subject));
+            self.checks.insert(subject, check);
         }
-        self.note_file_owners(&cluster);
-        let report = self.summary(&cluster);
-        if let Some(before) = self.readiness.report.replace(report.clone())
+        self.note_file_owners(view, &cluster);
+        let report = self.summary(view.env, &cluster);
+        if let Some(before) = self.report.replace(report.clone())
             && before != report
         {
-            self.announce_changes(&before, &report);
-            self.local.report_again();
+            announce_changes(&before, &report, out);
+            out.push(Effect::ReportChanged);
         }
     }
 
-    fn summary(&self, cluster: &Cluster) -> ReadinessReport {
+    fn summary(&self, env: &Env, cluster: &Cluster) -> ReadinessReport {
         let overdue = Findings { faults: vec![ReadinessFault::Overdue], ..Findings::default() };
         let result = |subject: &Subject| {
-            let check = self.readiness.checks.get(subject)?;
-            let is_overdue = check.is_overdue(self.now, cluster.readiness.interval);
-            check.current(self.now).or(is_overdue.then_some(&overdue))
+            let check = self.checks.get(subject)?;
+            let is_overdue = check.is_overdue(env.now, cluster.readiness.interval);
+            check.current(env.now).or(is_overdue.then_some(&overdue))
         };
         let (node, files) = (result(&Subject::Node), result(&Subject::Files));
         let mut faults: Vec<_> =
@@ -196,9 +224,9 @@ impl<R: Rules> Node<R> {
         faults.dedup();
         let groups = cluster.groups.iter().filter_map(|group| {
             let subject = Subject::Group(group.id.clone());
-            let compared = match group.may_run_on(&self.id) {
-                _ if !self.readiness.checks.contains_key(&subject) => return None,
-                true => self.compare_files(cluster, group, files.map(|it| &it.files)),
+            let compared = match group.may_run_on(&env.id) {
+                _ if !self.checks.contains_key(&subject) => return None,
+                true => self.compare_files(env, cluster, group, files.map(|it| &it.files)),
                 false => Some(Vec::new()),
             };
             let found = result(&subject);
@@ -209,39 +237,39 @@ impl<R: Rules> Node<R> {
                 .then(|| (group.id.clone(), GroupFindings { faults, unverified }))
         });
         ReadinessReport {
-            node: NodeFindings { faults, links: self.readiness.links.clone() },
+            node: NodeFindings { faults, links: self.links.clone() },
             node_checked: node.is_some(),
             groups: groups.collect(),
         }
     }
+}
 
-    /// An agent's message may change with each call, so only the first fault is an event.
-    fn announce_changes(&mut self, before: &ReadinessReport, now: &ReadinessReport) {
-        match (before.node.faults.first(), now.node.faults.first().cloned()) {
-            (None, Some(fault)) => self.event(EventData::NodeUnfit { fault }),
-            (Some(_), None) if now.node_checked => self.event(EventData::NodeFitAgain),
+/// An agent's message may change with each call, so only the first fault is an event.
+fn announce_changes(before: &ReadinessReport, now: &ReadinessReport, out: &mut Outbox<Effect>) {
+    match (before.node.faults.first(), now.node.faults.first().cloned()) {
+        (None, Some(fault)) => out.event(EventData::NodeUnfit { fault }),
+        (Some(_), None) if now.node_checked => out.event(EventData::NodeFitAgain),
+        _ => {}
+    }
+    for (id, findings) in &now.groups {
+        let had_failed = before.groups.get(id).is_some_and(|it| !it.faults.is_empty());
+        let group = id.clone();
+        match (had_failed, findings.faults.first().cloned()) {
+            (false, Some(fault)) => out.event(EventData::NotReady { group, fault }),
+            (true, None) => out.event(EventData::ReadyAgain { group }),
             _ => {}
         }
-        for (id, findings) in &now.groups {
-            let had_failed = before.groups.get(id).is_some_and(|it| !it.faults.is_empty());
-            let group = id.clone();
-            match (had_failed, findings.faults.first().cloned()) {
-                (false, Some(fault)) => self.event(EventData::NotReady { group, fault }),
-                (true, None) => self.event(EventData::ReadyAgain { group }),
-                _ => {}
-            }
-        }
     }
+}
 
-    fn subjects(&self, cluster: &Cluster) -> Vec<Subject> {
-        if cluster.node(&self.id).is_none() {
-            return Vec::new();
-        }
-        let files = (!cluster.readiness.same_files.is_empty()).then_some(Subject::Files);
-        let groups = cluster.groups.iter().filter(|it| !self.owns(&it.id));
-        let groups = groups.map(|group| Subject::Group(group.id.clone()));
-        [Subject::Node].into_iter().chain(files).chain(groups).collect()
+fn subjects<R: Rules>(view: View<'_, R>, cluster: &Cluster) -> Vec<Subject> {
+    if cluster.node(&view.env.id).is_none() {
+        return Vec::new();
     }
+    let files = (!cluster.readiness.same_files.is_empty()).then_some(Subject::Files);
+    let groups = cluster.groups.iter().filter(|it| !view.owns(&it.id));
+    let groups = groups.map(|group| Subject::Group(group.id.clone()));
+    [Subject::Node].into_iter().chain(files).chain(groups).collect()
 }
 
 /// Whether a result under one configuration says nothing about the other.

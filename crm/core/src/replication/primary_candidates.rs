@@ -3,10 +3,10 @@
 //! The role never passes from one node to another in one record. First the old primary's grant ends with a proof. Then every
 //! node reads its position anew, and the coordinator compares them.
 
-use super::ledger::{Ledger, SyncState};
-use super::replica_report::{CopyReport, Data, Position, Server};
+use crate::data::packet::Eligibility;
+use crate::data::replication::{CopyReport, Data, Position, Server};
+use crate::data::replication::{Ledger, SyncState};
 use crate::model::{Service, SyncMode};
-use crate::protocol::packet::Eligibility;
 use crate::rules::{Rule, Rules};
 use crate::types::id::{NodeId, Stamp};
 use std::collections::{BTreeMap, BTreeSet};
@@ -58,7 +58,8 @@ impl Candidates<'_> {
             // R30: the restore may be deliberate, so a failover would be a guess too.
             for node in &self.service.nodes {
                 let why = format!(
-                    "the data on {primary} went back in time; `crm service promote {} {node}` chooses the data of {node}",
+                    "the data on {primary} went back in time; `crm service promote {} {node}` \
+                     chooses the data of {node}",
                     self.service.id
                 );
                 election.note(node, Err(why));
@@ -105,9 +106,9 @@ impl Candidates<'_> {
     /// Whether every node that matters has answered since the old primary was proved to write no more. Each look has a timeout,
     /// and one that fails is an answer.
     fn all_have_reported(&self, vacant: Stamp) -> bool {
-        let has_heir = self.ledger.all(SyncState::InSync).next().is_some();
+        let has_successor = self.ledger.all(SyncState::InSync).next().is_some();
         // A data directory that was empty may have been filled by a restore since.
-        let can_skip_primary = has_heir && self.primary_defect().is_none();
+        let can_skip_primary = has_successor && self.primary_defect().is_none();
         self.copies.iter().all(|(node, copy)| {
             (**node == self.ledger.primary && can_skip_primary)
                 || copy.is_some_and(|copy| copy.under >= vacant || copy.server == Server::Starting)

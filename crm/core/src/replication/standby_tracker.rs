@@ -1,8 +1,8 @@
 //! The primary tracks its standbys from one `status` call to the next.
 
-use super::replica_report::{Position, Stream};
-use super::sync_quorum::SyncOrder;
-use crate::execution::operation::OpResult;
+use crate::data::operation::OpResult;
+use crate::data::replication::SyncOrder;
+use crate::data::replication::{Position, Stream};
 use crate::model::Service;
 use crate::types::id::NodeId;
 use crate::types::time::{Span, Time};

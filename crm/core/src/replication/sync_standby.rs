@@ -7,8 +7,8 @@
 //! R29: the primary knows a standby only by the name of a connection. So the standby's own node has to confirm that it streams,
 //! and a name that another replica uses is replaced.
 
-use super::ledger::{Standby, SyncState};
-use super::replica_report::{CopyReport, Stream};
+use crate::data::replication::{CopyReport, Stream};
+use crate::data::replication::{Standby, SyncState};
 use crate::model::SyncMode;
 use crate::rules::{Rule, Rules};
 use crate::types::id::Stamp;

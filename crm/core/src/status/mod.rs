@@ -1,467 +1,151 @@
-//! The status of a node and its cluster. Served as JSON; the CLI draws it.
-//!
-//! The coordinator's view is complete. Any other node asks the coordinator, and falls back on its
-//! own view. The field `complete` tells the two apart.
-//!
-//! Several facts appear twice: as text for people and for earlier releases, and as a typed value.
-//! Code decides on the typed value only.
+//! Builds the status from this node's view of itself and of the cluster.
 
-pub mod event;
+pub(crate) mod draft;
+mod groups;
 mod needs;
+mod nodes;
 mod protection;
-mod reason;
+mod replicated_data;
 pub(crate) mod service_roles;
-pub(crate) mod view;
-mod warning;
+mod warnings;
 
-pub use needs::{NeedReport, NeedState, NeedStatus, UnmetNeed};
-pub use protection::Protection;
-pub use reason::{Exclusion, Obstacle, Reason, Reasons};
-pub use warning::Warning;
+use crate::consensus::View;
+use crate::data::compat::status as compat;
+use crate::data::status::Status;
+use crate::fencing::Fences;
+use crate::local_groups::LocalGroups;
+use crate::maintenance::MaintenanceTimer;
+use crate::planning::Planner;
+use crate::planning::tie_wait::fencing_times;
+use crate::readiness::assess::node_findings;
+use crate::readiness::schedule::ReadinessChecks;
+use crate::rules::Rules;
+use crate::types::time::Time;
+use crate::watchdog::Watchdog;
+use crate::witness_store::client::StoreClient;
+use draft::Draft;
+use service_roles::RoleChanges;
 
-use crate::checks::CheckFault;
-use crate::compat::status as compat;
-use crate::consensus::record::Failures;
-use crate::model::{ConfigRisk, Follow, SyncMode, WaitFor};
-use crate::protocol::data_report::DataReport;
-use crate::protocol::packet::GroupPhase;
-use crate::readiness::{NodeFindings, Readiness};
-use crate::replication::{CopyReport, Ledger};
-use crate::types::hashing::hash_by;
-use crate::types::id::{Digest, Epoch, GroupId, Incarnation, NodeId, ResourceId, ServiceId, Stamp};
-use crate::types::time::Span;
-use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
-
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Status {
-    pub cluster: String,
-    /// The node that made this view.
-    pub node: NodeIdOrNone,
-    pub incarnation: Incarnation,
-    /// Whether this is the coordinator's view: reports of all nodes are in it.
-    pub complete: bool,
-    /// A coordinator with a quorum is known, and says that its lease holds.
-    pub quorum: bool,
-    pub coordinator: Option<NodeId>,
-    pub epoch: Epoch,
-    /// Newest record on this node's disk.
-    pub stamp: Stamp,
-    /// The committed record that this node has applied.
-    pub obeyed: Stamp,
-    pub config: Digest,
-    /// Digest of the file on disk, where it differs from the configuration in force.
-    pub draft_differs: Option<Digest>,
-    /// `protection_kind` as text.
-    pub protection: String,
-    /// `warning_details` as text.
-    pub warnings: Vec<String>,
-    pub maintenance: Option<String>,
-    pub cluster_stopped: bool,
-    pub nodes: Vec<NodeStatus>,
-    /// The third vote, where the configuration names one.
-    pub witness: Option<NodeStatus>,
-    pub groups: Vec<GroupStatus>,
-    pub services: Vec<ServiceStatus>,
-    /// The newest version of the protocol that each node and the witness have shown, as far as it is known.
-    #[serde(default)]
-    pub versions: BTreeMap<NodeId, u8>,
-    /// How long the maintenance still lasts, if it ends by itself.
-    #[serde(default)]
-    pub maintenance_left: Option<Span>,
-    /// `None` without fencing devices.
-    #[serde(default)]
-    pub fencing_times: Option<FencingTimes>,
-    /// What is unsafe in the configuration in force.
-    #[serde(default)]
-    pub config_risks: Vec<ConfigRisk>,
-    /// Fencing devices that prove nothing until they report "on".
-    #[serde(default)]
-    pub miswired: Vec<MiswiredDevice>,
-    /// Second machines that run under a node's name.
-    #[serde(default)]
-    pub duplicates: Vec<Duplicate>,
-    #[serde(default)]
-    pub one_way_links: Vec<OneWayLink>,
-    /// `None` until the node has a configuration.
-    #[serde(default)]
-    pub protection_kind: Option<Protection>,
-    /// Current warnings for the operator, worst first.
-    #[serde(default)]
-    pub warning_details: Vec<Warning>,
-    /// The named checks.
-    #[serde(default)]
-    pub checks: Vec<NeedStatus>,
-    /// The services with `kind: everywhere`.
-    #[serde(default)]
-    pub everywhere: Vec<NeedStatus>,
-    /// What each reachable node's readiness checks have found about itself and its links.
-    #[serde(default)]
-    pub readiness: BTreeMap<NodeId, NodeFindings>,
+/// The components that the status is read from.
+pub(crate) struct Snapshot<'a, R: Rules> {
+    pub(crate) view: View<'a, R>,
+    pub(crate) watchdog: &'a Watchdog,
+    pub(crate) witness_store: &'a StoreClient,
+    pub(crate) fences: &'a Fences,
+    pub(crate) local: &'a LocalGroups<R>,
+    pub(crate) readiness: &'a ReadinessChecks,
+    pub(crate) planner: &'a Planner,
+    pub(crate) maintenance: &'a MaintenanceTimer,
+    pub(crate) draft: &'a Draft,
+    pub(crate) role_changes: &'a RoleChanges,
 }
 
-impl Status {
-    /// Adds a warning, unless the status has it already.
-    pub fn warn(&mut self, warning: Warning) {
-        let text = compat::warning_text(&warning);
-        if !self.warnings.contains(&text) && !self.warning_details.contains(&warning) {
-            self.warnings.push(text);
-            self.warning_details.push(warning);
+impl<R: Rules> Snapshot<'_, R> {
+    /// See [`crate::Node::status`].
+    pub(crate) fn status(&self, now: Time) -> Status {
+        let now = now.max(self.view.env.now);
+        let leads = self.view.leads();
+        let record = self.view.record();
+        let mut status = Status {
+            cluster: self.view.env.config.as_ref().map(|c| c.name.clone()).unwrap_or_default(),
+            node: Some(self.view.env.id.clone()),
+            incarnation: self.view.env.incarnation,
+            complete: leads,
+            quorum: leads || self.view.live_leader().is_some(),
+            coordinator: if leads {
+                Some(self.view.env.id.clone())
+            } else {
+                self.view.coordinator()
+            },
+            epoch: self.view.durable().epoch,
+            stamp: self.view.durable().stamp,
+            obeyed: self.view.applied().map(|o| o.record.stamp).unwrap_or_default(),
+            config: record.map(|r| r.config.digest).unwrap_or_default(),
+            draft_differs: self.draft.differs(),
+            protection: self.protection().map(compat::protection_text).unwrap_or_default(),
+            protection_kind: self.protection(),
+            warning_details: Vec::new(),
+            warnings: Vec::new(),
+            maintenance: self.maintenance.describe_maintenance(self.view, now),
+            cluster_stopped: record.is_some_and(|r| r.intents.cluster_stopped),
+            nodes: self.node_statuses(now),
+            witness: self.witness_status(now).or_else(|| self.store_status(now)),
+            groups: self.group_statuses(now),
+            services: self.role_changes.service_statuses(self.view, self.local, now),
+            checks: self.check_statuses(),
+            everywhere: self.everywhere_statuses(),
+            versions: self.view.versions_of_members(),
+            maintenance_left: self.maintenance.maintenance_left(self.view, now),
+            fencing_times: fencing_times(self.view, self.local),
+            duplicates: self.view.members.duplicates(self.view.env, now),
+            one_way_links: self.view.members.one_way_links(self.view.env, now),
+            miswired: self.fences.miswired_devices(self.view),
+            readiness: node_findings(self.view, self.local),
+            config_risks: self
+                .view
+                .env
+                .config
+                .as_ref()
+                .map(|c| c.risks.clone())
+                .unwrap_or_default(),
+        };
+        self.warnings(&status).into_iter().for_each(|warning| status.warn(warning));
+        status
+    }
+
+    /// The coordinator's view with the facts that only this node knows: its links and its draft.
+    pub(crate) fn merge_local(&self, mut status: Status) -> Status {
+        compat::upgrade(&mut status);
+        let local = self.status(self.view.env.now);
+        status.draft_differs = local.draft_differs;
+        for node in status.nodes.iter_mut().chain(&mut status.witness) {
+            node.links = local
+                .nodes
+                .iter()
+                .chain(&local.witness)
+                .find(|other| other.id == node.id)
+                .map(|other| other.links.clone())
+                .unwrap_or_default();
         }
-    }
-}
-
-/// A fencing device that reported "off" while its node was sending heartbeats (R26).
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct MiswiredDevice {
-    pub node: NodeId,
-    /// Its level, such as `2`, or `2.1` under an `all:`.
-    pub number: String,
-    pub agent: String,
-    /// It can be asked for the power, so it can be trusted again without a change of the configuration.
-    pub checkable: bool,
-}
-
-/// Two daemon instances that have run under one node's name at the same time (R27).
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct Duplicate {
-    pub node: NodeId,
-    /// The instance that counts as the node. `None` while it is silent.
-    pub first: Option<DaemonInstance>,
-    /// The instance that gets no vote and no grant.
-    pub second: DaemonInstance,
-}
-
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct DaemonInstance {
-    pub incarnation: Incarnation,
-    /// The time since its machine booted.
-    pub uptime: Option<Span>,
-}
-
-/// Heartbeats `from` one node do not get `to` another, while those in the other direction do (R28).
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct OneWayLink {
-    pub from: NodeId,
-    pub to: NodeId,
-    /// `None`: no link between the two works in that direction.
-    pub link: Option<u8>,
-    /// The UDP port of the heartbeats.
-    pub port: u16,
-}
-
-/// How long the fencing devices take, and the wait that follows from it (R6).
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct FencingTimes {
-    /// The slowest device powers its machine off within this time. A device that never answered
-    /// counts with its timeout.
-    #[serde(default)]
-    pub devices_act: Option<Span>,
-    /// How long the side with fewer groups waits in a tie. `None` if no tie is possible.
-    #[serde(default)]
-    pub tie_wait: Option<Span>,
-    /// The wait for devices that take no time. `None` where measurements do not change the wait.
-    #[serde(default)]
-    pub shortest_wait: Option<Span>,
-}
-
-/// A node's name in a view; empty before the node knows its own.
-pub type NodeIdOrNone = Option<NodeId>;
-
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct NodeStatus {
-    pub id: NodeId,
-    pub state: NodeState,
-    pub voter: bool,
-    pub standby: bool,
-    pub leaving: bool,
-    /// How long it has been silent.
-    pub silent_for: Option<Span>,
-    pub incarnation: Option<Incarnation>,
-    pub obeyed: Option<Stamp>,
-    /// Whether the record lists its current daemon instance as armed, if it has a watchdog
-    /// configured (H16).
-    #[serde(default)]
-    pub armed: Option<bool>,
-    /// `fencing_result` as text.
-    pub fencing: Option<String>,
-    /// Links as the local node sees them; empty for the local node itself.
-    pub links: Vec<LinkStatus>,
-    /// For a silent node: the time until its fencing device is ordered to power it off.
-    #[serde(default)]
-    pub switched_off_in: Option<Span>,
-    /// The result of the last attempt to fence it.
-    #[serde(default)]
-    pub fencing_result: Option<FencingResult>,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum FencingResult {
-    ProvedDead,
-    Failed { reason: String },
-}
-
-impl NodeStatus {
-    /// A node that votes, of which nothing else is known.
-    #[must_use]
-    pub fn new(id: NodeId, state: NodeState) -> NodeStatus {
-        NodeStatus {
-            id,
-            state,
-            voter: true,
-            standby: false,
-            leaving: false,
-            silent_for: None,
-            incarnation: None,
-            obeyed: None,
-            armed: None,
-            fencing: None,
-            links: Vec::new(),
-            switched_off_in: None,
-            fencing_result: None,
+        for group in &mut status.groups {
+            let Some(own) = local.groups.iter().find(|own| own.id == group.id) else { continue };
+            if group.data.is_empty() {
+                // An older coordinator does not pass these on.
+                group.data.clone_from(&own.data);
+            }
+            if group.owner.as_ref() == Some(&self.view.env.id) {
+                group.resources.clone_from(&own.resources);
+                group.frozen.clone_from(&own.frozen);
+            }
         }
-    }
-
-    /// Why the last attempt to fence it failed, if it did.
-    #[must_use]
-    pub fn fencing_failure(&self) -> Option<&str> {
-        match &self.fencing_result {
-            Some(FencingResult::Failed { reason }) => Some(reason),
-            _ => None,
+        self.readiness.merge_readiness(self.view.env, &mut status);
+        if status.versions.is_empty() {
+            // An older coordinator does not report these.
+            status.versions = local.versions;
         }
+        status.fencing_times = status.fencing_times.or(local.fencing_times);
+        // The coordinator may be an older version that does not know them.
+        status.config_risks = local.config_risks;
+        for device in local.miswired {
+            if !status.miswired.contains(&device) {
+                status.miswired.push(device);
+            }
+        }
+        for duplicate in local.duplicates {
+            if status.duplicates.iter().all(|known| known.node != duplicate.node) {
+                status.duplicates.push(duplicate);
+            }
+        }
+        for link in local.one_way_links {
+            if !status.one_way_links.contains(&link) {
+                status.one_way_links.push(link);
+            }
+        }
+        local.warning_details.into_iter().for_each(|warning| status.warn(warning));
+        status.node = local.node;
+        status.incarnation = local.incarnation;
+        status.obeyed = local.obeyed;
+        status.stamp = local.stamp;
+        status
     }
 }
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum NodeState {
-    /// Reachable, and a member.
-    Online,
-    /// Reachable, but its current daemon instance has not applied a record yet.
-    Joining,
-    /// Silent, not proved dead. Its groups may not be taken (safety before liveness).
-    Lost,
-    /// Silent and proved dead by a device or by the operator.
-    Dead,
-    /// Silent since this daemon started.
-    Unseen,
-    /// It has left cleanly.
-    Left,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LinkStatus {
-    pub link: u8,
-    pub address: String,
-    pub up: bool,
-    /// Lost heartbeats of the last 1000, in parts per thousand.
-    pub loss_per_mille: u32,
-    /// Median and worst of the recent round trips.
-    pub round_trip: Option<Span>,
-    pub round_trip_worst: Option<Span>,
-    /// Longest time between two heartbeats seen while the peer was alive.
-    pub longest_gap: Span,
-    /// The shortest deadtime that this history supports.
-    pub supported_deadtime: Span,
-    pub received: u64,
-    pub missed: u64,
-}
-
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct GroupStatus {
-    pub id: GroupId,
-    /// Where it is granted, or still owned while it ends.
-    pub owner: Option<NodeId>,
-    pub ending: bool,
-    /// Phase on its owner, as reported; `Unknown` where no report is at hand.
-    pub phase: GroupPhase,
-    /// `reasons` as text.
-    pub reason: String,
-    /// Placement's verdict on each node, in its order: the chosen one first.
-    pub verdicts: Vec<Verdict>,
-    pub stopped_by_operator: bool,
-    pub pinned_to: Option<NodeId>,
-    /// `failure_details` as text.
-    pub failures: BTreeMap<NodeId, String>,
-    pub bans: BTreeMap<NodeId, String>,
-    /// Phases that contradict the grant: found running elsewhere, unknown, stop failed.
-    pub elsewhere: BTreeMap<NodeId, GroupPhase>,
-    pub resources: Vec<ResourceStatus>,
-    /// `decision_details` as text.
-    pub decisions: Vec<String>,
-    /// It failed wherever it could run, and is tried again after this.
-    #[serde(default)]
-    pub tries_again_in: Option<Span>,
-    /// The role that it follows.
-    #[serde(default)]
-    pub follows: Option<Follow>,
-    /// The users of the group's resources that would make a stop fail, at the last check.
-    #[serde(default)]
-    pub in_use: Option<String>,
-    /// What the node that made this view does for the group although it has no quorum.
-    #[serde(default)]
-    pub without_quorum: Option<WithoutQuorum>,
-    /// Why it is where it is, or why it runs nowhere.
-    #[serde(default)]
-    pub reasons: Reasons,
-    #[serde(default)]
-    pub failure_details: BTreeMap<NodeId, Failures>,
-    /// The node on which it failed last, if the coordinator knows the order.
-    #[serde(default)]
-    pub failed_last: Option<NodeId>,
-    /// The last changes of its placement, newest last.
-    #[serde(default)]
-    pub decision_details: Vec<Decision>,
-    /// The names in its `needs`.
-    #[serde(default)]
-    pub needs: Vec<String>,
-    /// Those that its owner does not report as healthy.
-    #[serde(default)]
-    pub unmet_needs: Vec<UnmetNeed>,
-    /// A check that fails on the owner, or cannot be run there.
-    #[serde(default)]
-    pub check_fault: Option<CheckFault>,
-    /// Of each reachable node that may run it, except its owner (I11).
-    #[serde(default)]
-    pub readiness: BTreeMap<NodeId, Readiness>,
-    /// Why clients get no service although every resource runs.
-    #[serde(default)]
-    pub frozen: Option<String>,
-    /// What each reachable node reports about the group's replicated data.
-    #[serde(default)]
-    pub data: BTreeMap<NodeId, DataReport>,
-}
-
-/// A change of a group's placement.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct Decision {
-    /// The version of the cluster state that made the change.
-    pub stamp: Stamp,
-    pub change: String,
-    pub reasons: Reasons,
-    /// What the coordinator knew of each node.
-    pub evidence: Vec<String>,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum WithoutQuorum {
-    /// It runs the group and restarts what fails.
-    Maintained,
-    /// It starts the group after this time, unless the other node of the pair answers first.
-    StartsIn(Span),
-}
-
-impl GroupStatus {
-    /// A group without an owner, of which nothing else is known.
-    #[must_use]
-    pub fn new(id: GroupId) -> GroupStatus {
-        GroupStatus { id, phase: GroupPhase::Stopped, ..GroupStatus::default() }
-    }
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Verdict {
-    pub node: NodeId,
-    /// May run it now.
-    pub possible: bool,
-    pub reason: String,
-    /// Set if and only if it is not possible.
-    #[serde(default)]
-    pub exclusion: Option<Exclusion>,
-}
-
-impl Verdict {
-    /// A node that can run the group.
-    #[must_use]
-    pub fn possible(node: NodeId, reason: String) -> Verdict {
-        Verdict { node, possible: true, reason, exclusion: None }
-    }
-
-    /// A node that cannot run the group because of an obstacle to it, or to a colocated group.
-    #[must_use]
-    pub fn excluded(node: NodeId, obstacle: Obstacle, colocated: Option<GroupId>) -> Verdict {
-        let exclusion = Exclusion { node: node.clone(), obstacle, colocated };
-        let reason = compat::verdict_text(&exclusion);
-        Verdict { node, possible: false, reason, exclusion: Some(exclusion) }
-    }
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ResourceStatus {
-    pub id: ResourceId,
-    pub agent: String,
-    pub phase: ResourcePhase,
-    pub reason: Option<String>,
-    pub restarts: u32,
-    pub attributes: BTreeMap<String, String>,
-}
-
-/// State of one resource on the node that made the view. Unknown is never stopped.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum ResourcePhase {
-    Unknown,
-    Stopped,
-    Starting,
-    Running,
-    Stopping,
-    /// Confirmed not running though it should.
-    Failed,
-    StopFailed,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ServiceStatus {
-    pub id: ServiceId,
-    pub roles: BTreeMap<NodeId, String>,
-    pub reason: String,
-    /// The last report of each reachable node.
-    #[serde(default)]
-    pub answers: BTreeMap<NodeId, RoleAnswer>,
-    #[serde(default)]
-    pub managed: Option<ManagedStatus>,
-}
-
-/// The state of a managed service besides its roles.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct ManagedStatus {
-    pub nodes: Vec<NodeId>,
-    pub sync: SyncMode,
-    pub max_lag: u64,
-    pub max_lag_age: Span,
-    /// `None` until an operator has named the first primary.
-    pub ledger: Option<Ledger>,
-    /// The last report of each reachable node about its copy.
-    pub copies: BTreeMap<NodeId, CopyReport>,
-    pub wait_for: WaitFor,
-    /// The standbys for which commits never wait. Empty with `sync: off`.
-    pub asynchronous: Vec<NodeId>,
-    pub never_promote: Vec<NodeId>,
-}
-
-/// A node's report about the role that a service has there.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct RoleAnswer {
-    /// `None`: unknown.
-    pub role: Option<String>,
-    /// How long it has reported this.
-    pub since: Option<Span>,
-    /// Its replication lag, if the agent reports one.
-    pub lag: Option<String>,
-    /// Why its last checks were inconclusive. The role then comes from an earlier answer.
-    pub problem: Option<String>,
-    /// What is wrong with the service's health check there.
-    #[serde(default)]
-    pub check: Option<String>,
-}
-
-hash_by!(Status: epoch stamp);

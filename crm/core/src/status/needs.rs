@@ -1,79 +1,64 @@
-//! The state of the named checks and of the services that run on every node, which groups can name in `needs`.
+//! The named checks and the everywhere services in the status.
 
-use crate::protocol::packet::GroupPhase;
+use super::Snapshot;
+use crate::data::status::{NeedReport, NeedState, NeedStatus, Reason, UnmetNeed};
+use crate::model::Group;
+use crate::rules::Rules;
 use crate::types::id::{GroupId, NodeId};
-use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use std::fmt;
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum NeedState {
-    /// The first result, or the end of the first start, is still to come.
-    #[default]
-    Pending,
-    Healthy,
-    /// The check fails, or the service does not work. A service that was stopped on purpose counts too.
-    Failed,
-    /// Neither healthy nor failed, for example because the check cannot be run.
-    Unknown,
-}
-
-/// A node's report about one named check or everywhere service.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[serde(default)]
-pub struct NeedReport {
-    pub state: NeedState,
-    /// Why it is not healthy.
-    pub reason: String,
-    /// It still counts as healthy, but the last probe failed.
-    pub wavering: bool,
-    /// `None` for a check.
-    pub phase: Option<GroupPhase>,
-}
-
-impl NeedReport {
-    /// Stands in for a report that has not arrived.
-    #[must_use]
-    pub fn missing() -> NeedReport {
-        NeedReport { reason: "it has not been reported yet".to_owned(), ..NeedReport::default() }
+impl<R: Rules> Snapshot<'_, R> {
+    pub(super) fn check_statuses(&self) -> Vec<NeedStatus> {
+        let checks = self.view.env.config.iter().flat_map(|cluster| &cluster.checks);
+        checks.filter_map(|check| self.need_status(check.id.as_str())).collect()
     }
 
-    pub(crate) fn unmet(&self, need: &str) -> Option<UnmetNeed> {
-        let NeedReport { state, reason, .. } = self.clone();
-        (state != NeedState::Healthy).then(|| UnmetNeed { need: need.to_owned(), state, reason })
+    pub(super) fn everywhere_statuses(&self) -> Vec<NeedStatus> {
+        let services = self.view.env.config.iter().flat_map(|cluster| &cluster.everywhere);
+        services.filter_map(|service| self.need_status(service.id.as_str())).collect()
     }
-}
 
-/// One named check or everywhere service, on all nodes.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct NeedStatus {
-    pub name: String,
-    pub needed_by: Vec<GroupId>,
-    /// The reachable nodes on which it is configured. Only the coordinator's view has other nodes than its own.
-    pub nodes: BTreeMap<NodeId, NeedReport>,
-    pub stopped_by_operator: bool,
-    /// The nodes on which `crm restart` has yet to restart it, the present one first.
-    pub restarting: Vec<NodeId>,
-}
+    fn need_status(&self, name: &str) -> Option<NeedStatus> {
+        let (cluster, intents) = (self.view.env.config.as_ref()?, &self.view.record()?.intents);
+        let service = cluster.everywhere_service(name);
+        let nodes = cluster.nodes.iter().map(|node| &node.id);
+        let nodes = nodes.filter(|node| service.is_none_or(|it| it.is_allowed_on(node)));
+        let nodes = nodes.filter_map(|node| {
+            let report = self.needs_of(node)?.get(name).cloned();
+            Some((node.clone(), report.unwrap_or_else(NeedReport::missing)))
+        });
+        let id = GroupId::new(name);
+        Some(NeedStatus {
+            name: name.to_owned(),
+            needed_by: cluster.dependents(name).map(|group| group.id.clone()).collect(),
+            nodes: nodes.collect(),
+            stopped_by_operator: service.is_some() && intents.stopped.contains(&id),
+            restarting: intents.rolling.get(&id).map(|it| it.nodes.clone()).unwrap_or_default(),
+        })
+    }
 
-/// Something that a group needs, and that is not known to be healthy on a node.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[serde(default)]
-pub struct UnmetNeed {
-    pub need: String,
-    pub state: NeedState,
-    pub reason: String,
-}
-
-/// The text follows the node's name.
-impl fmt::Display for UnmetNeed {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let UnmetNeed { need, state, reason } = self;
-        match state {
-            NeedState::Failed => write!(f, "has no healthy {need}: {reason}"),
-            _ => write!(f, "is not known to have a healthy {need}: {reason}"),
+    /// A node's current report. Only the coordinator receives those of other nodes.
+    fn needs_of(&self, node: &NodeId) -> Option<&BTreeMap<String, NeedReport>> {
+        if *node == self.view.env.id {
+            return Some(&self.local.report().needs);
         }
+        let peer = self
+            .view
+            .peers()
+            .get(node)
+            .filter(|it| it.alive && self.view.coordinating().is_some())?;
+        Some(&peer.report.as_ref()?.needs)
     }
+
+    /// The needs of a group that its owner does not report as healthy.
+    pub(super) fn unmet_on(&self, group: &Group, owner: Option<&NodeId>) -> Vec<UnmetNeed> {
+        let Some(reports) = owner.and_then(|owner| self.needs_of(owner)) else { return Vec::new() };
+        group.needs.iter().filter_map(|need| reports.get(need)?.unmet(need)).collect()
+    }
+}
+
+/// Why an owner has not started its group yet, if a need is the cause.
+pub(super) fn awaited_need(unmet: &[UnmetNeed]) -> Option<Reason> {
+    let pending = unmet.iter().find(|unmet| unmet.state == NeedState::Pending)?;
+    Some(Reason::AwaitsNeed { need: pending.need.clone(), reason: pending.reason.clone() })
 }

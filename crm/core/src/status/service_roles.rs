@@ -1,15 +1,17 @@
 //! The status of services with roles: which node holds each role, since when, and whether two nodes
 //! claim the same role.
 
-use crate::checks::node_checks::CHECK_ATTRIBUTE;
-use crate::compat::status::warning_text;
+use crate::consensus::View;
+use crate::data::compat::status::warning_text;
+use crate::data::packet::RoleReport;
+use crate::data::status::event::EventData;
+use crate::data::status::{ManagedStatus, RoleAnswer, ServiceStatus, Warning};
+use crate::local_groups::LocalGroups;
+use crate::local_groups::node_checks::CHECK_ATTRIBUTE;
 use crate::model::Service;
-use crate::node::Node;
+use crate::outbox::Outbox;
 use crate::placement::is_exclusive;
-use crate::protocol::packet::RoleReport;
 use crate::rules::Rules;
-use crate::status::event::EventData;
-use crate::status::{ManagedStatus, RoleAnswer, ServiceStatus, Warning};
 use crate::types::id::{NodeId, ServiceId};
 use crate::types::time::Time;
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,65 +24,73 @@ pub(crate) struct RoleChanges {
     disputed: BTreeSet<ServiceId>,
 }
 
-impl<R: Rules> Node<R> {
+impl RoleChanges {
     /// Notes changes in the roles that a node reports.
-    pub(crate) fn note_roles(&mut self, node: &NodeId, roles: &BTreeMap<ServiceId, RoleReport>) {
-        let now = self.now;
+    pub(crate) fn note_roles<R: Rules>(
+        &mut self,
+        view: View<'_, R>,
+        node: &NodeId,
+        roles: &BTreeMap<ServiceId, RoleReport>,
+        out: &mut Outbox,
+    ) {
+        let now = view.env.now;
         for (service, report) in roles {
             let key = (service.clone(), node.clone());
-            let known = self.role_changes.since.get(&key);
+            let known = self.since.get(&key);
             if known.is_none_or(|(last, _)| !is_same_answer(last, report)) {
-                self.role_changes.since.insert(key, (report.clone(), now));
-            } else if let Some((last, _)) = self.role_changes.since.get_mut(&key) {
+                self.since.insert(key, (report.clone(), now));
+            } else if let Some((last, _)) = self.since.get_mut(&key) {
                 last.clone_from(report);
             }
         }
-        self.role_changes
-            .since
-            .retain(|(service, of), _| of != node || roles.contains_key(service));
-        self.report_disputes();
+        self.since.retain(|(service, of), _| of != node || roles.contains_key(service));
+        self.report_disputes(view, out);
     }
 
     /// The coordinator logs a dispute once. The status shows it for as long as it lasts.
-    fn report_disputes(&mut self) {
-        let Some(cluster) = self.config.clone().filter(|_| self.coordinating().is_some()) else {
+    fn report_disputes<R: Rules>(&mut self, view: View<'_, R>, out: &mut Outbox) {
+        let Some(cluster) = view.env.config.clone().filter(|_| view.coordinating().is_some())
+        else {
             return;
         };
         let disputes = cluster
             .services
             .iter()
-            .filter_map(|service| Some((service.id.clone(), self.dispute(service)?)));
+            .filter_map(|service| Some((service.id.clone(), self.dispute(view, service)?)));
         let disputes: BTreeMap<ServiceId, Warning> = disputes.collect();
         for (service, warning) in &disputes {
-            if !self.role_changes.disputed.contains(service) {
-                self.event(EventData::RoleDisputed {
+            if !self.disputed.contains(service) {
+                out.event(EventData::RoleDisputed {
                     service: service.clone(),
                     message: warning_text(warning),
                 });
             }
         }
-        self.role_changes.disputed = disputes.into_keys().collect();
+        self.disputed = disputes.into_keys().collect();
     }
 
     /// The answers of the reachable nodes. Only the coordinator gets those of the others; what a
     /// former one remembers is outdated.
-    fn answers(&self, service: &ServiceId) -> impl Iterator<Item = (&NodeId, &RoleReport, Time)> {
-        let heard = |node: &NodeId| {
-            *node == self.id
-                || self.coordinating().is_some()
-                    && self.peers.get(node).is_some_and(|peer| peer.alive)
+    fn answers<'a, R: Rules>(
+        &'a self,
+        view: View<'a, R>,
+        service: &ServiceId,
+    ) -> impl Iterator<Item = (&'a NodeId, &'a RoleReport, Time)> {
+        let heard = move |node: &NodeId| {
+            *node == view.env.id
+                || view.coordinating().is_some()
+                    && view.peers().get(node).is_some_and(|peer| peer.alive)
         };
-        self.role_changes
-            .since
+        self.since
             .iter()
             .filter(move |((of, node), _)| of == service && heard(node))
             .map(|((_, node), (report, since))| (node, report, *since))
     }
 
     /// Two nodes claim a role that only one may have.
-    fn dispute(&self, service: &Service) -> Option<Warning> {
+    fn dispute<R: Rules>(&self, view: View<'_, R>, service: &Service) -> Option<Warning> {
         let mut claims: BTreeMap<&str, Vec<NodeId>> = BTreeMap::new();
-        for (node, report, _) in self.answers(&service.id) {
+        for (node, report, _) in self.answers(view, &service.id) {
             if let Some(role) = report.role.as_deref().filter(|role| is_exclusive(role)) {
                 claims.entry(role).or_default().push(node.clone());
             }
@@ -89,20 +99,31 @@ impl<R: Rules> Node<R> {
         Some(Warning::RoleDisputed { service: service.id.clone(), role: role.to_owned(), nodes })
     }
 
-    pub(crate) fn disputes(&self) -> Vec<Warning> {
-        let services = self.config.iter().flat_map(|cluster| &cluster.services);
-        services.filter_map(|service| self.dispute(service)).collect()
+    pub(super) fn disputes<R: Rules>(&self, view: View<'_, R>) -> Vec<Warning> {
+        let services = view.env.config.iter().flat_map(|cluster| &cluster.services);
+        services.filter_map(|service| self.dispute(view, service)).collect()
     }
 
-    pub(crate) fn service_statuses(&self, now: Time) -> Vec<ServiceStatus> {
-        let services = self.config.iter().flat_map(|cluster| &cluster.services);
-        services.map(|service| self.service_status(service, now)).collect()
+    pub(super) fn service_statuses<R: Rules>(
+        &self,
+        view: View<'_, R>,
+        local: &LocalGroups<R>,
+        now: Time,
+    ) -> Vec<ServiceStatus> {
+        let services = view.env.config.iter().flat_map(|cluster| &cluster.services);
+        services.map(|service| self.service_status(view, local, service, now)).collect()
     }
 
-    fn service_status(&self, service: &Service, now: Time) -> ServiceStatus {
+    fn service_status<R: Rules>(
+        &self,
+        view: View<'_, R>,
+        local: &LocalGroups<R>,
+        service: &Service,
+        now: Time,
+    ) -> ServiceStatus {
         let attribute = |report: &RoleReport, name: &str| report.attributes.get(name).cloned();
         let answers: BTreeMap<NodeId, RoleAnswer> = self
-            .answers(&service.id)
+            .answers(view, &service.id)
             .map(|(node, report, since)| {
                 let answer = RoleAnswer {
                     role: report.role.clone(),
@@ -118,27 +139,31 @@ impl<R: Rules> Node<R> {
         ServiceStatus {
             id: service.id.clone(),
             roles: known.collect(),
-            reason: self.dispute(service).as_ref().map(warning_text).unwrap_or_default(),
+            reason: self.dispute(view, service).as_ref().map(warning_text).unwrap_or_default(),
             answers,
-            managed: service.is_managed().then(|| self.managed_status(service)),
+            managed: service.is_managed().then(|| managed_status(view, local, service)),
         }
     }
+}
 
-    fn managed_status(&self, service: &Service) -> ManagedStatus {
-        let (max_lag, max_lag_age) = service.lag_limits();
-        let copy = |node: &NodeId| Some((node.clone(), self.copy_on(service, node)?.clone()));
-        let record = self.authority.obeyed.as_ref().map(|obeyed| &*obeyed.record).or(self.record());
-        ManagedStatus {
-            nodes: service.nodes.clone(),
-            sync: service.sync,
-            max_lag,
-            max_lag_age,
-            ledger: record.and_then(|record| record.ledgers.get(&service.id)).cloned(),
-            copies: service.nodes.iter().filter_map(copy).collect(),
-            wait_for: service.policy.wait_for,
-            asynchronous: service.policy.asynchronous.clone(),
-            never_promote: service.policy.never_promote.clone(),
-        }
+fn managed_status<R: Rules>(
+    view: View<'_, R>,
+    local: &LocalGroups<R>,
+    service: &Service,
+) -> ManagedStatus {
+    let (max_lag, max_lag_age) = service.lag_limits();
+    let copy = |node: &NodeId| Some((node.clone(), local.copy_on(view, service, node)?.clone()));
+    let record = view.applied().map(|applied| &*applied.record).or(view.record());
+    ManagedStatus {
+        nodes: service.nodes.clone(),
+        sync: service.sync,
+        max_lag,
+        max_lag_age,
+        ledger: record.and_then(|record| record.ledgers.get(&service.id)).cloned(),
+        copies: service.nodes.iter().filter_map(copy).collect(),
+        wait_for: service.policy.wait_for,
+        asynchronous: service.policy.asynchronous.clone(),
+        never_promote: service.policy.never_promote.clone(),
     }
 }
 

@@ -136,6 +136,11 @@ impl fmt::Display for Span {
     }
 }
 
+/// Rounds down to milliseconds, for display.
+pub(crate) fn whole(span: Span) -> Span {
+    Span::millis(span.as_millis())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -1,6 +1,7 @@
 //! What a node knows of the store, and the request that it waits for.
 
-use super::{Demand, StoreFailure, StoreValue, StoreVersion};
+use crate::consensus::store_vote::Demand;
+use crate::data::witness_store::{StoreFailure, StoreValue, StoreVersion};
 use crate::model::WitnessStore;
 use crate::types::hashing::hash_by;
 use crate::types::id::{Epoch, StoreId};
@@ -160,6 +161,11 @@ impl StoreClient {
             self.former.truncate(FORMER_MAX - 1);
             self.former.push_front(identity);
         }
+    }
+
+    /// The voter that the store holds, unless the store has failed.
+    pub(crate) fn usable_identity(&self) -> Option<StoreId> {
+        self.identity().filter(|_| self.failure.is_none())
     }
 
     pub(crate) fn deadline(&self) -> Option<Time> {

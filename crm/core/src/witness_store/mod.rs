@@ -8,15 +8,33 @@
 //! The witness stays in the table of peers, where it is never alive, because it sends no heartbeats.
 
 mod answers;
-mod client;
+pub(crate) mod client;
 mod demand;
-mod io;
 mod requests;
 mod status;
-mod value;
 mod voter;
 
-pub(crate) use client::StoreClient;
-pub(crate) use demand::Demand;
-pub use io::{StoreAction, StoreAnswer, StoreFailure, StoreFault, StoreRequest, StoreVersion};
-pub use value::StoreValue;
+use crate::consensus::store_vote::Demand;
+use crate::data::packet::Message;
+use crate::types::id::Epoch;
+use crate::types::time::Time;
+
+/// The effects of the store's client on the other components.
+#[derive(Debug)]
+pub(crate) enum Effect {
+    Replan,
+    /// The configuration names another store, or none.
+    Replaced,
+    /// The store holds another voter than the one that confirmed this coordinator's epoch.
+    NewVoter,
+    EpochSeen(Epoch),
+    /// The witness was in this epoch after `sent` (R13).
+    EpochConfirmed {
+        epoch: Epoch,
+        sent: Time,
+    },
+    /// The witness's answer to this demand.
+    Reply(Box<Message>, Option<Demand>),
+    /// An election waits for the store until then.
+    ExtendElection(Time),
+}

@@ -1,34 +1,36 @@
 //! How the status shows a witness that is a store.
 
-use super::StoreValue;
-use super::client::Content;
-use crate::model::{NodeSpec, WITNESS};
-use crate::node::Node;
+use super::client::{Content, StoreClient};
+use crate::consensus::View;
+use crate::data::status::{LinkStatus, NodeState, NodeStatus, Warning};
+use crate::data::witness_store::StoreValue;
 use crate::rules::Rules;
-use crate::status::{LinkStatus, NodeState, NodeStatus, Warning};
 use crate::types::id::NodeId;
 use crate::types::time::{Span, Time};
+use crate::watchdog::Watchdog;
 
-impl<R: Rules> Node<R> {
-    /// The newest value that this node has seen in the store.
-    #[must_use]
-    pub fn witness_store_value(&self) -> Option<&StoreValue> {
-        self.witness_store.seen.as_deref()
+impl StoreClient {
+    /// See [`crate::Node::witness_store_value`].
+    pub(crate) fn witness_store_value(&self) -> Option<&StoreValue> {
+        self.seen.as_deref()
     }
 
-    /// The store appears like a witness process with one link.
-    pub(crate) fn witness_store_status(&self, now: Time) -> Option<NodeStatus> {
-        let client = &self.witness_store;
-        let address = client.store.as_ref()?.location();
-        let spec =
-            NodeSpec { id: NodeId::new(WITNESS), links: vec![], voter: true, watchdog: None };
-        let state = match (&client.failure, client.content) {
+    /// The store appears like a witness process with one link. `status` is its entry as a peer.
+    pub(crate) fn status<R: Rules>(
+        &self,
+        view: View<'_, R>,
+        status: NodeStatus,
+        now: Time,
+    ) -> Option<NodeStatus> {
+        let address = self.store.as_ref()?.location();
+
+        let state = match (&self.failure, self.content) {
             (_, Content::Unknown) => NodeState::Unseen,
             (Some(_), _) => NodeState::Lost,
-            (None, _) if self.reachable_store().is_some() => NodeState::Online,
+            (None, _) if view.reachable_store().is_some() => NodeState::Online,
             (None, _) => NodeState::Joining,
         };
-        let round_trip = client.answered.map(|(_, took)| took);
+        let round_trip = self.answered.map(|(_, took)| took);
         let link = LinkStatus {
             link: 0,
             address,
@@ -41,52 +43,64 @@ impl<R: Rules> Node<R> {
             received: 0,
             missed: 0,
         };
-        let answered = client.answered.filter(|_| state == NodeState::Lost);
-        let status = self.node_status(&spec, now);
+        let answered = self.answered.filter(|_| state == NodeState::Lost);
+
         Some(NodeStatus {
             state,
-            voter: status.voter && !self.has_lost_its_voter(),
+            voter: status.voter && !self.has_lost_its_voter(view),
             silent_for: answered.map(|(at, _)| now.since(at)),
             links: vec![link],
             ..status
         })
     }
 
-    fn awaits_the_vote(&self, value: &StoreValue) -> bool {
-        self.coordinator().is_none()
-            && !self.nodes_are_a_quorum()
-            && self.challenge_wait(value).is_some()
+    fn awaits_the_vote<R: Rules>(
+        &self,
+        view: View<'_, R>,
+        watchdog: &Watchdog,
+        value: &StoreValue,
+    ) -> bool {
+        view.coordinator().is_none()
+            && !view.nodes_are_a_quorum()
+            && self.challenge_wait(view, watchdog, value).is_some()
     }
 
-    fn has_lost_its_voter(&self) -> bool {
-        self.voting_identity().is_some_and(|voter| self.store_has_lost(voter))
+    fn has_lost_its_voter<R: Rules>(&self, view: View<'_, R>) -> bool {
+        view.voting_identity().is_some_and(|voter| self.store_has_lost(voter))
     }
 
     /// Why this node, or another one, could not count on the store's vote. That stops nothing while the
     /// nodes are a quorum.
-    pub(crate) fn witness_store_warnings(&self, witness: Option<&NodeStatus>) -> Vec<Warning> {
-        let client = &self.witness_store;
-        let Some((store, witness)) = client.store.as_ref().zip(witness) else { return Vec::new() };
-        let (node, location, spare_votes) = (self.id.clone(), store.location(), self.spare_votes());
-        let own = if let Some(failure) = &client.failure {
+    pub(crate) fn warnings<R: Rules>(
+        &self,
+        view: View<'_, R>,
+        watchdog: &Watchdog,
+        witness: Option<&NodeStatus>,
+    ) -> Vec<Warning> {
+        let Some((store, witness)) = self.store.as_ref().zip(witness) else { return Vec::new() };
+        let (node, location, spare_votes) =
+            (view.env.id.clone(), store.location(), view.spare_votes());
+        let own = if let Some(failure) = &self.failure {
             let (fault, detail) = (failure.kind, failure.detail.clone());
             match fault.is_refusal() {
                 true => Warning::WitnessStoreRefused { node, location, fault, detail, spare_votes },
                 false => Warning::WitnessStoreLost { node, location, fault, detail, spare_votes },
             }
-        } else if self.has_lost_its_voter() && client.gone != client.predecessor {
+        } else if self.has_lost_its_voter(view) && self.gone != self.predecessor {
             Warning::WitnessStoreReset { location, spare_votes }
         } else if !witness.voter && witness.state != NodeState::Unseen {
             Warning::WitnessNotVoting { address: location, spare_votes }
-        } else if let Some(value) = client.value().filter(|value| self.awaits_the_vote(value)) {
+        } else if let Some(value) =
+            self.value().filter(|value| self.awaits_the_vote(view, watchdog, value))
+        {
             Warning::WitnessStoreAwaited { holder: value.holder.clone().filter(|it| *it != node) }
         } else if witness.state != NodeState::Online {
             Warning::WitnessStoreNotReached { node, location }
         } else {
             // Only a voter can be elected with the store's vote.
-            let voters = self.record().into_iter().flat_map(|record| record.voters.keys());
+            let voters = view.record().into_iter().flat_map(|record| record.voters.keys());
             let cut_off = voters.filter(|voter| {
-                let peer = self.peers.get(*voter).filter(|peer| peer.alive);
+                let peer = view.peers().get(*voter).filter(|peer| peer.alive);
                 let beat = peer.and_then(|peer| peer.heartbeat.as_ref());
                 beat.is_some_and(|beat| !beat.hears.contains(&witness.id))
             });

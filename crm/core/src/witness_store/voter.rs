@@ -1,12 +1,12 @@
-//! Runs the core of a witness on the stored value. There is no other voting logic for a store.
+//! Runs a witness's consensus on the stored value. There is no other voting logic for a store.
 
-use crate::Output;
-use crate::consensus::record::Stored;
-use crate::membership::peer::Peer;
-use crate::membership::session::Session;
+use crate::consensus::Consensus;
+use crate::data::packet::Message;
+use crate::data::record::Stored;
+use crate::env::Env;
+use crate::membership::Membership;
 use crate::model::WITNESS;
-use crate::node::{Node, Start};
-use crate::protocol::packet::Message;
+use crate::outbox::{Item, Outbox};
 use crate::rules::Rules;
 use crate::types::id::{Incarnation, NodeId, WriteId};
 use crate::types::time::Time;
@@ -23,36 +23,38 @@ pub(super) struct Reaction {
 /// Starts a witness from `stored`, and gives it one message. Its clock stands at zero, and it reads
 /// no configuration.
 pub(super) fn react<R: Rules>(stored: &Stored, from: &NodeId, message: Message) -> Reaction {
-    let (now, all_writes) = (Time(0), WriteId(u64::MAX));
-    let start = Start {
-        id: NodeId::new(WITNESS),
-        incarnation: Incarnation::default(),
-        seed: 0,
-        stored: stored.clone(),
-        parse: |_| Err(String::new()),
-        joining: false,
-        watchdog_left_armed: false,
-        first_since_boot: false,
-        maintenance_seen: None,
-    };
-    let mut witness = Node::<R>::new(now, start);
-    let session = Session::with_live(Incarnation::default());
-    witness.peers.insert(from.clone(), Peer { session, ..Peer::new(now, 0) });
-    witness.on_written(all_writes);
+    let env =
+        &Env::new(Time(0), NodeId::new(WITNESS), Incarnation::default(), |_| Err(String::new()));
+    let members = &Membership::<R>::new(env.now, false);
+    let (mut witness, mut out) = (Consensus::new(stored.clone(), 0), Outbox::new());
+    let all_writes = WriteId(u64::MAX);
+    witness.load(env, members, &mut out);
+    while witness.on_written(env, members, all_writes, &mut out) {}
+
+    // Without a configuration, nothing is proved stopped.
+    let nothing_runs = false;
     match message {
-        Message::PreVote { epoch } => witness.on_pre_vote(from, epoch),
-        Message::VoteRequest { epoch } => witness.on_vote_request(from, epoch),
-        Message::Propose { epoch, record } => witness.on_propose(from, epoch, *record),
+        Message::PreVote { epoch } => {
+            witness.on_pre_vote(env, members, nothing_runs, from, epoch, &mut out)
+        }
+        Message::VoteRequest { epoch } => {
+            witness.on_vote_request(env, members, nothing_runs, from, epoch, &mut out)
+        }
+        Message::Propose { epoch, record } => {
+            witness.on_propose(env, members, from, epoch, *record, &mut out)
+        }
         _ => {}
     }
-    witness.on_written(all_writes);
-    let sent = witness.outputs.into_iter().filter_map(|output| match output {
-        Output::Send { packet, .. } => Some(packet.message),
-        _ => None,
+    while witness.on_written(env, members, all_writes, &mut out) {}
+
+    let replies = out.into_items().into_iter().filter_map(|item| match item {
+        Item::Message(_, message) => Some(*message),
+        Item::Output(_) | Item::Effect(_) => None,
     });
+    let view = witness.view(env, members);
     Reaction {
-        stored: Stored { writes: stored.writes, ..witness.store.newest },
-        replies: sent.collect(),
-        diverged: witness.authority.fork().is_some(),
+        stored: Stored { writes: stored.writes, ..view.stored().clone() },
+        replies: replies.collect(),
+        diverged: view.fork().is_some(),
     }
 }

@@ -1,6 +1,7 @@
 //! The core through its public interface: protocol, placement and encoding.
 
 mod encoding;
+mod layers;
 mod placement;
 mod placement_random;
 mod protocol;

@@ -6,12 +6,12 @@
     reason = "the corpus is files; only the core itself reads none"
 )]
 
-use crm_core::consensus::record::{Failures, Grant, GrantState, Intents, Maintenance};
+use crm_core::data::packet::{Eligibility, GroupPhase};
+use crm_core::data::readiness::{Readiness, ReadinessFault};
+use crm_core::data::record::{Failures, Grant, GrantState, Intents, Maintenance};
+use crm_core::data::status::{NeedState, UnmetNeed};
 use crm_core::model::*;
 use crm_core::placement::{Hindered, NeedsSituation, NodeSituation, Placement, Situation, place};
-use crm_core::protocol::packet::{Eligibility, GroupPhase};
-use crm_core::readiness::{Readiness, ReadinessFault};
-use crm_core::status::{NeedState, UnmetNeed};
 use crm_core::types::id::{Epoch, GroupId, NodeId, ServiceId, Stamp};
 use crm_core::types::time::Span;
 use crm_test_support::assert_file;

@@ -5,7 +5,7 @@
 use crate::executor::{AGENT_NAME, printable};
 use crate::system::realtime;
 use crm_agents::health_checks::http::{Answer, Outcome, Request, SUBCOMMAND, Target};
-use crm_core::checks::{CheckFailure, Health};
+use crm_core::data::checks::{CheckFailure, Health};
 use crm_core::model::HttpProbe;
 use crm_core::types::time::Span;
 use crm_linux::spawn::{Child, Spawn};

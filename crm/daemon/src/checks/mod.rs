@@ -8,7 +8,7 @@ mod network;
 use self::http_child::HttpChild;
 use crate::executor::{CallContext, CheckCommand, cancellation};
 use crm_core::Input;
-use crm_core::checks::{CheckOrder, CheckRun, Health, RiseAndFall};
+use crm_core::data::checks::{CheckOrder, CheckRun, Health, RiseAndFall};
 use crm_core::model::Probe;
 use crm_core::types::time::Time;
 use std::collections::BTreeMap;

@@ -2,7 +2,7 @@
 
 use crate::system::icmp::{self, PingError};
 use crm_agents::health_checks::http::is_local_shortage;
-use crm_core::checks::{CheckFailure, Health};
+use crm_core::data::checks::{CheckFailure, Health};
 use crm_core::types::time::Span;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;

@@ -5,9 +5,9 @@
 
 use crate::event_loop::loop_event::LoopSender;
 use crm_core::Input;
-use crm_core::commands::operator::Command;
+use crm_core::data::command::Command;
+use crm_core::data::packet::Message;
 use crm_core::model::Cluster;
-use crm_core::protocol::packet::Message;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::JoinHandle;
 

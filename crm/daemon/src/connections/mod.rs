@@ -20,7 +20,7 @@ mod worker;
 
 use crate::event_loop::loop_event::{LoopEvent, LoopSender};
 use crm_agents::metadata::ClaimKind;
-use crm_core::execution::operation::{Action, OpOutcome, Operation};
+use crm_core::data::operation::{Action, OpOutcome, Operation};
 use crm_core::model::{Cluster, Resource};
 use crm_core::types::id::OpId;
 use nix::sys::eventfd::{EfdFlags, EventFd};

@@ -6,7 +6,7 @@
 
 use super::{CallContext, command_line, one_call, with_reason};
 use crm_agents::batch_probe::{ABSENT, NAME, NOT_STARTED, RESOURCES, covers};
-use crm_core::execution::operation::{Action, OpOutcome, OpResult, Operation};
+use crm_core::data::operation::{Action, OpOutcome, OpResult, Operation};
 use crm_core::model::{AgentClass, AgentRef, Resource};
 use crm_core::types::time::Span;
 use std::cell::RefCell;

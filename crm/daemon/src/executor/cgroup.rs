@@ -4,7 +4,7 @@
 //! writable cgroup.
 
 use super::spawn_retry;
-use crm_core::status::event::EventData;
+use crm_core::data::status::event::EventData;
 use crm_linux::cgroup::Cgroup;
 use crm_linux::{is_shortage, spawn};
 use std::fs::File;

@@ -10,8 +10,8 @@ use super::{
 };
 use crm_agents::health_checks::as_user::{NOT_EXECUTABLE, SUBCOMMAND};
 use crm_agents::health_checks::http::is_local_shortage;
-use crm_core::checks::{CheckFailure, CheckOrder, CheckSubject, Health};
-use crm_core::execution::operation::Action;
+use crm_core::data::checks::{CheckFailure, CheckOrder, CheckSubject, Health};
+use crm_core::data::operation::Action;
 use crm_core::types::time::Span;
 use nix::sys::signal::killpg;
 use nix::unistd::Pid;

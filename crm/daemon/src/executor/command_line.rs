@@ -5,7 +5,7 @@ use super::environment;
 use super::exit_status::Convention;
 use crm_agents::init_script::InitScript;
 use crm_agents::is_executable;
-use crm_core::execution::operation::{Action, Operation};
+use crm_core::data::operation::{Action, Operation};
 use crm_core::model::{AgentClass, Resource};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

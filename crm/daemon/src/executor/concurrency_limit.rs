@@ -6,7 +6,7 @@
 //! waiting for a CPU, and more calls would slow all of them until stops time out. There it keeps
 //! its slot for longer.
 
-use crm_core::execution::operation::Action;
+use crm_core::data::operation::Action;
 use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 use tokio::sync::{Semaphore, SemaphorePermit};

@@ -1,7 +1,7 @@
 //! The environment of an agent. It is built from scratch, so nothing leaks from the daemon's.
 
 use super::command_line::AgentPaths;
-use crm_core::execution::operation::{Action, Operation, RoleOrder};
+use crm_core::data::operation::{Action, Operation, RoleOrder};
 use crm_core::model::AgentClass;
 use crm_core::types::id::NodeId;
 use std::collections::BTreeMap;

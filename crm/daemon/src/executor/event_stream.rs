@@ -3,7 +3,7 @@
 use super::{
     CallContext, CallKind, JournalEntry, Launch, cancellation, command_line, process_tree,
 };
-use crm_core::execution::operation::Operation;
+use crm_core::data::operation::Operation;
 use std::time::Duration;
 use tokio::sync::oneshot;
 

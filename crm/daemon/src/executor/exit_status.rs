@@ -2,7 +2,7 @@
 
 use super::last_line;
 use super::script_output::{self, ReportedState};
-use crm_core::execution::operation::{Action, OpOutcome};
+use crm_core::data::operation::{Action, OpOutcome};
 use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
 

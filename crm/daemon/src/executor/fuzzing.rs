@@ -3,7 +3,7 @@
 use super::exit_status::{Convention, interpret};
 use super::fd3_reader::Fd3Reader;
 use super::output_tail::{OutputTail, last_line};
-use crm_core::execution::operation::Action;
+use crm_core::data::operation::Action;
 use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
 

@@ -1,9 +1,9 @@
 //! Logs the output of a group's hook line by line, and reports its result as one event.
 
 use super::fd3_reader::{Fd3Reader, printable};
-use crm_core::execution::operation::Operation;
+use crm_core::data::operation::Operation;
+use crm_core::data::status::event::EventData;
 use crm_core::model::AgentClass;
-use crm_core::status::event::EventData;
 use tracing::Level;
 
 /// The event for the hook that this call ran, if it ran one.

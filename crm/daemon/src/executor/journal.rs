@@ -2,7 +2,7 @@
 //! before each call and removed once none of its processes is left, so a new daemon can find what
 //! its predecessor left behind. Neither the directory nor the processes survive a reboot.
 
-use crm_core::execution::operation::{Action, Operation};
+use crm_core::data::operation::{Action, Operation};
 use crm_core::model::Resource;
 use crm_core::types::id::{GroupId, OpId, ResourceId};
 use crm_core::types::time::Span;

@@ -3,8 +3,8 @@
 
 use super::redact::Redactor;
 use crate::event_loop::loop_event::LoopSender;
-use crm_core::execution::operation::{Action, OpOutcome, OpResult, Operation};
-use crm_core::status::event::EventData;
+use crm_core::data::operation::{Action, OpOutcome, OpResult, Operation};
+use crm_core::data::status::event::EventData;
 use crm_core::types::id::{GroupId, ResourceId};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;

@@ -7,7 +7,7 @@
 
 use super::exit_status::NOT_INSTALLED;
 use super::journal::Journal;
-use crm_core::execution::operation::{Action, OpOutcome, OpResult, Operation};
+use crm_core::data::operation::{Action, OpOutcome, OpResult, Operation};
 use std::fs;
 use std::io;
 use std::path::PathBuf;

@@ -2,7 +2,7 @@
 
 use super::{AgentPaths, AwaitedChildren, CallContext, Journal, Unkillable};
 use crate::event_loop::loop_event::{LoopEvent, LoopSender};
-use crm_core::execution::operation::{Action, Operation};
+use crm_core::data::operation::{Action, Operation};
 use crm_core::model::{AgentClass, AgentRef, OnFail, Resource, Timeouts};
 use crm_core::types::id::{GroupId, OpId, ResourceId};
 use crm_core::types::time::Span;

@@ -6,8 +6,8 @@
 
 use super::process_tree::ProcessTree;
 use super::{CallContext, Journal, READINESS_OP};
-use crm_core::execution::operation::{Action, OpOutcome, OpResult, Operation};
-use crm_core::status::event::EventData;
+use crm_core::data::operation::{Action, OpOutcome, OpResult, Operation};
+use crm_core::data::status::event::EventData;
 use crm_core::types::id::{GroupId, ResourceId};
 use std::cell::RefCell;
 use std::rc::Rc;

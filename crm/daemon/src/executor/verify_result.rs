@@ -4,7 +4,7 @@
 use super::command_line::knows_status;
 use super::exit_status::{CANNOT_EXECUTE, Explanation, NOT_INSTALLED};
 use super::{CallContext, CallResult, one_call, with_reason};
-use crm_core::execution::operation::{Action, OpOutcome, OpResult, Operation};
+use crm_core::data::operation::{Action, OpOutcome, OpResult, Operation};
 use crm_core::model::AgentClass;
 use crm_core::types::time::Span;
 use std::time::{Duration, Instant};

@@ -3,7 +3,7 @@
 
 use super::read;
 use crm_api::{OutageLog, StampedEvent};
-use crm_core::compat;
+use crm_core::data::compat;
 use serde::{Deserialize, Serialize};
 use std::io::{self, Write};
 use std::path::Path;

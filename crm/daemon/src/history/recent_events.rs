@@ -3,7 +3,7 @@
 use crate::config::file_thread::FileThread;
 use crate::history::Reading;
 use crm_api::StampedEvent;
-use crm_core::status::event::Event;
+use crm_core::data::status::event::Event;
 
 use serde_json::Value;
 use std::collections::VecDeque;
@@ -134,7 +134,7 @@ fn sanitize_strings(value: &mut Value) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crm_core::status::event::EventData;
+    use crm_core::data::status::event::EventData;
 
     #[test]
     fn the_ring_keeps_the_newest_and_says_how_many_are_gone() {

@@ -2,8 +2,8 @@
 
 pub(crate) mod rotation;
 
+use crm_core::data::packet::{KeyChange, KeyStep};
 use crm_core::model::WITNESS;
-use crm_core::protocol::packet::{KeyChange, KeyStep};
 use crm_wire::{AuthKey, AuthKeys, KeyId, check_mode};
 use std::fs::{self, File};
 use std::io::Read;

@@ -5,7 +5,7 @@
 
 use crate::event_loop::loop_event::LoopSender;
 use crm_api::LinkCounters;
-use crm_core::status::event::{EventCode, EventData, LinkFault};
+use crm_core::data::status::event::{EventCode, EventData, LinkFault};
 use nix::net::if_::InterfaceFlags;
 use std::collections::BTreeMap;
 use std::io::ErrorKind;

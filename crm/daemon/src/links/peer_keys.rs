@@ -2,8 +2,8 @@
 //! a half-finished key change would make two healthy nodes lose contact.
 
 use super::Origin;
+use crm_core::data::packet::KeysHeld;
 use crm_core::model::WITNESS;
-use crm_core::protocol::packet::KeysHeld;
 use crm_core::types::id::NodeId;
 use crm_wire::{AuthKeys, KeyId};
 use std::cell::Cell;

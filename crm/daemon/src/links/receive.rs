@@ -3,9 +3,9 @@
 use super::size_probe::Probe;
 use super::{Keyring, Link, Links, SideProtocol};
 use crm_core::Input;
+use crm_core::data::encoding;
+use crm_core::data::packet::{KeysHeld, Message, Packet};
 use crm_core::model::WITNESS;
-use crm_core::protocol::encoding;
-use crm_core::protocol::packet::{KeysHeld, Message, Packet};
 use crm_core::types::id::{Incarnation, LinkId, NodeId};
 use crm_core::types::time::Time;
 use crm_wire::{ClusterId, KeyId, Opened};

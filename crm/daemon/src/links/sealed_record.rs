@@ -3,11 +3,11 @@
 //! configuration, and so run any program as root.
 
 use super::Links;
-use crm_core::consensus::record::Record;
+use crm_core::data::encoding;
+use crm_core::data::packet::{Message, Packet};
+use crm_core::data::record::Record;
+use crm_core::data::status::event::EventData;
 use crm_core::model::WITNESS;
-use crm_core::protocol::encoding;
-use crm_core::protocol::packet::{Message, Packet};
-use crm_core::status::event::EventData;
 use crm_core::types::id::{Digest, Stamp};
 use crm_wire::{AuthKeys, KeyId};
 use std::sync::Arc;
@@ -85,7 +85,7 @@ fn has_valid_seal(keys: &AuthKeys, record: &Record) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crm_core::consensus::record::{ConfigText, Stored};
+    use crm_core::data::record::{ConfigText, Stored};
     use crm_core::types::id::{GroupId, StoreId};
 
     #[test]

@@ -3,9 +3,9 @@
 use super::{Link, Links, Origin};
 use crate::system::clock;
 use crm_core::Destination;
-use crm_core::protocol::encoding;
-use crm_core::protocol::packet::{Message, Packet};
-use crm_core::status::event::EventData;
+use crm_core::data::encoding;
+use crm_core::data::packet::{Message, Packet};
+use crm_core::data::status::event::EventData;
 use crm_core::types::id::{LinkId, NodeId};
 use std::io;
 use std::net::SocketAddr;

@@ -10,8 +10,8 @@
 
 use super::{Links, SideProtocol};
 use crate::system::clock;
+use crm_core::data::readiness::LinkFinding;
 use crm_core::model::WITNESS;
-use crm_core::readiness::LinkFinding;
 use crm_core::types::id::{LinkId, NodeId};
 use crm_core::types::time::{Span, Time};
 use std::collections::{BTreeMap, BTreeSet};

@@ -2,7 +2,7 @@
 
 use crate::event_loop::loop_event::LoopSender;
 use crm_api::LinkCounters;
-use crm_core::status::event::EventData;
+use crm_core::data::status::event::EventData;
 use crm_core::types::time::{Span, Time};
 use socket2::{Domain, Protocol, Socket, Type};
 use std::io;

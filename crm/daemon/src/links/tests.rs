@@ -1,8 +1,8 @@
 //! Real sockets on loopback.
 
 use super::*;
-use crm_core::consensus::record::Record;
-use crm_core::protocol::packet::{MINOR_HIGHEST, MINOR_LOWEST, Message, Packet};
+use crm_core::data::packet::{MINOR_HIGHEST, MINOR_LOWEST, Message, Packet};
+use crm_core::data::record::Record;
 use crm_core::types::id::{Epoch, LinkId, Stamp};
 use crm_core::{Destination, Input};
 use crm_wire::KeyId;

@@ -10,8 +10,8 @@ pub(crate) mod tail;
 pub(crate) mod timing;
 
 use crate::options::LogKind;
-use crm_core::execution::operation::Operation;
-use crm_core::status::event::{Event, EventData, Severity};
+use crm_core::data::operation::Operation;
+use crm_core::data::status::event::{Event, EventData, Severity};
 use queue::Queue;
 use std::fmt;
 use std::sync::OnceLock;

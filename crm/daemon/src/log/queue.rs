@@ -1,7 +1,7 @@
 //! The bounded queue between all threads and the one that writes the log.
 
 use super::Line;
-use crm_core::status::event::EventData;
+use crm_core::data::status::event::EventData;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::mpsc::{SyncSender, sync_channel};
@@ -78,8 +78,9 @@ mod tests {
         let (sender, lines) = sync_channel(0);
         let queue = Queue::start(move |line| drop(sender.send(line.event.text.clone())));
         let queue = queue.expect("a thread");
-        let push =
-            |text: String| queue.push(Line::of_event(crm_core::status::event::Event::plain(text)));
+        let push = |text: String| {
+            queue.push(Line::of_event(crm_core::data::status::event::Event::plain(text)))
+        };
         let all = WAITING_MAX + 10;
         (0..all).for_each(|number| push(number.to_string()));
         queue.flush(Duration::from_millis(10));

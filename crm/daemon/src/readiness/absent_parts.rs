@@ -8,8 +8,8 @@ use crm_agents::contract::Exit;
 use crm_agents::contract::absent_parts::leads_below;
 use crm_agents::is_executable;
 use crm_agents::metadata::ClaimKind;
+use crm_core::data::readiness::AbsentParts;
 use crm_core::model::{AgentClass, Resource};
-use crm_core::readiness::AbsentParts;
 use crm_linux::child::find_tool;
 use std::path::Path;
 
@@ -74,7 +74,7 @@ fn names_absent_part(absent: &AbsentParts, value: &str) -> bool {
 mod tests {
     use super::*;
     use crate::executor::testing::operation;
-    use crm_core::execution::operation::Action;
+    use crm_core::data::operation::Action;
 
     fn explained(agent: &str, params: &[(&str, &str)], device: bool, code: i32) -> bool {
         let mut spec = Resource::clone(&operation(agent, Action::Status).spec);

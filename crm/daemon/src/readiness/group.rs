@@ -3,9 +3,9 @@
 use super::absent_parts::explains_failure;
 use crate::executor::{CallContext, Network, READINESS_OP, ReadOnlyCalls, Validated, cancellation};
 use crm_agents::contract::absent_parts::{UNCHECKED, leads_below};
-use crm_core::execution::operation::{Action, OpOutcome, OpResult, Operation};
+use crm_core::data::operation::{Action, OpOutcome, OpResult, Operation};
+use crm_core::data::readiness::{Findings, ReadinessFault, ReadinessOrder, ResourceOrder};
 use crm_core::model::AgentClass;
-use crm_core::readiness::{Findings, ReadinessFault, ReadinessOrder, ResourceOrder};
 use crm_core::types::id::GroupId;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -182,7 +182,7 @@ fn shortened(reason: &str) -> String {
 mod tests {
     use super::*;
     use crate::executor::testing::operation;
-    use crm_core::readiness::AbsentParts;
+    use crm_core::data::readiness::AbsentParts;
     use std::sync::Arc;
 
     /// A resource after the mount of `/data1`.

@@ -2,7 +2,7 @@
 
 use crate::event_loop::loop_event::{LoopEvent, LoopSender};
 use crate::links::parse_address;
-use crm_core::readiness::{FileState, Findings, ReadinessFault, ReadinessOrder, Subject};
+use crm_core::data::readiness::{FileState, Findings, ReadinessFault, ReadinessOrder, Subject};
 use crm_core::types::id::{Digest, NodeId};
 use nix::ifaddrs::getifaddrs;
 use ring::digest::{Context, SHA256};

@@ -9,7 +9,7 @@ use crate::event_loop::Daemon;
 use crate::event_loop::outputs::Flow;
 use crate::system::clock;
 use crm_core::Input;
-use crm_core::readiness::{Findings, ReadinessInput, ReadinessOrder, Subject};
+use crm_core::data::readiness::{Findings, ReadinessInput, ReadinessOrder, Subject};
 use crm_core::types::time::{Span, Time};
 use std::collections::BTreeSet;
 

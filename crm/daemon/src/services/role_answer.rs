@@ -1,7 +1,7 @@
 //! Translates an agent's result into a role, or into the reason why the role is unknown.
 
 use super::debounce::RoleAnswer;
-use crm_core::execution::operation::{OpOutcome, OpResult};
+use crm_core::data::operation::{OpOutcome, OpResult};
 use crm_core::model::{AgentClass, Service};
 use crm_core::types::id::is_valid_name;
 

@@ -2,7 +2,7 @@
 
 use crate::store::{Disk, Spare, StateFile, SystemDisk, make_directories, replace, replace_file};
 use crate::system::random;
-use crm_core::consensus::record::{Record, Stored};
+use crm_core::data::record::{Record, Stored};
 use crm_core::types::id::{NodeId, StoreId};
 use std::fs;
 use std::io;

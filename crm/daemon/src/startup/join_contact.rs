@@ -3,8 +3,8 @@
 use crate::links::{Links, Unconfigured, parse_address};
 use crate::system::{clock, random};
 use crm_api::Hinted;
-use crm_core::consensus::record::Stored;
-use crm_core::protocol::packet::{Message, Packet};
+use crm_core::data::packet::{Message, Packet};
+use crm_core::data::record::Stored;
 use crm_core::types::id::{Incarnation, NodeId, StoreId};
 use crm_core::types::time::Span;
 use crm_core::{Destination, Input, Node, Output, Start};

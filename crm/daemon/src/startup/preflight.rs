@@ -13,7 +13,7 @@ use crate::startup::state_owner::{self, Identity};
 use crate::store::StateFile;
 use crate::system::random;
 use crate::{Options, keys};
-use crm_core::consensus::record::Stored;
+use crm_core::data::record::Stored;
 use crm_core::model::Cluster;
 use crm_core::types::id::StoreId;
 use nix::errno::Errno;

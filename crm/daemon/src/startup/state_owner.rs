@@ -7,7 +7,7 @@
 use crate::links::parse_address;
 use crate::startup::node_name::OwnName;
 use crate::store::{StateFile, replace_file};
-use crm_core::consensus::record::Stored;
+use crm_core::data::record::Stored;
 use crm_core::model::Cluster;
 use crm_core::types::id::NodeId;
 use std::io;
@@ -107,7 +107,7 @@ pub(crate) fn has_link_address(cluster: &Cluster, node: &NodeId) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crm_core::consensus::record::Record;
+    use crm_core::data::record::Record;
     use crm_core::types::id::StoreId;
     use crm_test_support::TempDir;
 

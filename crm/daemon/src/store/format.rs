@@ -1,9 +1,9 @@
 //! The layout of the state file: a magic string, the format version, the payload length, the
 //! payload, a SHA-256 of all that, and zero padding to whole disk blocks.
 
-use crm_core::consensus::record::Stored;
-use crm_core::protocol::encoding;
-use crm_core::protocol::packet::MINOR_LOWEST;
+use crm_core::data::encoding;
+use crm_core::data::packet::MINOR_LOWEST;
+use crm_core::data::record::Stored;
 use ring::digest::{SHA256, SHA256_OUTPUT_LEN, digest};
 use std::io;
 
@@ -94,7 +94,7 @@ fn read(version: u32, payload: &[u8]) -> Result<Stored, encoding::Error> {
 
 #[cfg(fuzzing)]
 pub(crate) mod fuzzing {
-    use crm_core::consensus::record::Stored;
+    use crm_core::data::record::Stored;
 
     /// # Errors
     /// Why the file is refused.
@@ -110,7 +110,7 @@ pub(crate) mod fuzzing {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crm_core::consensus::record::Record;
+    use crm_core::data::record::Record;
     use crm_core::types::id::{Epoch, NodeId, Stamp, StoreId};
 
     fn stored() -> Stored {

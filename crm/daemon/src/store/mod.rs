@@ -18,7 +18,7 @@ pub use durable::replace_file;
 pub(crate) use durable::{Spare, make_directories, replace, replace_with_spare};
 pub(crate) use writer::StoreWriter;
 
-use crm_core::consensus::record::Stored;
+use crm_core::data::record::Stored;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -88,7 +88,7 @@ impl<D: Disk> StateFile<D> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crm_core::consensus::record::Record;
+    use crm_core::data::record::Record;
     use crm_core::types::id::{Epoch, NodeId, StoreId};
     use crm_test_support::TempDir;
     use std::fs;

@@ -3,7 +3,7 @@
 use super::{Disk, Spare, StateFile};
 use crate::event_loop::loop_event::LoopSender;
 use crm_core::Input;
-use crm_core::consensus::record::Stored;
+use crm_core::data::record::Stored;
 use crm_core::types::id::WriteId;
 use std::io;
 use std::sync::{Arc, Condvar, Mutex, PoisonError};

@@ -138,7 +138,7 @@ fn versions() -> String {
     });
     let all = [
         ("crm", Some(env!("CARGO_PKG_VERSION").to_owned())),
-        ("protocol", Some(crm_core::protocol::packet::MINOR_HIGHEST.to_string())),
+        ("protocol", Some(crm_core::data::packet::MINOR_HIGHEST.to_string())),
         ("system", system),
         ("kernel", read("/proc/sys/kernel/osrelease")),
         ("architecture", Some(std::env::consts::ARCH.to_owned())),

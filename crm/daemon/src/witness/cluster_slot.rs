@@ -6,7 +6,7 @@ use super::voter::{Voter, VoterConfig, VoterFiles, VoterOutput, state_file};
 use crate::event_loop::loop_event::LoopEvent;
 use crm_api::Hinted;
 use crm_api::WitnessCluster;
-use crm_core::status::event::{Event, EventCode, EventData, Severity};
+use crm_core::data::status::event::{Event, EventCode, EventData, Severity};
 use crm_core::types::time::{Span, Time};
 use crm_core::{Input, Shutdown};
 use crm_wire::{AuthKeys, ClusterId};
@@ -282,7 +282,7 @@ impl ClusterSlot {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crm_core::consensus::record::Stored;
+    use crm_core::data::record::Stored;
     use crm_core::types::id::{StoreId, WriteId};
     use crm_test_support::TempDir;
     use std::os::unix::fs::PermissionsExt;

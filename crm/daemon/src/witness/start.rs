@@ -16,7 +16,7 @@ use crate::startup::state_lock;
 use crate::system::{clock, random};
 use crm_api::Hinted;
 use crm_config::WitnessConfig;
-use crm_core::status::event::EventData;
+use crm_core::data::status::event::EventData;
 use crm_core::types::id::Incarnation;
 use nix::fcntl::Flock;
 use std::cell::RefCell;

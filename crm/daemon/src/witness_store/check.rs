@@ -1,8 +1,8 @@
 //! The test of a witness store for `crm check` and `crm apply`. It never changes the vote.
 
 use super::client::{foreign, location, translate};
+use crm_core::data::witness_store::StoreFailure;
 use crm_core::model::{EtcdStore, WitnessStore};
-use crm_core::witness_store::StoreFailure;
 use crm_wire::{AuthKeys, ClusterId, Unopened};
 use crm_witness_store::{Item, Store, verify};
 use std::time::{Duration, Instant};

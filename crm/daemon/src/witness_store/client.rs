@@ -1,10 +1,10 @@
 //! One configured store: translates between the core's types and the store's, and seals and opens the vote.
 
 use crate::system::random;
-use crm_core::model::WitnessStore;
-use crm_core::witness_store::{
+use crm_core::data::witness_store::{
     StoreAction, StoreAnswer, StoreFailure, StoreFault, StoreValue, StoreVersion,
 };
+use crm_core::model::WitnessStore;
 use crm_wire::{AuthKeys, ClusterId, Unopened};
 use crm_witness_store::{
     Failure, FailureKind, Item, Location, Store, TlsFiles, Version, Versioned, Write, verify,

@@ -1,8 +1,8 @@
 //! The separate `crmd` with the built-in agents, and the kernel events that watch their resources.
 
 use crate::support::{Machine, lives, wait_until};
-use crm_core::protocol::packet::GroupPhase;
-use crm_core::status::Status;
+use crm_core::data::packet::GroupPhase;
+use crm_core::data::status::Status;
 use crm_test_support::may_run_as_root;
 use nix::sys::signal::Signal;
 use std::fs;

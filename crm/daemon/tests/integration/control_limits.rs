@@ -107,7 +107,7 @@ fn events_are_numbered_stamped_and_followed() {
     let first = stream.next().expect("one").expect("event");
     assert_eq!(first.number, 1);
     assert!(first.time.ends_with('Z') && first.time.len() == 24, "{}", first.time);
-    let stop = crm_core::commands::operator::Command::Stop { group: "g".into() };
+    let stop = crm_core::data::command::Command::Stop { group: "g".into() };
     machine.client().request(Request::Command(Box::new(stop))).expect("answered");
     let found = stream.find(|event| event.as_ref().is_ok_and(|e| e.event.kind == "operator"));
     assert!(found.is_some_and(|event| event.is_ok_and(|e| e.event.text.contains("root"))));

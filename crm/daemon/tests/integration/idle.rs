@@ -3,8 +3,8 @@
 #![expect(clippy::disallowed_macros, reason = "a test may print")]
 
 use crate::support::{self, Machine};
-use crm_core::protocol::packet::GroupPhase;
-use crm_core::status::{NodeState, Status};
+use crm_core::data::packet::GroupPhase;
+use crm_core::data::status::{NodeState, Status};
 use std::fs;
 use std::time::Duration;
 

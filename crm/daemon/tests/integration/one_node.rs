@@ -2,9 +2,9 @@
 
 use crate::support::{Machine, lives, wait_until};
 use crm_api::{Reply, Request};
-use crm_core::commands::operator::{Command, Outcome};
-use crm_core::protocol::packet::GroupPhase;
-use crm_core::status::Status;
+use crm_core::data::command::{Command, Outcome};
+use crm_core::data::packet::GroupPhase;
+use crm_core::data::status::Status;
 use nix::sys::signal::Signal;
 use std::fs;
 

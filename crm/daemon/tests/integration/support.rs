@@ -1,7 +1,7 @@
 //! A real `crmd` on loopback with its own directories. Dropping it kills everything it started.
 
 use crm_api::{Client, Reply, Request};
-use crm_core::status::Status;
+use crm_core::data::status::Status;
 use crm_core::types::id::NodeId;
 use crm_test_support::TempDir;
 use std::fs;

@@ -2,9 +2,9 @@
 
 use crate::support::{Machine, wait_until};
 use crm_api::{Reply, Request};
-use crm_core::commands::operator::{Command, Outcome};
-use crm_core::protocol::packet::GroupPhase;
-use crm_core::status::{NodeState, Status};
+use crm_core::data::command::{Command, Outcome};
+use crm_core::data::packet::GroupPhase;
+use crm_core::data::status::{NodeState, Status};
 use std::fs;
 
 const SWITCH: &str = "case $1 in start) touch $P/../up;; stop) rm -f $P/../up;; \

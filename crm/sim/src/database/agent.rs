@@ -4,8 +4,8 @@ use super::WRITE;
 use crate::agents::{Child, State};
 use crate::queue::Seat;
 use crate::world::World;
-use crm_core::execution::operation::{Action, OpOutcome, OpResult, RoleOrder};
-use crm_core::replication::{Data, PRIMARY, Position, STANDBY};
+use crm_core::data::operation::{Action, OpOutcome, OpResult, RoleOrder};
+use crm_core::data::replication::{Data, PRIMARY, Position, STANDBY};
 use crm_core::rules::Rules;
 
 impl<R: Rules> World<R> {

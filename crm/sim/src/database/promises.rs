@@ -3,8 +3,8 @@
 use super::Database;
 use crate::queue::Seat;
 use crate::world::World;
+use crm_core::data::replication::{PRIMARY, STANDBY, SyncState};
 use crm_core::model::{Follow, SyncMode};
-use crm_core::replication::{PRIMARY, STANDBY, SyncState};
 use crm_core::rules::Rules;
 
 impl<R: Rules> World<R> {

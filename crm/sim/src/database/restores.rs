@@ -8,9 +8,9 @@ use crate::faults::{Fault, Kind};
 use crate::queue::Seat;
 use crate::random::Random;
 use crate::world::World;
-use crm_core::commands::operator::ServiceStep;
-use crm_core::execution::operation::Action;
-use crm_core::replication::{Data, Ledger};
+use crm_core::data::command::ServiceStep;
+use crm_core::data::operation::Action;
+use crm_core::data::replication::{Data, Ledger};
 use crm_core::rules::{Rule, Rules};
 
 /// Adds restores and clones to the plan of a layout with a managed database.

@@ -5,7 +5,7 @@ use super::driver::{Driver, FOR_LONG, owner};
 use crate::clock::{MILLI, SECOND};
 use crate::faults::Kind;
 use crate::queue::Seat;
-use crm_core::commands::operator::{Command, Outcome};
+use crm_core::data::command::{Command, Outcome};
 use crm_core::rules::Rules;
 
 /// The owner writes alone, so the other copy is banned; then that is whole again, and its handler

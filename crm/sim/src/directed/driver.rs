@@ -6,7 +6,7 @@ use crate::network::{Path, Sort};
 use crate::queue::{Happening, Seat};
 use crate::random::Random;
 use crate::world::World;
-use crm_core::commands::operator::Outcome;
+use crm_core::data::command::Outcome;
 use crm_core::rules::Rules;
 use crm_core::types::id::Stamp;
 

@@ -5,7 +5,7 @@ use crate::agents::Mood;
 use crate::clock::SECOND;
 use crate::faults::Kind;
 use crate::queue::Happening;
-use crm_core::execution::operation::Action;
+use crm_core::data::operation::Action;
 use crm_core::rules::Rules;
 
 /// Both machines lose power. The one that does not own the first group boots first, starts the group

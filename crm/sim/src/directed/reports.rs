@@ -5,7 +5,7 @@ use crate::agents::Mood;
 use crate::clock::{MILLI, SECOND};
 use crate::faults::{Kind, Wish};
 use crate::network::Sort;
-use crm_core::execution::operation::Action;
+use crm_core::data::operation::Action;
 use crm_core::rules::Rules;
 
 /// A node is given a group and starts it, but its reports are lost: the coordinator knows the last

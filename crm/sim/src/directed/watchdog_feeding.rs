@@ -5,7 +5,7 @@ use crate::agents::Mood;
 use crate::clock::SECOND;
 use crate::faults::Kind;
 use crate::queue::Seat;
-use crm_core::execution::operation::Action;
+use crm_core::data::operation::Action;
 use crm_core::rules::Rules;
 
 /// The owner of a group is cut off for longer than T_out.

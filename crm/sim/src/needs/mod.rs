@@ -14,8 +14,10 @@ use crate::queue::{Happening, Seat};
 use crate::random::Random;
 use crate::world::World;
 use crm_core::Input;
-use crm_core::checks::{CheckFailure, CheckOrder, CheckRun, CheckSubject, Health, RiseAndFall};
-use crm_core::execution::operation::{Action, Operation};
+use crm_core::data::checks::{
+    CheckFailure, CheckOrder, CheckRun, CheckSubject, Health, RiseAndFall,
+};
+use crm_core::data::operation::{Action, Operation};
 use crm_core::model::Group;
 use crm_core::rules::Rules;
 use crm_core::types::id::GroupId;

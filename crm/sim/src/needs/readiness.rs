@@ -5,7 +5,7 @@ use crate::clock::{Micros, SECOND};
 use crate::queue::{Happening, Seat};
 use crate::world::World;
 use crm_core::Input;
-use crm_core::readiness::{Findings, ReadinessFault, ReadinessInput};
+use crm_core::data::readiness::{Findings, ReadinessFault, ReadinessInput};
 use crm_core::rules::Rules;
 
 /// How often a daemon asks its core for the checks that are due.

@@ -1,7 +1,7 @@
 //! The assumed durations of agent calls that succeed, by kind of agent. Every report lists them.
 
 use crate::clock::{MILLI, Micros, SECOND};
-use crm_core::execution::operation::{Action, Operation};
+use crm_core::data::operation::{Action, Operation};
 use crm_core::model::{AgentClass, Resource};
 
 /// A kind of agent, and the shortest and longest time of its start and stop.

@@ -5,7 +5,7 @@ use crate::clock::{MILLI, Micros, SECOND};
 use crate::fence::Measured;
 use crate::layouts::{self, Layout, Shape};
 use crm_config::{Protection, assumed_acting, budget};
-use crm_core::execution::operation::Action;
+use crm_core::data::operation::Action;
 use crm_core::model::{Cluster, Group, ServiceKind};
 use crm_core::types::time::Span;
 

@@ -13,7 +13,7 @@ use crate::random::Random;
 use crate::scenario_commands::both;
 use crate::witness_store::Trouble;
 use crate::world::World;
-use crm_core::execution::operation::Action;
+use crm_core::data::operation::Action;
 use crm_core::rules::Sound;
 use crm_core::types::id::{GroupId, ResourceId};
 

@@ -9,7 +9,7 @@ use crate::queue::Seat;
 use crate::random::Random;
 use crate::trace::{Entry, Trace};
 use crate::world::World;
-use crm_core::execution::operation::Action;
+use crm_core::data::operation::Action;
 use crm_core::model::Failback;
 use crm_core::rules::Sound;
 

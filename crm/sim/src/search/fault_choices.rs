@@ -7,9 +7,9 @@ use crate::invariants;
 use crate::network::Path;
 use crate::queue::{Happening, Seat};
 use crate::world::World;
-use crm_core::protocol::packet::Message;
+use crm_core::data::packet::Message;
+use crm_core::data::witness_store::StoreAction;
 use crm_core::rules::Rules;
-use crm_core::witness_store::StoreAction;
 
 /// One thing that goes wrong, at the event that would have come next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

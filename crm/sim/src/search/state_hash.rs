@@ -6,9 +6,9 @@ use crate::clock::Micros;
 use crate::machine::Machine;
 use crate::queue::{Datagram, Happening};
 use crate::world::World;
+use crm_core::data::witness_store::{StoreAction, StoreAnswer, StoreValue};
 use crm_core::rules::Rules;
 use crm_core::types::hashing::{EPOCHS, VERSIONS};
-use crm_core::witness_store::{StoreAction, StoreAnswer, StoreValue};
 use std::hash::{Hash, Hasher};
 
 /// The digest of a state. Two different states share one by chance once in 2^64 pairs.

@@ -1,7 +1,7 @@
 //! R31: what the users of a witness in etcd or S3 see. The promises are checked after every event too.
 
+use crm_core::data::status::{Status, Warning};
 use crm_core::rules::Sound;
-use crm_core::status::{Status, Warning};
 use crm_core::types::id::StoreId;
 use crm_sim::clock::{MILLI, Micros, SECOND};
 use crm_sim::fault_plan::{Begin, Plan, Profile};

@@ -2,12 +2,12 @@
 
 use super::{Badge, Tone};
 use crm_api::{ClusterProblem, Gravity, Snapshot, degradations, is_served, progress, replication};
-use crm_core::model::{Cluster, Resource};
-use crm_core::protocol::packet::GroupPhase;
-use crm_core::readiness::Readiness;
-use crm_core::status::{
+use crm_core::data::packet::GroupPhase;
+use crm_core::data::readiness::Readiness;
+use crm_core::data::status::{
     GroupStatus, NeedState, NeedStatus, NodeState, NodeStatus, Obstacle, ServiceStatus, Status,
 };
+use crm_core::model::{Cluster, Resource};
 use crm_metadata::ClaimKind;
 use serde::Serialize;
 

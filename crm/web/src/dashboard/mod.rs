@@ -8,8 +8,8 @@ mod timeline;
 
 use crate::status_cache::{CachedStatus, Past};
 use crm_api::{ClusterProblem, Gravity, formatting, is_served};
-use crm_core::status::event::Severity;
-use crm_core::status::{NodeState, Protection, Status};
+use crm_core::data::status::event::Severity;
+use crm_core::data::status::{NodeState, Protection, Status};
 use serde::Serialize;
 use std::time::Duration;
 

@@ -3,8 +3,8 @@
 use super::{Badge, Tone};
 use crm_api::formatting::lasting;
 use crm_api::{DeviceCheck, Snapshot};
+use crm_core::data::status::{LinkStatus, NodeState, NodeStatus, Status};
 use crm_core::model::{Cluster, Fencing};
-use crm_core::status::{LinkStatus, NodeState, NodeStatus, Status};
 use serde::Serialize;
 use std::time::Duration;
 

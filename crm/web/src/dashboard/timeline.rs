@@ -3,7 +3,7 @@
 use super::{Tone, millis};
 use crate::status_cache::INTERRUPTIONS;
 use crm_api::{Interruption, OutageLog, Snapshot};
-use crm_core::status::GroupStatus;
+use crm_core::data::status::GroupStatus;
 use serde::Serialize;
 use std::time::Duration;
 

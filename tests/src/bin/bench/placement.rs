@@ -2,12 +2,12 @@
 //! tenth group avoids the next, every seventh runs with the one before, every fourth starts after it.
 
 use crate::table::Table;
-use crm_core::consensus::record::{Grant, Intents};
+use crm_core::data::packet::GroupPhase;
+use crm_core::data::record::{Grant, Intents};
 use crm_core::model::{
     Cluster, Failback, Fencing, Group, NodeSpec, OnDiskError, RestartPolicy, Timing,
 };
 use crm_core::placement::{NodeSituation, Situation, place};
-use crm_core::protocol::packet::GroupPhase;
 use crm_core::types::id::{GroupId, NodeId, Stamp};
 use crm_core::types::time::Span;
 use std::collections::BTreeMap;

@@ -3,8 +3,8 @@
 use crate::setup::{self, SLOW, TWO};
 use crate::table::Table;
 use crm_api::{Client, Reply, Request};
-use crm_core::protocol::packet::GroupPhase;
-use crm_core::status::GroupStatus;
+use crm_core::data::packet::GroupPhase;
+use crm_core::data::status::GroupStatus;
 use crm_tests::namespaces::{Laboratory, Options};
 use std::time::{Duration, Instant};
 

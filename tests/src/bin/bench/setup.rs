@@ -1,6 +1,6 @@
 //! What the measurements share: configurations, servers, and waiting until all is well.
 
-use crm_core::status::NodeState;
+use crm_core::data::status::NodeState;
 use crm_tests::namespaces::{Laboratory, Options};
 use std::net::SocketAddr;
 use std::path::PathBuf;

@@ -1,7 +1,7 @@
 //! What a cluster lacks until everything runs, and how an operator would repair it.
 
-use crm_core::protocol::packet::GroupPhase;
-use crm_core::status::{NodeState, Status};
+use crm_core::data::packet::GroupPhase;
+use crm_core::data::status::{NodeState, Status};
 
 /// What is not well yet, and the command that an operator would give.
 pub(crate) fn lacking(status: &Status) -> Option<(String, Option<Vec<String>>)> {

@@ -2,7 +2,7 @@
 
 use super::traffic::Traffic;
 use crate::support::{A_WHILE, TWO};
-use crm_core::status::NodeState;
+use crm_core::data::status::NodeState;
 use crm_tests::namespaces::{FenceMode, Options, Rule};
 use crm_tests::postgresql::{LIMIT, Pair, WRITERS};
 

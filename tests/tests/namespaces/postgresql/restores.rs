@@ -1,6 +1,6 @@
 //! Backups are restored into the pair, or are started beside it.
 
-use crm_core::replication::Data;
+use crm_core::data::replication::Data;
 use crm_tests::namespaces::FenceMode;
 use crm_tests::postgresql::{LIMIT, PASSWORD, Pair};
 

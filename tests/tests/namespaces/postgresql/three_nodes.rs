@@ -1,8 +1,8 @@
 //! Three servers: commits that wait for one standby, asynchronous standbys, and a preferred primary.
 
 use crm_api::replication::{can_take_over, is_ready};
-use crm_core::replication::Ledger;
-use crm_core::status::ManagedStatus;
+use crm_core::data::replication::Ledger;
+use crm_core::data::status::ManagedStatus;
 use crm_tests::namespaces::Options;
 use crm_tests::postgresql::{LIMIT, Load, Pair, WRITERS, ask};
 use serde_json::Value;

@@ -4,7 +4,7 @@ mod faults;
 mod operation;
 
 use super::support::{TWO, WEB, bring_back, pids, wait_whole, web_group};
-use crm_core::status::NodeState;
+use crm_core::data::status::NodeState;
 use crm_tests::namespaces::{Laboratory, Options};
 use crm_tests::witness_store::{MEMBERS, Server, Store, layout_protection};
 use std::time::Duration;

@@ -2,7 +2,7 @@
 
 use crate::output::{Failure, read_file};
 use crm_api::{Client, Reply, Request};
-use crm_core::status::Status;
+use crm_core::data::status::Status;
 use crm_sandbox::{NamespaceHolder, SharedPower};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};

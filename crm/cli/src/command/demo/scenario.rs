@@ -6,7 +6,7 @@ use crate::args::Demo;
 use crate::group_state::is_running;
 use crate::output::{Failure, Output, read_file};
 use crm_api::Exit;
-use crm_core::status::{NodeState, Status};
+use crm_core::data::status::{NodeState, Status};
 use crm_sandbox::{FenceMode, Power, SharedPower, Switchboard, ip, make_bridge, script};
 use std::collections::BTreeMap;
 use std::path::Path;

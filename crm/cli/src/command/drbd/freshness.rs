@@ -3,7 +3,7 @@
 use crate::args::NodePaths;
 use crate::daemon_client::Session;
 use crate::drbd_handler::promoted_by;
-use crm_core::compat::status::ban_reason;
+use crm_core::data::compat::status::ban_reason;
 use crm_drbd::eligibility::eligibility;
 use crm_drbd::state::{Connection, Disk, Role};
 use crm_drbd::{Eligibility, RecordWord, Resource};

@@ -4,8 +4,8 @@ use super::progress::POLL_INTERVAL;
 use super::target::{Subject, agree};
 use crate::args::Consent;
 use crate::output::{Failure, Output, say};
-use crm_core::commands::operator::ServiceStep;
-use crm_core::replication::Data;
+use crm_core::data::command::ServiceStep;
+use crm_core::data::replication::Data;
 use crm_core::types::id::NodeId;
 use std::time::{Duration, Instant};
 

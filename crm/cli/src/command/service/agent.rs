@@ -3,7 +3,7 @@
 use super::target::Subject;
 use crate::agent_catalog::{added_program, describe};
 use crate::output::Failure;
-use crm_core::execution::operation::RoleOrder;
+use crm_core::data::operation::RoleOrder;
 use std::os::unix::process::CommandExt;
 use std::process::{Command, Stdio};
 use std::time::Duration;

@@ -4,9 +4,9 @@ use crate::daemon_client::Session;
 use crate::output::{Failure, Output, say};
 use crm_api::Exit;
 use crm_api::server_settings::{notes, reports};
+use crm_core::data::replication::{CopyReport, Server, SettingsReport};
+use crm_core::data::status::ManagedStatus;
 use crm_core::model::Cluster;
-use crm_core::replication::{CopyReport, Server, SettingsReport};
-use crm_core::status::ManagedStatus;
 use crm_core::types::id::ServiceId;
 use std::time::{Duration, Instant};
 

@@ -4,9 +4,9 @@ use super::target::{Subject, agree};
 use super::{agent, progress};
 use crate::args::Consent;
 use crate::output::{Failure, Output, say};
-use crm_core::commands::operator::ServiceStep;
-use crm_core::replication::{Data, Server};
-use crm_core::status::ManagedStatus;
+use crm_core::data::command::ServiceStep;
+use crm_core::data::replication::{Data, Server};
+use crm_core::data::status::ManagedStatus;
 use crm_core::types::id::NodeId;
 use std::time::{Duration, Instant};
 

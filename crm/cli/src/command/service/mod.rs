@@ -15,8 +15,8 @@ use crate::render::services::managed;
 use crate::wait::{Progress, wait};
 use crm_api::Exit;
 use crm_api::replication::{rollback, state};
-use crm_core::commands::operator::ServiceStep;
-use crm_core::replication::PRIMARY;
+use crm_core::data::command::ServiceStep;
+use crm_core::data::replication::PRIMARY;
 use std::time::Duration;
 
 /// A standby replays all that it has before it becomes the primary.

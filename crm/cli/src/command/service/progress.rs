@@ -5,7 +5,7 @@ use crate::output::{Failure, Output, say};
 use crm_api::Exit;
 use crm_api::formatting::lasting;
 use crm_api::replication::{bytes, is_ready, state, stream};
-use crm_core::replication::{Server, Stream};
+use crm_core::data::replication::{Server, Stream};
 use crm_core::types::id::NodeId;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};

@@ -15,10 +15,10 @@ use crate::wait::{Progress, wait};
 use crm_api::Exit;
 use crm_api::replication::{can_take_over, state};
 use crm_api::server_settings::{notes, report};
-use crm_core::commands::operator::ServiceStep;
+use crm_core::data::command::ServiceStep;
+use crm_core::data::replication::{Server, SettingsReport};
+use crm_core::data::status::ManagedStatus;
 use crm_core::model::Failback;
-use crm_core::replication::{Server, SettingsReport};
-use crm_core::status::ManagedStatus;
 use crm_core::types::id::NodeId;
 use std::time::Duration;
 
@@ -247,7 +247,7 @@ impl Restarter<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crm_core::replication::{CopyReport, Ledger, Standby, SyncState};
+    use crm_core::data::replication::{CopyReport, Ledger, Standby, SyncState};
 
     /// `a` is the primary, and both nodes have these changes pending.
     fn pair(raised: &[&str], lowered: &[&str]) -> ManagedStatus {

@@ -5,9 +5,9 @@ use crate::command::change::question;
 use crate::daemon_client::Session;
 use crate::output::Failure;
 use crm_api::Exit;
-use crm_core::commands::operator::{Command, ServiceStep};
+use crm_core::data::command::{Command, ServiceStep};
+use crm_core::data::status::{ManagedStatus, ServiceStatus};
 use crm_core::model::{Cluster, Service};
-use crm_core::status::{ManagedStatus, ServiceStatus};
 use crm_core::types::id::{GroupId, NodeId};
 use std::io::IsTerminal;
 

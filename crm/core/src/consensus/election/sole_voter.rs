@@ -27,93 +27,97 @@
 //! checks gives a node authority that it did not have before.
 
 use super::Role;
-use super::possible_successors::PossibleSuccessors;
-use crate::consensus::record::{Record, Voters};
-use crate::fencing::Why;
+use crate::consensus::stored_state::After;
+use crate::consensus::{Consensus, Effect, View};
+use crate::data::record::{Record, Voters};
+use crate::data::status::event::list;
+use crate::env::Env;
+use crate::membership::Membership;
 use crate::membership::peer::ProofBy;
-use crate::node::Node;
+use crate::model::Cluster;
+use crate::outbox::Outbox;
 use crate::rules::{Rule, Rules};
 use crate::types::id::{Epoch, NodeId, Stamp};
-use crate::types::time::Time;
+use crate::types::time::{Time, whole};
 use std::collections::BTreeSet;
 
 /// How far the epoch jumps beyond the last known one after a `crm confirm-dead`. The step exceeds
 /// the number of elections that the dead node can have won meanwhile.
-const WORD_STEP: u64 = 10_000;
+const CONFIRMATION_STEP: u64 = 10_000;
 
-impl<R: Rules> Node<R> {
+/// The only voter's view of the peers that may have continued without it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum PossibleSuccessors {
+    /// No peer has continued without it, or that peer is dead.
+    Clear,
+    /// This peer is reachable and has a newer record, or has applied one of another history.
+    Ahead(NodeId),
+    /// These peers are reachable, and have not voted for this candidacy.
+    Unasked(BTreeSet<NodeId>),
+    /// These peers have reported a newer record, and are silent now.
+    Passed(BTreeSet<NodeId>),
+    /// These peers are silent and not proved dead. The wait for them ends at the given time.
+    Silent(BTreeSet<NodeId>, Time),
+}
+
+impl<R: Rules> Consensus<R> {
     /// Remembers on disk each peer that holds a record of this cluster and is configured to vote. A
     /// node that was never up, as at the founding, cannot have continued alone.
-    pub(crate) fn remember_successors(&mut self, name: &NodeId) {
-        let beat = self.peers.get(name).and_then(|peer| peer.heartbeat.as_ref());
+    pub(crate) fn remember_successors(
+        &mut self,
+        env: &Env,
+        members: &Membership<R>,
+        name: &NodeId,
+        out: &mut Outbox<Effect>,
+    ) {
+        let beat = members.peers().get(name).and_then(|peer| peer.heartbeat.as_ref());
         let Some(stamp) = beat.map(|beat| beat.stamp).filter(|stamp| *stamp != Stamp::default())
         else {
             return;
         };
-        let runs = self
+        let runs = env
             .config
             .as_ref()
             .and_then(|cluster| cluster.node(name))
             .is_some_and(|node| node.voter);
-        let passed = stamp > self.stamp() && self.votes_alone();
+        let passed = stamp > self.stamp() && self.votes_alone(env);
         let known = if passed { stamp } else { Stamp::default() };
         if runs
-            && !self.is_witness()
+            && !env.is_witness()
             && self.store.newest.company.insert(name.clone(), known) != Some(known)
         {
-            self.persist(crate::consensus::stored_state::After::Nothing);
+            self.persist(env, members, After::Nothing, out);
         }
     }
 
-    pub(crate) fn forget_successors(&mut self) {
-        let Some(cluster) = &self.config else { return };
+    pub(in crate::consensus) fn forget_successors(&mut self, cluster: &Cluster) {
         let votes = |name: &NodeId| cluster.node(name).is_some_and(|node| node.voter);
         self.store.newest.company.retain(|name, _| votes(name));
     }
 
-    fn alone_votes_in(&self, record: &Record) -> bool {
+    fn alone_votes_in(&self, env: &Env, record: &Record) -> bool {
         let mine = |voters: &Voters| {
-            voters.len() == 1 && voters.get(&self.id) == Some(&self.store.newest.store)
+            voters.len() == 1 && voters.get(&env.id) == Some(&self.store.newest.store)
         };
         mine(&record.voters) && mine(&record.old_voters)
     }
 
-    /// R16: true if this instance has not joined a cluster yet and is the only voter of its record.
-    fn checks_peers_first(&self, record: &Record) -> bool {
-        !self.authority.joined && R::holds(Rule::AloneLooksFirst) && self.alone_votes_in(record)
-    }
-
-    /// The peers that are asked for their votes although the quorum does not need them.
-    pub(super) fn successors_to_ask(&self, record: &Record) -> impl Iterator<Item = NodeId> {
-        let asks = self.checks_peers_first(record) && R::holds(Rule::CompanyIsAsked);
-        self.store.newest.company.keys().filter(move |_| asks).cloned()
-    }
-
-    /// Whether the peer has granted its pre-vote or, during a candidacy, its vote.
-    fn has_answered(&self, name: &NodeId) -> bool {
-        match &self.standing.role {
-            Role::Asking(asking) => asking.yes.contains(name),
-            Role::Candidate(candidate) => candidate.votes.contains_key(name),
-            Role::Follower | Role::Coordinator(_) => false,
-        }
-    }
-
     /// Whether this node, the only voter of its record, refuses its vote. The groups that run here
     /// may be unknown to the candidate's history.
-    pub(super) fn keeps_its_vote(&self) -> bool {
-        R::holds(Rule::CompanyIsAsked) && self.votes_alone() && !self.nothing_runs()
+    pub(super) fn keeps_its_vote(&self, env: &Env, nothing_runs: bool) -> bool {
+        R::holds(Rule::CompanyIsAsked) && self.votes_alone(env) && !nothing_runs
     }
 
     /// This node has voted for a node that is no voter in its record. It must check its peers
     /// before it leads again.
-    pub(super) fn gives_its_vote_away(&mut self) {
-        if R::holds(Rule::CompanyIsAsked) && self.votes_alone() {
+    pub(super) fn gives_its_vote_away(&mut self, env: &Env) {
+        if R::holds(Rule::CompanyIsAsked) && self.votes_alone(env) {
             self.authority.joined = false;
         }
     }
 
-    pub(super) fn votes_alone(&self) -> bool {
-        self.record().is_some_and(|own| self.alone_votes_in(own))
+    fn votes_alone(&self, env: &Env) -> bool {
+        self.record().is_some_and(|own| self.alone_votes_in(env, own))
     }
 
     /// The epoch to stand in: above all that this node knows of.
@@ -122,61 +126,146 @@ impl<R: Rules> Node<R> {
     /// The new epoch must differ from those (I6, H35), and from any in which that node leads after
     /// it returns. So `crm confirm-dead` makes the epoch jump. Also, a node that decides alone uses
     /// epochs of its own, spaced by the number of configured nodes.
-    pub(crate) fn next_epoch(&self) -> Epoch {
-        let by_word = !self.commands.words.is_empty();
-        let step = if by_word { WORD_STEP } else { 1 };
-        let next = self.standing.highest_epoch().max(self.store.newest.epoch).0 + step;
-        let nodes = self
-            .config
-            .as_ref()
-            .map(|cluster| &cluster.nodes)
-            .filter(|_| (by_word || self.votes_alone()) && R::holds(Rule::AloneHasItsEpochs));
+    pub(in crate::consensus) fn next_epoch(&self, env: &Env) -> Epoch {
+        let by_operator = !self.confirmations.is_empty();
+        let step = if by_operator { CONFIRMATION_STEP } else { 1 };
+        let next = self.election.highest_epoch().max(self.store.newest.epoch).0 + step;
+        let nodes = env.config.as_ref().map(|cluster| &cluster.nodes).filter(|_| {
+            (by_operator || self.votes_alone(env)) && R::holds(Rule::AloneHasItsEpochs)
+        });
         let Some(nodes) = nodes else { return Epoch(next) };
         // The nodes take epochs in rotation, in the order of their names.
         let count = nodes.len() as u64;
-        let own = 1 + nodes.iter().filter(|node| node.id < self.id).count() as u64;
+        let own = 1 + nodes.iter().filter(|node| node.id < env.id).count() as u64;
         let passed = next.checked_rem(count).unwrap_or(0);
         let short = (own + count - passed).checked_rem(count).unwrap_or(0);
         Epoch(next + short)
     }
 
+    /// During the pre-vote: stands for election if that could end the wait.
+    pub(super) fn await_successors(
+        &mut self,
+        env: &Env,
+        members: &Membership<R>,
+        powered_off: &BTreeSet<NodeId>,
+        successors: PossibleSuccessors,
+        epoch: Epoch,
+        until: Time,
+        out: &mut Outbox<Effect>,
+    ) {
+        match successors {
+            PossibleSuccessors::Passed(names) | PossibleSuccessors::Silent(names, _)
+                if self.view(env, members).operator_confirmed_dead(&names) =>
+            {
+                self.stand(env, members, epoch, out)
+            }
+            PossibleSuccessors::Silent(names, from)
+                if self.view(env, members).may_fence_successors(from) =>
+            {
+                self.prepare_tie(env, members, powered_off, &names, out)
+            }
+            _ => self.give_up_at(env, until, out),
+        }
+    }
+
+    /// The candidate has the missing peers proved dead, by `crm confirm-dead` or by a fencing
+    /// device.
+    pub(super) fn resolve_successors(
+        &mut self,
+        env: &Env,
+        members: &Membership<R>,
+        successors: PossibleSuccessors,
+        until: Time,
+        out: &mut Outbox<Effect>,
+    ) {
+        match successors {
+            PossibleSuccessors::Passed(names) | PossibleSuccessors::Silent(names, _)
+                if self.view(env, members).operator_confirmed_dead(&names) =>
+            {
+                self.prove_by_confirmation(&names, out);
+                out.push(Effect::CountVotes);
+            }
+            PossibleSuccessors::Silent(names, from)
+                if self.view(env, members).may_fence_successors(from) =>
+            {
+                for node in names {
+                    out.push(Effect::FenceSuccessor(node));
+                }
+            }
+            _ => self.give_up_at(env, until, out),
+        }
+    }
+
+    fn give_up_at(&mut self, env: &Env, until: Time, out: &mut Outbox<Effect>) {
+        if env.now >= until {
+            self.election.role = Role::Follower;
+            out.push(Effect::CancelFencing);
+            self.back_off(env);
+        }
+    }
+}
+
+impl<R: Rules> View<'_, R> {
+    /// R16: true if this instance has not joined a cluster yet and is the only voter of its record.
+    fn checks_peers_first(self, record: &Record) -> bool {
+        !self.consensus.authority.joined
+            && R::holds(Rule::AloneLooksFirst)
+            && self.consensus.alone_votes_in(self.env, record)
+    }
+
+    /// The peers that are asked for their votes although the quorum does not need them.
+    pub(super) fn successors_to_ask(self, record: &Record) -> impl Iterator<Item = NodeId> {
+        let asks = self.checks_peers_first(record) && R::holds(Rule::CompanyIsAsked);
+        self.stored().company.keys().filter(move |_| asks).cloned()
+    }
+
+    /// Whether the peer has granted its pre-vote or, during a candidacy, its vote.
+    fn has_answered(self, name: &NodeId) -> bool {
+        match &self.consensus.election.role {
+            Role::Asking(asking) => asking.yes.contains(name),
+            Role::Candidate(candidate) => candidate.votes.contains_key(name),
+            Role::Follower | Role::Coordinator(_) => false,
+        }
+    }
+
     /// The state of the peers that may have continued without this node.
-    pub(super) fn company(&self, record: &Record) -> PossibleSuccessors {
+    pub(super) fn possible_successors(self, record: &Record) -> PossibleSuccessors {
         if !self.checks_peers_first(record) {
             return PossibleSuccessors::Clear;
         }
         let (mut silent, mut passed, mut unasked) =
             (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
-        let mut from = self.started;
-        for (name, known) in &self.store.newest.company {
-            let Some(peer) = self.peers.get(name) else { continue };
+        let mut from = self.env.started;
+        for (name, known) in &self.stored().company {
+            let Some(peer) = self.peers().get(name) else { continue };
             let ahead = *known > self.stamp();
             let obeys = peer.heartbeat.as_ref().map(|beat| beat.obeyed).unwrap_or_default();
             let elsewhere = obeys != Stamp::default() && !record.may_descend_from(obeys);
             if peer.alive && (ahead || elsewhere) {
                 return PossibleSuccessors::Ahead(name.clone());
             }
-            let by_word = peer.proof.as_ref().is_some_and(|proof| proof.by == ProofBy::Operator);
+            let by_operator =
+                peer.proof.as_ref().is_some_and(|proof| proof.by == ProofBy::Operator);
             if peer.alive && peer.heartbeat.is_some() {
                 if R::holds(Rule::CompanyIsAsked) && !self.has_answered(name) {
                     unasked.insert(name.clone());
                 }
                 continue;
             }
-            if by_word || (peer.is_proved_dead() && !ahead) {
+            if by_operator || (peer.is_proved_dead() && !ahead) {
                 continue;
             }
             if ahead {
                 passed.insert(name.clone());
             }
-            let heard = peer.heard.map(|heard| heard + self.timing.deadtime);
-            let patience = self.timing.initdead.max(self.timing.deadtime);
-            from = from.max(heard.unwrap_or(self.started + patience));
+            let heard = peer.heard.map(|heard| heard + self.env.timing.deadtime);
+            let patience = self.env.timing.initdead.max(self.env.timing.deadtime);
+            from = from.max(heard.unwrap_or(self.env.started + patience));
             silent.insert(name.clone());
         }
-        let cluster = self.config.as_ref();
+        let cluster = self.env.config.as_ref();
         let provable = |name: &&NodeId| cluster.is_some_and(|cluster| cluster.has_device(name));
-        if self.now >= from {
+        if self.env.now >= from {
             silent = silent.iter().filter(provable).cloned().collect();
         }
         match (passed.is_empty(), silent.is_empty()) {
@@ -187,84 +276,40 @@ impl<R: Rules> Node<R> {
         }
     }
 
-    /// During the pre-vote: stands for election if that could end the wait.
-    pub(super) fn await_successors(
-        &mut self,
-        company: PossibleSuccessors,
-        epoch: Epoch,
-        until: Time,
-    ) {
-        match company {
-            PossibleSuccessors::Passed(names) | PossibleSuccessors::Silent(names, _)
-                if self.operator_confirmed_dead(&names) =>
-            {
-                self.stand(epoch)
-            }
-            PossibleSuccessors::Silent(names, from) if self.may_fence_successors(from) => {
-                self.prepare_tie(&names)
-            }
-            _ => self.give_up_at(until),
-        }
-    }
-
-    /// The candidate has the missing peers proved dead, by `crm confirm-dead` or by a fencing
-    /// device.
-    pub(super) fn resolve_successors(&mut self, company: PossibleSuccessors, until: Time) {
-        match company {
-            PossibleSuccessors::Passed(names) | PossibleSuccessors::Silent(names, _)
-                if self.operator_confirmed_dead(&names) =>
-            {
-                self.commands.forget_confirmation(None);
-                self.prove_by_confirmation(&names);
-                self.count_votes();
-            }
-            PossibleSuccessors::Silent(names, from) if self.may_fence_successors(from) => {
-                for node in names {
-                    self.want_fence(&node, Why::PossibleSuccessors);
-                }
-            }
-            _ => self.give_up_at(until),
-        }
-    }
-
-    fn give_up_at(&mut self, until: Time) {
-        if self.now >= until {
-            self.standing.role = Role::Follower;
-            self.cancel_all_fences();
-            self.back_off();
-        }
-    }
-
     /// H30: whether a candidate may fence them now.
-    pub(super) fn may_fence_successors(&self, from: Time) -> bool {
+    fn may_fence_successors(self, from: Time) -> bool {
         let hands_off = self.record().is_none_or(|record| {
             record.intents.cluster_stopped || record.intents.maintenance.is_some()
         });
-        self.now >= from && !hands_off
+        self.env.now >= from && !hands_off
     }
 
     /// The peers that this node waits for although it is the only voter.
-    pub(crate) fn missing_successors(&self) -> Option<(BTreeSet<NodeId>, String)> {
-        if matches!(self.standing.role, Role::Coordinator(_)) || self.authority.fork().is_some() {
+    pub(in crate::consensus) fn missing_successors(self) -> Option<(BTreeSet<NodeId>, String)> {
+        if matches!(self.consensus.election.role, Role::Coordinator(_)) || self.fork().is_some() {
             return None;
         }
-        match self.company(self.record()?) {
+        match self.possible_successors(self.record()?) {
             PossibleSuccessors::Clear => None,
             PossibleSuccessors::Ahead(name) => Some((
                 BTreeSet::new(),
                 format!(
-                    "node {name} went on without this node, which waits for the cluster state from there"
+                    "node {name} went on without this node, which waits for the cluster state \
+                     from there"
                 ),
             )),
             PossibleSuccessors::Unasked(names) => Some((
                 BTreeSet::new(),
                 format!(
-                    "this node alone votes, and {} may have continued without it after a `crm confirm-dead`: it waits for a vote from there, which is given once nothing runs there. If that does not come, the histories have diverged: decide whose changes to keep",
-                    super::list(&names)
+                    "this node alone votes, and {} may have continued without it after a `crm \
+                     confirm-dead`: it waits for a vote from there, which is given once nothing \
+                     runs there. If that does not come, the histories have diverged: decide whose \
+                     changes to keep",
+                    list(&names)
                 ),
             )),
             PossibleSuccessors::Passed(names) => {
-                let who = super::list(&names);
+                let who = list(&names);
                 let have = if names.len() == 1 {
                     "has a newer cluster state and is"
                 } else {
@@ -273,26 +318,25 @@ impl<R: Rules> Node<R> {
                 Some((
                     names,
                     format!(
-                        "{who} {have} silent: this node lacks the changes made there, and only an operator can discard them"
+                        "{who} {have} silent: this node lacks the changes made there, and only an \
+                         operator can discard them"
                     ),
                 ))
             }
             PossibleSuccessors::Silent(names, from) => {
-                let until = if self.now < from {
-                    format!(
-                        "it waits for another {} (initdead)",
-                        crate::node::whole(from.since(self.now))
-                    )
+                let until = if self.env.now < from {
+                    format!("it waits for another {} (initdead)", whole(from.since(self.env.now)))
                 } else if self.may_fence_successors(from) {
                     "it has them fenced first".to_owned()
                 } else {
                     "no node can be fenced now, so it waits".to_owned()
                 };
-                let who = super::list(&names);
+                let who = list(&names);
                 Some((
                     names,
                     format!(
-                        "this node alone votes, and {who} may have continued without it after a `crm confirm-dead`: {until}"
+                        "this node alone votes, and {who} may have continued without it after a \
+                         `crm confirm-dead`: {until}"
                     ),
                 ))
             }

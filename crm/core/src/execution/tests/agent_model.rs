@@ -1,9 +1,9 @@
 //! The executor against a small model of agents: slow, failing, hanging, dying.
 
-use crate::execution::operation::{Action, OpOutcome, OpResult, Operation};
+use crate::data::operation::{Action, OpOutcome, OpResult, Operation};
+use crate::data::packet::GroupPhase;
 use crate::execution::{ExecuteInput, ExecuteOutput, Executor, Want};
 use crate::model::*;
-use crate::protocol::packet::GroupPhase;
 use crate::rules::Sound;
 use crate::types::id::{GroupId, OpId};
 use crate::types::time::{Span, Time};

@@ -2,7 +2,7 @@
 //! cause is gone.
 
 use super::script::{Bench, UP, check};
-use crate::protocol::packet::Eligibility;
+use crate::data::packet::Eligibility;
 use crate::rules::Sound;
 
 fn word(bench: &Bench<Sound>) -> Option<Eligibility> {

@@ -1,7 +1,7 @@
 //! Failed `start`, `stop` and `status` calls.
 
 use super::script::{UP, check};
-use crate::protocol::packet::FailureKind;
+use crate::data::packet::FailureKind;
 
 #[test]
 fn a_failed_start_stops_what_was_started_and_leaves_the_rest_to_the_coordinator() {
@@ -275,7 +275,8 @@ fn start_with_a_missing_prerequisite_is_stopped_and_reported_as_such() {
     );
     assert_eq!(
         bench.reason(),
-        "start of a (a-agent) reports that something it needs is not installed on this node: no_foo"
+        "start of a (a-agent) reports that something it needs is not installed on this node: \
+         no_foo"
     );
     bench.check("want run => [failed]");
 }

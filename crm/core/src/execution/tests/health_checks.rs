@@ -1,8 +1,8 @@
 //! The `check` of a resource. Checks are numbered in the order in which they begin.
 
 use super::script::{Bench, check};
-use crate::checks::Health;
-use crate::protocol::packet::FailureKind;
+use crate::data::checks::Health;
+use crate::data::packet::FailureKind;
 use crate::rules::Sound;
 
 /// Starts `a b c`, of which `b` has a check, until that check has begun. `b` may carry an `on_fail`.

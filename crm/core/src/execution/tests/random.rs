@@ -3,11 +3,11 @@
 //! another definition stops nothing.
 
 use super::script::cluster;
-use crate::execution::operation::{Action, OpOutcome, OpResult, Operation};
+use crate::data::operation::{Action, OpOutcome, OpResult, Operation};
+use crate::data::packet::GroupPhase;
+use crate::data::status::ResourcePhase;
 use crate::execution::{ExecuteInput, ExecuteOutput, Executor, Want};
-use crate::protocol::packet::GroupPhase;
 use crate::rules::{Rule, Rules, Sound};
-use crate::status::ResourcePhase;
 use crate::types::id::{GroupId, OpId};
 use crate::types::time::{Span, Time};
 use fastrand::Rng;

@@ -1,8 +1,8 @@
 //! The executor's reports about a group, for the coordinator and the operator.
 
 use super::script::{Bench, UP, check, cluster};
+use crate::data::packet::GroupReport;
 use crate::model::OnDiskError;
-use crate::protocol::packet::GroupReport;
 use crate::rules::Sound;
 use std::sync::Arc;
 

@@ -5,8 +5,8 @@
 //! `changed a`, `check 1 passes|fails|unknown`, `+30ms`, `clear`, `announce`, `maintenance on|off`, `restart 3`, `boot` (first of all). Outputs: `a start`,
 //! `cancel a start`, `unwatch a`, `!event-kind`.
 
-use crate::checks::{CheckFailure, CheckRun, Health};
-use crate::execution::operation::{OpOutcome, OpResult};
+use crate::data::checks::{CheckFailure, CheckRun, Health};
+use crate::data::operation::{OpOutcome, OpResult};
 use crate::execution::{ExecuteInput, ExecuteOutput, Executor, Want};
 use crate::model::{
     AgentClass, AgentRef, Check, Cluster, Failback, Fencing, Group, OnDiskError, OnFail, Probe,

@@ -3,9 +3,9 @@
 //! the thing, so a stop by any definition stops it for all.
 
 use super::script::cluster;
-use crate::execution::operation::{Action, OpOutcome, OpResult, Operation};
+use crate::data::operation::{Action, OpOutcome, OpResult, Operation};
+use crate::data::packet::GroupPhase;
 use crate::execution::{ExecuteInput, ExecuteOutput, Executor, Want};
-use crate::protocol::packet::GroupPhase;
 use crate::rules::Sound;
 use crate::types::id::{GroupId, OpId};
 use crate::types::time::{Span, Time};

@@ -2,13 +2,18 @@
 
 use super::short_configs::parse;
 use crate::consensus::coordinator::Coordinator;
-use crate::consensus::record::{Failures, Grant, GrantState, Record, Stored};
-use crate::execution::operation::{OpOutcome, OpResult};
+use crate::consensus::{Consensus, View};
+use crate::data::operation::{OpOutcome, OpResult};
+use crate::data::packet::{GroupPhase, GroupReport, Heartbeat, Report};
+use crate::data::record::{Failures, Grant, GrantState, Record, Stored};
+use crate::env::Env;
 use crate::execution::{ExecuteInput, ExecuteOutput};
+use crate::local_groups::LocalGroups;
+use crate::membership::Membership;
 use crate::membership::peer::{Peer, Proof, ProofBy};
 use crate::model::Cluster;
-use crate::node::{Node, Start};
-use crate::protocol::packet::{GroupPhase, GroupReport, Heartbeat, Report};
+use crate::outbox::Outbox;
+use crate::planning::Planner;
 use crate::rules::{Rule, Rules, Sound};
 use crate::types::id::{Epoch, Incarnation, LinkId, Stamp, StoreId};
 use crate::types::time::{Span, Time};
@@ -39,11 +44,26 @@ impl<const RULE: usize> Rules for Without<RULE> {
 /// Node `a` started and was elected at [`START`]. All nodes vote, are reachable, have applied
 /// [`COMMITTED`] and run nothing.
 pub(super) struct Scene<R: Rules = Sound> {
-    pub(super) node: Node<R>,
+    pub(super) base: Base<R>,
+    pub(super) local: LocalGroups<R>,
+    pub(super) planner: Planner,
     /// The record that is being planned.
     pub(super) next: Record,
     /// The configuration of `next`.
     pub(super) cluster: Cluster,
+}
+
+/// The components that make a [`View`].
+pub(super) struct Base<R: Rules> {
+    pub(super) env: Env,
+    pub(super) members: Membership<R>,
+    pub(super) consensus: Consensus<R>,
+}
+
+impl<R: Rules> Base<R> {
+    pub(super) fn view(&self) -> View<'_, R> {
+        self.consensus.view(&self.env, &self.members)
+    }
 }
 
 impl Scene {
@@ -56,9 +76,10 @@ impl<R: Rules> Scene<R> {
     /// The same under other rules than the product's.
     pub(super) fn under(config: &str) -> Scene<R> {
         let cluster = parse(config).unwrap();
-        let node = elected(config, &cluster);
-        let next = node.record().unwrap().successor(COMMITTED.epoch);
-        let mut scene = Scene { node, next, cluster: cluster.clone() };
+        let base = elected(config, &cluster);
+        let next = base.view().record().unwrap().successor(COMMITTED.epoch);
+        let (local, planner) = (idle(base.view()), Planner::new(COMMITTED.epoch));
+        let mut scene = Scene { base, local, planner, next, cluster: cluster.clone() };
         for name in cluster.nodes.iter().map(|node| node.id.as_str()) {
             if name != "a" {
                 scene.meet(name, RUN);
@@ -73,7 +94,7 @@ impl<R: Rules> Scene<R> {
 
     /// This instance of a peer sends its first packets.
     pub(super) fn meet(&mut self, name: &str, run: Incarnation) {
-        let now = self.node.now;
+        let now = self.base.env.now;
         let peer = self.peer(name);
         for number in [1, 2] {
             peer.session.judge(RUN, 1, run, number, Some(RUN), 1);
@@ -86,11 +107,11 @@ impl<R: Rules> Scene<R> {
     }
 
     pub(super) fn coordinator(&mut self) -> &mut Coordinator {
-        self.node.coordinating_mut().unwrap()
+        self.base.consensus.term_mut().unwrap()
     }
 
     pub(super) fn peer(&mut self, name: &str) -> &mut Peer<R> {
-        self.node.peers.get_mut(&name.into()).unwrap()
+        self.base.members.peers_mut().get_mut(&name.into()).unwrap()
     }
 
     pub(super) fn beat(&mut self, name: &str) -> &mut Heartbeat {
@@ -99,7 +120,7 @@ impl<R: Rules> Scene<R> {
 
     pub(super) fn report(&mut self, name: &str) -> &mut Report {
         if name == "a" {
-            &mut self.node.local.report
+            self.local.report_mut()
         } else {
             self.peer(name).report.get_or_insert_default()
         }
@@ -136,7 +157,11 @@ impl<R: Rules> Scene<R> {
     }
 
     pub(super) fn change_grants(&mut self) {
-        self.node.change_grants(&mut self.next, &self.cluster);
+        let Scene { base, local, planner, next, cluster } = self;
+        let (view, readiness, out) = (base.view(), &Default::default(), &mut Outbox::new());
+        let survey = planner.survey(view, local, next, cluster, out);
+        let placement = planner.place_groups(view, local, readiness, next, cluster, &survey, out);
+        planner.change_grants(view, local, next, cluster, survey, placement, out);
     }
 
     /// Counts one more failure of a group on a node.
@@ -153,36 +178,39 @@ impl<R: Rules> Scene<R> {
     }
 }
 
-fn elected<R: Rules>(config: &str, cluster: &Cluster) -> Node<R> {
+fn elected<R: Rules>(config: &str, cluster: &Cluster) -> Base<R> {
     let all: BTreeSet<_> = cluster.nodes.iter().map(|node| node.id.clone()).collect();
     let mut record = Record { stamp: EARLIER, ..Record::founding(config, &"a".into(), DISK) };
     record.voters = all.iter().map(|name| (name.clone(), DISK)).collect();
     record.old_voters = record.voters.clone();
     let stored =
         Stored { epoch: COMMITTED.epoch, record: Some(record.clone()), ..Stored::new(DISK) };
-    let start = Start {
-        id: "a".into(),
-        incarnation: RUN,
-        seed: 1,
-        stored,
-        parse,
-        joining: false,
-        watchdog_left_armed: false,
-        first_since_boot: false,
-        maintenance_seen: None,
-    };
-    let mut node = Node::new(START, start);
-    // The first status checks find nothing running here.
-    while let Some(output) = node.local.executor.poll_output() {
+
+    let mut env = Env::new(START, "a".into(), RUN, parse);
+    env.configure(cluster.clone().into());
+    let mut members = Membership::new(START, false);
+    members.keep_configured_peers(&env, Some(&record));
+
+    let (mut consensus, out) = (Consensus::new(stored, 1), &mut Outbox::new());
+    let (epoch, dead) = (COMMITTED.epoch, BTreeSet::new());
+    consensus.become_coordinator(&env, &members, epoch, record, &all, &dead, START, out);
+    let coordinator = consensus.term_mut().unwrap();
+    (coordinator.proposal, coordinator.committed) = (None, Some(COMMITTED));
+    Base { env, members, consensus }
+}
+
+/// The first status checks find nothing running here.
+fn idle<R: Rules>(view: View<'_, R>) -> LocalGroups<R> {
+    let mut local = LocalGroups::new(false);
+    local.probe_running_groups(view);
+    let executor = local.executor_mut();
+    while let Some(output) = executor.poll_output() {
         if let ExecuteOutput::Run(operation) = output {
             let (op, result) = (operation.op, OpResult::of(OpOutcome::NotRunning));
-            node.local.executor.handle(START, ExecuteInput::Finished { op, result });
+            executor.handle(START, ExecuteInput::Finished { op, result });
         }
     }
-    node.become_coordinator(COMMITTED.epoch, record, &all, &BTreeSet::new(), START);
-    let coordinator = node.coordinating_mut().unwrap();
-    (coordinator.proposal, coordinator.committed) = (None, Some(COMMITTED));
-    node
+    local
 }
 
 fn heartbeat(sent: Time) -> Heartbeat {

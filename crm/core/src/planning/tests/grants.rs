@@ -1,9 +1,9 @@
 //! The next step of a grant.
 
 use super::fixture::{Scene, Without};
-use crate::consensus::record::GrantState::{Ending, Held};
-use crate::consensus::record::Maintenance;
-use crate::protocol::packet::GroupPhase;
+use crate::data::packet::GroupPhase;
+use crate::data::record::GrantState::{Ending, Held};
+use crate::data::record::Maintenance;
 use crate::rules::{Rule, Rules, Sound};
 use std::sync::Arc;
 

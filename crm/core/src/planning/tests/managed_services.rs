@@ -1,13 +1,16 @@
 //! How reports update a ledger, and which node the ledger allows to become the primary.
 
 use super::fixture::{COMMITTED, Case, EARLIER, Scene, Without};
-use crate::consensus::record::GrantState::{Ending, Held};
-use crate::model::{Failback, WaitFor};
-use crate::protocol::packet::GroupPhase;
-use crate::replication::{
+use crate::data::packet::GroupPhase;
+use crate::data::record::GrantState::{Ending, Held};
+use crate::data::replication::{
     CopyReport, Data, Ledger, LogPoint, Position, Progress, Promotion, Server, Standby, Stream,
     SyncState,
 };
+use crate::model::{Failback, WaitFor};
+use crate::outbox::Outbox;
+use crate::planning::managed_services::elect_primaries;
+use crate::planning::placement_input::situations;
 use crate::rules::{Rule, Rules, Sound};
 use crate::types::id::NodeId;
 use crate::types::time::Span;
@@ -58,8 +61,15 @@ fn stands(scene: &mut Scene, name: &str, standing: SyncState) {
 
 /// Brings the ledger up to date. Returns the nodes that may be the primary.
 fn elect<R: Rules>(scene: &mut Scene<R>) -> Vec<String> {
-    let nodes = scene.node.situations(&scene.next, &scene.cluster);
-    let elections = scene.node.elect_primaries(&mut scene.next, &scene.cluster, &nodes);
+    let nodes = situations(scene.base.view(), &scene.next, &scene.cluster);
+    let elections = elect_primaries(
+        scene.base.view(),
+        &scene.local,
+        &mut scene.next,
+        &scene.cluster,
+        &nodes,
+        &mut Outbox::new(),
+    );
     let words = elections.into_values().flat_map(|election| election.eligible);
     words
         .filter(|(_, word)| word.eligible == Some(true))
@@ -334,7 +344,7 @@ fn a_failback_waits_for_a_standby_in_sync_and_longer_each_time() {
         ledger(&mut scene).failbacks.extend((earlier > 0).then(|| ("b".into(), earlier)));
         scene.change_grants();
         pauses.map(|pause| {
-            scene.node.now += Span::secs(pause);
+            scene.base.env.now += Span::secs(pause);
             scene.change_grants();
             scene.grant_of("db") == Some(("a", Ending))
         })

@@ -1,13 +1,14 @@
 //! The state of a node as placement receives it.
 
 use super::fixture::{EARLIER, START, Scene, TICK};
-use crate::consensus::record::GrantState;
+use crate::data::record::GrantState;
 use crate::placement::NodeSituation::{self, Awaited, Joining, Lost, Online};
+use crate::planning::placement_input::situations;
 use crate::types::time::{Span, Time};
 
 fn b_at(scene: &mut Scene, now: Time) -> NodeSituation {
-    scene.node.now = now;
-    scene.node.situations(&scene.next, &scene.cluster)[&"b".into()]
+    scene.base.env.now = now;
+    situations(scene.base.view(), &scene.next, &scene.cluster)[&"b".into()]
 }
 
 /// `b` is reachable, and has not reported yet.

@@ -1,21 +1,28 @@
 //! Which failures are forgotten without an operator, and when.
 
 use super::fixture::Scene;
-use crate::consensus::record::GrantState;
-use crate::protocol::packet::GroupPhase;
+use crate::data::packet::GroupPhase;
+use crate::data::record::GrantState;
+use crate::outbox::Outbox;
 use crate::types::time::Span;
 
 fn try_again(scene: &mut Scene) {
-    scene.node.try_again(&mut scene.next, &scene.cluster);
+    scene.planner.try_again(
+        scene.base.view(),
+        &scene.local,
+        &mut scene.next,
+        &scene.cluster,
+        &mut Outbox::new(),
+    );
 }
 
 /// Places the groups and waits for the next try of `g`. Returns the pause, or `None` if no try is to come.
 fn next_try(scene: &mut Scene) -> Option<Span> {
     scene.change_grants();
     try_again(scene);
-    let at = scene.coordinator().retries.get(&"g".into())?.at?;
-    let pause = at.since(scene.node.now);
-    scene.node.now = at;
+    let at = scene.planner.retries.get(&"g".into())?.at?;
+    let pause = at.since(scene.base.env.now);
+    scene.base.env.now = at;
     try_again(scene);
     Some(pause)
 }
@@ -53,7 +60,7 @@ fn backoff_resets_after_a_minute_of_running_but_not_of_starting() {
         scene.grant("g", "a", GrantState::Held);
         scene.says("a", "g", phase);
         try_again(&mut scene);
-        scene.node.now += Span::secs(60);
+        scene.base.env.now += Span::secs(60);
 
         scene.fail("g", "a");
         scene.says("a", "g", GroupPhase::Failed);

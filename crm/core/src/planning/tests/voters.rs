@@ -1,11 +1,19 @@
 //! Which nodes gain a vote, and which lose one.
 
 use super::fixture::{Case, EARLIER, Scene};
-use crate::protocol::packet::GroupPhase;
+use crate::data::packet::GroupPhase;
+use crate::outbox::Outbox;
 use crate::types::id::{Epoch, StoreId};
 
 fn voters(scene: &mut Scene) -> Vec<&str> {
-    scene.node.change_voters(&mut scene.next, &scene.cluster);
+    scene.planner.change_voters(
+        scene.base.view(),
+        &Default::default(),
+        &scene.local,
+        &mut scene.next,
+        &scene.cluster,
+        &mut Outbox::new(),
+    );
     scene.next.voters.keys().map(|name| name.as_str()).collect()
 }
 
@@ -43,7 +51,7 @@ fn r18_only_a_configured_voter_that_lives_and_follows_is_given_a_vote() {
         let mut scene = Scene::new("device a b c | g");
         scene.next.voters.remove(&"c".into());
         scene.next.old_voters = scene.next.voters.clone();
-        scene.node.now += scene.cluster.timing.rejoin_after;
+        scene.base.env.now += scene.cluster.timing.rejoin_after;
         scene
     };
     let obstacles: &[Case] = &[

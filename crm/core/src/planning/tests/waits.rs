@@ -1,20 +1,21 @@
 //! Waits that the coordinator times: for absent nodes, for external faults, and in a tie.
 
 use super::fixture::{START, Scene};
-use crate::consensus::record::{GrantState, TieWait};
+use crate::data::packet::{Eligibility, GroupPhase, MINOR_HIGHEST};
+use crate::data::record::{GrantState, TieWait};
 use crate::placement::Hindered;
-use crate::protocol::packet::{Eligibility, GroupPhase, MINOR_HIGHEST};
+use crate::planning::tie_wait::measure_tie_wait;
 use crate::types::time::Span;
 
 #[test]
 fn the_end_of_initdead_wakes_the_coordinator_only_if_a_node_is_awaited() {
     let mut scene = Scene::new("device a b | g@a");
     scene.change_grants();
-    assert_eq!(scene.coordinator().plan_at, None);
+    assert_eq!(scene.planner.plan_at, None);
     scene.peer("b").report = None;
     scene.change_grants();
     let over = START + scene.cluster.timing.initdead;
-    assert_eq!(scene.coordinator().plan_at, Some(over));
+    assert_eq!(scene.planner.plan_at, Some(over));
 }
 
 #[test]
@@ -29,9 +30,12 @@ fn group_is_blocked_only_while_starting_on_a_node_that_reports_an_external_fault
         scene.says("b", "g", phase);
         let word = Eligibility { eligible: Some(can), reason: String::new() };
         scene.report("b").eligible.insert("g".into(), word);
-        assert!(scene.node.hindered(&scene.next).is_empty());
-        scene.node.now += Span::secs(30);
-        let found = scene.node.hindered(&scene.next).remove(&"g".into());
+        assert!(scene.planner.hindered(scene.base.view(), &scene.local, &scene.next).is_empty());
+        scene.base.env.now += Span::secs(30);
+        let found = scene
+            .planner
+            .hindered(scene.base.view(), &scene.local, &scene.next)
+            .remove(&"g".into());
         assert_eq!(found, expected, "{phase:?}, can: {can}");
     }
 }
@@ -39,12 +43,12 @@ fn group_is_blocked_only_while_starting_on_a_node_that_reports_an_external_fault
 #[test]
 fn r6_the_record_names_no_wait_for_a_tie_until_it_differs_from_the_configured_one() {
     let mut scene = Scene::new("measured a b | g");
-    scene.node.versions.insert("b".into(), MINOR_HIGHEST);
-    scene.node.measure_tie_wait(&mut scene.next, &scene.cluster);
+    scene.base.members.restore_versions([("b".into(), MINOR_HIGHEST)].into());
+    measure_tie_wait(scene.base.view(), &scene.local, &mut scene.next, &scene.cluster);
     assert_eq!(scene.next.tie_wait, TieWait::default());
     for name in ["a", "b"] {
         scene.report(name).devices_act = Span::secs(1);
     }
-    scene.node.measure_tie_wait(&mut scene.next, &scene.cluster);
+    measure_tie_wait(scene.base.view(), &scene.local, &mut scene.next, &scene.cluster);
     assert_eq!(scene.next.tie_wait, TieWait { now: Span::secs(10), before: Span::secs(20) });
 }

@@ -1,8 +1,10 @@
 //! Which daemon instances the record lists as armed, and when their silence is a proof.
 
 use super::fixture::{START, Scene, TICK};
-use crate::consensus::record::{Armed, GrantState};
+use crate::data::record::{Armed, GrantState};
 use crate::membership::peer::Peer;
+use crate::outbox::Outbox;
+use crate::planning::watchdog_proof::is_proved_reset;
 use crate::types::id::Incarnation;
 use crate::types::time::{Span, Time};
 
@@ -17,7 +19,7 @@ fn armed() -> Scene {
 
 /// The next record's entry for `b`.
 fn noted(scene: &mut Scene) -> Option<Armed> {
-    scene.node.note_armed(&mut scene.next, &scene.cluster);
+    scene.planner.note_armed(scene.base.view(), &scene.local, &mut scene.next, &scene.cluster);
     scene.next.armed.get(&"b".into()).copied()
 }
 
@@ -34,7 +36,7 @@ fn r13_longer_lease_that_a_node_may_have_applied_outlives_its_configuration() {
     let mut scene = armed();
     scene.peer("b").report = None;
     // It came into force after `b` reported its times, and the next record reverts it.
-    scene.node.timing.lease = Span::secs(60);
+    scene.base.env.timing.lease = Span::secs(60);
     assert_eq!(noted(&mut scene).unwrap().times.lease, Span::secs(60));
 }
 
@@ -42,10 +44,10 @@ fn r13_longer_lease_that_a_node_may_have_applied_outlives_its_configuration() {
 fn h16_later_instance_unlists_the_armed_one_after_a_second_of_heartbeats() {
     let mut scene = armed();
     scene.meet("b", Incarnation(2));
-    scene.node.now += Span::secs(1);
-    scene.peer("b").heard = Some(scene.node.now - TICK);
+    scene.base.env.now += Span::secs(1);
+    scene.peer("b").heard = Some(scene.base.env.now - TICK);
     assert!(noted(&mut scene).is_some());
-    scene.peer("b").heard = Some(scene.node.now);
+    scene.peer("b").heard = Some(scene.base.env.now);
     assert_eq!(noted(&mut scene), None);
 }
 
@@ -63,29 +65,34 @@ fn r13_only_a_nodes_newest_report_can_disarm_it() {
 #[test]
 fn h16_later_instance_has_no_lease_until_the_armed_one_is_unlisted_for_good() {
     let mut scene = armed();
-    assert!(!scene.node.armed_by_another_instance(&"b".into()));
+    assert!(!scene.base.view().armed_by_another_instance(&"b".into()));
     scene.meet("b", Incarnation(2));
-    assert!(scene.node.armed_by_another_instance(&"b".into()));
+    assert!(scene.base.view().armed_by_another_instance(&"b".into()));
     scene.coordinator().armed.clear();
-    assert!(!scene.node.armed_by_another_instance(&"b".into()));
+    assert!(!scene.base.view().armed_by_another_instance(&"b".into()));
 }
 
 #[test]
 fn h16_only_the_coordinator_vouches_for_a_daemon_instance() {
     let mut scene = armed();
-    scene.node.step_down("another node leads");
-    assert!(scene.node.armed_by_another_instance(&"b".into()));
+    scene.base.consensus.step_down(
+        &scene.base.env,
+        &scene.base.members,
+        "another node leads",
+        &mut Outbox::new(),
+    );
+    assert!(scene.base.view().armed_by_another_instance(&"b".into()));
 }
 
 #[test]
 fn r13_silence_proves_nothing_to_a_coordinator_whose_own_lease_has_ended() {
     let (mut scene, over) = silent();
-    scene.node.now = over;
+    scene.base.env.now = over;
     let a_lease_ago = over - scene.cluster.timing.lease;
     scene.coordinator().acknowledged.insert("c".into(), a_lease_ago);
-    assert!(!scene.node.is_proved_reset(&"b".into()));
+    assert!(!is_proved_reset(scene.base.view(), &"b".into()));
     scene.coordinator().acknowledged.insert("c".into(), a_lease_ago + TICK);
-    assert!(scene.node.is_proved_reset(&"b".into()));
+    assert!(is_proved_reset(scene.base.view(), &"b".into()));
 }
 
 #[test]
@@ -93,9 +100,9 @@ fn end_of_the_watchdog_wait_wakes_the_coordinator_once() {
     let (mut scene, over) = silent();
     scene.grant("g", "b", GrantState::Held);
     for (now, wakes) in [(over - TICK, Some(over)), (over, None)] {
-        scene.node.now = now;
-        scene.node.plan_again_when_reset(&scene.next);
-        assert_eq!(scene.coordinator().plan_at.take(), wakes);
+        scene.base.env.now = now;
+        scene.planner.plan_again_when_reset(scene.base.view(), &scene.next);
+        assert_eq!(scene.planner.plan_at.take(), wakes);
     }
 }
 

@@ -4,8 +4,8 @@
 //! however long the reports of other nodes took to arrive.
 
 use super::{Orders, ReplicaController};
-use crate::execution::operation::Action;
-use crate::replication::{CopyReport, Data, LogPoint, Position, Progress, Rollback, Server};
+use crate::data::operation::Action;
+use crate::data::replication::{CopyReport, Data, LogPoint, Position, Progress, Rollback, Server};
 use crate::rules::{Rule, Rules};
 use crate::types::time::Span;
 

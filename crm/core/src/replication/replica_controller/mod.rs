@@ -1,7 +1,7 @@
-//! The keeper makes all calls of one service's agent on this node, one at a time.
+//! The controller makes all calls of one service's agent on this node, one at a time.
 //!
-//! The executor treats the role of the primary as a resource. The keeper turns its `start` into a promotion and its `stop`
-//! into a demotion. While the node is not the primary, the keeper runs a standby. `next_call` chooses the next call, `outcome`
+//! The executor treats the role of the primary as a resource. The controller turns its `start` into a promotion and its `stop`
+//! into a demotion. While the node is not the primary, the controller runs a standby. `next_call` chooses the next call, `outcome`
 //! applies its result, and `log_check` recognises data that went back in time.
 
 mod log_check;
@@ -10,17 +10,17 @@ mod outcome;
 #[cfg(test)]
 mod tests;
 
-use super::ledger::Ledger;
-use super::progress::{Progress, Rollback};
-use super::replica_report::{CopyReport, Server};
 use super::standby_tracker::StandbyTracker;
-use super::sync_quorum::SyncOrder;
-use super::{PRIMARY, STANDBY};
-use crate::execution::operation::{Action, OpOutcome, OpResult, Operation};
+use crate::data::operation::{Action, OpOutcome, OpResult, Operation};
+use crate::data::packet::{GroupPhase, RoleReport};
+use crate::data::replication::Ledger;
+use crate::data::replication::SyncOrder;
+use crate::data::replication::{CopyReport, Server};
+use crate::data::replication::{PRIMARY, STANDBY};
+use crate::data::replication::{Progress, Rollback};
+use crate::data::status::event::{Event, EventData};
 use crate::model::{Resource, Service};
-use crate::protocol::packet::{GroupPhase, RoleReport};
 use crate::rules::{Rule, Rules};
-use crate::status::event::{Event, EventData};
 use crate::types::hashing::hash_by;
 use crate::types::id::{NodeId, OpId, Stamp};
 use crate::types::time::{Span, Time};
@@ -86,7 +86,7 @@ impl Orders<'_> {
     }
 }
 
-/// The state that the record asks of this node. After a change the keeper tries at once.
+/// The state that the record asks of this node. After a change the controller tries at once.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Lead {
     primary: NodeId,
@@ -97,7 +97,7 @@ struct Lead {
     awaited: Option<SyncOrder>,
 }
 
-/// A request from the keeper.
+/// A request from the controller.
 #[derive(Clone, Debug)]
 pub(crate) enum ControllerOutput {
     Run(Box<Operation>),
@@ -124,7 +124,7 @@ struct OpenCall {
     awaited: SyncOrder,
     /// The positions that were known when it began.
     known: Option<Progress>,
-    /// It has ended, and the keeper has not taken that in yet.
+    /// It has ended, and the controller has not taken that in yet.
     result: Option<OpResult>,
 }
 
@@ -219,7 +219,7 @@ impl ReplicaController {
         self.asked = Some(operation);
     }
 
-    /// The executor cancels an operation. False if the keeper does not have it.
+    /// The executor cancels an operation. False if the controller does not have it.
     pub(crate) fn cancel(&mut self, op: OpId) -> bool {
         if self.asked.as_ref().is_none_or(|asked| asked.op != op) {
             return false;
@@ -231,7 +231,7 @@ impl ReplicaController {
         true
     }
 
-    /// A call has ended. False if it is not the keeper's.
+    /// A call has ended. False if it is not the controller's.
     pub(crate) fn finished(&mut self, op: OpId, result: &OpResult) -> bool {
         let open = self.open.as_mut().filter(|open| open.op == op);
         open.map(|open| open.result = Some(result.clone())).is_some()
@@ -250,7 +250,7 @@ impl ReplicaController {
         [self.look_at, self.retry_at].into_iter().filter(|at| *at > now).min()
     }
 
-    /// Whether the keeper has nothing more to stop, or has tried it in vain.
+    /// Whether the controller has nothing more to stop, or has tried it in vain.
     pub(crate) fn is_at_rest(&self) -> bool {
         let gave_up = matches!(self.failure, Some((Action::Stop, _)));
         let idle = self.open.as_ref().is_none_or(|open| open.action == Action::Status);

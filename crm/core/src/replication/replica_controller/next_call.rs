@@ -1,12 +1,12 @@
-//! The keeper chooses the next call of the agent.
+//! The controller chooses the next call of the agent.
 
 use super::{ControllerOutput, EAGER, OpenCall, Orders, ROLLED_BACK, ReplicaController};
-use crate::execution::operation::{Action, DataWord, OpOutcome, OpResult, Operation, RoleOrder};
-use crate::protocol::packet::GroupPhase;
-use crate::replication::sync_quorum::SyncOrder;
-use crate::replication::{CopyReport, Data, Ledger, Server, SyncState};
+use crate::data::operation::{Action, DataWord, OpOutcome, OpResult, Operation, RoleOrder};
+use crate::data::packet::GroupPhase;
+use crate::data::replication::SyncOrder;
+use crate::data::replication::{CopyReport, Data, Ledger, Server, SyncState};
+use crate::data::status::event::EventData;
 use crate::rules::{Rule, Rules};
-use crate::status::event::EventData;
 use crate::types::id::{OpId, Stamp};
 use crate::types::time::Span;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ const STALLED_MAX: Span = Span::secs(80);
 
 impl ReplicaController {
     /// Takes in the work that has ended, and begins the next call if one is due. `calls` numbers
-    /// the calls of all keepers.
+    /// the calls of all controllers.
     pub(crate) fn tend<R: Rules>(&mut self, orders: &Orders<'_>, calls: &mut u64) {
         if self.lead != orders.lead() {
             self.lead = orders.lead();
@@ -80,7 +80,7 @@ impl ReplicaController {
         }
     }
 
-    /// Whether a call that the keeper began by itself stands in the way.
+    /// Whether a call that the controller began by itself stands in the way.
     fn is_overtaken<R: Rules>(&self, open: &OpenCall, orders: &Orders<'_>) -> bool {
         let demotes = self.asked.as_ref().is_some_and(|asked| asked.action == Action::Stop);
         match open.action {

@@ -1,14 +1,14 @@
-//! The keeper applies the result of a call: it answers the executor, updates the role that groups
+//! The controller applies the result of a call: it answers the executor, updates the role that groups
 //! follow, and schedules the next try.
 
 use super::{ControllerOutput, EAGER, OpenCall, Orders, ROLLED_BACK, ReplicaController};
-use crate::execution::operation::{Action, OpOutcome, OpResult};
-use crate::protocol::packet::GroupPhase;
-use crate::replication::replica_report::why_failed;
+use crate::data::operation::{Action, OpOutcome, OpResult};
+use crate::data::packet::GroupPhase;
+use crate::data::replication::why_failed;
+use crate::data::replication::{CopyReport, Ledger, PRIMARY, Position, STANDBY, Server, SyncState};
+use crate::data::status::event::EventData;
 use crate::replication::standby_tracker::StandbyTracker;
-use crate::replication::{CopyReport, Ledger, PRIMARY, Position, STANDBY, Server, SyncState};
 use crate::rules::Rules;
-use crate::status::event::EventData;
 use crate::types::time::Span;
 
 /// Between two tries of a call that fails, at first and at most.
@@ -65,7 +65,7 @@ impl ReplicaController {
         }
     }
 
-    /// A call of the keeper's own has ended. A start counts as a try until the standby streams, and so does a stop
+    /// A call of the controller's own has ended. A start counts as a try until the standby streams, and so does a stop
     /// after which the looks still fail.
     fn tried(&mut self, orders: &Orders<'_>, action: Action, why: Option<String>) {
         if why.is_some() || action == Action::Start || self.failed_looks > self.service.fall {

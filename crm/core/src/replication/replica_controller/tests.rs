@@ -1,14 +1,14 @@
 //! The status checks of a standby when the role of the primary becomes vacant.
 
 use super::{ControllerOutput, Orders, ReplicaController};
-use crate::execution::operation::{Action, OpOutcome, OpResult, Operation};
+use crate::data::operation::{Action, OpOutcome, OpResult, Operation};
+use crate::data::packet::GroupPhase;
+use crate::data::replication::{Ledger, STANDBY};
+use crate::model;
 use crate::model::Service;
-use crate::protocol::packet::GroupPhase;
-use crate::replication::Ledger;
 use crate::rules::Sound;
 use crate::types::id::{NodeId, Stamp};
 use crate::types::time::{Span, Time};
-use crate::{model, replication};
 
 /// The controller on the node `beta`, and the cluster state that the node has applied.
 struct Standby {
@@ -70,7 +70,7 @@ impl Standby {
     }
 
     fn answer(&mut self, call: &Operation, more: &[(&str, &str)]) {
-        let all = [("role", replication::STANDBY)].into_iter().chain(more.iter().copied());
+        let all = [("role", STANDBY)].into_iter().chain(more.iter().copied());
         let attributes = all.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
         self.controller
             .finished(call.op, &OpResult { attributes, ..OpResult::of(OpOutcome::Done) });

@@ -4,9 +4,9 @@
 mod any;
 
 use any::Any;
-use crm_core::consensus::record::Stored;
-use crm_core::protocol::encoding::{read_packet, read_stored, write_packet, write_stored};
-use crm_core::protocol::packet::{MINOR_HIGHEST, Packet};
+use crm_core::data::encoding::{read_packet, read_stored, write_packet, write_stored};
+use crm_core::data::packet::{MINOR_HIGHEST, Packet};
+use crm_core::data::record::Stored;
 use serde::Serialize;
 use serde_json::Value;
 

@@ -3,10 +3,10 @@
 
 mod world;
 
-use crm_core::consensus::record::{GrantState, Intents};
+use crm_core::data::packet::{Eligibility, GroupPhase};
+use crm_core::data::record::{GrantState, Intents};
 use crm_core::model::{Cluster, Failback, Group, OnDiskError};
 use crm_core::placement::{NodeSituation, Placement};
-use crm_core::protocol::packet::{Eligibility, GroupPhase};
 use crm_core::types::id::{GroupId, NodeId};
 use crm_test_support::cpu_time;
 use world::{World, crowd};

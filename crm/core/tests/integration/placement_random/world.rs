@@ -1,9 +1,9 @@
 //! Situations generated from a seed, and the safe steps that carry out a placement.
 
-use crm_core::consensus::record::{Failures, Grant, GrantState, Intents, Maintenance};
+use crm_core::data::packet::{Eligibility, GroupPhase};
+use crm_core::data::record::{Failures, Grant, GrantState, Intents, Maintenance};
 use crm_core::model::*;
 use crm_core::placement::{Choice, Hindered, NodeSituation, Placement, Situation, place};
-use crm_core::protocol::packet::{Eligibility, GroupPhase};
 use crm_core::types::id::{Epoch, GroupId, NodeId, ServiceId, Stamp};
 use crm_core::types::time::Span;
 use fastrand::Rng;

@@ -4,8 +4,8 @@
 use crate::protocol::cluster::Lab;
 use crate::protocol::common_steps::ask;
 use crm_core::Input;
-use crm_core::commands::operator::Command;
-use crm_core::execution::operation::DataWord;
+use crm_core::data::command::Command;
+use crm_core::data::operation::DataWord;
 use crm_core::types::id::{NodeId, RequestId};
 use crm_core::types::time::Span;
 

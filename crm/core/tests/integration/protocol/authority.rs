@@ -3,8 +3,8 @@
 use crate::protocol::cluster::Lab;
 use crate::protocol::common_steps::apply;
 use crm_core::Input;
-use crm_core::commands::operator::Command;
-use crm_core::protocol::packet::Message;
+use crm_core::data::command::Command;
+use crm_core::data::packet::Message;
 use crm_core::types::id::{NodeId, RequestId};
 use crm_core::types::time::Span;
 

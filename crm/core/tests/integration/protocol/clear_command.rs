@@ -3,7 +3,7 @@
 use crate::protocol::cluster::Lab;
 use crate::protocol::common_steps::ask;
 use crm_core::Input;
-use crm_core::commands::operator::Command;
+use crm_core::data::command::Command;
 use crm_core::types::id::NodeId;
 use crm_core::types::time::Span;
 

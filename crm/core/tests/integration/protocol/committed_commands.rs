@@ -4,8 +4,8 @@
 use crate::protocol::cluster::Lab;
 use crate::protocol::common_steps::{apply, ask, once};
 use crm_core::Input;
-use crm_core::commands::operator::{Command, Outcome};
-use crm_core::protocol::packet::{Message, Packet};
+use crm_core::data::command::{Command, Outcome};
+use crm_core::data::packet::{Message, Packet};
 use crm_core::types::id::{Incarnation, LinkId};
 use crm_core::types::time::Span;
 

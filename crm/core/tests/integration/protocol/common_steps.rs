@@ -2,8 +2,8 @@
 
 use crate::protocol::cluster::Lab;
 use crm_core::Input;
-use crm_core::commands::operator::Command;
-use crm_core::protocol::packet::{Message, Packet};
+use crm_core::data::command::Command;
+use crm_core::data::packet::{Message, Packet};
 use crm_core::types::id::RequestId;
 use crm_core::types::time::Span;
 

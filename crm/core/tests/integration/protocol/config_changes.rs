@@ -2,8 +2,8 @@
 
 use crate::protocol::cluster::Lab;
 use crate::protocol::common_steps::{apply, ask, once};
-use crm_core::commands::operator::{Command, Outcome};
-use crm_core::protocol::packet::Message;
+use crm_core::data::command::{Command, Outcome};
+use crm_core::data::packet::Message;
 use crm_core::types::time::Span;
 use crm_core::{Input, Shutdown};
 
@@ -62,7 +62,7 @@ fn h22_a_reinstalled_node_votes_again() {
     lab.run(Span::secs(4));
     lab.crash(&"c".into());
     lab.run(Span::secs(2));
-    let fresh = crm_core::consensus::record::Stored::new(crm_core::types::id::StoreId(99));
+    let fresh = crm_core::data::record::Stored::new(crm_core::types::id::StoreId(99));
     if let Some(machine) = lab.machines.get_mut(&"c".into()) {
         machine.disk = fresh;
     }
@@ -229,8 +229,8 @@ fn i2_a_new_group_does_not_stop_what_another_one_still_stops() {
         once(&lab);
         let at = |what: &str| lab.done.iter().position(|done| done == what);
         assert!(at("stop x on a") > at("stop db on a"), "{:?}\n{}", lab.done, lab.log.join("\n"));
-        let heir = if steps[0].contains("h@a") { "a" } else { "b" };
-        assert_eq!(lab.holders("x"), [heir], "{:?}\n{}", lab.replies, lab.log.join("\n"));
+        let successor = if steps[0].contains("h@a") { "a" } else { "b" };
+        assert_eq!(lab.holders("x"), [successor], "{:?}\n{}", lab.replies, lab.log.join("\n"));
     }
 }
 

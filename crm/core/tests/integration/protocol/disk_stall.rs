@@ -2,8 +2,8 @@
 
 use crate::protocol::cluster::Lab;
 use crate::protocol::common_steps::{ask, once};
-use crm_core::commands::operator::Command;
-use crm_core::status::Warning;
+use crm_core::data::command::Command;
+use crm_core::data::status::Warning;
 use crm_core::types::time::Span;
 use crm_core::{Input, Output};
 

@@ -60,7 +60,7 @@ fn r27_clone_is_not_admitted_when_its_original_is_merely_unreachable() {
     lab.restart_daemon(&"a".into());
     lab.run(Span::secs(30));
     assert!(lab.holders("db").is_empty(), "{:#?}", lab.log);
-    let confirm = crm_core::commands::operator::Command::ConfirmDead { node: "b".into() };
+    let confirm = crm_core::data::command::Command::ConfirmDead { node: "b".into() };
     crate::protocol::common_steps::ask(&mut lab, "a", 1, confirm);
     lab.run(Span::secs(10));
     assert!(lab.status("a").nodes.iter().all(|node| node.voter), "{:#?}", lab.log);

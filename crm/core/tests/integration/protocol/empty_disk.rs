@@ -3,8 +3,8 @@
 
 use crate::protocol::cluster::Lab;
 use crate::protocol::common_steps::ask;
-use crm_core::commands::operator::Command;
-use crm_core::consensus::record::Stored;
+use crm_core::data::command::Command;
+use crm_core::data::record::Stored;
 use crm_core::types::id::{NodeId, StoreId};
 use crm_core::types::time::Span;
 

@@ -1,7 +1,7 @@
 //! Elections: the pre-vote, voting once, and following the higher epoch (R1, R2, R3).
 
 use crate::protocol::cluster::Lab;
-use crm_core::protocol::packet::Message;
+use crm_core::data::packet::Message;
 use crm_core::types::id::{Epoch, NodeId};
 use crm_core::types::time::Span;
 use std::collections::BTreeMap;

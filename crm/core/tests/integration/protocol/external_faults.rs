@@ -2,7 +2,7 @@
 //! itself.
 
 use crate::protocol::cluster::Lab;
-use crm_core::protocol::packet::GroupPhase;
+use crm_core::data::packet::GroupPhase;
 use crm_core::types::id::NodeId;
 use crm_core::types::time::Span;
 

@@ -2,8 +2,8 @@
 
 use crate::protocol::cluster::Lab;
 use crate::protocol::common_steps::{ask, logged, settled, until};
-use crm_core::commands::operator::Command;
-use crm_core::consensus::record::Failures;
+use crm_core::data::command::Command;
+use crm_core::data::record::Failures;
 use crm_core::types::time::Span;
 
 fn failures_on_a(lab: &Lab) -> Option<&Failures> {

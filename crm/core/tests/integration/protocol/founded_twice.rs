@@ -2,7 +2,7 @@
 
 use crate::protocol::cluster::Lab;
 use crate::protocol::common_steps::{apply, once};
-use crm_core::consensus::record::{Record, Stored};
+use crm_core::data::record::{Record, Stored};
 use crm_core::types::id::{NodeId, StoreId};
 use crm_core::types::time::Span;
 

@@ -3,8 +3,8 @@
 use crate::protocol::cluster::Lab;
 use crate::protocol::common_steps::{apply, ask, settled, until};
 use crm_core::Input;
-use crm_core::commands::operator::Command;
-use crm_core::protocol::packet::Message;
+use crm_core::data::command::Command;
+use crm_core::data::packet::Message;
 use crm_core::types::time::Span;
 
 fn migrate_to_a(lab: &mut Lab) {

@@ -2,9 +2,9 @@
 
 use crate::protocol::cluster::Lab;
 use crate::protocol::common_steps::ask;
-use crm_core::commands::operator::Command;
-use crm_core::protocol::packet::{Message, Packet};
-use crm_core::status::Warning;
+use crm_core::data::command::Command;
+use crm_core::data::packet::{Message, Packet};
+use crm_core::data::status::Warning;
 use crm_core::types::id::NodeId;
 use crm_core::types::time::Span;
 use crm_core::{Input, Shutdown};
@@ -38,7 +38,7 @@ fn r14_a_daemon_that_cannot_read_its_configuration_does_not_leave_at_once() {
     if let Some(machine) = lab.machines.get_mut(&"c".into())
         && let Some(record) = &mut machine.disk.record
     {
-        record.config = crm_core::consensus::record::ConfigText::new("");
+        record.config = crm_core::data::record::ConfigText::new("");
     }
     lab.restart_daemon(&"c".into());
     lab.run(Span::secs(1));
@@ -270,7 +270,8 @@ fn r20_node_that_left_a_pair_cleanly_continues_after_confirm_dead() {
 /// every other possible successor votes for that node or is confirmed dead too.
 #[test]
 fn r20_two_nodes_confirming_the_only_voter_dead_do_not_both_succeed_it() {
-    for (cut, told, heirs) in [(false, "b", 1), (false, "b c", 1), (true, "b", 0), (true, "b c", 0)]
+    for (cut, told, successors) in
+        [(false, "b", 1), (false, "b c", 1), (true, "b", 0), (true, "b c", 0)]
     {
         let mut lab = Lab::founded("device a b c | web@a");
         let has = |lab: &Lab, name: &str| lab.machines[&NodeId::new(name)].disk.record.is_some();
@@ -292,7 +293,7 @@ fn r20_two_nodes_confirming_the_only_voter_dead_do_not_both_succeed_it() {
         lab.run(Span::secs(20));
         assert!(lab.twice.is_empty(), "{:?}\n{}", lab.twice, lab.log.join("\n"));
         let holders = lab.holders("web").len();
-        assert_eq!(holders, heirs, "cut {cut}, told {told}: {}", lab.log.join("\n"));
+        assert_eq!(holders, successors, "cut {cut}, told {told}: {}", lab.log.join("\n"));
         if cut {
             let why = lab.status("b").groups[0].reason.clone();
             assert!(why.ends_with("`crm confirm-dead a` and `crm confirm-dead c`"), "{why}");
@@ -341,7 +342,7 @@ fn r20_confirm_dead_is_refused_while_an_unknown_node_has_a_newer_record() {
     lab.handle(&"b".into(), Input::Shutdown { how: Shutdown::Leave });
     lab.run(Span::secs(5));
     if let Some(machine) = lab.machines.get_mut(&"c".into()) {
-        machine.disk = crm_core::consensus::record::Stored::new(crm_core::types::id::StoreId(99));
+        machine.disk = crm_core::data::record::Stored::new(crm_core::types::id::StoreId(99));
     }
     lab.boot(&"c".into());
     crate::protocol::common_steps::apply(&mut lab, "a", 2, "none a b c | web@c");

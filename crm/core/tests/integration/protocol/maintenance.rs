@@ -2,7 +2,7 @@
 
 use crate::protocol::cluster::Lab;
 use crate::protocol::common_steps::ask;
-use crm_core::commands::operator::{Command, Outcome};
+use crm_core::data::command::{Command, Outcome};
 use crm_core::types::time::{Span, Time};
 
 const LASTS: Span = Span::secs(30);

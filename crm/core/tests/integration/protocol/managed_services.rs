@@ -3,9 +3,9 @@
 use crate::protocol::cluster::Lab;
 use crate::protocol::common_steps::{apply, ask, logged, once, settled, until};
 use crm_core::Input;
-use crm_core::commands::operator::{Command, ServiceStep};
+use crm_core::data::command::{Command, ServiceStep};
+use crm_core::data::replication::{Ledger, SyncState};
 use crm_core::model::SERVER;
-use crm_core::replication::{Ledger, SyncState};
 use crm_core::types::id::NodeId;
 use crm_core::types::time::Span;
 

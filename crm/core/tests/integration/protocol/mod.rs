@@ -45,7 +45,7 @@ mod watchdog_earlier_instance;
 mod witness;
 
 use cluster::Lab;
-use crm_core::status::Warning;
+use crm_core::data::status::Warning;
 use crm_core::types::time::Span;
 
 #[test]
@@ -165,7 +165,7 @@ fn h30_minority_of_three_never_fences() {
 mod groups {
     use super::*;
     use crm_core::Input;
-    use crm_core::commands::operator::{Command, Outcome};
+    use crm_core::data::command::{Command, Outcome};
     use crm_core::types::digest::digest;
     use crm_core::types::id::RequestId;
 

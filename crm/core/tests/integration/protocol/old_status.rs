@@ -3,8 +3,8 @@
 
 use crate::protocol::cluster::Lab;
 use crate::protocol::common_steps::{settled, until};
-use crm_core::compat::status::upgrade;
-use crm_core::status::{
+use crm_core::data::compat::status::upgrade;
+use crm_core::data::status::{
     FencingResult, GroupStatus, NodeState, NodeStatus, Obstacle, Protection, Reason, Status,
     Verdict, Warning,
 };

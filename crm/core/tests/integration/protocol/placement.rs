@@ -1,8 +1,8 @@
 //! How a few nodes carry out a placement through their records.
 
 use crate::protocol::cluster::Lab;
-use crm_core::commands::operator::{Command, Outcome};
-use crm_core::consensus::record::GrantState;
+use crm_core::data::command::{Command, Outcome};
+use crm_core::data::record::GrantState;
 use crm_core::types::id::{GroupId, NodeId, RequestId};
 use crm_core::types::time::Span;
 use crm_core::{Input, Shutdown};
@@ -419,7 +419,7 @@ fn take_out(lab: &mut Lab, without: &str) {
         if let Some(machine) = lab.machines.get_mut(&NodeId::new(node))
             && let Some(record) = &mut machine.disk.record
         {
-            record.config = crm_core::consensus::record::ConfigText::new(without);
+            record.config = crm_core::data::record::ConfigText::new(without);
             // Else that were a fork: another record under the stamp of a committed one.
             machine.disk.committed = None;
         }

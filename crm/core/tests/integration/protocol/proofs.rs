@@ -2,8 +2,8 @@
 
 use crate::protocol::cluster::Lab;
 use crate::protocol::common_steps::{ask, once};
-use crm_core::commands::operator::{Command, Outcome};
-use crm_core::status::Warning;
+use crm_core::data::command::{Command, Outcome};
+use crm_core::data::status::Warning;
 use crm_core::types::time::Span;
 
 /// The operator's confirmation is for one candidacy.

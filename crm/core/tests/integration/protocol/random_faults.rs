@@ -2,7 +2,7 @@
 
 use crate::protocol::cluster::Lab;
 use crate::protocol::common_steps::{apply, ask};
-use crm_core::commands::operator::Command;
+use crm_core::data::command::Command;
 use crm_core::types::id::NodeId;
 use crm_core::types::time::Span;
 use fastrand::Rng;
@@ -15,10 +15,10 @@ fn storm(config: &str, seed: u64) -> Result<(), String> {
     let names: Vec<NodeId> = lab.machines.keys().cloned().collect();
     let some = |n: u64| names[n as usize % names.len()].clone();
     lab.run(Span::secs(5));
-    let mut story = Vec::new();
+    let mut scenario = Vec::new();
     for step in 0..14 {
         let (what, one, two) = (roll(14), some(roll(99)), some(roll(99)));
-        story.push(format!("{} {what} {one} {two}", lab.now));
+        scenario.push(format!("{} {what} {one} {two}", lab.now));
         match what {
             0 | 1 => lab.cut(one.as_str(), two.as_str()),
             2 => lab.cut.clear(),
@@ -51,7 +51,7 @@ fn storm(config: &str, seed: u64) -> Result<(), String> {
             return Err(format!(
                 "{seed}: {:?}\n{}\n{}",
                 lab.twice,
-                story.join("\n"),
+                scenario.join("\n"),
                 lab.log.join("\n")
             ));
         }
@@ -81,7 +81,7 @@ fn storm(config: &str, seed: u64) -> Result<(), String> {
             return Err(format!(
                 "{seed}: {group} on {:?}\n{}\n{}",
                 lab.holders(group),
-                story.join("\n"),
+                scenario.join("\n"),
                 lab.log.join("\n")
             ));
         }
@@ -135,14 +135,19 @@ fn storm_of_changes(nodes: &str, seed: u64) -> Result<(), String> {
     let names: Vec<NodeId> = lab.machines.keys().cloned().collect();
     let some = |n: u64| names[n as usize % names.len()].clone();
     lab.run(Span::secs(5));
-    let mut story = Vec::new();
-    let fail = |lab: &Lab, what: &str, story: &[String]| {
-        Err(format!("{seed} {what}: {:?}\n{}\n{}", lab.twice, story.join("\n"), lab.log.join("\n")))
+    let mut scenario = Vec::new();
+    let fail = |lab: &Lab, what: &str, scenario: &[String]| {
+        Err(format!(
+            "{seed} {what}: {:?}\n{}\n{}",
+            lab.twice,
+            scenario.join("\n"),
+            lab.log.join("\n")
+        ))
     };
     for step in 0..20 {
         let (what, one, two) = (roll(20), some(roll(99)), some(roll(99)));
         let which = roll(99);
-        story.push(format!("{} {what} {one} {two} {}", lab.now, shape(which)));
+        scenario.push(format!("{} {what} {one} {two} {}", lab.now, shape(which)));
         let request = step + 10;
         match what {
             0 => lab.cut(one.as_str(), two.as_str()),
@@ -184,7 +189,7 @@ fn storm_of_changes(nodes: &str, seed: u64) -> Result<(), String> {
         let short = roll(3) > 0;
         lab.run(Span::millis(if short { roll(800) } else { roll(20_000) }));
         if !lab.twice.is_empty() {
-            return fail(&lab, "I1", &story);
+            return fail(&lab, "I1", &scenario);
         }
     }
     lab.cut.clear();
@@ -222,7 +227,7 @@ fn storm_of_changes(nodes: &str, seed: u64) -> Result<(), String> {
         && lab.holders("x").is_empty()
         && lab.holders("w").is_empty()
         && record.retired.is_empty();
-    if good { Ok(()) } else { fail(&lab, "in calm", &story) }
+    if good { Ok(()) } else { fail(&lab, "in calm", &scenario) }
 }
 
 /// R11, R17. With an entry of `retired` forgotten before its owner has told that nothing is left, seed 66 ends with I1.

@@ -3,9 +3,9 @@
 use crate::protocol::cluster::Lab;
 use crate::protocol::common_steps::{apply, ask, settled};
 use crm_core::Input;
-use crm_core::commands::operator::Command;
-use crm_core::readiness::{Findings, Readiness, ReadinessFault, ReadinessInput, Subject};
-use crm_core::status::Reason;
+use crm_core::data::command::Command;
+use crm_core::data::readiness::{Findings, Readiness, ReadinessFault, ReadinessInput, Subject};
+use crm_core::data::status::Reason;
 use crm_core::types::id::NodeId;
 use crm_core::types::time::Span;
 

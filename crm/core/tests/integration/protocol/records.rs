@@ -3,9 +3,9 @@
 
 use crate::protocol::cluster::{Lab, Sent};
 use crm_core::Input;
-use crm_core::commands::operator::{Command, Outcome};
-use crm_core::consensus::record::{GrantState, Record, Stored};
-use crm_core::protocol::packet::Message;
+use crm_core::data::command::{Command, Outcome};
+use crm_core::data::packet::Message;
+use crm_core::data::record::{GrantState, Record, Stored};
 use crm_core::types::id::{Epoch, NodeId, RequestId, Stamp};
 use crm_core::types::time::Span;
 use std::collections::BTreeMap;

@@ -5,13 +5,13 @@ use crate::protocol::cluster::Lab;
 use crate::protocol::common_steps::{apply, ask, once};
 use crm_core::Input;
 use crm_core::Shutdown;
-use crm_core::commands::operator::{Command, Outcome};
-use crm_core::protocol::packet::Message;
-use crm_core::status::Warning;
+use crm_core::data::command::{Command, Outcome};
+use crm_core::data::packet::Message;
+use crm_core::data::status::Warning;
 use crm_core::types::id::NodeId;
 use crm_core::types::time::Span;
 
-fn record_of(lab: &Lab, node: &str) -> crm_core::consensus::record::Record {
+fn record_of(lab: &Lab, node: &str) -> crm_core::data::record::Record {
     lab.machines[&NodeId::new(node)].disk.record.clone().unwrap_or_default()
 }
 

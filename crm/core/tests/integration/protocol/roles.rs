@@ -3,9 +3,9 @@
 use crate::protocol::cluster::Lab;
 use crate::protocol::common_steps::{apply, once};
 use crm_core::Input;
-use crm_core::commands::operator::Outcome;
-use crm_core::protocol::packet::RoleReport;
-use crm_core::status::Warning;
+use crm_core::data::command::Outcome;
+use crm_core::data::packet::RoleReport;
+use crm_core::data::status::Warning;
 use crm_core::types::digest::digest;
 use crm_core::types::time::Span;
 use std::collections::BTreeMap;

@@ -3,9 +3,9 @@
 
 use crate::protocol::cluster::Lab;
 use crate::protocol::common_steps::{apply, ask, once};
-use crm_core::commands::operator::Command;
-use crm_core::protocol::packet::Message;
-use crm_core::status::Warning;
+use crm_core::data::command::Command;
+use crm_core::data::packet::Message;
+use crm_core::data::status::Warning;
 use crm_core::types::id::NodeId;
 use crm_core::types::time::Span;
 use crm_core::{Input, Shutdown};

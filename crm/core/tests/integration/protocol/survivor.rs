@@ -2,9 +2,9 @@
 
 use crate::protocol::cluster::Lab;
 use crate::protocol::common_steps::{ask, logged, once, settled, until};
-use crm_core::commands::operator::Command;
-use crm_core::protocol::packet::GroupPhase;
-use crm_core::status::WithoutQuorum;
+use crm_core::data::command::Command;
+use crm_core::data::packet::GroupPhase;
+use crm_core::data::status::WithoutQuorum;
 use crm_core::types::time::Span;
 use crm_core::{Input, Shutdown};
 

@@ -2,9 +2,9 @@
 
 use crate::protocol::cluster::Lab;
 use crate::protocol::common_steps::{apply, ask, logged, once, stands, until};
-use crm_core::commands::operator::Command;
+use crm_core::data::command::Command;
+use crm_core::data::status::Warning;
 use crm_core::model::WITNESS;
-use crm_core::status::Warning;
 use crm_core::types::time::Span;
 use crm_core::{Input, Shutdown};
 

@@ -2,9 +2,9 @@
 
 use crate::protocol::cluster::Lab;
 use crate::protocol::common_steps::{apply, ask, once, stands};
-use crm_core::commands::operator::{Command, Outcome};
+use crm_core::data::command::{Command, Outcome};
+use crm_core::data::status::NodeState;
 use crm_core::model::WITNESS;
-use crm_core::status::NodeState;
 use crm_core::types::time::Span;
 
 fn refusal(lab: &Lab, request: u64) -> String {
@@ -108,7 +108,7 @@ fn a_mixed_cluster_elects_moves_and_changes_as_ever() {
         once(&lab);
         for machine in lab.machines.values() {
             let (minor, _) =
-                crm_core::protocol::encoding::write_stored(&machine.disk).expect("written");
+                crm_core::data::encoding::write_stored(&machine.disk).expect("written");
             assert_eq!(minor, 2);
         }
     }

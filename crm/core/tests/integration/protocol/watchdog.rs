@@ -3,7 +3,7 @@
 
 use crate::protocol::cluster::Lab;
 use crate::protocol::common_steps::{apply, ask, once, stands};
-use crm_core::commands::operator::{Command, Outcome};
+use crm_core::data::command::{Command, Outcome};
 use crm_core::types::time::Span;
 
 /// The control: without a change of timing the silent owner is counted out in time.
@@ -119,7 +119,7 @@ fn h16_unknown_state_does_not_count_as_stopped() {
     lab.cut("b", "c");
     // The state directory is lost, or an older crm cannot read the configuration.
     if let Some(machine) = lab.machines.get_mut(&"c".into()) {
-        machine.disk = crm_core::consensus::record::Stored::new(crm_core::types::id::StoreId(77));
+        machine.disk = crm_core::data::record::Stored::new(crm_core::types::id::StoreId(77));
     }
     lab.restart_daemon(&"c".into());
     lab.run(Span::secs(60));

@@ -4,9 +4,9 @@
 
 use crate::protocol::cluster::Lab;
 use crm_core::Input;
-use crm_core::commands::operator::Command;
-use crm_core::consensus::record::ConfigText;
-use crm_core::protocol::packet::{Message, Packet};
+use crm_core::data::command::Command;
+use crm_core::data::packet::{Message, Packet};
+use crm_core::data::record::ConfigText;
 use crm_core::types::id::{NodeId, RequestId};
 use crm_core::types::time::Span;
 

@@ -1,8 +1,8 @@
 //! The witness: created anew, restored, or reachable from one side only.
 
 use super::cluster::Lab;
-use crm_core::consensus::record::Stored;
-use crm_core::status::Warning;
+use crm_core::data::record::Stored;
+use crm_core::data::status::Warning;
 use crm_core::types::id::{NodeId, StoreId};
 use crm_core::types::time::Span;
 use crm_core::{Input, Shutdown};

@@ -3,7 +3,7 @@
 use super::*;
 use crate::executor::testing::{call_context, operation, script};
 use crate::executor::{CallKind, JournalEntry};
-use crm_core::execution::operation::Action;
+use crm_core::data::operation::Action;
 use crm_test_support::TempDir;
 use std::io::{BufRead, BufReader};
 use std::process::Command;

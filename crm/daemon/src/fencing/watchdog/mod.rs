@@ -10,7 +10,7 @@ mod driver;
 pub use driver::unfit;
 
 use crate::event_loop::loop_event::LoopSender;
-use crm_core::status::event::EventData;
+use crm_core::data::status::event::EventData;
 use crm_core::types::time::Span;
 use crm_core::{Input, WatchdogDuty};
 use std::fs::{File, OpenOptions};

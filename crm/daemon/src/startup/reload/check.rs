@@ -5,7 +5,7 @@ use crate::fencing::watchdog::Watchdog;
 use crate::startup::preflight::{self, Preflight};
 use crate::startup::state_owner;
 use crate::{Options, log};
-use crm_core::protocol::encoding;
+use crm_core::data::encoding;
 use nix::unistd::{AccessFlags, access};
 
 /// The newest protocol minor version that release 0.1.0 reads.

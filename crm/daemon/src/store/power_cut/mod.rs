@@ -13,7 +13,7 @@ mod sent_messages;
 use crate::event_loop::loop_event::{LoopEvent, LoopSender};
 use crate::store::{Spare, StoreWriter};
 use crm_core::Input;
-use crm_core::consensus::record::{Failures, GrantState, Record, RoleGrant, Stored};
+use crm_core::data::record::{Failures, GrantState, Record, RoleGrant, Stored};
 use crm_core::rules::Sound;
 use crm_core::types::id::{Epoch, GroupId, ServiceId, Stamp, StoreId, WriteId};
 use crm_sim::fault_plan::{Begin, Plan, Profile};

@@ -1,6 +1,6 @@
 //! What a node has told the others, and what its disk must therefore still hold.
 
-use crm_core::consensus::record::Stored;
+use crm_core::data::record::Stored;
 use crm_core::types::id::{Epoch, NodeId, Stamp};
 use crm_sim::write_log::Claim;
 

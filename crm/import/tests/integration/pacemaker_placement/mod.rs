@@ -8,11 +8,11 @@
 mod generate;
 
 use crm_config::NoCatalog;
-use crm_core::consensus::record::{Grant, Intents};
+use crm_core::data::packet::{Eligibility, GroupPhase};
+use crm_core::data::record::{Grant, Intents};
+use crm_core::data::status::{NeedState, UnmetNeed};
 use crm_core::model::Cluster;
 use crm_core::placement::{NeedsSituation, NodeSituation, Situation, place};
-use crm_core::protocol::packet::{Eligibility, GroupPhase};
-use crm_core::status::{NeedState, UnmetNeed};
 use crm_core::types::id::{Epoch, GroupId, Stamp};
 use crm_import::{File, Known, Summary, pacemaker};
 use crm_test_support::TempDir;

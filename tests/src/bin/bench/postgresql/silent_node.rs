@@ -4,7 +4,7 @@
 use super::{Manager, is_primary, ours, patroni};
 use crate::setup::TWO;
 use crate::table::{Table, median};
-use crm_core::status::NodeState;
+use crm_core::data::status::NodeState;
 use crm_tests::namespaces::{IpmiBoards, Options};
 use crm_tests::postgresql::{LIMIT, Load, Pair};
 use crm_tests::witness_store::layout_protection;

@@ -2,7 +2,7 @@
 
 use super::Lab;
 use crm_core::Input;
-use crm_core::execution::operation::{Action, OpOutcome, OpResult, Operation};
+use crm_core::data::operation::{Action, OpOutcome, OpResult, Operation};
 use crm_core::types::id::NodeId;
 
 /// What an operation acts on: a resource that has a name of its own is one thing, whichever group has it.

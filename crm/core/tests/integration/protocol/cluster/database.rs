@@ -1,7 +1,7 @@
 //! The agent of a managed service, and a database to which no client writes.
 
 use super::Lab;
-use crm_core::execution::operation::{Action, OpOutcome, OpResult, Operation, RoleOrder};
+use crm_core::data::operation::{Action, OpOutcome, OpResult, Operation, RoleOrder};
 use crm_core::types::id::{NodeId, Stamp};
 use std::collections::BTreeSet;
 

@@ -5,10 +5,10 @@ mod database;
 mod network;
 
 use crate::protocol::short_configs::parse;
-use crm_core::consensus::record::{Record, Stored};
-use crm_core::execution::operation::{Action, DataWord, Operation};
+use crm_core::data::operation::{Action, DataWord, Operation};
+use crm_core::data::packet::{Message, Packet};
+use crm_core::data::record::{Record, Stored};
 use crm_core::model::{Cluster, Timing};
-use crm_core::protocol::packet::{Message, Packet};
 use crm_core::types::id::{GroupId, Incarnation, NodeId, StoreId, WriteId};
 use crm_core::types::time::{Span, Time};
 use crm_core::{FenceResult, Input, Node, Order, Output, Start, WatchdogDuty};
@@ -127,7 +127,7 @@ pub(crate) struct Lab {
     /// The device answers that it failed, and does nothing.
     pub(crate) fence_fails: bool,
     pub(crate) log: Vec<String>,
-    pub(crate) replies: Vec<(NodeId, u64, crm_core::commands::operator::Outcome)>,
+    pub(crate) replies: Vec<(NodeId, u64, crm_core::data::command::Outcome)>,
     pub(crate) fenced: Vec<NodeId>,
     /// Starts and stops that succeeded, in order: `start web on a`.
     pub(crate) done: Vec<String>,
@@ -469,7 +469,7 @@ impl Lab {
         }
     }
 
-    pub(crate) fn status(&self, name: &str) -> crm_core::status::Status {
+    pub(crate) fn status(&self, name: &str) -> crm_core::data::status::Status {
         let machine = &self.machines[&NodeId::new(name)];
         machine.node.as_ref().map(|n| n.status(self.now)).unwrap_or_default()
     }

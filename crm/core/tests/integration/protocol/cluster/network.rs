@@ -1,8 +1,8 @@
 //! Delivers or drops packets between two machines.
 
 use super::{Lab, Machine, Sent};
-use crm_core::protocol::encoding::{read_packet, write_packet};
-use crm_core::protocol::packet::{Message, Packet};
+use crm_core::data::encoding::{read_packet, write_packet};
+use crm_core::data::packet::{Message, Packet};
 use crm_core::types::id::{LinkId, NodeId};
 use crm_core::types::time::Span;
 use crm_core::{Destination, Input};

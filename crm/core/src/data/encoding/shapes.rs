@@ -1,0 +1,167 @@
+//! Lists the fields and kinds that each type has in version 2, and the version that added each
+//! later one.
+//!
+//! Whatever version 2 lacks is of version 3, unless a line in [`LATER`] says otherwise. Version 3 is
+//! released, so every new field or kind needs such a line.
+
+/// The first version whose structures can grow.
+pub(super) const FIRST_GROWING: u8 = 3;
+
+/// How many fields or kinds version 2 has: of a type, or of one kind of it that has fields. Never changed. A type
+/// that is not here is newer.
+pub(super) fn fixed(of: &str, kind: &str) -> usize {
+    match (of, kind) {
+        ("AgentClass", "") => 5,
+        ("AgentClass", "Ocf") => 1,
+        ("AgentRef", "") => 2,
+        ("Armed", "") => 2,
+        ("Command", "") => 18,
+        ("Command", "apply") => 2,
+        ("Command", "ban") => 4,
+        ("Command", "clear") => 2,
+        ("Command", "confirm-dead") => 1,
+        ("Command", "fence") => 1,
+        ("Command", "leave") => 1,
+        ("Command", "lift-ban") => 3,
+        ("Command", "maintenance") => 2,
+        ("Command", "migrate") => 2,
+        ("Command", "online") => 1,
+        ("Command", "promote-stale") => 3,
+        ("Command", "remove") => 1,
+        ("Command", "restart") => 1,
+        ("Command", "standby") => 1,
+        ("Command", "start") => 1,
+        ("Command", "stop") => 1,
+        ("ConfigText", "") => 2,
+        ("Eligibility", "") => 2,
+        ("Failback", "") => 2,
+        ("FailureKind", "") => 4,
+        ("FailureReport", "") => 5,
+        ("Failures", "") => 3,
+        ("Follow", "") => 3,
+        ("Grant", "") => 4,
+        ("GrantState", "") => 2,
+        ("Group", "") => 14,
+        ("GroupPhase", "") => 7,
+        ("GroupReport", "") => 4,
+        ("GroupStatus", "") => 13,
+        ("Heartbeat", "") => 15,
+        ("Intents", "") => 7,
+        ("Leading", "") => 3,
+        ("LeaseTimes", "") => 3,
+        ("LinkStatus", "") => 10,
+        ("Maintenance", "") => 1,
+        ("Message", "") => 18,
+        ("Message", "Accepted") => 3,
+        ("Message", "Behind") => 1,
+        ("Message", "Committed") => 2,
+        ("Message", "ConfigWanted") => 1,
+        ("Message", "Forward") => 2,
+        ("Message", "ForwardReply") => 2,
+        ("Message", "Join") => 1,
+        ("Message", "PreVote") => 1,
+        ("Message", "PreVoteReply") => 3,
+        ("Message", "Propose") => 2,
+        ("Message", "Removed") => 1,
+        ("Message", "StatusReply") => 2,
+        ("Message", "StatusWanted") => 1,
+        ("Message", "Vote") => 3,
+        ("Message", "VoteRequest") => 1,
+        ("NodeState", "") => 6,
+        ("NodeStatus", "") => 11,
+        ("OnDiskError", "") => 2,
+        ("OnFail", "") => 4,
+        ("Outcome", "") => 4,
+        ("Outcome", "done") => 2,
+        ("Outcome", "no-quorum") => 1,
+        ("Outcome", "refused") => 2,
+        ("Outcome", "unknown") => 1,
+        ("Packet", "") => 7,
+        ("Record", "") => 13,
+        ("Report", "") => 8,
+        ("Resource", "") => 9,
+        ("ResourcePhase", "") => 7,
+        ("ResourceStatus", "") => 6,
+        ("RestartPolicy", "") => 2,
+        ("RoleGrant", "") => 3,
+        ("RoleReport", "") => 2,
+        ("ServiceStatus", "") => 3,
+        ("Stamp", "") => 2,
+        ("Status", "") => 19,
+        ("Stored", "") => 7,
+        ("Timeouts", "") => 3,
+        ("Verdict", "") => 3,
+        // These are newer, but their fields are written in place too: they grow by new variants only.
+        ("Exclusion", "") => 3,
+        (
+            "CheckFailure" | "FencingResult" | "Health" | "Obstacle" | "Reason" | "Warning",
+            variant,
+        ) if !variant.is_empty() => usize::MAX,
+        ("LinkFinding" | "Readiness" | "ReadinessFault", variant) if !variant.is_empty() => {
+            usize::MAX
+        }
+        _ => 0,
+    }
+}
+
+/// The first field or kind of a type, or of one of its kinds, that is newer than version 3, and its
+/// version.
+const LATER: &[(&str, &str, usize, u8)] = &[
+    ("Message", "", 19, 4),
+    ("Packet", "", 7, 4),
+    ("ServiceStep", "", 3, 4),
+    ("Ledger", "", 9, 4),
+    ("CopyReport", "", 17, 4),
+    ("Stream", "", 8, 4),
+    ("ManagedStatus", "", 6, 4),
+    ("GroupStatus", "", 16, 4),
+    ("Heartbeat", "", 16, 4),
+    ("Leading", "", 3, 4),
+    ("Resource", "", 9, 4),
+    ("NodeStatus", "", 12, 4),
+    ("Status", "", 22, 4),
+    ("Verdict", "", 3, 4),
+    ("Group", "", 14, 4),
+    ("Intents", "", 8, 4),
+    ("Report", "", 10, 4),
+    ("GroupReport", "", 5, 4),
+    ("RoleAnswer", "", 4, 4),
+    ("Leading", "", 5, 5),
+    ("GroupReport", "", 6, 5),
+    ("GroupStatus", "", 25, 5),
+    #[cfg(test)]
+    ("Grown", "", 2, 4),
+    #[cfg(test)]
+    ("Word", "", 2, 4),
+];
+
+/// The number of a kind without content that an older node receives in place of one that it does
+/// not know.
+const INSTEAD: &[(&str, &str, u32)] = &[
+    #[cfg(test)]
+    ("Word", "Third", 0),
+];
+
+/// The version that a field or a kind came with.
+pub(super) fn since(of: &str, kind: &str, number: usize) -> u8 {
+    if number < fixed(of, kind) {
+        return crate::data::packet::MINOR_LOWEST;
+    }
+    let is_it = |row: &&(&str, &str, usize, u8)| row.0 == of && row.1 == kind && row.2 <= number;
+    LATER.iter().filter(is_it).map(|row| row.3).max().unwrap_or(FIRST_GROWING)
+}
+
+/// The substitute that an older node receives for a kind.
+pub(super) fn instead(of: &str, kind: &str) -> Option<u32> {
+    INSTEAD.iter().find(|(name, part, _)| (*name, *part) == (of, kind)).map(|row| row.2)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_types_of_version_2_have_fixed_fields() {
+        assert_eq!((fixed("Stamp", ""), fixed("Message", "Vote"), fixed("New", "")), (2, 3, 0));
+    }
+}

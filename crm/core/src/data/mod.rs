@@ -1,0 +1,18 @@
+//! The plain data that nodes store, send to each other and exchange with their shells.
+
+pub mod checks;
+pub mod command;
+pub mod compat;
+pub mod data_report;
+pub(crate) mod dropped_packets;
+pub mod encoding;
+pub(crate) mod input;
+pub mod operation;
+pub(crate) mod output;
+pub mod packet;
+pub mod readiness;
+pub mod record;
+mod record_fingerprint;
+pub mod replication;
+pub mod status;
+pub mod witness_store;

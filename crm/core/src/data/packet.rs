@@ -1,0 +1,413 @@
+//! The packets that nodes send to one another. The wire seals these; the core never sees bytes.
+
+use crate::data::checks::CheckFault;
+use crate::data::command::{Command, Outcome};
+use crate::data::data_report::{CheckRequest, DataReport};
+use crate::data::record::Record;
+use crate::data::replication::{CopyReport, Progress};
+use crate::data::status::{Duplicate, Status};
+use crate::model::LeaseTimes;
+use crate::types::hashing::hash_by;
+use crate::types::id::{
+    Digest, Epoch, GroupId, Incarnation, LockId, NodeId, ResourceId, ServiceId, Stamp, StoreId,
+};
+use crate::types::time::{Span, Time};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// Lowest and highest minor version this build speaks (see [`crate::data::encoding`]).
+pub const MINOR_LOWEST: u8 = 2;
+pub const MINOR_HIGHEST: u8 = 5;
+
+/// One addressed message. The wire layer adds and authenticates the sender, its incarnation and a
+/// counter that never repeats.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Packet {
+    pub to: NodeId,
+    /// Counts the packets of the sender's incarnation to this recipient. Each number is accepted
+    /// once.
+    pub number: u64,
+    /// The incarnation of the recipient that the sender talks to. Only a packet that echoes the
+    /// recipient's present incarnation changes anything (H14, H29).
+    pub echo: Option<Incarnation>,
+    /// The highest number that the sender has seen of that incarnation. It proves that this packet
+    /// is newer than that one.
+    pub seen: u64,
+    pub minor_lowest: u8,
+    pub minor_highest: u8,
+    pub message: Message,
+    /// The lock that the sender holds. It shows that an earlier holder has ended (R27).
+    #[serde(default)]
+    pub lock: Option<LockId>,
+    /// The sender was told that another instance runs under its name (R27).
+    #[serde(default)]
+    pub refused: bool,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum Message {
+    /// An empty message that answers an incarnation that is not live yet (H29).
+    Hello,
+    Heartbeat(Heartbeat),
+    /// R1. Asks whether the sender would be elected. It changes no state.
+    PreVote {
+        epoch: Epoch,
+    },
+    PreVoteReply {
+        epoch: Epoch,
+        granted: bool,
+        stamp: Stamp,
+    },
+    /// R2.
+    VoteRequest {
+        epoch: Epoch,
+    },
+    Vote {
+        epoch: Epoch,
+        store: StoreId,
+        record: Option<Box<Record>>,
+    },
+    /// Refuses a request, a record or a report, because the sender's epoch is higher.
+    Behind {
+        epoch: Epoch,
+    },
+    /// R8. Persist this.
+    Propose {
+        epoch: Epoch,
+        record: Box<Record>,
+    },
+    /// Persisted exactly this stamp, with this store.
+    Accepted {
+        epoch: Epoch,
+        stamp: Stamp,
+        store: StoreId,
+    },
+    /// The sender lacks the configuration text of this stamp.
+    ConfigWanted {
+        stamp: Stamp,
+    },
+    /// R10. This stamp is committed, so apply it.
+    Committed {
+        epoch: Epoch,
+        stamp: Stamp,
+    },
+    Report(Box<Report>),
+    /// A command from a node that does not coordinate.
+    Forward {
+        request: u64,
+        command: Box<Command>,
+    },
+    ForwardReply {
+        request: u64,
+        outcome: Outcome,
+    },
+    StatusWanted {
+        request: u64,
+    },
+    StatusReply {
+        request: u64,
+        status: Box<Status>,
+    },
+    /// A node that is not a member yet asks for the record.
+    Join {
+        store: StoreId,
+    },
+    /// To a node that does not know of its removal: the committed record that omits it (R19).
+    Removed {
+        record: Box<Record>,
+    },
+    /// The new contents of the recipient's key files, for its shell. The core only checks that the
+    /// message is fresh and from a member.
+    Keys(KeyChange),
+    /// R27. The sender has admitted that other instance under the recipient's name.
+    NameInUse {
+        #[serde(default)]
+        by: Incarnation,
+    },
+    /// The sender's files under `same_files`.
+    FileDigests(crate::data::readiness::FileDigests),
+    /// To the owner of a group: the sender has stopped a second copy of it.
+    CopyStopped(GroupId),
+}
+
+/// One step of a key rotation on all nodes. It is idempotent.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct KeyChange {
+    #[serde(default)]
+    pub step: KeyStep,
+    /// Number of the new key.
+    #[serde(default)]
+    pub number: u8,
+    /// The new key, sealed once more with one that sender and recipient have.
+    #[serde(default)]
+    pub sealed: Vec<u8>,
+    /// The number of that one.
+    #[serde(default)]
+    pub under: u8,
+}
+
+/// Each step is taken on every node before the next one is on any.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum KeyStep {
+    /// Accept it beside the others.
+    #[default]
+    Accept,
+    /// Send with it.
+    SendWith,
+    /// Forget all others.
+    DropOthers,
+    /// It is the one that the nodes share with the witness.
+    Witness,
+}
+
+/// The contents of a node's key files. The digests reveal nothing about the keys.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KeysHeld {
+    /// Those that it can open packets with, by number.
+    #[serde(default)]
+    pub accepts: BTreeMap<u8, u32>,
+    /// The number of the one that its file names for sending.
+    #[serde(default)]
+    pub sends_with: u8,
+    /// The one that it shares with the witness.
+    #[serde(default)]
+    pub witness: Option<u32>,
+}
+
+/// Sent on every link, every keepalive, to every peer.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Heartbeat {
+    /// Counts the heartbeats on this link.
+    pub beat: u64,
+    /// The sender's clock, for the lease (R13) and the round trip.
+    pub sent: Time,
+    /// The recipient's last `sent` on this link and how long ago it came.
+    pub heard: Option<(Time, Span)>,
+    /// All durable (H21).
+    pub epoch: Epoch,
+    pub stamp: Stamp,
+    pub obeyed: Stamp,
+    pub store: StoreId,
+    pub writes: u64,
+    pub config: Digest,
+    /// The node that the sender takes for the coordinator.
+    pub coordinator: Option<NodeId>,
+    /// Set by a coordinator.
+    pub leading: Option<Leading>,
+    /// Number of the sender's newest report.
+    pub report: u64,
+    /// Newest report of the recipient that the sender (a coordinator) has.
+    pub report_seen: u64,
+    /// Other nodes that the sender can reach. A `crm confirm-dead` for one of them is refused
+    /// (R20).
+    pub hears: Vec<NodeId>,
+    /// Groups that the sender took on silence, without a committed grant (H36).
+    pub taken: Vec<GroupId>,
+    /// Filled in and read by the shell.
+    #[serde(default)]
+    pub keys: KeysHeld,
+    /// The fencing devices that the sender has found miswired, each by its node and its id (R26).
+    #[serde(default)]
+    pub miswired: Vec<(NodeId, Digest)>,
+    /// A second instance that sends under the recipient's name (R27).
+    #[serde(default)]
+    pub duplicate: Option<Duplicate>,
+    /// To the coordinator: reachable nodes that receive its heartbeats (R28).
+    #[serde(default)]
+    pub receiving_you: Vec<NodeId>,
+    /// The furthest log positions of each managed service that the sender knows (R29, R30).
+    #[serde(default)]
+    pub progress: BTreeMap<ServiceId, Progress>,
+    /// The sender's `cluster.yaml` differs from the configuration in force.
+    #[serde(default)]
+    pub config_differs: bool,
+}
+
+/// The coordinator's part of a heartbeat.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Leading {
+    /// Its first record of this epoch is committed, and its lease holds (H19).
+    pub lease_holds: bool,
+    /// Newest committed stamp of its epoch.
+    pub committed: Option<Stamp>,
+    /// Renews the recipient's lease: the recipient's send time, and the coordinator's own
+    /// remaining lease (R13).
+    pub renews: Option<(Time, Span)>,
+    /// The recipient's groups that another reachable node has not reported stopped (R22).
+    #[serde(default)]
+    pub other_copies: BTreeMap<GroupId, OtherCopy>,
+    /// The named checks that the recipient is to probe at once, because a group waits to leave a node
+    /// on which they fail. The time of that failure identifies the request.
+    #[serde(default)]
+    pub reprobe: BTreeMap<String, Time>,
+    /// The groups whose replicated resources the recipient is to check at once (R33).
+    #[serde(default)]
+    pub check_data: BTreeMap<GroupId, CheckRequest>,
+}
+
+/// A node that does not own a group and may run it all the same.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct OtherCopy {
+    #[serde(default)]
+    pub node: NodeId,
+    /// `Unknown` also if the node has not reported yet.
+    #[serde(default)]
+    pub phase: GroupPhase,
+}
+
+/// A node's report about itself to the coordinator.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Report {
+    /// The committed record that the sender has applied. The report proves nothing for a newer one
+    /// (H13).
+    pub obeyed: Stamp,
+    /// Number of this report in the sender's incarnation.
+    pub number: u64,
+    pub groups: BTreeMap<GroupId, GroupReport>,
+    pub services: BTreeMap<ServiceId, RoleReport>,
+    /// Set if this instance's watchdog is armed: the times by which it stops its groups when its
+    /// lease ends.
+    pub armed: Option<LeaseTimes>,
+    /// The sender is shutting down and wants its groups moved (R14).
+    pub leaving: bool,
+    /// Groups whose data this node could serve, where an agent observes that.
+    pub eligible: BTreeMap<GroupId, Eligibility>,
+    /// Not yet counted failures, numbered in this incarnation.
+    pub failures: Vec<FailureReport>,
+    /// The measured time within which every device of the other nodes powers its machine off. Zero
+    /// if unknown.
+    #[serde(default)]
+    pub devices_act: Span,
+    /// The sender's copy of each managed service.
+    #[serde(default)]
+    pub copies: BTreeMap<ServiceId, CopyReport>,
+    /// The named checks and the everywhere services on the sender, by name.
+    #[serde(default)]
+    pub needs: BTreeMap<String, crate::data::status::NeedReport>,
+    /// `None` from a node that makes no readiness checks.
+    #[serde(default)]
+    pub readiness: Option<crate::data::readiness::ReadinessReport>,
+    /// For each named check, the last request of [`Leading::reprobe`] whose result is in `needs`.
+    #[serde(default)]
+    pub reprobed: BTreeMap<String, Time>,
+}
+
+/// State of one group on one node, as its executor knows it.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct GroupReport {
+    pub phase: GroupPhase,
+    /// Why it is not simply running or stopped.
+    pub reason: Option<String>,
+    /// Restart counter that this node has carried out.
+    pub restarts_done: u64,
+    /// Resources of an earlier definition may still run here, and the new one waits for them to
+    /// stop.
+    pub redefining: bool,
+    /// The users of the group's resources that would make a stop fail, as its agents report.
+    #[serde(default)]
+    pub in_use: Option<String>,
+    /// The first resource whose check fails, or else one whose check cannot be run.
+    #[serde(default)]
+    pub check_fault: Option<CheckFault>,
+    /// Why clients get no service although every resource runs.
+    #[serde(default)]
+    pub frozen: Option<String>,
+    #[serde(default)]
+    pub data: Option<Box<DataReport>>,
+}
+
+/// Phases of a group on one node. Anything but `Stopped` may be running.
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
+)]
+#[serde(rename_all = "kebab-case")]
+pub enum GroupPhase {
+    /// Not checked yet by this daemon instance, or a status check gave no clear answer.
+    #[default]
+    Unknown,
+    /// Every resource is proved stopped and no operation is open (H15).
+    Stopped,
+    Starting,
+    Running,
+    Stopping,
+    /// A start failed here; everything is proved stopped again.
+    Failed,
+    /// A stop failed or hung: may run, nothing more is tried (R21).
+    StopFailed,
+}
+
+impl GroupPhase {
+    /// Proves that nothing of the group runs here.
+    #[must_use]
+    pub fn is_stopped(self) -> bool {
+        matches!(self, GroupPhase::Stopped | GroupPhase::Failed)
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct RoleReport {
+    /// `None`: unknown, which is never a role.
+    pub role: Option<String>,
+    pub attributes: BTreeMap<String, String>,
+}
+
+/// Whether a node could serve a group's data; missing or unknown is no.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Eligibility {
+    pub eligible: Option<bool>,
+    pub reason: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct FailureReport {
+    pub number: u64,
+    pub group: GroupId,
+    pub resource: ResourceId,
+    pub kind: FailureKind,
+    pub reason: String,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum FailureKind {
+    /// A start failed, or restarts in place are used up: the group should move.
+    Start,
+    /// A running resource failed and its group should move.
+    Run,
+    /// A stop failed or hung.
+    Stop,
+    /// A running resource failed and is left as it is (`on_fail: block`): the group stays, for the operator.
+    Block,
+}
+
+hash_by!(Packet: to echo message);
+hash_by!(Heartbeat: sent heard epoch stamp obeyed store config coordinator leading hears taken miswired receiving_you progress);
+hash_by!(Report: readiness obeyed groups services needs armed leaving eligible failures copies devices_act);
+
+impl OtherCopy {
+    /// The node has reported that something of the group is there. Otherwise it has not finished
+    /// its status checks, or has not reported at all.
+    pub(crate) fn is_known(&self) -> bool {
+        self.phase != GroupPhase::Unknown
+    }
+
+    pub(crate) fn reason(&self) -> String {
+        let node = &self.node;
+        match self.phase {
+            GroupPhase::Unknown => {
+                format!("the start waits until node {node} reports that the group is stopped there")
+            }
+            GroupPhase::StopFailed => format!(
+                "the start waits because node {node} failed to stop its copy; stop it there by \
+                 hand, then run `crm clear`"
+            ),
+            _ => format!("the start waits until node {node} has stopped its copy"),
+        }
+    }
+}
+
+/// The highest version that this program and one that speaks up to `highest` have in common.
+pub(crate) fn common_minor(highest: u8) -> u8 {
+    highest.clamp(MINOR_LOWEST, MINOR_HIGHEST)
+}

@@ -1,0 +1,13 @@
+//! The readiness checks that the shell makes, and their results (I11).
+
+mod order;
+mod report;
+
+pub(crate) use order::compared_files;
+pub use order::{AbsentParts, Findings, ReadinessInput, ReadinessOrder, ResourceOrder, Subject};
+pub use report::{
+    FileState, GroupFindings, LinkFinding, NodeFindings, Readiness, ReadinessFault, ReadinessReport,
+};
+
+/// By path.
+pub type FileDigests = std::collections::BTreeMap<String, FileState>;

@@ -1,0 +1,27 @@
+//! What the record and the reports say about managed services.
+//!
+//! - `ledger`: the record's facts about the service.
+//! - `replica_report`: each node's report about its copy of the data.
+//! - `settings_report`: the part of that report about the server's settings.
+//! - `progress`: the furthest known log positions, which reveal a copy that was restored from a backup.
+//! - `sync_quorum`: which standbys a failover has to consult if commits wait for only one of them.
+
+mod ledger;
+mod progress;
+mod replica_report;
+mod settings_report;
+mod sync_quorum;
+
+pub use ledger::{Ledger, Promotion, Standby, SyncState};
+pub use progress::{LogPoint, Progress, Rollback};
+pub(crate) use replica_report::why_failed;
+pub use replica_report::{CopyReport, Data, Position, Server, Stream};
+pub use settings_report::SettingsReport;
+pub(crate) use sync_quorum::SyncOrder;
+pub use sync_quorum::SyncQuorum;
+
+/// The role of the node that takes writes.
+pub const PRIMARY: &str = "primary";
+
+/// The role of a node that follows the primary within the limits of lag.
+pub const STANDBY: &str = "standby";

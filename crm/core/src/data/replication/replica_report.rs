@@ -1,0 +1,209 @@
+//! A node's report about its copy of the data, read from the attributes of the agent
+//! (docs/reference/agent-contract.md).
+
+use super::progress::{LogPoint, Rollback};
+use super::settings_report::SettingsReport;
+use super::{PRIMARY, STANDBY};
+use crate::data::operation::{OpOutcome, OpResult};
+use crate::model::Service;
+use crate::types::id::{NodeId, Stamp};
+use crate::types::time::Span;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::fmt;
+
+/// A position in the write-ahead log, in bytes.
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
+)]
+#[serde(transparent)]
+pub struct Position(pub u64);
+
+impl Position {
+    /// Reads `16/B374D848`.
+    #[must_use]
+    pub fn parse(text: &str) -> Option<Position> {
+        let (high, low) = text.split_once('/')?;
+        let half = |half: &str| u32::from_str_radix(half, 16).ok().map(u64::from);
+        Some(Position(half(high)? << 32 | half(low)?))
+    }
+}
+
+impl fmt::Display for Position {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(out, "{:X}/{:X}", self.0 >> 32, self.0 & 0xffff_ffff)
+    }
+}
+
+/// The server that runs on the data.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Server {
+    /// The last look failed. The server may run.
+    #[default]
+    Unknown,
+    Stopped,
+    /// The node makes a standby of its data: it recovers, rewinds or copies them.
+    Starting,
+    Standby,
+    Primary,
+}
+
+/// The contents of the data directory.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Data {
+    #[default]
+    Unknown,
+    Empty,
+    /// A rewind has begun, and its result has not streamed yet.
+    Rewinding,
+    Standby,
+    /// A server that is started on them takes writes.
+    Primary,
+}
+
+/// One look at one node's copy.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(default)]
+pub struct CopyReport {
+    /// The record that the node obeyed when the look began.
+    pub under: Stamp,
+    pub server: Server,
+    pub data: Data,
+    /// The identifier that all copies of one database share.
+    pub system: Option<String>,
+    pub timeline: Option<u32>,
+    /// Where a primary's timeline began.
+    pub fork: Option<Position>,
+    /// The end of the log on its disk, while the server runs.
+    pub position: Option<Position>,
+    /// The last record of a primary that was shut down in order.
+    pub stopped_at: Option<Position>,
+    /// A standby receives the primary's log.
+    pub streams: bool,
+    /// The bytes that a standby that streams has not replayed yet.
+    pub lag_bytes: Option<u64>,
+    pub lag_age: Option<Span>,
+    /// Why a promotion would fail.
+    pub unfit: Option<String>,
+    /// A message for the operator: why the last call failed, or the agent's warning.
+    pub problem: Option<String>,
+    /// Transactions that only this node had when it became a standby. They are kept beside its data.
+    pub lost: u64,
+    /// Commits whose wait for the standby a client cancelled. The server acknowledges them all the same.
+    pub cancelled: u64,
+    /// The last request for a new copy that the node has carried out, as the agent was told it.
+    pub renewed: Option<String>,
+    /// A primary's view of each other node.
+    pub standbys: BTreeMap<NodeId, Stream>,
+    /// The end of the last complete record of a standby or a stopped server.
+    pub end: Option<Position>,
+    /// It lacks log that had been acknowledged in this standby's name before the check began.
+    pub behind: bool,
+    pub rollback: Option<Rollback>,
+    /// The request for a restart under which the server has been stopped.
+    pub restarted: Option<Stamp>,
+    pub settings: Option<SettingsReport>,
+}
+
+/// The primary's report about one standby.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Stream {
+    pub streams: bool,
+    /// It has not streamed for longer than a new connection takes.
+    pub missing: bool,
+    /// The server's setting names it.
+    pub awaited: bool,
+    /// The primary waits for it as this record says, and it has all that was written before the wait began.
+    pub caught_up: Option<Stamp>,
+    /// Whether it is within the limits of lag; `None` while the primary does not know.
+    pub near: Option<bool>,
+    /// The bytes that the standby does not have on its disk yet.
+    pub lag_bytes: Option<u64>,
+    /// Bytes of a copy that it takes: how many it has, and how many there are.
+    pub copied: u64,
+    pub to_copy: u64,
+    /// Several replicas stream under its name.
+    pub duplicated: bool,
+    /// R32: the primary waits as this record says, and the standby has all that was written before.
+    pub passed: Option<Stamp>,
+}
+
+impl CopyReport {
+    /// Reads the result of a `status` that began under this record.
+    pub(crate) fn read(result: &OpResult, under: Stamp) -> CopyReport {
+        let text = |name: &str| result.attributes.get(name).map(String::as_str);
+        let number = |name: &str| text(name).and_then(|value| value.parse::<u64>().ok());
+        let position = |name: &str| text(name).and_then(Position::parse);
+        let data = match text("data") {
+            Some("empty") => Data::Empty,
+            Some("rewinding") => Data::Rewinding,
+            Some(STANDBY) => Data::Standby,
+            Some(PRIMARY) => Data::Primary,
+            _ => Data::Unknown,
+        };
+        // A server that has no connection left tells no role, and still has the one of its data.
+        let server = match (result.outcome, text("role").or(text("data"))) {
+            (OpOutcome::NotRunning, _) => Server::Stopped,
+            (OpOutcome::Done, Some(PRIMARY)) => Server::Primary,
+            (OpOutcome::Done, Some(STANDBY)) => Server::Standby,
+            _ => Server::Unknown,
+        };
+        let warnings = ["degraded", "query", "wrong_replica", "warning"];
+        let warning = warnings.into_iter().find_map(text).map(str::to_owned);
+        CopyReport {
+            under,
+            server,
+            data,
+            system: text("system").map(str::to_owned),
+            timeline: text("timeline").and_then(|value| value.parse().ok()),
+            fork: position("fork"),
+            position: position("position"),
+            stopped_at: position("stopped_at"),
+            streams: server == Server::Standby && text("streams") == Some("yes"),
+            lag_bytes: number("lag_bytes"),
+            lag_age: number("lag_seconds").map(Span::secs),
+            unfit: text("unfit").map(str::to_owned),
+            problem: if server == Server::Unknown { Some(why_failed(result)) } else { warning },
+            lost: number("lost").unwrap_or(0),
+            cancelled: number("cancelled").unwrap_or(0),
+            renewed: text("renewed").map(str::to_owned),
+            end: position("end"),
+            settings: SettingsReport::read(&result.attributes),
+            ..CopyReport::default()
+        }
+    }
+
+    /// How far its log reaches.
+    #[must_use]
+    pub fn log(&self) -> Option<LogPoint> {
+        let position = self.position.max(self.end)?;
+        Some(LogPoint { timeline: self.timeline?, fork: self.fork, position })
+    }
+
+    /// Why the readers of this standby would get stale data.
+    pub(crate) fn staleness(&self, service: &Service) -> Option<String> {
+        let (bytes, age) = (self.lag_bytes.unwrap_or(0), self.lag_age.unwrap_or_default());
+        let (max_bytes, max_age) = service.lag_limits();
+        if !self.streams {
+            Some("it does not stream from the primary".to_owned())
+        } else if bytes > max_bytes {
+            Some(format!("it lags by {bytes} bytes, and `max_lag` allows {max_bytes}"))
+        } else if age > max_age {
+            Some(format!("it lags by {age}, and `max_lag_age` allows {max_age}"))
+        } else {
+            None
+        }
+    }
+}
+
+/// Why a call failed, for the operator.
+pub(crate) fn why_failed(result: &OpResult) -> String {
+    match (result.outcome, &result.reason) {
+        (OpOutcome::TimedOut, _) => "the agent did not end within its timeout".to_owned(),
+        (_, Some(reason)) => reason.clone(),
+        (_, None) => "the agent gave no reason".to_owned(),
+    }
+}

@@ -1,0 +1,165 @@
+//! Conditions of a node or its cluster that the operator should know about.
+//!
+//! [`Warning`] travels in packets: append new variants, and never change the fields of one.
+//! `thiserror` only derives `Display` here.
+
+use super::reason::join;
+use crate::data::witness_store::StoreFault;
+use crate::types::id::{GroupId, NodeId, ServiceId};
+use crate::types::time::Span;
+use serde::{Deserialize, Serialize};
+
+/// The serialised name of a variant is its stable code.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+#[serde(rename_all = "kebab-case")]
+pub enum Warning {
+    #[error("{reason}")]
+    HistoriesDiverged { reason: String },
+    #[error("{reason}")]
+    ConfigUnreadable { reason: String },
+    #[error(
+        "the store has not answered for {waited}: until its disk responds, this node does not \
+         vote, commit or apply changes; after {limit} its daemon exits. Check the kernel log for \
+         disk errors"
+    )]
+    DiskStalled { waited: Span, limit: Span },
+    #[error("cluster {cluster} names {}, and not this node, {node}: it runs nothing, and refuses to confirm a node as dead; to add it, name it in cluster.yaml on a node of the cluster and run `crm apply` there; if it has another name there, use `crmd --node NAME`; to retire it, run `systemctl disable --now crmd`", join(.members, ", "))]
+    Removed { node: NodeId, cluster: String, members: Vec<NodeId> },
+    #[error(
+        "node {by}, which this node does not know, has a newer cluster state: others went on \
+         without this node; decide whose changes to keep, then stop crmd on the other side, empty \
+         its state directory and join it again"
+    )]
+    Outdated { by: NodeId },
+    #[error("this node has not joined a cluster yet: {reason}")]
+    NotJoined { reason: String },
+    #[error("{reason}")]
+    AwaitsSuccessors { reason: String },
+    #[error("no coordinator is elected yet")]
+    NoCoordinator,
+    #[error("no quorum: no heartbeats from {}", join(.nodes, ", "))]
+    NodesUnreachable { nodes: Vec<NodeId> },
+    #[error("node {node} is back with another disk and has lost its vote, without which there is no quorum{}", regain_vote(.node, *.pair, *.fencing_devices))]
+    VoteLostWithDisk { node: NodeId, pair: bool, fencing_devices: bool },
+    #[error("this node started without reaching {}, which may hold newer data; it waits", join(.nodes, ", "))]
+    AwaitsNewerState { nodes: Vec<NodeId> },
+    #[error("the cluster cannot prove that the silent nodes are off; {}", confirm_dead(.nodes))]
+    NeedsConfirmation { nodes: Vec<NodeId> },
+    #[error("group {group} is blocked: a stop failed ({reason})")]
+    StopFailed { group: GroupId, reason: String },
+    #[error("node {node} is lost, which does not prove it dead")]
+    NodeLost { node: NodeId },
+    #[error("fencing of node {node} failed: {reason}")]
+    FencingFailed { node: NodeId, reason: String },
+    #[error("link {link} to node {node} ({address}) is silent")]
+    LinkDown { node: NodeId, link: u8, address: String },
+    #[error("{} all claim to be {role} of service {service}", join(.nodes, " and "))]
+    RoleDisputed { service: ServiceId, role: String, nodes: Vec<NodeId> },
+    #[error(
+        "node {node} has the key of this cluster and is not in its configuration: name it in \
+         cluster.yaml and run `crm apply`, or stop crmd on it"
+    )]
+    UnknownNode { node: NodeId },
+    #[error(
+        "node {node} is reachable but does not accept the cluster state: `crm status` there shows \
+         why"
+    )]
+    NotFollowing { node: NodeId },
+    #[error(
+        "node {node} came back with an older state than it had, from a backup or a snapshot: it \
+         may have forgotten how it voted, so its vote no longer counts; move its state directory \
+         away, so that it rejoins as a new voter"
+    )]
+    StateRolledBack { node: NodeId },
+    #[error("the witness at {address} receives no heartbeats from node {node}, although its own arrive: {}", margin(*.spare_votes))]
+    WitnessOneWay { node: NodeId, address: String, spare_votes: Option<usize> },
+    #[error("the witness at {address} does not vote yet: {}", margin(*.spare_votes))]
+    WitnessNotVoting { address: String, spare_votes: Option<usize> },
+    #[error("node {node} has not reached the witness at {address} {}: {}; run `crm witness status` there", .silence.map_or("yet".to_owned(), |span| format!("for {span}")), margin(*.spare_votes))]
+    WitnessLost { node: NodeId, address: String, silence: Option<Span>, spare_votes: Option<usize> },
+    #[error(
+        "cluster.yaml on node {node} differs from the configuration in force; it has no effect \
+         until you run `crm apply` there"
+    )]
+    ConfigNotApplied { node: NodeId },
+    #[error("fencing: none; nothing proves a silent node dead")]
+    NoFencing,
+    #[error(
+        "the key file of node {node} is unusable, and crmd cannot restart there until it is \
+         fixed: {reason}"
+    )]
+    KeyFileRefused { node: NodeId, reason: String },
+    /// The daemon found a wrong key, address or port.
+    #[error("{reason}")]
+    ConnectionFault { reason: String },
+    /// From an earlier release.
+    #[error("{text}")]
+    Other { text: String },
+    #[error("packets of node {node} arrive, but this node cannot open them")]
+    PacketsRejected { node: NodeId },
+    #[error("node {node} cannot use the witness store ({location}): {fault}: {detail}; {}", margin(*.spare_votes))]
+    WitnessStoreLost {
+        node: NodeId,
+        location: String,
+        fault: StoreFault,
+        detail: String,
+        spare_votes: Option<usize>,
+    },
+    #[error("node {node} refuses to use the witness store ({location}): {fault}: {detail}; {}", margin(*.spare_votes))]
+    WitnessStoreRefused {
+        node: NodeId,
+        location: String,
+        fault: StoreFault,
+        detail: String,
+        spare_votes: Option<usize>,
+    },
+    #[error("the witness store ({location}) was emptied or restored, or its value has another key, so its vote does not count: {}", margin(*.spare_votes))]
+    WitnessStoreReset { location: String, spare_votes: Option<usize> },
+    #[error(
+        "node {node} has not reached the witness store ({location}), so it could not take over \
+         with that vote"
+    )]
+    WitnessStoreNotReached { node: NodeId, location: String },
+    #[error("this node waits for the witness store's vote: {}", awaited_vote(.holder.as_ref()))]
+    WitnessStoreAwaited { holder: Option<NodeId> },
+}
+
+/// The commands that let the cluster continue without these nodes.
+pub(super) fn confirm_dead(nodes: &[NodeId]) -> String {
+    let commands: Vec<_> = nodes.iter().map(|node| format!("`crm confirm-dead {node}`")).collect();
+    let which = if nodes.len() == 1 { "that machine is" } else { "those machines are" };
+    format!("if {which} certainly off: {}", commands.join(" and "))
+}
+
+/// A node that sends heartbeats cannot be proved dead, and one node of a pair needs that proof.
+fn regain_vote(node: &NodeId, pair: bool, fencing_devices: bool) -> String {
+    match (pair, fencing_devices) {
+        (false, _) => String::new(),
+        (true, true) => {
+            "; switch that machine off until it is shown as proved dead here, then on again".into()
+        }
+        (true, false) => format!(
+            "; switch that machine off, run `crm confirm-dead {node}` when it is shown as lost \
+             here, then switch it on again"
+        ),
+    }
+}
+
+fn awaited_vote(holder: Option<&NodeId>) -> String {
+    match holder {
+        Some(holder) => {
+            format!("node {holder} uses it, and keeps it for as long as it answers there")
+        }
+        None => "it has started alone, and takes the vote within half a minute unless another \
+                 node answers there"
+            .into(),
+    }
+}
+
+fn margin(spare_votes: Option<usize>) -> String {
+    match spare_votes {
+        None => "there is no quorum without it".into(),
+        Some(0) => "groups keep running, but if one more vote is lost nothing is taken over".into(),
+        Some(spare) => format!("{spare} more votes may be lost before there is no quorum"),
+    }
+}

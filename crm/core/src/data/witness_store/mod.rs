@@ -1,0 +1,7 @@
+//! The value that a witness keeps in etcd or S3, and the requests that read and write it.
+
+mod io;
+mod value;
+
+pub use io::{StoreAction, StoreAnswer, StoreFailure, StoreFault, StoreRequest, StoreVersion};
+pub use value::StoreValue;

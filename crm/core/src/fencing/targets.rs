@@ -1,0 +1,193 @@
+//! Which nodes a coordinator fences, and when (H30, R21).
+
+use super::{Effect, Fences, Why};
+use crate::consensus::View;
+use crate::consensus::fence_slots::Turn;
+use crate::consensus::quorum::{Weight, weigh};
+use crate::data::output::Output;
+use crate::data::packet::{GroupPhase, Report};
+use crate::env::Env;
+use crate::model::Fencing;
+use crate::outbox::Outbox;
+use crate::rules::{Rule, Rules};
+use crate::types::id::{GroupId, NodeId};
+use crate::types::time::{Span, Time};
+use crate::witness_store::client::StoreClient;
+use std::collections::BTreeSet;
+
+/// A coordinator that stepped down to be fenced, and was not, tries again after this.
+const GIVES_WAY_AGAIN: Span = Span::secs(60);
+
+impl Fences {
+    /// H30: a coordinator whose first record is committed and whose lease holds fences lost nodes
+    /// that own something, nodes whose death it needs for a decision, and nodes where a stop
+    /// failed.
+    pub(crate) fn fence_nodes_that_need_it<R: Rules>(
+        &mut self,
+        view: View<'_, R>,
+        witness_store: &StoreClient,
+        out: &mut Outbox<Effect>,
+    ) {
+        let (Some(record), Some(cluster)) = (view.record(), view.env.config.clone()) else {
+            return;
+        };
+        if matches!(cluster.fencing, Fencing::None) || record.intents.maintenance.is_some() {
+            return;
+        }
+        let mut present: BTreeSet<NodeId> =
+            view.peers().iter().filter(|(_, p)| p.alive).map(|(name, _)| name.clone()).collect();
+        present.insert(view.env.id.clone());
+        present.extend(view.reachable_store());
+        // A node that is cut off loses all the others at nearly the same moment, while its lease
+        // still holds. It may conclude that others are lost only if it has recent heartbeats from a
+        // quorum (H30).
+        let lately: BTreeSet<NodeId> = view
+            .peers()
+            .iter()
+            .filter(|(_, p)| {
+                p.heard.is_some_and(|at| view.env.now.since(at) <= view.env.timing.warntime)
+            })
+            .map(|(name, _)| name.clone())
+            .chain([view.env.id.clone()])
+            .chain(witness_store.store_confirmed_within(view, view.env.timing.warntime))
+            .collect();
+        let alone_too = !R::holds(Rule::FenceNeedsCompany);
+        let successors = weigh::<R>(record, &lately, &view.proved(), view.tie_authority());
+        let surrounded = successors == Weight::Decisive || alone_too;
+        // In a tie, recent heartbeats from half of the voters are enough.
+        let half = matches!(successors, Weight::Tie(_)) || surrounded;
+        let tied = match weigh::<R>(record, &present, &view.proved(), view.tie_authority()) {
+            Weight::Tie(missing) if view.tie_authority() && !record.intents.cluster_stopped => {
+                missing
+            }
+            _ => BTreeSet::new(),
+        };
+        let unseen_for =
+            view.coordinating().map(|c| view.env.now.since(c.elected)).unwrap_or_default();
+        let turn = view.turn(&tied);
+        let mut wanted: Vec<(NodeId, Why)> = Vec::new();
+        let mut look_again: Option<Time> = None;
+        for (name, peer) in view.peers() {
+            if !cluster.has_device(name) || peer.is_proved_dead() {
+                continue;
+            }
+            // A dropped group waits for no node, so its failed stop is left to the operator. A node
+            // is fenced for a failed stop only while it reports one. A later instance probes and
+            // stops by itself, and a silent node is handled as lost.
+            let stop_failed = record.failures.iter().any(|(group, nodes)| {
+                cluster.group(group).is_some()
+                    && nodes.get(name).is_some_and(|failures| failures.stop_failed)
+                    && record.owner(group) == Some(name)
+                    && peer.report.as_ref().is_some_and(|report| is_stuck(report, group))
+            });
+            if stop_failed && peer.alive {
+                if peer.instances.has_successor(view.env.now, view.env.timing.deadtime) {
+                    let soon = view.env.now + view.env.timing.keepalive;
+                    look_again = Some(look_again.map_or(soon, |other| other.min(soon)));
+                } else {
+                    wanted.push((name.clone(), Why::StopFailed));
+                }
+                continue;
+            }
+            let owns = record.grants.values().any(|grant| grant.owner == *name);
+            if peer.alive
+                || !(tied.contains(name) || (owns && !view.members.is_only_lost_to_me(name)))
+            {
+                continue;
+            }
+            // A peer that this instance has never reached gets `initdead` to come up.
+            let lost_at = match peer.heard {
+                Some(heard) => heard + view.env.timing.deadtime,
+                None => {
+                    view.env.now - unseen_for
+                        + view.env.timing.initdead.max(view.env.timing.deadtime)
+                }
+            };
+            let at = match turn {
+                Turn::Later { at } if tied.contains(name) && !self.reports_off(name) => at,
+                _ => lost_at,
+            };
+            let decides = surrounded || (half && tied.contains(name));
+            if !decides {
+                let soon = view.env.now + view.env.timing.keepalive;
+                look_again = Some(look_again.map_or(soon, |other| other.min(soon)));
+            } else if view.env.now < at {
+                look_again = Some(look_again.map_or(at, |other| other.min(at)));
+            } else if tied.contains(name) {
+                wanted.push((name.clone(), Why::Tie));
+            } else {
+                wanted.push((name.clone(), Why::Lost));
+            }
+        }
+        for (name, why) in wanted {
+            if why == Why::Tie && !self.reports_off(&name) && !self.reaches_tiebreak(view.env, out)
+            {
+                self.wake_planner_at(view.env, Some(view.env.now + view.env.timing.keepalive), out);
+                continue;
+            }
+            self.want_fence(view, &name, why, out);
+        }
+        self.wake_planner_at(view.env, look_again, out);
+    }
+
+    /// R21 on the coordinator itself: a stop failed here and a device could power this machine off,
+    /// but no node fences itself. Returns whether it has to step down, so that another voter can lead and fence it.
+    pub(crate) fn must_give_way<R: Rules>(
+        &mut self,
+        view: View<'_, R>,
+        own_report: &Report,
+    ) -> bool {
+        let (Some(record), Some(cluster)) = (view.record(), view.env.config.as_ref()) else {
+            return false;
+        };
+        // No node would fence it for a group that the configuration has dropped.
+        let failed = record.failures.iter().any(|(group, nodes)| {
+            cluster.group(group).is_some()
+                && nodes.get(&view.env.id).is_some_and(|failures| failures.stop_failed)
+                && record.owner(group) == Some(&view.env.id)
+                && is_stuck(own_report, group)
+        });
+        let again = self.gave_way.is_none_or(|at| view.env.now.since(at) >= GIVES_WAY_AGAIN);
+        if !failed
+            || !again
+            || !cluster.has_device(&view.env.id)
+            || record.intents.maintenance.is_some()
+        {
+            return false;
+        }
+        if !view.another_can_lead(view.stamp()) {
+            return false;
+        }
+        self.gave_way = Some(view.env.now);
+
+        true
+    }
+
+    /// In a tie a coordinator fences only while the address of `tiebreak` answers, as a candidate does.
+    /// Returns whether the address has answered within the dead time, or none is set. Pings it again if the
+    /// last answer is older.
+    fn reaches_tiebreak(&mut self, env: &Env, out: &mut Outbox<Effect>) -> bool {
+        let address = env.config.as_ref().and_then(|cluster| cluster.tiebreak_ping.clone());
+        let Some(address) = address else { return true };
+        match self.pinged {
+            Some((at, answered)) if env.now.since(at) < env.timing.deadtime => answered,
+            _ => {
+                self.pinged = Some((env.now, false));
+                out.output(Output::Ping { address });
+                false
+            }
+        }
+    }
+
+    pub(crate) fn on_coordinator_pinged(&mut self, answered: bool, out: &mut Outbox<Effect>) {
+        if let Some((_, known)) = self.pinged.as_mut().filter(|_| answered) {
+            *known = true;
+            out.push(Effect::Replan);
+        }
+    }
+}
+
+/// Whether a node reports an unresolved failed stop of this group.
+fn is_stuck(report: &Report, group: &GroupId) -> bool {
+    report.groups.get(group).is_some_and(|state| state.phase == GroupPhase::StopFailed)
+}

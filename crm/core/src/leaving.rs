@@ -1,0 +1,210 @@
+//! A node leaves the cluster cleanly: it asks the coordinator, waits for its groups to stop, and exits (R14).
+
+use crate::commands::Commands;
+use crate::consensus::View;
+use crate::data::status::event::EventData;
+use crate::local_groups::LocalGroups;
+use crate::local_groups::shutdown::longest_stop;
+use crate::model::WITNESS;
+use crate::outbox::Outbox;
+use crate::rules::Rules;
+use crate::types::hashing::hash_by;
+use crate::types::id::RequestId;
+use crate::types::time::{Span, Time};
+
+/// Added to the time that the local groups may take to stop, one after another.
+const MARGIN: Span = Span::secs(15);
+
+/// Time between two requests to leave.
+const ASK_EVERY: Span = Span::secs(1);
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Leaving {
+    until: Option<Time>,
+    asked: Option<Time>,
+    /// How often the node has asked again.
+    repeats: u64,
+    leaderless_since: Option<Time>,
+}
+
+hash_by!(Leaving: until asked leaderless_since);
+
+/// The effects of leaving on the other components.
+#[derive(Debug)]
+pub(crate) enum Effect {
+    Begun,
+    /// Ask the coordinator to let this node leave.
+    Ask(RequestId),
+    StepDown,
+    Halt {
+        reason: String,
+        failed: bool,
+    },
+}
+
+impl Leaving {
+    /// Returns the number of the first request.
+    fn begin(&mut self, now: Time, until: Time) -> RequestId {
+        (self.until, self.asked) = (Some(until), Some(now));
+        self.request()
+    }
+
+    fn has_begun(&self) -> bool {
+        self.until.is_some()
+    }
+
+    /// When the daemon ends at the latest.
+    pub(crate) fn until(&self) -> Option<Time> {
+        self.until
+    }
+
+    /// The number of the last request. These numbers count down from the highest one, which no shell reaches.
+    fn request(&self) -> RequestId {
+        RequestId(u64::MAX - self.repeats)
+    }
+
+    /// A new number, if it is time. The coordinator would repeat its answer to the old one.
+    fn ask_again(&mut self, now: Time) -> Option<RequestId> {
+        if self.asked.is_some_and(|at| now.since(at) < ASK_EVERY) {
+            return None;
+        }
+        (self.asked, self.repeats) = (Some(now), self.repeats + 1);
+        Some(self.request())
+    }
+
+    /// For how long the node has known no coordinator.
+    fn leaderless_for(&mut self, now: Time, has_coordinator: bool) -> Span {
+        if has_coordinator {
+            self.leaderless_since = None;
+            return Span::ZERO;
+        }
+        now.since(*self.leaderless_since.get_or_insert(now))
+    }
+
+    pub(crate) fn begin_leaving<R: Rules>(&mut self, view: View<'_, R>, out: &mut Outbox<Effect>) {
+        if self.has_begun() {
+            return;
+        }
+        let request = self.begin(view.env.now, view.env.now + longest_stop(view) + MARGIN);
+        out.push(Effect::Begun);
+        out.event(EventData::Leaving);
+        out.push(Effect::Ask(request));
+    }
+
+    pub(crate) fn leave_if_done<R: Rules>(
+        &mut self,
+        view: View<'_, R>,
+        local: &LocalGroups<R>,
+        commands: &Commands,
+        out: &mut Outbox<Effect>,
+    ) {
+        let Some(until) = self.until() else { return };
+        // A record without a configuration in force: which groups run here is not known (R14).
+        let readable = view.env.config.is_some() || view.record().is_none();
+        let stopped = readable && local.executor().everything_stopped();
+        if view.env.now >= until {
+            let reason = if stopped {
+                "left without the cluster's agreement; the others may have to fence this node"
+            } else {
+                "left with something that did not stop in time; the others must fence this node"
+            };
+            out.push(Effect::Halt { reason: reason.to_owned(), failed: !stopped });
+            return;
+        }
+        let hands_off = view.applied().is_some_and(|o| o.record.intents.maintenance.is_some());
+        // An idle node leaves normally, because the other node of a pair needs its vote.
+        let is_idle =
+            stopped && view.record().is_some_and(|it| it.groups_run_by(&view.env.id) == 0);
+        if hands_off && !is_idle {
+            out.push(Effect::Halt {
+                reason: "left during maintenance; what runs here keeps running".to_owned(),
+                failed: false,
+            });
+            return;
+        }
+        self.ask_again_to_leave(view, commands, out);
+        let can_own = view.env.config.as_ref().is_some_and(|c| c.node(&view.env.id).is_some());
+        // During maintenance its services are left as they are.
+        let is_at_rest = hands_off || local.services_are_at_rest();
+        if !stopped || !is_at_rest {
+            return;
+        }
+        // This leaving node cannot apply the others' decisions, and its reports do not count (R14).
+        if view.unreadable_config().is_some() {
+            out.push(Effect::Halt {
+                reason: "left; it does not understand the newest configuration, and the others \
+                         may have to fence this node"
+                    .to_owned(),
+                failed: false,
+            });
+            return;
+        }
+        if view.record().is_some() && !can_own {
+            out.push(Effect::Halt {
+                reason: "left; this node can own nothing".to_owned(),
+                failed: false,
+            });
+            return;
+        }
+        if self.leaderless_for(view.env.now, view.coordinator().is_some())
+            >= view.env.timing.deadtime * 2
+        {
+            let reason = "left; nobody coordinates, and nothing runs here".to_owned();
+            out.push(Effect::Halt { reason, failed: false });
+            return;
+        }
+        let others = view.peers().values().any(|peer| peer.alive);
+        if !others || view.record().is_none() {
+            out.push(Effect::Halt {
+                reason: "left; this was the last node that was heard".to_owned(),
+                failed: false,
+            });
+            return;
+        }
+        let agreed = view.applied().is_some_and(|applied| {
+            let record = &applied.record;
+            let owns = record.grants.values().any(|grant| grant.owner == view.env.id);
+            // R14: of two voters, the one that stays must be able to continue alone.
+            let votes = record.voters.contains_key(&view.env.id)
+                || record.old_voters.contains_key(&view.env.id);
+            let pair = record.voters.len().max(record.old_voters.len()) == 2;
+            // With a witness the leaving node keeps its vote, and waits only if another node could
+            // lead.
+            let beside_witness = record.voters.keys().any(|name| name.as_str() == WITNESS);
+            let mut nodes = applied.cluster.nodes.iter();
+            let another_could_lead = nodes.any(|node| {
+                node.voter
+                    && !record.voters.contains_key(&node.id)
+                    && view.peers().get(&node.id).is_some_and(|peer| peer.alive)
+            });
+            let bound_by_pair = votes && (!beside_witness || another_could_lead);
+            // The only voter would leave no node that can decide, so it waits until another voter
+            // is added.
+            let sole = record.voters.len() == 1 && record.voters.contains_key(&view.env.id);
+            let bound = owns || sole || (pair && bound_by_pair);
+            record.intents.leaving.contains(&view.env.id) && !bound
+        });
+        if agreed {
+            out.push(Effect::StepDown);
+            out.push(Effect::Halt { reason: "left in order".to_owned(), failed: false });
+        }
+    }
+
+    /// The request can be lost with a coordinator, or undone by an older report that arrives late.
+    fn ask_again_to_leave<R: Rules>(
+        &mut self,
+        view: View<'_, R>,
+        commands: &Commands,
+        out: &mut Outbox<Effect>,
+    ) {
+        let known = view
+            .applied()
+            .is_none_or(|applied| applied.record.intents.leaving.contains(&view.env.id));
+        if known || commands.is_waiting(self.request()) {
+            return;
+        }
+        if let Some(request) = self.ask_again(view.env.now) {
+            out.push(Effect::Ask(request));
+        }
+    }
+}

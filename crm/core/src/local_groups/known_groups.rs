@@ -1,0 +1,110 @@
+//! The groups that this node's executor must know, which can differ from the configured ones.
+
+use super::LocalGroups;
+use crate::consensus::View;
+use crate::data::record::Record;
+use crate::model::{Cluster, Group};
+use crate::placement::removed_resources;
+use crate::rules::Rules;
+use crate::types::id::NodeId;
+use std::sync::Arc;
+
+impl<R: Rules> LocalGroups<R> {
+    /// When the daemon starts, it probes every resource that may run here before anything is
+    /// granted (R17). It then stops the resources that a group no longer has, as if this instance
+    /// had seen the group change.
+    pub(crate) fn probe_running_groups(&mut self, view: View<'_, R>) {
+        let Some(cluster) = view.env.config.clone() else { return };
+        let known = known_groups(view, &cluster);
+        if let Some(record) = view.record() {
+            let before = with_leftovers(&known, record);
+            self.executor.configure(view.env.now, &before);
+        }
+        self.executor.configure(view.env.now, &known);
+        self.controllers.configure(view.env.now, &known);
+    }
+
+    /// A restart that was asked for while no daemon ran here is still to be made (I5).
+    pub(crate) fn recall_restarts(&mut self, view: View<'_, R>) {
+        if let Some(record) = view.record() {
+            self.executor.restarts(view.env.now, &record.intents.restarts);
+        }
+    }
+
+    /// Follows the record that has just been applied.
+    pub(crate) fn on_applied(&mut self, view: View<'_, R>, new_config: bool) {
+        let Some(applied) = view.applied() else { return };
+        self.silence.settle(&view.env.id, &applied.record);
+        if new_config {
+            let known = known_groups(view, &applied.cluster);
+            self.executor.configure(view.env.now, &known);
+            self.controllers.configure(view.env.now, &known);
+        }
+        self.report_again();
+        self.reconsider();
+    }
+}
+
+/// The groups that this node's executor must know: those of the configuration, and those that
+/// it dropped before their stop was proved. A witness knows none. A new group is left out while
+/// an old one may still run one of its resources. Otherwise a mount would be stopped by its new
+/// name, underneath resources that the old group still stops (I2).
+pub(super) fn known_groups<R: Rules>(view: View<'_, R>, cluster: &Arc<Cluster>) -> Arc<Cluster> {
+    if view.env.is_witness() {
+        let (groups, everywhere) = (Vec::new(), Vec::new());
+        return Arc::new(Cluster { groups, everywhere, ..Cluster::clone(cluster) });
+    }
+    let cluster = &with_services_of(cluster, &view.env.id);
+    match view.record() {
+        Some(record) => with_retired(&without_waiting_groups(cluster, record), record),
+        None => cluster.clone(),
+    }
+}
+
+/// The configuration without the everywhere services that do not run on this node.
+fn with_services_of(cluster: &Arc<Cluster>, node: &NodeId) -> Arc<Cluster> {
+    let runs_here = |service: &Group| cluster.node(node).is_some() && service.is_allowed_on(node);
+    if cluster.everywhere.iter().all(runs_here) {
+        return cluster.clone();
+    }
+    let mut own = Cluster::clone(cluster);
+    own.everywhere.retain(runs_here);
+    Arc::new(own)
+}
+
+/// The configuration without the groups whose resources another group may still run.
+fn without_waiting_groups(cluster: &Arc<Cluster>, record: &Record) -> Arc<Cluster> {
+    let leftovers = removed_resources::Leftovers::default();
+    let waits = |group: &Group| {
+        !record.grants.contains_key(&group.id)
+            && leftovers.may_run_elsewhere(cluster, &group.id, record)
+    };
+    if record.retired.is_empty() || !cluster.groups.iter().any(waits) {
+        return cluster.clone();
+    }
+    let groups = cluster.groups.iter().filter(|group| !waits(group)).cloned().collect();
+    Arc::new(Cluster { groups, ..Cluster::clone(cluster) })
+}
+
+fn with_retired(cluster: &Arc<Cluster>, record: &Record) -> Arc<Cluster> {
+    let dropped = record.retired.values().filter(|group| cluster.group(&group.id).is_none());
+    let dropped: Vec<_> = dropped.map(|group| Group::clone(group)).collect();
+    if dropped.is_empty() {
+        return cluster.clone();
+    }
+    let mut cluster = Cluster::clone(cluster);
+    cluster.groups.extend(dropped);
+    Arc::new(cluster)
+}
+
+/// The configuration plus the removed resources that an earlier daemon instance may have left
+/// running.
+fn with_leftovers(cluster: &Arc<Cluster>, record: &Record) -> Arc<Cluster> {
+    let mut cluster = Cluster::clone(cluster);
+    for group in &mut cluster.groups {
+        if let Some(old) = record.retired.get(&group.id) {
+            *group = old.followed_by(group);
+        }
+    }
+    Arc::new(cluster)
+}

@@ -1,0 +1,291 @@
+//! Passes the groups that the applied record wants here to the executor, and reports their state.
+
+mod all_reports;
+mod known_groups;
+mod needs;
+pub(crate) mod node_checks;
+pub(crate) mod other_copies;
+mod reannounce;
+mod repair_without_quorum;
+mod replicas;
+mod report;
+mod report_rate;
+mod second_copy;
+pub(crate) mod shutdown;
+mod standby_hooks;
+mod unfenced_takeover;
+mod wanted_states;
+
+pub(crate) use unfenced_takeover::other_node;
+
+use crate::consensus::View;
+use crate::data::data_report::CheckRequest;
+use crate::data::operation::OpResult;
+use crate::data::output::Output;
+use crate::data::packet::{Report, RoleReport};
+use crate::data::readiness::ReadinessReport;
+use crate::data::replication::Progress;
+use crate::env::Env;
+use crate::execution::{ExecuteInput, ExecuteOutput, Executor};
+use crate::outbox::Outbox;
+use crate::rules::Rules;
+use crate::types::id::{GroupId, OpId, ResourceId, ServiceId, Stamp};
+use crate::types::time::{Span, Time};
+use crate::watchdog::Watchdog;
+use needs::LocalNeeds;
+use node_checks::NodeChecks;
+use other_copies::OtherCopies;
+use reannounce::Reannounce;
+use replicas::ReplicaControllers;
+use report_rate::ReportPace;
+use shutdown::shutdown_wants_stop;
+use standby_hooks::StandbyHookCalls;
+use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{Hash, Hasher};
+use unfenced_takeover::Silence;
+
+/// The most services whose roles are remembered.
+const ROLES_MAX: usize = 256;
+/// The most rounds between the executor and the replica controllers after one input.
+const ROUNDS_MAX: usize = 8;
+
+#[derive(Clone)]
+pub(crate) struct LocalGroups<R: Rules> {
+    executor: Executor<R>,
+    controllers: ReplicaControllers,
+    checks: NodeChecks,
+    hooks: StandbyHookCalls,
+    report: Report,
+    report_pace: ReportPace,
+    /// The roles that services hold here.
+    roles: BTreeMap<ServiceId, RoleReport>,
+    /// The time that the shell has measured: see [`Report::devices_act`].
+    devices_act: Span,
+    /// A group waits for another one on this node that it starts after.
+    waits_for_base: bool,
+    /// This is the first daemon since the machine booted.
+    first_since_boot: bool,
+    /// The coordinator's last list of other nodes' copies of the groups that are granted to this
+    /// node (R22). `None` until there is one.
+    other_copies: Option<OtherCopies>,
+    /// The held grants, by their age, under which this daemon was cleared to start the group or
+    /// found it running. A later start under the same grant is a repair.
+    established: BTreeMap<GroupId, Stamp>,
+    /// The record that ended the last maintenance, and when it was applied (R22).
+    maintenance_ended: Option<(Stamp, Time)>,
+    /// This node has no coordinator, and no reason to think that it has lost its grants (R23).
+    repairs_alone: bool,
+    reannounce: Reannounce,
+    silence: Silence,
+    needs: LocalNeeds,
+    /// Groups whose failure on this node is in the applied record.
+    failures_known: Vec<GroupId>,
+    /// Groups whose restarts were forgotten here when the record last asked for it.
+    forgotten: BTreeSet<GroupId>,
+    wants_stale: bool,
+    report_stale: bool,
+}
+
+/// The effects of the local groups on the other components.
+#[derive(Debug)]
+pub(crate) enum Effect {
+    /// There is a new report, with these roles.
+    RolesReported(BTreeMap<ServiceId, RoleReport>),
+}
+
+impl<R: Rules> LocalGroups<R> {
+    pub(crate) fn new(first_since_boot: bool) -> LocalGroups<R> {
+        let mut executor = Executor::new();
+        if first_since_boot {
+            executor.is_first_since_boot();
+        }
+        LocalGroups {
+            executor,
+            controllers: ReplicaControllers::default(),
+            checks: NodeChecks::default(),
+            hooks: StandbyHookCalls::default(),
+            report: Report { number: 1, ..Report::default() },
+            report_pace: ReportPace::default(),
+            roles: BTreeMap::new(),
+            devices_act: Span::ZERO,
+            waits_for_base: false,
+            first_since_boot,
+            other_copies: None,
+            established: BTreeMap::new(),
+            maintenance_ended: None,
+            repairs_alone: false,
+            reannounce: Reannounce::default(),
+            silence: Silence::default(),
+            needs: LocalNeeds::default(),
+            failures_known: Vec::new(),
+            forgotten: BTreeSet::new(),
+            wants_stale: true,
+            report_stale: false,
+        }
+    }
+
+    /// Notes a change that affects which groups should run here. The next pass updates the
+    /// executor.
+    pub(crate) fn reconsider(&mut self) {
+        self.wants_stale = true;
+    }
+
+    /// Notes a change that affects the report. The next pass rebuilds it.
+    pub(crate) fn report_again(&mut self) {
+        self.report_stale = true;
+    }
+
+    fn handle(&mut self, now: Time, input: ExecuteInput) {
+        self.executor.handle(now, input);
+        self.report_again();
+    }
+
+    /// Whether the executor needs new wanted states. While groups stop or start in order, each step
+    /// of one may unblock the next.
+    fn take_stale_wants(&mut self, stops_in_turn: bool) -> bool {
+        std::mem::take(&mut self.wants_stale)
+            || (self.report_stale && (stops_in_turn || self.waits_for_base))
+    }
+
+    fn take_stale_report(&mut self) -> bool {
+        std::mem::take(&mut self.report_stale)
+    }
+
+    pub(crate) fn executor(&self) -> &Executor<R> {
+        &self.executor
+    }
+
+    /// This node's newest report.
+    pub(crate) fn report(&self) -> &Report {
+        &self.report
+    }
+
+    #[cfg(test)]
+    pub(crate) fn report_mut(&mut self) -> &mut Report {
+        &mut self.report
+    }
+
+    #[cfg(test)]
+    pub(crate) fn executor_mut(&mut self) -> &mut Executor<R> {
+        &mut self.executor
+    }
+
+    pub(crate) fn progress(&self) -> BTreeMap<ServiceId, Progress> {
+        self.controllers.progress()
+    }
+
+    pub(crate) fn taken_groups(&self) -> Vec<GroupId> {
+        self.silence.taken_groups()
+    }
+
+    /// Brings the executor up to date and carries out its requests.
+    pub(crate) fn execute(
+        &mut self,
+        view: View<'_, R>,
+        watchdog: &Watchdog,
+        findings: Option<&ReadinessReport>,
+        out: &mut Outbox<Effect>,
+    ) {
+        self.update_repairs_alone(view, watchdog);
+        self.announce_after_split(view);
+        self.update_needs(view);
+        self.work_on_groups(view, watchdog, out);
+        // A controller answers some operations at once, and the executor then takes its next step.
+        for _ in 0..ROUNDS_MAX {
+            let needs_changed = self.update_needs(view);
+            if !self.update_controllers(view, out) && !needs_changed {
+                break;
+            }
+            self.work_on_groups(view, watchdog, out);
+        }
+        if self.take_stale_report() {
+            self.refresh_report(view, watchdog, findings, out);
+            self.run_standby_hooks(view, findings, out);
+        }
+    }
+
+    fn work_on_groups(&mut self, view: View<'_, R>, watchdog: &Watchdog, out: &mut Outbox<Effect>) {
+        let now = view.env.now;
+        if self.take_stale_wants(shutdown_wants_stop(view)) {
+            self.update_executor(view, watchdog, out);
+        }
+        if self.executor.deadline().is_some_and(|at| at <= now) {
+            self.executor.wake(now);
+            self.report_again();
+        }
+        while let Some(output) = self.executor.poll_output() {
+            self.report_again();
+            if self.controllers.takes(&output) {
+                continue;
+            }
+            let output = match output {
+                ExecuteOutput::Run(operation) => Output::Run(operation),
+                ExecuteOutput::Cancel { op } => Output::Cancel { op },
+                ExecuteOutput::Unwatch { group, resource } => Output::Unwatch { group, resource },
+                ExecuteOutput::StartCheck(order) => Output::StartCheck(order),
+                ExecuteOutput::StopCheck { run } => Output::StopCheck { run },
+                ExecuteOutput::Event(event) => Output::Event(event.node(&view.env.id)),
+            };
+            out.output(output);
+        }
+    }
+
+    /// A service reports its role here, perhaps before the configuration that names it has arrived.
+    pub(crate) fn on_role(&mut self, service: ServiceId, report: RoleReport) {
+        if self.roles.len() >= ROLES_MAX && !self.roles.contains_key(&service) {
+            return;
+        }
+        let report = self.checks.checked_role(&service, report);
+        self.roles.insert(service, report);
+        self.reconsider();
+        self.report_again();
+    }
+
+    /// Whether everything is proved stopped here. Always false without a configuration.
+    pub(crate) fn nothing_runs(&self, env: &Env) -> bool {
+        env.config.is_some() && self.executor.everything_stopped()
+    }
+
+    pub(crate) fn on_finished(&mut self, env: &Env, op: OpId, result: OpResult) {
+        if !self.controllers.finished(op, &result) && !self.standby_hook_finished(op) {
+            self.handle(env.now, ExecuteInput::Finished { op, result });
+        }
+    }
+
+    pub(crate) fn on_changed(
+        &mut self,
+        env: &Env,
+        group: GroupId,
+        resource: ResourceId,
+        what: String,
+    ) {
+        self.controllers.hint(&group, &resource);
+        self.handle(env.now, ExecuteInput::Changed { group, resource, what });
+    }
+
+    /// The coordinator wants new checks of these groups' replicated data (R33).
+    pub(crate) fn check_data(&mut self, env: &Env, requests: &BTreeMap<GroupId, CheckRequest>) {
+        self.executor.check_data(env.now, requests);
+    }
+
+    pub(crate) fn deadline(&self, env: &Env) -> Option<Time> {
+        [
+            self.executor.deadline(),
+            self.report_pace.deadline(),
+            self.controllers.deadline(env.now),
+            self.silence.deadline(),
+        ]
+        .into_iter()
+        .flatten()
+        .min()
+    }
+}
+
+impl<R: Rules> Hash for LocalGroups<R> {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        (&self.executor, &self.controllers, &self.checks, &self.hooks, &self.silence).hash(state);
+        (self.report_stale, self.wants_stale, &self.report, &self.roles, &self.needs).hash(state);
+        (&self.failures_known, &self.forgotten).hash(state);
+        (&self.other_copies, &self.established, self.repairs_alone).hash(state);
+    }
+}

@@ -1,0 +1,187 @@
+//! This node's part of `needs`: it runs the everywhere services, reports their health and that of the named checks, and holds a
+//! group back until what it needs has a result.
+//!
+//! A service needs neither a grant nor a lease, because copies on several nodes are what it is for.
+
+use super::LocalGroups;
+use super::repair_without_quorum::operator_forbids;
+use crate::consensus::View;
+use crate::data::checks::Health;
+use crate::data::packet::GroupPhase;
+use crate::data::record::Record;
+use crate::data::status::{NeedReport, NeedState, UnmetNeed};
+use crate::env::Env;
+use crate::execution::Want;
+use crate::model::{Cluster, Group};
+use crate::rules::Rules;
+use crate::types::id::GroupId;
+use std::collections::BTreeMap;
+use std::hash::Hash;
+
+#[derive(Clone, Debug, Default, Hash)]
+pub(crate) struct LocalNeeds {
+    pub(super) reports: BTreeMap<String, NeedReport>,
+    /// The wanted state of each service.
+    services: BTreeMap<GroupId, Want>,
+    /// What replaces `Run` for a group because of its needs.
+    limits: BTreeMap<GroupId, Want>,
+}
+
+impl LocalNeeds {
+    /// Whether this node keeps the group stopped without a coordinator, because a need fails.
+    pub(super) fn stops(&self, group: &GroupId) -> bool {
+        self.limits.get(group) == Some(&Want::Stop)
+    }
+
+    /// Adds the services to the wanted states of the groups, and holds back or stops groups.
+    pub(super) fn amend(&self, wants: &mut BTreeMap<GroupId, Want>) {
+        for (group, limit) in &self.limits {
+            let yields = |want: &&mut Want| **want == Want::Run || *limit == Want::Stop;
+            if let Some(want) = wants.get_mut(group).filter(yields) {
+                *want = *limit;
+            }
+        }
+        wants.extend(self.services.iter().map(|(id, want)| (id.clone(), *want)));
+    }
+}
+
+impl<R: Rules> LocalGroups<R> {
+    /// Follows the checks, the services and the record. Returns whether the executor needs new wanted states.
+    pub(super) fn update_needs(&mut self, view: View<'_, R>) -> bool {
+        let reports = self.need_reports();
+        if reports != self.needs.reports {
+            self.needs.reports = reports;
+            self.report_again();
+        }
+        let Some((record, cluster)) = view.last_known_state() else { return false };
+        let want = |it: &Group| (it.id.clone(), self.service_want(view, it, record, cluster));
+        let services: BTreeMap<GroupId, Want> = cluster.everywhere.iter().map(want).collect();
+        let all_healthy = self.needs.reports.values().all(|it| it.state == NeedState::Healthy);
+        let groups = if all_healthy { &[] } else { cluster.groups.as_slice() };
+        let limit =
+            |group: &Group| Some((group.id.clone(), self.limit(view, group, record, &services)?));
+        let limits: BTreeMap<GroupId, Want> = groups.iter().filter_map(limit).collect();
+        let needs = &mut self.needs;
+        if (&services, &limits) == (&needs.services, &needs.limits) {
+            return false;
+        }
+        (needs.services, needs.limits) = (services, limits);
+        self.reconsider();
+        true
+    }
+
+    fn need_reports(&self) -> BTreeMap<String, NeedReport> {
+        let checks = self.checks.named().map(|(id, health, wavering)| {
+            let (state, reason) = match health {
+                Health::Passing => (NeedState::Healthy, String::new()),
+                Health::Failing(failure) => (NeedState::Failed, failure.to_string()),
+                Health::Pending => (NeedState::Pending, format!("it {health}")),
+                Health::Unknown { .. } => (NeedState::Unknown, format!("it {health}")),
+            };
+            (id.to_string(), NeedReport { state, reason, wavering, phase: None })
+        });
+        let mut reports = self.executor.service_reports(&self.needs.reports);
+        reports.extend(checks);
+        reports
+    }
+
+    fn service_want(
+        &self,
+        view: View<'_, R>,
+        service: &Group,
+        record: &Record,
+        cluster: &Cluster,
+    ) -> Want {
+        let (id, intents) = (&service.id, &record.intents);
+        let leaves = view.members.is_leaving();
+        let empties = leaves || intents.cluster_stopped || intents.standby.contains(&view.env.id);
+        // Without a coordinator, no node would order the start that follows.
+        let restarts =
+            view.lease_holds() && intents.rolling.get(id).is_some_and(|it| it.stops(&view.env.id));
+        let stops = restarts || intents.stopped.contains(id);
+        // R17: the record on the disk may be outdated. It is good enough to start a service, once no coordinator has answered.
+        let goes_by_disk =
+            || view.env.startup_wait_is_over() && !operator_forbids(view.env, id, record);
+        let knows_enough = !view.has_diverged() && (view.applied().is_some() || goes_by_disk());
+        let is_in_use =
+            || cluster.dependents(id.as_str()).any(|it| !is_at_rest(self.phase_here(it)));
+        if !(knows_enough || leaves) || (empties && !stops && is_in_use()) {
+            Want::Hold
+        } else if stops || empties {
+            Want::Stop
+        } else {
+            Want::Run
+        }
+    }
+
+    fn phase_here(&self, group: &Group) -> GroupPhase {
+        self.executor.phase(&group.id)
+    }
+
+    /// A group starts only when each need has a result. With `on_need_failure: stop`, its owner stops it if no coordinator does.
+    fn limit(
+        &self,
+        view: View<'_, R>,
+        group: &Group,
+        record: &Record,
+        services: &BTreeMap<GroupId, Want>,
+    ) -> Option<Want> {
+        let fails = group.stops_on_need_failure && self.has_need_in(group, NeedState::Failed);
+        let decides_alone = || {
+            !view.lease_holds()
+                && view.env.startup_wait_is_over()
+                && record.intents.maintenance.is_none()
+        };
+        if fails && decides_alone() {
+            return Some(Want::Stop);
+        }
+        // After `crm start --all` one record asks for the service and for the group.
+        let is_about_to_start = |(id, want): (&GroupId, &Want)| {
+            *want == Want::Run
+                && group.needs.iter().any(|need| need == id.as_str())
+                && self.executor.phase(id) == GroupPhase::Stopped
+        };
+        let waits = fails
+            || self.has_need_in(group, NeedState::Pending)
+            || services.iter().any(is_about_to_start);
+        let is_down =
+            || matches!(self.phase_here(group), GroupPhase::Unknown | GroupPhase::Stopped);
+        (waits && is_down()).then_some(Want::Hold)
+    }
+
+    fn has_need_in(&self, group: &Group, state: NeedState) -> bool {
+        let mut reports = group.needs.iter().filter_map(|need| self.needs.reports.get(need));
+        reports.any(|report| report.state == state)
+    }
+
+    /// The needs of the group that have failed on this node.
+    pub(super) fn unmet_needs(&self, group: &Group) -> Vec<UnmetNeed> {
+        let reports = &self.needs.reports;
+        let unmet = group.needs.iter().filter_map(|need| reports.get(need)?.unmet(need));
+        unmet.filter(|unmet| unmet.state == NeedState::Failed).collect()
+    }
+
+    /// Whether the needs let this node take a group from a silent peer.
+    pub(super) fn needs_allow_takeover(&self, view: View<'_, R>, group: &Group) -> bool {
+        let cluster = view.last_known_state().map(|(_, cluster)| cluster);
+        cluster.is_some_and(|cluster| cluster.service_missing_on(group, &view.env.id).is_none())
+            && !(group.stops_on_need_failure && self.has_need_in(group, NeedState::Failed))
+    }
+
+    /// The groups with a need that has failed on this node.
+    pub(super) fn groups_lacking_needs(&self, env: &Env) -> Vec<GroupId> {
+        let groups = env.config.iter().flat_map(|cluster| &cluster.groups);
+        let lacking = groups.filter(|group| self.has_need_in(group, NeedState::Failed));
+        lacking.map(|group| group.id.clone()).collect()
+    }
+
+    /// Whether a leaving node is done with its services. A failed stop does not keep it.
+    pub(crate) fn services_are_at_rest(&self) -> bool {
+        self.controllers.are_at_rest()
+            && self.needs.reports.values().filter_map(|report| report.phase).all(is_at_rest)
+    }
+}
+
+fn is_at_rest(phase: GroupPhase) -> bool {
+    phase.is_stopped() || phase == GroupPhase::StopFailed
+}

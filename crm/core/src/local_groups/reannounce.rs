@@ -1,0 +1,100 @@
+//! With `fencing: none` two nodes may hold one address during a split, and each side's neighbours learn their own holder. So
+//! the node that keeps the address announces it again when the nodes meet, and after the other one has removed it.
+//!
+//! Only the coordinator gets the other node's reports. But every heartbeat has the number of its sender's newest report, and
+//! each step of a stop changes that number. So this node announces after each change, for as long as such a stop can take.
+
+use super::LocalGroups;
+use crate::consensus::View;
+use crate::data::packet::Heartbeat;
+use crate::env::Env;
+use crate::model::{Cluster, Fencing, Group};
+use crate::rules::Rules;
+use crate::types::id::{GroupId, NodeId};
+use crate::types::time::{Span, Time};
+use std::collections::BTreeMap;
+
+/// The shortest time between two announcements.
+const PAUSE: Span = Span::secs(1);
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Reannounce {
+    /// One entry for each reachable node.
+    contacts: BTreeMap<NodeId, Contact>,
+    last_pass: Time,
+}
+
+#[derive(Clone, Debug)]
+struct Contact {
+    /// It had taken groups on silence, by its last heartbeat.
+    took: bool,
+    /// Groups whose addresses it may still hold, and until when.
+    groups: BTreeMap<GroupId, Time>,
+    /// The number of its report at the last announcement.
+    announced: Option<u64>,
+    not_before: Time,
+}
+
+impl<R: Rules> LocalGroups<R> {
+    pub(super) fn announce_after_split(&mut self, view: View<'_, R>) {
+        let gap =
+            view.env.now.since(std::mem::replace(&mut self.reannounce.last_pass, view.env.now));
+        let Some(cluster) = view.env.config.clone().filter(|it| it.fencing == Fencing::None) else {
+            return;
+        };
+        if gap >= view.env.timing.deadtime {
+            // This node has stalled, so the others have lost it.
+            self.reannounce.contacts.clear();
+        }
+        for node in &cluster.nodes {
+            let peer = view.peers().get(&node.id).filter(|peer| peer.alive);
+            let Some(beat) = peer.and_then(|peer| peer.heartbeat.as_ref()) else {
+                self.reannounce.contacts.remove(&node.id);
+                continue;
+            };
+            let (took, report) = (!beat.taken.is_empty(), beat.report);
+            if self.reannounce.contacts.get(&node.id).is_none_or(|known| took && !known.took) {
+                let contact = self.new_contact(view.env, &cluster, beat);
+                self.reannounce.contacts.insert(node.id.clone(), contact);
+            }
+            self.announce_if_due(view, &node.id, took, report);
+        }
+    }
+
+    fn new_contact(&self, env: &Env, cluster: &Cluster, beat: &Heartbeat) -> Contact {
+        let until = |group: &Group| {
+            let stops = group.resources.iter().map(|resource| resource.timeouts.stop);
+            stops.fold(env.now + env.timing.deadtime * 2, |time, stop| time + stop)
+        };
+        let groups = cluster.groups.iter();
+        let groups = groups.filter(|group| self.executor.may_hold_address(&group.id));
+        Contact {
+            took: !beat.taken.is_empty(),
+            groups: groups.map(|group| (group.id.clone(), until(group))).collect(),
+            announced: None,
+            // By then this node knows whether it is the one that gives the group up.
+            not_before: env.now + env.timing.keepalive * 2,
+        }
+    }
+
+    fn announce_if_due(&mut self, view: View<'_, R>, node: &NodeId, took: bool, report: u64) {
+        let (now, executor) = (view.env.now, &mut self.executor);
+        let Some(contact) = self.reannounce.contacts.get_mut(node) else { return };
+        contact.took = took;
+        contact.groups.retain(|group, until| now <= *until && executor.may_hold_address(group));
+        if contact.groups.is_empty()
+            || now < contact.not_before
+            || contact.announced == Some(report)
+        {
+            return;
+        }
+        (contact.announced, contact.not_before) = (Some(report), now + PAUSE);
+        executor.announce(now, contact.groups.keys());
+        let known = view.peers().get(node).and_then(|peer| peer.report.as_ref());
+        if let Some(known) = known.filter(|known| known.number >= report) {
+            let is_gone =
+                |id: &GroupId| known.groups.get(id).is_some_and(|it| it.phase.is_stopped());
+            contact.groups.retain(|group, _| !is_gone(group));
+        }
+    }
+}

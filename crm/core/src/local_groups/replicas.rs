@@ -1,0 +1,230 @@
+//! Connects the node to the controllers of its managed services: it gives them their orders and routes
+//! their outputs.
+
+use super::{Effect, LocalGroups};
+use crate::consensus::View;
+use crate::data::operation::OpResult;
+use crate::data::output::Output;
+use crate::data::packet::GroupPhase;
+use crate::data::record::Record;
+use crate::data::replication::{CopyReport, PRIMARY, Progress, STANDBY};
+use crate::env::Env;
+use crate::execution::{ExecuteInput, ExecuteOutput};
+use crate::model::{Cluster, Group, SERVER};
+use crate::outbox::Outbox;
+use crate::replication::replica_controller::{ControllerOutput, Orders, ReplicaController};
+use crate::rules::Rules;
+use crate::types::hashing::hash_by;
+use crate::types::id::{GroupId, OpId, ResourceId, ServiceId};
+use crate::types::time::Time;
+use std::collections::BTreeMap;
+
+/// The numbers of the controllers' calls begin here, far above those of the executor.
+const FIRST_CALL: u64 = 1 << 61;
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ReplicaControllers {
+    all: BTreeMap<ServiceId, ReplicaController>,
+    calls: u64,
+    /// The controllers' last reports about their copies.
+    copies: BTreeMap<ServiceId, CopyReport>,
+}
+
+hash_by!(ReplicaControllers: all);
+
+impl ReplicaControllers {
+    /// The controller of a service that the configuration has dropped stays until it has stopped its server.
+    pub(crate) fn configure(&mut self, now: Time, cluster: &Cluster) {
+        self.calls = self.calls.max(FIRST_CALL);
+        for service in cluster.managed().filter(|one| cluster.group(&one.group_id()).is_some()) {
+            let peers = cluster.peers_of(service);
+            let controller = self.all.entry(service.id.clone());
+            controller
+                .or_insert_with(|| ReplicaController::new(now, service))
+                .configure(service, peers);
+        }
+    }
+
+    fn of(&mut self, group: &GroupId, resource: &ResourceId) -> Option<&mut ReplicaController> {
+        let found = self.all.iter_mut().find(|(id, _)| id.as_str() == group.as_str());
+        found.filter(|_| resource.as_str() == SERVER).map(|(_, controller)| controller)
+    }
+
+    /// Takes an output of the executor that concerns a managed service. False for any other.
+    pub(crate) fn takes(&mut self, output: &ExecuteOutput) -> bool {
+        match output {
+            ExecuteOutput::Run(operation) => {
+                let controller = self.of(&operation.group, &operation.resource);
+                controller.map(|controller| controller.ask((**operation).clone())).is_some()
+            }
+            ExecuteOutput::Cancel { op } => {
+                self.all.values_mut().any(|controller| controller.cancel(*op))
+            }
+            _ => false,
+        }
+    }
+
+    /// False if the call was not a controller's.
+    pub(crate) fn finished(&mut self, op: OpId, result: &OpResult) -> bool {
+        self.all.values_mut().any(|controller| controller.finished(op, result))
+    }
+
+    pub(crate) fn hint(&mut self, group: &GroupId, resource: &ResourceId) {
+        if let Some(controller) = self.of(group, resource) {
+            controller.hint();
+        }
+    }
+
+    pub(crate) fn deadline(&self, now: Time) -> Option<Time> {
+        self.all.values().filter_map(|controller| controller.deadline(now)).min()
+    }
+
+    pub(crate) fn are_at_rest(&self) -> bool {
+        self.all.values().all(ReplicaController::is_at_rest)
+    }
+
+    /// The furthest log positions of each service that this node knows.
+    pub(crate) fn progress(&self) -> BTreeMap<ServiceId, Progress> {
+        let known = |(id, one): (&ServiceId, &ReplicaController)| {
+            Some((id.clone(), one.progress()?.clone()))
+        };
+        self.all.iter().filter_map(known).collect()
+    }
+
+    pub(crate) fn copies(&self) -> &BTreeMap<ServiceId, CopyReport> {
+        &self.copies
+    }
+}
+
+impl<R: Rules> LocalGroups<R> {
+    /// Lets each controller take its next step. True if the executor has something new to act on.
+    pub(super) fn update_controllers(
+        &mut self,
+        view: View<'_, R>,
+        out: &mut Outbox<Effect>,
+    ) -> bool {
+        let mut news = false;
+        for (id, mut controller) in std::mem::take(&mut self.controllers.all) {
+            let group = GroupId::new(id.as_str());
+            let mut calls = self.controllers.calls;
+            let (configured, orders) = self.orders(view, &id, &group).unzip();
+            if let Some(orders) = &orders {
+                controller.tend::<R>(orders, &mut calls);
+            }
+            self.controllers.calls = calls;
+            while let Some(output) = controller.poll_output() {
+                news |= self.pass_on(view.env, &group, output, out);
+            }
+            if configured == Some(false) && controller.is_at_rest() {
+                self.controllers.copies.remove(&id);
+                self.report_again();
+                continue;
+            }
+            let copy = controller.copy_report();
+            if let Some(copy) = copy.filter(|copy| self.controllers.copies.get(&id) != Some(copy)) {
+                self.controllers.copies.insert(id.clone(), copy);
+                self.report_again();
+            }
+            let role = controller.role_report::<R>(&view.env.id);
+            if let Some(role) = role.filter(|role| self.roles.get(&id) != Some(role)) {
+                self.on_role(id.clone(), role);
+                news = true;
+            }
+            self.controllers.all.insert(id, controller);
+        }
+        news
+    }
+
+    /// True if the output was for the executor.
+    fn pass_on(
+        &mut self,
+        env: &Env,
+        group: &GroupId,
+        output: ControllerOutput,
+        out: &mut Outbox<Effect>,
+    ) -> bool {
+        let input = match output {
+            ControllerOutput::Answer(op, result) => Ok(ExecuteInput::Finished { op, result }),
+            ControllerOutput::Doubt => Ok(ExecuteInput::Changed {
+                group: group.clone(),
+                resource: SERVER.into(),
+                what: "a look has failed".to_owned(),
+            }),
+            ControllerOutput::Run(operation) => Err(Output::Run(operation)),
+            ControllerOutput::Cancel(op) => Err(Output::Cancel { op }),
+            ControllerOutput::Event(event) => Err(Output::Event(event.node(&env.id))),
+        };
+        let for_executor = input.is_ok();
+        match input {
+            Ok(input) => self.handle(env.now, input),
+            Err(output) => out.output(output),
+        }
+        for_executor
+    }
+
+    /// Whether the configuration still has the service, and the orders for its controller.
+    fn orders<'a>(
+        &'a self,
+        view: View<'a, R>,
+        id: &ServiceId,
+        group: &GroupId,
+    ) -> Option<(bool, Orders<'a>)> {
+        let (record, cluster) = match view.applied() {
+            Some(applied) => (&*applied.record, &applied.cluster),
+            None => (view.record()?, view.env.config.as_ref()?),
+        };
+        let (own, intents, ledger) = (&view.env.id, &record.intents, record.ledgers.get(id));
+        let service = cluster.managed_by(group);
+        let leaves = view.members.is_leaving();
+        // The standbys stop after the primary, so that they stay in sync.
+        let stopped = (intents.cluster_stopped || intents.stopped.contains(group))
+            && record.owner(group).is_none();
+        let member = service.is_some_and(|service| service.nodes.contains(own));
+        let hands_on = intents.maintenance.is_none() && view.fork().is_none();
+        let is_here = |role: &str| {
+            let mut followers = cluster.groups.iter().filter(|one| follows_only(one, id, role));
+            followers.any(|one| !self.executor.phase(&one.id).is_stopped())
+        };
+        let granted = record.owner(group) == Some(own);
+        let primary = ledger.and_then(|ledger| view.peers().get(&ledger.primary));
+        let peers = service
+            .iter()
+            .flat_map(|service| &service.nodes)
+            .filter_map(|node| view.peers().get(node));
+        let reachable = peers.filter(|peer| peer.alive);
+        let orders = Orders {
+            peer_progress: reachable
+                .map(|peer| peer.heartbeat.as_ref()?.progress.get(id))
+                .collect(),
+            now: view.env.now,
+            own,
+            ledger,
+            obeyed: view.applied().map(|_| record.stamp),
+            granted,
+            // The executor forgets a dropped group once it has stopped.
+            phase: match service.is_some() || granted {
+                true => self.executor.phase(group),
+                false => GroupPhase::Stopped,
+            },
+            may_start: hands_on && view.applied().is_some() && view.lease_holds(),
+            may_stop: hands_on && (view.applied().is_some() || leaves),
+            wanted: member && !leaves && !stopped && !intents.standby.contains(own),
+            primary_heard: primary.is_some_and(|peer| peer.alive),
+            writers_here: is_here(PRIMARY),
+            readers_here: is_here(STANDBY),
+        };
+        Some((service.is_some(), orders))
+    }
+}
+
+/// I7: whether a group is only for a standby, and this node is about to be promoted.
+pub(super) fn stands_before_promotion(env: &Env, group: &Group, record: &Record) -> bool {
+    let mut ledgers = record.ledgers.iter();
+    ledgers.any(|(id, ledger)| ledger.primary == env.id && follows_only(group, id, STANDBY))
+}
+
+fn follows_only(group: &Group, service: &ServiceId, role: &str) -> bool {
+    group.follow.as_ref().is_some_and(|follow| {
+        follow.service == *service && follow.role == role && follow.otherwise.is_none()
+    })
+}

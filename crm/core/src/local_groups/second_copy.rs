@@ -1,0 +1,73 @@
+//! A second copy of a group that a readiness check has found (AS6).
+
+use super::{Effect, LocalGroups};
+use crate::consensus::View;
+use crate::data::packet::{GroupPhase, Message, OtherCopy, Report};
+use crate::data::readiness::{ReadinessFault, ReadinessReport};
+use crate::env::Env;
+use crate::outbox::Outbox;
+use crate::rules::Rules;
+use crate::types::id::{GroupId, NodeId, ResourceId};
+
+/// The first protocol version with [`Message::CopyStopped`].
+const COPY_STOPPED_SINCE: u8 = 4;
+
+impl<R: Rules> LocalGroups<R> {
+    /// Checks these resources again, and stops those that run.
+    pub(crate) fn stop_copy(&mut self, env: &Env, group: &GroupId, resources: &[ResourceId]) {
+        self.executor.recheck(env.now, group, resources);
+        self.report_again();
+    }
+
+    /// On the coordinator: a reachable node whose reported copy forbids a grant to `successor`.
+    ///
+    /// An owner's restarts do not wait for it, because the supposed copy may be the owner's own,
+    /// seen through a `check`. Such a report ends once the group runs nowhere.
+    pub(crate) fn reported_copy(
+        &self,
+        view: View<'_, R>,
+        group: &GroupId,
+        successor: &NodeId,
+    ) -> Option<OtherCopy> {
+        view.env.config.as_ref()?.group(group).filter(|group| !group.is_stateless())?;
+        let peers = view.peers().iter().filter(|(_, peer)| peer.alive && !peer.is_proved_dead());
+        let reports = peers.filter_map(|(node, peer)| Some((node, peer.report.as_ref()?)));
+        let (node, _) = reports.chain([(&view.env.id, &self.report)]).find(|(node, report)| {
+            let found = report.readiness.as_ref().and_then(|checks| checks.groups.get(group));
+            let mut faults = found.into_iter().flat_map(|found| &found.faults);
+            *node != successor && faults.any(ReadinessFault::is_copy_left_running)
+        })?;
+        Some(OtherCopy { node: node.clone(), phase: GroupPhase::Running })
+    }
+
+    /// Clients may have learnt a second copy's address, and keep it for many minutes. So the owner
+    /// has to announce its own again. `next` is the report that replaces the present one.
+    pub(super) fn report_stopped_copies(
+        &self,
+        view: View<'_, R>,
+        findings: Option<&ReadinessReport>,
+        next: &Report,
+        out: &mut Outbox<Effect>,
+    ) {
+        let applied = view.applied().filter(|_| findings.is_some());
+        let Some(applied) = applied else { return };
+        let stopped = self.report.groups.iter().filter(|(id, before)| {
+            before.phase == GroupPhase::Stopping
+                && next.groups.get(*id).is_some_and(|now| now.phase.is_stopped())
+        });
+        let owners = stopped.filter_map(|(id, _)| {
+            let owner = applied.record.owner(id).filter(|owner| **owner != view.env.id)?;
+            let understands = *view.members.versions().get(owner)? >= COPY_STOPPED_SINCE;
+            understands.then(|| (owner.clone(), id.clone()))
+        });
+        for (owner, group) in owners.collect::<Vec<_>>() {
+            out.send(&owner, Message::CopyStopped(group));
+        }
+    }
+
+    pub(crate) fn on_copy_stopped(&mut self, view: View<'_, R>, group: &GroupId) {
+        if view.owns(group) {
+            self.executor.announce(view.env.now, [group]);
+        }
+    }
+}

@@ -1,0 +1,72 @@
+//! Stops the local groups in order when the node leaves (R14).
+
+use super::LocalGroups;
+use super::known_groups::known_groups;
+use crate::consensus::View;
+use crate::data::packet::GroupPhase;
+use crate::execution::Want;
+use crate::model::Cluster;
+use crate::placement::stop_order;
+use crate::rules::Rules;
+use crate::types::id::GroupId;
+use crate::types::time::Span;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+impl<R: Rules> LocalGroups<R> {
+    /// All groups must stop, including dropped ones. A group is held until the groups that start
+    /// after it have stopped. A failed stop delays no other group.
+    pub(super) fn stop_in_turn(
+        &self,
+        view: View<'_, R>,
+        cluster: &Arc<Cluster>,
+    ) -> BTreeMap<GroupId, Want> {
+        let cluster = &known_groups(view, cluster);
+        let reports = self.executor.reports();
+        let mut held: BTreeSet<GroupId> = BTreeSet::new();
+        let mut wants = BTreeMap::new();
+        for group in stop_order(cluster).iter().filter_map(|id| cluster.group(id)) {
+            let want = if held.contains(&group.id) { Want::Hold } else { Want::Stop };
+            wants.insert(group.id.clone(), want);
+            let goes_on = reports.get(&group.id).is_some_and(|report| {
+                !report.phase.is_stopped() && report.phase != GroupPhase::StopFailed
+            });
+            if goes_on {
+                held.extend(group.starts_after.iter().cloned());
+            }
+        }
+        wants
+    }
+}
+
+/// A leaving node stops its groups by itself if there is no coordinator to move them, if it
+/// cannot read the configuration, or if another machine has its name (R27).
+pub(super) fn shutdown_wants_stop<R: Rules>(view: View<'_, R>) -> bool {
+    let on_its_own = || {
+        view.coordinator().is_none()
+            || view.record().is_none()
+            || view.unreadable_config().is_some()
+    };
+    view.members.is_refused() || (view.members.is_leaving() && on_its_own())
+}
+
+/// How long the groups may take to stop, including dropped ones. They stop in reverse start
+/// order.
+pub(crate) fn longest_stop<R: Rules>(view: View<'_, R>) -> Span {
+    let Some(cluster) = &view.env.config else { return Span::ZERO };
+    let cluster = &known_groups(view, cluster);
+    let mut begins: BTreeMap<GroupId, Span> = BTreeMap::new();
+    let mut longest = Span::ZERO;
+    for group in stop_order(cluster).iter().filter_map(|id| cluster.group(id)) {
+        let own = group.resources.iter().fold(Span::ZERO, |sum, r| sum + r.timeouts.stop);
+        let stopped = begins.get(&group.id).copied().unwrap_or_default() + own;
+        longest = longest.max(stopped);
+        for base in &group.starts_after {
+            let begin = begins.entry(base.clone()).or_default();
+            *begin = stopped.max(*begin);
+        }
+    }
+    let services = cluster.everywhere.iter().flat_map(|service| &service.resources);
+    let last = services.map(|resource| resource.timeouts.stop).max().unwrap_or_default();
+    (longest + last).min(Span::secs(600))
+}

@@ -1,0 +1,230 @@
+//! Decides whether each group is to run, stop or stay as it is, and tells the executor.
+
+use super::repair_without_quorum::is_banned;
+use super::replicas::stands_before_promotion;
+use super::shutdown::shutdown_wants_stop;
+use super::{Effect, LocalGroups};
+use crate::consensus::View;
+use crate::data::operation::DataWord;
+use crate::data::packet::GroupPhase;
+use crate::data::record::{Failures, GrantState, Record};
+use crate::env::Env;
+use crate::execution::Want;
+use crate::model::Group;
+use crate::outbox::Outbox;
+use crate::rules::{Rule, Rules};
+use crate::types::id::{GroupId, NodeId};
+use crate::watchdog::Watchdog;
+use std::collections::BTreeMap;
+
+impl<R: Rules> LocalGroups<R> {
+    pub(super) fn update_executor(
+        &mut self,
+        view: View<'_, R>,
+        watchdog: &Watchdog,
+        out: &mut Outbox<Effect>,
+    ) {
+        let now = view.env.now;
+        self.update_established(view);
+        self.check_reports(view, out);
+        let Some(applied) = view.applied().cloned() else {
+            let mut wants = match &view.env.config {
+                Some(cluster) if shutdown_wants_stop(view) => self.stop_in_turn(view, cluster),
+                _ => self.wants_before_joining(view),
+            };
+            self.needs.amend(&mut wants);
+            self.hold_for_standby_hooks(&mut wants, out);
+            self.executor.words(now, BTreeMap::new());
+            self.executor.want(now, &wants);
+            self.report_again();
+            return;
+        };
+        let record = &applied.record;
+        // R10: it has applied its newest persisted record, of its own epoch.
+        let newest = record.stamp == view.stamp()
+            && record.stamp == view.durable().stamp
+            && record.stamp.epoch == view.stored().epoch;
+        let may_start =
+            (newest || !R::holds(Rule::Restamp)) && view.lease_holds() && view.fork().is_none();
+        // R13, H18: a node whose watchdog the others rely on runs nothing without a lease.
+        // Otherwise no node can take a running group without powering this machine off first.
+        let lapsed = watchdog.lease_protects(view) && !view.lease_holds();
+        let ending = shutdown_wants_stop(view);
+        let mut wants: BTreeMap<GroupId, Want> = BTreeMap::new();
+        self.waits_for_base = false;
+        for group in &applied.cluster.groups {
+            let want = match record.grants.get(&group.id) {
+                _ if stands_before_promotion(view.env, group, record) => Want::Stop,
+                Some(grant) if grant.owner == view.env.id && grant.state == GrantState::Held => {
+                    let cleared = may_start
+                        && !is_banned::<R>(view.env, &group.id, record)
+                        && !self.waits_for_other_copy(&group.id);
+                    if cleared {
+                        self.established.entry(group.id.clone()).or_insert(grant.since);
+                    }
+                    if (cleared && self.holds_followed_role(group))
+                        || self.repairs_alone(view, group)
+                    {
+                        let waits = self.waits_for_base(view.env, group, record);
+                        self.waits_for_base |= waits;
+                        if waits { Want::Hold } else { Want::Run }
+                    } else if lapsed {
+                        Want::Stop
+                    } else {
+                        Want::Hold
+                    }
+                }
+                _ => Want::Stop,
+            };
+            let want = self.silence_wants(view, group).unwrap_or(want);
+            wants.insert(group.id.clone(), want);
+        }
+        // A group that the configuration dropped stops when its turn has come, and not as soon as
+        // its definition is gone.
+        for (id, grant) in &record.grants {
+            let dropped = applied.cluster.group(id).is_none();
+            if dropped && grant.owner == view.env.id && grant.state == GrantState::Held && !lapsed {
+                wants.insert(id.clone(), Want::Hold);
+            }
+        }
+        if ending && lapsed {
+            // The watchdog leaves no time to stop the groups one after another.
+            wants.values_mut().for_each(|want| *want = Want::Stop);
+        } else if ending {
+            wants = self.stop_in_turn(view, &applied.cluster);
+        }
+        self.needs.amend(&mut wants);
+        self.hold_for_standby_hooks(&mut wants, out);
+        let told = applied.cluster.groups.iter();
+        self.executor.words(
+            now,
+            told.map(|group| (group.id.clone(), data_word(view, group, record))).collect(),
+        );
+        // Begin maintenance before the new wanted states are set, and end it after them. Otherwise
+        // the executor would act on the old ones.
+        let maintenance = record.intents.maintenance.is_some();
+        if maintenance {
+            self.executor.maintenance(now, true);
+        }
+        self.executor.want(now, &wants);
+        if self.executor.is_in_maintenance() {
+            // Anything may be started by hand meanwhile, so the next start is a first one (R22).
+            self.established.clear();
+            self.maintenance_ended = (!maintenance).then_some((record.stamp, now));
+            if !maintenance {
+                self.reconsider();
+            }
+        }
+        self.executor.maintenance(now, maintenance);
+        self.executor.restarts(now, &record.intents.restarts);
+        for group in record.intents.forget.difference(&self.forgotten) {
+            self.executor.clear(now, Some(group));
+        }
+        self.forgotten.clone_from(&record.intents.forget);
+        if let Some((incarnation, number)) = record.failures_counted.get(&view.env.id)
+            && *incarnation == view.env.incarnation
+        {
+            // These failures were counted in a record that this node missed. Any that the present
+            // record lacks were cleared in between. The record keeps nothing for a dropped group
+            // without an owner, so their absence proves nothing there.
+            let counted = self.executor.failures().iter().filter(|f| f.number <= *number);
+            let kept = |group: &GroupId| {
+                applied.cluster.group(group).is_some() || record.owner(group).is_some()
+            };
+            for group in counted.map(|failure| &failure.group).filter(|group| kept(group)) {
+                if !self.failures_known.contains(group) {
+                    self.failures_known.push(group.clone());
+                }
+            }
+            self.executor.failures_counted(*number);
+        }
+        self.clear_executor(view.env, &record.failures.clone());
+        self.report_again();
+    }
+
+    /// R17: before this daemon has applied a record it leaves every group as it is, except those
+    /// that it repairs alone or has taken on silence.
+    fn wants_before_joining(&self, view: View<'_, R>) -> BTreeMap<GroupId, Want> {
+        // All groups known here, including those that only an earlier configuration names.
+        let known = self.executor.reports().into_keys();
+        let mut wants: BTreeMap<GroupId, Want> = known.map(|id| (id, Want::Hold)).collect();
+        for group in view.env.config.iter().flat_map(|cluster| &cluster.groups) {
+            let repair = || self.repairs_alone(view, group).then_some(Want::Run);
+            if let Some(want) = self.silence_wants(view, group).or_else(repair) {
+                wants.insert(group.id.clone(), want);
+            }
+        }
+        wants
+    }
+
+    /// I7: a grant may be older than this node's knowledge of its own role. Unknown is never a
+    /// role.
+    pub(super) fn holds_followed_role(&self, group: &Group) -> bool {
+        let Some(follow) = &group.follow else { return true };
+        let held = self.roles.get(&follow.service).and_then(|report| report.role.as_ref());
+        let fits = |role: &String| *role == follow.role || Some(role) == follow.otherwise.as_ref();
+        held.is_some_and(fits) || !R::holds(Rule::RoleIsFollowed)
+    }
+
+    /// Whether a stopped group must wait for one that it starts after, and that is also granted to
+    /// this node. Normally the coordinator keeps the order. But a machine that reboots before it is
+    /// declared dead still has all its grants, and must start everything again.
+    fn waits_for_base(&self, env: &Env, group: &Group, record: &Record) -> bool {
+        let runs = |id: &GroupId| self.executor.phase(id) == GroupPhase::Running;
+        let down =
+            matches!(self.executor.phase(&group.id), GroupPhase::Unknown | GroupPhase::Stopped);
+        down && group.starts_after.iter().any(|base| {
+            let here = record
+                .grants
+                .get(base)
+                .is_some_and(|grant| grant.owner == env.id && grant.state == GrantState::Held);
+            here && !runs(base)
+        })
+    }
+
+    /// A failure that the record no longer knows was cleared or has expired: try again.
+    fn clear_executor(
+        &mut self,
+        env: &Env,
+        failures: &BTreeMap<GroupId, BTreeMap<NodeId, Failures>>,
+    ) {
+        let now = env.now;
+        let known: Vec<GroupId> = failures
+            .iter()
+            .filter(|(_, nodes)| nodes.contains_key(&env.id))
+            .map(|(group, _)| group.clone())
+            .collect();
+        let cleared: Vec<GroupId> =
+            self.failures_known.iter().filter(|group| !known.contains(group)).cloned().collect();
+        for group in cleared {
+            self.executor.clear(now, Some(&group));
+        }
+        self.failures_known = known;
+    }
+}
+
+/// The facts about a group's data that are passed to its agents (I8). The record is committed,
+/// and has named this daemon instance as the owner. The deaths in the grant are as old as the
+/// grant, so nothing that needs it was given to another node since. A node that is reachable
+/// again, with the same or a later instance, no longer counts as dead.
+fn data_word<R: Rules>(view: View<'_, R>, group: &Group, record: &Record) -> DataWord {
+    let is_banned = |node: &NodeId| record.is_stale(&group.id, node);
+    let nodes = view.env.config.iter().flat_map(|cluster| &cluster.nodes).map(|node| &node.id);
+    let mut others =
+        nodes.filter(|node| **node != view.env.id).filter(|node| group.may_run_on(node)).peekable();
+    let freshest = !is_banned(&view.env.id) && others.peek().is_some() && others.all(is_banned);
+    let held = record
+        .grants
+        .get(&group.id)
+        .filter(|grant| grant.owner == view.env.id && grant.state == GrantState::Held);
+    let deaths = held.into_iter().flat_map(|grant| &grant.deaths);
+    let peers_dead = deaths.filter(|(node, run)| {
+        let peer = view.peers().get(*node);
+        peer.is_some_and(|peer| !peer.alive && peer.session.live() == Some(**run))
+    });
+    DataWord {
+        freshest,
+        peers_dead: peers_dead.map(|(node, _)| node.clone()).collect(),
+        roles: None,
+    }
+}

@@ -1,0 +1,148 @@
+//! The order in which a coordinator commits, fences, carries out commands and plans.
+
+use super::Node;
+use crate::data::record::Record;
+use crate::model::Cluster;
+use crate::planning::finish_plan;
+use crate::rules::Rules;
+use crate::types::id::NodeId;
+use crate::types::time::Span;
+
+impl<R: Rules> Node<R> {
+    /// One pass of the coordinator's control loop.
+    pub(super) fn coordinate(&mut self) {
+        if self.base.view().coordinating().is_none() {
+            return;
+        }
+
+        if self.base.view().coordinator_lease_left() == Span::ZERO {
+            if self.fences.awaits_proof(self.base.view())
+                && !self.watchdog.lease_protects(self.base.view())
+            {
+                // Nothing is started, committed or counted meanwhile.
+                return self.local.reconsider();
+            }
+            return self.give_way("its lease has expired because it reaches no quorum", Span::ZERO);
+        }
+        if self.run(|node, out| {
+            node.base.consensus.outbid_higher_epoch(&node.base.env, &node.base.members, out)
+        }) {
+            return;
+        }
+
+        self.run(|node, out| {
+            node.base.consensus.commit_if_decided(&node.base.env, &node.base.members, out)
+        });
+        if !self.planner.take_due_plan(self.base.view(), self.commands.has_queued()) {
+            return;
+        }
+
+        if self.fences.must_give_way(self.base.view(), self.local.report()) {
+            let timing = self.base.env.timing;
+            let why = "a stop failed here, and another node must lead to fence this one";
+            return self.give_way(why, timing.deadtime * 3 + timing.election * 4);
+        }
+        self.run(|node, out| {
+            node.fences.fence_nodes_that_need_it(node.base.view(), &node.witness_store, out)
+        });
+
+        match self.base.view().awaits_follower_until() {
+            Some(_) => self.planner.replan(),
+            None => self.plan(),
+        }
+    }
+
+    /// Makes the next record from commands, reports and placement, and proposes it if it differs.
+    fn plan(&mut self) {
+        let view = self.base.view();
+        let (Some(current), Some(term), Some(_)) =
+            (view.record(), view.coordinating(), &view.env.config)
+        else {
+            return;
+        };
+        let mut next = current.successor(term.epoch);
+
+        let mut replies = Vec::new();
+        while let Some((origin, command)) = self.commands.next_queued() {
+            let reply = self.run(|node, out| {
+                node.commands.execute(
+                    node.base.view(),
+                    &node.local,
+                    &node.planner,
+                    &node.maintenance,
+                    &mut next,
+                    origin,
+                    command,
+                    out,
+                )
+            });
+            replies.extend(reply);
+        }
+
+        let maintenance_ends = self.maintenance.end_maintenance(self.base.view(), &mut next);
+        self.planner.plan_again_at(maintenance_ends);
+        self.planner.plan_again_at(self.fences.next_retry(self.base.env.now));
+
+        let in_force = self.run(|node, out| {
+            node.planner.update_record(
+                node.base.view(),
+                &node.witness_store,
+                &node.local,
+                &mut next,
+                out,
+            )
+        });
+        if let Some(cluster) = in_force {
+            self.plan_grants(&mut next, &cluster);
+        }
+
+        if finish_plan(self.base.view(), &mut next) || !replies.is_empty() {
+            self.run(|node, out| {
+                node.base.consensus.propose(&node.base.env, &node.base.members, next, replies, out)
+            });
+        }
+    }
+
+    /// The first two steps may send heartbeats, which can spend a proof (R12). The last one must not use that proof any more, so each is a call of its own.
+    fn plan_grants(&mut self, next: &mut Record, cluster: &Cluster) {
+        let survey = self.run(|node, out| {
+            node.planner.survey(node.base.view(), &node.local, next, cluster, out)
+        });
+        let placement = self.run(|node, out| {
+            node.planner.place_groups(
+                node.base.view(),
+                &node.local,
+                &node.readiness,
+                next,
+                cluster,
+                &survey,
+                out,
+            )
+        });
+        self.run(|node, out| {
+            node.planner.change_grants(
+                node.base.view(),
+                &node.local,
+                next,
+                cluster,
+                survey,
+                placement,
+                out,
+            )
+        });
+    }
+
+    pub(super) fn give_way(&mut self, why: &str, pause: Span) {
+        self.run(|node, out| {
+            node.base.consensus.step_aside(&node.base.env, &node.base.members, why, pause, out)
+        });
+    }
+
+    /// R12: gives authority to a node's live instance, which spends the proofs about earlier ones.
+    pub(super) fn send_committed(&mut self, to: &NodeId) {
+        if let Some(notice) = self.base.view().commit_notice(to) {
+            self.base.members.spend_proof(to);
+            self.send(to, notice);
+        }
+    }
+}

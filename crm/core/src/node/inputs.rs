@@ -1,0 +1,102 @@
+//! Passes each input of the shell to its component.
+
+use super::Node;
+use crate::data::input::{Input, Shutdown};
+use crate::data::packet::Message;
+use crate::rules::Rules;
+
+impl<R: Rules> Node<R> {
+    pub(super) fn on_input(&mut self, input: Input) {
+        match input {
+            Input::Wake => {}
+            Input::Packet { link, from, incarnation, counter: _, packet } => {
+                self.on_packet(link, &from, incarnation, packet);
+            }
+            Input::Written { write } => {
+                while self.run(|node, out| {
+                    node.base.consensus.on_written(&node.base.env, &node.base.members, write, out)
+                }) {}
+            }
+            Input::WriteFailed { reason } => {
+                self.halt(format!("the store could not be written: {reason}"), true);
+            }
+
+            Input::Finished { op, result } => self.local.on_finished(&self.base.env, op, result),
+            Input::Changed { group, resource, what } => {
+                self.local.on_changed(&self.base.env, group, resource, what)
+            }
+            Input::RoleSeen { service, report } => self.local.on_role(service, report),
+            Input::Checked { run, health, wavering } => self
+                .run(|node, out| node.local.on_checked(&node.base.env, run, health, wavering, out)),
+            Input::Reprobed { run, request } => self.local.on_reprobed(run, request),
+
+            Input::Fenced { request, result } => {
+                self.run(|node, out| node.fences.on_fenced(node.base.view(), request, result, out))
+            }
+            Input::PowerRead { target, device, on, asked } => {
+                self.fences.on_power_read(self.base.view(), &target, device, on, asked);
+            }
+            Input::MiswiredRecalled { target, device } => {
+                self.fences.on_miswired_recalled(&self.base.env, target, device)
+            }
+            Input::DevicesAct { within } => self.local.on_devices_measured(within),
+            Input::Pinged { answered } => {
+                self.local.on_silence_pinged(answered);
+                self.run(|node, out| node.fences.on_coordinator_pinged(answered, out));
+                self.base.consensus.on_pinged(answered);
+            }
+
+            Input::Operator { request, command } => self.run(|node, out| {
+                node.commands.on_operator(node.base.view(), request, command, out)
+            }),
+            Input::StatusWanted { request } => {
+                self.run(|node, out| node.commands.on_status_wanted(node.base.view(), request, out))
+            }
+            Input::DraftSeen { digest } => {
+                self.run(|node, out| node.draft.on_draft(node.base.view(), digest, out))
+            }
+            Input::TellKeys { to, change } => self.send(&to, Message::Keys(change)),
+            Input::WatchdogArmed { armed } => {
+                self.watchdog.on_armed(armed);
+                self.local.report_again();
+                self.local.reconsider();
+            }
+            Input::Readiness(input) => self.run(|node, out| {
+                node.readiness.on_input(node.base.view(), &node.local, input, out)
+            }),
+            Input::WitnessStore { id, answer } => {
+                if let Some(sent) = self.run(|node, out| {
+                    node.witness_store.on_store_answer(&node.base.env, id, answer, out)
+                }) {
+                    self.run(|node, out| {
+                        node.witness_store.use_store_content(
+                            node.base.view(),
+                            &node.watchdog,
+                            sent,
+                            out,
+                        )
+                    });
+                    self.run(|node, out| {
+                        node.witness_store.finish_answer(node.base.view(), &node.watchdog, out)
+                    });
+                }
+            }
+            Input::WitnessKeysChanged => self.witness_store.probe_now(&self.base.env),
+
+            Input::Shutdown { how: Shutdown::Leave } => {
+                self.run(|node, out| node.leaving.begin_leaving(node.base.view(), out))
+            }
+            Input::Shutdown { how: Shutdown::Keep } => {
+                self.run(|node, out| {
+                    node.base.consensus.step_down(
+                        &node.base.env,
+                        &node.base.members,
+                        "the daemon is being upgraded",
+                        out,
+                    )
+                });
+                self.halt("stopped; what runs here keeps running".to_owned(), false);
+            }
+        }
+    }
+}

@@ -1,0 +1,135 @@
+//! What a shell can ask a node, or tell it, besides inputs and outputs.
+
+use super::Node;
+use crate::data::dropped_packets::DroppedPackets;
+use crate::data::readiness::{ReadinessFault, ReadinessOrder, Subject};
+use crate::data::status::Status;
+use crate::data::witness_store::StoreValue;
+use crate::maintenance::MaintenanceSeen;
+use crate::rules::Rules;
+use crate::status::Snapshot;
+use crate::types::id::{GroupId, LockId, NodeId, Stamp, StoreId};
+use crate::types::time::Time;
+use std::collections::BTreeMap;
+
+impl<R: Rules> Node<R> {
+    /// This node's own view; complete if it coordinates.
+    #[must_use]
+    #[inline(never)]
+    pub fn status(&self, now: Time) -> Status {
+        self.snapshot().status(now)
+    }
+
+    /// Whether the last input was an accepted packet: a new one, from a daemon instance that has
+    /// proved itself live. A shell may learn a sender's address only from such packets.
+    #[must_use]
+    pub fn accepted(&self) -> bool {
+        self.base.members.accepted()
+    }
+
+    /// The counts of authentic packets that were ignored.
+    #[must_use]
+    pub fn refused(&self) -> DroppedPackets {
+        self.base.members.dropped_packets()
+    }
+
+    /// Names the lock that this daemon holds on its state directory. A peer admits an instance at
+    /// once if the previous one held the same lock.
+    pub fn holds_lock(&mut self, lock: LockId) {
+        self.base.members.note_lock(lock);
+    }
+
+    /// The shell announces this node's link addresses whenever this changes to another `Some`.
+    ///
+    /// A peer may be late because a machine with the same addresses has drawn its packets away.
+    /// A clone announces too, because it must receive its refusal. One announcement can lose
+    /// against the original's, so an instance that was never admitted repeats it each dead time,
+    /// even if it has not received anything yet.
+    #[must_use]
+    pub fn link_announcement(&self) -> Option<u64> {
+        self.base.members.announcement_round(&self.base.env, self.base.view().applied().is_some())
+    }
+
+    /// The highest version that each other node has shown. A shell keeps it over restarts, for nodes that are down then.
+    #[must_use]
+    pub fn versions(&self) -> &BTreeMap<NodeId, u8> {
+        self.base.members.versions()
+    }
+
+    /// Restores the versions that an earlier daemon instance saw. Versions seen by this one replace
+    /// them.
+    pub fn recall_versions(&mut self, shown: BTreeMap<NodeId, u8>) {
+        self.base.members.restore_versions(shown);
+    }
+
+    /// Whether every node of the cluster, with its witness, understands that version: a newer field of the record is
+    /// left at its default until then. It stays so while the record holds anything of that version.
+    #[must_use]
+    pub fn all_understand(&self, minor: u8) -> bool {
+        self.base.view().all_understand(minor)
+    }
+
+    /// The first node that does not understand that version or has not shown it yet, with the
+    /// version that it has shown.
+    #[must_use]
+    pub fn too_old_for(&self, minor: u8) -> Option<(NodeId, Option<u8>)> {
+        self.base.view().too_old_for(minor)
+    }
+
+    /// The check that has been due for longest, of those that the shell can begin now. It stays
+    /// due until the shell answers it.
+    #[must_use]
+    pub fn readiness_due(
+        &self,
+        now: Time,
+        can_begin: impl Fn(&Subject) -> bool,
+    ) -> Option<ReadinessOrder> {
+        self.readiness.readiness_due(self.base.view(), &self.local, now, can_begin)
+    }
+
+    /// Why this node could not take the group over, by its own checks.
+    #[must_use]
+    pub fn unready_here(&self, group: &GroupId) -> Option<&ReadinessFault> {
+        self.readiness.report()?.first_fault(group)
+    }
+
+    /// The state to pass to the next daemon instance, if the machine has not rebooted.
+    #[must_use]
+    pub fn maintenance_seen(&self) -> Option<MaintenanceSeen> {
+        self.maintenance.maintenance_seen()
+    }
+
+    /// The newest value that this node has seen in the store.
+    #[must_use]
+    pub fn witness_store_value(&self) -> Option<&StoreValue> {
+        self.witness_store.witness_store_value()
+    }
+
+    /// The version of the newest record here, which may not be committed yet.
+    #[must_use]
+    pub fn stamp(&self) -> Stamp {
+        self.base.view().stamp()
+    }
+
+    /// The highest write counter that this node knows of each peer's store (H20).
+    pub fn writes_known(&self) -> impl Iterator<Item = (StoreId, u64)> {
+        self.base.view().peers().values().filter_map(|peer| peer.writes)
+    }
+}
+
+impl<R: Rules> Node<R> {
+    pub(super) fn snapshot(&self) -> Snapshot<'_, R> {
+        Snapshot {
+            view: self.base.view(),
+            watchdog: &self.watchdog,
+            witness_store: &self.witness_store,
+            fences: &self.fences,
+            local: &self.local,
+            readiness: &self.readiness,
+            planner: &self.planner,
+            maintenance: &self.maintenance,
+            draft: &self.draft,
+            role_changes: &self.role_changes,
+        }
+    }
+}

@@ -1,0 +1,200 @@
+//! The status of each group, and the reasons for it.
+
+use super::Snapshot;
+use super::needs::awaited_need;
+use crate::data::compat::status as compat;
+use crate::data::packet::GroupPhase;
+use crate::data::record::{Grant, GrantState, Record};
+use crate::data::status::{GroupStatus, Reason, Reasons, WithoutQuorum};
+use crate::local_groups::other_node;
+use crate::model::{Fencing, Group};
+use crate::placement::removed_resources::Leftovers;
+use crate::rules::Rules;
+use crate::types::id::{GroupId, NodeId};
+use crate::types::time::Time;
+use std::collections::BTreeMap;
+
+impl<R: Rules> Snapshot<'_, R> {
+    pub(super) fn group_statuses(&self, now: Time) -> Vec<GroupStatus> {
+        let (Some(cluster), Some(record)) = (&self.view.env.config, self.view.record()) else {
+            return Vec::new();
+        };
+        let leftovers = Leftovers::default();
+        cluster.groups.iter().map(|spec| self.group_status(spec, record, &leftovers, now)).collect()
+    }
+
+    fn group_status(
+        &self,
+        spec: &Group,
+        record: &Record,
+        leftovers: &Leftovers,
+        now: Time,
+    ) -> GroupStatus {
+        let id = &spec.id;
+        let taken = self
+            .local
+            .runs_on_silence(self.view, spec)
+            .then(|| Grant::held(self.view.env.id.clone(), record.stamp));
+        let grant = taken.as_ref().or(record.grants.get(id));
+        let owner = grant.map(|grant| grant.owner.clone());
+        let reported = |node: &NodeId| {
+            let report = if *node == self.view.env.id {
+                Some(self.local.report())
+            } else {
+                self.view.peers().get(node).and_then(|peer| peer.report.as_ref())
+            };
+            report.and_then(|report| report.groups.get(id)).cloned()
+        };
+        let of_owner = grant.and_then(|grant| {
+            reported(&grant.owner)
+                .filter(|said| !(said.phase.is_stopped() && self.may_have_started(grant)))
+        });
+        let choice = self.planner.choice(id);
+        let mut elsewhere = BTreeMap::new();
+        for node in self.view.peers().keys().chain([&self.view.env.id]) {
+            if Some(node) == owner.as_ref() || self.was_proved_off(node, grant) {
+                continue;
+            }
+            if let Some(report) = reported(node)
+                && !report.phase.is_stopped()
+            {
+                elsewhere.insert(node.clone(), report.phase);
+            }
+        }
+        let placed = choice.map(|choice| choice.reason.0.clone()).unwrap_or_default();
+        let mut reasons = self.reason_without_quorum(spec).map_or(placed, |reason| vec![reason]);
+        let runs = of_owner.as_ref().is_some_and(|report| report.phase == GroupPhase::Running);
+        let held = grant.filter(|grant| grant.state == GrantState::Held && taken.is_none());
+        if let Some(grant) = held.filter(|_| choice.is_some() && !runs)
+            && let Some(copy) = self.local.other_copy(self.view, id, &grant.owner)
+            && (copy.is_known() || record.intents.maintenance.is_none())
+        {
+            reasons = vec![Reason::OtherCopy(copy)];
+        }
+        let successor = choice.and_then(|choice| choice.node.as_ref()).filter(|_| owner.is_none());
+        if let Some(copy) = successor.and_then(|node| self.local.reported_copy(self.view, id, node))
+        {
+            reasons = vec![Reason::OtherCopy(copy)];
+        }
+        let unmet_needs = self.unmet_on(spec, owner.as_ref());
+        if held.is_some() && of_owner.as_ref().is_some_and(|it| it.phase == GroupPhase::Stopped) {
+            reasons = awaited_need(&unmet_needs).map_or(reasons, |reason| vec![reason]);
+        }
+        let unowned = self.view.env.config.as_ref().filter(|_| owner.is_none());
+        if let Some((group, node)) = unowned.and_then(|it| leftovers.waits_for(it, spec, record)) {
+            reasons = vec![Reason::AwaitsFormerGroup { node: node.clone(), group: group.clone() }];
+        }
+        if let Some(removal) = self.view.removal() {
+            reasons = vec![Reason::NoCoordinator(removal)];
+        }
+        if let (Some(owner), Some(report)) = (&owner, &of_owner) {
+            reasons.extend(report.reason.clone().map(|text| Reason::Reported { text }));
+            if report.phase == GroupPhase::StopFailed {
+                reasons.push(self.after_failed_stop(id, owner, record));
+            }
+        }
+        if reasons.is_empty() {
+            let confirm =
+                self.view.useful_confirmations().filter(|_| self.view.coordinator().is_none());
+            reasons.extend(owner.clone().map(|node| Reason::Granted { node }));
+            if owner.is_none() || confirm.is_some() {
+                reasons.push(Reason::NoCoordinator(self.view.why_no_coordinator()));
+            }
+            reasons.extend(confirm.map(|nodes| Reason::ConfirmDead { nodes }));
+        }
+        let reasons = Reasons(reasons);
+        let decisions = self.planner.decisions(id);
+        let failures = record.failures.get(id).cloned().unwrap_or_default();
+        GroupStatus {
+            check_fault: of_owner.as_ref().and_then(|report| report.check_fault.clone()),
+            frozen: of_owner.as_ref().and_then(|report| report.frozen.clone()),
+            data: self.data_status(spec),
+            readiness: self.readiness.readiness_for(self.view, self.local, spec, owner.as_ref()),
+            in_use: of_owner.as_ref().and_then(|report| report.in_use.clone()),
+            id: id.clone(),
+            ending: grant.is_some_and(|grant| grant.state == GrantState::Ending),
+            phase: match (&owner, of_owner) {
+                (None, _) => GroupPhase::Stopped,
+                (Some(_), Some(report)) => report.phase,
+                (Some(_), None) => GroupPhase::Unknown,
+            },
+            owner,
+            reason: reasons.to_string(),
+            reasons,
+            verdicts: choice.map(|choice| choice.verdicts.clone()).unwrap_or_default(),
+            stopped_by_operator: record.intents.stopped.contains(id),
+            pinned_to: record.intents.pins.get(id).cloned(),
+            failures: failures
+                .iter()
+                .map(|(node, failures)| (node.clone(), compat::failures_text(id, failures)))
+                .collect(),
+            failure_details: failures,
+            failed_last: self.planner.failed_last(id),
+            bans: record.bans.get(id).cloned().unwrap_or_default(),
+            elsewhere,
+            resources: self.local.executor().resources(id),
+            decisions: decisions.iter().map(compat::decision_text).collect(),
+            decision_details: decisions,
+            tries_again_in: self.planner.retry_at(id).map(|at| at.since(now)),
+            follows: spec.follow.clone(),
+            needs: spec.needs.clone(),
+            unmet_needs,
+            without_quorum: self.without_quorum(spec, now),
+        }
+    }
+
+    fn without_quorum(&self, group: &Group, now: Time) -> Option<WithoutQuorum> {
+        if self.local.runs_on_silence(self.view, group)
+            || self.local.repairs_alone(self.view, group)
+        {
+            return Some(WithoutQuorum::Maintained);
+        }
+        self.local.takes_in(self.view, group, now).map(WithoutQuorum::StartsIn)
+    }
+
+    /// Why the group is on this node, if the node maintains it without a quorum.
+    fn reason_without_quorum(&self, group: &Group) -> Option<Reason> {
+        if self.local.runs_on_silence(self.view, group) {
+            return Some(Reason::TookOverUnfenced { node: other_node(self.view)?.clone() });
+        }
+        self.local.repairs_alone(self.view, group).then_some(Reason::MaintainedAlone)
+    }
+
+    /// Whether the owner is silent, and this node has no report of it since the grant.
+    fn may_have_started(&self, grant: &Grant) -> bool {
+        let silent = self.view.peers().get(&grant.owner).filter(|peer| !peer.alive);
+        silent
+            .and_then(|peer| peer.report.as_ref())
+            .is_some_and(|report| report.obeyed < grant.since)
+    }
+
+    /// R21: the node is fenced or reset, if possible. Otherwise only the operator can help.
+    fn after_failed_stop(&self, group: &GroupId, owner: &NodeId, record: &Record) -> Reason {
+        let device = self.view.env.config.as_ref().is_some_and(|cluster| cluster.has_device(owner));
+        let another =
+            *owner != self.view.env.id || self.view.peers().values().any(|peer| peer.alive);
+        if record.intents.maintenance.is_none() && device && another {
+            return Reason::OwnerIsFenced { node: owner.clone() };
+        }
+        if record.intents.maintenance.is_none() && !device && record.armed.contains_key(owner) {
+            return Reason::OwnerIsReset { node: owner.clone() };
+        }
+        let failures = record.failures.get(group).and_then(|nodes| nodes.get(owner));
+        let resource = compat::last_failure(&failures.cloned().unwrap_or_default()).0.to_owned();
+        Reason::StopByHand { node: owner.clone(), group: group.clone(), resource }
+    }
+
+    /// Whether the last report of a node proves nothing any more: it is proved dead, or it is silent
+    /// and the group was granted elsewhere since, which with devices takes a proof (R11). That proof
+    /// itself is forgotten with its epoch.
+    fn was_proved_off(&self, node: &NodeId, grant: Option<&Grant>) -> bool {
+        let Some(peer) = self.view.peers().get(node) else { return false };
+        let devices =
+            self.view.env.config.as_ref().is_some_and(|cluster| cluster.fencing != Fencing::None);
+        let older = peer
+            .report
+            .as_ref()
+            .is_some_and(|report| grant.is_some_and(|grant| report.obeyed < grant.since));
+        peer.is_proved_dead() || (devices && !peer.alive && older)
+    }
+}
