@@ -1,4 +1,5 @@
-//! A node leaves the cluster cleanly: it asks the coordinator, waits for its groups to stop, and exits (R14).
+//! A node leaves the cluster cleanly: it asks the coordinator, waits for its groups to stop, and
+//! exits (R14).
 
 use crate::commands::Commands;
 use crate::consensus::View;
@@ -58,7 +59,8 @@ impl Leaving {
         self.until
     }
 
-    /// The number of the last request. These numbers count down from the highest one, which no shell reaches.
+    /// The number of the last request. These numbers count down from the highest one, which no
+    /// shell reaches.
     fn request(&self) -> RequestId {
         RequestId(u64::MAX - self.repeats)
     }
@@ -99,6 +101,7 @@ impl Leaving {
         out: &mut Outbox<Effect>,
     ) {
         let Some(until) = self.until() else { return };
+
         // A record without a configuration in force: which groups run here is not known (R14).
         let readable = view.env.config.is_some() || view.record().is_none();
         let stopped = readable && local.executor().everything_stopped();
@@ -111,6 +114,7 @@ impl Leaving {
             out.push(Effect::Halt { reason: reason.to_owned(), failed: !stopped });
             return;
         }
+
         let hands_off = view.applied().is_some_and(|o| o.record.intents.maintenance.is_some());
         // An idle node leaves normally, because the other node of a pair needs its vote.
         let is_idle =
@@ -122,6 +126,7 @@ impl Leaving {
             });
             return;
         }
+
         self.ask_again_to_leave(view, commands, out);
         let can_own = view.env.config.as_ref().is_some_and(|c| c.node(&view.env.id).is_some());
         // During maintenance its services are left as they are.
@@ -129,6 +134,7 @@ impl Leaving {
         if !stopped || !is_at_rest {
             return;
         }
+
         // This leaving node cannot apply the others' decisions, and its reports do not count (R14).
         if view.unreadable_config().is_some() {
             out.push(Effect::Halt {
@@ -146,6 +152,7 @@ impl Leaving {
             });
             return;
         }
+
         if self.leaderless_for(view.env.now, view.coordinator().is_some())
             >= view.env.timing.deadtime * 2
         {
@@ -153,6 +160,7 @@ impl Leaving {
             out.push(Effect::Halt { reason, failed: false });
             return;
         }
+
         let others = view.peers().values().any(|peer| peer.alive);
         if !others || view.record().is_none() {
             out.push(Effect::Halt {
@@ -161,9 +169,11 @@ impl Leaving {
             });
             return;
         }
+
         let agreed = view.applied().is_some_and(|applied| {
             let record = &applied.record;
             let owns = record.grants.values().any(|grant| grant.owner == view.env.id);
+
             // R14: of two voters, the one that stays must be able to continue alone.
             let votes = record.voters.contains_key(&view.env.id)
                 || record.old_voters.contains_key(&view.env.id);
@@ -178,12 +188,14 @@ impl Leaving {
                     && view.peers().get(&node.id).is_some_and(|peer| peer.alive)
             });
             let bound_by_pair = votes && (!beside_witness || another_could_lead);
+
             // The only voter would leave no node that can decide, so it waits until another voter
             // is added.
             let sole = record.voters.len() == 1 && record.voters.contains_key(&view.env.id);
             let bound = owns || sole || (pair && bound_by_pair);
             record.intents.leaving.contains(&view.env.id) && !bound
         });
+
         if agreed {
             out.push(Effect::StepDown);
             out.push(Effect::Halt { reason: "left in order".to_owned(), failed: false });

@@ -180,9 +180,9 @@ pub enum Rule {
     /// R28: a node that sees that its peer receives nothing uses its own turn to fence. Otherwise
     /// the peer fences the node that serves.
     OneWayIsLost,
-    /// R29: a standby connects under a name that no backup contains, confirms the connection, and is
-    /// promoted only with all that was acknowledged in its name. Otherwise another replica can
-    /// acknowledge commits that the promoted standby lacks.
+    /// R29: a standby connects under a name that no backup contains, confirms the connection, and
+    /// is promoted only with all that was acknowledged in its name. Otherwise another replica
+    /// can acknowledge commits that the promoted standby lacks.
     StandbyIsIdentified,
     /// R30: a primary whose log is shorter than it was stays closed until an operator chooses.
     /// Otherwise a restored backup silently replaces acknowledged commits.
@@ -196,14 +196,15 @@ pub enum Rule {
     /// Placement counts the needs that fail on a node. Otherwise a group stays on a node where it
     /// cannot serve, although another node could run it.
     NeedsAreHeeded,
-    /// R31: a witness's store is used only after it has refused a conflicting write. Without this rule
-    /// the simulated store ignores the conditions of writes, and one node overwrites the other's vote.
+    /// R31: a witness's store is used only after it has refused a conflicting write. Without this
+    /// rule the simulated store ignores the conditions of writes, and one node overwrites the
+    /// other's vote.
     StoreComparesAndSwaps,
-    /// R31: a node uses the answer of a witness in a store only when the store has confirmed the write.
-    /// Otherwise two nodes can each count its vote in one epoch.
+    /// R31: a node uses the answer of a witness in a store only when the store has confirmed the
+    /// write. Otherwise two nodes can each count its vote in one epoch.
     StoreWriteIsConfirmed,
-    /// R31: the store renews a coordinator's lease only while the value is of its epoch. Otherwise a
-    /// replaced coordinator keeps running its groups.
+    /// R31: the store renews a coordinator's lease only while the value is of its epoch. Otherwise
+    /// a replaced coordinator keeps running its groups.
     StoreConfirmsEpoch,
 }
 

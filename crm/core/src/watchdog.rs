@@ -121,6 +121,7 @@ impl Watchdog {
         if !R::holds(Rule::FeedNeedsLease) {
             return true;
         }
+
         if leased {
             // A watchdog that an earlier instance left armed keeps running even if it is no longer
             // configured.
@@ -128,6 +129,7 @@ impl Watchdog {
             // R21: without a fencing device, the watchdog ends a group that cannot be stopped.
             return ticks && !self.is_to_be_reset(view, own_report);
         }
+
         // H16: an instance that never had a lease does not feed the watchdog.
         if !self.armed {
             return false;
@@ -135,6 +137,7 @@ impl Watchdog {
         if nothing_runs || !self.lease_protects(view) {
             return true;
         }
+
         // H17: feed until S after the lease has ended, even if the stops are not finished.
         let margin = stop_margin(view);
         let in_time = self.lease_ended.is_some_and(|at| view.env.now < at + margin);

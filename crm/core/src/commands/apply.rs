@@ -35,6 +35,7 @@ pub(super) fn apply<R: Rules>(
             "compare with `crm config` and apply again",
         ));
     }
+
     let parsed =
         (view.env.parse)(text).map_err(|reason| refused(reason, "see `crm check FILE`"))?;
     if parsed.name != cluster.name {
@@ -48,6 +49,7 @@ pub(super) fn apply<R: Rules>(
     {
         return Err(too_new(newer, &node, shown));
     }
+
     if parsed.node(&view.env.id).is_none() {
         return Err(refused(
             format!("node {} coordinates and is not in this configuration", view.env.id),
@@ -63,6 +65,7 @@ pub(super) fn apply<R: Rules>(
             ));
         }
     }
+
     if let Some(cut_off) = cut_off(cluster, &parsed, |node| may_have_joined(view, next, node)) {
         return Err(refuse_to_cut_off(&cut_off));
     }
@@ -75,6 +78,7 @@ pub(super) fn apply<R: Rules>(
             "bring the missing nodes back, then apply again",
         ));
     }
+
     if let Some(Group { id, .. }) = parsed.everywhere.iter().find(|it| next.owner(&it.id).is_some())
     {
         return Err(refused(
@@ -94,6 +98,7 @@ pub(super) fn apply<R: Rules>(
             &format!("`crm stop {from}`, apply, then `crm start {from}`"),
         ));
     }
+
     let had = removed_resources::may_run(next, cluster);
     if let Some((resource, from, to)) = inherited_resource(&had, &parsed, &later) {
         return Err(refused(
@@ -130,6 +135,7 @@ pub(super) fn apply<R: Rules>(
             ),
         ));
     }
+
     next.config = new;
     Ok("the configuration is in force".to_owned())
 }

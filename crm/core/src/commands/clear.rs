@@ -29,6 +29,7 @@ pub(crate) fn clear<R: Rules>(
     }
     next.failures.retain(|_, nodes| !nodes.is_empty());
     out.push(Effect::ResetRetries(group.cloned()));
+
     if view.all_understand(KNOWS_FORGET) {
         let named = cluster.groups.iter().map(|spec| &spec.id);
         let named = named.filter(|id| group.is_none_or(|wanted| wanted == *id));
@@ -41,6 +42,7 @@ pub(crate) fn clear<R: Rules>(
         let services = services.filter(|id| group.is_none_or(|wanted| wanted == *id));
         next.intents.forget.extend(services.cloned());
     }
+
     // The pin that a migration leaves against `failback: auto` is removed only if the group is
     // named.
     let held = group.is_some_and(|group| {
@@ -48,6 +50,7 @@ pub(crate) fn clear<R: Rules>(
         there && next.intents.pins.remove(group).is_some()
     });
     let and = if held { "; `crm migrate` no longer holds it on its node" } else { "" };
+
     match group.and_then(|name| cluster.everywhere_service(name.as_str())) {
         Some(service) => {
             format!("service {} is tried again wherever it has failed", service.id)

@@ -24,6 +24,7 @@ pub(super) fn command_for_service<R: Rules>(
         return None;
     };
     let service = cluster.everywhere_service(id.as_str())?;
+
     Some(match command {
         Command::Start { .. } => {
             next.intents.stopped.remove(id);
@@ -63,6 +64,7 @@ fn begin_restart<R: Rules>(
     } else if nodes.is_empty() {
         return refuse("none of its nodes is online and out of standby", "see `crm status`");
     }
+
     let order: Vec<&str> = nodes.iter().map(|node| node.as_str()).collect();
     let message = format!("service {id} is to restart on {}", order.join(", then on "));
     let restart = RollingRestart { nodes, step: RestartStep::MoveGroups, since: next.stamp };

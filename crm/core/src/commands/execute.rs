@@ -22,7 +22,8 @@ use crate::types::id::{GroupId, NodeId};
 const BAN_REASON_MAX: usize = 200;
 
 impl Commands {
-    /// Applies a command to the next record. A refusal is answered at once. Otherwise returns the reply for when the record is committed.
+    /// Applies a command to the next record. A refusal is answered at once. Otherwise returns the
+    /// reply for when the record is committed.
     pub(crate) fn execute<R: Rules>(
         &mut self,
         view: View<'_, R>,
@@ -61,6 +62,7 @@ fn may_fence<R: Rules>(view: View<'_, R>, node: &NodeId) -> Result<(), Outcome> 
             ),
         ));
     }
+
     let known = view.env.config.as_ref().is_some_and(|cluster| cluster.has_device(node));
     if !known {
         return Err(refused(
@@ -68,6 +70,7 @@ fn may_fence<R: Rules>(view: View<'_, R>, node: &NodeId) -> Result<(), Outcome> 
             "name one under `fencing:` in cluster.yaml",
         ));
     }
+
     if view.peers().get(node).is_some_and(|peer| peer.is_proved_dead()) {
         return Err(refused(format!("node {node} is already proved dead"), "see `crm status`"));
     }
@@ -89,6 +92,7 @@ fn carry_out<R: Rules>(
     if let Some(outcome) = command_for_service(view, local, next, &cluster, &command) {
         return outcome;
     }
+
     match command {
         Command::Start { group } => {
             known_group(&cluster, &group)?;
@@ -234,6 +238,7 @@ fn migrate(
         ));
     }
     not_in_maintenance(next, &format!("group {group} does not move now"))?;
+
     let owner = next.owner(&group).cloned();
     if to.is_some() && to == owner {
         // The operator cancels a move that has not begun. A pin to the present owner stays.
@@ -242,6 +247,7 @@ fn migrate(
         }
         return Ok(format!("group {group} is already there"));
     }
+
     let choice = planner.choice(&group);
     let verdicts = choice.map(|choice| choice.verdicts.as_slice()).unwrap_or_default();
     let target = match to {
@@ -275,6 +281,7 @@ fn migrate(
             other.node.clone()
         }
     };
+
     next.intents.pins.insert(group.clone(), target.clone());
     Ok(format!("group {group} is to move to node {target}"))
 }

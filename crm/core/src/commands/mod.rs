@@ -109,6 +109,7 @@ impl Commands {
             out.output(Output::Reply { request, outcome: Outcome::Refused { reason, hint } });
             return;
         }
+
         if let Command::ConfirmDead { node } = &command
             && view.coordinator().is_none()
             && let Some(refusal) = take_confirmation(view, node, out)
@@ -122,6 +123,7 @@ impl Commands {
             out.output(Output::Reply { request, outcome: refusal });
             return;
         }
+
         let waiting = Waiting {
             command,
             until: view.env.now + WAIT,
@@ -136,6 +138,7 @@ impl Commands {
         let now = view.env.now;
         let leads = view.leads();
         let leader = view.live_leader().map(|leader| (leader.node.clone(), leader.epoch));
+
         let mut expired = Vec::new();
         let mut unsure = Vec::new();
         let mut forward = Vec::new();
@@ -162,6 +165,7 @@ impl Commands {
                 }
             }
         }
+
         for (request, command) in queue {
             out.push(Effect::Queue(Origin::Local(request), command));
         }
@@ -173,6 +177,7 @@ impl Commands {
             let message = Message::Forward { request: request.0, command: Box::new(command) };
             out.send(&leader, message);
         }
+
         for request in unsure {
             let reason = "the coordinator was replaced before it answered; see `crm status` \
                           before you ask again";
@@ -192,6 +197,7 @@ impl Commands {
             };
             self.answer(view, &Origin::Local(request), outcome, out);
         }
+
         let late: Vec<RequestId> =
             self.statuses.iter().filter(|(_, at)| **at <= now).map(|(r, _)| *r).collect();
         for request in late {
@@ -219,6 +225,7 @@ impl Commands {
             out.push(Effect::GiveWay);
             return;
         }
+
         if view.coordinating().is_none() {
             let reason = view.why_no_coordinator().to_string();
             return self.answer(view, &origin, Outcome::NoQuorum { reason }, out);
@@ -229,6 +236,7 @@ impl Commands {
             self.answer(view, &origin, outcome, out);
             return;
         }
+
         self.queue.push_back((origin, command));
     }
 
@@ -285,6 +293,7 @@ impl Commands {
         let Some(incarnation) = view.peers().get(from).and_then(|p| p.session.live()) else {
             return;
         };
+
         let known = self
             .answered
             .iter()
@@ -298,11 +307,13 @@ impl Commands {
             Some(None) => return,
             None => {}
         }
+
         if view.coordinating().is_none_or(|c| c.committed.is_none()) {
             let outcome = Outcome::NoQuorum { reason: "this node does not coordinate".to_owned() };
             out.send(from, Message::ForwardReply { request, outcome });
             return;
         }
+
         if self.answered.len() >= ANSWERED_MAX {
             self.answered.pop_front();
         }

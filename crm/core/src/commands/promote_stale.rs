@@ -35,6 +35,7 @@ pub(super) fn promote_stale<R: Rules>(
             &format!("if {owner} is off for good: `crm confirm-dead {owner}`"),
         ));
     }
+
     let spec = cluster.group(&group);
     let copies = || {
         let may_run = |id: &NodeId| spec.is_none_or(|spec| spec.may_run_on(id));
@@ -45,6 +46,7 @@ pub(super) fn promote_stale<R: Rules>(
     let now = banned(&node).map(String::as_str);
     let reports = local.reports(view);
     let word = |id: &NodeId| reports.get(id).and_then(|report| report.eligible.get(&group));
+
     if now.is_none() && others.iter().all(|id| banned(id).is_some()) {
         return Ok(format!("the copy of group {group} on {node} is already the only valid one"));
     }
@@ -66,6 +68,7 @@ pub(super) fn promote_stale<R: Rules>(
             &format!("`crm why {group}` shows why the group does not run"),
         ));
     }
+
     // The group waits for a reachable node that has a better copy or has not reported yet.
     let better = others.iter().find(|id| {
         let said_no = word(id).is_some_and(|word| word.eligible == Some(false));
@@ -80,6 +83,7 @@ pub(super) fn promote_stale<R: Rules>(
             &format!("`crm why {group}` shows what it waits for"),
         ));
     }
+
     let reason = ban_text(&format!("an operator promoted the older copy on {node}"), next.stamp);
     let missing: Vec<NodeId> =
         others.iter().filter(|id| banned(id).is_none()).map(|id| (*id).clone()).collect();

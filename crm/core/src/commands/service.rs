@@ -17,7 +17,8 @@ const KNOWS_RESTART: u8 = 4;
 /// The version that knows a ledger without a system identifier.
 const KNOWS_ADOPTION: u8 = 4;
 
-/// R30: an operator may have replaced the data of a stopped service, so earlier reports must not choose its primary.
+/// R30: an operator may have replaced the data of a stopped service, so earlier reports must not
+/// choose its primary.
 pub(super) fn check_copies_again(next: &mut Record) {
     let stamp = next.stamp;
     next.ledgers.values_mut().for_each(|ledger| ledger.vacant = ledger.vacant.and(Some(stamp)));
@@ -40,6 +41,7 @@ pub(super) fn change_service<R: Rules>(
             &format!("`crm service status {id}` shows its nodes"),
         ));
     };
+
     let (stamp, owner) = (next.stamp, next.owner(id).cloned());
     match (step, next.ledgers.get_mut(&service.id)) {
         (ServiceStep::Init, None) => {
@@ -145,6 +147,7 @@ fn may_adopt<R: Rules>(
         let reason = format!("node {old} has not shown that it knows this command");
         return Err(refused(reason, "start crmd there, in this version"));
     }
+
     let runs = |other: &&NodeId| {
         *other != node
             && local
@@ -157,6 +160,7 @@ fn may_adopt<R: Rules>(
             &format!("run `crm stop {id}` first"),
         ));
     }
+
     if !matches!(copy.data, Data::Primary | Data::Standby) {
         return Err(refused(
             format!("node {node} reports no complete database of service {id}"),

@@ -28,8 +28,8 @@ pub(crate) struct Coordinator {
     pub(crate) proposal: Option<Proposal>,
     /// Newest committed stamp of this epoch; nothing is done before the first (H2).
     pub(crate) committed: Option<Stamp>,
-    /// The nodes whose current daemon instance has an armed watchdog in the newest committed record
-    /// (H16).
+    /// The nodes whose current daemon instance has an armed watchdog in the newest committed
+    /// record (H16).
     pub(crate) armed: BTreeMap<NodeId, Armed>,
     /// Newest send time that each voter has acknowledged (R13).
     pub(crate) acknowledged: BTreeMap<NodeId, Time>,
@@ -71,6 +71,7 @@ impl<R: Rules> Consensus<R> {
                 }
             }
         }
+
         if record.voters.is_empty() {
             // The operator confirmed the only voter dead. This node takes over its vote; there was
             // no other voter (R20).
@@ -90,6 +91,7 @@ impl<R: Rules> Consensus<R> {
         }));
         self.election.stand_at = None;
         self.election.leader = None;
+
         out.push(Effect::Elected(epoch));
         let (voters, dead) = (present.clone(), excluded.clone());
         out.event(EventData::Elected { node: env.id.clone(), epoch, voters, dead });
@@ -110,7 +112,11 @@ impl<R: Rules> Consensus<R> {
             self.coordinating().is_some_and(|it| it.proposal.is_none()),
             "a second record is in flight"
         );
-        invariant!(R, record.stamp > self.stamp(), "the proposed record is not the newest");
+        invariant!(
+            R,
+            record.stamp.epoch == self.store.newest.epoch,
+            "it proposes in another epoch"
+        );
 
         bound_history::<R>(&mut record);
         record.note_needs();
@@ -184,6 +190,7 @@ impl<R: Rules> Consensus<R> {
         if self.coordinating().is_none() {
             return;
         }
+
         let (now, keepalive, stamp, epoch) =
             (env.now, env.timing.keepalive, self.store.durable().stamp, self.store.durable().epoch);
         let behind: Vec<NodeId> = members
@@ -221,6 +228,7 @@ impl<R: Rules> Consensus<R> {
         if coordinator.epoch != epoch {
             return;
         }
+
         if let Some(proposal) = &mut coordinator.proposal
             && proposal.stamp == stamp
             && votes
@@ -229,6 +237,7 @@ impl<R: Rules> Consensus<R> {
             self.commit_if_decided(env, members, out);
             return;
         }
+
         let obeys = members
             .peers()
             .get(from)
@@ -253,6 +262,7 @@ impl<R: Rules> Consensus<R> {
         if proposal.accepted.is_empty() || record.stamp != proposal.stamp {
             return;
         }
+
         let proved = self.view(env, members).proved();
         if weigh::<R>(record, &proposal.accepted, &proved, self.view(env, members).tie_authority())
             != Weight::Decisive
@@ -264,11 +274,13 @@ impl<R: Rules> Consensus<R> {
         if !own_is_durable {
             return;
         }
+
         let armed = record.armed.clone();
         let Some(coordinator) = self.coordinating_mut() else { return };
         let replies = coordinator.proposal.take().map(|proposal| proposal.replies);
         coordinator.committed = Some(stamp);
         coordinator.armed = armed;
+
         out.push(Effect::Replan);
         for (origin, message) in replies.unwrap_or_default() {
             out.push(Effect::Answer(origin, Outcome::Done { stamp, message }));
@@ -305,7 +317,8 @@ impl<R: Rules> Consensus<R> {
         out.push(Effect::CancelFencing);
     }
 
-    /// H26: if a reachable voter is in a higher epoch, stands in a still higher one and leaves the groups running. Returns whether it did.
+    /// H26: if a reachable voter is in a higher epoch, stands in a still higher one and leaves the
+    /// groups running. Returns whether it did.
     pub(crate) fn outbid_higher_epoch(
         &mut self,
         env: &Env,
@@ -361,6 +374,7 @@ impl<R: Rules> View<'_, R> {
             return true;
         }
         let counts = record.voters != record.old_voters && record.old_voters.contains_key(to);
+
         // Another coordinator may have been elected meanwhile, and may have proved an earlier
         // instance of that node dead. It would have had a majority, and asked for the proof, before
         // the current instance started.
@@ -368,6 +382,7 @@ impl<R: Rules> View<'_, R> {
         if R::holds(Rule::AuthorityIsConfirmed) && !followed {
             return true;
         }
+
         // The committed record may still hold a grant that the pending record removes because of
         // the proof.
         let under_way = R::holds(Rule::AuthorityAwaitsMove)
@@ -380,7 +395,8 @@ impl<R: Rules> View<'_, R> {
                 || record.roles.values().any(|roles| roles.contains_key(to)))
     }
 
-    /// R12: the message that gives authority to a node's live instance. It is withheld while it would give back a grant that a proof has ended.
+    /// R12: the message that gives authority to a node's live instance. It is withheld while it
+    /// would give back a grant that a proof has ended.
     pub(crate) fn commit_notice(self, to: &NodeId) -> Option<Message> {
         let coordinator = self.coordinating()?;
         let (epoch, stamp) = (coordinator.epoch, coordinator.committed?);

@@ -45,10 +45,12 @@ impl<R: Rules> Consensus<R> {
             )));
             return;
         }
+
         if waits >= SLOW && !self.store.slow {
             self.store.slow = true;
             out.event(EventData::StoreSlow { message: slow(waits).to_string() });
         }
+
         // Leases are renewed only for nodes that have the newest record, and it has not been sent
         // yet (H8).
         if self.coordinating().is_some()

@@ -42,9 +42,11 @@ impl FenceSlots {
         if self.first == Span::ZERO {
             return Ok(Span(u64::MAX));
         }
+
         let half = Span(self.slack.0 / 2);
         let acts = self.first.saturating_sub(self.slack.max(Span(self.first.0 / 5)));
         let (mut begins, mut length, mut mine) = (Span::ZERO, self.first, !second);
+
         loop {
             let ends = begins + length;
             let last = ends.saturating_sub(acts + half).max(begins + half);
@@ -84,6 +86,7 @@ impl<R: Rules> View<'_, R> {
         if !R::holds(Rule::OrderHasItsTurn) {
             return Turn::Mine { until: None };
         }
+
         let known = self.record().map(|record| record.tie_wait).unwrap_or_default();
         let (now, before) = match known {
             TieWait { now, before } if !fixed && now > Span::ZERO => (now, before),
@@ -96,6 +99,7 @@ impl<R: Rules> View<'_, R> {
         };
         let began = self.tie_began(missing, now >= slack(self.env.timing.keepalive));
         let second = self.fences_second(missing);
+
         match by_both(turns(now), turns(before), second, self.env.now.since(began)) {
             // A configured delay may be shorter than a device takes, so the order is not cut short.
             Ok(_) if *fixed => Turn::Mine { until: None },

@@ -37,6 +37,7 @@ impl<R: Rules> Consensus<R> {
         {
             return;
         }
+
         if record.config.text.is_empty() {
             let own = self.record().map(|own| own.config.clone()).unwrap_or_default();
             if own.digest != record.config.digest {
@@ -45,6 +46,7 @@ impl<R: Rules> Consensus<R> {
             }
             record.config = own;
         }
+
         if record.stamp == self.stamp() && epoch == self.store.newest.epoch {
             if self.store.durable().stamp == record.stamp && self.store.durable().epoch == epoch {
                 let store = self.store.newest.store;
@@ -52,6 +54,7 @@ impl<R: Rules> Consensus<R> {
             }
             return;
         }
+
         let newer = if R::holds(Rule::StampHasEpoch) && R::holds(Rule::Restamp) {
             record.stamp > self.stamp()
         } else {
@@ -64,6 +67,7 @@ impl<R: Rules> Consensus<R> {
             self.found_fork(env, members, from, mine, record.stamp, out);
             return;
         }
+
         if epoch > self.store.newest.epoch {
             self.adopt_epoch(env, members, epoch, out);
         }
@@ -71,10 +75,12 @@ impl<R: Rules> Consensus<R> {
             self.election.role = Role::Follower;
         }
         self.drop_asking();
+
         let stamp = record.stamp;
         let new_config = self.replace_record(record, out);
         let timing = if new_config { self.use_newest_config(env, out) } else { env.timing };
         out.push(Effect::ReviewGroups);
+
         self.election.stand_at = Some(env.now + timing.deadtime + timing.election);
         self.persist(env, members, After::Accepted { to: from.clone(), epoch, stamp }, out);
         if !R::holds(Rule::ObeyCommittedOnly) {
@@ -141,6 +147,7 @@ impl<R: Rules> Consensus<R> {
         if self.authority.unreadable_config.is_some() {
             return;
         }
+
         invariant!(R, record.stamp == self.store.durable().stamp, "it applies an unwritten record");
         invariant!(
             R,
@@ -161,12 +168,14 @@ impl<R: Rules> Consensus<R> {
                 || (!record.retired.is_empty()
                     && !applied.record.grants.keys().eq(record.grants.keys()))
         });
+
         self.store.newest.committed = Some((record.stamp, record.fingerprint()));
         // This instance may decide a tie once a live coordinator has sent it a committed record in
         // which it votes (R6, H6).
         if record.voters.get(&env.id) == Some(&self.store.newest.store) {
             self.authority.joined = true;
         }
+
         let was_removed = self.authority.applied.as_ref().is_some_and(|applied| applied.removed);
         let removal = self.view(env, members).removal();
         let removed = removal.is_some();

@@ -1,8 +1,10 @@
-//! What heartbeats say about the election and the record, and which node sends its heartbeats in answer to another node's.
+//! What heartbeats say about the election and the record, and which node sends its heartbeats in
+//! answer to another node's.
 //!
-//! A node that answers wakes once for both heartbeats. A node that is answered has its lease renewed at once. So the nodes that
-//! hold groups ask: the coordinator answers one such follower, and a follower that holds nothing answers the coordinator.
-//! Two nodes never answer each other by one record. Their heartbeats would cross, and renew each lease a keepalive later.
+//! A node that answers wakes once for both heartbeats. A node that is answered has its lease
+//! renewed at once. So the nodes that hold groups ask: the coordinator answers one such follower,
+//! and a follower that holds nothing answers the coordinator. Two nodes never answer each other by
+//! one record. Their heartbeats would cross, and renew each lease a keepalive later.
 
 use super::election_state::Leader;
 use super::{Consensus, Effect, View};
@@ -14,7 +16,8 @@ use crate::types::id::NodeId;
 use crate::types::time::Span;
 
 impl<R: Rules> Consensus<R> {
-    /// Follows a coordinator whose lease holds. Returns false if its heartbeat is from an earlier epoch.
+    /// Follows a coordinator whose lease holds. Returns false if its heartbeat is from an earlier
+    /// epoch.
     pub(crate) fn follow(
         &mut self,
         env: &Env,
@@ -53,8 +56,9 @@ impl<'a, R: Rules> View<'a, R> {
         owners.all(|owner| *owner != self.env.id).then_some(leader)
     }
 
-    /// Whether this node answers a heartbeat that comes now from that peer. It does so at most twice a keepalive, because nodes
-    /// with different records or versions may answer each other.
+    /// Whether this node answers a heartbeat that comes now from that peer. It does so at most
+    /// twice a keepalive, because nodes with different records or versions may answer each
+    /// other.
     pub(crate) fn is_paced_by(self, from: &NodeId) -> bool {
         let paused = self.peers().get(from).is_some_and(|peer| {
             peer.alive && self.env.now.since(peer.heartbeat_at) * 2 >= self.env.timing.keepalive
@@ -62,7 +66,8 @@ impl<'a, R: Rules> View<'a, R> {
         paused && self.pace_setter() == Some(from)
     }
 
-    /// A heartbeat for that peer. The parts that come from the links and from higher components are left empty.
+    /// A heartbeat for that peer. The parts that come from the links and from higher components are
+    /// left empty.
     pub(crate) fn heartbeat_for(self, to: &NodeId) -> Heartbeat {
         let (durable, coordinator) = (self.durable(), self.coordinator());
         let alive =

@@ -55,8 +55,9 @@ impl<R: Rules> Consensus<R> {
         self.authority.extend_lease(until);
     }
 
-    /// R13 renews a lease only for a heartbeat that names the newest record. While records follow each other faster than
-    /// heartbeats, none does. So a follower that has used a third of its lease sends one as soon as it has written a record.
+    /// R13 renews a lease only for a heartbeat that names the newest record. While records follow
+    /// each other faster than heartbeats, none does. So a follower that has used a third of its
+    /// lease sends one as soon as it has written a record.
     pub(super) fn ask_for_renewal(
         &self,
         env: &Env,
@@ -116,8 +117,9 @@ impl<R: Rules> View<'_, R> {
         missed && heartbeat.stamp == self.stamp() && self.coordinating().is_some()
     }
 
-    /// A quorum can leave a follower always one record behind. When a third of its lease has passed without a renewal, the next
-    /// record waits for it: once, and for two keepalives at most. Returns the end of that wait.
+    /// A quorum can leave a follower always one record behind. When a third of its lease has passed
+    /// without a renewal, the next record waits for it: once, and for two keepalives at most.
+    /// Returns the end of that wait.
     pub(crate) fn awaits_follower_until(self) -> Option<Time> {
         let elected = self.coordinating()?.elected;
         let patience = self.env.timing.keepalive * 2;
@@ -137,6 +139,7 @@ impl<R: Rules> View<'_, R> {
         if !R::holds(Rule::LeaseLapses) {
             return true;
         }
+
         // H16: an instance that has applied no record may have a lease from a term that committed
         // nothing. A record committed meanwhile may list an earlier instance as armed.
         let Some(applied) = self.applied() else { return false };
@@ -150,6 +153,7 @@ impl<R: Rules> View<'_, R> {
         {
             return false;
         }
+
         if self.coordinating().is_some() {
             return self.coordinator_lease_left() > Span::ZERO
                 && !self.armed_by_another_instance(&self.env.id);

@@ -1,6 +1,7 @@
 //! Elections, quorum, leases and the replication of the record.
 //!
-//! [`Consensus`] has the transitions. The questions that need the peers too are methods of [`View`].
+//! [`Consensus`] has the transitions. The questions that need the peers too are methods of
+//! [`View`].
 
 mod authority;
 pub(crate) mod coordinator;
@@ -49,7 +50,8 @@ pub(crate) struct Consensus<R: Rules> {
     election: ElectionState,
     authority: Authority,
     /// The silent nodes that the operator confirmed dead, on a side without a coordinator (R20).
-    /// Each confirmation holds for one candidacy, and not beyond this time. Several count together.
+    /// Each confirmation holds for one candidacy, and not beyond this time. Several count
+    /// together.
     confirmations: BTreeMap<NodeId, Time>,
     /// The state of the generator that spreads the election timers.
     random: u64,
@@ -158,7 +160,8 @@ impl<R: Rules> Consensus<R> {
 
     /// Takes the state that was read from the disk into use.
     pub(crate) fn load(&mut self, env: &Env, members: &Membership<R>, out: &mut Outbox<Effect>) {
-        // That state may have been renamed into place and not synced (AS1). It is written once more before any of it is sent to others.
+        // That state may have been renamed into place and not synced (AS1). It is written once more
+        // before any of it is sent to others.
         self.persist(env, members, After::Nothing, out);
         if let Some(record) = self.record() {
             out.push(Effect::RecordReplaced { needs: record.needs });

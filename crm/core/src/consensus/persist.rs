@@ -84,7 +84,8 @@ impl<R: Rules> Consensus<R> {
         }
     }
 
-    /// Makes the newest record's configuration the one in use for addresses and timing. Returns that timing, which the caller's `env` does not have yet.
+    /// Makes the newest record's configuration the one in use for addresses and timing. Returns
+    /// that timing, which the caller's `env` does not have yet.
     pub(super) fn use_newest_config(&mut self, env: &Env, out: &mut Outbox<Effect>) -> Timing {
         let Some(record) = &self.store.newest.record else { return env.timing };
         let text = record.config.text.clone();

@@ -82,6 +82,7 @@ mod tests {
             ("a b c d | a b c d | a b | c | yes", "tie d"),
             (" |  | a |  | yes", "minority"),
         ];
+
         for (row, want) in table {
             let c: Vec<&str> = row.split('|').map(str::trim).collect();
             let record =

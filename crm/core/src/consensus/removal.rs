@@ -32,12 +32,14 @@ impl<R: Rules> Consensus<R> {
             self.found_fork(env, members, from, mine, record.stamp, out);
             return;
         }
+
         self.step_down(env, members, "it was removed from the cluster", out);
         // A promise made for a higher epoch still holds: this node learns the record and does not
         // accept it as a voter.
         if record.stamp.epoch > self.store.newest.epoch {
             self.adopt_epoch(env, members, record.stamp.epoch, out);
         }
+
         let stamp = record.stamp;
         self.replace_record(record, out);
         self.use_newest_config(env, out);

@@ -62,7 +62,8 @@ pub enum Command {
     StopCluster,
     /// Allow groups to run again after `StopCluster` (R15).
     StartCluster,
-    /// Always refused. It keeps its place, because the first release numbers the commands by their order.
+    /// Always refused. It keeps its place, because the first release numbers the commands by their
+    /// order.
     Remove {
         node: NodeId,
     },
@@ -116,7 +117,8 @@ pub enum ServiceStep {
     Renew,
     /// The node becomes the primary, although it may lack commits.
     Promote,
-    /// The node's data replace those of all other nodes, even if they are older or another database.
+    /// The node's data replace those of all other nodes, even if they are older or another
+    /// database.
     Adopt,
     /// The standby on the node restarts.
     Restart,

@@ -11,7 +11,8 @@ pub const DATA_REPORT_MINOR: u8 = 5;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(default)]
 pub struct DataReport {
-    /// The copies on the other nodes, compared with this node's data. Empty if no agent reports them.
+    /// The copies on the other nodes, compared with this node's data. Empty if no agent reports
+    /// them.
     pub peers: BTreeMap<NodeId, PeerCopy>,
     /// This node's own copy lacks data, for example because its disk has failed.
     pub incomplete: bool,

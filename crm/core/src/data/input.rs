@@ -27,13 +27,16 @@ pub enum Input {
     Changed { group: GroupId, resource: ResourceId, what: String },
     /// The role that a service reports on this node.
     RoleSeen { service: ServiceId, report: RoleReport },
-    /// The verdict of a check has changed. It is `wavering` if its last probe failed, but not yet `fall` in a row.
+    /// The verdict of a check has changed. It is `wavering` if its last probe failed, but not yet
+    /// `fall` in a row.
     Checked { run: CheckRun, health: Health, wavering: bool },
-    /// The probe of a [`crate::Output::Reprobe`] has ended. If it changed the verdict, that came first.
+    /// The probe of a [`crate::Output::Reprobe`] has ended. If it changed the verdict, that came
+    /// first.
     Reprobed { run: CheckRun, request: Time },
     /// A fencing request ended.
     Fenced { request: FenceId, result: FenceResult },
-    /// A routine check or a drill, begun at `asked`, has read the power from the device with this id.
+    /// A routine check or a drill, begun at `asked`, has read the power from the device with this
+    /// id.
     PowerRead { target: NodeId, device: Digest, on: bool, asked: Time },
     /// The shell has stored this verdict from an [`crate::Output::Miswired`].
     MiswiredRecalled { target: NodeId, device: Digest },

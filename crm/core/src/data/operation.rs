@@ -42,8 +42,8 @@ impl Action {
 /// record and a proof support them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct DataWord {
-    /// Every other node that may run the group is recorded to have a stale copy, and this one is not
-    /// (I8): no newer data is anywhere.
+    /// Every other node that may run the group is recorded to have a stale copy, and this one is
+    /// not (I8): no newer data is anywhere.
     pub freshest: bool,
     /// Nodes that a device or the operator proved dead before this node was given the group, and
     /// that have been silent since.

@@ -34,7 +34,8 @@ pub enum Output {
     },
     /// Call an agent.
     Run(Box<Operation>),
-    /// Call the hook agent for a group that does not run here. It ends with `Finished` like any call.
+    /// Call the hook agent for a group that does not run here. It ends with `Finished` like any
+    /// call.
     RunHook(Box<Operation>),
     /// Kill the whole tree of a call; it still ends with `Finished`.
     Cancel {
@@ -50,7 +51,8 @@ pub enum Output {
     StopCheck {
         run: CheckRun,
     },
-    /// Begin the next probe of this check now, or as soon as the present one has ended. Answer with [`crate::Input::Reprobed`].
+    /// Begin the next probe of this check now, or as soon as the present one has ended. Answer with
+    /// [`crate::Input::Reprobed`].
     Reprobe {
         run: CheckRun,
         request: Time,
@@ -77,7 +79,8 @@ pub enum Output {
         device: Box<FenceDevice>,
         took: Span,
     },
-    /// Ask the devices of this node for the power soon; each answer is an [`crate::Input::PowerRead`].
+    /// Ask the devices of this node for the power soon; each answer is an
+    /// [`crate::Input::PowerRead`].
     CheckDevices {
         target: NodeId,
     },
@@ -91,7 +94,8 @@ pub enum Output {
         request: RequestId,
         outcome: Outcome,
     },
-    /// Answers `StatusWanted`: the coordinator's view, or this node's own when that is out of reach.
+    /// Answers `StatusWanted`: the coordinator's view, or this node's own when that is out of
+    /// reach.
     Status {
         request: RequestId,
         status: Box<Status>,
@@ -108,7 +112,8 @@ pub enum Output {
         from: NodeId,
         change: KeyChange,
     },
-    /// Make a request to the store that holds the witness's vote. Answer with [`crate::Input::WitnessStore`].
+    /// Make a request to the store that holds the witness's vote. Answer with
+    /// [`crate::Input::WitnessStore`].
     WitnessStore(Box<crate::data::witness_store::StoreRequest>),
     /// Stop the daemon now.
     Halt {

@@ -237,8 +237,8 @@ pub struct Leading {
     /// The recipient's groups that another reachable node has not reported stopped (R22).
     #[serde(default)]
     pub other_copies: BTreeMap<GroupId, OtherCopy>,
-    /// The named checks that the recipient is to probe at once, because a group waits to leave a node
-    /// on which they fail. The time of that failure identifies the request.
+    /// The named checks that the recipient is to probe at once, because a group waits to leave a
+    /// node on which they fail. The time of that failure identifies the request.
     #[serde(default)]
     pub reprobe: BTreeMap<String, Time>,
     /// The groups whose replicated resources the recipient is to check at once (R33).
@@ -377,7 +377,8 @@ pub enum FailureKind {
     Run,
     /// A stop failed or hung.
     Stop,
-    /// A running resource failed and is left as it is (`on_fail: block`): the group stays, for the operator.
+    /// A running resource failed and is left as it is (`on_fail: block`): the group stays, for the
+    /// operator.
     Block,
 }
 

@@ -46,7 +46,8 @@ pub struct Record {
     pub retired: BTreeMap<GroupId, Arc<Group>>,
     /// The last committed records, oldest first.
     pub history: VecDeque<(Stamp, u64)>,
-    /// The lowest protocol version that understands all of this record, or 0 if every version does.
+    /// The lowest protocol version that understands all of this record, or 0 if every version
+    /// does.
     #[serde(default)]
     pub needs: u8,
     /// Lets the nodes recognise a record that they gave the witness to keep. Their shells set it,
@@ -164,7 +165,8 @@ impl RollingRestart {
 /// Maintenance: the cluster starts, stops, moves and fences nothing by itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Maintenance {
-    /// It ends by itself after this long, as counted by the current coordinator, and never earlier.
+    /// It ends by itself after this long, as counted by the current coordinator, and never
+    /// earlier.
     pub lasts: Option<Span>,
 }
 
@@ -237,8 +239,8 @@ pub struct Stored {
     pub record: Option<Record>,
     /// Newest record this node knows to be committed, to find forks (H35).
     pub committed: Option<(Stamp, u64)>,
-    /// Configured voters that have ever reported a record of this cluster. The stamp is set if this
-    /// node is the only voter and the peer's record is newer than its own (R16).
+    /// Configured voters that have ever reported a record of this cluster. The stamp is set if
+    /// this node is the only voter and the peer's record is newer than its own (R16).
     pub company: BTreeMap<NodeId, Stamp>,
 }
 

@@ -1,5 +1,5 @@
-//! The executor runs a service with `kind: everywhere` like a group of one resource. This file turns the state and the events of
-//! that group into those of a service.
+//! The executor runs a service with `kind: everywhere` like a group of one resource. This file
+//! turns the state and the events of that group into those of a service.
 
 use super::group::{Goal, GroupState};
 use crate::data::checks::Health;
@@ -19,7 +19,8 @@ impl GroupState {
         let (phase, check) = (self.phase::<R>(), self.check_health());
         let all_are = |wanted| self.resources.iter().all(|resource| resource.phase == wanted);
         let works = phase == GroupPhase::Running && all_are(ResourcePhase::Running);
-        // A start after a failure is a repair, and the service counts as failed until that ends. Any other start is a first one.
+        // A start after a failure is a repair, and the service counts as failed until that ends.
+        // Any other start is a first one.
         let is_first = self.incoming.is_some()
             || before.is_none_or(|before| {
                 before.state == NeedState::Pending || before.phase == Some(GroupPhase::Stopped)
@@ -72,7 +73,8 @@ impl GroupState {
     }
 }
 
-/// The event of a service for an event of its group. Readers of the history count a group's events as outages, which these are not.
+/// The event of a service for an event of its group. Readers of the history count a group's events
+/// as outages, which these are not.
 pub(super) fn service_event(id: &GroupId, event: Event) -> Option<Event> {
     let service = ServiceId::new(id.as_str());
     let data = match event.data {

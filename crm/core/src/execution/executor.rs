@@ -25,7 +25,8 @@ use std::sync::Arc;
 #[derive(Clone, Debug)]
 pub struct Executor<R: Rules> {
     groups: BTreeMap<GroupId, GroupState>,
-    /// Those of them that stand for a service with `kind: everywhere`. They are left out of all that is about grants.
+    /// Those of them that stand for a service with `kind: everywhere`. They are left out of all
+    /// that is about grants.
     services: BTreeSet<GroupId>,
     duties: Outputs,
     maintenance: bool,
@@ -175,7 +176,8 @@ impl<R: Rules> Executor<R> {
         self.settle(now);
     }
 
-    /// Has the running addresses of these groups announced again, as soon as this node may start them.
+    /// Has the running addresses of these groups announced again, as soon as this node may start
+    /// them.
     pub fn announce<'a>(&mut self, now: Time, groups: impl IntoIterator<Item = &'a GroupId>) {
         for id in groups {
             if let Some(group) = self.groups.get_mut(id) {

@@ -163,7 +163,8 @@ impl GroupState {
         };
         match (result.outcome, resource.phase) {
             _ if goal == Goal::Down => return false,
-            // An address that cannot be put back yet is like one without a carrier: what follows it keeps running.
+            // An address that cannot be put back yet is like one without a carrier: what follows it
+            // keeps running.
             (OpOutcome::NotRunning, ResourcePhase::Running)
                 if waits && resource.spec.is_like_an_address() =>
             {

@@ -1,7 +1,9 @@
-//! The `check` of a resource. It runs while the resource does, and its failure is a failure of the resource.
+//! The `check` of a resource. It runs while the resource does, and its failure is a failure of the
+//! resource.
 //!
-//! A start is complete when the check has passed once. Until then nothing that follows the resource starts, and failures are
-//! expected. A check that cannot be run holds nothing up and fails nothing.
+//! A start is complete when the check has passed once. Until then nothing that follows the resource
+//! starts, and failures are expected. A check that cannot be run holds nothing up and fails
+//! nothing.
 
 use super::ExecuteOutput;
 use super::group::{Goal, GroupState};
@@ -81,7 +83,8 @@ impl ResourceState {
 }
 
 impl GroupState {
-    /// Whether the check of a resource should run now. It does not while it could fail through no fault of the resource.
+    /// Whether the check of a resource should run now. It does not while it could fail through no
+    /// fault of the resource.
     fn is_checked(&self, i: usize, maintenance: bool) -> bool {
         let resource = &self.resources[i];
         let stays = resource.phase == ResourcePhase::Running

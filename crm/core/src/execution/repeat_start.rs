@@ -1,8 +1,8 @@
 //! Calls `start` again for a resource that runs, while the rest of its group keeps running.
 //!
-//! An address needs that to be announced again, or when its `status` asks for it. The group's hooks need it after an address
-//! has returned, because the kernel has dropped what they had set up on it. If such a call fails, the resource has not: its
-//! next `status` decides.
+//! An address needs that to be announced again, or when its `status` asks for it. The group's hooks
+//! need it after an address has returned, because the kernel has dropped what they had set up on
+//! it. If such a call fails, the resource has not: its next `status` decides.
 
 use super::failure::describe;
 use super::group::GroupState;

@@ -132,7 +132,8 @@ impl GroupState {
         }
     }
 
-    /// `nodes` are all nodes of the cluster, and `candidates` the other ones that may run the group.
+    /// `nodes` are all nodes of the cluster, and `candidates` the other ones that may run the
+    /// group.
     pub(super) fn data_report(
         &self,
         nodes: &[NodeId],

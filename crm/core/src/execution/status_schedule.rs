@@ -120,7 +120,8 @@ impl ResourceState {
         self.look_at = now + Span(interval.0 / 1000 * part);
     }
 
-    /// Something about this resource changed while its start was under way, which has succeeded since.
+    /// Something about this resource changed while its start was under way, which has succeeded
+    /// since.
     pub(super) fn hint_of_start(&mut self, now: Time) {
         self.look_at = self.look_at.min(now + START_SETTLES);
     }

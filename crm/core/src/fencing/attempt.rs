@@ -52,7 +52,8 @@ hash_by!(Attempt: why epoch incarnation authority level order issued switched st
 #[derive(Clone, Debug, Hash)]
 enum Stage {
     Ordered,
-    /// The level has been off `since`. Devices that still reported "on" are asked again at these times, by position.
+    /// The level has been off `since`. Devices that still reported "on" are asked again at these
+    /// times, by position.
     CrossCheck {
         since: Time,
         lagging: BTreeMap<usize, Time>,
@@ -79,8 +80,9 @@ impl Attempt {
         }
     }
 
-    /// The devices whose "on" would contradict the level. An outlet stays on when a BMC switches its machine off, so only
-    /// another device of the machine itself contradicts a power-off that a BMC has carried out.
+    /// The devices whose "on" would contradict the level. An outlet stays on when a BMC switches
+    /// its machine off, so only another device of the machine itself contradicts a power-off
+    /// that a BMC has carried out.
     fn witnesses(&self) -> Vec<FenceDevice> {
         let at_the_machine = self.switched && self.level().iter().all(|it| it.switches_machine);
         let others = self.devices.iter().filter(|it| it.level != self.level && it.can_be_asked());
@@ -121,6 +123,7 @@ impl Fences {
             stage: Stage::Ordered,
             until: view.env.now,
         };
+
         let devices = attempt.level().to_vec();
         if devices.is_empty() {
             return self.attempt_failed(
@@ -136,12 +139,14 @@ impl Fences {
             let reason = miswired(&attempt.name(device));
             return self.attempt_failed(view, target, attempt, &reason, out);
         }
+
         // A BMC may serve one session at a time.
         self.end_power_checks(view.env, target, out);
         self.announce(view, target, &attempt, out);
         for device in devices {
             self.call(view.env, target, &mut attempt, device, order, out);
         }
+
         let incarnation = attempt.incarnation;
         self.open.insert(target.clone(), attempt);
         if !R::holds(Rule::FenceIsAwaited) {
@@ -288,6 +293,7 @@ impl Fences {
             }
             self.begin_cross_check(view, target, attempt, out);
         }
+
         if let Stage::CrossCheck { lagging, .. } = &mut attempt.stage {
             let due: Vec<_> = lagging.extract_if(.., |_, at| *at <= view.env.now).collect();
             let is_lagging = !lagging.is_empty();
@@ -295,7 +301,8 @@ impl Fences {
                 let Some(device) = attempt.devices.get(position).cloned() else { continue };
                 self.ask_witness(view.env, target, attempt, device, out);
             }
-            // Only the shell can tell that a device is silent: after a stall, its answer may be waiting in the queue.
+            // Only the shell can tell that a device is silent: after a stall, its answer may be
+            // waiting in the queue.
             if !attempt.calls.is_empty() {
                 return wait_until(view.env, attempt.until, "no answer in time");
             }
@@ -305,6 +312,7 @@ impl Fences {
             attempt.stage = Stage::AwaitingSilence;
             attempt.until = view.env.now + LAG + view.env.timing.deadtime;
         }
+
         self.check_evidence::<R>(target, attempt)?;
         let is_sending = view.peers().get(target).is_some_and(|peer| {
             // A node that is cut off counts as lost although its packets arrive (R28).
@@ -357,7 +365,8 @@ impl Fences {
 
     /// Fails if earlier or newer evidence contradicts the level.
     fn check_evidence<R: Rules>(&self, target: &NodeId, attempt: &Attempt) -> Result<(), String> {
-        // Another node's verdict does not count here: it may have checked one outlet while the level was half switched off.
+        // Another node's verdict does not count here: it may have checked one outlet while the
+        // level was half switched off.
         let level = attempt.level();
         if let Some(device) = level.iter().find(|device| self.found_miswired::<R>(target, device)) {
             return Err(miswired(&attempt.name(device)));

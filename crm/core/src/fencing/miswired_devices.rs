@@ -1,10 +1,12 @@
 //! Finds miswired fencing devices (R26).
 //!
-//! A daemon instance does not survive a loss of power. If the same instance sends before a device is asked and after the
-//! device has answered "off", that device does not switch this machine off. A node that is shutting down or booting
-//! cannot be mistaken for this, because it never has the same instance on both sides of a true "off".
+//! A daemon instance does not survive a loss of power. If the same instance sends before a device
+//! is asked and after the device has answered "off", that device does not switch this machine off.
+//! A node that is shutting down or booting cannot be mistaken for this, because it never has the
+//! same instance on both sides of a true "off".
 //!
-//! Each node judges by its own readings, has its shell store the verdict, and repeats it in its heartbeats.
+//! Each node judges by its own readings, has its shell store the verdict, and repeats it in its
+//! heartbeats.
 
 use super::{Effect, Fences, LAG};
 use crate::consensus::View;
@@ -65,7 +67,8 @@ impl Fences {
         self.note_reading(view, (target.clone(), device), on, asked, view.env.now);
     }
 
-    /// A device has completed a power-off that was ordered at `asked`. The machine may take a moment to go down.
+    /// A device has completed a power-off that was ordered at `asked`. The machine may take a
+    /// moment to go down.
     pub(super) fn on_switched_off<R: Rules>(
         &mut self,
         view: View<'_, R>,

@@ -113,7 +113,8 @@ impl Fences {
         open.chain(waits).chain(looks).filter(|at| *at > now).min()
     }
 
-    /// When a device is to be asked to switch this silent node off: after the pause in a tie, or after a failed try.
+    /// When a device is to be asked to switch this silent node off: after the pause in a tie, or
+    /// after a failed try.
     pub(crate) fn switches_off_in<R: Rules>(
         &self,
         view: View<'_, R>,
@@ -143,6 +144,7 @@ impl Fences {
             }
             return;
         }
+
         if self.open.contains_key(target)
             || view.peers().get(target).is_none_or(|peer| peer.is_proved_dead())
         {
@@ -159,6 +161,7 @@ impl Fences {
         if !view.env.config.as_ref().is_some_and(|cluster| cluster.has_device(target)) {
             return;
         }
+
         let (level, order) = match &why {
             Why::Tie => match self.order_in_tie(view, target) {
                 Some(order) => order,
@@ -169,7 +172,8 @@ impl Fences {
         self.begin_attempt(view, target, why, level, order, out);
     }
 
-    /// The first level without a miswired device. If there is none, the first one, whose attempt then fails with the reason.
+    /// The first level without a miswired device. If there is none, the first one, whose attempt
+    /// then fails with the reason.
     fn first_level<R: Rules>(&self, view: View<'_, R>, target: &NodeId) -> u32 {
         let mut levels = view.env.config.iter().flat_map(|cluster| cluster.fencing.levels(target));
         let usable =
@@ -219,12 +223,14 @@ impl Fences {
                 "the result concerns an earlier daemon instance, and a newer one has joined since";
             return self.fence_failed(view, target, attempt, reason, out);
         }
+
         record_fencing_time(view, target, &attempt, out);
         self.waiting.remove(target);
         self.next_level.remove(target);
         self.readings.remove(target);
         self.logged.remove(target);
         self.last.insert(target.clone(), FencingResult::ProvedDead);
+
         out.event(EventData::Fenced { node: target.clone(), was_off: !attempt.switched });
         out.push(Effect::Proved(target.clone(), attempt.incarnation));
         if let Why::Operator(origin) = attempt.why {
@@ -273,6 +279,7 @@ impl Fences {
             self.begin_attempt(view, target, request.why, next, request.order, out);
             return;
         }
+
         self.next_level.remove(target);
         if view.peers().get(target).is_some_and(|peer| peer.alive) {
             self.readings.remove(target);
@@ -285,10 +292,12 @@ impl Fences {
             out.push(Effect::Answer(origin.clone(), Outcome::Refused { reason, hint }));
             return;
         }
+
         let wait =
             self.waiting.get(target).map_or(RETRY_FIRST, |(_, wait)| (*wait * 2).min(RETRY_MOST));
         self.waiting.insert(target.clone(), (view.env.now + wait, wait));
         self.wake_planner_at(view.env, None, out);
+
         // Each reason is logged once, although the attempts continue.
         let logged = self.logged.insert(target.clone(), reason.to_owned());
         if logged.is_none_or(|before| before != reason) {
@@ -316,7 +325,8 @@ impl Fences {
         self.logged.remove(name);
         self.end_power_checks(env, name, out);
         self.looks.remove(name);
-        // Its devices can be compared with a running node now, and it may have been recabled while it was away.
+        // Its devices can be compared with a running node now, and it may have been recabled while
+        // it was away.
         check_devices(env, name, out);
     }
 

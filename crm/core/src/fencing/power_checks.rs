@@ -73,10 +73,12 @@ impl Fences {
             .chain([view.env.id.clone()])
             .chain(view.reachable_store())
             .collect();
+
         let intents = &record.intents;
         if intents.cluster_stopped || intents.maintenance.is_some() || !view.tie_authority() {
             return Vec::new();
         }
+
         let Weight::Tie(missing) = weigh::<R>(record, &here, &view.proved(), true) else {
             return Vec::new();
         };
@@ -84,6 +86,7 @@ impl Fences {
         if at.since(view.env.now) <= view.env.timing.deadtime {
             return Vec::new();
         }
+
         let due = |node: &NodeId| {
             let look = self.looks.get(node);
             let asked = self.open.contains_key(node);
@@ -136,7 +139,8 @@ impl Fences {
         }
     }
 
-    /// Devices that have not answered yet are not waited for here. The attempt that follows asks them again and waits.
+    /// Devices that have not answered yet are not waited for here. The attempt that follows asks
+    /// them again and waits.
     fn level_that_is_off<R: Rules>(&self, view: View<'_, R>, node: &NodeId) -> Option<u32> {
         let (fencing, readings) = (&view.env.config.as_ref()?.fencing, self.readings.get(node)?);
         let is_outweighed = |level| {
@@ -150,7 +154,8 @@ impl Fences {
         Some(fencing.levels(node).find(|level| counts(level))?.first()?.level)
     }
 
-    /// Whether a level of that silent node reports that its power is off, and no device contradicts it so far.
+    /// Whether a level of that silent node reports that its power is off, and no device contradicts
+    /// it so far.
     pub(super) fn reports_off(&self, node: &NodeId) -> bool {
         self.looks.get(node).is_some_and(|look| look.off.is_some())
     }

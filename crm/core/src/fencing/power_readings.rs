@@ -1,4 +1,5 @@
-//! What the devices of one node have reported since it fell silent. Any "on" outweighs any "off" (R25).
+//! What the devices of one node have reported since it fell silent. Any "on" outweighs any "off"
+//! (R25).
 
 use super::LAG;
 use crate::FenceResult;
@@ -14,8 +15,9 @@ pub(super) struct Readings {
     on: BTreeSet<Digest>,
     /// The devices whose last answer was "off", and since when they have answered so.
     off: BTreeMap<Digest, Time>,
-    /// The first device still reported "on" well after the second one reported "off". So the second one alone does not
-    /// switch the machine off, and a later silence of the first one does not change that.
+    /// The first device still reported "on" well after the second one reported "off". So the
+    /// second one alone does not switch the machine off, and a later silence of the first one
+    /// does not change that.
     conflicts: BTreeSet<(Digest, Digest)>,
     /// How long each device whose last order failed has kept this node waiting.
     waited: BTreeMap<Digest, Span>,
@@ -48,8 +50,9 @@ impl Readings {
         self.waited.insert(device, took);
     }
 
-    /// How long to wait for the device's answer before it counts as silent. A BMC loses power with its machine, so a
-    /// device that has used up its timeout on an order is not given all of it again.
+    /// How long to wait for the device's answer before it counts as silent. A BMC loses power with
+    /// its machine, so a device that has used up its timeout on an order is not given all of it
+    /// again.
     pub(super) fn patience(&self, device: &FenceDevice) -> Span {
         let waited = self.waited.get(&device.id()).copied().unwrap_or_default();
         device.timeout.saturating_sub(waited).max(LAG.min(device.timeout))
@@ -64,7 +67,8 @@ impl Readings {
         !self.on.is_empty()
     }
 
-    /// A device that reported "on" while this whole level was off, and has not reported "off" since.
+    /// A device that reported "on" while this whole level was off, and has not reported "off"
+    /// since.
     pub(super) fn contradicts<'a>(
         &self,
         level: &[FenceDevice],

@@ -34,10 +34,12 @@ impl Fences {
         if matches!(cluster.fencing, Fencing::None) || record.intents.maintenance.is_some() {
             return;
         }
+
         let mut present: BTreeSet<NodeId> =
             view.peers().iter().filter(|(_, p)| p.alive).map(|(name, _)| name.clone()).collect();
         present.insert(view.env.id.clone());
         present.extend(view.reachable_store());
+
         // A node that is cut off loses all the others at nearly the same moment, while its lease
         // still holds. It may conclude that others are lost only if it has recent heartbeats from a
         // quorum (H30).
@@ -51,6 +53,7 @@ impl Fences {
             .chain([view.env.id.clone()])
             .chain(witness_store.store_confirmed_within(view, view.env.timing.warntime))
             .collect();
+
         let alone_too = !R::holds(Rule::FenceNeedsCompany);
         let successors = weigh::<R>(record, &lately, &view.proved(), view.tie_authority());
         let surrounded = successors == Weight::Decisive || alone_too;
@@ -62,6 +65,7 @@ impl Fences {
             }
             _ => BTreeSet::new(),
         };
+
         let unseen_for =
             view.coordinating().map(|c| view.env.now.since(c.elected)).unwrap_or_default();
         let turn = view.turn(&tied);
@@ -119,6 +123,7 @@ impl Fences {
                 wanted.push((name.clone(), Why::Lost));
             }
         }
+
         for (name, why) in wanted {
             if why == Why::Tie && !self.reports_off(&name) && !self.reaches_tiebreak(view.env, out)
             {
@@ -131,7 +136,8 @@ impl Fences {
     }
 
     /// R21 on the coordinator itself: a stop failed here and a device could power this machine off,
-    /// but no node fences itself. Returns whether it has to step down, so that another voter can lead and fence it.
+    /// but no node fences itself. Returns whether it has to step down, so that another voter can
+    /// lead and fence it.
     pub(crate) fn must_give_way<R: Rules>(
         &mut self,
         view: View<'_, R>,
@@ -163,9 +169,9 @@ impl Fences {
         true
     }
 
-    /// In a tie a coordinator fences only while the address of `tiebreak` answers, as a candidate does.
-    /// Returns whether the address has answered within the dead time, or none is set. Pings it again if the
-    /// last answer is older.
+    /// In a tie a coordinator fences only while the address of `tiebreak` answers, as a candidate
+    /// does. Returns whether the address has answered within the dead time, or none is set.
+    /// Pings it again if the last answer is older.
     fn reaches_tiebreak(&mut self, env: &Env, out: &mut Outbox<Effect>) -> bool {
         let address = env.config.as_ref().and_then(|cluster| cluster.tiebreak_ping.clone());
         let Some(address) = address else { return true };

@@ -52,7 +52,8 @@ impl<R: Rules> LocalGroups<R> {
     }
 
     /// Whether a complete copy is left if `node` is marked. An owner that has lost a disk may have
-    /// acknowledged writes that only `node` has, and the mark would make the owner's copy the newest.
+    /// acknowledged writes that only `node` has, and the mark would make the owner's copy the
+    /// newest.
     pub(crate) fn has_another_copy(
         &self,
         view: View<'_, R>,

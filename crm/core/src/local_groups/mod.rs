@@ -213,6 +213,7 @@ impl<R: Rules> LocalGroups<R> {
             self.executor.wake(now);
             self.report_again();
         }
+
         while let Some(output) = self.executor.poll_output() {
             self.report_again();
             if self.controllers.takes(&output) {

@@ -1,5 +1,5 @@
-//! This node's part of `needs`: it runs the everywhere services, reports their health and that of the named checks, and holds a
-//! group back until what it needs has a result.
+//! This node's part of `needs`: it runs the everywhere services, reports their health and that of
+//! the named checks, and holds a group back until what it needs has a result.
 //!
 //! A service needs neither a grant nor a lease, because copies on several nodes are what it is for.
 
@@ -46,13 +46,15 @@ impl LocalNeeds {
 }
 
 impl<R: Rules> LocalGroups<R> {
-    /// Follows the checks, the services and the record. Returns whether the executor needs new wanted states.
+    /// Follows the checks, the services and the record. Returns whether the executor needs new
+    /// wanted states.
     pub(super) fn update_needs(&mut self, view: View<'_, R>) -> bool {
         let reports = self.need_reports();
         if reports != self.needs.reports {
             self.needs.reports = reports;
             self.report_again();
         }
+
         let Some((record, cluster)) = view.last_known_state() else { return false };
         let want = |it: &Group| (it.id.clone(), self.service_want(view, it, record, cluster));
         let services: BTreeMap<GroupId, Want> = cluster.everywhere.iter().map(want).collect();
@@ -99,7 +101,9 @@ impl<R: Rules> LocalGroups<R> {
         let restarts =
             view.lease_holds() && intents.rolling.get(id).is_some_and(|it| it.stops(&view.env.id));
         let stops = restarts || intents.stopped.contains(id);
-        // R17: the record on the disk may be outdated. It is good enough to start a service, once no coordinator has answered.
+
+        // R17: the record on the disk may be outdated. It is good enough to start a service, once
+        // no coordinator has answered.
         let goes_by_disk =
             || view.env.startup_wait_is_over() && !operator_forbids(view.env, id, record);
         let knows_enough = !view.has_diverged() && (view.applied().is_some() || goes_by_disk());
@@ -118,7 +122,8 @@ impl<R: Rules> LocalGroups<R> {
         self.executor.phase(&group.id)
     }
 
-    /// A group starts only when each need has a result. With `on_need_failure: stop`, its owner stops it if no coordinator does.
+    /// A group starts only when each need has a result. With `on_need_failure: stop`, its owner
+    /// stops it if no coordinator does.
     fn limit(
         &self,
         view: View<'_, R>,
@@ -135,12 +140,14 @@ impl<R: Rules> LocalGroups<R> {
         if fails && decides_alone() {
             return Some(Want::Stop);
         }
+
         // After `crm start --all` one record asks for the service and for the group.
         let is_about_to_start = |(id, want): (&GroupId, &Want)| {
             *want == Want::Run
                 && group.needs.iter().any(|need| need == id.as_str())
                 && self.executor.phase(id) == GroupPhase::Stopped
         };
+
         let waits = fails
             || self.has_need_in(group, NeedState::Pending)
             || services.iter().any(is_about_to_start);

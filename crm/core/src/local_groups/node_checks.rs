@@ -1,4 +1,5 @@
-//! The checks that run on this node whatever it owns: the named checks, and those of observed services.
+//! The checks that run on this node whatever it owns: the named checks, and those of observed
+//! services.
 
 use super::{Effect, LocalGroups};
 use crate::data::checks::{CheckOrder, CheckRun, CheckSubject, Health};
@@ -40,7 +41,8 @@ struct Running {
     wavering: bool,
     /// The last verdict that was either `Passing` or `Failing` was `Failing`.
     failed: bool,
-    /// The coordinator's last request for a probe that was passed to the shell, and the last that it has answered.
+    /// The coordinator's last request for a probe that was passed to the shell, and the last that
+    /// it has answered.
     requested: Option<Time>,
     reprobed: Option<Time>,
 }
@@ -65,7 +67,8 @@ impl NodeChecks {
         answered.collect()
     }
 
-    /// The role that counts: a service whose check fails holds none. While the check cannot be run, its last verdict stands.
+    /// The role that counts: a service whose check fails holds none. While the check cannot be run,
+    /// its last verdict stands.
     pub(crate) fn checked_role(&mut self, service: &ServiceId, mut role: RoleReport) -> RoleReport {
         let Some(running) = self.running.get(&CheckSubject::Service(service.clone())) else {
             return role;
@@ -99,6 +102,7 @@ impl<R: Rules> LocalGroups<R> {
                 wanted.extend(service.check.as_ref().map(|check| (subject, check)));
             }
         }
+
         let checks = &mut self.checks;
         let mut before = std::mem::take(&mut checks.running);
         let mut changed = false;
@@ -125,6 +129,7 @@ impl<R: Rules> LocalGroups<R> {
             out.output(Output::StartCheck(Box::new(order)));
             changed = true;
         }
+
         for (subject, old) in before {
             out.output(Output::StopCheck { run: old.run });
             self.review_role(&subject);
@@ -150,6 +155,7 @@ impl<R: Rules> LocalGroups<R> {
             let input = ExecuteInput::Checked { run, health };
             return self.handle(env.now, input);
         };
+
         let subject = subject.clone();
         running.wavering = wavering;
         let before = std::mem::replace(&mut running.health, health.clone());
@@ -158,6 +164,7 @@ impl<R: Rules> LocalGroups<R> {
             CheckSubject::Service(id) => format!("the check of service {id}"),
             CheckSubject::Resource { resource, .. } => format!("the check of {resource}"),
         };
+
         let check = format!("{check} ({})", running.check.probe);
         let event = match &health {
             Health::Passing if before.is_passing() => None,
@@ -170,16 +177,19 @@ impl<R: Rules> LocalGroups<R> {
             }
             Health::Pending => None,
         };
+
         running.failed = health.is_failing() || (running.failed && !health.is_passing());
         if let Some(event) = event {
             out.event(Event::from(event).node(&env.id));
         }
+
         self.review_role(&subject);
         self.reconsider();
         self.report_again();
     }
 
-    /// Orders the probes that the coordinator requests, each once. A check that does not pass has nothing to confirm.
+    /// Orders the probes that the coordinator requests, each once. A check that does not pass has
+    /// nothing to confirm.
     pub(crate) fn reprobe(&mut self, requests: &BTreeMap<String, Time>, out: &mut Outbox<Effect>) {
         for (name, &request) in requests {
             let subject = CheckSubject::Named(CheckId::new(name));

@@ -59,11 +59,13 @@ impl<R: Rules> LocalGroups<R> {
         // A node that does not receive this node's heartbeats sends it no reports.
         let will_report = beat.is_some_and(|beat| beat.hears.contains(&view.env.id))
             || view.env.now.since(peer.alive_since) < view.env.timing.deadtime;
+
         // The last report may date from an earlier time at which this node coordinated.
         let is_current = peer.report.as_ref().is_some_and(|report| {
             report.obeyed.epoch == coordinator.epoch
                 || beat.is_some_and(|beat| beat.report <= report.number)
         });
+
         let reported = peer.report.as_ref().and_then(|report| report.groups.get(group));
         match reported.map(|state| state.phase) {
             Some(phase)
@@ -158,6 +160,7 @@ impl<R: Rules> LocalGroups<R> {
         let reachable = status.nodes.iter().filter(|node| {
             node.id != view.env.id && matches!(node.state, NodeState::Online | NodeState::Joining)
         });
+
         let owned = status.groups.iter().filter(|group| group.owner.as_ref() == Some(&view.env.id));
         let copies = owned.filter_map(|group| {
             let copies = reachable.clone().filter_map(|node| {
@@ -169,6 +172,7 @@ impl<R: Rules> LocalGroups<R> {
             });
             Some((group.id.clone(), copies.min_by_key(|copy| !copy.is_known())?))
         });
+
         if self.note_copies(copies.collect(), out) {
             self.reconsider();
         }

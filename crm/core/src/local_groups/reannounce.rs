@@ -1,8 +1,10 @@
-//! With `fencing: none` two nodes may hold one address during a split, and each side's neighbours learn their own holder. So
-//! the node that keeps the address announces it again when the nodes meet, and after the other one has removed it.
+//! With `fencing: none` two nodes may hold one address during a split, and each side's neighbours
+//! learn their own holder. So the node that keeps the address announces it again when the nodes
+//! meet, and after the other one has removed it.
 //!
-//! Only the coordinator gets the other node's reports. But every heartbeat has the number of its sender's newest report, and
-//! each step of a stop changes that number. So this node announces after each change, for as long as such a stop can take.
+//! Only the coordinator gets the other node's reports. But every heartbeat has the number of its
+//! sender's newest report, and each step of a stop changes that number. So this node announces
+//! after each change, for as long as such a stop can take.
 
 use super::LocalGroups;
 use crate::consensus::View;
@@ -46,6 +48,7 @@ impl<R: Rules> LocalGroups<R> {
             // This node has stalled, so the others have lost it.
             self.reannounce.contacts.clear();
         }
+
         for node in &cluster.nodes {
             let peer = view.peers().get(&node.id).filter(|peer| peer.alive);
             let Some(beat) = peer.and_then(|peer| peer.heartbeat.as_ref()) else {

@@ -60,17 +60,20 @@ impl<R: Rules> LocalGroups<R> {
         else {
             return false;
         };
+
         let id = &group.id;
         let allows = |record: &Record| {
             record.owner(id) == Some(&view.env.id)
                 && !is_banned::<R>(view.env, id, record)
                 && !operator_forbids(view.env, id, record)
         };
+
         // The other node of a pair may run such a group too, as the configuration allows. In a
         // larger cluster a quorum has decided, and this node must not compete with it.
         let given_away = cluster.fencing == Fencing::None
             && record.moves_on_silence(group)
             && !is_pair(record, cluster);
+
         // The role of a managed service changes only by a record that is known to be committed.
         let lacks_ledger = view.applied().is_none() && cluster.managed_by(id).is_some();
         self.repairs_alone

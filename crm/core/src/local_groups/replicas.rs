@@ -1,5 +1,5 @@
-//! Connects the node to the controllers of its managed services: it gives them their orders and routes
-//! their outputs.
+//! Connects the node to the controllers of its managed services: it gives them their orders and
+//! routes their outputs.
 
 use super::{Effect, LocalGroups};
 use crate::consensus::View;
@@ -33,7 +33,8 @@ pub(crate) struct ReplicaControllers {
 hash_by!(ReplicaControllers: all);
 
 impl ReplicaControllers {
-    /// The controller of a service that the configuration has dropped stays until it has stopped its server.
+    /// The controller of a service that the configuration has dropped stays until it has stopped
+    /// its server.
     pub(crate) fn configure(&mut self, now: Time, cluster: &Cluster) {
         self.calls = self.calls.max(FIRST_CALL);
         for service in cluster.managed().filter(|one| cluster.group(&one.group_id()).is_some()) {
@@ -173,6 +174,7 @@ impl<R: Rules> LocalGroups<R> {
             Some(applied) => (&*applied.record, &applied.cluster),
             None => (view.record()?, view.env.config.as_ref()?),
         };
+
         let (own, intents, ledger) = (&view.env.id, &record.intents, record.ledgers.get(id));
         let service = cluster.managed_by(group);
         let leaves = view.members.is_leaving();
@@ -185,6 +187,7 @@ impl<R: Rules> LocalGroups<R> {
             let mut followers = cluster.groups.iter().filter(|one| follows_only(one, id, role));
             followers.any(|one| !self.executor.phase(&one.id).is_stopped())
         };
+
         let granted = record.owner(group) == Some(own);
         let primary = ledger.and_then(|ledger| view.peers().get(&ledger.primary));
         let peers = service

@@ -1,6 +1,7 @@
 //! Runs `on_standby` and `on_fault` of the groups that do not run on this node.
 //!
-//! A hook runs only once its group has stopped here, and never beside a start: a takeover kills the hook first.
+//! A hook runs only once its group has stopped here, and never beside a start: a takeover kills the
+//! hook first.
 
 use super::{Effect, LocalGroups};
 use crate::consensus::View;
@@ -55,22 +56,26 @@ impl<R: Rules> LocalGroups<R> {
         if self.hooks.states.is_empty() && !cluster.groups.iter().any(|it| hooked(&it)) {
             return;
         }
+
         let (record, cluster, has_joined) = match (view.applied(), &view.env.config) {
             (Some(applied), _) => (applied.record.clone(), applied.cluster.clone(), true),
             (None, Some(cluster)) => (record.clone().into(), cluster.clone(), false),
             (None, None) => return,
         };
+
         self.hooks.states.retain(|id, _| cluster.group(id).filter(hooked).is_some());
         let may_call = record.intents.maintenance.is_none()
             && !view.members.is_leaving()
             && cluster.node(&view.env.id).is_some();
         for group in cluster.groups.iter().filter(hooked) {
-            // Without a coordinator, an owner that has stopped the group for a failed need keeps its grant.
+            // Without a coordinator, an owner that has stopped the group for a failed need keeps
+            // its grant.
             let has_given_up = self.needs.stops(&group.id);
             let owns = (has_joined && record.owner(&group.id) == Some(&view.env.id))
                 || self.silence_wants(view, group) == Some(Want::Run)
                 || (!has_joined && self.repairs_alone(view, group));
-            // When the coordinator is back, that grant lasts until the next record. The fault is still the same one.
+            // When the coordinator is back, that grant lasts until the next record. The fault is
+            // still the same one.
             let stays_at_fault = self.hooks.states.get(&group.id) == Some(&State::Fault)
                 && self.executor.phase(&group.id).is_stopped()
                 && !self.unmet_needs(group).is_empty();
@@ -97,6 +102,7 @@ impl<R: Rules> LocalGroups<R> {
         {
             return;
         }
+
         let (before, intents) = (self.hooks.states.get(id).copied(), &record.intents);
         // A group without an owner may be about to start here, as after a boot.
         let stays_away = record.owner(id).is_some()
@@ -110,6 +116,7 @@ impl<R: Rules> LocalGroups<R> {
             None if stays_away => State::Standby,
             None => return,
         };
+
         if self.hooks.states.insert(id.clone(), state) == Some(state) {
             return;
         }
@@ -117,6 +124,7 @@ impl<R: Rules> LocalGroups<R> {
             Some(_) => hooks.on_fault.as_ref(),
             None => hooks.on_standby.as_ref(),
         });
+
         let Some(mut spec) = hook.cloned() else { return };
         spec.params.extend(fault.map(|reason| (REASON.to_owned(), reason)));
         self.hooks.calls += 1;
@@ -155,7 +163,8 @@ impl<R: Rules> LocalGroups<R> {
         unmet.or_else(ineligible).or_else(failed).or_else(unready)
     }
 
-    /// Kills the hooks of groups that are to start here, and holds those groups until the hooks have ended.
+    /// Kills the hooks of groups that are to start here, and holds those groups until the hooks
+    /// have ended.
     pub(super) fn hold_for_standby_hooks(
         &mut self,
         wants: &mut BTreeMap<GroupId, Want>,

@@ -32,8 +32,8 @@ pub(crate) struct Silence {
     /// Groups dropped here because another node says that it took them.
     yielded: BTreeMap<GroupId, NodeId>,
     /// After this node has stalled, groups that others may have taken are neither started nor
-    /// stopped. The doubt ends when a peer that has received a newer heartbeat reports whether they
-    /// were taken.
+    /// stopped. The doubt ends when a peer that has received a newer heartbeat reports whether
+    /// they were taken.
     doubt: Option<Doubt>,
     /// Until then a claim may be an old one, which a later heartbeat in the queue withdraws.
     catches_up_until: Option<Time>,
@@ -43,7 +43,8 @@ pub(crate) struct Silence {
 
 #[derive(Clone, Debug, Hash)]
 struct Taken {
-    /// The silent owner. `None` if the group had no owner, or this node could not use its own grant.
+    /// The silent owner. `None` if the group had no owner, or this node could not use its own
+    /// grant.
     from: Option<NodeId>,
     /// The group failed here and has not run since, so its owner may still have it.
     failed: bool,
@@ -130,12 +131,14 @@ impl<R: Rules> LocalGroups<R> {
             self.silence.doubt = None;
             self.reconsider();
         }
+
         self.judge_taken(view, out);
         let Some((record, cluster)) = view.last_known_state().filter(|_| self.may_take_any(view))
         else {
             self.silence.pinged = None;
             return;
         };
+
         let takes: Vec<(GroupId, Option<NodeId>)> = cluster
             .groups
             .iter()
@@ -145,6 +148,7 @@ impl<R: Rules> LocalGroups<R> {
                 (group.id.clone(), from.cloned())
             })
             .collect();
+
         if takes.is_empty() {
             return;
         }
@@ -153,6 +157,7 @@ impl<R: Rules> LocalGroups<R> {
         if !self.tie_break_is_reached(view.env, address.as_deref(), out) {
             return;
         }
+
         for (group, from) in takes {
             self.silence
                 .taken
@@ -189,11 +194,13 @@ impl<R: Rules> LocalGroups<R> {
         if !record.moves_on_silence(group) || !self.can_run(view, group, record) {
             return None;
         }
+
         let has_joined = view.applied().is_some();
         let held = record.grants.get(id).filter(|grant| grant.state == GrantState::Held);
         if has_joined && held.is_some_and(|grant| grant.owner != view.env.id) {
             return Some(view.env.now);
         }
+
         // R24: this node has just started, or the other one fell silent in the middle of a move.
         let decides_by_record = view.reaches_a_quorum(record);
         let uses_own_grant = held.is_some_and(|grant| grant.owner == view.env.id)
@@ -212,6 +219,7 @@ impl<R: Rules> LocalGroups<R> {
         {
             return None;
         }
+
         // The previous daemon took it, and has already waited for the other node.
         let phase = self.executor.phase(id);
         let is_left_running =
@@ -247,7 +255,9 @@ impl<R: Rules> LocalGroups<R> {
             view.lease_holds() && view.record().is_some_and(|record| view.reaches_a_quorum(record));
         let (now, deadtime) = (view.env.now, view.env.timing.deadtime);
         let before = self.silence.taken.len();
-        // A node that was cut off from its peer and from the router must not keep what it took meanwhile.
+
+        // A node that was cut off from its peer and from the router must not keep what it took
+        // meanwhile.
         let lacking = self.groups_lacking_needs(view.env);
         let (executor, mut given_back) = (&self.executor, Vec::new());
         self.silence.taken.retain(|group, taken| {
@@ -267,6 +277,7 @@ impl<R: Rules> LocalGroups<R> {
             }
             !gives_back
         });
+
         if self.silence.taken.len() < before {
             self.reconsider();
         }
@@ -337,6 +348,7 @@ impl<R: Rules> LocalGroups<R> {
         if applied.cluster.fencing != Fencing::None {
             return;
         }
+
         let mut lost = Vec::new();
         let caught_up = self.silence.catches_up_until.is_none();
         for group in beat.taken.iter().filter(|_| caught_up) {
@@ -346,6 +358,7 @@ impl<R: Rules> LocalGroups<R> {
                 lost.push(group.clone());
             }
         }
+
         // A group stays yielded only while the other node still reports it as taken, or may have
         // applied a record that grants it the group and has not arrived here yet.
         if beat.obeyed <= applied.record.stamp {
@@ -355,6 +368,7 @@ impl<R: Rules> LocalGroups<R> {
                 self.reconsider();
             }
         }
+
         // Only a heartbeat sent after its sender received this node's again can end the doubt. In a
         // pair the other node takes groups itself. In a larger cluster the side with a quorum does,
         // in a record.
@@ -373,6 +387,7 @@ impl<R: Rules> LocalGroups<R> {
             self.silence.doubt = None;
             self.reconsider();
         }
+
         for group in lost {
             self.reconsider();
             out.event(EventData::Yielded { group, to: from.clone() });

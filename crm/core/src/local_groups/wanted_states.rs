@@ -39,6 +39,7 @@ impl<R: Rules> LocalGroups<R> {
             self.report_again();
             return;
         };
+
         let record = &applied.record;
         // R10: it has applied its newest persisted record, of its own epoch.
         let newest = record.stamp == view.stamp()
@@ -46,6 +47,7 @@ impl<R: Rules> LocalGroups<R> {
             && record.stamp.epoch == view.stored().epoch;
         let may_start =
             (newest || !R::holds(Rule::Restamp)) && view.lease_holds() && view.fork().is_none();
+
         // R13, H18: a node whose watchdog the others rely on runs nothing without a lease.
         // Otherwise no node can take a running group without powering this machine off first.
         let lapsed = watchdog.lease_protects(view) && !view.lease_holds();
@@ -79,6 +81,7 @@ impl<R: Rules> LocalGroups<R> {
             let want = self.silence_wants(view, group).unwrap_or(want);
             wants.insert(group.id.clone(), want);
         }
+
         // A group that the configuration dropped stops when its turn has come, and not as soon as
         // its definition is gone.
         for (id, grant) in &record.grants {
@@ -87,12 +90,14 @@ impl<R: Rules> LocalGroups<R> {
                 wants.insert(id.clone(), Want::Hold);
             }
         }
+
         if ending && lapsed {
             // The watchdog leaves no time to stop the groups one after another.
             wants.values_mut().for_each(|want| *want = Want::Stop);
         } else if ending {
             wants = self.stop_in_turn(view, &applied.cluster);
         }
+
         self.needs.amend(&mut wants);
         self.hold_for_standby_hooks(&mut wants, out);
         let told = applied.cluster.groups.iter();
@@ -100,12 +105,14 @@ impl<R: Rules> LocalGroups<R> {
             now,
             told.map(|group| (group.id.clone(), data_word(view, group, record))).collect(),
         );
+
         // Begin maintenance before the new wanted states are set, and end it after them. Otherwise
         // the executor would act on the old ones.
         let maintenance = record.intents.maintenance.is_some();
         if maintenance {
             self.executor.maintenance(now, true);
         }
+
         self.executor.want(now, &wants);
         if self.executor.is_in_maintenance() {
             // Anything may be started by hand meanwhile, so the next start is a first one (R22).
@@ -115,11 +122,13 @@ impl<R: Rules> LocalGroups<R> {
                 self.reconsider();
             }
         }
+
         self.executor.maintenance(now, maintenance);
         self.executor.restarts(now, &record.intents.restarts);
         for group in record.intents.forget.difference(&self.forgotten) {
             self.executor.clear(now, Some(group));
         }
+
         self.forgotten.clone_from(&record.intents.forget);
         if let Some((incarnation, number)) = record.failures_counted.get(&view.env.id)
             && *incarnation == view.env.incarnation

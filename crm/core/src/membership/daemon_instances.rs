@@ -106,6 +106,7 @@ impl Instances {
                 heartbeat: None,
             });
         }
+
         let Some(other) = self.others.iter_mut().find(|o| o.incarnation == incarnation) else {
             return;
         };
@@ -113,6 +114,7 @@ impl Instances {
         other.lock = packet.lock.or(other.lock);
         other.proven |= proven;
         other.duplicate |= proven && packet.refused;
+
         if let Message::Heartbeat(beat) = &packet.message {
             let in_service = beat.obeyed != Stamp::default();
             let (stamp, store, sent) = (beat.stamp, beat.store, beat.sent);

@@ -30,7 +30,8 @@ impl<R: Rules> Membership<R> {
     }
 
     /// Whether an instance that has just answered this node may replace the admitted one.
-    /// `is_dispensable`: this node coordinates, that one owns nothing, and a quorum is there without it.
+    /// `is_dispensable`: this node coordinates, that one owns nothing, and a quorum is there
+    /// without it.
     pub(crate) fn may_admit(
         &self,
         env: &Env,
@@ -43,10 +44,12 @@ impl<R: Rules> Membership<R> {
         if !R::holds(Rule::OneInstanceAtATime) || new.shares(peer.instances.lock) {
             return true;
         }
+
         // This node met the duplicate first, and the original only now.
         if new.in_service() && !is_in_service(peer) {
             return true;
         }
+
         let last_packet = peer.instances.last_packet;
         let silent_for = |span: Span| last_packet.is_none_or(|at| env.now.since(at) >= span);
         if !new.duplicate {
@@ -54,6 +57,7 @@ impl<R: Rules> Membership<R> {
             let timing = &env.timing;
             return silent_for(Span(timing.deadtime.0 / 2).min(timing.keepalive * 5));
         }
+
         // The original may only be cut off, and may come back: its silence is not enough.
         let ends_it = |proof: &Proof| proof.incarnation == peer.session.live();
         let proved_dead = peer.proof.iter().chain(&peer.past_proof).any(ends_it);

@@ -47,12 +47,14 @@ impl<R: Rules> Membership<R> {
         self.next_heartbeat = env.now;
     }
 
-    /// Delays this node's timer after such an answer, so that the peer's next heartbeat comes first.
+    /// Delays this node's timer after such an answer, so that the peer's next heartbeat comes
+    /// first.
     pub(crate) fn delay_heartbeats(&mut self, env: &Env) {
         self.next_heartbeat += Span(env.timing.keepalive.0 / 16);
     }
 
-    /// The peer orders heartbeats by their time. Two of one moment could be swapped, and look like a restored disk (H20).
+    /// The peer orders heartbeats by their time. Two of one moment could be swapped, and look like
+    /// a restored disk (H20).
     pub(crate) fn may_send_heartbeat(&self, env: &Env, to: &NodeId) -> bool {
         !env.is_witness_store(to)
             && self.peers.get(to).is_some_and(|peer| peer.beat_sent != Some(env.now))
@@ -112,12 +114,14 @@ impl<R: Rules> Membership<R> {
         let (now, deadtime) = (env.now, env.timing.deadtime);
         let settled = has_applied && heartbeat.obeyed != Default::default();
         let Some(peer) = self.peers.get_mut(from) else { return HeartbeatNews::default() };
+
         if let Some(seen_on) = peer.links.get_mut(usize::from(link.0)) {
             seen_on.beat(now, (heartbeat.beat, heartbeat.sent), deadtime, settled);
             if let Some((sent, held)) = heartbeat.heard {
                 seen_on.round_trip(now.since(sent).saturating_sub(held));
             }
         }
+
         let newer = peer.heartbeat.as_ref().is_none_or(|last| last.sent <= heartbeat.sent);
         let changed = peer.heartbeat.as_ref().is_none_or(|last| {
             last.stamp != heartbeat.stamp
@@ -126,6 +130,7 @@ impl<R: Rules> Membership<R> {
                 || last.taken != heartbeat.taken
                 || last.receiving_you != heartbeat.receiving_you
         });
+
         // An earlier daemon instance used the same clock, but its heartbeats do not count.
         if let Some((sent, _)) = heartbeat.heard
             && sent >= env.started
@@ -133,12 +138,14 @@ impl<R: Rules> Membership<R> {
         {
             peer.acknowledged = peer.acknowledged.max(Some(sent));
         }
+
         let mut restored = false;
         if newer {
             restored = peer.note_writes(heartbeat.store, heartbeat.writes);
             peer.heartbeat = Some(heartbeat.clone());
             peer.heartbeat_at = now;
         }
+
         let trusted = !peer.rolled_back;
         if restored {
             let message = Warning::StateRolledBack { node: from.clone() }.to_string();
@@ -148,11 +155,13 @@ impl<R: Rules> Membership<R> {
         if changed {
             out.push(Effect::Replan);
         }
+
         self.note_own_admission(heartbeat, out);
         HeartbeatNews { newer, changed, trusted }
     }
 
-    /// R13: a gap in the own timer of more than three keepalives means that this node did not run. It then listens again before it judges its peers. Returns the gap.
+    /// R13: a gap in the own timer of more than three keepalives means that this node did not run.
+    /// It then listens again before it judges its peers. Returns the gap.
     pub(crate) fn detect_stall(&mut self, env: &Env, now: Time) -> Option<Span> {
         if now <= self.next_heartbeat + env.timing.keepalive * 3 {
             return None;
@@ -180,6 +189,7 @@ impl<R: Rules> Membership<R> {
         let mut late = Vec::new();
         let mut dead = Vec::new();
         let mut links = Vec::new();
+
         for (name, peer) in &mut self.peers {
             if peer.dead_at(timing.deadtime).is_some_and(|at| at <= now) {
                 peer.alive = false;
@@ -203,12 +213,14 @@ impl<R: Rules> Membership<R> {
                 }
             }
         }
+
         for (node, silent) in late {
             out.event(EventData::PeerLate { node, silent });
         }
         for event in links {
             out.event(event);
         }
+
         for (name, lasted) in dead {
             let owns_groups = record.is_some_and(|record| {
                 record.grants.values().any(|g| g.owner == name && g.state == GrantState::Held)
@@ -221,7 +233,7 @@ impl<R: Rules> Membership<R> {
 
     /// A peer that was late, but not yet lost, is sending again. Reports how close it came to the
     /// `deadtime`, and which value would leave enough room.
-    pub(super) fn report_near_miss(&mut self, env: &Env, name: &NodeId, out: &mut Outbox<Effect>) {
+    pub(super) fn report_near_miss(&self, env: &Env, name: &NodeId, out: &mut Outbox<Effect>) {
         let (now, timing) = (env.now, env.timing);
         let Some(peer) = self.peers.get(name).filter(|peer| peer.late && peer.alive) else {
             return;

@@ -28,8 +28,8 @@ pub(crate) struct Link {
     /// At the last heartbeat both sides had a configuration in force.
     settled: bool,
     pub(crate) down_reported: bool,
-    /// When the peer last received a heartbeat on this link, by its own account. It is never earlier
-    /// than the moment from which its heartbeats have arrived without a break.
+    /// When the peer last received a heartbeat on this link, by its own account. It is never
+    /// earlier than the moment from which its heartbeats have arrived without a break.
     answered: Option<Time>,
     /// The peer's last heartbeat showed that it had received none for the dead time.
     one_way: bool,
@@ -88,6 +88,7 @@ impl Link {
                 self.longest_gap = gap;
             }
         }
+
         if let Some(last) = self.last_beat
             && beat > last
         {
@@ -99,6 +100,7 @@ impl Link {
             self.last_beat = Some(beat);
             self.last_sent = Some((sent, now));
         }
+
         self.received += 1;
         self.window_received += 1;
         if self.window_received + self.window_missed >= LOSS_WINDOW {

@@ -143,6 +143,7 @@ impl<R: Rules> Membership<R> {
         let (Some(cluster), Some(record)) = (&env.config, record) else {
             return;
         };
+
         // Between a node and the witness all paths count as one link: every packet takes each.
         let links = |node: &NodeSpec| if env.is_witness() { 1 } else { node.links.len() };
         let mut wanted: BTreeMap<NodeId, usize> =
@@ -155,6 +156,7 @@ impl<R: Rules> Membership<R> {
             wanted.entry(name.clone()).or_insert(1);
         }
         wanted.remove(&env.id);
+
         self.peers.retain(|id, _| wanted.contains_key(id));
         for (id, links) in wanted {
             let now = env.now;

@@ -78,6 +78,7 @@ impl<R: Rules> Membership<R> {
     pub(crate) fn one_way_links(&self, env: &Env, now: Time) -> Vec<OneWayLink> {
         let (deadtime, port) = (env.timing.deadtime, env.timing.port);
         let mut all = Vec::new();
+
         for (name, peer) in &self.peers {
             let from_here =
                 |link| OneWayLink { from: env.id.clone(), to: name.clone(), link, port };

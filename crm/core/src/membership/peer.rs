@@ -37,8 +37,8 @@ pub(crate) struct Peer<R: Rules> {
     /// When `heartbeat` arrived.
     pub(crate) heartbeat_at: Time,
     /// The arrival of the newest heartbeat for which this node renewed the peer's lease, in any
-    /// term. The lease counts from before that (H9). Initially the time when the peer became known,
-    /// because its lease may have been renewed earlier.
+    /// term. The lease counts from before that (H9). Initially the time when the peer became
+    /// known, because its lease may have been renewed earlier.
     pub(crate) renewed: Time,
     /// The daemon instance that this coordinator has given authority to in this term (R12).
     pub(crate) authority_to: Option<Incarnation>,
@@ -46,7 +46,8 @@ pub(crate) struct Peer<R: Rules> {
     pub(crate) forked: bool,
     /// Its store and the highest write counter that any of its instances has reported (H20).
     pub(crate) writes: Option<(StoreId, u64)>,
-    /// That counter went back: its disk was restored, and it may have forgotten how it voted (H20).
+    /// That counter went back: its disk was restored, and it may have forgotten how it voted
+    /// (H20).
     pub(crate) rolled_back: bool,
     /// Its unsupported protocol version has been reported.
     pub(crate) version_refused: bool,

@@ -42,11 +42,13 @@ impl<R: Rules> Membership<R> {
             self.refused.for_another += 1;
             return Sender::Ignored;
         }
+
         // A witness process that a store has replaced.
         if env.is_witness_store(from) {
             self.refused.not_a_member += 1;
             return Sender::Ignored;
         }
+
         if !self.peers.contains_key(from) && !self.admit_unknown_node(env, from) {
             self.refused.not_a_member += 1;
             return Sender::UnknownNode;
@@ -80,6 +82,7 @@ impl<R: Rules> Membership<R> {
             let proven = verdict == PacketVerdict::Proven;
             peer.instances.note_other(now, self.next_number, incarnation, packet, proven);
         }
+
         match verdict {
             PacketVerdict::Fresh => Sender::Admitted,
             PacketVerdict::Proven => Sender::NewInstance,
@@ -113,7 +116,8 @@ impl<R: Rules> Membership<R> {
         }
     }
 
-    /// Accepts a new packet of an admitted instance, unless its message cannot be true. Returns the link that it counts for.
+    /// Accepts a new packet of an admitted instance, unless its message cannot be true. Returns the
+    /// link that it counts for.
     pub(crate) fn accept(
         &mut self,
         link: LinkId,
@@ -169,7 +173,8 @@ impl<R: Rules> Membership<R> {
         true
     }
 
-    /// Counts a packet as a sign of life. Returns false if its sender receives nothing and is about to fence this node (R28).
+    /// Counts a packet as a sign of life. Returns false if its sender receives nothing and is about
+    /// to fence this node (R28).
     pub(crate) fn hear(
         &mut self,
         env: &Env,
@@ -225,6 +230,7 @@ impl<R: Rules> Membership<R> {
         let rolled_back = peer.is_some_and(|peer| peer.rolled_back);
         let beat = peer.and_then(|peer| peer.heartbeat.as_ref());
         let unknown = beat.is_none_or(|beat| beat.writes == 0);
+
         match message {
             // H20: a voter that may have forgotten its last vote no longer counts.
             Message::PreVote { .. }

@@ -58,9 +58,11 @@ impl<R: Rules> Membership<R> {
         // Every version knows a Hello, also where the record in force takes a newer one.
         let minor_lowest = if message == Message::Hello { MINOR_LOWEST } else { self.minor_lowest };
         let Some(peer) = self.peers.get(to) else { return };
+
         let number = self.next_number;
         self.next_number += 1;
         let seen = echo.map_or(0, |incarnation| peer.session.seen(incarnation));
+
         out.output(Output::Send {
             to: destination,
             packet: Box::new(Packet {

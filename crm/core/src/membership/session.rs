@@ -106,6 +106,7 @@ impl<R: Rules> Session<R> {
                 PacketVerdict::Replay
             };
         }
+
         let met = self.pending.iter().position(|(run, _)| run.incarnation == incarnation);
         let Some(at) = met else {
             if !R::holds(Rule::ReplayIsRefused) && addressed {
@@ -118,6 +119,7 @@ impl<R: Rules> Session<R> {
             self.pending.push_back((Run::new(incarnation, number), next_number));
             return PacketVerdict::Answer;
         };
+
         let Some((run, mark)) = self.pending.get_mut(at) else { return PacketVerdict::Answer };
         if !run.window.take(number) {
             return PacketVerdict::Replay;
@@ -178,6 +180,7 @@ impl Window {
             self.set(number, true);
             return true;
         }
+
         if self.highest - number >= WINDOW_BITS || self.is_set(number) {
             return false;
         }

@@ -68,7 +68,8 @@ impl UnknownNodes {
 
 impl<R: Rules> Membership<R> {
     /// Handles an authentic packet of a node that is not configured. Only its presence and the
-    /// stamp of its record are believed. `own` is the stamp of this node's record, and `removal` the applied record if that omits the sender.
+    /// stamp of its record are believed. `own` is the stamp of this node's record, and `removal`
+    /// the applied record if that omits the sender.
     pub(crate) fn on_unknown_node(
         &mut self,
         env: &Env,
@@ -88,11 +89,13 @@ impl<R: Rules> Membership<R> {
         if env.config.is_none() {
             return;
         }
+
         self.unknown_nodes.meet(from, stamp, env.now);
         // A node with a newer record has nothing to learn here.
         if stamp > own {
             return;
         }
+
         let (now, keepalive) = (env.now, env.timing.keepalive);
         let hears_this_run = packet.echo == Some(env.incarnation);
         let record = removal.filter(|record| record.stamp > stamp && hears_this_run);
@@ -107,6 +110,7 @@ impl<R: Rules> Membership<R> {
             Message::Join { .. } => {}
             _ => unknown.speaks = Some(now),
         }
+
         let tell = unknown.told.is_none_or(|at| now.since(at) >= TELL_AGAIN);
         let message = match record {
             Some(record) if tell => {
@@ -119,6 +123,7 @@ impl<R: Rules> Membership<R> {
             _ => return,
         };
         unknown.answered = Some(now);
+
         let (number, highest) = (self.next_number, packet.minor_highest);
         self.next_number += 1;
         let packet = Packet {

@@ -1,8 +1,9 @@
-//! The configuration as it is committed: the operator's text, followed by the meta-data of its agents.
+//! The configuration as it is committed: the operator's text, followed by the meta-data of its
+//! agents.
 //!
-//! Both parts form one string, so that one digest covers them and they always travel together. A NUL separates them. YAML
-//! forbids that character, so no valid `cluster.yaml` contains it, and an earlier release refuses the string instead of reading
-//! it without the meta-data.
+//! Both parts form one string, so that one digest covers them and they always travel together. A
+//! NUL separates them. YAML forbids that character, so no valid `cluster.yaml` contains it, and an
+//! earlier release refuses the string instead of reading it without the meta-data.
 
 const SEPARATOR: char = '\0';
 

@@ -1,5 +1,5 @@
-//! What a resource needs for itself alone: a disk, a mount point, an address. No two groups may claim the same thing, however
-//! their definitions differ otherwise.
+//! What a resource needs for itself alone: a disk, a mount point, an address. No two groups may
+//! claim the same thing, however their definitions differ otherwise.
 
 use super::{AgentClass, Resource};
 use crm_metadata::{Claim, committed};
@@ -38,7 +38,8 @@ impl Resource {
         })
     }
 
-    /// Whether two definitions would act on the same thing: they are equal but for their names, or have a claim in common.
+    /// Whether two definitions would act on the same thing: they are equal but for their names, or
+    /// have a claim in common.
     #[must_use]
     pub fn clashes_with(&self, other: &Resource) -> bool {
         self.acts_alike(other) || {

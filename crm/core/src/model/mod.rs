@@ -64,18 +64,21 @@ pub struct Cluster {
     /// In the order of the file.
     pub groups: Vec<Group>,
     pub services: Vec<Service>,
-    /// The services with `kind: everywhere`, each as a group of one resource. `prefer` lists its `nodes`.
+    /// The services with `kind: everywhere`, each as a group of one resource. `prefer` lists its
+    /// `nodes`.
     #[serde(default)]
     pub everywhere: Vec<Group>,
     /// The checks that run on every node, in the order of the file.
     #[serde(default)]
     pub checks: Vec<NamedCheck>,
-    /// Users who may change things, besides root: also the configuration, by which any program runs as root.
+    /// Users who may change things, besides root: also the configuration, by which any program
+    /// runs as root.
     pub operators: Vec<String>,
     /// Users who may start, stop and move the existing groups.
     #[serde(default)]
     pub operate_only: Vec<String>,
-    /// The groups that set `reset_connections`. It is no part of [`Group`], which nodes store and exchange.
+    /// The groups that set `reset_connections`. It is no part of [`Group`], which nodes store and
+    /// exchange.
     #[serde(default)]
     pub reset_connections: BTreeMap<GroupId, ResetConnections>,
     /// The parts of the text that the first release does not know.
@@ -141,17 +144,18 @@ pub enum Fencing {
         /// The configuration sets the delay. Otherwise the measured times of the devices may
         /// shorten it.
         fixed: bool,
-        /// The turns of a tie double up to this length. Like `delay`, it counts a timeout that is not written as 20 seconds,
-        /// whatever the agent needs, because both sides must arrive at the same turns with any release. A longer turn is agreed
-        /// through the record.
+        /// The turns of a tie double up to this length. Like `delay`, it counts a timeout that is
+        /// not written as 20 seconds, whatever the agent needs, because both sides must
+        /// arrive at the same turns with any release. A longer turn is agreed through the
+        /// record.
         #[serde(default)]
         longest_turn: Span,
     },
 }
 
 impl Fencing {
-    /// The longest time that all levels of one node may take together, and a quarter more: by then the side that waits has
-    /// seen that the other was faster.
+    /// The longest time that all levels of one node may take together, and a quarter more: by then
+    /// the side that waits has seen that the other was faster.
     #[must_use]
     pub fn worst_case(&self) -> Span {
         let Fencing::Devices { devices, .. } = self else { return Span::ZERO };
@@ -159,7 +163,8 @@ impl Fencing {
         longest + Span(longest.0 / 4)
     }
 
-    /// The longest time that the levels of `node` take, one after the other. The devices of one level work at the same time.
+    /// The longest time that the levels of `node` take, one after the other. The devices of one
+    /// level work at the same time.
     #[must_use]
     pub fn longest(&self, node: &NodeId) -> Span {
         let slowest = |level: &[FenceDevice]| level.iter().map(|device| device.timeout).max();
@@ -175,7 +180,8 @@ impl Fencing {
         }
     }
 
-    /// The levels of `node`, in the order in which they are tried. A level succeeds if all of its devices do.
+    /// The levels of `node`, in the order in which they are tried. A level succeeds if all of its
+    /// devices do.
     pub fn levels(&self, node: &NodeId) -> impl Iterator<Item = &[FenceDevice]> {
         self.devices_of(node).chunk_by(|one, next| one.level == next.level)
     }
@@ -189,8 +195,8 @@ impl Fencing {
         devices.into_iter().flat_map(BTreeMap::values).flatten()
     }
 
-    /// Whether a time that the nodes report of the devices is a measurement. For a device that never answered they report its
-    /// timeout.
+    /// Whether a time that the nodes report of the devices is a measurement. For a device that
+    /// never answered they report its timeout.
     #[must_use]
     pub fn is_measured(&self, acting: Span) -> bool {
         self.all_devices().all(|device| acting < device.timeout)
@@ -211,21 +217,23 @@ pub struct FenceDevice {
     pub switches_machine: bool,
 }
 
-/// How operators name a device: `2` for level 2, and `2.1` for the first device under an `all:` on that level.
+/// How operators name a device: `2` for level 2, and `2.1` for the first device under an `all:` on
+/// that level.
 #[must_use]
 pub fn device_number(level: u32, part: Option<u32>) -> String {
     part.map_or_else(|| level.to_string(), |part| format!("{level}.{part}"))
 }
 
 impl FenceDevice {
-    /// Identifies the device among those of its node, whatever its level and timeout. Daemons store and exchange it, so the
-    /// formula must not change.
+    /// Identifies the device among those of its node, whatever its level and timeout. Daemons store
+    /// and exchange it, so the formula must not change.
     #[must_use]
     pub fn id(&self) -> Digest {
         crate::types::digest::digest(format!("{} {:?}", self.agent, self.params).as_bytes())
     }
 
-    /// Its position in its level, from 1; `None` if it is alone there. `devices` are all devices of its node.
+    /// Its position in its level, from 1; `None` if it is alone there. `devices` are all devices of
+    /// its node.
     #[must_use]
     pub fn part_among(&self, devices: &[FenceDevice]) -> Option<u32> {
         let level = || devices.iter().filter(|device| device.level == self.level);
@@ -239,8 +247,8 @@ impl FenceDevice {
         format!("device {} ({})", device_number(self.level, self.part_among(devices)), self.agent)
     }
 
-    /// Whether the device can be asked for the power without changing it. A `command` may switch off whatever it is asked, so
-    /// only its `check` counts.
+    /// Whether the device can be asked for the power without changing it. A `command` may switch
+    /// off whatever it is asked, so only its `check` counts.
     #[must_use]
     pub fn can_be_asked(&self) -> bool {
         self.agent != "command" || self.params.contains_key("check")

@@ -1,7 +1,7 @@
 //! What a group can name in `needs`: a named check, or a service that runs on every node.
 //!
-//! Such a service is a [`Group`] of one resource in [`Cluster::everywhere`]. It has no grant and no placement: each of its nodes
-//! runs a copy of its own.
+//! Such a service is a [`Group`] of one resource in [`Cluster::everywhere`]. It has no grant and no
+//! placement: each of its nodes runs a copy of its own.
 
 use super::{Cluster, Group};
 use crate::types::id::{GroupId, NodeId};

@@ -25,7 +25,8 @@ pub struct Resource {
     /// is not stored in the record.
     #[serde(skip)]
     pub may_rest: bool,
-    /// Its health check. This is not stored in the record: a resource that the configuration has dropped is only stopped.
+    /// Its health check. This is not stored in the record: a resource that the configuration has
+    /// dropped is only stopped.
     #[serde(skip)]
     pub check: Option<Arc<Check>>,
     pub on_fail: OnFail,
@@ -33,7 +34,8 @@ pub struct Resource {
     pub stateless: bool,
     /// `status` also runs on nodes that do not run the group, to find out which of them could.
     pub observe_everywhere: bool,
-    /// The claims that follow from committed meta-data. Use [`Resource::claims`], which also covers agents without them.
+    /// The claims that follow from committed meta-data. Use [`Resource::claims`], which also
+    /// covers agents without them.
     #[serde(default)]
     pub described_claims: Vec<Claim>,
 }
@@ -107,8 +109,8 @@ impl Resource {
         self.observe_everywhere && !self.stateless
     }
 
-    /// Whether it has no data and its agent knows where it could run. What depends on such a resource works again as soon as
-    /// it is back, so it is repaired in place.
+    /// Whether it has no data and its agent knows where it could run. What depends on such a
+    /// resource works again as soon as it is back, so it is repaired in place.
     #[must_use]
     pub fn is_like_an_address(&self) -> bool {
         self.observe_everywhere && self.stateless
@@ -126,7 +128,8 @@ impl Resource {
         self.id == other.id && self.acts_alike(other)
     }
 
-    /// Whether two definitions, whatever their names, act on the same thing: the same address, mount or program.
+    /// Whether two definitions, whatever their names, act on the same thing: the same address,
+    /// mount or program.
     #[must_use]
     pub fn acts_alike(&self, other: &Resource) -> bool {
         self.agent == other.agent && self.params == other.params && self.args == other.args

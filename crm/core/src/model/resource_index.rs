@@ -1,5 +1,5 @@
-//! Finds the groups that have a resource, by any name. To compare every resource with every other one would keep the coordinator
-//! from its heartbeats when hundreds of groups change.
+//! Finds the groups that have a resource, by any name. To compare every resource with every other
+//! one would keep the coordinator from its heartbeats when hundreds of groups change.
 
 use super::{AgentRef, Group, Resource};
 use crate::types::id::GroupId;

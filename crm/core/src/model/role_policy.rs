@@ -14,7 +14,8 @@ pub struct RolePolicy {
     /// How long a preferred node has to be in sync before the primary returns to it.
     pub failback_delay: Span,
     pub wait_for: WaitFor,
-    /// Commits never wait for these standbys, so no failover promotes them. Empty with `sync: off`.
+    /// Commits never wait for these standbys, so no failover promotes them. Empty with `sync:
+    /// off`.
     pub asynchronous: Vec<NodeId>,
     pub never_promote: Vec<NodeId>,
 }

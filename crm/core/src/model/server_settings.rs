@@ -3,7 +3,8 @@
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// Unlike the parameters, these change without a restart: the agent gets them with each call, and applies them.
+/// Unlike the parameters, these change without a restart: the agent gets them with each call, and
+/// applies them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct ServerSettings {
     /// `settings`, by their lower-case names. No value contains a line break.

@@ -50,7 +50,8 @@ pub struct Service {
 }
 
 impl Service {
-    /// Whether the cluster chooses its primary. Only an agent that follows our own contract reports enough for that.
+    /// Whether the cluster chooses its primary. Only an agent that follows our own contract reports
+    /// enough for that.
     #[must_use]
     pub fn is_managed(&self) -> bool {
         self.kind == ServiceKind::Managed && self.agent.class == AgentClass::Own

@@ -103,11 +103,13 @@ impl<R: Rules> Node<R> {
         }
     }
 
-    /// The first two steps may send heartbeats, which can spend a proof (R12). The last one must not use that proof any more, so each is a call of its own.
+    /// The first two steps may send heartbeats, which can spend a proof (R12). The last one must
+    /// not use that proof any more, so each is a call of its own.
     fn plan_grants(&mut self, next: &mut Record, cluster: &Cluster) {
         let survey = self.run(|node, out| {
             node.planner.survey(node.base.view(), &node.local, next, cluster, out)
         });
+
         let placement = self.run(|node, out| {
             node.planner.place_groups(
                 node.base.view(),
@@ -119,6 +121,7 @@ impl<R: Rules> Node<R> {
                 out,
             )
         });
+
         self.run(|node, out| {
             node.planner.change_grants(
                 node.base.view(),

@@ -28,7 +28,8 @@ pub(super) trait Route<E> {
 }
 
 impl<R: Rules> Node<R> {
-    /// Calls a component, and then works through its outbox in order. Each effect is complete, with the effects that it has in turn, before the next one begins.
+    /// Calls a component, and then works through its outbox in order. Each effect is complete, with
+    /// the effects that it has in turn, before the next one begins.
     pub(super) fn run<E, T>(&mut self, call: impl FnOnce(&mut Self, &mut Outbox<E>) -> T) -> T
     where
         Self: Route<E>,
@@ -115,7 +116,8 @@ impl<R: Rules> Route<consensus::Effect> for Node<R> {
             Effect::Configured { cluster, text } => self.configure(cluster, text),
             Effect::Applied { new_voters, new_config } => {
                 if new_voters {
-                    // A node that has lost its vote and is not configured is unknown from now on (R19).
+                    // A node that has lost its vote and is not configured is unknown from now on
+                    // (R19).
                     self.base
                         .members
                         .keep_configured_peers(&self.base.env, self.base.consensus.record());

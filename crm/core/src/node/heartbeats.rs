@@ -1,4 +1,5 @@
-//! A heartbeat carries something for most components. This file collects and distributes those parts.
+//! A heartbeat carries something for most components. This file collects and distributes those
+//! parts.
 
 use super::Node;
 use crate::data::packet::Heartbeat;
@@ -114,6 +115,7 @@ impl<R: Rules> Node<R> {
             self.run(|node, out| node.local.reprobe(&leading.reprobe, out));
             self.local.check_data(&self.base.env, &leading.check_data);
         }
+
         if let Some(committed) = leading.committed {
             self.run(|node, out| {
                 node.base.consensus.on_committed(

@@ -98,6 +98,7 @@ impl<R: Rules> Node<R> {
             members: Membership::new(now, start.joining),
             consensus: Consensus::new(start.stored, start.seed ^ start.incarnation.0 as u64),
         };
+
         let mut node = Node {
             base,
             watchdog: Watchdog::new(start.watchdog_left_armed),
@@ -114,6 +115,7 @@ impl<R: Rules> Node<R> {
             outputs: VecDeque::new(),
             halted: false,
         };
+
         node.start();
         node
     }
@@ -180,7 +182,8 @@ impl<R: Rules> Node<R> {
         deadlines.into_iter().flatten().min().map(|at| at.max(self.base.env.now))
     }
 
-    /// One pass of the control loop: compares the wanted state with the actual one. Cheap when nothing is due.
+    /// One pass of the control loop: compares the wanted state with the actual one. Cheap when
+    /// nothing is due.
     fn pass(&mut self) {
         if !self.halted {
             self.run(|node, out| {
@@ -280,7 +283,9 @@ impl<R: Rules> Node<R> {
     }
 }
 
-/// Compiles the node with the sound rules here, once. [`Node`] is generic, so the daemon, the simulator and each test would compile a copy of their own. They use this crate's copy of a function that is named here and marked `#[inline(never)]`.
+/// Compiles the node with the sound rules here, once. [`Node`] is generic, so the daemon, the
+/// simulator and each test would compile a copy of their own. They use this crate's copy of a
+/// function that is named here and marked `#[inline(never)]`.
 #[used]
 static ENTRIES: (
     fn(Time, Start) -> Node,

@@ -49,6 +49,7 @@ impl<R: Rules> Node<R> {
             }
             Sender::UnknownNode | Sender::Ignored => return,
         }
+
         let Some(link) = self.base.members.accept(link, from, &packet, is_plausible) else {
             return;
         };

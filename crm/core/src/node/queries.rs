@@ -50,7 +50,8 @@ impl<R: Rules> Node<R> {
         self.base.members.announcement_round(&self.base.env, self.base.view().applied().is_some())
     }
 
-    /// The highest version that each other node has shown. A shell keeps it over restarts, for nodes that are down then.
+    /// The highest version that each other node has shown. A shell keeps it over restarts, for
+    /// nodes that are down then.
     #[must_use]
     pub fn versions(&self) -> &BTreeMap<NodeId, u8> {
         self.base.members.versions()
@@ -62,8 +63,9 @@ impl<R: Rules> Node<R> {
         self.base.members.restore_versions(shown);
     }
 
-    /// Whether every node of the cluster, with its witness, understands that version: a newer field of the record is
-    /// left at its default until then. It stays so while the record holds anything of that version.
+    /// Whether every node of the cluster, with its witness, understands that version: a newer field
+    /// of the record is left at its default until then. It stays so while the record holds
+    /// anything of that version.
     #[must_use]
     pub fn all_understand(&self, minor: u8) -> bool {
         self.base.view().all_understand(minor)

@@ -160,8 +160,8 @@ fn is_hopeless(facts: &Facts<'_>, group: usize) -> bool {
     !possible_for(facts, &needed).contains(&true)
 }
 
-/// Groups of `core` that nothing ties to its rest. The rest is a part that can run nowhere, if there is one: the
-/// dependents that are down name it as their reason.
+/// Groups of `core` that nothing ties to its rest. The rest is a part that can run nowhere, if
+/// there is one: the dependents that are down name it as their reason.
 fn loose_part(facts: &Facts<'_>, core: &[usize]) -> Option<Vec<usize>> {
     let names = |one: usize, other: usize| mates(facts, one).any(|mate| mate == other);
     let (first, rest) = core.split_first()?;

@@ -100,7 +100,8 @@ pub struct Choice {
     pub verdicts: Vec<Verdict>,
     /// Set when a migration's pin ends. Says whether the group arrived or cannot get there.
     pub pin_finished: Option<String>,
-    /// Nothing is to be granted yet: `starts_after` or `initdead`; `reason` says for what it waits.
+    /// Nothing is to be granted yet: `starts_after` or `initdead`; `reason` says for what it
+    /// waits.
     pub wait: bool,
     /// It is to leave its owner, but only once this group, which starts after it, has stopped.
     pub stops_after: Option<GroupId>,

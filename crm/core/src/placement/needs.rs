@@ -1,7 +1,8 @@
 //! `needs`: a group runs where the checks and services that it names are healthy.
 //!
-//! A need that is healthy on no possible node cannot tell the nodes apart, so it is left out of the choice: a dead router must not
-//! take a group down. With `on_need_failure: stop`, every need is binding instead.
+//! A need that is healthy on no possible node cannot tell the nodes apart, so it is left out of the
+//! choice: a dead router must not take a group down. With `on_need_failure: stop`, every need is
+//! binding instead.
 
 use super::colocation::Unit;
 use super::indexed_input::{Facts, Hold};
@@ -34,8 +35,9 @@ pub(super) fn unmet<'a>(facts: &Facts<'a>, group: usize, node: usize) -> &'a [Un
     nodes.and_then(|nodes| nodes.get(facts.nodes[node].id)).map_or(&[], Vec::as_slice)
 }
 
-/// Only a failure takes groups from their node, so a daemon that has just restarted keeps them. Groups without a node may go to
-/// one whose first result is still to come, and wait there. So the order in which services come up does not overrule `prefer`.
+/// Only a failure takes groups from their node, so a daemon that has just restarted keeps them.
+/// Groups without a node may go to one whose first result is still to come, and wait there. So the
+/// order in which services come up does not overrule `prefer`.
 fn counts(facts: &Facts<'_>, groups: &[usize], node: usize, unmet: &UnmetNeed) -> bool {
     let all = || groups.iter().map(|group| &facts.groups[*group]);
     let is_there = || all().any(|group| group.owned_by() == Some(node));
@@ -55,8 +57,8 @@ pub(super) fn binding_need(facts: &Facts<'_>, group: usize, node: usize) -> Opti
     Some(Obstacle::Need { unmet: unmet.clone(), binding: true })
 }
 
-/// Takes the nodes with unmet needs out of `possible`, unless no node would be left. Returns them, each with the group that has
-/// the need.
+/// Takes the nodes with unmet needs out of `possible`, unless no node would be left. Returns them,
+/// each with the group that has the need.
 pub(super) fn narrow(
     facts: &Facts<'_>,
     core: &[usize],

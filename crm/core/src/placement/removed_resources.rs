@@ -64,7 +64,8 @@ pub(crate) fn left<'a>(
 pub(crate) struct Leftovers(OnceCell<ResourceIndex>);
 
 impl Leftovers {
-    /// Whether something of this group is still to be stopped by the owner of another one that had it.
+    /// Whether something of this group is still to be stopped by the owner of another one that had
+    /// it.
     pub(crate) fn may_run_elsewhere(
         &self,
         cluster: &Cluster,

@@ -40,6 +40,7 @@ fn evidence_of<R: Rules>(view: View<'_, R>, name: &NodeId, group: &GroupId) -> S
         Some(silent) if peer.alive => format!("{name}: last heartbeat {} ago", rounded(silent)),
         Some(silent) => format!("{name}: silent for {}", rounded(silent)),
     };
+
     match peer.proof.as_ref().map(|proof| &proof.by) {
         Some(ProofBy::Device) => text.push_str(", proved dead by its device"),
         Some(ProofBy::Operator) => text.push_str(", confirmed dead by an operator"),
@@ -49,6 +50,7 @@ fn evidence_of<R: Rules>(view: View<'_, R>, name: &NodeId, group: &GroupId) -> S
         None if !peer.alive => text.push_str(", not proved dead"),
         None => {}
     }
+
     if let Some(report) = &peer.report {
         text.push_str(", ");
         text.push_str(if peer.alive { "" } else { "last " });

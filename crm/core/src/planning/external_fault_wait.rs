@@ -1,7 +1,8 @@
 //! Tracks how long each group has waited on its owner for an external cause to end.
 //!
-//! A switch that restarts takes the carrier from one node a moment before it takes it from the next, and gives it back in
-//! some order. So a group leaves for such a cause only when another node has been without it for a while.
+//! A switch that restarts takes the carrier from one node a moment before it takes it from the
+//! next, and gives it back in some order. So a group leaves for such a cause only when another node
+//! has been without it for a while.
 
 use super::Planner;
 use crate::consensus::View;
@@ -42,6 +43,7 @@ impl Planner {
         let alive = |node: &NodeId| {
             *node == view.env.id || view.peers().get(node).is_some_and(|peer| peer.alive)
         };
+
         let held = next.grants.iter().filter(|(_, grant)| grant.state == GrantState::Held);
         let waiting: Vec<(GroupId, ExternalFaultTimers)> = held
             .filter_map(|(group, grant)| {
@@ -58,6 +60,7 @@ impl Planner {
                 })
             })
             .collect();
+
         let before = std::mem::take(&mut self.waiting);
         let mut look_again: Option<Time> = None;
         let mut long_enough = BTreeMap::new();
@@ -80,6 +83,7 @@ impl Planner {
             }
             self.waiting.insert(group, waits);
         }
+
         self.plan_again_at(look_again);
         long_enough
     }

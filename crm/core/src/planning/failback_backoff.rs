@@ -50,6 +50,7 @@ impl Planner {
             let group = service.group_id();
             let Some(ledger) = next.ledgers.get_mut(&service.id) else { continue };
             ledger.failbacks.retain(|node, _| service.policy.prefer.contains(node));
+
             let key = (group.clone(), ledger.primary.clone());
             let fit_since = self.needs.fit_since.get(&key).copied();
             let is_counted = ledger.failbacks.contains_key(&ledger.primary);
@@ -59,6 +60,7 @@ impl Planner {
                 }
                 due => self.plan_again_at(due),
             }
+
             let stops = decided.iter().any(|(id, change)| {
                 *id == group && matches!(change, GrantChange::StopOrdered { .. })
             });

@@ -44,6 +44,7 @@ impl Planner {
         for name in back {
             next.intents.leaving.remove(&name);
         }
+
         let stopped = settled_stops(view, local, next);
         let mut look_again: Option<Time> = None;
         let present: BTreeSet<(GroupId, NodeId)> = next
@@ -52,6 +53,7 @@ impl Planner {
             .flat_map(|(group, nodes)| nodes.keys().map(|node| (group.clone(), node.clone())))
             .collect();
         self.failing_since.retain(|key, _| present.contains(key));
+
         for (group, node) in present {
             let dropped = next
                 .retired
@@ -66,6 +68,7 @@ impl Planner {
             let expires = since + spec.failure_expiry;
             let Some(nodes) = next.failures.get_mut(&group) else { continue };
             let Some(failures) = nodes.get_mut(&node) else { continue };
+
             if proved.contains(&node) || stopped.contains(&(group.clone(), node.clone())) {
                 // A machine that was off runs nothing: its failed stop is settled.
                 failures.stop_failed = false;
@@ -91,6 +94,7 @@ impl Planner {
             cluster.group(id).or_else(|| cluster.everywhere_service(id.as_str())).is_some()
         });
         next.intents.restarts.retain(|group, _| cluster.group(group).is_some());
+
         self.plan_again_at(look_again);
     }
 
@@ -112,6 +116,7 @@ pub(super) fn count_failures<R: Rules>(
 ) {
     let mut lines = Vec::new();
     let reports = local.reports(view);
+
     for (name, report) in reports {
         let incarnation = if *name == view.env.id {
             Some(view.env.incarnation)
@@ -139,6 +144,7 @@ pub(super) fn count_failures<R: Rules>(
             lines.push((name.clone(), failure.group.clone(), entry.reason.clone()));
         }
     }
+
     for (node, group, reason) in lines {
         out.event(EventData::FailureCounted { node, group, reason });
     }
@@ -174,6 +180,7 @@ pub(super) fn answer_cleared<R: Rules>(view: View<'_, R>, next: &mut Record) {
             beat.is_some_and(|beat| beat.obeyed == current.stamp)
         }
     };
+
     let Record { intents, grants, .. } = next;
     intents.forget.retain(|group| {
         let told = current.intents.forget.contains(group);

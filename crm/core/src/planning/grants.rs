@@ -74,6 +74,7 @@ fn grant_as_placed<R: Rules>(
     let mut awaits_report = false;
     let mut decided: Vec<(GroupId, GrantChange)> = Vec::new();
     let leftovers = removed_resources::Leftovers::default();
+
     for (group, choice) in &placement.groups {
         let wanted = choice.node.clone();
         let before = next.grants.get(group).cloned();
@@ -212,7 +213,9 @@ fn change_grant<R: Rules>(
             && nodes.get(node) == Some(&NodeSituation::Online)
             && !may_run.elsewhere_but(group, node, owner)
     };
-    // A primary is chosen only while no node has the role, so a stopped one gives it up even if it is wanted back.
+
+    // A primary is chosen only while no node has the role, so a stopped one gives it up even if it
+    // is wanted back.
     let vacates = grant.state == GrantState::Ending
         && free.is_some()
         && cluster.managed_by(group).is_some()
@@ -225,6 +228,7 @@ fn change_grant<R: Rules>(
         }
         return None;
     }
+
     if let Some(proof) = free {
         let is_clear = |node: &NodeId| local.reported_copy(view, group, node).is_none();
         return match wanted.filter(|node| goes_to(node) && is_clear(node)) {
@@ -240,6 +244,7 @@ fn change_grant<R: Rules>(
             }
         };
     }
+
     if !R::holds(Rule::OwnerStays) && grant.state == GrantState::Held {
         next.grants.remove(group);
         return Some(GrantChange::Released { from, proof: StopProof::Missing });
@@ -251,6 +256,7 @@ fn change_grant<R: Rules>(
         next.grants.insert(group.clone(), Grant::held(node, stamp));
         return Some(GrantChange::Released { from, proof: StopProof::Missing });
     }
+
     let reachable =
         matches!(nodes.get(owner), Some(NodeSituation::Online | NodeSituation::Joining));
     if grant.state == GrantState::Held && reachable {
@@ -274,6 +280,7 @@ pub(super) fn reconcile_taken<R: Rules>(
     if cluster.fencing != Fencing::None || !view.reaches_a_quorum(next) {
         return;
     }
+
     let stamp = next.stamp;
     let mut taken: Vec<(GroupId, NodeId)> =
         local.taken_groups().into_iter().map(|group| (group, view.env.id.clone())).collect();
@@ -285,6 +292,7 @@ pub(super) fn reconcile_taken<R: Rules>(
         });
         taken.extend(open.map(|group| (group.clone(), name.clone())));
     }
+
     for (group, node) in taken {
         let exempt = cluster.group(&group).is_some_and(|spec| next.moves_on_silence(spec));
         if exempt && next.owner(&group).is_some_and(|owner| *owner != node) {

@@ -1,4 +1,5 @@
-//! Managed services in the next record: which node may be the primary, and which standby is in sync.
+//! Managed services in the next record: which node may be the primary, and which standby is in
+//! sync.
 
 use super::Effect;
 use crate::consensus::View;
@@ -36,11 +37,13 @@ pub(super) fn elect_primaries<R: Rules>(
         let lost = |owner: &NodeId| nodes.get(owner) == Some(&NodeSituation::Lost);
         next.grants.retain(|id, grant| cluster.managed_by(id).is_none() || !lost(&grant.owner));
     }
+
     for (id, known) in local.progress() {
         let recorded = next.ledgers.get_mut(&id).and_then(|ledger| ledger.progress.as_mut());
         recorded.into_iter().for_each(|recorded| recorded.merge(&known));
     }
     note_grants(next, cluster);
+
     let (mut elections, mut events) = (BTreeMap::new(), Vec::new());
     for service in cluster.managed() {
         let reports = local.reports(view);
@@ -48,6 +51,7 @@ pub(super) fn elect_primaries<R: Rules>(
         let copy = |node| reports.get(node).and_then(|report| report.copies.get(&service.id));
         let copies: Copies<'_> =
             service.nodes.iter().filter(online).map(|node| (node, copy(node))).collect();
+
         let upgraded = view.all_understand(KNOWS_PROGRESS);
         let mut told = Vec::from_iter(note_rollback(next, service, &copies));
         let reported = note_primary_report::<R>(next, service, &copies, nodes, upgraded);
@@ -55,6 +59,7 @@ pub(super) fn elect_primaries<R: Rules>(
         events.extend(told.into_iter().map(|data| Event::from(data).group(&service.group_id())));
         elections.insert(service.group_id(), elect::<R>(next, service, copies, nodes));
     }
+
     events.into_iter().for_each(|event| out.event(event));
     elections
 }
@@ -92,7 +97,8 @@ pub(crate) fn forget_failures(next: &mut Record, group: &GroupId, node: &NodeId)
     next.failures.retain(|_, nodes| !nodes.is_empty());
 }
 
-/// R30: records that the primary's data went back in time, so that this outlasts the primary's node.
+/// R30: records that the primary's data went back in time, so that this outlasts the primary's
+/// node.
 fn note_rollback(next: &mut Record, service: &Service, copies: &Copies<'_>) -> Option<EventData> {
     let ledger = next.ledgers.get_mut(&service.id)?;
     let since = ledger.progress.as_ref()?.since;
@@ -164,6 +170,7 @@ fn note_primary_report<R: Rules>(
     let copy_of = |node: &NodeId| copies.get(node).copied().flatten();
     let primary = copy_of(&ledger.primary)
         .filter(|copy| copy.server == Server::Primary && copy.under >= grant.since)?;
+
     let mut events = Vec::new();
     if !ledger.opened {
         let timeline = primary.timeline?;
@@ -189,6 +196,7 @@ fn note_primary_report<R: Rules>(
     if upgraded && ledger.progress.is_none() {
         ledger.progress = primary.log().map(|written| Progress::new(next.stamp, written));
     }
+
     let runs = |copy: &CopyReport| matches!(copy.server, Server::Standby | Server::Unknown);
     let names_standbys = upgraded && R::holds(Rule::StandbyIsIdentified);
     for node in service.nodes.iter().filter(|_| names_standbys) {
@@ -197,6 +205,7 @@ fn note_primary_report<R: Rules>(
             ledger.names.entry(node.clone()).or_insert(next.stamp);
         }
     }
+
     ledger.names.retain(|node, _| service.nodes.contains(node));
     ledger.standbys.retain(|node, _| service.nodes.contains(node));
     ledger.restart.retain(|node, asked| {
@@ -207,6 +216,7 @@ fn note_primary_report<R: Rules>(
         let done = copy_of(node).is_some_and(|copy| copy.renewed == Some(asked.to_string()));
         service.nodes.contains(node) && !done
     });
+
     let is_away = |ledger: &Ledger, node: &NodeId| {
         matches!(nodes.get(node), Some(NodeSituation::Lost | NodeSituation::Gone))
             || ledger.renew.contains_key(node)
@@ -225,10 +235,12 @@ fn note_primary_report<R: Rules>(
         if names_standbys && is_current && evidence.has_impostor() {
             ledger.names.insert(node.clone(), next.stamp);
         }
+
         let known = ledger.standbys.remove(node);
         let settled = settle::<R>(service.sync, known, evidence, next.stamp)
             .filter(|_| !is_asynchronous(node));
         ledger.standbys.extend(settled.map(|standby| (node.clone(), standby)));
+
         let [before, now] = [known, settled].map(|standby| standby.map(|one| one.standing));
         let counts = |standing| matches!(standing, Some(SyncState::InSync | SyncState::Near));
         // These events tell whether a standby can take over.
@@ -239,6 +251,7 @@ fn note_primary_report<R: Rules>(
             recovered.push(node);
         }
     }
+
     ledger.require_a_standby(service, next.stamp);
     ledger.update_quorum::<R>(service.policy.wait_for, &primary.standbys, next.stamp);
     recovered.into_iter().for_each(|node| forget_failures(next, &group, node));

@@ -146,9 +146,12 @@ impl Planner {
         [Some(lease), self.plan_at, work].into_iter().flatten().min()
     }
 
-    /// Brings everything in `next` up to date, except the grants. Returns the configuration by which the grants are changed then.
+    /// Brings everything in `next` up to date, except the grants. Returns the configuration by
+    /// which the grants are changed then.
     ///
-    /// A node that cannot read a new configuration reports that once it has it, and must be given nothing. So the result is `None` if the configuration changes, and grants follow one round later.
+    /// A node that cannot read a new configuration reports that once it has it, and must be given
+    /// nothing. So the result is `None` if the configuration changes, and grants follow one round
+    /// later.
     pub(crate) fn update_record<R: Rules>(
         &mut self,
         view: View<'_, R>,

@@ -1,8 +1,9 @@
 //! Turns the nodes' reports on named checks and everywhere services into the input of placement.
 //!
-//! Nodes notice a common cause, such as a dead router, and its end a moment apart. So while a need fails on a group's owner, another
-//! node's "healthy" counts only once it cannot be such a moment any more. The coordinator asks the nodes for a probe at once,
-//! and one that passes ends the wait after a failure.
+//! Nodes notice a common cause, such as a dead router, and its end a moment apart. So while a need
+//! fails on a group's owner, another node's "healthy" counts only once it cannot be such a moment
+//! any more. The coordinator asks the nodes for a probe at once, and one that passes ends the wait
+//! after a failure.
 
 use super::failback_backoff::longer_delays;
 use super::{Effect, Planner};
@@ -26,7 +27,8 @@ const MARGIN: Span = Span::millis(100);
 /// The reports of the online nodes on one need.
 type Reports<'a> = BTreeMap<&'a NodeId, NeedReport>;
 
-/// How much later than the owner another node may notice a common failure, and how much earlier its end.
+/// How much later than the owner another node may notice a common failure, and how much earlier its
+/// end.
 #[derive(Clone, Copy)]
 struct Skew {
     failure: Span,
@@ -42,7 +44,8 @@ fn skew(cluster: &Cluster, need: &str, has_reprobed: bool) -> Skew {
     let round = check.interval.max(check.timeout);
     let failure = match (has_reprobed, check.fall) {
         (true, _) => Span::ZERO,
-        // When the owner has seen two failures in a row, every other node has seen one, and reports that it wavers.
+        // When the owner has seen two failures in a row, every other node has seen one, and reports
+        // that it wavers.
         (false, 2..) => MARGIN,
         (false, _) => round + MARGIN,
     };
@@ -80,6 +83,7 @@ impl Planner {
         let node_reports = local.reports(view).into_iter();
         let reprobed: BTreeMap<NodeId, BTreeMap<String, Time>> =
             node_reports.map(|(node, report)| (node.clone(), report.reprobed.clone())).collect();
+
         let mut situation = NeedsSituation {
             longer_delays: longer_delays(next, cluster),
             ..NeedsSituation::default()
@@ -88,6 +92,7 @@ impl Planner {
         timers.note_states(&reports, now);
         let failed_before = std::mem::take(&mut timers.failed_on_owner);
         let (mut wake_ups, mut requests) = (Vec::new(), BTreeMap::new());
+
         for group in cluster.groups.iter().filter(|group| !group.needs.is_empty()) {
             let grant = next.grants.get(&group.id);
             let held = grant.filter(|grant| grant.state == GrantState::Held);
@@ -123,7 +128,8 @@ impl Planner {
                 }
             }
             if let Some(on_owner) = grant.and_then(|grant| unmet.get_mut(&grant.owner)) {
-                // A move that has begun is finished, even if the owner has restarted its service by now.
+                // A move that has begun is finished, even if the owner has restarted its service by
+                // now.
                 if let Some(before) = failed_before.get(&group.id).filter(|_| held.is_none()) {
                     on_owner.retain(|unmet| before.iter().all(|it| it.need != unmet.need));
                     on_owner.splice(..0, before.iter().cloned());
@@ -135,12 +141,14 @@ impl Planner {
                 situation.unmet.insert(group.id.clone(), unmet);
             }
         }
+
         for (key, since) in &timers.fit_since {
             let delay = cluster.group(&key.0).map(|group| situation.failback_delay(group, &key.1));
             if delay.is_some_and(|delay| *since + delay <= now) {
                 situation.failback_due.insert(key.clone());
             }
         }
+
         self.request_probes(requests, out);
         self.plan_again_at(wake_ups.into_iter().min());
         situation
@@ -168,6 +176,7 @@ impl Planner {
             let has_longer = needs.longer_delays.keys().any(|(group, _)| *group == it.id);
             it.failback == Failback::Auto && (it.failback_delay > Span::ZERO || has_longer)
         };
+
         let mut wake_ups = Vec::new();
         for group in cluster.groups.iter().filter(is_delayed) {
             let verdicts = placement.groups.get(&group.id).into_iter().flat_map(|it| &it.verdicts);
@@ -184,7 +193,8 @@ impl Planner {
     }
 }
 
-/// What an operator has ordered counts before the nodes report it, because they carry it out a moment apart.
+/// What an operator has ordered counts before the nodes report it, because they carry it out a
+/// moment apart.
 fn reports_on<'a, R: Rules>(
     view: View<'_, R>,
     local: &LocalGroups<R>,
@@ -198,6 +208,7 @@ fn reports_on<'a, R: Rules>(
         reason: reason.to_owned(),
         ..NeedReport::default()
     };
+
     let restarted = next.intents.rolling.get(&id).and_then(|restart| restart.nodes.first());
     let online = nodes.iter().filter(|(_, situation)| **situation == NodeSituation::Online);
     let report_of = |node: &NodeId| {
@@ -233,7 +244,8 @@ impl NeedTimers {
         since.map(|(_, at)| *at).max()
     }
 
-    /// From when it counts that a need is healthy on `node` while it fails on `owner`. `None` in every other state.
+    /// From when it counts that a need is healthy on `node` while it fails on `owner`. `None` in
+    /// every other state.
     fn counts_at(&self, need: &str, node: &NodeId, owner: &NodeId, skew: Skew) -> Option<Time> {
         let of = |node: &NodeId| self.since.get(&(need.to_owned(), node.clone())).copied();
         match (of(owner)?, of(node)?) {

@@ -94,6 +94,7 @@ pub(super) fn situations<R: Rules>(
         };
         nodes.insert(node.id.clone(), situation);
     }
+
     // An owner that is no longer configured. Its groups are stopped there normally.
     for owner in next.grants.values().map(|grant| &grant.owner) {
         if !nodes.contains_key(owner) {
@@ -116,6 +117,7 @@ fn situation_of<R: Rules>(
     if peer.is_proved_dead() || is_proved_reset(view, name) {
         return NodeSituation::Gone;
     }
+
     let fresh = view.env.now.since(view.env.started) < view.env.timing.initdead;
     let owns = record.grants.values().any(|grant| grant.owner == *name);
     if peer.alive {
@@ -132,6 +134,7 @@ fn situation_of<R: Rules>(
         let soon = (fresh || just_elected) && !owns && !peer.forked;
         return if soon { NodeSituation::Awaited } else { NodeSituation::Joining };
     }
+
     if peer.heard.is_none() && fresh && !owns {
         NodeSituation::Awaited
     } else {
@@ -150,6 +153,7 @@ fn placement<R: Rules>(
 ) -> Placement {
     let Survey { nodes, elections, hindered, needs, .. } = survey;
     let (reports, phases) = (local.reports(view), phases(view, local, next, cluster));
+
     let mut eligible: BTreeMap<GroupId, BTreeMap<NodeId, Eligibility>> = BTreeMap::new();
     let mut roles: BTreeMap<_, BTreeMap<NodeId, String>> = BTreeMap::new();
     for (name, report) in &reports {
@@ -163,6 +167,7 @@ fn placement<R: Rules>(
         }
     }
     eligible.extend(elections.iter().map(|(id, one)| (id.clone(), one.eligible.clone())));
+
     let empty = BTreeMap::new();
     let mut placement = place(&Situation {
         cluster,
@@ -179,6 +184,7 @@ fn placement<R: Rules>(
         roles: &roles,
         unready: &readiness.unready_nodes(view, local, cluster, next),
     });
+
     for (group, choice) in &mut placement.groups {
         choice.wait |= elections.get(group).is_some_and(|election| !election.is_final);
     }

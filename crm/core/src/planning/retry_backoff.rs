@@ -35,6 +35,7 @@ impl Planner {
         let groups: Vec<(&GroupId, bool)> =
             cluster.groups.iter().map(|group| (&group.id, runs(&group.id))).collect();
         self.retries.retain(|group, _| cluster.group(group).is_some());
+
         let intents = &next.intents;
         let mut tried = Vec::new();
         for (group, runs) in groups {
@@ -54,6 +55,7 @@ impl Planner {
                 if runs { retry.works(now) } else { retry.rests() }
             }
         }
+
         let look_again = self.retries.values().filter_map(|retry| retry.at).min();
         for (group, pause) in tried {
             if let Some(nodes) = next.failures.get_mut(&group) {

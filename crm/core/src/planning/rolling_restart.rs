@@ -1,6 +1,8 @@
-//! `crm restart` of a service that runs on every node: one node at a time, after the groups that need the service have left it.
+//! `crm restart` of a service that runs on every node: one node at a time, after the groups that
+//! need the service have left it.
 //!
-//! Each step is in the record, so the restart outlives the command, a daemon's reload and a change of the coordinator.
+//! Each step is in the record, so the restart outlives the command, a daemon's reload and a change
+//! of the coordinator.
 
 use super::Effect;
 use super::placement_input::situations;
@@ -26,8 +28,9 @@ enum Next {
     Abort(String),
 }
 
-/// The nodes in the order of a restart. A fault in the service's new settings then shows first where it costs least: on a node
-/// where the service is down anyway, or that has none of its groups.
+/// The nodes in the order of a restart. A fault in the service's new settings then shows first
+/// where it costs least: on a node where the service is down anyway, or that has none of its
+/// groups.
 pub(crate) fn restart_order<R: Rules>(
     view: View<'_, R>,
     local: &LocalGroups<R>,
@@ -60,6 +63,7 @@ pub(super) fn advance_restarts<R: Rules>(
     if next.intents.maintenance.is_some() {
         return;
     }
+
     for (id, mut restart) in std::mem::take(&mut next.intents.rolling) {
         let is_wanted = !next.intents.cluster_stopped && !next.intents.stopped.contains(&id);
         let service = cluster.everywhere_service(id.as_str()).filter(|_| is_wanted);
@@ -67,6 +71,7 @@ pub(super) fn advance_restarts<R: Rules>(
             continue;
         };
         let service = ServiceId::new(id.as_str());
+
         let follows = match nodes.get(&node) {
             _ if !spec.is_allowed_on(&node) || next.intents.standby.contains(&node) => {
                 Next::NodeDone
@@ -81,6 +86,7 @@ pub(super) fn advance_restarts<R: Rules>(
             Some(NodeSituation::Joining | NodeSituation::Awaited) => Next::Wait,
             _ => Next::Abort("the node is no longer reachable".to_owned()),
         };
+
         match follows {
             Next::Wait => {}
             Next::Step(step) => (restart.step, restart.since) = (step, next.stamp),

@@ -31,6 +31,7 @@ pub(super) fn owner_is_proved_off<R: Rules>(
     if is_proved_reset(view, owner) {
         return Some(StopProof::WatchdogReset);
     }
+
     let report = if *owner == view.env.id {
         Some(local.report())
     } else {
@@ -50,9 +51,10 @@ pub(super) fn owner_is_proved_off<R: Rules>(
     if grant.state == GrantState::Ending && reported {
         return Some(StopProof::Stopped);
     }
+
     // H36: silence is enough where the admin has allowed it. A node that could not commit the
-    // move takes the group without a record (`fencing/unfenced_takeover.rs`). A record that no other node has
-    // would outlive the silence, even if nothing came of it.
+    // move takes the group without a record (`local_groups/unfenced_takeover.rs`). A record that no
+    // other node has would outlive the silence, even if nothing came of it.
     let silent = view.peers().get(owner).is_some_and(|peer| {
         !peer.alive && (peer.heard.is_some() || view.env.startup_wait_is_over())
     });

@@ -14,7 +14,7 @@ const KNOWS_TIE_WAIT: u8 = 3;
 
 /// Each change takes two record versions, and at most halves or doubles the wait. The nodes of
 /// a tie may hold consecutive records, and the turns by both values must overlap (see
-/// `fencing/fence_slots.rs`).
+/// `consensus/fence_slots.rs`).
 pub(super) fn measure_tie_wait<R: Rules>(
     view: View<'_, R>,
     local: &LocalGroups<R>,
@@ -32,12 +32,14 @@ pub(super) fn measure_tie_wait<R: Rules>(
     if !view.all_understand(KNOWS_TIE_WAIT) {
         return;
     }
+
     let TieWait { now, before } = next.tie_wait;
     let now = if now == Span::ZERO { *delay } else { now };
     if next.tie_wait != TieWait::default() && now != before {
         next.tie_wait.before = now;
         return;
     }
+
     let bound = cluster.fencing.worst_case().max(*delay);
     let Some(wanted) = wanted_tie_wait(view, local, cluster, bound) else { return };
     // The nodes report only changes that are worth a record.

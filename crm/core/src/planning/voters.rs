@@ -34,6 +34,7 @@ impl Planner {
         let mut present: BTreeSet<NodeId> = heard.map(|(name, _)| name.clone()).collect();
         present.insert(view.env.id.clone());
         present.extend(view.confirming_store());
+
         let tied = |record: &Record| {
             matches!(weigh::<R>(record, &present, &BTreeSet::new(), false), Weight::Tie(_))
         };
@@ -46,6 +47,7 @@ impl Planner {
             }
             return;
         }
+
         if next.voters.len() == 2 {
             let leaver = next
                 .voters
@@ -57,11 +59,13 @@ impl Planner {
                 return;
             }
         }
+
         if let Some((node, cause)) = voter_to_drop(view, witness_store, next, cluster, &present) {
             out.event(EventData::VoterDropped { node: node.clone(), cause });
             next.voters.remove(&node);
             return;
         }
+
         let mut look_again: Option<Time> = None;
         let mut added = None;
         for (name, peer) in view.peers() {
@@ -74,6 +78,7 @@ impl Planner {
             if !wants || !peer.alive || peer.is_proved_dead() || doubted {
                 continue;
             }
+
             let follows = view.coordinating().and_then(|c| c.committed).is_some_and(|committed| {
                 beat.obeyed == committed
                     && beat.stamp == committed
@@ -93,6 +98,7 @@ impl Planner {
             }
         }
         self.plan_again_at(look_again);
+
         if added.is_none() && cluster.witness_store.is_some() {
             added = witness_store
                 .store_to_admit(view, next)
@@ -117,6 +123,7 @@ fn voter_to_drop<R: Rules>(
     if next.voters != next.old_voters {
         return None;
     }
+
     // A witness that cannot be asked any more goes first, or a node's loss would leave no quorum.
     let witness = next.voters.get_key_value(&NodeId::new(WITNESS));
     let silent = witness.filter(|(name, _)| !present.contains(*name));
@@ -137,6 +144,7 @@ fn voter_to_drop<R: Rules>(
         other.then_some((name, VoteLoss::AnotherDisk))
     });
     let (name, why) = dropped?;
+
     let mut without = next.clone();
     without.voters.remove(name);
     let decide: BTreeSet<NodeId> = present

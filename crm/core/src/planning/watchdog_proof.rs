@@ -22,7 +22,7 @@ impl Planner {
     /// Records which daemon instances stop their groups without a lease, or are reset.
     ///
     /// A later instance removes the entry only once it has run for a while. Until then it has no
-    /// lease ([`Self::armed_by_another_instance`]), so it starts nothing and does not feed the
+    /// lease (`armed_by_another_instance`), so it starts nothing and does not feed the
     /// watchdog, which still resets the machine. So the proof survives a crash loop (H16).
     pub(super) fn note_armed<R: Rules>(
         &mut self,
@@ -36,6 +36,7 @@ impl Planner {
         if few || next.intents.maintenance.is_some() {
             return;
         }
+
         let mut look_again: Option<Time> = None;
         // A node that has not reported its times since may have applied those that this record
         // replaces.
@@ -55,6 +56,7 @@ impl Planner {
             };
             configured && holds
         });
+
         // A watchdog that this record configures again may have been disarmed under the previous
         // one.
         let kept = |node: &&NodeSpec| {
@@ -66,6 +68,7 @@ impl Planner {
                 armed.insert(node.id.clone(), known);
             }
         }
+
         next.armed = armed;
         self.plan_again_at(look_again);
     }

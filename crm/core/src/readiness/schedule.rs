@@ -91,6 +91,7 @@ impl ReadinessChecks {
             Subject::Group(id) => local.executor().phase(id).is_stopped() && !view.owns(id),
             Subject::Node | Subject::Files => true,
         };
+
         let checks = self.checks.iter().filter(|(_, check)| check.due <= now);
         let (subject, check) = checks
             .filter(|(subject, _)| can_begin(subject) && is_at_rest(subject))
@@ -162,6 +163,7 @@ impl ReadinessChecks {
                 out,
             ));
         }
+
         let interval = cluster.readiness.interval;
         // The next result should be there before this one expires.
         let mut pause = Span(interval.0 / 6 * 5);
@@ -169,6 +171,7 @@ impl ReadinessChecks {
             pause = pause.min(FILES_INTERVAL);
             send_digests(view, &cluster, &findings.files, out);
         }
+
         let mut due = order.at + pause;
         if !findings.faults.is_empty() {
             let failed = self.checks.values().filter(|check| check.has_failed()).count();
@@ -190,6 +193,7 @@ impl ReadinessChecks {
         if is_known && view.env.now < self.review_at {
             return;
         }
+
         self.review_at = view.env.now + REVIEW;
         let former = self.cluster.replace(cluster.clone());
         let former = former.filter(|former| !is_known && **former != *cluster);
@@ -201,6 +205,7 @@ impl ReadinessChecks {
             let check = known.unwrap_or_else(|| Check::new(view.env.now, &subject));
             self.checks.insert(subject, check);
         }
+
         self.note_file_owners(view, &cluster);
         let report = self.summary(view.env, &cluster);
         if let Some(before) = self.report.replace(report.clone())
@@ -222,6 +227,7 @@ impl ReadinessChecks {
         let mut faults: Vec<_> =
             node.iter().chain(&files).flat_map(|it| it.faults.clone()).collect();
         faults.dedup();
+
         let groups = cluster.groups.iter().filter_map(|group| {
             let subject = Subject::Group(group.id.clone());
             let compared = match group.may_run_on(&env.id) {
@@ -236,6 +242,7 @@ impl ReadinessChecks {
             (is_complete || !faults.is_empty())
                 .then(|| (group.id.clone(), GroupFindings { faults, unverified }))
         });
+
         ReadinessReport {
             node: NodeFindings { faults, links: self.links.clone() },
             node_checked: node.is_some(),

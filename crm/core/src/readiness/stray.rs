@@ -1,8 +1,8 @@
 //! A readiness check has found a resource running on a node that does not own its group (AS6).
 //!
 //! The check itself stops nothing. It hands the group to the executor, which checks all of it again
-//! and stops what runs in reverse order (I2). Where a stop could do harm, the copy is only reported,
-//! and no other node is granted the group until it is gone.
+//! and stops what runs in reverse order (I2). Where a stop could do harm, the copy is only
+//! reported, and no other node is granted the group until it is gone.
 
 use super::Effect;
 use crate::consensus::View;
@@ -80,8 +80,9 @@ fn may_stop_copy<R: Rules>(view: View<'_, R>, cluster: &Cluster, group: &Group) 
     intents.maintenance.is_none() && record.stamp == view.stamp() && !comes_here
 }
 
-/// Whether the administrator's `check` replaces a script's status. It may ask the group's address, or match another
-/// process. It would then report a copy after the stop too, and that failed stop would get this node fenced.
+/// Whether the administrator's `check` replaces a script's status. It may ask the group's address,
+/// or match another process. It would then report a copy after the stop too, and that failed stop
+/// would get this node fenced.
 fn has_own_status(resource: &Resource) -> bool {
     is_script(resource) && resource.params.contains_key("check")
 }
@@ -90,8 +91,8 @@ fn is_script(resource: &Resource) -> bool {
     matches!(resource.agent.class, AgentClass::Lsb | AgentClass::Heartbeat)
 }
 
-/// Whether stopping `found` might harm `rightful`, although their definitions differ. A unit may require any other unit.
-/// A script may hand its work to a unit, or ignore its arguments.
+/// Whether stopping `found` might harm `rightful`, although their definitions differ. A unit may
+/// require any other unit. A script may hand its work to a unit, or ignore its arguments.
 fn may_depend_on(rightful: &Resource, found: &Resource) -> bool {
     let may_be_unit = |it: &Resource| {
         it.agent.class == AgentClass::Systemd

@@ -1,7 +1,7 @@
 //! Which node may be granted the role of the primary? Placement chooses among those.
 //!
-//! The role never passes from one node to another in one record. First the old primary's grant ends with a proof. Then every
-//! node reads its position anew, and the coordinator compares them.
+//! The role never passes from one node to another in one record. First the old primary's grant ends
+//! with a proof. Then every node reads its position anew, and the coordinator compares them.
 
 use crate::data::packet::Eligibility;
 use crate::data::replication::{CopyReport, Data, Position, Server};
@@ -103,8 +103,8 @@ impl Candidates<'_> {
         self.usable.contains(&self.ledger.primary) && self.primary_defect().is_none()
     }
 
-    /// Whether every node that matters has answered since the old primary was proved to write no more. Each look has a timeout,
-    /// and one that fails is an answer.
+    /// Whether every node that matters has answered since the old primary was proved to write no
+    /// more. Each look has a timeout, and one that fails is an answer.
     fn all_have_reported(&self, vacant: Stamp) -> bool {
         let has_successor = self.ledger.all(SyncState::InSync).next().is_some();
         // A data directory that was empty may have been filled by a restore since.
@@ -182,7 +182,8 @@ impl Candidates<'_> {
         copy: &CopyReport,
         old: Option<&CopyReport>,
     ) -> Result<Position, String> {
-        // A promotion that never took effect has acknowledged nothing, so the primary before it still has everything.
+        // A promotion that never took effect has acknowledged nothing, so the primary before it
+        // still has everything.
         let in_vain =
             old.is_some_and(|old| (old.server, old.data) == (Server::Stopped, Data::Standby));
         let goes_back = in_vain && self.ledger.former.as_ref() == Some(node);

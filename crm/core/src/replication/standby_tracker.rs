@@ -8,7 +8,8 @@ use crate::types::id::NodeId;
 use crate::types::time::{Span, Time};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-/// A standby that has not streamed for this long is missing. It needs a moment to connect to a primary that has just started.
+/// A standby that has not streamed for this long is missing. It needs a moment to connect to a
+/// primary that has just started.
 const PATIENCE: Span = Span::secs(3);
 /// How many past positions cover `max_lag_age`.
 const MARKS: u64 = 64;

@@ -1,11 +1,12 @@
-//! Which standby is in sync? The coordinator decides it, and the primary follows the committed record.
+//! Which standby is in sync? The coordinator decides it, and the primary follows the committed
+//! record.
 //!
-//! A standby joins first: the record names it, and the primary waits for it from then on. When the primary reports that the
-//! standby has all that was written before, the next record says that it is in sync. The standby also leaves by a record, and
-//! only then the primary stops waiting.
+//! A standby joins first: the record names it, and the primary waits for it from then on. When the
+//! primary reports that the standby has all that was written before, the next record says that it
+//! is in sync. The standby also leaves by a record, and only then the primary stops waiting.
 //!
-//! R29: the primary knows a standby only by the name of a connection. So the standby's own node has to confirm that it streams,
-//! and a name that another replica uses is replaced.
+//! R29: the primary knows a standby only by the name of a connection. So the standby's own node has
+//! to confirm that it streams, and a name that another replica uses is replaced.
 
 use crate::data::replication::{CopyReport, Stream};
 use crate::data::replication::{Standby, SyncState};
@@ -43,7 +44,8 @@ pub(crate) fn settle<R: Rules>(
 ) -> Option<Standby> {
     let Evidence { stream, copy, away, replaced } = evidence;
     let checks = R::holds(Rule::StandbyIsIdentified);
-    // That the standby does not stream refutes nothing: it is the first sign of the primary's death too.
+    // That the standby does not stream refutes nothing: it is the first sign of the primary's death
+    // too.
     let refuted = checks && (stream.duplicated || copy.is_some_and(|copy| copy.behind));
     let confirmed = !checks || (!refuted && copy.is_some_and(|copy| copy.streams));
     let anew = |standing| Some(Standby { standing, since: next });

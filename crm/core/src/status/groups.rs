@@ -37,6 +37,7 @@ impl<R: Rules> Snapshot<'_, R> {
             .then(|| Grant::held(self.view.env.id.clone(), record.stamp));
         let grant = taken.as_ref().or(record.grants.get(id));
         let owner = grant.map(|grant| grant.owner.clone());
+
         let reported = |node: &NodeId| {
             let report = if *node == self.view.env.id {
                 Some(self.local.report())
@@ -50,6 +51,7 @@ impl<R: Rules> Snapshot<'_, R> {
                 .filter(|said| !(said.phase.is_stopped() && self.may_have_started(grant)))
         });
         let choice = self.planner.choice(id);
+
         let mut elsewhere = BTreeMap::new();
         for node in self.view.peers().keys().chain([&self.view.env.id]) {
             if Some(node) == owner.as_ref() || self.was_proved_off(node, grant) {
@@ -61,6 +63,7 @@ impl<R: Rules> Snapshot<'_, R> {
                 elsewhere.insert(node.clone(), report.phase);
             }
         }
+
         let placed = choice.map(|choice| choice.reason.0.clone()).unwrap_or_default();
         let mut reasons = self.reason_without_quorum(spec).map_or(placed, |reason| vec![reason]);
         let runs = of_owner.as_ref().is_some_and(|report| report.phase == GroupPhase::Running);
@@ -76,6 +79,7 @@ impl<R: Rules> Snapshot<'_, R> {
         {
             reasons = vec![Reason::OtherCopy(copy)];
         }
+
         let unmet_needs = self.unmet_on(spec, owner.as_ref());
         if held.is_some() && of_owner.as_ref().is_some_and(|it| it.phase == GroupPhase::Stopped) {
             reasons = awaited_need(&unmet_needs).map_or(reasons, |reason| vec![reason]);
@@ -87,6 +91,7 @@ impl<R: Rules> Snapshot<'_, R> {
         if let Some(removal) = self.view.removal() {
             reasons = vec![Reason::NoCoordinator(removal)];
         }
+
         if let (Some(owner), Some(report)) = (&owner, &of_owner) {
             reasons.extend(report.reason.clone().map(|text| Reason::Reported { text }));
             if report.phase == GroupPhase::StopFailed {
@@ -102,6 +107,7 @@ impl<R: Rules> Snapshot<'_, R> {
             }
             reasons.extend(confirm.map(|nodes| Reason::ConfirmDead { nodes }));
         }
+
         let reasons = Reasons(reasons);
         let decisions = self.planner.decisions(id);
         let failures = record.failures.get(id).cloned().unwrap_or_default();
@@ -184,9 +190,9 @@ impl<R: Rules> Snapshot<'_, R> {
         Reason::StopByHand { node: owner.clone(), group: group.clone(), resource }
     }
 
-    /// Whether the last report of a node proves nothing any more: it is proved dead, or it is silent
-    /// and the group was granted elsewhere since, which with devices takes a proof (R11). That proof
-    /// itself is forgotten with its epoch.
+    /// Whether the last report of a node proves nothing any more: it is proved dead, or it is
+    /// silent and the group was granted elsewhere since, which with devices takes a proof
+    /// (R11). That proof itself is forgotten with its epoch.
     fn was_proved_off(&self, node: &NodeId, grant: Option<&Grant>) -> bool {
         let Some(peer) = self.view.peers().get(node) else { return false };
         let devices =

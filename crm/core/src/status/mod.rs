@@ -46,6 +46,7 @@ impl<R: Rules> Snapshot<'_, R> {
         let now = now.max(self.view.env.now);
         let leads = self.view.leads();
         let record = self.view.record();
+
         let mut status = Status {
             cluster: self.view.env.config.as_ref().map(|c| c.name.clone()).unwrap_or_default(),
             node: Some(self.view.env.id.clone()),
@@ -89,6 +90,7 @@ impl<R: Rules> Snapshot<'_, R> {
                 .map(|c| c.risks.clone())
                 .unwrap_or_default(),
         };
+
         self.warnings(&status).into_iter().for_each(|warning| status.warn(warning));
         status
     }
@@ -98,6 +100,7 @@ impl<R: Rules> Snapshot<'_, R> {
         compat::upgrade(&mut status);
         let local = self.status(self.view.env.now);
         status.draft_differs = local.draft_differs;
+
         for node in status.nodes.iter_mut().chain(&mut status.witness) {
             node.links = local
                 .nodes
@@ -118,6 +121,7 @@ impl<R: Rules> Snapshot<'_, R> {
                 group.frozen.clone_from(&own.frozen);
             }
         }
+
         self.readiness.merge_readiness(self.view.env, &mut status);
         if status.versions.is_empty() {
             // An older coordinator does not report these.
@@ -126,6 +130,7 @@ impl<R: Rules> Snapshot<'_, R> {
         status.fencing_times = status.fencing_times.or(local.fencing_times);
         // The coordinator may be an older version that does not know them.
         status.config_risks = local.config_risks;
+
         for device in local.miswired {
             if !status.miswired.contains(&device) {
                 status.miswired.push(device);
@@ -142,6 +147,7 @@ impl<R: Rules> Snapshot<'_, R> {
             }
         }
         local.warning_details.into_iter().for_each(|warning| status.warn(warning));
+
         status.node = local.node;
         status.incarnation = local.incarnation;
         status.obeyed = local.obeyed;

@@ -42,6 +42,7 @@ impl<R: Rules> Snapshot<'_, R> {
         let record = self.view.record();
         let intents = record.map(|r| &r.intents);
         let peer = self.view.peers().get(&spec.id);
+
         let state = if spec.id == self.view.env.id {
             let works = self.view.applied().is_some() || self.maintains_any_group();
             if works { NodeState::Online } else { NodeState::Joining }
@@ -60,6 +61,7 @@ impl<R: Rules> Snapshot<'_, R> {
                 _ => NodeState::Unseen,
             }
         };
+
         let links = peer.map_or_else(Vec::new, |peer| {
             peer.links
                 .iter()
@@ -77,6 +79,7 @@ impl<R: Rules> Snapshot<'_, R> {
                 })
                 .collect()
         });
+
         NodeStatus {
             id: spec.id.clone(),
             state,

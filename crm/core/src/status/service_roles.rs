@@ -135,6 +135,7 @@ impl RoleChanges {
                 (node.clone(), answer)
             })
             .collect();
+
         let known = answers.iter().filter_map(|(node, a)| Some((node.clone(), a.role.clone()?)));
         ServiceStatus {
             id: service.id.clone(),

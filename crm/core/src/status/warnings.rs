@@ -12,6 +12,7 @@ impl<R: Rules> Snapshot<'_, R> {
         let mut warnings = Vec::from_iter(self.view.histories_diverged());
         warnings.extend(self.view.config_unreadable());
         warnings.extend(self.view.store_warning());
+
         if let Some(excluded) = self.view.removal().or_else(|| self.view.outdated_by()) {
             warnings.push(excluded);
         } else if !status.quorum {
@@ -31,10 +32,12 @@ impl<R: Rules> Snapshot<'_, R> {
             let confirm = self.view.useful_confirmations();
             warnings.extend(confirm.map(|nodes| Warning::NeedsConfirmation { nodes }));
         }
+
         for group in status.groups.iter().filter(|group| group.phase == GroupPhase::StopFailed) {
             let (group, reason) = (group.id.clone(), group.reason.clone());
             warnings.push(Warning::StopFailed { group, reason });
         }
+
         for peer in &status.nodes {
             let node = || peer.id.clone();
             if peer.state == NodeState::Lost {
@@ -50,6 +53,7 @@ impl<R: Rules> Snapshot<'_, R> {
                 warnings.push(Warning::LinkDown { node: node(), link, address });
             }
         }
+
         warnings.extend(self.role_changes.disputes(self.view));
         warnings.extend(self.view.members.unnamed(self.view.env, self.view.stamp()));
         warnings.extend(self.not_following());
@@ -61,6 +65,7 @@ impl<R: Rules> Snapshot<'_, R> {
             self.watchdog,
             status.witness.as_ref(),
         ));
+
         if self.draft.differs().is_some() {
             warnings.push(Warning::ConfigNotApplied { node: self.view.env.id.clone() });
         }
@@ -68,6 +73,7 @@ impl<R: Rules> Snapshot<'_, R> {
             peer.alive && peer.heartbeat.as_ref().is_some_and(|beat| beat.config_differs)
         });
         warnings.extend(edited.map(|(node, _)| Warning::ConfigNotApplied { node: node.clone() }));
+
         if matches!(status.protection_kind, Some(Protection::None | Protection::WatchdogsNotArmed))
             && self.view.env.config.as_ref().is_some_and(|cluster| cluster.nodes.len() > 1)
         {

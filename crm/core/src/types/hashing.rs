@@ -1,5 +1,5 @@
-//! Helpers that let the types of the state hash by their meaning. `node/state_hash.rs` says when two states
-//! count as the same.
+//! Helpers that let the types of the state hash by their meaning. `node/state_hash.rs` says when
+//! two states count as the same.
 
 /// Marks an epoch among the values handed over by `write_i128`; it stands in the lower 64 bits. A
 /// moment has no mark.

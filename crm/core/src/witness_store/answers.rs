@@ -14,7 +14,8 @@ use crate::types::time::{Span, Time};
 use crate::watchdog::Watchdog;
 use std::sync::Arc;
 
-/// The store counts as lost after this many failures in a row. Each try may go to another member of it.
+/// The store counts as lost after this many failures in a row. Each try may go to another member of
+/// it.
 const TRIES: u32 = 3;
 /// More conflicts in a row count as a failure.
 const CONFLICTS_MAX: u32 = 4;
@@ -22,7 +23,8 @@ const CONFLICTS_MAX: u32 = 4;
 const CHALLENGE_DOUBLINGS: u32 = 2;
 
 impl StoreClient {
-    /// If the answer shows the store's content, returns when its request was sent. The caller then goes on with [`Self::use_store_content`] and [`Self::finish_answer`].
+    /// If the answer shows the store's content, returns when its request was sent. The caller then
+    /// goes on with [`Self::use_store_content`] and [`Self::finish_answer`].
     pub(crate) fn on_store_answer(
         &mut self,
         env: &Env,
@@ -35,6 +37,7 @@ impl StoreClient {
         }
         let open = self.open.take()?;
         let before = self.identity();
+
         match (&open.kind, answer) {
             (RequestKind::Verify, StoreAnswer::Verified) => {
                 (self.verified_at, self.unfinished) = (Some(env.now), true);
@@ -73,6 +76,7 @@ impl StoreClient {
                 return None;
             }
         }
+
         self.refuses_writes &= !open.tests_writing();
         if self.identity() != before {
             out.push(Effect::NewVoter);
@@ -146,6 +150,7 @@ impl StoreClient {
             *challenge = Default::default();
             return;
         };
+
         match challenge.value {
             Some((known, since)) if known == writes => {
                 challenge.unanswered = sent >= since + wait;
@@ -193,6 +198,7 @@ impl StoreClient {
         }
         self.refuses_writes |= open.tests_writing()
             && matches!(failure.kind, StoreFault::Denied | StoreFault::Throttled);
+
         (self.failures, self.conflicts) = (self.failures.saturating_add(1), 0);
         let is_lost = self.failures >= TRIES || failure.kind.is_refusal();
         let slowly = is_lost || failure.kind == StoreFault::Throttled;
@@ -204,6 +210,7 @@ impl StoreClient {
         if !is_lost {
             return;
         }
+
         let refused = failure.kind.is_refusal();
         let before = self.failure.replace(failure.clone());
         let is_news = before.is_none_or(|before| before.kind.is_refusal() != refused);

@@ -37,8 +37,8 @@ pub(crate) struct StoreClient {
 
     /// What this node waits for from the other nodes, and since when.
     pub(super) waiting: Option<(Demand, Time)>,
-    /// The demand for which the last request was made, the voter that the record named then, and the
-    /// epoch that this node led.
+    /// The demand for which the last request was made, the voter that the record named then, and
+    /// the epoch that this node led.
     pub(super) served: Option<Demand>,
     pub(super) probed_voter: Option<StoreId>,
     pub(super) probed_epoch: Option<Epoch>,
@@ -50,13 +50,15 @@ pub(crate) struct StoreClient {
     pub(super) paused_until: Time,
     pub(super) wake_at: Option<Time>,
     pub(super) challenge: Challenge,
-    /// A challenge of this daemon instance has stayed unanswered, so it is no clone of a live node.
+    /// A challenge of this daemon instance has stayed unanswered, so it is no clone of a live
+    /// node.
     pub(super) has_won_a_challenge: bool,
 
     /// Failures and conflicts since the last success.
     pub(super) failures: u32,
     pub(super) conflicts: u32,
-    /// The store is full, or denies this node a write. A plain read does not show that this has ended.
+    /// The store is full, or denies this node a write. A plain read does not show that this has
+    /// ended.
     pub(super) refuses_writes: bool,
     /// The failure that has been reported.
     pub(super) failure: Option<StoreFailure>,
@@ -134,8 +136,8 @@ impl StoreClient {
         self.value().map(|value| value.stored.store)
     }
 
-    /// Another store is configured. It may be the same one under another address, so the values seen
-    /// so far still show a restore.
+    /// Another store is configured. It may be the same one under another address, so the values
+    /// seen so far still show a restore.
     pub(super) fn reconfigured(&self, store: Option<WitnessStore>) -> StoreClient {
         let seen = self.seen.clone().filter(|_| store.is_some());
         StoreClient { store, seen, requests: self.requests, ..StoreClient::default() }
@@ -173,8 +175,8 @@ impl StoreClient {
     }
 }
 
-/// Leaves out the time of the next probe while all is well. Otherwise hardly any two states would be
-/// equal.
+/// Leaves out the time of the next probe while all is well. Otherwise hardly any two states would
+/// be equal.
 impl Hash for StoreClient {
     fn hash<H: Hasher>(&self, state: &mut H) {
         if self.store.is_none() {

@@ -34,23 +34,27 @@ impl StoreClient {
         let known = self.waiting.filter(|(demand, _)| Some(*demand) == asked);
         let since = known.map_or(now, |(_, since)| since);
         self.waiting = asked.map(|demand| (demand, since));
+
         if view.coordinating().is_none() {
             if asked.is_none() {
                 return (None, None);
             }
             let nodes_answer =
                 if view.nodes_are_a_quorum() { since + timing.keepalive } else { since };
-            // After a dead time, a coordinator that misses this node has put its name into the value.
+            // After a dead time, a coordinator that misses this node has put its name into the
+            // value.
             let listened = view.env.started + timing.deadtime;
             let quiet = self.challenge.quiet_until.unwrap_or(now);
             let from = nodes_answer.max(listened).max(quiet);
             return if now >= from { (asked, None) } else { (None, Some(from)) };
         }
+
         // One lost heartbeat is no reason yet, but the followers must not stand before this.
         let patience = (timing.warntime + timing.keepalive).min(timing.deadtime);
         let votes = view.voting_identity().is_some();
         let lease_from = votes.then(|| view.followed_by_nodes_at().map_or(now, |at| at + patience));
         let commit_from = (votes && asked.is_some()).then_some(since + patience);
+
         if lease_from.is_some_and(|from| now >= from) {
             return (Some(Demand::Lease(stamp)), None);
         }
@@ -84,8 +88,8 @@ impl StoreClient {
         self.gone == Some(identity)
     }
 
-    /// R1: how long this node's challenge of the value must stay unanswered before it takes the vote.
-    /// `None` if it needs no challenge.
+    /// R1: how long this node's challenge of the value must stay unanswered before it takes the
+    /// vote. `None` if it needs no challenge.
     pub(super) fn challenge_wait<R: Rules>(
         &self,
         view: View<'_, R>,
@@ -109,8 +113,8 @@ impl StoreClient {
         }
     }
 
-    /// Applies this node's demand to the value. A coordinator without a demand brings the record up to
-    /// date, and removes the holder.
+    /// Applies this node's demand to the value. A coordinator without a demand brings the record up
+    /// to date, and removes the holder.
     pub(super) fn step<R: Rules>(
         &self,
         view: View<'_, R>,
@@ -130,6 +134,7 @@ impl StoreClient {
             Some(Demand::Vote(epoch)) => Some(Message::VoteRequest { epoch }),
             _ => durable_proposal(view),
         };
+
         if let Some(message) = message {
             let reaction = react::<R>(&value.stored, &view.env.id, message);
             (next.stored, step.replies) = (reaction.stored, reaction.replies);
@@ -138,6 +143,7 @@ impl StoreClient {
         if next.stored.stamp() != value.stored.stamp() {
             next.stored.committed = view.stored().committed;
         }
+
         let leads = view.coordinating().is_some_and(|it| it.epoch == next.stored.epoch);
         // Only this node writes records of its epoch. Another one is left from an earlier cluster.
         let is_foreign = |(stored, own): (&Record, &Record)| {
@@ -150,6 +156,7 @@ impl StoreClient {
             let holds = matches!(demand, Some(Demand::Vote(_) | Demand::Lease(_)));
             (next.holder, next.challenged) = (holds.then(|| view.env.id.clone()), false);
         }
+
         let same = next.is_same_vote(value)
             && (&next.holder, next.challenged) == (&value.holder, value.challenged);
         if !same || self.reseal {
@@ -180,7 +187,8 @@ fn durable_proposal<R: Rules>(view: View<'_, R>) -> Option<Message> {
     Some(Message::Propose { epoch, record: Box::new(record.clone()) })
 }
 
-/// Beside a single node, the store would be needed for every decision, and its loss would stop them.
+/// Beside a single node, the store would be needed for every decision, and its loss would stop
+/// them.
 fn may_admit_a_store(record: &Record) -> bool {
     record.voters.len() >= 2 && !record.voters.contains_key(&NodeId::new(WITNESS))
 }

@@ -1,11 +1,12 @@
 //! A witness whose state is one value in etcd or S3 (R31 in docs/rules.md).
 //!
 //! A node runs the witness's logic on that value itself (`voter`). It decides when it needs the
-//! witness (`demand`), makes one request at a time (`requests`), and uses only the answers that follow
-//! from a value which is known to be in the store (`answers`). The shell only carries out the requests
-//! and seals the value.
+//! witness (`demand`), makes one request at a time (`requests`), and uses only the answers that
+//! follow from a value which is known to be in the store (`answers`). The shell only carries out
+//! the requests and seals the value.
 //!
-//! The witness stays in the table of peers, where it is never alive, because it sends no heartbeats.
+//! The witness stays in the table of peers, where it is never alive, because it sends no
+//! heartbeats.
 
 mod answers;
 pub(crate) mod client;

@@ -1,5 +1,5 @@
-//! Makes the requests to the store: one at a time, at once when the vote is needed, and otherwise as a
-//! health probe.
+//! Makes the requests to the store: one at a time, at once when the vote is needed, and otherwise
+//! as a health probe.
 
 use super::Effect;
 use super::client::{Challenge, Content, Expected, OpenRequest, RequestKind, StoreClient};
@@ -57,6 +57,7 @@ impl StoreClient {
         if self.store.is_none() {
             return;
         }
+
         let now = view.env.now;
         let (demand, changes_at) = self.demand(view);
         if let Some(open) = self.open.take_if(|open| now >= open.until) {
@@ -68,6 +69,7 @@ impl StoreClient {
                 out,
             );
         }
+
         if view.coordinator().is_some() {
             self.challenge = Challenge::default();
         }
@@ -79,6 +81,7 @@ impl StoreClient {
         if self.open.is_none() && self.store_request_at(view, demand).is_some_and(|at| now >= at) {
             self.make_request(view, watchdog, demand, out);
         }
+
         let next = match &self.open {
             Some(open) => Some(open.until),
             None => self.store_request_at(view, demand).filter(|_| demand.is_some()),
@@ -112,8 +115,8 @@ impl StoreClient {
         Some(due.max(self.paused_until))
     }
 
-    /// Whether a probe is due early: this node has just been elected, the record names a voter that it
-    /// has not looked for, or it can remove a holder that would delay the next election.
+    /// Whether a probe is due early: this node has just been elected, the record names a voter that
+    /// it has not looked for, or it can remove a holder that would delay the next election.
     fn has_news_for_the_store<R: Rules>(&self, view: View<'_, R>) -> bool {
         let voter = view.voting_identity();
         let is_held = view.coordinating().zip(self.value()).is_some_and(|(coordinator, value)| {
@@ -158,6 +161,7 @@ impl StoreClient {
     ) {
         let Some(store) = self.store.clone() else { return };
         let (now, lease) = (view.env.now, view.env.timing.lease);
+
         let verify = R::holds(Rule::StoreComparesAndSwaps)
             && self
                 .verified_at
@@ -177,15 +181,18 @@ impl StoreClient {
             }
             None => (RequestKind::Read, StoreAction::Read),
         };
+
         // The test takes several round trips.
         let timeout = if verify { PROBE_INTERVAL } else { Span(lease.0 / 4) };
         let (voter, epoch) = (view.voting_identity(), epoch_in_office(view));
+
         self.requests += 1;
         self.probed_epoch = epoch;
         let is_probe = demand.is_none();
         self.open = Some(OpenRequest { kind, sent: now, until: now + timeout, is_probe });
         (self.served, self.probed_voter, self.unfinished) = (demand, voter, false);
         (self.poll_at, self.probe_at) = (now + Span(lease.0 / 10), now + PROBE_INTERVAL);
+
         let request = StoreRequest { id: self.requests, store, timeout, action, is_probe };
         out.output(Output::WitnessStore(Box::new(request)));
     }

@@ -69,8 +69,8 @@ impl StoreClient {
         view.voting_identity().is_some_and(|voter| self.store_has_lost(voter))
     }
 
-    /// Why this node, or another one, could not count on the store's vote. That stops nothing while the
-    /// nodes are a quorum.
+    /// Why this node, or another one, could not count on the store's vote. That stops nothing while
+    /// the nodes are a quorum.
     pub(crate) fn warnings<R: Rules>(
         &self,
         view: View<'_, R>,

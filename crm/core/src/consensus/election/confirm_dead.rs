@@ -32,7 +32,8 @@ impl<R: Rules> Consensus<R> {
         self.step_aside(env, members, "an operator confirmed that a node is dead", Span::ZERO, out);
     }
 
-    /// Drops the confirmation for a node that is reachable again, or all of them once they are used.
+    /// Drops the confirmation for a node that is reachable again, or all of them once they are
+    /// used.
     pub(crate) fn forget_confirmation(&mut self, node: Option<&NodeId>) {
         self.confirmations.retain(|about, _| node.is_some_and(|node| node != about));
     }
@@ -94,6 +95,7 @@ impl<R: Rules> View<'_, R> {
             let reason = "the witness store still answers".to_owned();
             return Err(refused(reason, "its vote is used without a confirmation"));
         }
+
         let hearer = self.peers().iter().find(|(_, peer)| {
             peer.alive && peer.heartbeat.as_ref().is_some_and(|beat| beat.hears.contains(node))
         });
@@ -103,11 +105,13 @@ impl<R: Rules> View<'_, R> {
                 hint,
             ));
         }
+
         let sends = |at| self.env.now.since(at) < self.env.timing.deadtime;
         let is_heard = |peer: &Peer<R>| peer.alive || peer.instances.last_packet.is_some_and(sends);
         if self.peers().get(node).is_none_or(is_heard) {
             return Err(refused(format!("node {node} still sends heartbeats"), hint));
         }
+
         if !self.env.startup_wait_is_over() {
             let reason = format!("node {node} has not been silent for long enough");
             return Err(refused(reason, "try again in a moment"));

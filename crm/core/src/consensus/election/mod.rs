@@ -192,6 +192,7 @@ impl<R: Rules> Consensus<R> {
         let Role::Asking(asking) = &self.election.role else { return };
         let (epoch, until) = (asking.epoch, asking.until);
         let Some(record) = self.record() else { return };
+
         match weigh::<R>(record, &asking.yes, &BTreeSet::new(), false) {
             Weight::Decisive => match self.view(env, members).possible_successors(record) {
                 PossibleSuccessors::Clear => self.stand(env, members, epoch, out),
@@ -338,6 +339,7 @@ impl<R: Rules> Consensus<R> {
         else {
             return;
         };
+
         let Some(own) = self.record() else { return };
         let mut best = own;
         for record in candidate.votes.values().filter_map(|(_, record)| record.as_ref()) {
@@ -345,6 +347,7 @@ impl<R: Rules> Consensus<R> {
                 best = record;
             }
         }
+
         let voted = candidate.votes.keys().cloned().collect();
         if let Some(dead) = self.view(env, members).may_inherit(best, &voted) {
             let best = best.clone();
@@ -354,6 +357,7 @@ impl<R: Rules> Consensus<R> {
         if self.view(env, members).only_voter_confirmed_dead(best).is_some() && env.now < until {
             return;
         }
+
         if best.voters.get(&env.id) != Some(&self.store.newest.store) {
             // The voter that sent that record waits for one election: this node must not stand
             // before it does, or neither is ever elected.
@@ -362,6 +366,7 @@ impl<R: Rules> Consensus<R> {
             self.election.stand_at = Some(env.now + wait + Span(self.spread(wait.0.max(1))));
             return;
         }
+
         let known = |voter: &NodeId, store: &StoreId| {
             best.voters.get(voter) == Some(store) || best.old_voters.get(voter) == Some(store)
         };
@@ -372,6 +377,7 @@ impl<R: Rules> Consensus<R> {
             .map(|(voter, _)| voter.clone())
             .collect();
         present.insert(env.id.clone());
+
         let proved = self.view(env, members).proved();
         match weigh::<R>(best, &present, &proved, self.view(env, members).tie_authority()) {
             Weight::Decisive => {

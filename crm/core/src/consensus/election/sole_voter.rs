@@ -233,6 +233,7 @@ impl<R: Rules> View<'_, R> {
         if !self.checks_peers_first(record) {
             return PossibleSuccessors::Clear;
         }
+
         let (mut silent, mut passed, mut unasked) =
             (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
         let mut from = self.env.started;
@@ -244,6 +245,7 @@ impl<R: Rules> View<'_, R> {
             if peer.alive && (ahead || elsewhere) {
                 return PossibleSuccessors::Ahead(name.clone());
             }
+
             let by_operator =
                 peer.proof.as_ref().is_some_and(|proof| proof.by == ProofBy::Operator);
             if peer.alive && peer.heartbeat.is_some() {
@@ -255,6 +257,7 @@ impl<R: Rules> View<'_, R> {
             if by_operator || (peer.is_proved_dead() && !ahead) {
                 continue;
             }
+
             if ahead {
                 passed.insert(name.clone());
             }
@@ -263,6 +266,7 @@ impl<R: Rules> View<'_, R> {
             from = from.max(heard.unwrap_or(self.env.started + patience));
             silent.insert(name.clone());
         }
+
         let cluster = self.env.config.as_ref();
         let provable = |name: &&NodeId| cluster.is_some_and(|cluster| cluster.has_device(name));
         if self.env.now >= from {

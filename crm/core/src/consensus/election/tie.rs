@@ -30,11 +30,13 @@ impl<R: Rules> Consensus<R> {
         let now = env.now;
         let Role::Asking(asking) = &mut self.election.role else { return };
         let epoch = asking.epoch;
+
         if are_off {
             // The nodes are off already. The candidacy only has to prove it.
             self.stand(env, members, epoch, out);
             return;
         }
+
         if let Turn::Later { at } = turn {
             let first = asking.fence_at.is_none();
             (asking.fence_at, asking.pinged) = (Some(at), None);
@@ -44,9 +46,11 @@ impl<R: Rules> Consensus<R> {
             }
             return;
         }
+
         let fence_at = asking.fence_at.map_or(now, |at| at.min(now));
         asking.fence_at = Some(fence_at);
         asking.until = asking.until.max(fence_at + Span::millis(1));
+
         // The last check before fencing. This node has just checked which peers are reachable.
         let Role::Asking(asking) = &mut self.election.role else { return };
         match (address, asking.pinged) {

@@ -1,4 +1,5 @@
-//! The voter's side of an election: the answers to a pre-vote (R1) and to a request for its vote (R2).
+//! The voter's side of an election: the answers to a pre-vote (R1) and to a request for its vote
+//! (R2).
 
 use crate::consensus::stored_state::After;
 use crate::consensus::{Consensus, Effect};
@@ -49,6 +50,7 @@ impl<R: Rules> Consensus<R> {
         if self.authority.fork().is_some() {
             return;
         }
+
         if epoch == self.store.newest.epoch && self.store.newest.vote.as_ref() == Some(from) {
             if self.store.durable().epoch == epoch {
                 self.send_vote(from, epoch, out);
@@ -60,9 +62,11 @@ impl<R: Rules> Consensus<R> {
             out.send(from, Message::Behind { epoch });
             return;
         }
+
         if self.keeps_its_vote(env, nothing_runs) {
             return;
         }
+
         self.gives_its_vote_away(env);
         self.adopt_epoch(env, members, epoch, out);
         self.store.newest.vote = Some(from.clone());

@@ -5,8 +5,8 @@ use crate::types::time::Span;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// The verdict of a check on one node. It travels in packets like [`CheckFailure`]: append new variants, and never change the
-/// fields of one.
+/// The verdict of a check on one node. It travels in packets like [`CheckFailure`]: append new
+/// variants, and never change the fields of one.
 ///
 /// `Pending` and `Unknown` are neither healthy nor failed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]

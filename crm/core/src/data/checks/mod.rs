@@ -1,5 +1,5 @@
-//! Health checks. The core decides which checks run and what their verdicts mean. The shell repeats the probes, and reports only
-//! when a verdict changes.
+//! Health checks. The core decides which checks run and what their verdicts mean. The shell repeats
+//! the probes, and reports only when a verdict changes.
 //!
 //! The checks of resources belong to the executor (`execution/health_check.rs`).
 
@@ -14,8 +14,8 @@ use crate::model::Check;
 use crate::types::id::{CheckId, GroupId, ResourceId, ServiceId};
 use std::sync::Arc;
 
-/// Identifies a check from its [`crate::Output::StartCheck`] to its [`crate::Output::StopCheck`], so that a late verdict on an
-/// earlier start or definition is dropped.
+/// Identifies a check from its [`crate::Output::StartCheck`] to its [`crate::Output::StopCheck`],
+/// so that a late verdict on an earlier start or definition is dropped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct CheckRun(pub u64);
 
@@ -38,6 +38,7 @@ pub struct CheckOrder {
     pub run: CheckRun,
     pub subject: CheckSubject,
     pub check: Arc<Check>,
-    /// A start waits for the first success. Until then probes follow each other quickly, and each result is a verdict.
+    /// A start waits for the first success. Until then probes follow each other quickly, and each
+    /// result is a verdict.
     pub starting: bool,
 }

@@ -1,4 +1,5 @@
-//! Turns the results of single probes into a verdict. A shell keeps one for each check that it runs.
+//! Turns the results of single probes into a verdict. A shell keeps one for each check that it
+//! runs.
 
 use super::{CheckOrder, CheckRun, Health};
 use crate::data::input::Input;
@@ -85,7 +86,8 @@ mod tests {
     use crate::model::{Check, Probe};
     use crate::types::time::Span;
 
-    /// `+` is a success, `-` a failure and `?` a probe that could not be run; `~` is wavering and `.` no news.
+    /// `+` is a success, `-` a failure and `?` a probe that could not be run; `~` is wavering and
+    /// `.` no news.
     fn verdicts(starting: bool, results: &str) -> String {
         let (probe, second) = (Probe::Ping { addresses: Vec::new() }, Span::secs(1));
         let check = Check { probe, interval: second, timeout: second, rise: 2, fall: 3 }.into();

@@ -1,9 +1,10 @@
 //! The encoding of packets and stored state, in every version that this program speaks.
 //!
-//! Minor version 2 is fixed: a structure is its fields, one after the other, as `postcard` writes them. From version 3 on
-//! the same fields are followed by newer ones, each with its number and its length, so a reader passes over those that it does
-//! not know, and one that is missing has its default. `shapes` says which fields are of version 2, and since when there are
-//! others. docs/internals/wire.md says how to add one.
+//! Minor version 2 is fixed: a structure is its fields, one after the other, as `postcard` writes
+//! them. From version 3 on the same fields are followed by newer ones, each with its number and its
+//! length, so a reader passes over those that it does not know, and one that is missing has its
+//! default. `shapes` says which fields are of version 2, and since when there are others. docs/
+//! internals/wire.md says how to add one.
 
 mod read;
 mod shapes;
@@ -16,7 +17,8 @@ use read::Reader;
 use serde::{Deserialize, Serialize};
 use write::Writer;
 
-/// First byte of a packet of version 3 or later. In version 2 the recipient's name comes first, whose length is never this.
+/// First byte of a packet of version 3 or later. In version 2 the recipient's name comes first,
+/// whose length is never this.
 const GROWING: u8 = 0xff;
 
 /// Why something cannot be written for an older version, or cannot be read.
@@ -118,8 +120,8 @@ pub fn read_stored(minor: u8, bytes: &[u8]) -> Result<Stored, Error> {
     read_all(bytes, minor > MINOR_LOWEST)
 }
 
-/// The value of a witness in a store (R31): the lowest version that holds all of it, then the value in
-/// that version.
+/// The value of a witness in a store (R31): the lowest version that holds all of it, then the value
+/// in that version.
 pub(crate) fn write_store_value(value: &StoreValue) -> Result<Vec<u8>, Error> {
     let minor = needs(value)?.max(shapes::FIRST_GROWING);
     let mut writer = Writer::new(minor);

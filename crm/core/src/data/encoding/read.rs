@@ -324,7 +324,8 @@ impl<'de> Fields<'_, 'de> {
 impl<'de> de::SeqAccess<'de> for &mut Fields<'_, 'de> {
     type Error = Error;
 
-    /// `None` for a field that is not there: it has its default then, and the next one is asked for all the same.
+    /// `None` for a field that is not there: it has its default then, and the next one is asked for
+    /// all the same.
     fn next_element_seed<T: DeserializeSeed<'de>>(
         &mut self,
         seed: T,

@@ -1,14 +1,14 @@
 //! Lists the fields and kinds that each type has in version 2, and the version that added each
 //! later one.
 //!
-//! Whatever version 2 lacks is of version 3, unless a line in [`LATER`] says otherwise. Version 3 is
-//! released, so every new field or kind needs such a line.
+//! Whatever version 2 lacks is of version 3, unless a line in [`LATER`] says otherwise. Version 3
+//! is released, so every new field or kind needs such a line.
 
 /// The first version whose structures can grow.
 pub(super) const FIRST_GROWING: u8 = 3;
 
-/// How many fields or kinds version 2 has: of a type, or of one kind of it that has fields. Never changed. A type
-/// that is not here is newer.
+/// How many fields or kinds version 2 has: of a type, or of one kind of it that has fields. Never
+/// changed. A type that is not here is newer.
 pub(super) fn fixed(of: &str, kind: &str) -> usize {
     match (of, kind) {
         ("AgentClass", "") => 5,
@@ -91,7 +91,8 @@ pub(super) fn fixed(of: &str, kind: &str) -> usize {
         ("Stored", "") => 7,
         ("Timeouts", "") => 3,
         ("Verdict", "") => 3,
-        // These are newer, but their fields are written in place too: they grow by new variants only.
+        // These are newer, but their fields are written in place too: they grow by new variants
+        // only.
         ("Exclusion", "") => 3,
         (
             "CheckFailure" | "FencingResult" | "Health" | "Obstacle" | "Reason" | "Warning",

@@ -126,7 +126,8 @@ fn older_node_is_sent_a_fallback_variant_or_nothing() {
     assert_eq!(error.to_string(), "version 3 has no Word Fourth");
 }
 
-/// A node that does not coordinate shows what the coordinator answered, also of services of which little is known.
+/// A node that does not coordinate shows what the coordinator answered, also of services of which
+/// little is known.
 #[test]
 fn a_status_with_services_reads_back() {
     use crate::data::status::{RoleAnswer, ServiceStatus, Status};

@@ -114,7 +114,8 @@ pub enum LinkFinding {
 /// A file under `same_files`, as one node has found it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum FileState {
-    /// The digest of its content. It stays out of the status, where it would help to guess a secret.
+    /// The digest of its content. It stays out of the status, where it would help to guess a
+    /// secret.
     Content(Digest),
     Unreadable(String),
 }

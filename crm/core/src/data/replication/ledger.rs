@@ -11,17 +11,21 @@ use std::collections::BTreeMap;
 /// How many promotions the record remembers.
 const PROMOTIONS_MAX: usize = 16;
 
-/// The committed facts of one service. A service has none until an operator has named its first primary.
+/// The committed facts of one service. A service has none until an operator has named its first
+/// primary.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Ledger {
     /// The node whose data count: the last one that was granted the role.
     pub primary: NodeId,
-    /// The identifier that all copies of this database share. It is empty from an adoption until that primary has opened.
+    /// The identifier that all copies of this database share. It is empty from an adoption until
+    /// that primary has opened.
     pub system: String,
-    /// No node has held the grant since this record, or longer. Only a position that was read under it, or later, is final.
+    /// No node has held the grant since this record, or longer. Only a position that was read
+    /// under it, or later, is final.
     pub vacant: Option<Stamp>,
-    /// The primary has reported that it takes writes. Until then no other copy is changed to follow it.
+    /// The primary has reported that it takes writes. Until then no other copy is changed to
+    /// follow it.
     pub opened: bool,
     /// The primary before this one, until this one has opened.
     pub former: Option<NodeId>,
@@ -29,18 +33,23 @@ pub struct Ledger {
     pub standbys: BTreeMap<NodeId, Standby>,
     /// Oldest first. The first one tells how the cluster found the service.
     pub promotions: Vec<Promotion>,
-    /// Nodes that are to set their data aside and take a new copy, each with the record in which an operator asked for it.
+    /// Nodes that are to set their data aside and take a new copy, each with the record in which
+    /// an operator asked for it.
     pub renew: BTreeMap<NodeId, Stamp>,
-    /// The service has had a standby. Before that not even `sync: required` makes commits wait, so that the first copy stops no client.
+    /// The service has had a standby. Before that not even `sync: required` makes commits wait, so
+    /// that the first copy stops no client.
     pub paired: bool,
-    /// R29: the record in which each node got the name under which its standby connects. A node without an entry uses its own name.
+    /// R29: the record in which each node got the name under which its standby connects. A node
+    /// without an entry uses its own name.
     pub names: BTreeMap<NodeId, Stamp>,
-    /// `None` while a node is too old to know it, and from an operator's choice until that primary has opened.
+    /// `None` while a node is too old to know it, and from an operator's choice until that primary
+    /// has opened.
     pub progress: Option<Progress>,
     pub rollback: Option<Rollback>,
     /// R32: `None` while every standby that is in sync has every acknowledged commit.
     pub quorum: Option<SyncQuorum>,
-    /// How often a failback to each node has begun since that node last stayed the primary for long.
+    /// How often a failback to each node has begun since that node last stayed the primary for
+    /// long.
     pub failbacks: BTreeMap<NodeId, u32>,
     /// The primary was told to stop for a failback, and the role has not been granted since.
     pub failing_back: bool,
@@ -64,7 +73,8 @@ pub enum SyncState {
     /// The primary waits for it, and it may still lack older commits.
     #[default]
     Joining,
-    /// The primary waits for it, and it has every acknowledged commit that no other member of a [`SyncQuorum`] has.
+    /// The primary waits for it, and it has every acknowledged commit that no other member of a
+    /// [`SyncQuorum`] has.
     InSync,
     /// With `sync: off`: it was within the limits of lag at the primary's last look.
     Near,
@@ -145,8 +155,9 @@ impl Ledger {
         }
     }
 
-    /// An operator has replaced the data on `node`, and every other node has to copy them. The last report may be older
-    /// than that work, so the system identifier is taken from the primary when it opens.
+    /// An operator has replaced the data on `node`, and every other node has to copy them. The last
+    /// report may be older than that work, so the system identifier is taken from the primary
+    /// when it opens.
     pub(crate) fn adopt(&mut self, node: &NodeId, service: &Service, since: Stamp) {
         self.hand_to(node, service, since);
         self.system.clear();
@@ -169,7 +180,8 @@ impl Ledger {
         self.require_a_standby(service, since);
     }
 
-    /// With `sync: required` commits never wait for nobody. They wait for all others until one of them streams.
+    /// With `sync: required` commits never wait for nobody. They wait for all others until one of
+    /// them streams.
     pub(crate) fn require_a_standby(&mut self, service: &Service, since: Stamp) {
         self.paired |= !self.standbys.is_empty();
         if service.sync == SyncMode::Required && self.paired && self.standbys.is_empty() {
@@ -180,8 +192,8 @@ impl Ledger {
         }
     }
 
-    /// Whether the previous primary had reached this timeline number. PostgreSQL uses a number again if it is promoted without
-    /// having seen that timeline.
+    /// Whether the previous primary had reached this timeline number. PostgreSQL uses a number
+    /// again if it is promoted without having seen that timeline.
     pub(crate) fn is_timeline_taken(&self, timeline: u32) -> bool {
         self.promotions.last().is_some_and(|it| it.timeline >= timeline && it.node != self.primary)
     }

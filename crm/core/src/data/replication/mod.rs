@@ -3,7 +3,8 @@
 //! - `ledger`: the record's facts about the service.
 //! - `replica_report`: each node's report about its copy of the data.
 //! - `settings_report`: the part of that report about the server's settings.
-//! - `progress`: the furthest known log positions, which reveal a copy that was restored from a backup.
+//! - `progress`: the furthest known log positions, which reveal a copy that was restored from a
+//!   backup.
 //! - `sync_quorum`: which standbys a failover has to consult if commits wait for only one of them.
 
 mod ledger;

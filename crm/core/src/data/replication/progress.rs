@@ -1,9 +1,9 @@
 //! How far the log of a service is known to reach (R29, R30).
 //!
 //! A restore from a backup leaves a copy that looks healthy and lacks commits. Only knowledge from
-//! outside of that copy can reveal it. Each node therefore remembers the furthest positions that any
-//! node has reported, and repeats them in its heartbeats. The record stores them whenever it changes
-//! for another reason, and whenever the log enters a new segment.
+//! outside of that copy can reveal it. Each node therefore remembers the furthest positions that
+//! any node has reported, and repeats them in its heartbeats. The record stores them whenever it
+//! changes for another reason, and whenever the log enters a new segment.
 
 use super::replica_report::Position;
 use crate::types::id::{NodeId, Stamp};
@@ -100,7 +100,8 @@ impl Progress {
     }
 }
 
-/// R30: the primary's data are older than they were. No node is the primary until an operator chooses one.
+/// R30: the primary's data are older than they were. No node is the primary until an operator
+/// chooses one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Rollback {

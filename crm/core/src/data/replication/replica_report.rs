@@ -89,9 +89,11 @@ pub struct CopyReport {
     pub unfit: Option<String>,
     /// A message for the operator: why the last call failed, or the agent's warning.
     pub problem: Option<String>,
-    /// Transactions that only this node had when it became a standby. They are kept beside its data.
+    /// Transactions that only this node had when it became a standby. They are kept beside its
+    /// data.
     pub lost: u64,
-    /// Commits whose wait for the standby a client cancelled. The server acknowledges them all the same.
+    /// Commits whose wait for the standby a client cancelled. The server acknowledges them all the
+    /// same.
     pub cancelled: u64,
     /// The last request for a new copy that the node has carried out, as the agent was told it.
     pub renewed: Option<String>,
@@ -116,7 +118,8 @@ pub struct Stream {
     pub missing: bool,
     /// The server's setting names it.
     pub awaited: bool,
-    /// The primary waits for it as this record says, and it has all that was written before the wait began.
+    /// The primary waits for it as this record says, and it has all that was written before the
+    /// wait began.
     pub caught_up: Option<Stamp>,
     /// Whether it is within the limits of lag; `None` while the primary does not know.
     pub near: Option<bool>,
@@ -127,7 +130,8 @@ pub struct Stream {
     pub to_copy: u64,
     /// Several replicas stream under its name.
     pub duplicated: bool,
-    /// R32: the primary waits as this record says, and the standby has all that was written before.
+    /// R32: the primary waits as this record says, and the standby has all that was written
+    /// before.
     pub passed: Option<Stamp>,
 }
 

@@ -12,11 +12,13 @@ pub struct SettingsReport {
     pub lowered: BTreeSet<String>,
     /// Those lowered limits that this standby cannot get yet, even by a restart.
     pub held: BTreeSet<String>,
-    /// Settings of the service that have another value on this node, each with the place that sets it.
+    /// Settings of the service that have another value on this node, each with the place that sets
+    /// it.
     pub overridden: BTreeMap<String, String>,
     /// Why a part of the service's settings or access rules is not in force.
     pub fault: Option<String>,
-    /// The other settings that do not have their default and should be the same on all nodes. A text is replaced by a checksum.
+    /// The other settings that do not have their default and should be the same on all nodes. A
+    /// text is replaced by a checksum.
     pub values: BTreeMap<String, String>,
 }
 

@@ -66,7 +66,8 @@ impl Ledger {
         self.renew.contains_key(holder) || entries.any(|(_, at)| joined.is_some_and(|it| it != *at))
     }
 
-    /// Updates the holders in the record `next`, after its standbys are settled. `streams` is the primary's report.
+    /// Updates the holders in the record `next`, after its standbys are settled. `streams` is the
+    /// primary's report.
     pub(crate) fn update_quorum<R: Rules>(
         &mut self,
         wait_for: WaitFor,
@@ -97,7 +98,8 @@ impl Ledger {
         self.quorum = Some(quorum).filter(|it| is_quorum || !it.former.is_empty());
     }
 
-    /// Whether `node` has every acknowledged commit. `report` gives a node's status check from after the old primary's end.
+    /// Whether `node` has every acknowledged commit. `report` gives a node's status check from
+    /// after the old primary's end.
     pub(crate) fn consult_holders<'a>(
         &self,
         node: &NodeId,

@@ -62,7 +62,8 @@ pub struct Status {
     pub witness: Option<NodeStatus>,
     pub groups: Vec<GroupStatus>,
     pub services: Vec<ServiceStatus>,
-    /// The newest version of the protocol that each node and the witness have shown, as far as it is known.
+    /// The newest version of the protocol that each node and the witness have shown, as far as it
+    /// is known.
     #[serde(default)]
     pub versions: BTreeMap<NodeId, u8>,
     /// How long the maintenance still lasts, if it ends by itself.
@@ -118,7 +119,8 @@ pub struct MiswiredDevice {
     /// Its level, such as `2`, or `2.1` under an `all:`.
     pub number: String,
     pub agent: String,
-    /// It can be asked for the power, so it can be trusted again without a change of the configuration.
+    /// It can be asked for the power, so it can be trusted again without a change of the
+    /// configuration.
     pub checkable: bool,
 }
 

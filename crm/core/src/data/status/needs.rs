@@ -1,4 +1,5 @@
-//! The state of the named checks and of the services that run on every node, which groups can name in `needs`.
+//! The state of the named checks and of the services that run on every node, which groups can name
+//! in `needs`.
 
 use crate::data::packet::GroupPhase;
 use crate::types::id::{GroupId, NodeId};
@@ -13,7 +14,8 @@ pub enum NeedState {
     #[default]
     Pending,
     Healthy,
-    /// The check fails, or the service does not work. A service that was stopped on purpose counts too.
+    /// The check fails, or the service does not work. A service that was stopped on purpose counts
+    /// too.
     Failed,
     /// Neither healthy nor failed, for example because the check cannot be run.
     Unknown,
@@ -51,7 +53,8 @@ impl NeedReport {
 pub struct NeedStatus {
     pub name: String,
     pub needed_by: Vec<GroupId>,
-    /// The reachable nodes on which it is configured. Only the coordinator's view has other nodes than its own.
+    /// The reachable nodes on which it is configured. Only the coordinator's view has other nodes
+    /// than its own.
     pub nodes: BTreeMap<NodeId, NeedReport>,
     pub stopped_by_operator: bool,
     /// The nodes on which `crm restart` has yet to restart it, the present one first.

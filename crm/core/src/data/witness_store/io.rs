@@ -5,8 +5,8 @@ use crate::model::WitnessStore;
 use crate::types::time::Span;
 use serde::{Deserialize, Serialize};
 
-/// The shell tries it once, and never queues it behind an earlier request. Late, repeated and missing
-/// answers are harmless.
+/// The shell tries it once, and never queues it behind an earlier request. Late, repeated and
+/// missing answers are harmless.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoreRequest {
     pub id: u64,
@@ -14,7 +14,8 @@ pub struct StoreRequest {
     /// The core ignores an answer that takes longer.
     pub timeout: Span,
     pub action: StoreAction,
-    /// The vote is not needed now. Such a read may also fail because the store would refuse a write.
+    /// The vote is not needed now. Such a read may also fail because the store would refuse a
+    /// write.
     pub is_probe: bool,
 }
 
@@ -24,12 +25,13 @@ pub enum StoreAction {
     Verify,
     /// A linearizable read.
     Read,
-    /// Write if the store holds the `expected` version, or if it holds nothing and none is expected.
+    /// Write if the store holds the `expected` version, or if it holds nothing and none is
+    /// expected.
     Write { expected: Option<StoreVersion>, value: Box<StoreValue> },
 }
 
-/// Identifies the content of a value, even after the store was emptied or restored. A revision number
-/// does not, because a restored store uses the same numbers again.
+/// Identifies the content of a value, even after the store was emptied or restored. A revision
+/// number does not, because a restored store uses the same numbers again.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoreVersion(pub Vec<u8>);
 
@@ -37,7 +39,8 @@ pub struct StoreVersion(pub Vec<u8>);
 pub enum StoreAnswer {
     Verified,
     Absent,
-    /// An authentic value. With `reseal` it was sealed with an earlier key, and is to be written again.
+    /// An authentic value. With `reseal` it was sealed with an earlier key, and is to be written
+    /// again.
     Found {
         version: StoreVersion,
         value: Box<StoreValue>,

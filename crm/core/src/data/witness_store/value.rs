@@ -5,7 +5,8 @@ use crate::data::record::Stored;
 use crate::types::id::{NodeId, StoreId};
 use serde::{Deserialize, Serialize};
 
-/// The whole state of the witness. The record in it contains `cluster.yaml`, so the shell encrypts it.
+/// The whole state of the witness. The record in it contains `cluster.yaml`, so the shell encrypts
+/// it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct StoreValue {
     /// What a witness process has on its disk.

@@ -143,7 +143,8 @@ fn resource_started_outside_the_cluster_is_detected_and_stopped() {
     );
 }
 
-/// AS6 is a promise of the administrator's. An upgrade that enables a unit again is enough to break it.
+/// AS6 is a promise of the administrator's. An upgrade that enables a unit again is enough to break
+/// it.
 #[test]
 fn as6_unclear_resource_after_a_boot_is_stopped_before_it_is_started() {
     let mut bench = check(

@@ -413,7 +413,8 @@ fn random_wants_and_agents_keep_the_order_and_reach_the_goal() {
                 1 => {
                     let alive: Vec<_> = m.running.iter().cloned().collect();
                     if let Some((g, r)) = alive.get(next(8) as usize).cloned() {
-                        // Only where no call is open on it, as the model's agents end calls at once.
+                        // Only where no call is open on it, as the model's agents end calls at
+                        // once.
                         let busy = m
                             .open
                             .values()

@@ -5,7 +5,8 @@ use crate::data::checks::Health;
 use crate::data::packet::FailureKind;
 use crate::rules::Sound;
 
-/// Starts `a b c`, of which `b` has a check, until that check has begun. `b` may carry an `on_fail`.
+/// Starts `a b c`, of which `b` has a check, until that check has begun. `b` may carry an
+/// `on_fail`.
 fn starting(b: &str) -> Bench<Sound> {
     check(&format!(
         "groups g: a {b}? c => a status, b status, c status

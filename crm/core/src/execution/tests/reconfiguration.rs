@@ -113,7 +113,8 @@ fn i2_stopping_a_leftover_invalidates_the_state_of_resources_it_may_overlap() {
     );
 }
 
-/// The leftover is stopped while everything has to go down and nothing may be done, and then the change is taken back.
+/// The leftover is stopped while everything has to go down and nothing may be done, and then the
+/// change is taken back.
 #[test]
 fn i2_change_reverted_while_its_leftover_stops_trusts_no_earlier_state() {
     check(
@@ -209,7 +210,8 @@ fn resource_stopped_along_with_a_leftover_has_not_failed() {
     );
 }
 
-/// The same without a restart of the daemon: the change is taken back while the new definition has just been found to run.
+/// The same without a restart of the daemon: the change is taken back while the new definition has
+/// just been found to run.
 #[test]
 fn i2_resource_stopped_by_another_definition_is_checked_before_dependents_start() {
     check(

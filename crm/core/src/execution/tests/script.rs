@@ -1,9 +1,10 @@
 //! Scenarios as text: one input a line, and everything the executor makes of it.
 //!
 //! `INPUT => OUTPUT, OUTPUT [phase]`. Inputs: `groups g: a b=move c#2 d*` (on_fail after `=`,
-//! a parameter after `#`, `*` observed everywhere, `+` the same without data, `?` with a check), `want run|stop|hold`, `a start done`,
-//! `changed a`, `check 1 passes|fails|unknown`, `+30ms`, `clear`, `announce`, `maintenance on|off`, `restart 3`, `boot` (first of all). Outputs: `a start`,
-//! `cancel a start`, `unwatch a`, `!event-kind`.
+//! a parameter after `#`, `*` observed everywhere, `+` the same without data, `?` with a check),
+//! `want run|stop|hold`, `a start done`, `changed a`, `check 1 passes|fails|unknown`, `+30ms`,
+//! `clear`, `announce`, `maintenance on|off`, `restart 3`, `boot` (first of all). Outputs: `a
+//! start`, `cancel a start`, `unwatch a`, `!event-kind`.
 
 use crate::data::checks::{CheckFailure, CheckRun, Health};
 use crate::data::operation::{OpOutcome, OpResult};

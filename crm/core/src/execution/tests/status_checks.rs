@@ -91,7 +91,8 @@ fn an_interval_that_was_written_holds_for_a_watched_resource() {
     bench.check("a status done/watched=yes =>\n+10s => a status");
 }
 
-/// From an agent, exit code 5 means that nothing is installed. From the admin's command it can mean anything.
+/// From an agent, exit code 5 means that nothing is installed. From the admin's command it can mean
+/// anything.
 #[test]
 fn h15_exit_code_5_of_a_check_command_proves_no_stop() {
     for (class, parameter, phase) in [

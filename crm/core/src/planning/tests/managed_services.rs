@@ -21,6 +21,7 @@ fn served() -> Scene {
     let mut scene = Scene::new("device a b c | db@a,b,c:sync=required");
     scene.grant("db", "a", Held);
     *ledger(&mut scene) = Ledger { opened: true, ..Ledger::new("a".into(), "one") };
+
     let looked = CopyReport {
         under: COMMITTED,
         timeline: Some(1),
@@ -279,6 +280,7 @@ fn r32_a_failover_needs_the_final_position_of_every_holder() {
             (copy(s, "c").server, copy(s, "c").end) = (Server::Stopped, Some(Position(101)));
         }),
     ];
+
     for (what, change) in cases {
         let mut scene = waiting_for_one();
         change(&mut scene);
@@ -338,6 +340,7 @@ fn a_failback_waits_for_a_standby_in_sync_and_longer_each_time() {
         let group = &mut scene.cluster.groups[0];
         group.prefer = ["b", "c", "a"].map(NodeId::new).into();
         (group.failback, group.failback_delay) = (Failback::Auto, Span::secs(10));
+
         scene.says("a", "db", GroupPhase::Running);
         stands(&mut scene, "b", standing);
         stream(&mut scene, "b").caught_up = None;
@@ -349,6 +352,7 @@ fn a_failback_waits_for_a_standby_in_sync_and_longer_each_time() {
             scene.grant_of("db") == Some(("a", Ending))
         })
     };
+
     assert_eq!(stops(SyncState::InSync, 0, [9, 1]), [false, true]);
     assert_eq!(stops(SyncState::InSync, 2, [39, 1]), [false, true]);
     assert_eq!(stops(SyncState::Joining, 0, [10, 3600]), [false, false]);

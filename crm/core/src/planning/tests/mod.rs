@@ -1,4 +1,5 @@
-//! Single steps of planning, in states that a whole cluster passes through rarely or only for a moment.
+//! Single steps of planning, in states that a whole cluster passes through rarely or only for a
+//! moment.
 
 mod fixture;
 mod grants;

@@ -16,7 +16,8 @@ fn try_again(scene: &mut Scene) {
     );
 }
 
-/// Places the groups and waits for the next try of `g`. Returns the pause, or `None` if no try is to come.
+/// Places the groups and waits for the next try of `g`. Returns the pause, or `None` if no try is
+/// to come.
 fn next_try(scene: &mut Scene) -> Option<Span> {
     scene.change_grants();
     try_again(scene);

@@ -1,7 +1,8 @@
-//! Compares this node's copy with the positions that the cluster knows, and adds to them (R29, R30).
+//! Compares this node's copy with the positions that the cluster knows, and adds to them (R29,
+//! R30).
 //!
-//! A status check is compared only with what was known when it began. A healthy copy has all of that,
-//! however long the reports of other nodes took to arrive.
+//! A status check is compared only with what was known when it began. A healthy copy has all of
+//! that, however long the reports of other nodes took to arrive.
 
 use super::{Orders, ReplicaController};
 use crate::data::operation::Action;

@@ -1,8 +1,9 @@
 //! The controller makes all calls of one service's agent on this node, one at a time.
 //!
-//! The executor treats the role of the primary as a resource. The controller turns its `start` into a promotion and its `stop`
-//! into a demotion. While the node is not the primary, the controller runs a standby. `next_call` chooses the next call, `outcome`
-//! applies its result, and `log_check` recognises data that went back in time.
+//! The executor treats the role of the primary as a resource. The controller turns its `start` into
+//! a promotion and its `stop` into a demotion. While the node is not the primary, the controller
+//! runs a standby. `next_call` chooses the next call, `outcome` applies its result, and `log_check`
+//! recognises data that went back in time.
 
 mod log_check;
 mod next_call;
@@ -69,7 +70,8 @@ impl Orders<'_> {
         self.ledger?.restart.get(self.own).copied()
     }
 
-    /// Whether the choice of a primary needs a newer status check than one that began under this record.
+    /// Whether the choice of a primary needs a newer status check than one that began under this
+    /// record.
     fn needs_check_after(&self, under: Stamp) -> bool {
         self.ledger
             .is_some_and(|ledger| ledger.vacant > Some(under) && self.obeyed >= ledger.vacant)
@@ -154,7 +156,8 @@ pub(crate) struct ReplicaController {
     role: Option<&'static str>,
     /// When the standby was last within the limits of lag.
     fresh_at: Time,
-    /// The first and the last of the status checks in a row that found the standby neither streaming nor advancing.
+    /// The first and the last of the status checks in a row that found the standby neither
+    /// streaming nor advancing.
     stalled: Option<(Time, Time)>,
     failed_looks: u32,
     /// Calls in a row that did not help, when the next one may come, and why the last one failed.
@@ -205,7 +208,8 @@ impl ReplicaController {
 
     pub(crate) fn configure(&mut self, service: &Service, peers: BTreeMap<NodeId, String>) {
         if self.peers != peers {
-            // The primary keeps its log for other nodes now, or the standby finds it at another address.
+            // The primary keeps its log for other nodes now, or the standby finds it at another
+            // address.
             self.feed.apply(SyncOrder::default(), None);
             self.follows = None;
         }

@@ -11,8 +11,8 @@ use crate::types::id::{OpId, Stamp};
 use crate::types::time::Span;
 use std::sync::Arc;
 
-/// A standby that neither streams nor replays for this long is started anew, because only a start rewinds or copies. The
-/// time doubles with each try.
+/// A standby that neither streams nor replays for this long is started anew, because only a start
+/// rewinds or copies. The time doubles with each try.
 const STALLED: Span = Span::secs(10);
 const STALLED_MAX: Span = Span::secs(80);
 
@@ -192,7 +192,8 @@ impl ReplicaController {
         }
     }
 
-    /// The primary waits for the standbys that the committed record names, and never decides that by itself.
+    /// The primary waits for the standbys that the committed record names, and never decides that
+    /// by itself.
     fn awaited<R: Rules>(&self, orders: &Orders<'_>) -> SyncOrder {
         let mut order = orders.ledger.map(Ledger::sync_order).unwrap_or_default();
         if !R::holds(Rule::WaitEndsByRecord) {

@@ -1,5 +1,5 @@
-//! The controller applies the result of a call: it answers the executor, updates the role that groups
-//! follow, and schedules the next try.
+//! The controller applies the result of a call: it answers the executor, updates the role that
+//! groups follow, and schedules the next try.
 
 use super::{ControllerOutput, EAGER, OpenCall, Orders, ROLLED_BACK, ReplicaController};
 use crate::data::operation::{Action, OpOutcome, OpResult};
@@ -14,7 +14,8 @@ use crate::types::time::Span;
 /// Between two tries of a call that fails, at first and at most.
 const RETRY_FIRST: Span = Span::millis(500);
 const RETRY_MOST: Span = Span::secs(30);
-/// A standby keeps its role for this long outside the limits of lag, so that a burst of writes moves no address.
+/// A standby keeps its role for this long outside the limits of lag, so that a burst of writes
+/// moves no address.
 const GRACE: Span = Span::secs(3);
 
 impl ReplicaController {
@@ -65,8 +66,8 @@ impl ReplicaController {
         }
     }
 
-    /// A call of the controller's own has ended. A start counts as a try until the standby streams, and so does a stop
-    /// after which the looks still fail.
+    /// A call of the controller's own has ended. A start counts as a try until the standby streams,
+    /// and so does a stop after which the looks still fail.
     fn tried(&mut self, orders: &Orders<'_>, action: Action, why: Option<String>) {
         if why.is_some() || action == Action::Start || self.failed_looks > self.service.fall {
             self.retry_at = orders.now + RETRY_FIRST.doubled(self.tries, RETRY_MOST);

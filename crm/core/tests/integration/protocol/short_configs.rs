@@ -16,11 +16,12 @@ thread_local! {
 
 /// The first word of a configuration text: `device` or `none`; then the nodes; then after `|` the
 /// groups, each with its preferred nodes, `:auto` for failback, `:after=GROUP,…`, `:with=GROUP,…`,
-/// `:of=RESOURCE,…`, `:priority=N`, `:follow=SERVICE/ROLE`, `:block` for what is done about a failure. A resource named `copy…`
-/// has one on every node.
+/// `:of=RESOURCE,…`, `:priority=N`, `:follow=SERVICE/ROLE`, `:block` for what is done about a
+/// failure. A resource named `copy…` has one on every node.
 ///
-/// `measured` is `device` without a fixed wait in a tie. `:expiry=SECONDS` says when failures are forgotten.
-/// `:sync=on|required|off` makes the group the primary of a managed service on its preferred nodes.
+/// `measured` is `device` without a fixed wait in a tie. `:expiry=SECONDS` says when failures are
+/// forgotten. `:sync=on|required|off` makes the group the primary of a managed service on its
+/// preferred nodes.
 pub(crate) fn parse(text: &str) -> Result<Cluster, String> {
     if IS_OLD.get() && text.contains("new-key") {
         return Err("unknown key `new-key`".to_owned());
@@ -30,7 +31,8 @@ pub(crate) fn parse(text: &str) -> Result<Cluster, String> {
     let (head, groups) = text.split_once('|').unwrap_or((text, ""));
     let mut words = head.split_whitespace();
     let protection = words.next().ok_or("empty")?;
-    // `L=30` and such set timing in seconds, `ping` a tie-break address, `a+` has a watchdog, `a-` no vote.
+    // `L=30` and such set timing in seconds, `ping` a tie-break address, `a+` has a watchdog, `a-`
+    // no vote.
     let mut timing = Timing { initdead: Span::secs(2), ..Timing::default() };
     let mut tiebreak_ping = None;
     let mut witness = None;
@@ -201,8 +203,9 @@ fn observed(id: ServiceId) -> Service {
     }
 }
 
-/// `x` is something of that name, `data…` always of data, `copy…` and `port…` observed everywhere; `x#1` and `x#2` are one mount with two sets of options.
-/// `unit…` is a systemd unit, and `checked…` an init script with a `check`.
+/// `x` is something of that name, `data…` always of data, `copy…` and `port…` observed everywhere;
+/// `x#1` and `x#2` are one mount with two sets of options. `unit…` is a systemd unit, and
+/// `checked…` an init script with a `check`.
 fn resource(word: &str, protection: &str) -> Resource {
     let (name, options) = word.split_once('#').unwrap_or((word, ""));
     let class = match name {
