@@ -10,14 +10,16 @@ use crm_tests::machines::{Machine, Specification};
 use crate::layout;
 use crate::mariadb_fixture::{self, Shop};
 use crate::minimal_nodes::{LONG, Light, Parts, SERVICE};
+use crate::resource_files::guests_have_drbd_9;
 
 /// With two nodes, the one that hosts less waits in a tie for a quarter longer than the device may take.
 const HEARTBEAT: &str = "keepalive: 200ms, warntime: 1s, deadtime: 2s, initdead: 20s";
 const DEVICE: &str = "4s";
 
-/// Looks every 20 ms which step of the start is done, and notes when.
-const WATCHER: &str = "import os, time
-steps = {'promoted': ('/proc/drbd', b'ro:Primary'), 'mounted': ('/proc/self/mounts', b' /data1 '),
+/// Looks every 20 ms which step of the start is done, and notes when. DRBD 9 shows its role only in debugfs.
+const WATCHER: &str = "import glob, os, time
+drbd9 = glob.glob('/sys/kernel/debug/drbd/resources/r0/connections/*/0/proc_drbd')
+steps = {'promoted': (drbd9[0] if drbd9 else '/proc/drbd', b'ro:Primary'), 'mounted': ('/proc/self/mounts', b' /data1 '),
          'recovered': ('/proc/net/unix', b'/data1/mysql/mysqld.sock'), 'address': ('/proc/net/fib_trie', b'10.9.0.100')}
 steps = {step: (os.open(file, os.O_RDONLY), text) for step, (file, text) in steps.items()}
 out = open('/run/steps', 'w')
@@ -48,6 +50,9 @@ fn i8_database_on_drbd_loses_no_acknowledged_row_when_its_machine_dies() {
     db.wait_rows(&mut light.client, 10);
     light.wait_ready();
 
+    if guests_have_drbd_9() {
+        light.node("beta").ok("mount -t debugfs none /sys/kernel/debug").unwrap();
+    }
     light.node("beta").ok(&format!("cat >/root/watcher <<'END'\n{WATCHER}\nEND")).unwrap();
     light.node("beta").spawn("exec python3 /root/watcher").unwrap();
     let ahead = clock_ahead(light.node("beta"));
@@ -85,7 +90,8 @@ fn i8_database_on_drbd_loses_no_acknowledged_row_when_its_machine_dies() {
     // The survivor listens: alpha comes back as its copy, and takes nothing.
     light.back("alpha");
     light.wait_whole();
-    assert_eq!(light.node("alpha").ok("drbdadm role r0").unwrap().trim(), "Secondary/Primary");
+    let roles = if guests_have_drbd_9() { "Secondary" } else { "Secondary/Primary" };
+    assert_eq!(light.node("alpha").ok("drbdadm role r0").unwrap().trim(), roles);
 }
 
 /// Seconds since 1970.
