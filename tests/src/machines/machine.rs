@@ -69,8 +69,6 @@ pub struct Specification {
     pub processors: u8,
     /// Its disks besides the one with the system.
     pub disks: Vec<Disk>,
-    /// Whether its kernel keeps Debian's hardening and self-tests, which cost an emulated machine a third of its time.
-    pub hardened: bool,
 }
 
 impl Specification {
@@ -82,7 +80,6 @@ impl Specification {
             memory: 384,
             processors: 1,
             disks: Vec::new(),
-            hardened: false,
         }
     }
 
@@ -121,7 +118,6 @@ impl Specification {
             memory: 128,
             processors: 1,
             disks: Vec::new(),
-            hardened: false,
         }
     }
 
@@ -171,9 +167,8 @@ impl Machine {
         let mut words = format!(
             "console=ttyS0 panic=1 loglevel=4 no_timer_check clocksource=tsc tsc=reliable net.ifnames=0 systemd.hostname={name}"
         );
-        if !specification.hardened {
-            words.push_str(" mitigations=off norandmaps init_on_alloc=0 cryptomgr.notests");
-        }
+        // Debian's hardening and self-tests cost an emulated machine a third of its time.
+        words.push_str(" mitigations=off norandmaps init_on_alloc=0 cryptomgr.notests");
         if let Some(rate) = super::tsc_rate::rate_khz() {
             words.push_str(&format!(" tsc_early_khz={rate}"));
         }
@@ -181,8 +176,8 @@ impl Machine {
         let mut arguments: Vec<String> = Vec::new();
         let mut add = |given: &[&str]| arguments.extend(given.iter().map(|&s| s.to_owned()));
         // When its cache of translated code is full, the emulator empties it, and the guest is slow for seconds.
-        // A boot and a takeover need 170 MiB, or 470 MiB with hardening.
-        let cache_mib = if specification.hardened { 1024 } else { 256 };
+        // A boot and a takeover need 170 MiB. Only the used part of the cache takes memory.
+        let cache_mib = specification.memory.max(256);
         add(&["-accel", &format!("tcg,thread=multi,tb-size={cache_mib}")]);
         add(&["-nodefaults", "-display", "none"]);
         add(&[

@@ -32,11 +32,7 @@ pub(super) fn replicated(lab: &mut Laboratory) -> Result<[Machine; 2]> {
     let mut machine = |name| {
         let disk = lab.blank_disk(name, 0)?;
         copy_sparse(&filesystem, &disk)?;
-        lab.machine(
-            &Specification { hardened: true, ..Specification::light(name) }
-                .with_memory(768)
-                .with_disk(&disk),
-        )
+        lab.machine(&Specification::light(name).with_memory(768).with_disk(&disk))
     };
     let mut nodes = [machine("alpha")?, machine("beta")?];
 
