@@ -105,6 +105,7 @@ pub(super) fn tie(
     ties.put_drbd_first();
     ties.resolve_mutual_colocations();
     ties.report_needs_of_dependents();
+    ties.mark_chains_through_groups();
     Ok(ties.apart)
 }
 
@@ -538,6 +539,15 @@ impl<'a> Ties<'_, 'a> {
                     "the groups that it runs with also move to a node that has `{name}`"
                 )));
             }
+        }
+    }
+
+    /// Pacemaker 2.1.5 does not pass the scores of a group's dependents on to the group's base. If a dependent names a member, they may count twice.
+    fn mark_chains_through_groups(&mut self) {
+        let is_link: Vec<bool> =
+            self.units.iter().map(|unit| unit.is_group && !unit.together.is_empty()).collect();
+        for unit in self.units.iter_mut() {
+            unit.scores.through_group = unit.together.keys().any(|base| is_link[*base]);
         }
     }
 

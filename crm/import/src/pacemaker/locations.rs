@@ -66,6 +66,8 @@ pub(super) struct Scores {
     pub(super) dislike: Option<Origin>,
     /// A member of a group has scores of its own.
     pub(super) of_member: bool,
+    /// It is colocated with a group that is itself colocated with another resource.
+    pub(super) through_group: bool,
     /// Why it may run nowhere.
     pub(super) lost: Option<Finding>,
 }
@@ -135,6 +137,7 @@ impl<'a> Locations<'a> {
             sensed: BTreeMap::new(),
             dislike: None,
             of_member: false,
+            through_group: false,
             lost: None,
         };
         let mut parents: Vec<&Element> = [item.element].into_iter().chain(item.group).collect();

@@ -108,6 +108,7 @@ fn join(unit: &mut Unit, first: &mut Unit) {
         .for_each(|(it, other)| *it = sum(*it, *other));
     unit.scores.at = first.scores.at.take().or(unit.scores.at.take());
     unit.scores.dislike = first.scores.dislike.take().or(unit.scores.dislike.take());
+    unit.scores.through_group |= first.scores.through_group;
     for (name, (is_binding, at)) in std::mem::take(&mut first.needs) {
         unit.need(&name, is_binding, &at);
     }

@@ -183,6 +183,8 @@ fn doubt(units: &[Unit], team: &[usize], possible: &[Vec<bool>], at: &Origin) ->
         "a negative score was added to the scores of the colocated resources, and a negative sum counts as a ban"
     } else if all().any(|unit| unit.stickiness < 0) {
         "a negative stickiness does not make a group move"
+    } else if all().any(|unit| unit.scores.through_group) {
+        "the scores along a chain of colocations were added up; Pacemaker may not pass them on through a group"
     } else {
         return None;
     };
