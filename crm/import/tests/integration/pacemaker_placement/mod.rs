@@ -48,7 +48,11 @@ fn simulate(cib: &Cib, state: &str, arguments: &[String], folder: &Path) -> (Str
             .output()
             .expect("crm_simulate, from the package pacemaker-cli-utils");
         printed = String::from_utf8(output.stdout).unwrap();
-        assert!(output.status.success(), "{printed}\n{state}");
+        // Pacemaker 2.1.5 may schedule the monitor of a resource whose start is blocked, and then reject its own transition.
+        // It has carried out the other actions and saved the result, so the places are still compared.
+        let is_blocked = printed.contains("An invalid transition was produced")
+            && printed.contains(r#"blocked="true""#);
+        assert!(output.status.success() || is_blocked, "{printed}\n{state}");
         if !printed.contains("<rsc_action") {
             break;
         }
