@@ -18,7 +18,8 @@ const POLL: Duration = Duration::from_millis(400);
 #[test]
 #[ignore = "a minute and a half for each seed: tests/run imports"]
 fn imported_files_behave_as_under_keepalived() {
-    let seeds = std::env::var("CRM_SEEDS").unwrap_or_else(|_| "1-6".to_owned());
+    // In seed 7 a split ends while the other node has a fault, which must not be notified a second time.
+    let seeds = std::env::var("CRM_SEEDS").unwrap_or_else(|_| "1-8".to_owned());
     let (first, last) = seeds.split_once('-').unwrap_or((&seeds, &seeds));
     let seeds = first.parse().expect("a seed")..=last.parse().expect("a seed");
     let seeds = std::sync::Mutex::new(seeds);
