@@ -141,7 +141,7 @@ upgrade() {
 load() {
     node_packages
     optimised
-    CRM_PROGRAM=$(realpath "$target/release/crm") cargo test --test namespaces -- --ignored --nocapture --test-threads=1 load:: meet_their_goals
+    CRM_PROGRAM=$(realpath "$target/release/crm") cargo test --test namespaces -- --ignored --nocapture load::
 }
 
 standbys() {

@@ -1,5 +1,6 @@
 //! Laboratories that test the product from outside.
 
+pub mod data_guard;
 pub mod machines;
 #[cfg(test)]
 mod manual;

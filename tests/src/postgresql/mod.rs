@@ -2,9 +2,11 @@
 
 mod clients;
 mod connection;
+mod large;
 mod pair;
 mod servers;
 
 pub use clients::{Asker, Load, Written, ask};
+pub use large::LargePair;
 pub use pair::{LIMIT, Pair, READERS, WRITERS};
 pub use servers::{PASSWORD, Servers};

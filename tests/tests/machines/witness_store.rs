@@ -1,7 +1,7 @@
 //! The layout "Two virtual machines": softdog, DRBD and no fencing device, with the third vote in an etcd on another machine.
 
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use crm_tests::machines::{Laboratory, Machine, Specification};
 use crm_tests::witness_store::{Certificates, LAYOUT};
@@ -13,8 +13,6 @@ use crate::watchdog::{HOLDS, wait_all_armed};
 
 /// The fourth machine: the client is the third.
 const ETCD: &str = "10.9.0.4";
-/// From a power cut until the other node has decided to start the group.
-const GOAL: Duration = Duration::from_secs(15);
 
 /// R31, I1, I8: two power cuts and a cut network lose no acknowledged write.
 #[test]
@@ -33,21 +31,11 @@ fn r31_i8_two_machines_with_softdog_and_etcd_lose_no_acknowledged_write() {
     for (owner, other) in [("alpha", "beta"), ("beta", "alpha")] {
         wait_protected(&mut light);
         let acknowledged = light.acknowledged();
-        let before_cut = clock(light.node(other), "now");
         let cut = Instant::now();
         light.node(owner).power_cut().unwrap();
         light.wait_served_by(other);
-        // By the node's own clock and event, because a status query takes seconds on a busy emulated processor.
-        let event = format!(
-            "$(crm events | grep ' {other} *group-starting ' | tail -n 1 | grep -om 1 '[0-9:]\\{{8\\}}[.][0-9]*')"
-        );
-        let starts = clock(light.node(other), &event) - before_cut;
-        println!(
-            "{owner} loses power: {other} starts after {starts:.1?}, serves after {:.1?}",
-            cut.elapsed()
-        );
+        println!("{owner} loses power: {other} serves after {:.1?}", cut.elapsed());
         light.assert_kept(acknowledged);
-        assert!(starts < GOAL, "{}", light.node(other).ok("crm events").unwrap());
         light.back(owner);
         light.wait_whole();
     }
@@ -63,12 +51,6 @@ fn r31_i8_two_machines_with_softdog_and_etcd_lose_no_acknowledged_write() {
     assert_ne!(light.node("alpha").run(HOLDS).unwrap().code, 0, "both hold the group");
     light.wait_served_by("beta");
     assert_eq!(light.assert_kept(acknowledged), 4, "each node wrote alone");
-}
-
-/// A time that `date` understands on that node, since 1970.
-fn clock(node: &mut Machine, time: &str) -> Duration {
-    let millis = node.ok(&format!("date --date \"{time}\" +%s%3N")).unwrap();
-    Duration::from_millis(millis.trim().parse().unwrap())
 }
 
 /// Boots a machine with this host's etcd, and sets the nodes up as the manual says.

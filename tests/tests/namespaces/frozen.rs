@@ -7,7 +7,7 @@ use super::support::{
 use crm_tests::namespaces::{FenceMode, Holding, Laboratory, Options, Probe};
 use std::time::{Duration, Instant};
 
-/// How long a thawed node's application may go on answering.
+/// The dead time. A thawed node must stop answering once it hears its peers, without waiting for that timeout.
 const LIMIT: Duration = Duration::from_secs(1);
 
 /// Freezes who serves until another does, thaws it, and measures. Gives who serves now.

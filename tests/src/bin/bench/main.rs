@@ -4,8 +4,8 @@
 //! cargo run --release -p crm-tests --bin bench [-- [--rounds N] [SECTION...]]
 //! ```
 //!
-//! Sections: takeover, defaults, migration, repair, idle, scale, placement, simulation, waiting-clients; when named also proxy,
-//! proxy-idle, pair, postgresql, postgresql-busy, silent-node, drbd (in virtual machines) and hour.
+//! Sections: takeover, defaults, migration, repair, observed-roles, idle, scale, placement, simulation, waiting-clients; when named also proxy,
+//! proxy-idle, pair, postgresql, postgresql-busy, postgresql-large, silent-node, drbd (in virtual machines) and hour.
 //! Nothing it starts outlives it: every
 //! namespace ends with the process that keeps it, and that one ends with this one.
 
@@ -15,6 +15,7 @@ mod idle;
 mod kernel_events;
 mod machine;
 mod migration;
+mod observed_roles;
 mod pacemaker;
 mod pair;
 mod placement;
@@ -35,11 +36,12 @@ mod waiting_clients;
 use table::Table;
 
 const ROUNDS: usize = 11;
-const SECTIONS: [(&str, fn(usize, &mut Table)); 17] = [
+const SECTIONS: [(&str, fn(usize, &mut Table)); 19] = [
     ("takeover", takeover::measure),
     ("defaults", defaults::measure),
     ("migration", migration::measure),
     ("repair", repair::measure),
+    ("observed-roles", observed_roles::measure),
     ("idle", idle::measure),
     ("scale", scale::measure),
     ("placement", placement::measure),
@@ -50,13 +52,23 @@ const SECTIONS: [(&str, fn(usize, &mut Table)); 17] = [
     ("pair", pair::measure),
     ("postgresql", postgresql::measure),
     ("postgresql-busy", postgresql::measure_busy),
+    ("postgresql-large", postgresql::large::measure),
     ("silent-node", postgresql::silent_node::measure),
     ("drbd", drbd::measure),
     ("hour", short_deadtime_hour::measure),
 ];
 /// Most need the peers, and one takes an hour.
-const ONLY_WHEN_NAMED: [&str; 8] =
-    ["proxy", "proxy-idle", "pair", "postgresql", "postgresql-busy", "silent-node", "drbd", "hour"];
+const ONLY_WHEN_NAMED: [&str; 9] = [
+    "proxy",
+    "proxy-idle",
+    "pair",
+    "postgresql",
+    "postgresql-busy",
+    "postgresql-large",
+    "silent-node",
+    "drbd",
+    "hour",
+];
 
 fn main() -> std::process::ExitCode {
     let (mut rounds, mut wanted) = (ROUNDS, Vec::new());

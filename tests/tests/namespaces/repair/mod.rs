@@ -3,7 +3,7 @@
 
 mod addresses;
 
-use super::support::{A_WHILE, THREE, TWO, WEB, patient, say, wait_whole, web_group, with_device};
+use super::support::{A_WHILE, THREE, TWO, WEB, patient, wait_whole, web_group, with_device};
 use crm_tests::namespaces::{Answer, Holding, Laboratory, Options, Probe};
 use std::time::{Duration, Instant};
 
@@ -44,8 +44,6 @@ fn repair(lab: &Laboratory, probe: &Probe, program: &str, args: &[&str]) {
         mounted(lab) && lab.node("alpha").has_address(WEB) && !web_pid(lab).is_empty()
     });
     probe.wait_for("alpha", fault + Duration::from_millis(20), Duration::from_secs(10));
-    let took = fault.elapsed();
-    say(format!("{program} {args:?}: whole after {took:?}"));
     lab.wait_running("web", "alpha");
 }
 

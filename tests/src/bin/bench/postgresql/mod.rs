@@ -3,6 +3,7 @@
 //! `CRM_RELEASED` adds a fourth pair under that release of crm.
 
 mod busy;
+pub(crate) mod large;
 mod ours;
 mod paf;
 mod patroni;
