@@ -6,7 +6,7 @@ use super::model::{Host, Resource, Setting};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Options of `net`, with their defaults.
-const NET: [(&str, &str); 10] = [
+const NET: [(&str, &str); 12] = [
     ("protocol", "C"),
     ("allow-two-primaries", "no"),
     ("after-sb-0pri", "disconnect"),
@@ -17,6 +17,10 @@ const NET: [(&str, &str); 10] = [
     ("data-integrity-alg", ""),
     ("verify-alg", ""),
     ("csums-alg", ""),
+    // In the handshake, each host pauses for `socket-check-timeout`, or else for `ping-timeout`.
+    // Its peer gives up after four times its own `ping-timeout`, so the two may never connect.
+    ("ping-timeout", "5"),
+    ("socket-check-timeout", "0"),
 ];
 
 /// A checksum of each such setting. It has 16 bits, which are too few to confirm a guessed secret.

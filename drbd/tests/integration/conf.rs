@@ -426,6 +426,7 @@ fn only_settings_that_matter_make_two_files_differ() {
         ("/dev/sda7", "/dev/sdb7", None),
         ("protocol C;", "protocol B;", Some("protocol")),
         ("protocol C;", "shared-secret other;", Some("shared-secret")),
+        ("ping-timeout 10;", "ping-timeout 300;", Some("ping-timeout")),
         ("fencing resource-and-stonith;", "", Some("fencing")),
         ("10.0.0.2:7788", "10.0.0.2:7789", Some("address")),
         ("drbd0 minor 0", "drbd1 minor 1", Some("device")),

@@ -44,7 +44,8 @@ fn i8_database_on_drbd_loses_no_acknowledged_row_when_its_machine_dies() {
     for node in &mut light.nodes {
         let patient = "sed -i -e 's/ping-int 1;/ping-int 60;/' -e 's/timeout 20;/timeout 290;/' \
             -e 's/connect-int 2;/connect-int 30;/' -e 's/ping-timeout 10;/ping-timeout 300;/' /etc/drbd.d/r0.res";
-        node.ok(&format!("{patient} && drbdadm adjust r0")).unwrap();
+        // If the power cut undid the edit, the nodes' `ping-timeout` would differ too much to reconnect.
+        node.ok(&format!("{patient} && sync -f /etc && drbdadm adjust r0")).unwrap();
     }
     db.open(&mut light.client);
     db.wait_rows(&mut light.client, 10);

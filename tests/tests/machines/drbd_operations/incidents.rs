@@ -21,6 +21,23 @@ pub(super) fn late_backing_device(pair: &mut RecordedPair) {
     println!("the late device was up to date after {:.1?}", appeared.elapsed());
 }
 
+/// With very different values of `ping-timeout`, the connection stays up, but the next handshake fails.
+pub(super) fn different_ping_timeouts(pair: &mut RecordedPair) {
+    let set = |tenths: u32| {
+        let edit = format!("s/ping-timeout [0-9]*;/ping-timeout {tenths};/");
+        format!("sed -i '{edit}' /etc/drbd.d/r0.res && drbdadm adjust r0")
+    };
+    pair.nodes[BETA].ok(&set(300)).unwrap();
+    wait_status_line(pair, &["RISK", "ping-timeout"]);
+
+    // The risk is real.
+    let alpha = &mut pair.nodes[ALPHA];
+    alpha.ok("dmesg --clear && drbdadm disconnect r0 && drbdadm connect r0").unwrap();
+    alpha.until("[ $(dmesg | grep -c 'sock_recvmsg returned -11') -ge 2 ]", LONG).unwrap();
+
+    pair.nodes[BETA].ok(&set(10)).unwrap();
+}
+
 /// Suspended writes are critical for monitoring, and count as one outage.
 pub(super) fn suspended_writes(pair: &mut RecordedPair) {
     const REPORTED_WITHIN: Duration = Duration::from_secs(30);

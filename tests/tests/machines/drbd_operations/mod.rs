@@ -23,6 +23,7 @@ fn i8_the_drbd_how_to_pages_and_small_incidents_lose_no_record() {
     stage_without_restart(pair, "verification", how_to::verify);
     stage_without_restart(pair, "late device", incidents::late_backing_device);
     stage_without_restart(pair, "suspended writes", incidents::suspended_writes);
+    stage_without_restart(pair, "different timeouts", incidents::different_ping_timeouts);
 
     stage(pair, "move to alpha", move_to_alpha);
     stage(pair, "replacing a disk", how_to::replace_disk);
