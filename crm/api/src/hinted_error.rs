@@ -35,7 +35,8 @@ impl fmt::Display for Hinted {
 
 impl std::error::Error for Hinted {}
 
-/// The reverse of `Display`, for errors that arrive as text: those of key files, the store and the simulator.
+/// The reverse of `Display`, for errors that arrive as text: those of `crmd --check`, key files, the store and the
+/// simulator.
 impl From<String> for Hinted {
     fn from(text: String) -> Hinted {
         let (reason, hint) = text.split_once(HINT).unwrap_or((&text, ""));

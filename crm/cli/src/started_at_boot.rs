@@ -2,7 +2,7 @@
 //! systemd need not run.
 
 use crm_agents::metadata::{ClaimKind, committed};
-use crm_config::StartedAtBoot;
+use crm_config::{BootEntry, StartedAtBoot};
 use crm_core::model::{AgentClass, AgentRef, Cluster, Resource};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -28,7 +28,7 @@ pub(crate) fn started_at_boot(root: &Path, cluster: &Cluster) -> Vec<StartedAtBo
     found
 }
 
-fn starters(root: &Path, resource: &Resource) -> Option<String> {
+fn starters(root: &Path, resource: &Resource) -> Option<BootEntry> {
     let name = resource.agent.name.as_str();
     let by_class = match &resource.agent.class {
         AgentClass::Systemd => unit(root, name),
@@ -49,7 +49,7 @@ fn starters(root: &Path, resource: &Resource) -> Option<String> {
 }
 
 /// The unit's full name, if a target that is reached at boot wants it.
-fn unit(root: &Path, name: &str) -> Option<String> {
+fn unit(root: &Path, name: &str) -> Option<BootEntry> {
     let full = crm_agents::agents::systemd::full_name(name);
     let masked = root.join("etc/systemd/system").join(&full);
     if fs::read_link(masked).is_ok_and(|target| target == Path::new("/dev/null")) {
@@ -61,11 +61,11 @@ fn unit(root: &Path, name: &str) -> Option<String> {
             let reached = directory.extension().is_some_and(|e| e == "wants" || e == "requires");
             reached && directory.join(&full).symlink_metadata().is_ok()
         })
-        .then_some(full)
+        .then_some(BootEntry::Unit(full))
 }
 
 /// The link by which a runlevel starts the script.
-fn script(root: &Path, name: &str) -> Option<String> {
+fn script(root: &Path, name: &str) -> Option<BootEntry> {
     let mut links = RUNLEVELS.iter().flat_map(|level| entries(&root.join(level)));
     let link = links.find(|link| {
         let file = link.file_name().unwrap_or_default().to_string_lossy();
@@ -73,11 +73,12 @@ fn script(root: &Path, name: &str) -> Option<String> {
             rest.trim_start_matches(|digit: char| digit.is_ascii_digit()) == name
         })
     })?;
-    Some(Path::new("/").join(link.strip_prefix(root).unwrap_or(&link)).display().to_string())
+    let path = Path::new("/").join(link.strip_prefix(root).unwrap_or(&link));
+    Some(BootEntry::RunlevelLink(path.display().to_string()))
 }
 
 /// The /etc/fstab entry that mounts this directory at boot.
-fn mount(root: &Path, at: &str) -> Option<String> {
+fn mount(root: &Path, at: &str) -> Option<BootEntry> {
     use std::io::Read;
     let mut bytes = Vec::new();
     let file = fs::File::open(root.join("etc/fstab")).ok()?;
@@ -90,7 +91,7 @@ fn mount(root: &Path, at: &str) -> Option<String> {
         let options = fields.nth(1).unwrap_or_default();
         let here = directory.trim_end_matches('/') == at.trim_end_matches('/');
         let by_itself = !options.split(',').any(|option| option == "noauto");
-        (here && by_itself && !device.starts_with('#')).then(|| format!("/etc/fstab ({device})"))
+        (here && by_itself && !device.starts_with('#')).then(|| BootEntry::Fstab(device.to_owned()))
     };
     text.lines().find_map(mounts)
 }
@@ -127,7 +128,7 @@ mod tests {
         let starts = |resource: &str| -> Vec<String> {
             let text = format!("{text}      - {resource}\n");
             let cluster = crm_config::parse(&text).expect(resource);
-            started_at_boot(root, &cluster).into_iter().map(|found| found.by).collect()
+            started_at_boot(root, &cluster).into_iter().map(|found| found.by.to_string()).collect()
         };
         let found: Vec<Vec<String>> = [
             "mysql: /srv/a/db",

@@ -44,7 +44,9 @@ pub use outage_limits::outage_limits;
 pub use power_loss::{loses_power_with, uncovered_power_loss};
 pub use read::{AlertKind, AlertSpec, AlertTo, Hook, HookFormat, HookHeaders, alerts};
 pub use redact::{Redacted, redact};
-pub use rules::{Here, MeasuredGap, StartedAtBoot, UnfitWatchdog, holds_secrets, secrets_in};
+pub use rules::{
+    BootEntry, Here, MeasuredGap, StartedAtBoot, UnfitWatchdog, holds_secrets, secrets_in,
+};
 pub use sbd::{Sbd, SbdTimes};
 pub use templates::{DraftError, DraftProtection, add_node, draft};
 pub use unfinished::TO_FILL_IN;

@@ -79,7 +79,7 @@ pub(crate) fn resources_start_in_order_and_stop_in_reverse<R: Rules>(
         if belief != wanted {
             let node = world.machines[seat].id.clone();
             let (verb, other) = (if starts { "started" } else { "stopped" }, other.id.clone());
-            let detail = format!("{verb} {group}/{resource} on {node} while {other} is {belief:?}");
+            let detail = format!("{verb} {group}/{resource} on {node} before {other} had {verb}");
             world.blame("resources_start_in_order_and_stop_in_reverse", detail);
             return;
         }
@@ -177,7 +177,8 @@ pub(crate) fn a_commit_is_decisive<R: Rules>(
         let node = world.machines[seat].id.clone();
         let names: Vec<&str> = voters.keys().map(NodeId::as_str).collect();
         let detail = format!(
-            "{node} takes {stamp} for committed ({claim}), but it was on {have} of the disks of {names:?}"
+            "{node} takes {stamp} for committed ({claim}), but it was on {have} of the disks of {}",
+            names.join(", ")
         );
         world.blame(invariant, detail);
         return false;
@@ -333,8 +334,12 @@ pub(crate) fn an_address_starts_only_where_its_role_is<R: Rules>(
     let fits = |role: &str| role == follow.role || Some(role) == follow.otherwise.as_deref();
     if !told.is_some_and(fits) {
         let detail = format!(
-            "{} starts {}, which follows {} {}, and holds the role {told:?}",
-            world.machines[seat].id, operation.group, follow.service, follow.role
+            "{} starts {}, which follows {} {}, and holds the role {}",
+            world.machines[seat].id,
+            operation.group,
+            follow.service,
+            follow.role,
+            told.unwrap_or("unknown")
         );
         world.blame("an_address_starts_only_where_its_role_is", detail);
     }

@@ -11,7 +11,7 @@ use crm_core::data::operation::Action;
 use crm_core::data::packet::GroupPhase;
 use crm_core::model::Group;
 use crm_core::rules::Rules;
-use crm_core::types::id::{GroupId, RequestId};
+use crm_core::types::id::{GroupId, NodeId, RequestId};
 
 /// How far the end of a run is.
 #[derive(Clone, Debug, Default)]
@@ -308,18 +308,19 @@ impl<R: Rules> World<R> {
                 .agents
                 .holding()
                 .filter(|(key, _)| &key.0 == group)
-                .map(|(key, state)| format!("{}={state:?}", key.1))
+                .map(|(key, state)| format!("{}={}", key.1, state.word()))
                 .collect();
             let view = machine.daemon.as_ref().map(|daemon| {
                 let status = daemon.node.status(machine.clock.read(self.now));
                 let here = status.groups.iter().find(|g| &g.id == group);
+                let name = |node: Option<&NodeId>| node.map_or("none", NodeId::as_str).to_owned();
                 format!(
-                    "coordinator {:?} epoch {} record {} obeys {}: {}",
-                    status.coordinator,
+                    "coordinator {} epoch {} record {} applied {}: {}",
+                    name(status.coordinator.as_ref()),
                     status.epoch,
                     status.stamp,
                     status.obeyed,
-                    here.map(|g| format!("owner {:?} {:?}, {}", g.owner, g.phase, g.reason))
+                    here.map(|g| format!("owner {}, {}", name(g.owner.as_ref()), g.reason))
                         .unwrap_or_default()
                 )
             });

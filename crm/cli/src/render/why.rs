@@ -284,9 +284,6 @@ fn decision(decision: &Decision, verbose: bool) -> String {
     let mut text = if verbose { format!("version {}: ", decision.stamp) } else { String::new() };
     text += &decision.change;
     text.extend(decision.reasons.0.first().map(|reason| format!(": {reason}")));
-    // The reader may be on another node than the one that decided.
-    let evidence =
-        decision.evidence.iter().map(|line| line.replacen(": this node", ": the coordinator", 1));
-    text.extend(evidence.map(|line| format!("\n      {line}")));
+    text.extend(decision.evidence.iter().map(|line| format!("\n      {line}")));
     text
 }

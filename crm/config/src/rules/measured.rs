@@ -40,8 +40,27 @@ pub struct StartedAtBoot {
     pub group: GroupId,
     /// Its place in the group.
     pub resource: usize,
-    /// A unit, a link of a runlevel, or a line of the table of filesystems.
-    pub by: String,
+    pub by: BootEntry,
+}
+
+/// What starts a resource at boot.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum BootEntry {
+    /// The name of an enabled systemd unit.
+    Unit(String),
+    /// The path of a link in a runlevel.
+    RunlevelLink(String),
+    /// The device of a line in /etc/fstab.
+    Fstab(String),
+}
+
+impl std::fmt::Display for BootEntry {
+    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            BootEntry::Unit(name) | BootEntry::RunlevelLink(name) => out.write_str(name),
+            BootEntry::Fstab(device) => write!(out, "/etc/fstab ({device})"),
+        }
+    }
 }
 
 /// The longest time between two heartbeats of a peer that was alive.
@@ -95,14 +114,16 @@ impl Rulebook<'_> {
                 .help("`crm keygen --witness` gives it a key that can only vote");
         }
         for StartedAtBoot { group, resource, by } in &here.started_at_boot {
-            let disable = match by.strip_prefix('/') {
-                None => format!(
+            let disable = match by {
+                BootEntry::Unit(_) => format!(
                     "if it is the same one, only crm may start it: `systemctl disable --now {by}`"
                 ),
-                Some(_) if by.starts_with("/etc/fstab") => {
+                BootEntry::Fstab(_) => {
                     "write `noauto` among its options, or remove the line".to_owned()
                 }
-                Some(_) => "take it out of the runlevels: `update-rc.d SCRIPT disable`".to_owned(),
+                BootEntry::RunlevelLink(_) => {
+                    "take it out of the runlevels: `update-rc.d SCRIPT disable`".to_owned()
+                }
             };
             self.findings
                 .warning(

@@ -19,7 +19,7 @@ mod services;
 mod timing;
 
 pub(crate) use agents::suggest_agent;
-pub use measured::{Here, MeasuredGap, StartedAtBoot, UnfitWatchdog};
+pub use measured::{BootEntry, Here, MeasuredGap, StartedAtBoot, UnfitWatchdog};
 pub use secrets::{holds_secrets, secrets_in};
 pub(crate) use timing::{DAEMON_RESTART, KEEPALIVE_MIN};
 

@@ -204,10 +204,10 @@ pub(super) fn describe(spec: &Resource, asked: Action, result: &OpResult) -> Str
             format!("{action} of {id} ({agent}) was killed by signal {signal}")
         }
         OpOutcome::TimedOut => {
-            let timeout = match action {
-                "start" | "promote" => spec.timeouts.start,
-                "stop" | "demote" => spec.timeouts.stop,
-                _ => spec.timeouts.status,
+            let timeout = match asked {
+                Action::Start | Action::Promote => spec.timeouts.start,
+                Action::Stop | Action::Demote => spec.timeouts.stop,
+                Action::Status | Action::Sync => spec.timeouts.status,
             };
             format!("{action} of {id} ({agent}) did not end within {timeout} and was killed")
         }

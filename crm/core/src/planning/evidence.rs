@@ -25,7 +25,8 @@ pub(super) fn evidence<R: Rules>(
         .filter(|(name, _)| !view.env.is_witness_store(name))
         .map(|(name, peer)| (peer.alive, evidence_of(view, name, group)))
         .collect();
-    let own = format!("{}: this node, {}", view.env.id, reported(local.report(), group));
+    // The reader may be on another node.
+    let own = format!("{}: the coordinator, {}", view.env.id, reported(local.report(), group));
     clauses.push((false, own));
     clauses.sort_by_key(|(alive, _)| *alive);
     let more = clauses.len().saturating_sub(NAMED_MAX);

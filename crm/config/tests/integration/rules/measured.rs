@@ -2,7 +2,7 @@
 
 use crate::rules::ARMED;
 use crm_config::{
-    Here, MeasuredGap, NoCatalog, Severity, StartedAtBoot, UnfitWatchdog, check_here,
+    BootEntry, Here, MeasuredGap, NoCatalog, Severity, StartedAtBoot, UnfitWatchdog, check_here,
 };
 use crm_core::types::time::Span;
 
@@ -39,20 +39,19 @@ fn as6_resource_started_by_init_is_reported_at_its_line() {
     let text = format!(
         "cluster: x\n{ARMED}fencing: none\ngroups:\n  g:\n    resources:\n      - vip: 10.1.0.99/24\n      - systemd:nginx\n"
     );
-    let by = |resource: usize, by: &str| StartedAtBoot {
-        group: "g".into(),
-        resource,
-        by: by.to_owned(),
-    };
+    let by = |resource: usize, by: BootEntry| StartedAtBoot { group: "g".into(), resource, by };
     for (by, help) in [
-        (by(1, "nginx.service"), "systemctl disable --now nginx.service"),
-        (by(1, "/etc/rc3.d/S20nginx"), "update-rc.d"),
-        (by(1, "/etc/fstab (/dev/x)"), "noauto"),
+        (by(1, BootEntry::Unit("nginx.service".into())), "systemctl disable --now nginx.service"),
+        (by(1, BootEntry::RunlevelLink("/etc/rc3.d/S20nginx".into())), "update-rc.d"),
+        (by(1, BootEntry::Fstab("/dev/x".into())), "noauto"),
     ] {
         let here = Here { started_at_boot: vec![by.clone()], ..Here::default() };
         let checked = check_here("x", &text, &NoCatalog, &here);
-        let found =
-            checked.diagnostics.iter().find(|found| found.message.contains(&by.by)).unwrap();
+        let found = checked
+            .diagnostics
+            .iter()
+            .find(|found| found.message.contains(&by.by.to_string()))
+            .unwrap();
         let line = text.lines().position(|line| line.contains("systemd:nginx")).unwrap() + 1;
         assert_eq!((found.line, found.severity), (line, Severity::Warning));
         assert!(found.help.as_deref().unwrap_or_default().contains(help), "{:?}", found.help);
