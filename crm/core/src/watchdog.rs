@@ -28,7 +28,7 @@ pub(crate) struct Watchdog {
     /// When this instance's last lease ended; `None` while one holds.
     lease_ended: Option<Time>,
     /// It has been reported that the watchdog is no longer fed.
-    told: bool,
+    fault_reported: bool,
 }
 
 impl Watchdog {
@@ -182,10 +182,10 @@ impl Watchdog {
         out: &mut Outbox,
     ) {
         if may || !self.armed {
-            self.told = false;
+            self.fault_reported = false;
             return;
         }
-        if std::mem::replace(&mut self.told, true) {
+        if std::mem::replace(&mut self.fault_reported, true) {
             return;
         }
         let timeout = self.margin.unwrap_or(view.env.timing.watchdog);

@@ -43,7 +43,8 @@ fn table() -> String {
             entries.push(String::new());
         }
         if let Some(entry) = entries.last_mut() {
-            entry.extend([line, " "]);
+            // A backslash continues a string on the next line.
+            entry.extend([line.trim_end_matches(" \\"), " "]);
         }
     }
     let mut rows: Vec<String> = entries.iter().filter_map(|entry| row(entry)).collect();

@@ -238,12 +238,12 @@ impl<R: Rules> Consensus<R> {
             return;
         }
 
-        let obeys = members
+        let has_applied = members
             .peers()
             .get(from)
             .and_then(|peer| peer.heartbeat.as_ref())
             .is_some_and(|beat| beat.obeyed == stamp);
-        if self.coordinating().is_some_and(|c| c.committed == Some(stamp)) && !obeys {
+        if self.coordinating().is_some_and(|c| c.committed == Some(stamp)) && !has_applied {
             out.push(Effect::RepeatCommit(from.clone()));
         }
     }

@@ -49,7 +49,7 @@ pub(super) struct ExternalFaults {
     words: u32,
     last: Option<Time>,
     /// The fault that was last reported to the operator.
-    told: Option<String>,
+    last_reported: Option<String>,
     /// It was taken away, and gets one `start` before anything else is touched.
     pub(super) in_place: bool,
     /// When the count of such restorations began, and the count.
@@ -229,11 +229,12 @@ impl GroupState {
     fn report_cause(&mut self, i: usize, taken_away: bool, duties: &mut Outputs) {
         let resource = &mut self.resources[i];
         let why = resource.reason.clone().unwrap_or_default();
-        let is_known = resource.outside.words > 1 && resource.outside.told.as_ref() == Some(&why);
+        let is_known =
+            resource.outside.words > 1 && resource.outside.last_reported.as_ref() == Some(&why);
         if is_known && self.announced != GroupPhase::Running {
             return;
         }
-        resource.outside.told = Some(why.clone());
+        resource.outside.last_reported = Some(why.clone());
         let (group, resource, agent) = self.event_subject(i);
         duties.event(match taken_away {
             true => EventData::TakenAway { group, resource, agent, reason: why },

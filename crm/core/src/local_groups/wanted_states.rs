@@ -100,10 +100,10 @@ impl<R: Rules> LocalGroups<R> {
 
         self.needs.amend(&mut wants);
         self.hold_for_standby_hooks(&mut wants, out);
-        let told = applied.cluster.groups.iter();
+        let configured = applied.cluster.groups.iter();
         self.executor.words(
             now,
-            told.map(|group| (group.id.clone(), data_word(view, group, record))).collect(),
+            configured.map(|group| (group.id.clone(), data_word(view, group, record))).collect(),
         );
 
         // Begin maintenance before the new wanted states are set, and end it after them. Otherwise

@@ -49,7 +49,7 @@ struct UnknownNode {
     /// When it last showed that it receives this node, with a message other than a Join.
     speaks: Option<Time>,
     answered: Option<Time>,
-    told: Option<Time>,
+    reported: Option<Time>,
 }
 
 impl UnknownNodes {
@@ -60,7 +60,7 @@ impl UnknownNodes {
                 self.0.remove(&oldest);
             }
         }
-        let fresh = UnknownNode { stamp, heard: now, speaks: None, answered: None, told: None };
+        let fresh = UnknownNode { stamp, heard: now, speaks: None, answered: None, reported: None };
         let unknown = self.0.entry(name.clone()).or_insert(fresh);
         (unknown.stamp, unknown.heard) = (stamp, now);
     }
@@ -111,10 +111,10 @@ impl<R: Rules> Membership<R> {
             _ => unknown.speaks = Some(now),
         }
 
-        let tell = unknown.told.is_none_or(|at| now.since(at) >= TELL_AGAIN);
+        let tell = unknown.reported.is_none_or(|at| now.since(at) >= TELL_AGAIN);
         let message = match record {
             Some(record) if tell => {
-                unknown.told = Some(now);
+                unknown.reported = Some(now);
                 Message::Removed { record: Box::new(record.clone()) }
             }
             _ if unknown.answered.is_none_or(|at| now.since(at).0 >= keepalive.0 / 2) => {

@@ -36,9 +36,9 @@ impl<R: Rules> Hash for Node<R> {
         // Whether the newest reports have arrived; their numbers themselves say nothing.
         view.last_leader().map(|it| it.report_seen < self.local.report().number).hash(state);
         for (name, peer) in view.peers() {
-            let told = peer.heartbeat.as_ref().map_or(0, |beat| beat.report);
+            let announced = peer.heartbeat.as_ref().map_or(0, |beat| beat.report);
             let known = peer.report.as_ref().map_or(0, |report| report.number);
-            (told > known).hash(state);
+            (announced > known).hash(state);
             self.moments_of(name, peer, state);
         }
         view.awaits_follower_until().is_some().hash(state);

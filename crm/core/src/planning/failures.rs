@@ -173,7 +173,7 @@ fn settled_stops<R: Rules>(
 /// everywhere service, all nodes that follow this coordinator must have applied it.
 pub(super) fn answer_cleared<R: Rules>(view: View<'_, R>, next: &mut Record) {
     let Some(current) = view.record() else { return };
-    let obeys = |node: &NodeId| match *node == view.env.id {
+    let has_applied = |node: &NodeId| match *node == view.env.id {
         true => view.applied().is_some_and(|applied| applied.record.stamp == current.stamp),
         false => {
             let beat = view.peers().get(node).and_then(|peer| peer.heartbeat.as_ref());
@@ -183,7 +183,7 @@ pub(super) fn answer_cleared<R: Rules>(view: View<'_, R>, next: &mut Record) {
 
     let Record { intents, grants, .. } = next;
     intents.forget.retain(|group| {
-        let told = current.intents.forget.contains(group);
+        let is_recorded = current.intents.forget.contains(group);
         if view
             .env
             .config
@@ -195,8 +195,10 @@ pub(super) fn answer_cleared<R: Rules>(view: View<'_, R>, next: &mut Record) {
                 peer.alive && applied == Some(current.stamp.epoch)
             };
             let mut followers = view.peers().iter().filter(|(_, peer)| follows(peer));
-            return !(told && obeys(&view.env.id) && followers.all(|(node, _)| obeys(node)));
+            return !(is_recorded
+                && has_applied(&view.env.id)
+                && followers.all(|(node, _)| has_applied(node)));
         }
-        grants.get(group).is_some_and(|grant| !(told && obeys(&grant.owner)))
+        grants.get(group).is_some_and(|grant| !(is_recorded && has_applied(&grant.owner)))
     });
 }

@@ -53,10 +53,10 @@ pub(super) fn elect_primaries<R: Rules>(
             service.nodes.iter().filter(online).map(|node| (node, copy(node))).collect();
 
         let upgraded = view.all_understand(KNOWS_PROGRESS);
-        let mut told = Vec::from_iter(note_rollback(next, service, &copies));
+        let mut notices = Vec::from_iter(note_rollback(next, service, &copies));
         let reported = note_primary_report::<R>(next, service, &copies, nodes, upgraded);
-        told.extend(reported.unwrap_or_default());
-        events.extend(told.into_iter().map(|data| Event::from(data).group(&service.group_id())));
+        notices.extend(reported.unwrap_or_default());
+        events.extend(notices.into_iter().map(|data| Event::from(data).group(&service.group_id())));
         elections.insert(service.group_id(), elect::<R>(next, service, copies, nodes));
     }
 

@@ -122,10 +122,10 @@ fn situation_of<R: Rules>(
     let owns = record.grants.values().any(|grant| grant.owner == *name);
     if peer.alive {
         // A report names the record that it was made under, and comes at once.
-        let obeys = peer.report.as_ref().is_some_and(|report| {
+        let has_applied = peer.report.as_ref().is_some_and(|report| {
             report.obeyed.epoch == view.stored().epoch && report.obeyed != Stamp::default()
         });
-        if obeys && !peer.forked {
+        if has_applied && !peer.forked {
             return NodeSituation::Online;
         }
         let just_elected = view

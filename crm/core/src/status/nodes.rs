@@ -50,11 +50,11 @@ impl<R: Rules> Snapshot<'_, R> {
             match peer {
                 Some(peer) if peer.is_proved_dead() => NodeState::Dead,
                 Some(peer) if peer.alive => {
-                    let obeys = peer
+                    let has_applied = peer
                         .heartbeat
                         .as_ref()
                         .is_some_and(|beat| beat.obeyed != Default::default());
-                    if obeys { NodeState::Online } else { NodeState::Joining }
+                    if has_applied { NodeState::Online } else { NodeState::Joining }
                 }
                 Some(_) if intents.is_some_and(|i| i.leaving.contains(&spec.id)) => NodeState::Left,
                 Some(peer) if peer.heard.is_some() => NodeState::Lost,

@@ -240,8 +240,8 @@ impl<R: Rules> View<'_, R> {
         for (name, known) in &self.stored().company {
             let Some(peer) = self.peers().get(name) else { continue };
             let ahead = *known > self.stamp();
-            let obeys = peer.heartbeat.as_ref().map(|beat| beat.obeyed).unwrap_or_default();
-            let elsewhere = obeys != Stamp::default() && !record.may_descend_from(obeys);
+            let peer_stamp = peer.heartbeat.as_ref().map(|beat| beat.obeyed).unwrap_or_default();
+            let elsewhere = peer_stamp != Stamp::default() && !record.may_descend_from(peer_stamp);
             if peer.alive && (ahead || elsewhere) {
                 return PossibleSuccessors::Ahead(name.clone());
             }

@@ -119,8 +119,8 @@ fn a_value_needs_the_version_of_the_newest_field_that_is_not_at_its_default() {
 
 #[test]
 fn older_node_is_sent_a_fallback_variant_or_nothing() {
-    let told: three::Word = read(&write(&four::Word::Third, 3), true);
-    assert_eq!(told, three::Word::First);
+    let decoded: three::Word = read(&write(&four::Word::Third, 3), true);
+    assert_eq!(decoded, three::Word::First);
     assert_eq!(read::<four::Word>(&write(&four::Word::Third, 4), true), four::Word::Third);
     let error = four::Word::Fourth.serialize(&mut Writer::new(3)).expect_err("no word for it");
     assert_eq!(error.to_string(), "version 3 has no Word Fourth");

@@ -223,8 +223,8 @@ impl<'a> ser::Serializer for &'a mut Writer {
         kind: &'static str,
         _: usize,
     ) -> Result<Fields<'a>, Error> {
-        let told = self.kind(of, number, kind)?;
-        Ok(Fields::new(self, of, kind, told))
+        let is_written = self.kind(of, number, kind)?;
+        Ok(Fields::new(self, of, kind, is_written))
     }
 
     fn is_human_readable(&self) -> bool {
@@ -280,38 +280,43 @@ pub(super) struct Fields<'a> {
     of: &'static str,
     kind: &'static str,
     /// False for a kind that was replaced by an older one.
-    told: bool,
+    is_written: bool,
     next: usize,
     fixed: usize,
     newer: Vec<u8>,
 }
 
 impl<'a> Fields<'a> {
-    fn new(writer: &'a mut Writer, of: &'static str, kind: &'static str, told: bool) -> Fields<'a> {
+    fn new(
+        writer: &'a mut Writer,
+        of: &'static str,
+        kind: &'static str,
+        is_written: bool,
+    ) -> Fields<'a> {
         let fixed = shapes::fixed(of, kind);
-        Fields { writer, of, kind, told, next: 0, fixed, newer: Vec::new() }
+        Fields { writer, of, kind, is_written, next: 0, fixed, newer: Vec::new() }
     }
 
     fn field<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Error> {
         let number = self.next;
         self.next += 1;
-        if !self.told {
+        if !self.is_written {
             return Ok(());
         }
         if number < self.fixed {
             return value.serialize(&mut *self.writer);
         }
         let since = shapes::since(self.of, self.kind, number);
-        let told = since <= self.writer.minor;
+        let is_written = since <= self.writer.minor;
         // A field that is left out is only inspected, so nothing in it needs a substitute.
-        let mut own = Writer::new(if told { self.writer.minor } else { u8::MAX });
+        let mut own = Writer::new(if is_written { self.writer.minor } else { u8::MAX });
         value.serialize(&mut own)?;
         // All zeros is the default: false, 0, or empty.
         if own.bytes.iter().all(|byte| *byte == 0) {
             return Ok(());
         }
         self.writer.needs = self.writer.needs.max(own.needs).max(since);
-        if told {
+        if is_written {
             let mut newer = Writer { bytes: std::mem::take(&mut self.newer), ..Writer::new(0) };
             newer.number(number as u128 + 1);
             newer.number(own.bytes.len() as u128);
@@ -322,7 +327,7 @@ impl<'a> Fields<'a> {
     }
 
     fn finish(mut self) {
-        if self.told && self.writer.grows() {
+        if self.is_written && self.writer.grows() {
             self.writer.bytes.append(&mut self.newer);
             self.writer.byte(0);
         }

@@ -67,7 +67,7 @@ pub enum Data {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(default)]
 pub struct CopyReport {
-    /// The record that the node obeyed when the look began.
+    /// The record that the node had applied when the check began.
     pub under: Stamp,
     pub server: Server,
     pub data: Data,

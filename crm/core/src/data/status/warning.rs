@@ -23,7 +23,13 @@ pub enum Warning {
          disk errors"
     )]
     DiskStalled { waited: Span, limit: Span },
-    #[error("cluster {cluster} names {}, and not this node, {node}: it runs nothing, and refuses to confirm a node as dead; to add it, name it in cluster.yaml on a node of the cluster and run `crm apply` there; if it has another name there, use `crmd --node NAME`; to retire it, run `systemctl disable --now crmd`", join(.members, ", "))]
+    #[error(
+        "cluster {cluster} names {}, and not this node, {node}: it runs nothing, and refuses to \
+         confirm a node as dead; to add it, name it in cluster.yaml on a node of the cluster and \
+         run `crm apply` there; if it has another name there, use `crmd --node NAME`; to retire \
+         it, run `systemctl disable --now crmd`",
+        join(.members, ", ")
+    )]
     Removed { node: NodeId, cluster: String, members: Vec<NodeId> },
     #[error(
         "node {by}, which this node does not know, has a newer cluster state: others went on \
@@ -39,9 +45,16 @@ pub enum Warning {
     NoCoordinator,
     #[error("no quorum: no heartbeats from {}", join(.nodes, ", "))]
     NodesUnreachable { nodes: Vec<NodeId> },
-    #[error("node {node} is back with another disk and has lost its vote, without which there is no quorum{}", regain_vote(.node, *.pair, *.fencing_devices))]
+    #[error(
+        "node {node} is back with another disk and has lost its vote, without which there is no \
+         quorum{}",
+        regain_vote(.node, *.pair, *.fencing_devices)
+    )]
     VoteLostWithDisk { node: NodeId, pair: bool, fencing_devices: bool },
-    #[error("this node started without reaching {}, which may hold newer data; it waits", join(.nodes, ", "))]
+    #[error(
+        "this node started without reaching {}, which may hold newer data; it waits",
+        join(.nodes, ", ")
+    )]
     AwaitsNewerState { nodes: Vec<NodeId> },
     #[error("the cluster cannot prove that the silent nodes are off; {}", confirm_dead(.nodes))]
     NeedsConfirmation { nodes: Vec<NodeId> },
@@ -71,11 +84,19 @@ pub enum Warning {
          away, so that it rejoins as a new voter"
     )]
     StateRolledBack { node: NodeId },
-    #[error("the witness at {address} receives no heartbeats from node {node}, although its own arrive: {}", margin(*.spare_votes))]
+    #[error(
+        "the witness at {address} receives no heartbeats from node {node}, although its own \
+         arrive: {}",
+        margin(*.spare_votes)
+    )]
     WitnessOneWay { node: NodeId, address: String, spare_votes: Option<usize> },
     #[error("the witness at {address} does not vote yet: {}", margin(*.spare_votes))]
     WitnessNotVoting { address: String, spare_votes: Option<usize> },
-    #[error("node {node} has not reached the witness at {address} {}: {}; run `crm witness status` there", .silence.map_or("yet".to_owned(), |span| format!("for {span}")), margin(*.spare_votes))]
+    #[error(
+        "node {node} has not reached the witness at {address} {}: {}; run `crm witness status` \
+         there",
+        .silence.map_or("yet".to_owned(), |span| format!("for {span}")), margin(*.spare_votes)
+    )]
     WitnessLost { node: NodeId, address: String, silence: Option<Span>, spare_votes: Option<usize> },
     #[error(
         "cluster.yaml on node {node} differs from the configuration in force; it has no effect \
@@ -97,7 +118,10 @@ pub enum Warning {
     Other { text: String },
     #[error("packets of node {node} arrive, but this node cannot open them")]
     PacketsRejected { node: NodeId },
-    #[error("node {node} cannot use the witness store ({location}): {fault}: {detail}; {}", margin(*.spare_votes))]
+    #[error(
+        "node {node} cannot use the witness store ({location}): {fault}: {detail}; {}",
+        margin(*.spare_votes)
+    )]
     WitnessStoreLost {
         node: NodeId,
         location: String,
@@ -105,7 +129,10 @@ pub enum Warning {
         detail: String,
         spare_votes: Option<usize>,
     },
-    #[error("node {node} refuses to use the witness store ({location}): {fault}: {detail}; {}", margin(*.spare_votes))]
+    #[error(
+        "node {node} refuses to use the witness store ({location}): {fault}: {detail}; {}",
+        margin(*.spare_votes)
+    )]
     WitnessStoreRefused {
         node: NodeId,
         location: String,
@@ -113,7 +140,11 @@ pub enum Warning {
         detail: String,
         spare_votes: Option<usize>,
     },
-    #[error("the witness store ({location}) was emptied or restored, or its value has another key, so its vote does not count: {}", margin(*.spare_votes))]
+    #[error(
+        "the witness store ({location}) was emptied or restored, or its value has another key, so \
+         its vote does not count: {}",
+        margin(*.spare_votes)
+    )]
     WitnessStoreReset { location: String, spare_votes: Option<usize> },
     #[error(
         "node {node} has not reached the witness store ({location}), so it could not take over \

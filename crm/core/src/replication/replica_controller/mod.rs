@@ -38,9 +38,9 @@ const ROLLED_BACK: &str = "its data went back in time, as after a restore from a
 pub(crate) struct Orders<'a> {
     pub(crate) now: Time,
     pub(crate) own: &'a NodeId,
-    /// From the record that the node obeys. Before it obeys one, from its disk.
+    /// From the record that the node has applied. Until it has applied one, from its disk.
     pub(crate) ledger: Option<&'a Ledger>,
-    /// The committed record that the node obeys.
+    /// The committed record that the node has applied.
     pub(crate) obeyed: Option<Stamp>,
     /// The node owns the grant of the primary.
     pub(crate) granted: bool,
