@@ -265,7 +265,10 @@ impl Fences {
         out: &mut Outbox<Effect>,
     ) {
         self.last.insert(target.clone(), FencingResult::Failed { reason: reason.to_owned() });
-        if let Some(next) = request.next_level() {
+        // Maintenance may have begun while this level was at work.
+        let is_suspended = matches!(request.why, Why::Lost | Why::StopFailed)
+            && view.record().is_some_and(|record| record.intents.maintenance.is_some());
+        if let Some(next) = request.next_level().filter(|_| !is_suspended) {
             out.event(EventData::FenceLevelFailed {
                 node: target.clone(),
                 reason: reason.to_owned(),
@@ -323,6 +326,10 @@ impl Fences {
         self.next_level.remove(name);
         self.readings.remove(name);
         self.logged.remove(name);
+        // A failure says nothing about the node's next outage.
+        if matches!(self.last.get(name), Some(FencingResult::Failed { .. })) {
+            self.last.remove(name);
+        }
         self.end_power_checks(env, name, out);
         self.looks.remove(name);
         // Its devices can be compared with a running node now, and it may have been recabled while

@@ -29,7 +29,10 @@ impl ReadinessChecks {
         let nodes = view.env.config.iter().flat_map(|cluster| &cluster.nodes).map(|node| &node.id);
         let nodes =
             nodes.filter(|node| Some(*node) != owner && view.members.is_reachable(view.env, node));
-        let assessed = nodes.filter_map(|node| {
+        // A fenced node counts as reachable until its dead time is over, but its report is obsolete.
+        let is_off =
+            |node: &NodeId| view.peers().get(node).is_some_and(|it| it.late && it.is_proved_dead());
+        let assessed = nodes.filter(|node| !is_off(node)).filter_map(|node| {
             let report = local.last_report(view, node);
             let readiness = report.map_or(Readiness::Pending, |it| assess(it, &group.id));
             // A node that may not run the group can still have a copy of it.

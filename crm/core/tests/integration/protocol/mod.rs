@@ -15,6 +15,7 @@ mod empty_disk;
 mod epochs;
 mod evidence;
 mod external_faults;
+mod failed_fencing;
 mod failures;
 mod founded_twice;
 mod handover;

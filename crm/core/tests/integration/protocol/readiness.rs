@@ -1,7 +1,7 @@
 //! I11: for how long a readiness result counts, and what a node does about a second copy.
 
 use crate::protocol::cluster::Lab;
-use crate::protocol::common_steps::{apply, ask, settled};
+use crate::protocol::common_steps::{apply, ask, settled, until};
 use crm_core::Input;
 use crm_core::data::command::Command;
 use crm_core::data::readiness::{Findings, Readiness, ReadinessFault, ReadinessInput, Subject};
@@ -206,4 +206,13 @@ fn the_owner_announces_its_address_again_after_a_second_copy_was_removed() {
         checking(&mut lab, TRIO, 3);
         assert_eq!(lab.done, [format!("stop port on {other}"), format!("start port on {owner}")]);
     }
+}
+
+#[test]
+fn a_node_that_was_just_fenced_has_no_second_copy() {
+    let mut lab = checked("device a b c | g@c", &["a", "b", "c"]);
+    let coordinator = lab.coordinators().pop_first().expect("a coordinator");
+    ask(&mut lab, &coordinator, 1, Command::Fence { node: "c".into() });
+    until(&mut lab, |lab| lab.record().owner(&"g".into()) != Some(&"c".into()));
+    assert_eq!(lab.status(&coordinator).groups[0].readiness.get(&NodeId::new("c")), None);
 }

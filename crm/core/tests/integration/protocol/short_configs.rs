@@ -19,6 +19,7 @@ thread_local! {
 /// `:of=RESOURCE,…`, `:priority=N`, `:follow=SERVICE/ROLE`, `:block` for what is done about a
 /// failure. A resource named `copy…` has one on every node.
 ///
+/// `two-levels` is `device` with a second fencing level.
 /// `measured` is `device` without a fixed wait in a tie. `:expiry=SECONDS` says when failures are
 /// forgotten. `:sync=on|required|off` makes the group the primary of a managed service on its
 /// preferred nodes.
@@ -72,10 +73,14 @@ pub(crate) fn parse(text: &str) -> Result<Cluster, String> {
         params: BTreeMap::new(),
         timeout: Span::secs(10),
     };
+    let mut levels = vec![device.clone()];
+    if protection == "two-levels" {
+        levels.push(FenceDevice { level: 2, agent: "outlet".into(), ..device });
+    }
     let fixed = protection != "measured";
     let fencing = match protection {
-        "device" | "measured" => Fencing::Devices {
-            devices: nodes.iter().map(|n| (n.id.clone(), vec![device.clone()])).collect(),
+        "device" | "measured" | "two-levels" => Fencing::Devices {
+            devices: nodes.iter().map(|n| (n.id.clone(), levels.clone())).collect(),
             delay: if fixed { Span::millis(100) } else { Span::secs(20) },
             fixed,
             longest_turn: if fixed { Span::millis(12_500) } else { Span::secs(20) },
