@@ -220,7 +220,12 @@ impl<R: Rules> World<R> {
             self.now,
             machine.id.as_str(),
             "writes",
-            format_args!("epoch {} vote {:?} record {}", stored.epoch, stored.vote, stored.stamp()),
+            format_args!(
+                "epoch {} vote {} record {}",
+                stored.epoch,
+                stored.vote.as_ref().map_or("none", |id| id.as_str()),
+                stored.stamp()
+            ),
         );
         let at = machine.disk.write(self.now, &mut self.random.disk, write, stored);
         self.queue.push(at, Happening::Synced { seat, run, write, failed });
@@ -328,10 +333,15 @@ fn brief(message: &Message) -> String {
             let grants: Vec<String> = record
                 .grants
                 .iter()
-                .map(|(group, grant)| format!("{group}={}:{:?}", grant.owner, grant.state))
+                .map(|(group, grant)| format!("{group}={}:{}", grant.owner, json(&grant.state)))
                 .collect();
             let voters: Vec<_> = record.voters.keys().map(|id| id.as_str()).collect();
-            format!("propose {} in {epoch} voters {voters:?} {}", record.stamp, grants.join(" "))
+            format!(
+                "propose {} in {epoch} voters {} {}",
+                record.stamp,
+                voters.join(","),
+                grants.join(" ")
+            )
         }
         Message::Vote { epoch, record, .. } => {
             let stamp = record.as_ref().map(|r| r.stamp).unwrap_or_default();
@@ -339,11 +349,17 @@ fn brief(message: &Message) -> String {
         }
         Message::Report(report) => {
             let groups: Vec<String> =
-                report.groups.iter().map(|(id, g)| format!("{id}={:?}", g.phase)).collect();
-            format!("report {} obeys {} {}", report.number, report.obeyed, groups.join(" "))
+                report.groups.iter().map(|(id, g)| format!("{id}={}", json(&g.phase))).collect();
+            format!("report {} applied {} {}", report.number, report.obeyed, groups.join(" "))
         }
-        Message::Forward { request, command } => format!("forward {request} {command:?}"),
+        Message::Forward { request, command } => {
+            format!("forward {request} {}", crm_api::describe_command(command))
+        }
         Message::StatusReply { .. } => "status".to_owned(),
-        other => format!("{other:?}"),
+        other => json(other),
     }
+}
+
+fn json(value: &impl serde::Serialize) -> String {
+    serde_json::to_string(value).unwrap_or_default().trim_matches('"').to_owned()
 }
