@@ -201,4 +201,23 @@ mod tests {
         lost.volumes.entry(0).or_default().quorum = Some(false);
         assert_eq!(eligibility(&lost, RecordWord::Freshest).word(), "no");
     }
+
+    #[test]
+    fn the_answer_names_the_cause_on_the_first_bad_volume() {
+        for (disk, client, begins) in [
+            ("Diskless", Some(true), "no its disk is Diskless: this node has no copy on purpose"),
+            ("Diskless", Some(false), "no its disk is Diskless: no copy is attached"),
+            ("", None, "unknown its disk: DRBD did not report"),
+            ("Novel", None, "unknown its disk is "),
+        ] {
+            let mut resource = resource(disk, "Secondary", "Connected");
+            resource.volumes.entry(0).or_default().client = client;
+            let answer = eligibility(&resource, RecordWord::Silent);
+            assert!(!answer.is_yes() && answer.to_string().starts_with(begins), "{answer}");
+
+            resource.volumes.insert(1, resource.volumes[&0].clone());
+            let answer = eligibility(&resource, RecordWord::Silent);
+            assert!(answer.reason().contains("volume 0"), "{answer}");
+        }
+    }
 }

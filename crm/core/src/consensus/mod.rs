@@ -19,6 +19,8 @@ mod removal;
 mod sanity_limits;
 pub(crate) mod store_vote;
 mod stored_state;
+#[cfg(test)]
+pub(crate) mod tests;
 mod versions;
 mod view;
 

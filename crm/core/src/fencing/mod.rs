@@ -5,6 +5,8 @@ mod miswired_devices;
 mod power_checks;
 mod power_readings;
 mod targets;
+#[cfg(test)]
+mod tests;
 
 pub(crate) use miswired_devices::compare_verdicts;
 

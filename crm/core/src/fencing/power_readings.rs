@@ -117,4 +117,25 @@ mod tests {
             assert_eq!(readings.patience(&bmc), left);
         }
     }
+
+    #[test]
+    fn r25_a_level_is_off_only_once_all_of_its_devices_are() {
+        let (level, mut readings) = ([device("left"), device("right")], Readings::default());
+        for outlet in &level {
+            assert!(!readings.is_off(&level));
+            readings.note(outlet.id(), &FenceResult::Off, Time(0), Time(0));
+        }
+        assert!(readings.is_off(&level));
+    }
+
+    #[test]
+    fn r25_a_contradiction_ends_when_the_outlet_itself_is_on_again() {
+        let devices = [device("bmc"), device("outlet")];
+        let (mut readings, later) = (Readings::default(), Time(0) + LAG);
+        readings.note(device("outlet").id(), &FenceResult::Off, Time(0), Time(0));
+        for (on, stands) in [("bmc", true), ("another", true), ("outlet", false)] {
+            readings.note(device(on).id(), &FenceResult::On, later, later);
+            assert_eq!(readings.contradicts(&devices[1..], &devices).is_some(), stands, "{on}");
+        }
+    }
 }

@@ -1,7 +1,7 @@
 //! A coordinator whose knowledge a test sets directly.
 
-use super::short_configs::parse;
 use crate::consensus::coordinator::Coordinator;
+use crate::consensus::tests::short_configs::parse;
 use crate::consensus::{Consensus, View};
 use crate::data::operation::{OpOutcome, OpResult};
 use crate::data::packet::{GroupPhase, GroupReport, Heartbeat, Report};

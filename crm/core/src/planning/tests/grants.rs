@@ -1,10 +1,13 @@
 //! The next step of a grant.
 
-use super::fixture::{Scene, Without};
+use super::fixture::{Case, EARLIER, Scene, Without};
 use crate::data::packet::GroupPhase;
 use crate::data::record::GrantState::{Ending, Held};
 use crate::data::record::Maintenance;
+use crate::planning::grants::reconcile_taken;
+use crate::planning::stop_proof::owner_is_proved_off;
 use crate::rules::{Rule, Rules, Sound};
+use crate::types::id::Incarnation;
 use std::sync::Arc;
 
 #[test]
@@ -76,4 +79,86 @@ fn a_dropped_base_ends_in_the_record_that_takes_its_dependent_from_its_owner() {
     scene.change_grants();
     assert_eq!(scene.grant_of("app"), None);
     assert_eq!(scene.grant_of("base"), Some(("b", Ending)));
+}
+
+#[test]
+fn a_new_grant_names_a_fenced_instance_unless_its_node_has_returned() {
+    for (had_owner, returned) in [(true, false), (false, false), (true, true)] {
+        let mut scene = Scene::new("device a b c | g@a");
+        if had_owner {
+            scene.grant("g", "b", Held);
+        }
+        scene.fence("b");
+        if returned {
+            scene.meet("b", Incarnation(2));
+        }
+        scene.change_grants();
+        let death = scene.next.grants[&"g".into()].deaths.get(&"b".into());
+        assert_eq!(death, (!returned).then_some(&Incarnation(1)), "{had_owner}, {returned}");
+    }
+}
+
+#[test]
+fn h36_only_a_group_that_may_run_twice_is_granted_to_the_node_that_took_it() {
+    let is_granted = |config, change: fn(&mut Scene)| {
+        let mut scene = Scene::new(config);
+        scene.grant("g", "a", Held);
+        scene.beat("b").taken.push("g".into());
+        change(&mut scene);
+        reconcile_taken(scene.base.view(), &scene.local, &mut scene.next, &scene.cluster);
+        scene.grant_of("g") == Some(("b", Held))
+    };
+    assert!(is_granted("stateless a b | g", |_| {}));
+    assert!(!is_granted("none a b | g", |_| {}));
+    assert!(!is_granted("device a b | g:unsafe", |_| {}));
+    assert!(!is_granted("stateless a b | g", |scene| scene.beat("b").obeyed = EARLIER));
+}
+
+#[test]
+fn h36_silence_frees_a_stateless_group_only_with_a_quorum_and_after_listening() {
+    let moves = |change: fn(&mut Scene)| {
+        let mut scene = Scene::new("stateless a b c | g@a");
+        scene.grant("g", "b", Held);
+        scene.peer("b").alive = false;
+        change(&mut scene);
+        scene.change_grants();
+        scene.grant_of("g") == Some(("a", Held))
+    };
+    assert!(moves(|_| {}));
+    let obstacles: [Case; 2] = [
+        ("no quorum", |scene| scene.peer("c").alive = false),
+        ("it has only begun to listen", |scene| scene.peer("b").heard = None),
+    ];
+    for (what, change) in obstacles {
+        assert!(!moves(change), "{what}");
+    }
+}
+
+fn has_stop_proof(scene: &Scene) -> bool {
+    let Scene { base, local, next, cluster, .. } = scene;
+    let (group, grant) = next.grants.first_key_value().unwrap();
+    owner_is_proved_off(base.view(), local, next, cluster, group, grant).is_some()
+}
+
+#[test]
+fn h13_a_report_from_before_the_end_of_the_grant_proves_no_stop() {
+    let mut scene = Scene::new("device a b | g");
+    scene.grant("g", "b", Ending);
+    assert!(has_stop_proof(&scene));
+    scene.report("b").obeyed = EARLIER;
+    assert!(!has_stop_proof(&scene));
+}
+
+#[test]
+fn h36_silence_proves_a_stop_only_without_devices_and_for_a_group_that_allows_it() {
+    for (config, proves) in [
+        ("none a b c | g:unsafe", true),
+        ("none a b c | g", false),
+        ("device a b c | g:unsafe", false),
+    ] {
+        let mut scene = Scene::new(config);
+        scene.grant("g", "b", Held);
+        scene.peer("b").alive = false;
+        assert_eq!(has_stop_proof(&scene), proves, "{config}");
+    }
 }

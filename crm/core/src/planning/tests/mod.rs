@@ -6,8 +6,6 @@ mod grants;
 mod managed_services;
 mod placement_input;
 mod retry_backoff;
-#[path = "../../../tests/integration/protocol/short_configs.rs"]
-mod short_configs;
 mod voters;
 mod waits;
 mod watchdog_proof;

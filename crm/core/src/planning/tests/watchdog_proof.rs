@@ -112,3 +112,38 @@ fn r13_a_node_stays_armed_for_a_coordinator_that_has_never_heard_it() {
     *scene.peer("b") = Peer::new(START, 1);
     assert!(noted(&mut scene).is_some());
 }
+
+#[test]
+fn r13_a_watchdog_counts_with_three_voters_or_more() {
+    for (config, counts) in [("none a+ b+ | g", false), ("none a+ b+ c+ d+ | g", true)] {
+        let mut scene = Scene::new(config);
+        scene.report("b").armed = Some(scene.cluster.timing.lease_times());
+        assert_eq!(noted(&mut scene).is_some(), counts, "{config}");
+
+        scene.coordinator().armed = armed().next.armed;
+        scene.peer("b").alive = false;
+        let over = START + scene.cluster.timing.reset_bound();
+        scene.base.env.now = over;
+        scene.coordinator().acknowledged.values_mut().for_each(|at| *at = over);
+        assert_eq!(is_proved_reset(scene.base.view(), &"b".into()), counts, "{config}");
+    }
+}
+
+#[test]
+fn r13_the_record_that_removes_a_watchdog_no_longer_lists_its_node_as_armed() {
+    let mut scene = armed();
+    scene.cluster.nodes[1].watchdog = None;
+    assert_eq!(noted(&mut scene), None);
+}
+
+#[test]
+fn h16_with_a_short_watchdog_timeout_an_eighth_of_it_unlists_the_armed_instance() {
+    let mut scene = armed();
+    scene.next.armed.get_mut(&"b".into()).unwrap().times.watchdog = Span::secs(2);
+    scene.meet("b", Incarnation(2));
+    scene.base.env.now += Span::millis(250);
+    assert!(noted(&mut scene).is_some());
+    assert!(scene.planner.plan_at > Some(scene.base.env.now));
+    scene.peer("b").heard = Some(scene.base.env.now);
+    assert_eq!(noted(&mut scene), None);
+}
