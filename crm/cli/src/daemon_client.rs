@@ -77,6 +77,13 @@ impl Session {
 
     /// Sends a command, and returns the daemon's message once it is committed.
     pub(crate) fn change(&mut self, command: Command) -> Result<String, Failure> {
+        let repeating = match command {
+            Command::Restart { .. } | Command::Migrate { to: None, .. } => {
+                "repeating the command may interrupt the service a second time"
+            }
+            _ => "it is safe to repeat the command",
+        };
+
         let reply = self.client.request(Request::Command(Box::new(command)))?;
         let Reply::Outcome(outcome) = reply else { return Err(unexpected(&reply)) };
         let exit = Exit::from(&outcome);
@@ -89,7 +96,7 @@ impl Session {
             Outcome::Unknown { reason } => Err(Failure::new(
                 exit,
                 format!("it is not known whether this was committed: {reason}"),
-                "`crm status` shows the current state; it is safe to repeat the command",
+                format!("`crm status` shows the current state; {repeating}"),
             )),
         }
     }

@@ -1,6 +1,6 @@
 //! `crm apply --wait`: waits until every group that should run does so under the new configuration.
 
-use super::change::runs;
+use super::change::{runs, stopped_on_purpose};
 use crate::daemon_client::Session;
 use crate::output::{Failure, say};
 use crate::wait::{Progress, wait};
@@ -69,9 +69,8 @@ fn judge(status: &Status, cluster: &Cluster, committed: Stamp) -> Progress {
             _ if cluster.group(id).is_none() && group.owner.is_some() => {
                 Progress::Waiting(format!("group {id} has not stopped yet"))
             }
-            _ if cluster.group(id).is_none() || stopped.contains(&id) => continue,
-            Progress::Failed(_) if group.verdicts.iter().any(|verdict| verdict.possible) => {
-                Progress::Waiting(format!("group {id} is tried on another node"))
+            _ if cluster.group(id).is_none() || status.cluster_stopped || stopped.contains(&id) => {
+                continue;
             }
             progress => progress,
         };
@@ -82,18 +81,4 @@ fn judge(status: &Status, cluster: &Cluster, committed: Stamp) -> Progress {
         }
     }
     result
-}
-
-/// The groups that an operator has stopped, and those that cannot run without them.
-fn stopped_on_purpose<'a>(status: &'a Status, cluster: &'a Cluster) -> Vec<&'a GroupId> {
-    let groups = status.groups.iter();
-    let groups = groups.filter(|group| group.stopped_by_operator || status.cluster_stopped);
-    let mut stopped: Vec<&GroupId> = groups.map(|group| &group.id).collect();
-    while let Some(dependent) = cluster.groups.iter().find(|group| {
-        let mut needed = group.runs_with.iter().chain(&group.starts_after);
-        !stopped.contains(&&group.id) && needed.any(|other| stopped.contains(&other))
-    }) {
-        stopped.push(&dependent.id);
-    }
-    stopped
 }

@@ -1,6 +1,7 @@
 //! `crm start`, `stop`, `migrate` and the other commands that send a change, wait for it and report the result.
 
 use super::everywhere;
+use super::restart_progress::RestartProgress;
 use crate::args::{Change, NodePaths, Waiting};
 use crate::daemon_client::Session;
 use crate::group_state::{GroupState, is_running};
@@ -11,6 +12,7 @@ use crm_core::data::command::Command;
 use crm_core::data::packet::GroupPhase;
 use crm_core::data::replication::Server;
 use crm_core::data::status::{GroupStatus, NodeState, Status};
+use crm_core::model::Cluster;
 use crm_core::types::id::{GroupId, NodeId};
 use crm_core::types::time::Span;
 use crm_daemon::ReloadCheck;
@@ -93,10 +95,11 @@ pub(super) fn runs(status: &Status, group: &GroupId, on: Option<&NodeId>) -> Pro
         return Progress::Failed(format!("group {group} is no longer in the configuration"));
     };
     let there = on.is_none() || found.owner.as_ref() == on;
+    let has_candidate = found.verdicts.iter().any(|verdict| verdict.possible);
     match found.phase {
         _ if there && is_running(found, status) => Progress::Done,
         GroupPhase::StopFailed => Progress::Failed(format!("group {group}: {}", found.reason)),
-        _ if found.owner.is_none() && !found.failures.is_empty() => {
+        _ if found.owner.is_none() && !found.failures.is_empty() && !has_candidate => {
             Progress::Failed(format!("group {group} runs nowhere: {}", found.reason))
         }
         _ => {
@@ -108,6 +111,31 @@ pub(super) fn runs(status: &Status, group: &GroupId, on: Option<&NodeId>) -> Pro
             ))
         }
     }
+}
+
+/// The groups that an operator has stopped, and those that cannot run without them.
+pub(super) fn stopped_on_purpose<'a>(status: &'a Status, cluster: &'a Cluster) -> Vec<&'a GroupId> {
+    let groups = status.groups.iter();
+    let groups = groups.filter(|group| group.stopped_by_operator);
+    let mut stopped: Vec<&GroupId> = groups.map(|group| &group.id).collect();
+    while let Some(dependent) = cluster.groups.iter().find(|group| {
+        let mut needed = group.runs_with.iter().chain(&group.starts_after);
+        !stopped.contains(&&group.id) && needed.any(|other| stopped.contains(&other))
+    }) {
+        stopped.push(&dependent.id);
+    }
+    stopped
+}
+
+/// Refuses to wait for a group that cannot run before `crm start --all`.
+fn not_while_cluster_is_stopped(status: &Status, waiting: Waiting) -> Result<(), Failure> {
+    if status.cluster_stopped && !waiting.no_wait {
+        return Err(Failure::refused(
+            "the cluster is stopped by an operator",
+            "run `crm start --all` first",
+        ));
+    }
+    Ok(())
 }
 
 /// Refuses a command that would wait in vain, because nothing is started, stopped or moved during maintenance. The command is allowed if its goal is
@@ -139,6 +167,7 @@ fn start(
     waiting: Waiting,
     output: &mut Output,
 ) -> Result<Exit, Failure> {
+    not_while_cluster_is_stopped(&session.status()?, waiting)?;
     not_in_maintenance(session, waiting, |status| runs(status, group, None))?;
     let message = session.change(Command::Start { group: group.clone() })?;
     if waiting.no_wait {
@@ -197,10 +226,14 @@ fn all(
     waiting: Waiting,
     output: &mut Output,
 ) -> Result<Exit, Failure> {
+    // Only a start depends on which groups need each other.
+    let config = if up { session.config()? } else { None };
+    let cluster = config.and_then(|text| crm_config::parse_for_core(&text).ok());
     let every = |status: &Status| {
+        let stopped = cluster.as_ref().map(|it| stopped_on_purpose(status, it)).unwrap_or_default();
         for group in &status.groups {
             let progress = if up {
-                if group.stopped_by_operator {
+                if group.stopped_by_operator || stopped.contains(&&group.id) {
                     continue;
                 }
                 runs(status, &group.id, None)
@@ -236,25 +269,16 @@ pub(super) fn restart(
     waiting: Waiting,
     output: &mut Output,
 ) -> Result<Exit, Failure> {
-    confirm_if_in_use(find(&session.status()?, group), waiting)?;
+    let before = session.status()?;
+    not_while_cluster_is_stopped(&before, waiting)?;
+    confirm_if_in_use(find(&before, group), waiting)?;
     let message = session.change(Command::Restart { group: group.clone() })?;
     if waiting.no_wait {
         return done(output, &message);
     }
-    // A restart can finish between two polls. Once the owner has received the order, allow ten polls to see it begin.
-    let ordered = session.status()?.stamp;
-    let mut polls = 0;
-    let mut left = false;
+    let mut restart = RestartProgress::new(group, &before, session.status()?.stamp);
     wait(session, limit(waiting), &why(group), |status| {
-        let owner = find(status, group).and_then(|found| found.owner.as_ref());
-        let owner = status.nodes.iter().find(|node| Some(&node.id) == owner);
-        polls += u32::from(owner.is_some_and(|node| node.obeyed >= Some(ordered)));
-        let progress = runs(status, group, None);
-        left |= !matches!(progress, Progress::Done);
-        if matches!(progress, Progress::Done) && !left && polls < 10 {
-            return Progress::Waiting(format!("group {group} has not begun to restart"));
-        }
-        progress
+        restart.judge(status, runs(status, group, None))
     })?;
     done(output, &format!("group {group} was restarted"))
 }
@@ -267,6 +291,7 @@ pub(super) fn migrate(
     output: &mut Output,
 ) -> Result<Exit, Failure> {
     let before = session.status()?;
+    not_while_cluster_is_stopped(&before, waiting)?;
     let from = find(&before, group).and_then(|found| found.owner.clone());
     if to.is_none() || to != from {
         confirm_if_in_use(find(&before, group), waiting)?;
@@ -441,7 +466,7 @@ fn eprint(text: &str) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crm_core::data::status::NodeStatus;
+    use crm_core::data::status::{NodeStatus, Verdict};
 
     #[test]
     fn a_wait_ends_only_when_the_status_shows_the_group_as_running() {
@@ -464,6 +489,22 @@ mod tests {
             assert_eq!(GroupState::of(group, &status).word(), shown);
             let is_done = matches!(runs(&status, &group.id, None), Progress::Done);
             assert_eq!(is_done, shown == "running", "{shown}");
+        }
+    }
+
+    #[test]
+    fn an_old_failure_ends_a_wait_only_if_no_node_is_left() {
+        for possible in [true, false] {
+            let verdict =
+                Verdict { node: "beta".into(), possible, reason: String::new(), exclusion: None };
+            let web = GroupStatus {
+                failures: [("alpha".into(), "its start failed".into())].into(),
+                verdicts: vec![verdict],
+                ..GroupStatus::new("web".into())
+            };
+            let status = Status { groups: vec![web], ..Status::default() };
+            let progress = runs(&status, &"web".into(), None);
+            assert_eq!(matches!(progress, Progress::Waiting(_)), possible);
         }
     }
 

@@ -24,6 +24,7 @@ pub(crate) mod plan;
 mod promote;
 pub(crate) mod rehearse;
 pub(crate) mod report;
+mod restart_progress;
 mod script_result;
 pub(crate) mod service;
 mod standby;
