@@ -297,7 +297,9 @@ pub(super) fn migrate(
         confirm_if_in_use(find(&before, group), waiting)?;
     }
     let message = session.change(Command::Migrate { group: group.clone(), to: to.clone() })?;
-    if waiting.no_wait || (to.is_some() && to == from) {
+    // If a move is cancelled after its stop has begun, the group has yet to start somewhere.
+    let is_leaving = find(&before, group).is_some_and(|found| found.ending);
+    if waiting.no_wait || (to.is_some() && to == from && !is_leaving) {
         return done(output, &message);
     }
     let mut arrived = None;

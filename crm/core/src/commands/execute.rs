@@ -9,7 +9,7 @@ use super::{Commands, Effect};
 use crate::consensus::View;
 use crate::data::command::{Command, Origin, Outcome, refused};
 use crate::data::compat::status::{ban_reason, ban_text};
-use crate::data::record::{GrantState, Record};
+use crate::data::record::Record;
 use crate::local_groups::LocalGroups;
 use crate::maintenance::MaintenanceTimer;
 use crate::model::Cluster;
@@ -241,12 +241,6 @@ fn migrate(
 
     let owner = next.owner(&group).cloned();
     if to.is_some() && to == owner {
-        if next.grants.get(&group).is_some_and(|grant| grant.state == GrantState::Ending) {
-            return Err(refused(
-                format!("group {group} is already being stopped there"),
-                "wait until `crm status` shows it as running, and then move it",
-            ));
-        }
         // The operator cancels a move that has not begun. A pin to the present owner stays.
         if next.intents.pins.get(&group) != owner.as_ref() {
             next.intents.pins.remove(&group);

@@ -2,7 +2,7 @@
 //! return.
 
 use crate::protocol::cluster::Lab;
-use crate::protocol::common_steps::{apply, ask, once, settled};
+use crate::protocol::common_steps::{apply, ask, once};
 use crm_core::Input;
 use crm_core::data::command::{Command, Outcome};
 use crm_core::data::packet::{Message, Packet};
@@ -225,20 +225,5 @@ fn i5_a_command_that_was_only_queued_is_carried_out_when_its_coordinator_is_elec
         "{:?}\n{}",
         lab.replies,
         lab.log.join("\n")
-    );
-}
-
-#[test]
-fn a_group_that_is_leaving_a_node_is_not_already_there() {
-    let mut lab = settled("device a b c | g@c");
-    lab.stop_takes = Span::secs(5);
-    for (number, to) in [(1, "a"), (2, "c")] {
-        ask(&mut lab, "a", number, Command::Migrate { group: "g".into(), to: Some(to.into()) });
-        lab.run(Span::secs(1));
-    }
-    assert!(
-        matches!(lab.replies.last(), Some((_, 2, Outcome::Refused { .. }))),
-        "{:?}",
-        lab.replies
     );
 }
