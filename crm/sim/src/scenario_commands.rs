@@ -428,7 +428,7 @@ mod tests {
         let subject = Subject::new(&crate::layouts::find("pair").unwrap().text()).unwrap();
         let told = crate::rehearse::decisions(&subject, "crash alpha", "beta", "db").unwrap();
         let last = told.last().unwrap();
-        for part in ["alpha: silent for ", "proved dead by its device", "beta: this node"] {
+        for part in ["alpha: silent for ", "proved dead by its device", "beta: the coordinator"] {
             assert!(last.contains(part), "{told:?}");
         }
         let told = crate::rehearse::decisions(&subject, "operator beta migrate db", "alpha", "db");
