@@ -127,17 +127,6 @@ pub(super) fn stopped_on_purpose<'a>(status: &'a Status, cluster: &'a Cluster) -
     stopped
 }
 
-/// Refuses to wait for a group that cannot run before `crm start --all`.
-fn not_while_cluster_is_stopped(status: &Status, waiting: Waiting) -> Result<(), Failure> {
-    if status.cluster_stopped && !waiting.no_wait {
-        return Err(Failure::refused(
-            "the cluster is stopped by an operator",
-            "run `crm start --all` first",
-        ));
-    }
-    Ok(())
-}
-
 /// Refuses a command that would wait in vain, because nothing is started, stopped or moved during maintenance. The command is allowed if its goal is
 /// already reached.
 pub(super) fn not_in_maintenance(
@@ -167,7 +156,6 @@ fn start(
     waiting: Waiting,
     output: &mut Output,
 ) -> Result<Exit, Failure> {
-    not_while_cluster_is_stopped(&session.status()?, waiting)?;
     not_in_maintenance(session, waiting, |status| runs(status, group, None))?;
     let message = session.change(Command::Start { group: group.clone() })?;
     if waiting.no_wait {
@@ -270,7 +258,6 @@ pub(super) fn restart(
     output: &mut Output,
 ) -> Result<Exit, Failure> {
     let before = session.status()?;
-    not_while_cluster_is_stopped(&before, waiting)?;
     confirm_if_in_use(find(&before, group), waiting)?;
     let message = session.change(Command::Restart { group: group.clone() })?;
     if waiting.no_wait {
@@ -291,7 +278,6 @@ pub(super) fn migrate(
     output: &mut Output,
 ) -> Result<Exit, Failure> {
     let before = session.status()?;
-    not_while_cluster_is_stopped(&before, waiting)?;
     let from = find(&before, group).and_then(|found| found.owner.clone());
     if to.is_none() || to != from {
         confirm_if_in_use(find(&before, group), waiting)?;
