@@ -14,7 +14,7 @@ record_level() {
     [ "$level" != drbd-9 ] || environment=()
 
     say "$level: the output goes to $log"
-    env "${environment[@]}" tests/run "$level" >"$log" 2>&1 || result=FAILED
+    env "${environment[@]}" CRM_PASSED_PARTS="$2/$level.parts" tests/run "$level" >>"$log" 2>&1 || result=FAILED
     echo "$result $((SECONDS - began))" >"$2/$level.result"
 }
 

@@ -172,8 +172,9 @@ page() {
 postgresql() {
     namespaces_packages
     need pgbackrest pgbackrest patroni patroni python3-etcd /usr/lib/python3/dist-packages/etcd tini tini
-    tests/postgresql-versions
-    nodes --ignored --nocapture postgresql::procedures postgresql::large postgresql::served
+    local version
+    for version in 13 14 15 16 17 18; do part "version-$version" tests/postgresql-versions "$version"; done
+    part procedures nodes --ignored --nocapture postgresql::procedures postgresql::large postgresql::served
 }
 
 stores() {
@@ -188,13 +189,26 @@ stores() {
 # ---------------------------------------------------------------- virtual machines
 machine_images() { tests/machines/prepare; }
 
-machines() {
+# Builds the images and the package that the machines install.
+prepare_machines() {
     machine_packages
     local images
     images=$(tests/machines/prepare)
     optimised
     # An emulated machine would need most of a minute to decompress the package.
     DPKG_DEB_COMPRESSOR_TYPE=none dist/build-deb "$(dirname "$images")/crm.deb"
+}
+
+# machine_tests [FILTER...]   each test is a part, because it takes minutes
+machine_tests() {
+    local names name
+    names=$(cargo test --test machines -- --list "$@" | sed -n 's/: test$//p')
+    [ -n "$names" ] || die "no test in virtual machines matches: $*"
+    for name in $names; do part "$name" cargo test --test machines -- --include-ignored --exact "$name"; done
+}
+
+machines() {
+    prepare_machines
     cargo test --test machines -- "$@"
 }
 
@@ -208,13 +222,15 @@ machines-long() {
     tests/machines/prepare podman
     tests/machines/prepare peers
     note "the tests that need DRBD 9 are left to the level drbd-9"
-    machines --ignored --skip drbd9::
+    prepare_machines
+    machine_tests --ignored --skip drbd9::
 }
 
 drbd-9() {
     [ -d "${CRM_DRBD_MODULES:-}" ] || die "set CRM_DRBD_MODULES to a folder with DRBD 9's modules; see tests/README.md"
-    machines
-    machines --ignored drbd9::
+    prepare_machines
+    part machines cargo test --test machines
+    machine_tests --ignored drbd9::
 }
 
 debian-13() { CRM_DEBIAN=13 CRM_MACHINES_CACHE=$PWD/tests/.cache/machines-13 machines; }

@@ -2,6 +2,7 @@
 # Runs the steps of tests/run in the foreground and in the background, and cleans up after them.
 
 declare -A job_pids=()
+failed_parts=()
 scratch=''
 
 say() { printf '\n== %s\n' "$*" >&2; }
@@ -11,6 +12,21 @@ note() { printf 'note: %s\n' "$*" >&2; }
 step() {
     say "$1 (at $SECONDS s)"
     "$1"
+    [ ${#failed_parts[@]} = 0 ] || die "these parts of $1 failed: ${failed_parts[*]}"
+}
+
+# part NAME COMMAND...   runs one part of a step that takes hours. After a failure the step goes on, and fails at its end.
+# The file CRM_PASSED_PARTS lists the parts that have passed, so that `tests/run all` can resume within a level.
+part() {
+    local name=$1 passed=${CRM_PASSED_PARTS:-/dev/null}
+    shift
+    if grep -qsxF "$name" "$passed"; then
+        note "$name has passed earlier"
+        return
+    fi
+
+    say "$name (at $SECONDS s)"
+    if "$@"; then echo "$name" >>"$passed"; else failed_parts+=("$name"); fi
 }
 
 # start_job NICENESS STEP   runs a step in the background

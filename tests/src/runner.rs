@@ -60,10 +60,13 @@ fn the_readme_describes_exactly_the_levels_that_exist() {
     assert_eq!(described, levels);
 }
 
-/// Stand-ins for the levels. `first` fails in the middle until `target/repaired` exists.
-const STAND_IN_LEVELS: &str = "levels=(first second)
-first() { echo first >>target/calls; test -e target/repaired; echo finished; }
-second() { echo second >>target/calls; }
+/// Stand-ins for the levels. `first` and one part of `third` fail until `target/repaired` exists.
+const STAND_IN_LEVELS: &str = "levels=(first second third)
+call() { echo $1 >>target/calls; }
+broken() { call $1; test -e target/repaired; }
+first() { broken first; echo finished; }
+second() { call second; }
+third() { part a call a; part b broken b; part c call c; }
 ";
 
 /// Returns whether the run passed, the levels that it ran, and the first two columns of its table.
@@ -89,14 +92,14 @@ fn all_goes_on_after_a_failure_and_repeats_only_what_has_not_passed_with_these_s
     std::fs::write(tree.join("tests/runner/levels.sh"), STAND_IN_LEVELS).unwrap();
 
     let (passed, calls, rows) = run_all(tree);
-    assert_eq!((passed, calls.as_str()), (false, "first\nsecond\n"));
-    assert_eq!(rows, ["first FAILED", "second passed"]);
+    assert_eq!((passed, calls.as_str()), (false, "first\nsecond\na\nb\nc\n"));
+    assert_eq!(rows, ["first FAILED", "second passed", "third FAILED"]);
 
     std::fs::write(tree.join("target/repaired"), "").unwrap();
     let (passed, calls, rows) = run_all(tree);
-    assert_eq!((passed, calls.as_str()), (true, "first\n"));
-    assert_eq!(rows, ["first passed", "second passed"]);
+    assert_eq!((passed, calls.as_str()), (true, "first\nb\n"));
+    assert_eq!(rows, ["first passed", "second passed", "third passed"]);
 
     std::fs::write(tree.join("new.rs"), "").unwrap();
-    assert_eq!(run_all(tree).1, "first\nsecond\n");
+    assert_eq!(run_all(tree).1, "first\nsecond\na\nb\nc\n");
 }
