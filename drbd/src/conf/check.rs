@@ -69,7 +69,7 @@ fn handler_timeout(configuration: &Configuration, findings: &mut Vec<Finding>) {
     let Some(handler) = ours.filter(|_| limit.is_none_or(|limit| limit.value != "0")) else {
         return;
     };
-    let seconds = limit.map_or("121", |limit| limit.value.as_str());
+    let seconds = limit.map_or("600", |limit| limit.value.as_str());
     findings.push(Finding {
         severity: Severity::Warning, harm: Harm::Other,
         resource: String::new(),
