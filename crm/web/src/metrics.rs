@@ -90,7 +90,7 @@ fn nodes(page: &mut Page, status: &Status) {
         let online = flag(node.state == NodeState::Online);
         page.put(
             "crm_node_online",
-            "Whether a node is heard and has its part.",
+            "Whether a node is online.",
             &[("node", node.id.as_str())],
             online,
         );
@@ -109,7 +109,7 @@ fn links(page: &mut Page, status: &Status) {
     let seconds = |span: Span| span.as_secs_f64();
     type Value = fn(&crm_core::data::status::LinkStatus) -> Option<f64>;
     let values: [(&'static str, &str, Value); 5] = [
-        ("crm_link_up", "Whether a link to a node is heard.", |link| Some(flag(link.up))),
+        ("crm_link_up", "Whether heartbeats of a node arrive on a link.", |link| Some(flag(link.up))),
         ("crm_link_loss_ratio", "Lost heartbeats of the last thousand.", |link| {
             Some(f64::from(link.loss_per_mille) / 1000.0)
         }),
@@ -139,7 +139,7 @@ fn links(page: &mut Page, status: &Status) {
     }
     let silent = status.nodes.iter().filter_map(|node| Some((node, node.silent_for?)));
     for (node, span) in silent {
-        let help = "How long a node has not been heard.";
+        let help = "Time since the last heartbeat of a node.";
         page.put("crm_node_silent_seconds", help, &[("node", node.id.as_str())], seconds(span));
     }
 }
