@@ -142,7 +142,7 @@ impl<R: Rules> LocalGroups<R> {
             return;
         };
         for group in &cluster.groups {
-            if self.is_hindered(&group.id) {
+            if self.is_hindered(view, group) {
                 self.silence.hindered.insert(group.id.clone(), None);
             } else if let Some(ended) = self.silence.hindered.get_mut(&group.id) {
                 ended.get_or_insert(view.env.now);
@@ -246,8 +246,9 @@ impl<R: Rules> LocalGroups<R> {
     }
 
     /// The fault that silenced its owner may also keep it from running here.
-    fn is_hindered(&self, group: &GroupId) -> bool {
-        self.report.eligible.get(group).is_some_and(|word| word.eligible == Some(false))
+    fn is_hindered(&self, view: View<'_, R>, group: &Group) -> bool {
+        self.report.eligible.get(&group.id).is_some_and(|word| word.eligible == Some(false))
+            || !self.needs_allow_takeover(view, group)
     }
 
     fn can_run(&self, view: View<'_, R>, group: &Group, record: &Record) -> bool {
@@ -256,8 +257,7 @@ impl<R: Rules> LocalGroups<R> {
         // I7: silence moves no address to a node without its role.
         liked
             && self.holds_followed_role(group)
-            && !self.is_hindered(id)
-            && self.needs_allow_takeover(view, group)
+            && !self.is_hindered(view, group)
             && !is_banned::<R>(view.env, id, record)
             && !operator_forbids(view.env, id, record)
             && !self.silence.has_taken(id)

@@ -2,6 +2,7 @@
 //! itself.
 
 use crate::protocol::cluster::Lab;
+use crm_core::data::checks::{CheckFailure, Health};
 use crm_core::data::packet::GroupPhase;
 use crm_core::types::id::NodeId;
 use crm_core::types::time::Span;
@@ -119,15 +120,14 @@ fn a_group_that_failed_everywhere_is_tried_again_by_itself() {
     assert_eq!(lab.holders("web").len(), 1, "{:#?}", lab.log);
 }
 
-/// The carrier is back a moment before the first heartbeat arrives.
-#[test]
-fn i12_a_standby_whose_cable_returns_takes_the_group_only_if_its_owner_stays_silent() {
+/// The carrier is back a moment before the first heartbeat arrives. `set_carrier` tells node b of it.
+fn replug_standby(config: &str, set_carrier: fn(&mut Lab, bool)) {
     for (silence, holder) in [(Span::millis(20), "a"), (Span::secs(2), "b")] {
-        let mut lab = steady(WEB);
+        let mut lab = steady(config);
         lab.cut("a", "b");
-        plug(&mut lab, &["b"], false);
+        set_carrier(&mut lab, false);
         lab.run(Span::secs(10));
-        plug(&mut lab, &["b"], true);
+        set_carrier(&mut lab, true);
         lab.run(silence);
         lab.cut.clear();
         lab.run(Span::secs(5));
@@ -135,6 +135,23 @@ fn i12_a_standby_whose_cable_returns_takes_the_group_only_if_its_owner_stays_sil
         let has_stopped = lab.done.iter().any(|call| call.starts_with("stop"));
         assert_eq!(has_stopped, holder == "b", "{:#?}", lab.done);
     }
+}
+
+#[test]
+fn i12_a_standby_whose_cable_returns_takes_the_group_only_if_its_owner_stays_silent() {
+    replug_standby(WEB, |lab, is_up| plug(lab, &["b"], is_up));
+}
+
+/// Files imported from keepalived watch the interface with such a check.
+#[test]
+fn i12_a_standby_whose_check_passes_again_takes_the_group_only_if_its_owner_stays_silent() {
+    replug_standby(&format!("{WEB}:strict"), |lab, is_up| {
+        let node = NodeId::new("b");
+        let failure = CheckFailure::Exited { code: 1, output: String::new() };
+        let health = if is_up { Health::Passing } else { Health::Failing(failure) };
+        let run = lab.checks[&node];
+        lab.handle(&node, crm_core::Input::Checked { run, health, wavering: false });
+    });
 }
 
 /// B is alone for the same cause that keeps the address from working there.

@@ -1,8 +1,9 @@
 //! The short configurations of these tests.
 
 use crm_core::model::{
-    AgentClass, AgentRef, Cluster, Failback, FenceDevice, Fencing, Follow, Group, Newer, NodeSpec,
-    OnDiskError, OnFail, Resource, RestartPolicy, Service, ServiceKind, SyncMode, Timeouts, Timing,
+    AgentClass, AgentRef, Check, Cluster, Failback, FenceDevice, Fencing, Follow, Group,
+    NamedCheck, Newer, NodeSpec, OnDiskError, OnFail, Probe, Resource, RestartPolicy, Service,
+    ServiceKind, SyncMode, Timeouts, Timing,
 };
 use crm_core::types::id::{GroupId, NodeId, ServiceId};
 use crm_core::types::time::Span;
@@ -23,7 +24,8 @@ thread_local! {
 /// `two-levels` is `device` with a second fencing level.
 /// `measured` is `device` without a fixed wait in a tie. `:expiry=SECONDS` says when failures are
 /// forgotten. `:sync=on|required|off` makes the group the primary of a managed service on its
-/// preferred nodes, and `:edited` changes a parameter of that service.
+/// preferred nodes, and `:edited` changes a parameter of that service. With `:strict` the group
+/// runs only where the check `link` passes.
 pub(crate) fn parse(text: &str) -> Result<Cluster, String> {
     if IS_OLD.get() && text.contains("new-key") {
         return Err("unknown key `new-key`".to_owned());
@@ -100,6 +102,7 @@ pub(crate) fn parse(text: &str) -> Result<Cluster, String> {
             let (mut on_fail, mut priority, mut unsafe_failover) = (OnFail::Restart, 0, false);
             let (mut follow, mut sync, mut expiry) = (None, None, 3600);
             let (mut params, mut requires) = (BTreeMap::new(), vec![]);
+            let mut is_strict = false;
             for option in options {
                 let (key, value) = option.split_once('=').unwrap_or((option, ""));
                 let named = || value.split(',').map(GroupId::new).collect();
@@ -114,6 +117,7 @@ pub(crate) fn parse(text: &str) -> Result<Cluster, String> {
                     "sync" => sync = Some(value),
                     "edited" => params = BTreeMap::from([("edited".into(), "yes".into())]),
                     "block" => on_fail = OnFail::Block,
+                    "strict" => is_strict = true,
                     "unsafe" => unsafe_failover = true,
                     "follow" => {
                         let (service, role) = value.split_once('/').expect("SERVICE/ROLE");
@@ -141,8 +145,8 @@ pub(crate) fn parse(text: &str) -> Result<Cluster, String> {
                 priority,
                 restart: RestartPolicy { count: 3, window: Span::secs(600) },
                 failure_expiry: Span::secs(expiry),
-                needs: Vec::new(),
-                stops_on_need_failure: false,
+                needs: is_strict.then(|| "link".into()).into_iter().collect(),
+                stops_on_need_failure: is_strict,
                 standby_hooks: None,
                 failback_delay: Span::ZERO,
                 unsafe_failover,
@@ -158,7 +162,7 @@ pub(crate) fn parse(text: &str) -> Result<Cluster, String> {
     let followed: BTreeSet<_> =
         groups.iter().filter_map(|group| Some(group.follow.as_ref()?.service.clone())).collect();
     Ok(Cluster {
-        checks: Vec::new(),
+        checks: groups.iter().any(|it| !it.needs.is_empty()).then(link_check).into_iter().collect(),
         name: "test".into(),
         nodes,
         witness,
@@ -176,6 +180,12 @@ pub(crate) fn parse(text: &str) -> Result<Cluster, String> {
         risks: Vec::new(),
         readiness: Default::default(),
     })
+}
+
+fn link_check() -> NamedCheck {
+    let probe = Probe::Command { command: "link".into(), user: None };
+    let check = Check { probe, interval: Span::secs(1), timeout: Span::secs(1), rise: 1, fall: 1 };
+    NamedCheck { id: "link".into(), check: check.into() }
 }
 
 /// The database whose primary this group is.

@@ -5,6 +5,7 @@ mod database;
 mod network;
 
 use crate::protocol::short_configs::parse;
+use crm_core::data::checks::{CheckRun, Health};
 use crm_core::data::operation::{Action, DataWord, Operation};
 use crm_core::data::packet::{Message, Packet};
 use crm_core::data::record::{Record, Stored};
@@ -99,6 +100,8 @@ pub(crate) struct Lab {
     pub(crate) refuses: BTreeSet<NodeId>,
     /// Nodes without a carrier: nothing starts there, and what runs is not well, for a cause outside.
     pub(crate) unplugged: BTreeSet<NodeId>,
+    /// The latest check that each node has started. It passes until a test reports otherwise.
+    pub(crate) checks: BTreeMap<NodeId, CheckRun>,
     /// A start is refused where another machine runs the same, as an address that answers.
     pub(crate) asks_first: bool,
     /// Daemons that do not understand each configuration that the others do.
@@ -168,6 +171,7 @@ impl Lab {
             broken: None,
             refuses: BTreeSet::new(),
             unplugged: BTreeSet::new(),
+            checks: BTreeMap::new(),
             asks_first: false,
             old_versions: BTreeSet::new(),
             former: BTreeSet::new(),
@@ -359,6 +363,11 @@ impl Lab {
                 }
                 Output::Fence { request, target, order: Order::Cut { .. }, .. } => {
                     self.fences.push_back((now + self.fence_takes, name.clone(), target, request));
+                }
+                Output::StartCheck(order) => {
+                    let (run, health) = (order.run, Health::Passing);
+                    self.checks.insert(name.clone(), run);
+                    self.handle(name, Input::Checked { run, health, wavering: false });
                 }
                 Output::Event(event) => self.log.push(format!("{} {name} {event}", self.now)),
                 Output::Reply { request, outcome } => {
