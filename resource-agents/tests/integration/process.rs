@@ -196,7 +196,11 @@ fn the_stop_signal_is_the_one_that_was_asked_for() {
         );
         let service = process(directory, &[("command", &command), ("shell", "true")])
             .with("stop_signal", "INT");
-        service.run("start").ok();
+        // As in a script's background job. A shell cannot trap a signal that it inherits as ignored.
+        let mut start = std::process::Command::new("env");
+        start.args(["--ignore-signal=INT", env!("CARGO_BIN_EXE_crm-agent"), "process", "start"]);
+        service.surround(&mut start);
+        assert!(start.status().expect("the agent runs").success());
         wait_for("the loop after the trap", || sleepers("0.05") > 0);
         service.run("stop").ok();
         assert_eq!(fs::read_to_string(&told).expect("told"), "int\n");

@@ -299,11 +299,7 @@ fn prepare(fds: &Descriptors, in_cgroup: bool) -> io::Result<()> {
     // The agent must not get what the daemon inherited. Old kernels refuse this, but the descriptors that the daemon opened
     // are all close-on-exec anyway.
     let _ = syscall::close_others_on_exec(4);
-    // Rust ignores SIGPIPE, and that would survive `exec`.
-    // SAFETY: only changes the action for one signal.
-    unsafe { libc::signal(libc::SIGPIPE, libc::SIG_DFL) };
-    sigprocmask(SigmaskHow::SIG_SETMASK, Some(&SigSet::empty()), None)?;
-    Ok(())
+    syscall::reset_signals()
 }
 
 /// Moves this process into the cgroup of a directory.

@@ -38,19 +38,29 @@ pub fn give_channel(command: &mut Command, channel: File) {
     };
 }
 
-/// Makes `command` start in its own session as this user, with no blocked signals and only its standard streams open.
+/// Makes `command` start in its own session as this user, with no blocked or ignored signals, and only its standard streams open.
 pub fn set_apart(command: &mut Command, user: Option<Credentials>) {
     // SAFETY: the closure only makes system calls. It neither allocates nor locks.
     unsafe {
         command.pre_exec(|| {
             nix::unistd::setsid()?;
-            nix::sys::signal::SigSet::empty().thread_set_mask()?;
+            reset_signals()?;
             close_others_on_exec(CHANNEL)
         })
     };
     if let Some(user) = user {
         become_user(command, user);
     }
+}
+
+/// Ignored and blocked signals survive `exec`, and a service would then ignore its stop signal. Rust ignores SIGPIPE, `nohup`
+/// ignores SIGHUP, and a script's background job ignores SIGINT. This runs between `fork` and `exec`.
+pub(crate) fn reset_signals() -> io::Result<()> {
+    for signal in nix::sys::signal::Signal::iterator() {
+        // SAFETY: installs no handler. It fails only for the two signals that cannot be ignored.
+        unsafe { libc::signal(signal as libc::c_int, libc::SIG_DFL) };
+    }
+    Ok(nix::sys::signal::SigSet::empty().thread_set_mask()?)
 }
 
 /// Marks every descriptor from `first` on to be closed by `exec`. Until then the pipe for errors is still needed.

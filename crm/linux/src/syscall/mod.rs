@@ -8,7 +8,7 @@ mod fork;
 mod memory;
 mod scheduling;
 
-pub(crate) use command::close_others_on_exec;
+pub(crate) use command::{close_others_on_exec, reset_signals};
 pub use command::{enter_cgroup, give_channel, inherited_channel, rename_host, set_apart};
 pub use credentials::{Credentials, become_user, with_rights_of};
 pub use devices::{
