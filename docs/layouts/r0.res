@@ -18,6 +18,8 @@ resource r0 {
     # By default a busy disk slows a resync down to 250 KiB a second.
     c-min-rate 10M;
     c-max-rate 100M;
+    # By default a resync needs minutes to reach that rate.
+    c-fill-target 1M;
   }
   startup {
     wfc-timeout 30;
