@@ -4,7 +4,7 @@
 # A result counts only for the files that it was obtained with.
 source_digest() {
     find . \( -name .git -o -name .cache -o -name __pycache__ -o -name target -o -samefile "$target" \) -prune -o -type f -print0 |
-        sort -z | xargs -0 sha256sum | sha256sum | cut -c1-12
+        LC_ALL=C sort -z | xargs -0 sha256sum | sha256sum | cut -c1-12
 }
 
 # record_level LEVEL DIRECTORY   runs a level in a process of its own, so that its failure ends nothing else

@@ -5,31 +5,31 @@
 need() {
     local packages=()
     while [ $# -gt 0 ]; do
-        [ -e "$2" ] || PATH=$PATH:/usr/sbin:/sbin command -v "$2" >/dev/null || packages+=("$1")
+        [ -e "$2" ] || command -v "$2" >/dev/null || packages+=("$1")
         shift 2
     done
     [ ${#packages[@]} -gt 0 ] || return 0
     [ "$(id -u)" = 0 ] || die "expected these packages, and root to install them: ${packages[*]}"
     say "installing ${packages[*]}"
-    local policy=/usr/sbin/policy-rc.d made=
+    install_unstarted "${packages[@]}" >&2 || die "apt-get could not install: ${packages[*]}"
+}
+
+# Starts no service, because the tests run their own servers. The subshell removes its policy also after an interruption.
+install_unstarted() (
+    policy=/usr/sbin/policy-rc.d
     if [ ! -e "$policy" ]; then
-        # Installed, not started: the tests run their own servers.
+        trap 'rm -f "$policy"' EXIT
         printf '#!/bin/sh\nexit 101\n' >"$policy"
         chmod 755 "$policy"
-        made=$policy
     fi
     export DEBIAN_FRONTEND=noninteractive
-    if ! { apt-get -qq update && apt-get -qq -y -o DPkg::Lock::Timeout=300 --no-install-recommends install "${packages[@]}"; } >&2; then
-        [ -z "$made" ] || rm -f "$made"
-        die "apt-get could not install: ${packages[*]}"
-    fi
-    [ -z "$made" ] || rm -f "$made"
-}
+    apt-get -qq update && apt-get -qq -y -o DPkg::Lock::Timeout=300 --no-install-recommends install "$@"
+)
 
 unit_packages() {
     # For the demo, which is run to its end, for processes that nothing ends, and for real filesystems.
     need iproute2 ip util-linux unshare hostname hostname python3 python3 iputils-ping ping \
-        procps sysctl e2fsprogs mke2fs btrfs-progs mkfs.btrfs openssl openssl tmux tmux
+        procps sysctl e2fsprogs mke2fs btrfs-progs mkfs.btrfs openssl openssl tmux tmux nfs-kernel-server exportfs
 }
 
 node_packages() { need iproute2 ip nftables nft util-linux unshare procps ps python3 python3 curl curl iputils-ping ping; }

@@ -7,4 +7,4 @@ mod temp_dir;
 
 pub use expected_texts::{assert_file, assert_snapshot, is_updating, matches_snapshot};
 pub use running::{cpu_time, may_run, may_run_as_root, may_use_user_namespaces, run_again, skip};
-pub use temp_dir::TempDir;
+pub use temp_dir::{TempDir, scratch_root};

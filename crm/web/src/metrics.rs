@@ -109,7 +109,9 @@ fn links(page: &mut Page, status: &Status) {
     let seconds = |span: Span| span.as_secs_f64();
     type Value = fn(&crm_core::data::status::LinkStatus) -> Option<f64>;
     let values: [(&'static str, &str, Value); 5] = [
-        ("crm_link_up", "Whether heartbeats of a node arrive on a link.", |link| Some(flag(link.up))),
+        ("crm_link_up", "Whether heartbeats of a node arrive on a link.", |link| {
+            Some(flag(link.up))
+        }),
         ("crm_link_loss_ratio", "Lost heartbeats of the last thousand.", |link| {
             Some(f64::from(link.loss_per_mille) / 1000.0)
         }),

@@ -28,6 +28,7 @@ pub(crate) fn isolated(body: impl FnOnce(&Path)) {
     unshare.args(["--net", "--mount", "--uts", "--ipc", "--pid"]);
     unshare.args(["--fork", "--kill-child", "--mount-proc", "--"]);
     unshare.arg(std::env::current_exe().expect("own path"));
+    unshare.env("PATH", std::env::var("PATH").unwrap_or_default() + ":/usr/sbin:/sbin");
     run_again(unshare.env(INSIDE, "1").env(DIRECTORY, directory.0.path()));
 }
 

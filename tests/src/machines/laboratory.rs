@@ -39,8 +39,8 @@ impl Laboratory {
         static LABORATORIES: AtomicU32 = AtomicU32::new(0);
         // Short, for the names of unix sockets are.
         let number = LABORATORIES.fetch_add(1, Ordering::Relaxed);
-        let directory =
-            std::env::temp_dir().join(format!("crm-lab-{}-{number}", std::process::id()));
+        let directory = crm_test_support::scratch_root()
+            .join(format!("crm-lab-{}-{number}", std::process::id()));
         let images = Images::prepared(&directory)?;
         let lock = images::cache().join("laboratory.lock");
         let file = File::create(&lock).map_err(LabError::io(format!("open {}", lock.display())))?;
@@ -157,7 +157,7 @@ pub fn address(link: usize, machine: u8) -> Ipv4Addr {
 
 /// Removes what tests have left that were killed. Their machines have ended with them.
 fn remove_abandoned() {
-    let Ok(entries) = std::fs::read_dir(std::env::temp_dir()) else { return };
+    let Ok(entries) = std::fs::read_dir(crm_test_support::scratch_root()) else { return };
     for entry in entries.flatten() {
         let name = entry.file_name();
         let owner = name.to_str().and_then(|name| name.strip_prefix("crm-lab-")?.split('-').next());

@@ -57,6 +57,8 @@ pub struct Laboratory {
     watchdogs: Option<Watchdogs>,
     /// Removes the control groups of the nodes.
     groups: Option<Guard>,
+    /// Removes the nodes' run directories from memory.
+    _run_directories: Guard,
 }
 
 static NUMBER: AtomicU32 = AtomicU32::new(0);
@@ -70,8 +72,8 @@ impl Laboratory {
     #[must_use]
     pub fn new(options: Options) -> Laboratory {
         let number = NUMBER.fetch_add(1, Ordering::Relaxed);
-        let directory =
-            std::env::temp_dir().join(format!("crm-laboratory-{}-{number}", std::process::id()));
+        let directory = crm_test_support::scratch_root()
+            .join(format!("crm-laboratory-{}-{number}", std::process::id()));
         std::fs::create_dir_all(&directory).expect("a directory for the laboratory");
         let program = options.program.clone().unwrap_or_else(crm_program);
         let switch = NamespaceHolder::start("switch").expect("the switch");
@@ -116,6 +118,8 @@ impl Laboratory {
         let runs: Vec<PathBuf> =
             options.machines().map(|name| directory.join(name).join("run")).collect();
         let groups = freezer::groups(&directory, &runs);
+        let in_memory: Vec<PathBuf> =
+            options.machines().map(|name| memory(&directory.join(name))).collect();
         let laboratory = Laboratory {
             directory,
             nodes,
@@ -126,6 +130,7 @@ impl Laboratory {
             _switchboard: switchboard,
             watchdogs,
             groups,
+            _run_directories: Guard::start("rm -rf -- \"$0\" \"$@\"", &in_memory),
         };
         for link in 0..laboratory.options.links {
             laboratory.plug(&laboratory.client, "client", link, 250);
@@ -441,9 +446,6 @@ impl Drop for Laboratory {
             }
         }
         drop(self.groups.take());
-        for node in self.nodes.values() {
-            let _ = std::fs::remove_dir_all(memory(&node.disk));
-        }
         if std::thread::panicking() {
             eprintln!("logs of the nodes are kept in {}", self.directory.display());
         } else {

@@ -27,6 +27,7 @@ impl Home {
         command
             .env("CRM_CONFIG_DIR", self.0.join("etc"))
             .env("CRM_RUN", self.0.join("run"))
+            .env_remove("CLICOLOR_FORCE")
             .stdin(Stdio::null());
         command
     }
