@@ -4,8 +4,8 @@ use super::{directory, permission};
 use crate::args::Demo;
 use crate::output::{Failure, say};
 use crm_api::Exit;
+use crm_linux::procfs;
 use nix::sys::signal::{SigSet, Signal};
-use std::io::ErrorKind;
 use std::path::Path;
 use std::process::{Child, Command};
 use std::sync::mpsc;
@@ -22,25 +22,25 @@ pub(super) fn run(args: &Demo) -> Result<Exit, Failure> {
     let directory = directory::make()?;
     let ended = play(args, namespaces, &directory, ending);
     // Mounts were private to the namespaces, so only files are left.
-    if let Err(error) = remove(&directory) {
+    if let Err(error) = std::fs::remove_dir_all(&directory) {
         say(format!("warning: {} could not be removed: {error}", directory.display()));
     }
     ended
 }
 
-/// The kernel ends the processes inside a moment after their parent, and they may write until then.
-fn remove(directory: &Path) -> std::io::Result<()> {
-    let until = Instant::now() + Duration::from_secs(5);
-    loop {
-        match std::fs::remove_dir_all(directory) {
-            Err(error)
-                if error.kind() == ErrorKind::DirectoryNotEmpty && Instant::now() < until =>
-            {
-                std::thread::sleep(Duration::from_millis(20));
-            }
-            removed => return removed,
-        }
+/// Kills `unshare` and waits for the processes inside, which could otherwise create the removed directory again.
+fn end(unshare: &mut Child) -> std::io::Result<()> {
+    let first = procfs::children(unshare.id().cast_signed()).unwrap_or_default();
+    unshare.kill()?;
+    unshare.wait()?;
+
+    // `--kill-child` kills the first process of the namespace, which ends after all the others.
+    let is_alive = |pid: &i32| procfs::Stat::of(*pid).is_some_and(|it| !it.is_dead());
+    let until = Instant::now() + Duration::from_secs(10);
+    while first.iter().any(is_alive) && Instant::now() < until {
+        std::thread::sleep(Duration::from_millis(20));
     }
+    Ok(())
 }
 
 /// The signals that end the demo.
@@ -79,9 +79,7 @@ fn play(
         let interrupted = signals.recv_timeout(Duration::from_millis(20)).is_ok();
         let late = !args.keep && Instant::now() > until;
         if interrupted || late {
-            // `--kill-child`: everything inside ends with it.
-            child.kill()?;
-            child.wait()?;
+            end(&mut child)?;
             let why = if interrupted {
                 "interrupted; everything is cleaned up".to_owned()
             } else {
