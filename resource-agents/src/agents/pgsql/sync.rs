@@ -73,7 +73,7 @@ pub(super) fn name_standbys(session: &Session<'_>) -> Result<bool, Failure> {
         format!("ALTER SYSTEM SET synchronous_standby_names = '{}'", value.replace('\'', "''"));
     // A query of its own, because an interrupted query is repeated.
     let was_set = session.ask(&[SHOW]).is_ok_and(|found| found == value);
-    match session.ask(&[&set, "SELECT pg_reload_conf()"]) {
+    match session.ask(&[set.as_str(), "SELECT pg_reload_conf()"]) {
         Ok(_) if was_set => return Ok(false),
         Ok(_) => {}
         // `allow_alter_system` may be off, or commits that wait may hold every connection.
