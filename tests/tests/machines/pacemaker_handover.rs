@@ -10,9 +10,13 @@ use crate::pair::SERVICE;
 
 const DB: Shop = Shop { name: "db", volume: "/srv", address: SERVICE, port: 3306 };
 
-/// The only change to the imported file. Fewer heartbeats leave the emulated processors to the agents.
+/// Fewer heartbeats leave the emulated processors to the agents.
 const SLOW_HEARTBEAT: &str =
     r"sed -i 's/^  deadtime: .*/  keepalive: 3s\n  warntime: 15s\n  deadtime: 30s/' cluster.yaml";
+
+/// Otherwise a client that waits for a reply at the power cut never learns that its session has ended.
+const RESET_CLIENTS: &str =
+    r"sed -i 's/^    prefer: .*/&\n    reset_connections: always/' cluster.yaml";
 
 const USE_OUR_HANDLERS: &str = r"cp -a /etc/drbd.d /root/drbd.d.pacemaker &&
     sed -i -e 's|/usr/lib/drbd/\(crm-.*-peer\).sh|/usr/lib/crm/\1|' \
@@ -62,7 +66,7 @@ fn hand_over(pair: &mut PacemakerPair) {
     let [alpha, beta] = nodes;
     run(alpha, "cibadmin --query >cib.xml && crm import pacemaker cib.xml >cluster.yaml");
     assert!(run(alpha, "cat cluster.yaml").contains("prefer: [alpha]"));
-    run(alpha, &format!("{SLOW_HEARTBEAT} && crm check cluster.yaml"));
+    run(alpha, &format!("{SLOW_HEARTBEAT} && {RESET_CLIENTS} && crm check cluster.yaml"));
 
     run(alpha, "crm_attribute --name maintenance-mode --update true && crm_resource --wait");
     run(
