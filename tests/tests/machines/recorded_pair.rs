@@ -21,6 +21,10 @@ pub(crate) const GOOD_DISK: &str = "0 24576 linear /dev/vdb 0";
 const EARLY_BOOT: &str = "modprobe -a drbd dm_mod && mount -t debugfs none /sys/kernel/debug && dmesg -n 7 && \
     : >/var/log/crmd.log && { setsid tail -f /var/log/crmd.log >/dev/console 2>&1 & }";
 
+/// The manual asks for this setting beside the generated resource file.
+const REMOVE_HANDLER_TIMEOUT: &str =
+    "sed -i 's/^global {/& cmd-timeout-long 0;/' /etc/drbd.d/global_common.conf && sync";
+
 pub(crate) struct RecordedPair {
     pub(crate) nodes: [Machine; 2],
     pub(crate) client: RecordClient,
@@ -48,6 +52,9 @@ impl RecordedPair {
             records::install_server(node).unwrap();
             node.write_file("/root/note.py", include_str!("replication_note.py")).unwrap();
             node.write_file("/etc/drbd.d/r0.res", &file.text(BACKING)).unwrap();
+            if file == ResourceFile::Ours {
+                node.ok(REMOVE_HANDLER_TIMEOUT).unwrap();
+            }
         }
         pair
     }
