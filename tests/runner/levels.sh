@@ -108,6 +108,13 @@ long() {
 }
 
 # ---------------------------------------------------------------- real daemons in namespaces
+# The nodes start the program for every agent call and status query. Unoptimised, that would be half of their work.
+use_optimised_program() {
+    optimised
+    CRM_PROGRAM=$(realpath "$target/release/crm")
+    export CRM_PROGRAM
+}
+
 # The agents of servers, with the servers themselves.
 servers() { CRM_TEST_REQUIRE_ALL=1 cargo test --test servers -- --ignored --test-threads=3; }
 
@@ -140,8 +147,8 @@ upgrade() {
 
 load() {
     node_packages
-    optimised
-    CRM_PROGRAM=$(realpath "$target/release/crm") cargo test --test namespaces -- --ignored --nocapture load::
+    use_optimised_program
+    cargo test --test namespaces -- --ignored --nocapture load::
 }
 
 standbys() {
@@ -172,6 +179,7 @@ page() {
 postgresql() {
     namespaces_packages
     need pgbackrest pgbackrest patroni patroni python3-etcd /usr/lib/python3/dist-packages/etcd tini tini
+    use_optimised_program
     local version
     for version in 13 14 15 16 17 18; do part "version-$version" tests/postgresql-versions "$version"; done
     part procedures nodes --ignored --nocapture postgresql::procedures postgresql::large postgresql::served
