@@ -13,6 +13,7 @@ mod guarded;
 mod mysql;
 mod pgsql;
 mod pgsql_archive;
+mod pgsql_commit_waits;
 mod pgsql_copies;
 mod pgsql_links;
 mod pgsql_managed_settings;

@@ -3,9 +3,10 @@
 //! The test write of a status check waits for no standby. Later checks look whether it has been
 //! confirmed, so this needs no client and leaves no session waiting.
 
-use std::fs;
 use std::io;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
+
+use serde::{Deserialize, Serialize};
 
 use super::server_state::Position;
 use crate::contract::Call;
@@ -22,12 +23,43 @@ pub(super) struct Awaited {
 }
 
 impl Awaited {
-    /// The standbys for which a commit at this position still waits.
-    fn missing(&self, commit: Position) -> Vec<&str> {
-        let behind = self.standbys.iter().filter(|(_, flushed)| *flushed < Some(commit));
-        let behind = Vec::from_iter(behind.map(|(node, _)| node.as_str()));
-        if self.any && behind.len() < self.standbys.len() { Vec::new() } else { behind }
+    /// The standbys that are known to lack this write.
+    fn lacking(&self, write: &TestWrite) -> Vec<String> {
+        let lacking = self.standbys.iter().filter(|(node, confirmed)| match confirmed {
+            Some(confirmed) => confirmed.0 < write.position,
+            // It may have confirmed the write before it went away.
+            None => write.lacking.contains(node),
+        });
+        lacking.map(|(node, _)| node.clone()).collect()
     }
+
+    fn absent(&self) -> Vec<String> {
+        let absent = self.standbys.iter().filter(|(_, confirmed)| confirmed.is_none());
+        absent.map(|(node, _)| node.clone()).collect()
+    }
+
+    fn holds_up(&self, write: &TestWrite) -> bool {
+        let needed = if self.any { self.standbys.len() } else { 1 };
+        write.lacking.len() >= needed
+    }
+
+    /// The earlier write if a commit would still wait for it, and otherwise the new one.
+    fn write_to_watch(&self, earlier: Option<TestWrite>, new: TestWrite) -> TestWrite {
+        let earlier = earlier.filter(|earlier| earlier.server == new.server);
+        let earlier = earlier.map(|write| TestWrite { lacking: self.lacking(&write), ..write });
+        earlier.filter(|write| self.holds_up(write)).unwrap_or(new)
+    }
+}
+
+/// The test write that later checks look for.
+#[derive(Serialize, Deserialize)]
+struct TestWrite {
+    /// The pid of the server.
+    server: i32,
+    position: u64,
+    time: SystemTime,
+    /// The standbys that were known to lack it at the last check.
+    lacking: Vec<String>,
 }
 
 /// Reports the server as frozen while an earlier test write is unconfirmed. Otherwise notes this one.
@@ -41,34 +73,62 @@ pub(super) fn report(
     if awaited.standbys.is_empty() {
         return state_files::remove(&note);
     }
-    let noted = state_files::load(&note)?.unwrap_or_default();
-    let earlier = noted.strip_prefix(&format!("{pid} ")).and_then(Position::parse);
-    let missing = earlier.map(|commit| awaited.missing(commit)).unwrap_or_default();
-    if missing.is_empty() {
-        return state_files::store(&note, &format!("{pid} {written}"));
-    }
 
-    let waited = fs::metadata(&note)?.modified()?.elapsed().unwrap_or_default();
-    if waited >= PATIENCE {
-        let standbys = missing.join(if awaited.any { " or " } else { " and " });
-        call.channel.attribute("frozen", format!("commits wait for the standby on {standbys}"));
-        call.channel.attribute("frozen_ms", waited.as_millis());
+    let earlier = state_files::load(&note)?.and_then(|text| serde_json::from_str(&text).ok());
+    let time = SystemTime::now();
+    let new = TestWrite { server: pid, position: written.0, time, lacking: awaited.absent() };
+    let write = awaited.write_to_watch(earlier, new);
+    if awaited.holds_up(&write) {
+        let waited = time.duration_since(write.time).unwrap_or_default();
+        if waited >= PATIENCE {
+            let standbys = write.lacking.join(if awaited.any { " or " } else { " and " });
+            call.channel.attribute("frozen", format!("commits wait for the standby on {standbys}"));
+            call.channel.attribute("frozen_ms", waited.as_millis());
+        }
+        call.channel.attribute("recheck_ms", 500);
     }
-    call.channel.attribute("recheck_ms", 500);
-    Ok(())
+    state_files::store(&note, &serde_json::to_string(&write)?)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    /// Runs one check for each pair of positions that `b` and `c` have confirmed. The checks write at
+    /// 10, 20 and so on. Returns the position of the write that waits at the end.
+    fn waiting(any: bool, checks: &[[Option<u64>; 2]]) -> Option<u64> {
+        let (mut watched, mut waits) = (None, None);
+        for (confirmed, position) in checks.iter().zip((10..).step_by(10)) {
+            let nodes = ["b", "c"].map(str::to_owned).into_iter();
+            let standbys = nodes.zip(confirmed.map(|it| it.map(Position))).collect();
+            let awaited = Awaited { standbys, any };
+            let time = SystemTime::UNIX_EPOCH;
+            let new = TestWrite { server: 1, position, time, lacking: awaited.absent() };
+            let write = awaited.write_to_watch(watched, new);
+            waits = awaited.holds_up(&write).then_some(write.position);
+            watched = Some(write);
+        }
+        waits
+    }
+
+    const STREAMING: [Option<u64>; 2] = [Some(5), Some(5)];
+
     #[test]
     fn a_commit_waits_for_all_standbys_or_for_the_first() {
-        let standbys = vec![("b".to_owned(), Some(Position(20))), ("c".to_owned(), None)];
-        let mut awaited = Awaited { standbys, any: false };
-        assert_eq!(awaited.missing(Position(20)), ["c"]);
-        awaited.any = true;
-        assert_eq!(awaited.missing(Position(20)), [""; 0]);
-        assert_eq!(awaited.missing(Position(21)), ["b", "c"]);
+        assert_eq!(waiting(false, &[STREAMING, [Some(10), Some(10)]]), None);
+        assert_eq!(waiting(false, &[STREAMING, [Some(10), Some(9)]]), Some(10));
+        assert_eq!(waiting(true, &[STREAMING, [Some(10), Some(9)]]), None);
+        assert_eq!(waiting(true, &[STREAMING, [Some(9), Some(9)]]), Some(10));
+    }
+
+    #[test]
+    fn the_wait_for_an_absent_standby_counts_from_the_check_that_missed_it() {
+        assert_eq!(waiting(false, &[STREAMING, [Some(10), None]]), Some(20));
+        assert_eq!(waiting(false, &[STREAMING, [Some(10), None], [Some(20), None]]), Some(20));
+    }
+
+    #[test]
+    fn the_wait_for_a_hanging_standby_goes_on_when_its_connection_ends() {
+        assert_eq!(waiting(false, &[STREAMING, [Some(10), Some(5)], [Some(20), None]]), Some(10));
     }
 }
