@@ -157,9 +157,9 @@ impl Site {
             let (before, since) = (self.reported(), Instant::now());
             self.suffer(fault, &load);
 
-            let gaps = load.gaps(since).into_iter();
-            let felt: Duration = gaps.filter(|gap| *gap > Duration::from_secs(1)).sum();
-            let felt = felt.max(load.gap(since));
+            let mut gaps = load.gaps(since);
+            gaps.retain(|gap| *gap > Duration::from_secs(1));
+            let felt = load.gap(since).max(gaps.iter().sum());
             let after = self.reported();
             let reported =
                 after[0].saturating_sub(before[0]).max(after[1].saturating_sub(before[1]));
@@ -167,7 +167,7 @@ impl Site {
             say(&line);
             let may_pass_unseen = felt <= Duration::from_secs(3) && reported <= felt;
             if felt.abs_diff(reported) > TOLERANCE && !may_pass_unseen {
-                wrong.push(line);
+                wrong.push(format!("{line}; the client's pauses were {gaps:.1?}"));
             }
         }
 
