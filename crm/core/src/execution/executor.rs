@@ -8,7 +8,7 @@ use super::health_check::Alternative;
 use super::next_step::{self, Step};
 use super::order::{Ties, review_order};
 use super::outputs::Outputs;
-use super::resource::Open;
+use super::resource::{Open, ResourceState};
 use super::validation::{Planned, Restart};
 use super::{ExecuteInput, ExecuteOutput, Want};
 use crate::data::data_report::{CheckRequest, DataReport};
@@ -319,15 +319,24 @@ impl<R: Rules> Executor<R> {
                 }
             }
             ExecuteInput::Changed { group, resource, what: _ } => {
-                let state = self.groups.get_mut(&group);
-                let changed = state
-                    .and_then(|group| group.resources.iter_mut().find(|r| r.spec.id == resource));
-                if let Some(changed) = changed {
+                if let Some(changed) = self.resource_mut(&group, &resource) {
                     changed.hint(now);
+                }
+            }
+            ExecuteInput::Observed { group, resource, works } => {
+                match self.resource_mut(&group, &resource) {
+                    Some(observed) if works => observed.worked_until = Some(now),
+                    // The check does not tell since when the resource has been failing.
+                    Some(observed) => observed.check_soon(now),
+                    None => {}
                 }
             }
         }
         self.settle(now);
+    }
+
+    fn resource_mut(&mut self, group: &GroupId, id: &ResourceId) -> Option<&mut ResourceState> {
+        self.groups.get_mut(group)?.resources.iter_mut().find(|resource| resource.spec.id == *id)
     }
 
     /// The deadline has come, or may have.

@@ -55,6 +55,8 @@ pub enum ExecuteInput {
     Finished { op: OpId, result: OpResult },
     Changed { group: GroupId, resource: ResourceId, what: String },
     Checked { run: CheckRun, health: Health },
+    // The result of a status check that a replica controller has run by itself.
+    Observed { group: GroupId, resource: ResourceId, works: bool },
 }
 
 /// A request from the executor.

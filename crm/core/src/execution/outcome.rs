@@ -36,7 +36,7 @@ impl GroupState {
     ) {
         if open.validates {
             if open.hinted {
-                self.resources[i].hint(now);
+                self.resources[i].check_soon(now);
             }
             return self.validation_ended(now, &open, result, duties);
         }
@@ -64,7 +64,7 @@ impl GroupState {
         let started = open.action == Action::Start && resource.phase == ResourcePhase::Running;
         match (open.hinted, started) {
             (true, true) => resource.hint_of_start(now),
-            (true, false) => resource.hint(now),
+            (true, false) => resource.check_soon(now),
             (false, _) => {}
         }
         if open.action == Action::Stop {

@@ -132,6 +132,11 @@ impl ResourceState {
             // A check that is still open may have been hanging.
             self.worked_until = Some(self.open.as_ref().map_or(now, |open| open.since));
         }
+        self.check_soon(now);
+    }
+
+    /// Checks at once, or when the open call has ended. After false alarms, it waits a little.
+    pub(super) fn check_soon(&mut self, now: Time) {
         if let Some(open) = &mut self.open {
             open.hinted = true;
             return;

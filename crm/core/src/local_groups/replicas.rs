@@ -145,11 +145,9 @@ impl<R: Rules> LocalGroups<R> {
     ) -> bool {
         let input = match output {
             ControllerOutput::Answer(op, result) => Ok(ExecuteInput::Finished { op, result }),
-            ControllerOutput::Doubt => Ok(ExecuteInput::Changed {
-                group: group.clone(),
-                resource: SERVER.into(),
-                what: "a look has failed".to_owned(),
-            }),
+            ControllerOutput::Observed { works } => {
+                Ok(ExecuteInput::Observed { group: group.clone(), resource: SERVER.into(), works })
+            }
             ControllerOutput::Run(operation) => Err(Output::Run(operation)),
             ControllerOutput::Cancel(op) => Err(Output::Cancel { op }),
             ControllerOutput::Event(event) => Err(Output::Event(event.node(&env.id))),

@@ -27,6 +27,8 @@ pub(super) struct Bench<R: Rules> {
     open: BTreeMap<String, OpId>,
     /// Those that were probes, in order.
     pub(super) probes: Vec<String>,
+    /// How long the condition had lasted at the last event of each kind.
+    pub(super) lasted: BTreeMap<String, Option<Span>>,
 }
 
 /// Runs a script from a fresh executor; each line must give exactly what it says.
@@ -49,8 +51,8 @@ pub(super) const UP: &str = "
 
 impl<R: Rules> Bench<R> {
     pub(super) fn new() -> Bench<R> {
-        let (open, probes) = (BTreeMap::new(), Vec::new());
-        Bench { executor: Executor::new(), now: Time(1_000_000_000), open, probes }
+        let (open, probes, lasted) = (BTreeMap::new(), Vec::new(), BTreeMap::new());
+        Bench { executor: Executor::new(), now: Time(1_000_000_000), open, probes, lasted }
     }
 
     pub(super) fn check(&mut self, script: &str) {
@@ -108,6 +110,11 @@ impl<R: Rules> Bench<R> {
             ["changed", resource] => {
                 let (group, resource) = (GroupId::new("g"), (*resource).into());
                 let input = ExecuteInput::Changed { group, resource, what: "test".into() };
+                self.executor.handle(now, input);
+            }
+            ["observed", resource, verdict] => {
+                let (group, resource) = (GroupId::new("g"), (*resource).into());
+                let input = ExecuteInput::Observed { group, resource, works: *verdict == "works" };
                 self.executor.handle(now, input);
             }
             ["check", run, verdict] => {
@@ -170,7 +177,10 @@ impl<R: Rules> Bench<R> {
                 ExecuteOutput::StartCheck(order) => format!("check {}", order.run.0),
                 ExecuteOutput::StopCheck { run } => format!("uncheck {}", run.0),
                 ExecuteOutput::Unwatch { resource, .. } => format!("unwatch {resource}"),
-                ExecuteOutput::Event(event) => format!("!{}", event.kind),
+                ExecuteOutput::Event(event) => {
+                    self.lasted.insert(event.kind.to_string(), event.lasted);
+                    format!("!{}", event.kind)
+                }
             });
         }
     }

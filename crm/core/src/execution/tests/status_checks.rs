@@ -2,6 +2,7 @@
 
 use super::script::{UP, check, cluster};
 use crate::model::AgentClass;
+use crate::types::time::Span;
 use std::sync::Arc;
 
 #[test]
@@ -11,6 +12,20 @@ fn maintenance_keeps_checking_resources_that_should_stop() {
          want stop => !group-stopping
          changed b => b status",
     );
+}
+
+#[test]
+fn a_failure_dates_from_the_last_good_check_whoever_has_run_it() {
+    let mut bench = check(UP);
+    bench.check(
+        "+1s =>
+         observed c works =>
+         +2s =>
+         observed c fails => c status
+         +50ms =>",
+    );
+    bench.step("c status not-running");
+    assert_eq!(bench.lasted["resource-failed"], Some(Span::millis(2050)));
 }
 
 #[test]

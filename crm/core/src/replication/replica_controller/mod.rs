@@ -108,8 +108,10 @@ pub(crate) enum ControllerOutput {
     Cancel(OpId),
     /// The end of an operation of the executor.
     Answer(OpId, OpResult),
-    /// The executor should look at the primary.
-    Doubt,
+    /// The result of a status check of the primary that the executor has not asked for.
+    Observed {
+        works: bool,
+    },
     Event(Event),
 }
 

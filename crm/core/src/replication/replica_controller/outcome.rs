@@ -127,10 +127,11 @@ impl ReplicaController {
                 _ => {}
             }
             self.answer(result);
-        } else if orders.phase == GroupPhase::Running
-            && (self.server() != Server::Primary || self.rollback.is_some())
-        {
-            self.outputs.push_back(ControllerOutput::Doubt);
+        } else if orders.phase == GroupPhase::Running {
+            let works = self.server() == Server::Primary && self.rollback.is_none();
+            if !works || !call.cancelled {
+                self.outputs.push_back(ControllerOutput::Observed { works });
+            }
         }
     }
 
