@@ -3,7 +3,7 @@
 use std::fs;
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use crate::common::{Answer, Resource, isolated, tool, wait_for};
@@ -31,6 +31,13 @@ pub(crate) fn as_postgres(program: &str, words: &[&str]) -> Command {
     command.args(["-u", "postgres", "--"]).arg(programs().join(program)).args(words);
     command.current_dir("/").stdin(Stdio::null()).env("LC_ALL", "C");
     command
+}
+
+/// Starts a client in the background.
+pub(crate) fn client(directory: &Path, program: &str, port: &str, words: &[&str]) -> Child {
+    let mut command = as_postgres(program, words);
+    command.env("PGHOST", directory.join("sockets")).env("PGPORT", port);
+    command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("a client")
 }
 
 /// A new database whose sockets are in `directory`.

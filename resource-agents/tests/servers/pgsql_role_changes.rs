@@ -1,19 +1,11 @@
 //! `pgsql`: other clients of the servers cannot hold up a change of roles, and a limit is no reason for one.
 
 use std::fs;
-use std::path::Path;
-use std::process::{Child, Stdio};
 
 use crate::common::{isolated, tool, wait_for};
-use crate::pgsql::{as_postgres, freeze, version};
+use crate::pgsql::{as_postgres, client, freeze, version};
 use crate::pgsql_managed_settings::{managed, optional};
 use crate::pgsql_pair::{Pair, attribute};
-
-fn client(directory: &Path, program: &str, port: &str, words: &[&str]) -> Child {
-    let mut command = as_postgres(program, words);
-    command.env("PGHOST", directory.join("sockets")).env("PGPORT", port);
-    command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("a client")
-}
 
 #[test]
 #[ignore = "needs postgresql: tests/run namespaces"]

@@ -1,19 +1,24 @@
 //! Finds out whether a client's commit would hang, because the standbys do not confirm it.
 //!
 //! The test write of a status check waits for no standby. Later checks look whether it has been
-//! confirmed, so this needs no client and leaves no session waiting.
+//! confirmed, so this needs no client and leaves no session waiting. Waiting commits keep their
+//! connections, so the server may soon refuse the check. The titles of its processes then tell.
 
 use std::io;
+use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use serde::{Deserialize, Serialize};
 
+use super::process_titles;
 use super::server_state::Position;
 use crate::contract::Call;
 use crate::shared::state_files;
 
 /// A standby may take this long for a confirmation.
 const PATIENCE: Duration = Duration::from_secs(1);
+/// The extension of the file that holds the watched write.
+const NOTE: &str = "unconfirmed";
 
 /// The standbys for which commits wait, each with the position that it has confirmed if it streams.
 pub(super) struct Awaited {
@@ -47,7 +52,8 @@ impl Awaited {
     fn write_to_watch(&self, earlier: Option<TestWrite>, new: TestWrite) -> TestWrite {
         let earlier = earlier.filter(|earlier| earlier.server == new.server);
         let earlier = earlier.map(|write| TestWrite { lacking: self.lacking(&write), ..write });
-        earlier.filter(|write| self.holds_up(write)).unwrap_or(new)
+        let write = earlier.filter(|write| self.holds_up(write)).unwrap_or(new);
+        TestWrite { held_up: self.holds_up(&write), ..write }
     }
 }
 
@@ -60,6 +66,26 @@ struct TestWrite {
     time: SystemTime,
     /// The standbys that were known to lack it at the last check.
     lacking: Vec<String>,
+    /// The server itself showed at the last check that a commit would wait for it.
+    #[serde(default)]
+    held_up: bool,
+}
+
+impl TestWrite {
+    fn new(server: i32, position: Position, lacking: Vec<String>) -> TestWrite {
+        TestWrite { server, position: position.0, time: SystemTime::now(), lacking, held_up: false }
+    }
+
+    /// Stands for the oldest commit that waits. It continues the earlier wait, unless that may have ended.
+    fn after(self, earlier: Option<TestWrite>) -> TestWrite {
+        let continued = earlier.filter(|earlier| {
+            earlier.server == self.server && (earlier.held_up || self.position <= earlier.position)
+        });
+        match continued {
+            Some(earlier) => TestWrite { time: earlier.time, ..self },
+            None => self,
+        }
+    }
 }
 
 /// Reports the server as frozen while an earlier test write is unconfirmed. Otherwise notes this one.
@@ -69,25 +95,44 @@ pub(super) fn report(
     written: Position,
     awaited: &Awaited,
 ) -> io::Result<()> {
-    let note = state_files::path(&call.context, "unconfirmed")?;
+    let note = state_files::path(&call.context, NOTE)?;
     if awaited.standbys.is_empty() {
         return state_files::remove(&note);
     }
 
-    let earlier = state_files::load(&note)?.and_then(|text| serde_json::from_str(&text).ok());
-    let time = SystemTime::now();
-    let new = TestWrite { server: pid, position: written.0, time, lacking: awaited.absent() };
-    let write = awaited.write_to_watch(earlier, new);
-    if awaited.holds_up(&write) {
-        let waited = time.duration_since(write.time).unwrap_or_default();
-        if waited >= PATIENCE {
-            let standbys = write.lacking.join(if awaited.any { " or " } else { " and " });
-            call.channel.attribute("frozen", format!("commits wait for the standby on {standbys}"));
-            call.channel.attribute("frozen_ms", waited.as_millis());
-        }
-        call.channel.attribute("recheck_ms", 500);
+    let new = TestWrite::new(pid, written, awaited.absent());
+    let write = awaited.write_to_watch(load(&note)?, new);
+    if write.held_up {
+        let standbys = write.lacking.join(if awaited.any { " or " } else { " and " });
+        report_wait(call, &write, &format!("commits wait for the standby on {standbys}"));
     }
     state_files::store(&note, &serde_json::to_string(&write)?)
+}
+
+/// For a server that refuses the check. The oldest commit of a client takes the place of the test write.
+pub(super) fn report_from_titles(call: &Call, pid: i32) -> io::Result<()> {
+    let note = state_files::path(&call.context, NOTE)?;
+    let Some(oldest) = process_titles::oldest_waiting_commit(pid) else {
+        return state_files::remove(&note);
+    };
+
+    let standbys = call.context.roles.sync.clone();
+    let write = TestWrite::new(pid, oldest, standbys).after(load(&note)?);
+    report_wait(call, &write, "commits wait for a standby");
+    state_files::store(&note, &serde_json::to_string(&write)?)
+}
+
+fn load(note: &Path) -> io::Result<Option<TestWrite>> {
+    Ok(state_files::load(note)?.and_then(|text| serde_json::from_str(&text).ok()))
+}
+
+fn report_wait(call: &Call, write: &TestWrite, reason: &str) {
+    let waited = write.time.elapsed().unwrap_or_default();
+    if waited >= PATIENCE {
+        call.channel.attribute("frozen", reason);
+        call.channel.attribute("frozen_ms", waited.as_millis());
+    }
+    call.channel.attribute("recheck_ms", 500);
 }
 
 #[cfg(test)]
@@ -102,10 +147,9 @@ mod tests {
             let nodes = ["b", "c"].map(str::to_owned).into_iter();
             let standbys = nodes.zip(confirmed.map(|it| it.map(Position))).collect();
             let awaited = Awaited { standbys, any };
-            let time = SystemTime::UNIX_EPOCH;
-            let new = TestWrite { server: 1, position, time, lacking: awaited.absent() };
+            let new = TestWrite::new(1, Position(position), awaited.absent());
             let write = awaited.write_to_watch(watched, new);
-            waits = awaited.holds_up(&write).then_some(write.position);
+            waits = write.held_up.then_some(write.position);
             watched = Some(write);
         }
         waits
@@ -130,5 +174,21 @@ mod tests {
     #[test]
     fn the_wait_for_a_hanging_standby_goes_on_when_its_connection_ends() {
         assert_eq!(waiting(false, &[STREAMING, [Some(10), Some(5)], [Some(20), None]]), Some(10));
+    }
+
+    #[test]
+    fn a_clients_commit_continues_only_a_wait_that_cannot_have_ended() {
+        let continues = |server, position, held_up| {
+            let time = SystemTime::UNIX_EPOCH;
+            let earlier =
+                TestWrite { time, held_up, ..TestWrite::new(1, Position(10), Vec::new()) };
+            let write = TestWrite::new(server, Position(position), Vec::new()).after(Some(earlier));
+            assert!(!write.held_up, "a busy server would stay frozen");
+            write.time == time
+        };
+        assert!(continues(1, 10, false));
+        assert!(continues(1, 11, true));
+        assert!(!continues(1, 11, false));
+        assert!(!continues(2, 10, true));
     }
 }

@@ -37,6 +37,7 @@ mod new_copy;
 mod own_files;
 mod peers;
 mod pid_file;
+mod process_titles;
 mod programs;
 mod promote;
 mod psql;

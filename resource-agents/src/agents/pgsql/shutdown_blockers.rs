@@ -11,8 +11,8 @@ use nix::sys::signal::Signal;
 use super::Instance;
 use super::control_file::ControlFile;
 use super::pid_file::PidFile;
+use super::process_titles::children;
 use crate::contract::deadline::{Deadline, PROBE_TIMEOUT};
-use crate::shared::procfs::{self, Stat};
 use crate::shared::tracked_processes::Process;
 use crate::supervised::stop;
 
@@ -57,12 +57,6 @@ pub(super) fn end(
             stop::signal(&archiver.map(|(pid, _)| *pid).collect::<Vec<_>>(), Signal::SIGTERM);
         }
     }
-}
-
-fn children(server: i32) -> Vec<(i32, String)> {
-    let all = procfs::living().unwrap_or_default().into_iter();
-    let title = |stat: Stat| Some((stat.pid, procfs::read(stat.directory().join("cmdline")).ok()?));
-    all.filter(|stat| stat.parent == server).filter_map(title).collect()
 }
 
 /// The words of a title after `postgres:` and the cluster's name.

@@ -3,6 +3,7 @@
 use super::client::{Answer, Connection};
 use super::launch::{self, Launch};
 use super::pid_file::PidFile;
+use super::process_titles::recovers;
 use super::servers::{self, Found};
 use super::session::Session;
 use super::side_directory::SideDirectory;
@@ -161,34 +162,5 @@ impl Readiness for Answers<'_> {
     }
 }
 
-/// The segment of the log that a recovery has reached: its process shows it in its title.
-pub(super) fn recovers(server: i32) -> Option<String> {
-    let children = procfs::living().ok()?.into_iter().filter(|stat| stat.parent == server);
-    children
-        .filter_map(|stat| procfs::read(format!("/proc/{}/cmdline", stat.pid)).ok())
-        .find_map(|title| reached(&title))
-}
-
-fn reached(title: &str) -> Option<String> {
-    let (_, rest) = title.split_once("startup")?;
-    let segment = rest.split_once("recovering ")?.1;
-    let segment: String = segment.chars().take_while(char::is_ascii_hexdigit).collect();
-    (!segment.is_empty()).then_some(segment)
-}
-
 /// A recovery takes seconds to hours.
 const POLL_INTERVAL: std::time::Duration = std::time::Duration::from_millis(200);
-
-#[cfg(test)]
-mod tests {
-    use super::reached;
-
-    #[test]
-    fn the_progress_of_a_recovery_is_in_a_title() {
-        let title = "postgres: 15/main: startup recovering 000000010000000000000005\0\0";
-        assert_eq!(reached(title).as_deref(), Some("000000010000000000000005"));
-        for other in ["postgres: startup ", "postgres: checkpointer ", "", "startup recovering "] {
-            assert_eq!(reached(other), None, "{other}");
-        }
-    }
-}

@@ -2,11 +2,11 @@
 
 use super::client::{Answer, Connection};
 use super::disk_health::{self, Disk};
+use super::process_titles::recovers;
 use super::server_state::{Position, QUERY, ServerState, WRITE};
 use super::servers::{self, Found};
 use super::session::Session;
 use super::side_directory::SideDirectory;
-use super::start::recovers;
 use super::{
     Instance, archive, cancelled_waits, client_addresses, commit_waits, init_checks, login_fault,
     managed_settings, replica_report, restore_command, server_log, slot_space, standby_limits,
@@ -224,6 +224,11 @@ fn refused(call: &Call, pid: i32, text: &str, warnings: &mut Vec<String>) -> Out
     warnings.push(format!(
         "it refuses the status check: {text}; see `max_connections`, `login` and `passfile`"
     ));
+    if is_managed(call)
+        && let Err(error) = commit_waits::report_from_titles(call, pid)
+    {
+        warnings.push(format!("it is not known whether commits wait: {error}"));
+    }
     healthy(call, pid)
 }
 
