@@ -323,11 +323,13 @@ impl<R: Rules> Executor<R> {
                     changed.hint(now);
                 }
             }
-            ExecuteInput::Observed { group, resource, works } => {
+            ExecuteInput::Observed { group, resource, began, works } => {
                 match self.resource_mut(&group, &resource) {
-                    Some(observed) if works => observed.worked_until = Some(now),
-                    // The check does not tell since when the resource has been failing.
-                    Some(observed) => observed.check_soon(now),
+                    Some(observed) if works => observed.failure_time.worked(now),
+                    Some(observed) => {
+                        observed.failure_time.check_failed(began);
+                        observed.check_soon(now);
+                    }
                     None => {}
                 }
             }

@@ -35,8 +35,8 @@ impl GroupState {
             }
             _ => reason,
         };
-        // Its outage counts from its last good answer.
-        let lasted = resource.worked_until.map(|at| Span::millis(now.since(at).as_millis()));
+        let lasted =
+            resource.failure_time.estimate().map(|at| Span::millis(now.since(at).as_millis()));
         let (group, resource) = (self.id.clone(), id.clone());
         duties.event(Event {
             lasted,

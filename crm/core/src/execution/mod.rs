@@ -11,6 +11,7 @@ mod everywhere;
 mod executor;
 mod external_fault;
 mod failure;
+mod failure_time;
 mod frozen;
 mod group;
 mod health_check;
@@ -37,6 +38,7 @@ pub(crate) use validation::Restart;
 use crate::data::checks::{CheckOrder, CheckRun, Health};
 use crate::data::operation::{OpResult, Operation};
 use crate::types::id::{GroupId, OpId, ResourceId};
+use crate::types::time::Time;
 
 /// The state that the node's record wants for a group here.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -56,7 +58,7 @@ pub enum ExecuteInput {
     Changed { group: GroupId, resource: ResourceId, what: String },
     Checked { run: CheckRun, health: Health },
     // The result of a status check that a replica controller has run by itself.
-    Observed { group: GroupId, resource: ResourceId, works: bool },
+    Observed { group: GroupId, resource: ResourceId, began: Time, works: bool },
 }
 
 /// A request from the executor.

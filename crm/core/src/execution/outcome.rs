@@ -41,6 +41,11 @@ impl GroupState {
             return self.validation_ended(now, &open, result, duties);
         }
         let is_status = open.action == Action::Status && !open.cancelled;
+        let is_good =
+            |it: &OpResult| matches!(it.outcome, OpOutcome::Done | OpOutcome::RunningPromoted);
+        if is_status && !is_good(result) {
+            self.resources[i].failure_time.check_failed(open.since);
+        }
         if is_status && self.excuse_status(now, i, result, duties) {
             return;
         }
@@ -56,8 +61,8 @@ impl GroupState {
         self.update_frozen(now, i, duties);
 
         let resource = &mut self.resources[i];
-        if matches!(result.outcome, OpOutcome::Done | OpOutcome::RunningPromoted) {
-            resource.worked_until = Some(now);
+        if is_good(result) {
+            resource.failure_time.worked(now);
         }
         resource.read_peers(&open, result);
         resource.check_when_asked(now, result);

@@ -1,6 +1,7 @@
 //! The state of one resource on this node.
 
 use super::external_fault::ExternalFaults;
+use super::failure_time::FailureTime;
 use super::health_check::HealthCheck;
 use super::replicated_data::{DataState, SAME_SETTINGS};
 use crate::data::data_report::CheckRequest;
@@ -45,9 +46,7 @@ pub(super) struct ResourceState {
     pub(super) look_at: Time,
     /// When the last status ended.
     pub(super) looked: Option<Time>,
-    /// Until when it is known to have worked: its last good answer, or the event that reported a
-    /// change since.
-    pub(super) worked_until: Option<Time>,
+    pub(super) failure_time: FailureTime,
     /// Events in a row that led to a status which found nothing new.
     pub(super) false_alarms: u32,
     /// Answers of `status` in a row that said neither running nor stopped.
@@ -126,7 +125,7 @@ impl ResourceState {
             open: None,
             look_at: now,
             looked: None,
-            worked_until: None,
+            failure_time: FailureTime::default(),
             false_alarms: 0,
             doubts: 0,
             unsure: false,

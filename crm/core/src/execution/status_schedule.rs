@@ -130,7 +130,7 @@ impl ResourceState {
     pub(super) fn hint(&mut self, now: Time) {
         if self.doubts == 0 {
             // A check that is still open may have been hanging.
-            self.worked_until = Some(self.open.as_ref().map_or(now, |open| open.since));
+            self.failure_time.changed(self.open.as_ref().map_or(now, |open| open.since));
         }
         self.check_soon(now);
     }

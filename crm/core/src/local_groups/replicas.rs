@@ -145,9 +145,12 @@ impl<R: Rules> LocalGroups<R> {
     ) -> bool {
         let input = match output {
             ControllerOutput::Answer(op, result) => Ok(ExecuteInput::Finished { op, result }),
-            ControllerOutput::Observed { works } => {
-                Ok(ExecuteInput::Observed { group: group.clone(), resource: SERVER.into(), works })
-            }
+            ControllerOutput::Observed { began, works } => Ok(ExecuteInput::Observed {
+                group: group.clone(),
+                resource: SERVER.into(),
+                began,
+                works,
+            }),
             ControllerOutput::Run(operation) => Err(Output::Run(operation)),
             ControllerOutput::Cancel(op) => Err(Output::Cancel { op }),
             ControllerOutput::Event(event) => Err(Output::Event(event.node(&env.id))),

@@ -114,7 +114,9 @@ impl<R: Rules> Bench<R> {
             }
             ["observed", resource, verdict] => {
                 let (group, resource) = (GroupId::new("g"), (*resource).into());
-                let input = ExecuteInput::Observed { group, resource, works: *verdict == "works" };
+                // The check has taken a second.
+                let (began, works) = (now - Span::secs(1), *verdict == "works");
+                let input = ExecuteInput::Observed { group, resource, began, works };
                 self.executor.handle(now, input);
             }
             ["check", run, verdict] => {

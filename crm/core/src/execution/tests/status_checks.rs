@@ -15,7 +15,7 @@ fn maintenance_keeps_checking_resources_that_should_stop() {
 }
 
 #[test]
-fn a_failure_dates_from_the_last_good_check_whoever_has_run_it() {
+fn a_failure_dates_from_between_two_checks_whoever_has_run_them() {
     let mut bench = check(UP);
     bench.check(
         "+1s =>
@@ -25,7 +25,21 @@ fn a_failure_dates_from_the_last_good_check_whoever_has_run_it() {
          +50ms =>",
     );
     bench.step("c status not-running");
-    assert_eq!(bench.lasted["resource-failed"], Some(Span::millis(2050)));
+    assert_eq!(bench.lasted["resource-failed"], Some(Span::millis(1550)));
+}
+
+#[test]
+fn a_failure_dates_from_its_event_or_from_between_two_polls() {
+    let lasted = |script: &str| {
+        let mut bench = check("");
+        bench.executor.configure(bench.now, &cluster("g: a"));
+        bench.check(&format!("{RUNS}\n a status done =>\n {script}"));
+        bench.step("a status not-running");
+        bench.lasted["resource-failed"]
+    };
+    let poll = "+10s => a status\n +1s =>\n a status failed => a status";
+    assert_eq!(lasted(poll), Some(Span::secs(6)));
+    assert_eq!(lasted("+8s =>\n changed a => a status\n +1s =>"), Some(Span::secs(1)));
 }
 
 #[test]

@@ -110,6 +110,7 @@ pub(crate) enum ControllerOutput {
     Answer(OpId, OpResult),
     /// The result of a status check of the primary that the executor has not asked for.
     Observed {
+        began: Time,
         works: bool,
     },
     Event(Event),
@@ -120,6 +121,7 @@ pub(crate) enum ControllerOutput {
 struct OpenCall {
     op: OpId,
     action: Action,
+    began: Time,
     /// It serves the operation of the executor.
     asked: bool,
     cancelled: bool,

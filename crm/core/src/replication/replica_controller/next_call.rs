@@ -282,6 +282,7 @@ impl ReplicaController {
         self.open = Some(OpenCall {
             op,
             action,
+            began: orders.now,
             asked,
             cancelled: false,
             urgent,

@@ -130,7 +130,7 @@ impl ReplicaController {
         } else if orders.phase == GroupPhase::Running {
             let works = self.server() == Server::Primary && self.rollback.is_none();
             if !works || !call.cancelled {
-                self.outputs.push_back(ControllerOutput::Observed { works });
+                self.outputs.push_back(ControllerOutput::Observed { began: call.began, works });
             }
         }
     }
