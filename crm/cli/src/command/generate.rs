@@ -99,8 +99,12 @@ mod tests {
             let typed = format!("{typed} {}", subcommand.get_name());
             let mut plain = subcommand.clone().bin_name(&typed).term_width(110);
             let help = plain.render_help().to_string();
-            let lines: Vec<&str> = help.trim_end().lines().map(str::trim_end).collect();
-            page.push_str(&format!("\n## {typed}\n\n```text\n{}\n```\n", lines.join("\n")));
+            let lines = help.trim_end().lines().map(str::trim_end);
+            // The head of the page names this option once.
+            let lines: Vec<&str> = lines.filter(|line| !line.starts_with("  -h, --help")).collect();
+            let text = format!("{}\n", lines.join("\n")).replace("\nOptions:\n\n", "\n");
+            let text = text.strip_suffix("\nOptions:\n").unwrap_or(&text);
+            page.push_str(&format!("\n## {typed}\n\n```text\n{text}```\n"));
             sections(subcommand, &typed, page);
         }
     }
