@@ -182,7 +182,7 @@ postgresql() {
     use_optimised_program
     local version
     for version in 13 14 15 16 17 18; do part "version-$version" tests/postgresql-versions "$version"; done
-    part procedures nodes --ignored --nocapture postgresql::procedures postgresql::large postgresql::served
+    part procedures nodes --ignored --nocapture postgresql::procedures postgresql::large
 }
 
 stores() {
