@@ -110,7 +110,9 @@ fn events_are_numbered_stamped_and_followed() {
     let stop = crm_core::data::command::Command::Stop { group: "g".into() };
     machine.client().request(Request::Command(Box::new(stop))).expect("answered");
     let found = stream.find(|event| event.as_ref().is_ok_and(|e| e.event.kind == "operator"));
-    assert!(found.is_some_and(|event| event.is_ok_and(|e| e.event.text.contains("root"))));
+    let text = found.expect("the operator's event").expect("readable").event.text;
+    let user = nix::unistd::User::from_uid(nix::unistd::geteuid()).expect("the list of users");
+    assert!(text.starts_with(user.as_ref().map_or("unknown", |it| &it.name)), "{text}");
 }
 
 #[test]

@@ -5,25 +5,30 @@
 use crate::support::{self, Machine};
 use crm_core::data::packet::GroupPhase;
 use crm_core::data::status::{NodeState, Status};
+use crm_test_support::may_run_as_root;
 use std::fs;
 use std::time::Duration;
 
-/// Resident memory in KiB, processor time in clock ticks, open descriptors.
-fn cost(pid: i32) -> (u64, u64, usize) {
+/// Only root may list them, because the daemon protects its memory from its own user.
+fn descriptors(pid: i32) -> usize {
+    // An agent call holds descriptors briefly, but a leaked one shows in every count.
+    let counts = (0..20).map(|_| {
+        std::thread::sleep(Duration::from_millis(10));
+        fs::read_dir(format!("/proc/{pid}/fd")).expect("fd").count()
+    });
+    counts.min().expect("a count")
+}
+
+/// Resident memory in KiB, and processor time in clock ticks.
+fn cost(pid: i32) -> (u64, u64) {
     let status = fs::read_to_string(format!("/proc/{pid}/status")).expect("status");
     let resident = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).expect("VmRSS");
     let stat = fs::read_to_string(format!("/proc/{pid}/stat")).expect("stat");
     let fields: Vec<&str> =
         stat.rsplit_once(')').map_or(Vec::new(), |(_, rest)| rest.split_whitespace().collect());
     let ticks = |place: usize| fields[place].parse::<u64>().expect("number");
-    // An agent call holds descriptors briefly, but a leaked one shows in every count.
-    let counts = (0..20).map(|_| {
-        std::thread::sleep(Duration::from_millis(10));
-        fs::read_dir(format!("/proc/{pid}/fd")).expect("fd").count()
-    });
-    let descriptors = counts.min().expect("a count");
     let resident = resident.trim().trim_end_matches(" kB").parse().expect("number");
-    (resident, ticks(11) + ticks(12), descriptors)
+    (resident, ticks(11) + ticks(12))
 }
 
 #[test]
@@ -50,14 +55,14 @@ fn i10_an_idle_pair_neither_grows_nor_logs() {
     let last = alpha.client().stream(None, false).expect("events").last();
     let last = last.expect("an event").expect("readable");
     support::wait_until("the last event in the log", || alpha.log().contains(&last.event.text));
+    let descriptors_before = may_run_as_root().then(|| descriptors(alpha.pid()));
     let (lines, before) = (alpha.log().lines().count(), cost(alpha.pid()));
     std::thread::sleep(Duration::from_secs(seconds));
     let after = cost(alpha.pid());
     println!(
-        "resident {} KiB, {} ms of processor time in {seconds} s, {} descriptors",
+        "resident {} KiB, {} ms of processor time in {seconds} s",
         after.0,
-        (after.1 - before.1) * 10,
-        after.2
+        (after.1 - before.1) * 10
     );
     assert_eq!(
         alpha.log().lines().count(),
@@ -65,7 +70,9 @@ fn i10_an_idle_pair_neither_grows_nor_logs() {
         "a steady cluster logs nothing\n{}",
         alpha.log()
     );
-    assert_eq!(after.2, before.2, "descriptors");
+    if let Some(before) = descriptors_before {
+        assert_eq!(descriptors(alpha.pid()), before, "descriptors");
+    }
     assert!(after.0 < before.0 + 512, "memory grew from {} to {} KiB", before.0, after.0);
     assert!(after.1 - before.1 < seconds * 20, "more than a fifth of a processor");
 }
