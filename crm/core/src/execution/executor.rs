@@ -325,7 +325,7 @@ impl<R: Rules> Executor<R> {
             }
             ExecuteInput::Observed { group, resource, began, works } => {
                 match self.resource_mut(&group, &resource) {
-                    Some(observed) if works => observed.failure_time.worked(now),
+                    Some(observed) if works => observed.failure_time.worked(began),
                     Some(observed) => {
                         observed.failure_time.check_failed(began);
                         observed.check_soon(now);

@@ -10,8 +10,9 @@ pub(super) struct FailureTime {
 }
 
 impl FailureTime {
-    pub(super) fn worked(&mut self, now: Time) {
-        *self = FailureTime { worked_until: Some(now), failed_by: None };
+    /// For a check, this is when it began: a server can hang after it has given the decisive answer.
+    pub(super) fn worked(&mut self, at: Time) {
+        *self = FailureTime { worked_until: Some(at), failed_by: None };
     }
 
     /// An event has reported a change. If that was a failure, its time is known.
@@ -23,7 +24,7 @@ impl FailureTime {
         self.failed_by.get_or_insert(began);
     }
 
-    /// The middle of that time, which is wrong by half an interval at most.
+    /// The middle of that time, because the failure can have begun anywhere in it.
     pub(super) fn estimate(&self) -> Option<Time> {
         let worked_until = self.worked_until?;
         let unknown = self.failed_by.map_or(Span::ZERO, |at| at.since(worked_until));

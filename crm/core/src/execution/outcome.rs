@@ -62,7 +62,7 @@ impl GroupState {
 
         let resource = &mut self.resources[i];
         if is_good(result) {
-            resource.failure_time.worked(now);
+            resource.failure_time.worked(if is_status { open.since } else { now });
         }
         resource.read_peers(&open, result);
         resource.check_when_asked(now, result);

@@ -25,7 +25,7 @@ fn a_failure_dates_from_between_two_checks_whoever_has_run_them() {
          +50ms =>",
     );
     bench.step("c status not-running");
-    assert_eq!(bench.lasted["resource-failed"], Some(Span::millis(1550)));
+    assert_eq!(bench.lasted["resource-failed"], Some(Span::millis(2050)));
 }
 
 #[test]
@@ -33,12 +33,16 @@ fn a_failure_dates_from_its_event_or_from_between_two_polls() {
     let lasted = |script: &str| {
         let mut bench = check("");
         bench.executor.configure(bench.now, &cluster("g: a"));
-        bench.check(&format!("{RUNS}\n a status done =>\n {script}"));
+        bench.check(RUNS);
+        bench.check("a status done =>\n +10s => a status\n a status done =>");
+        bench.check(script);
         bench.step("a status not-running");
         bench.lasted["resource-failed"]
     };
     let poll = "+10s => a status\n +1s =>\n a status failed => a status";
     assert_eq!(lasted(poll), Some(Span::secs(6)));
+    let slow = "+10s => a status\n +4s =>\n a status done =>\n +10s => a status";
+    assert_eq!(lasted(slow), Some(Span::secs(7)));
     assert_eq!(lasted("+8s =>\n changed a => a status\n +1s =>"), Some(Span::secs(1)));
 }
 
