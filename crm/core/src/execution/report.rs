@@ -194,6 +194,12 @@ impl GroupState {
         if (self.announced, phase) == (GroupPhase::Starting, GroupPhase::Unknown) {
             return None;
         }
+        // A maintenance stops nothing, and a group that is found running may yet be adopted.
+        if self.maintenance
+            && (self.announced, phase) == (GroupPhase::Unknown, GroupPhase::Stopping)
+        {
+            return None;
+        }
 
         let before = std::mem::replace(&mut self.announced, phase);
         if before == phase {

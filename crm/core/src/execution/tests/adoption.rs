@@ -14,6 +14,18 @@ fn r17_a_running_group_that_is_wanted_is_adopted_untouched() {
 }
 
 #[test]
+fn a_group_found_during_maintenance_is_not_said_to_stop_until_it_does() {
+    let found = "groups g: a b => a status, b status
+         maintenance on =>
+         want stop =>
+         a status done =>
+         b status done => [stopping]";
+
+    check(found).check("want run => !adopted [running]");
+    check(found).check("maintenance off => b stop, !group-stopping");
+}
+
+#[test]
 fn r17_a_partly_running_group_is_completed_in_order() {
     check(
         "groups g: a b c => a status, b status, c status
