@@ -42,6 +42,8 @@ pub(crate) struct Proposal {
     accepted: BTreeSet<NodeId>,
     /// The commands that this record carries out, each with its reply.
     replies: Vec<(Origin, String)>,
+    /// It differs from the record before in nothing that fencing depends on.
+    fences_alike: bool,
 }
 
 hash_by!(Coordinator: epoch proposal committed armed acknowledged);
@@ -133,6 +135,7 @@ impl<R: Rules> Consensus<R> {
         bound_history::<R>(&mut record);
         record.note_needs();
         let stamp = record.stamp;
+        let fences_alike = self.record().is_some_and(|before| before.fences_like(&record));
         if self.replace_record(record, out) {
             self.use_newest_config(env, out);
         }
@@ -140,7 +143,8 @@ impl<R: Rules> Consensus<R> {
             self.step_down(env, members, "it does not understand the newest configuration", out);
         }
         if let Some(coordinator) = self.coordinating_mut() {
-            coordinator.proposal = Some(Proposal { stamp, accepted: BTreeSet::new(), replies });
+            coordinator.proposal =
+                Some(Proposal { stamp, accepted: BTreeSet::new(), replies, fences_alike });
         }
         out.push(Effect::ReviewGroups);
         self.persist(env, members, After::Proposed { stamp }, out);
@@ -419,5 +423,12 @@ impl<R: Rules> View<'_, R> {
     /// Whether this coordinator has committed a record, and has none in flight (R8, H2).
     pub(crate) fn may_propose(self) -> bool {
         self.coordinating().is_some_and(|it| it.committed.is_some() && it.proposal.is_none())
+    }
+
+    /// Whether a record is in flight that need not hold up a fencing. A silent peer may have this
+    /// record or the committed one, so both must give the same turns (R6).
+    pub(crate) fn may_fence_before_commit(self) -> bool {
+        let coordinator = self.coordinating().filter(|it| it.committed.is_some());
+        coordinator.and_then(|it| it.proposal.as_ref()).is_some_and(|it| it.fences_alike)
     }
 }

@@ -402,6 +402,21 @@ impl Record {
     pub fn groups_run_by(&self, node: &NodeId) -> usize {
         self.grants.values().filter(|grant| &grant.owner == node).count()
     }
+
+    /// Whether both records agree on which nodes may be fenced, and on who has the first turn in a
+    /// tie. [`TieWait`] is left out, because successive values are compatible.
+    pub(crate) fn fences_like(&self, other: &Record) -> bool {
+        fn owners(record: &Record) -> impl Iterator<Item = (&GroupId, &NodeId)> {
+            record.grants.iter().map(|(group, grant)| (group, &grant.owner))
+        }
+        (&self.voters, &self.old_voters) == (&other.voters, &other.old_voters)
+            && self.config.digest == other.config.digest
+            && self.intents.maintenance == other.intents.maintenance
+            && self.intents.maintained == other.intents.maintained
+            && self.intents.cluster_stopped == other.intents.cluster_stopped
+            && self.failures == other.failures
+            && owners(self).eq(owners(other))
+    }
 }
 
 hash_by!(ConfigText: digest);

@@ -34,6 +34,10 @@ impl<R: Rules> Node<R> {
             node.base.consensus.commit_if_decided(&node.base.env, &node.base.members, out)
         });
         if !self.planner.take_due_plan(self.base.view(), self.commands.has_queued()) {
+            // In a tie, the record in flight cannot be committed until the peer is fenced.
+            if self.base.view().may_fence_before_commit() {
+                self.fence_as_needed();
+            }
             return;
         }
 
@@ -42,14 +46,18 @@ impl<R: Rules> Node<R> {
             let why = "a stop failed here, and another node must lead to fence this one";
             return self.give_way(why, timing.deadtime * 3 + timing.election * 4);
         }
-        self.run(|node, out| {
-            node.fences.fence_nodes_that_need_it(node.base.view(), &node.witness_store, out)
-        });
+        self.fence_as_needed();
 
         match self.base.view().awaits_follower_until() {
             Some(_) => self.planner.replan(),
             None => self.plan(),
         }
+    }
+
+    fn fence_as_needed(&mut self) {
+        self.run(|node, out| {
+            node.fences.fence_nodes_that_need_it(node.base.view(), &node.witness_store, out)
+        });
     }
 
     /// Makes the next record from commands, reports and placement, and proposes it if it differs.

@@ -1,8 +1,9 @@
 //! The wait in a tie follows what the nodes measured of their devices (R6).
 
 use crate::protocol::cluster::Lab;
-use crate::protocol::common_steps::settled;
+use crate::protocol::common_steps::{apply, ask, logged, settled, until};
 use crm_core::Input;
+use crm_core::data::command::Command;
 use crm_core::types::time::Span;
 
 /// Each of these nodes measures a time. Returns the waits that are recorded for it, as (before, now). All are milliseconds.
@@ -74,4 +75,47 @@ fn r6_a_wait_is_recorded_only_where_a_tie_is_possible() {
         let waits = measure(&mut settled(config), &[("a", 1000), ("b", 1000), ("c", 1000)]);
         assert_eq!(!waits.is_empty(), may_tie, "{config}");
     }
+}
+
+/// Crashes the follower of a pair, and lets the coordinator propose a record that cannot be
+/// committed. Returns how long it takes until the follower is fenced.
+fn fenced_after(command: impl FnOnce(&str) -> Option<Command>) -> Span {
+    let mut lab = settled("measured a b | g@a h@b");
+    let coordinator = lab.coordinators().pop_first().expect("a coordinator");
+    let (own, other, follower) = if coordinator == "a" { ("g", "h", "b") } else { ("h", "g", "a") };
+    // With more groups, the coordinator has the first turn.
+    ask(&mut lab, &coordinator, 1, Command::Stop { group: other.into() });
+    lab.run(Span::secs(2));
+
+    lab.crash(&follower.into());
+    if let Some(command) = command(own) {
+        ask(&mut lab, &coordinator, 2, command);
+    }
+    until(&mut lab, |lab| !lab.fenced.is_empty())
+}
+
+#[test]
+fn r6_a_record_in_flight_does_not_cost_the_coordinator_its_turn() {
+    let restart = |group: &str| Some(Command::Restart { group: group.into() });
+    assert_eq!(fenced_after(restart), fenced_after(|_| None));
+}
+
+#[test]
+fn r6_a_record_in_flight_does_not_give_the_coordinator_the_first_turn() {
+    let mut lab = settled("measured a b | g@a:priority=1 h@b:priority=1");
+    let coordinator = lab.coordinators().pop_first().expect("a coordinator");
+    let config = |first: &str| {
+        let priority = |node: &str| if node == first { 2 } else { 1 };
+        format!("measured a b | g@a:priority={} h@b:priority={}", priority("a"), priority("b"))
+    };
+    let follower = if coordinator == "a" { "b" } else { "a" };
+    apply(&mut lab, &coordinator, 1, &config(follower));
+    lab.run(Span::secs(2));
+
+    // The follower never gets this record, and uses the first turn.
+    lab.cut("a", "b");
+    apply(&mut lab, &coordinator, 2, &config(&coordinator));
+    lab.run(Span::secs(10));
+    assert_eq!(logged(&lab, &format!("to fence node {follower}")), 0, "{:#?}", lab.log);
+    assert_eq!(logged(&lab, &format!("to fence node {coordinator}")), 1, "{:#?}", lab.log);
 }
