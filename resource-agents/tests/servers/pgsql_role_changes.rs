@@ -145,7 +145,7 @@ fn the_wraparound_guard_and_exhausted_connections_only_degrade_a_server() {
         wait_for("a server without a free connection", || {
             sleepers.push(client(directory, "psql", "5501", &["-c", "SELECT pg_sleep(600)"]));
             let seen = node("a", "a").run("status").ok();
-            attribute(&seen, "degraded").contains("max_connections")
+            attribute(&seen, "degraded").contains("refuses the status check")
         });
         node("a", "a").run("demote").ok();
         sleepers.iter_mut().for_each(|sleeper| drop(sleeper.wait()));

@@ -11,6 +11,9 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 /// A standby that has not streamed for this long is missing. It needs a moment to connect to a
 /// primary that has just started.
 const PATIENCE: Span = Span::secs(3);
+/// If a primary cannot list its standbys, they are missing once its commits have waited this long.
+/// A hanging standby takes about as long to lose its connection and to count as missing.
+const LONGEST_BLIND_WAIT: Span = Span::secs(8);
 /// How many past positions cover `max_lag_age`.
 const MARKS: u64 = 64;
 
@@ -58,6 +61,13 @@ impl StandbyTracker {
             // The server refuses the agent, and its standbys may fall behind unseen.
             if self.marks.back().is_some_and(|(at, _)| now.since(*at) > max_age) {
                 self.streams.values_mut().for_each(|stream| stream.near = Some(false));
+            }
+            // The commits that wait for them may be what holds every connection.
+            let waited = said("frozen_ms").parse::<u32>().map(|it| Span::millis(it.into()));
+            if waited.is_ok_and(|waited| waited >= LONGEST_BLIND_WAIT) {
+                for stream in self.streams.values_mut() {
+                    (stream.streams, stream.missing) = (false, true);
+                }
             }
             return;
         };

@@ -132,8 +132,12 @@ fn connect(
     let directory = socket.parent().unwrap_or(Path::new("/")).to_owned();
     let endpoint = Endpoint { directory, port: file.port };
     let cannot_run = |error| Answer::Failed(format!("cannot run psql: {error}"));
-    let mut psql =
-        Psql::start(&mut endpoint.client(instance, "psql").map_err(failed)?).map_err(cannot_run)?;
+    let mut command = endpoint.client(instance, "psql").map_err(failed)?;
+    // A statement that waits for a lock is rejected in time, or it would look like a server that hangs.
+    let lock_timeout = (deadline.remaining() / 2).as_millis().min(i32::MAX.unsigned_abs().into());
+    let options = programs::catalog_session_options(instance);
+    command.env("PGOPTIONS", format!("{options} -c lock_timeout={lock_timeout}"));
+    let mut psql = Psql::start(&mut command).map_err(cannot_run)?;
     // `psql` reads its input only after the login.
     match psql.run(&[], deadline).map_err(cannot_run)? {
         Ok(_) => Ok(Some(psql)),

@@ -13,6 +13,7 @@ mod client;
 mod client_addresses;
 mod commit_waits;
 mod config_files;
+mod connection_limit;
 mod control_file;
 mod copy_command;
 mod copy_options;

@@ -38,8 +38,13 @@ pub(super) fn find_version(instance: &Instance, version: Option<&str>) -> Result
 /// One of PostgreSQL's programs, run as the server's user.
 pub(super) fn command(instance: &Instance, name: &str) -> Result<Command, Failure> {
     let mut command = as_owner(instance, find(instance)?.join(name))?;
-    command.env("PGOPTIONS", session_options(instance) + " -c search_path=pg_catalog");
+    command.env("PGOPTIONS", catalog_session_options(instance));
     Ok(command)
+}
+
+/// For sessions that use nothing but the system catalog.
+pub(super) fn catalog_session_options(instance: &Instance) -> String {
+    session_options(instance) + " -c search_path=pg_catalog"
 }
 
 /// What the agent's sessions need, whatever the defaults of the server, the database or the role are.

@@ -8,9 +8,9 @@ use super::servers::{self, Found};
 use super::session::Session;
 use super::side_directory::SideDirectory;
 use super::{
-    Instance, archive, cancelled_waits, client_addresses, commit_waits, init_checks, login_fault,
-    managed_settings, replica_report, restore_command, server_log, slot_space, standby_limits,
-    sync, takeover,
+    Instance, archive, cancelled_waits, client_addresses, commit_waits, connection_limit,
+    init_checks, login_fault, managed_settings, replica_report, restore_command, server_log,
+    slot_space, standby_limits, sync, takeover,
 };
 use crate::contract::{Call, Failure, Outcome, Watch};
 use crate::supervised::output;
@@ -202,8 +202,10 @@ fn check_primary(
             }
             client_addresses::report(call, instance);
             replica_report::report_fork(call, instance, facts.timeline);
+            let session = session(call, instance, pid).over(&connection);
+            warnings.extend(connection_limit::warning(&session));
             if !instance.peers.is_empty() {
-                warnings.extend(slot_space::guard(&session(call, instance, pid).over(&connection)));
+                warnings.extend(slot_space::guard(&session));
             }
             healthy(call, pid)
         }

@@ -1,5 +1,6 @@
 //! A managed PostgreSQL pair with real servers, under clients that write and ask all the time.
 
+mod busy_primary;
 mod debian;
 mod disks;
 mod failover;
