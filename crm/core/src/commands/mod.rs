@@ -89,6 +89,12 @@ impl Commands {
         !self.queue.is_empty()
     }
 
+    /// Whether an operator's confirmation of this node's death waits for the next record.
+    pub(crate) fn has_confirmation(&self, dead: &NodeId) -> bool {
+        let confirms = |it: &Command| matches!(it, Command::ConfirmDead { node } if node == dead);
+        self.queue.iter().any(|(_, command)| confirms(command))
+    }
+
     pub(crate) fn next_queued(&mut self) -> Option<(Origin, Command)> {
         self.queue.pop_front()
     }

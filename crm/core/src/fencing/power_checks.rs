@@ -216,8 +216,12 @@ impl Fences {
     }
 
     /// Whether a pending fencing would give this node a quorum. A new election would only repeat
-    /// it.
-    pub(crate) fn awaits_proof<R: Rules>(&self, view: View<'_, R>) -> bool {
+    /// it, unless an operator has confirmed that death: a candidate takes a confirmation at once.
+    pub(crate) fn awaits_proof<R: Rules>(
+        &self,
+        view: View<'_, R>,
+        is_confirmed: impl Fn(&NodeId) -> bool,
+    ) -> bool {
         let Some(record) = view.record() else { return false };
         let heard = view.peers().iter().filter(|(_, peer)| peer.alive).map(|(name, _)| name);
         let here: BTreeSet<NodeId> =
@@ -225,6 +229,7 @@ impl Fences {
         let mut dead = view.proved();
         dead.extend(self.open.keys().cloned());
         !self.open.is_empty()
+            && !self.open.keys().any(is_confirmed)
             && weigh::<R>(record, &here, &dead, view.tie_authority()) == Weight::Decisive
     }
 

@@ -16,7 +16,7 @@ impl<R: Rules> Node<R> {
         }
 
         if self.base.view().coordinator_lease_left() == Span::ZERO {
-            if self.fences.awaits_proof(self.base.view())
+            if self.fences.awaits_proof(self.base.view(), |it| self.commands.has_confirmation(it))
                 && !self.watchdog.lease_protects(self.base.view())
             {
                 // Nothing is started, committed or counted meanwhile.
