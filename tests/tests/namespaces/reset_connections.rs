@@ -140,15 +140,18 @@ fn a_node_that_leaves_still_hands_over_its_connections() {
     assert_all_reset(&lab, &all);
 }
 
-#[test]
-fn a_client_that_reconnects_during_the_stop_is_reset_too() {
-    // The address belongs to an external agent, whose stop takes until the test allows its end.
+/// A pair whose address belongs to an external agent. Its stop waits before it removes the address while
+/// `/run/lock/before` exists, and afterwards while `/run/lock/after` exists.
+fn pair_with_a_slow_stop() -> Laboratory {
     let agent = r#"#!/bin/sh
 case $1 in
 meta-data) echo '{"name": "slow-address", "stateless": true, "parameters": [{"name": "ip", "claim": "address"}]}' ;;
 start) ip address add $CRM_IP/24 dev eth0 ;;
 status) ip -o address | grep -q " $CRM_IP/" || exit 7 ;;
-stop) while [ -e /run/lock/hold ]; do sleep 0.05; done; ip address del $CRM_IP/24 dev eth0; true ;;
+stop)
+    while [ -e /run/lock/before ]; do sleep 0.05; done
+    ip address del $CRM_IP/24 dev eth0
+    while [ -e /run/lock/after ]; do sleep 0.05; done ;;
 esac
 "#;
     let mut lab = Laboratory::new(Options::new(TWO, 1));
@@ -164,17 +167,53 @@ esac
     lab.found(&with_device(&lab, &group));
     bring_home(&lab, "db", "alpha");
     wait_possible(&lab, "db", "beta");
-    let first = WaitingClients::connect(&lab, "alpha", "0.0.0.0", WEB, 10);
-    lab.node("alpha").run("touch", &["/run/lock/hold"]);
+    lab
+}
+
+/// Begins to move the slow address, and returns when its old connections are reset.
+fn begin_slow_move(lab: &Laboratory) {
+    let first = WaitingClients::connect(lab, "alpha", "0.0.0.0", WEB, 10);
+    lab.node("alpha").run("touch", &["/run/lock/before", "/run/lock/after"]);
     lab.node("alpha").crm(&["migrate", "db", "beta", "--no-wait"]);
     assert_eq!(first.resets(LIMIT).len(), 10, "{}", lab.logs());
-    let second = WaitingClients::connect(&lab, "alpha", "0.0.0.0", WEB, 10);
-    lab.node("alpha").run("rm", &["/run/lock/hold"]);
+}
+
+fn finish_slow_move(lab: &Laboratory) {
+    lab.node("alpha").run("rm", &["-f", "/run/lock/before", "/run/lock/after"]);
     // This agent announces nothing, so the client has to ask for the address again.
     lab.wait_running("db", "beta");
     assert!(lab.client("ip").args(["neighbour", "flush", "all"]).status().unwrap().success());
+}
+
+#[test]
+fn a_client_that_reconnects_during_the_stop_is_reset_too() {
+    let lab = pair_with_a_slow_stop();
+    begin_slow_move(&lab);
+    let second = WaitingClients::connect(&lab, "alpha", "0.0.0.0", WEB, 10);
+    finish_slow_move(&lab);
     assert_eq!(second.resets(LIMIT).len(), 10, "{}", lab.logs());
     lab.wait("the old server's sessions end", LIMIT, |_| second.sessions_have_ended());
+}
+
+/// The server's own resets cannot be sent any more, and no socket is left that tells of its clients.
+#[test]
+fn a_client_that_connects_during_the_stop_is_reset_although_its_server_ends_just_after_the_address()
+{
+    let lab = pair_with_a_slow_stop();
+    let listener = in_network_of(lab.process_of("alpha"), || TcpListener::bind("0.0.0.0:7000"));
+    let listener = listener.unwrap();
+    begin_slow_move(&lab);
+    let mut client =
+        in_network_of(lab.client_process(), || TcpStream::connect((WEB, 7000))).unwrap();
+
+    lab.node("alpha").run("rm", &["/run/lock/before"]);
+    lab.wait("the address has gone", LIMIT, |lab| !lab.node("alpha").has_address(WEB));
+    drop(listener);
+    finish_slow_move(&lab);
+
+    client.set_read_timeout(Some(LIMIT)).unwrap();
+    let end = client.read(&mut [0]).map_err(|error| error.kind());
+    assert_eq!(end, Err(ErrorKind::ConnectionReset), "{}", lab.logs());
 }
 
 #[test]

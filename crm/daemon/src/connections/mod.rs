@@ -12,6 +12,7 @@
 //! all the work. The event loop only carries the datagrams, and the core knows nothing of it.
 
 mod known;
+mod late_clients;
 mod local_clients;
 mod message;
 mod raw_tcp;

@@ -3,6 +3,7 @@
 //! It works in small steps with pauses, so that neither the event loop nor the network gets a burst.
 
 use super::known::KnownConnections;
+use super::late_clients::LateClients;
 use super::raw_tcp::{self, SynWatch};
 use super::sockets::{self, BATCH, TcpSocket};
 use super::{Connection, addresses, local_clients, message};
@@ -83,6 +84,7 @@ pub(super) struct Worker {
     modes: BTreeMap<IpAddr, ResetConnections>,
     held: BTreeSet<IpAddr>,
     shared: BTreeMap<IpAddr, Shared>,
+    late_clients: LateClients,
     /// The id of each address's newest list. Only a start and a listing begin a new one, because
     /// each new list makes the other nodes drop an old one. The old ones are all that is left of
     /// the connections that were aborted here while the clients could not be reached.
@@ -111,6 +113,7 @@ impl Worker {
             modes: BTreeMap::new(),
             held: BTreeSet::new(),
             shared: BTreeMap::new(),
+            late_clients: LateClients::default(),
             lists: BTreeMap::new(),
             known: KnownConnections::default(),
             outbox: VecDeque::new(),
@@ -148,6 +151,14 @@ impl Worker {
 
     /// Returns false if the thread should end.
     fn handle_jobs(&mut self, jobs: Vec<Job>) -> bool {
+        // The watch begins before the listing, so that no connection falls between them.
+        for job in &jobs {
+            if let Job::Stopping { addresses, .. } = job {
+                let watched = addresses.iter().filter(|address| resets(&self.modes, address));
+                watched.for_each(|address| self.late_clients.watch(*address));
+            }
+        }
+
         // A listing walks through all sockets of the machine, so all these jobs share one.
         let leaving = jobs.iter().flat_map(|job| match job {
             Job::Stopping { addresses, .. } => addresses.clone(),
@@ -159,11 +170,13 @@ impl Worker {
         let open_of = |address| -> Vec<TcpSocket> {
             sockets_of(address).iter().filter(|socket| socket.is_open).copied().collect()
         };
+
         for job in jobs {
             match job {
                 Job::Configure(cluster) => self.configure(&cluster),
                 Job::Started(address) => {
                     self.held.insert(address);
+                    self.late_clients.take(address);
                     self.begin_list(address);
                     self.update_sharing(address);
                     let known = self.known.take(address);
@@ -183,16 +196,7 @@ impl Worker {
                     }
                     drop(done);
                 }
-                Job::Stopped(address) => {
-                    let left = sockets_of(address);
-                    // A copy of the address that is not the resource's keeps its connections.
-                    if !left.is_empty() && !is_local(address) {
-                        self.hand_over(address, &open_of(address));
-                        // Closed sockets too. If the address returns within their TIME_WAIT, they
-                        // keep the kernel from resetting a client that has used the same port since.
-                        self.orphans.extend(left);
-                    }
-                }
+                Job::Stopped(address) => self.finish_stop(address, sockets_of(address)),
                 Job::Received(payload) => self.receive(&payload),
                 Job::Flush(done) => self.flushes.push(done),
                 Job::End => return false,
@@ -253,14 +257,29 @@ impl Worker {
             info(format_args!("reset {count} connections of {address}"));
         }
         // The resets may not have arrived: a cut cable is a common reason for a stop.
-        self.hand_over(address, sockets);
+        self.hand_over(address, &connections_of(sockets));
+    }
+
+    /// Deals with the clients that came during the stop, and with the sockets that are `left`.
+    fn finish_stop(&mut self, address: IpAddr, left: &[TcpSocket]) {
+        let mut clients: BTreeSet<_> = self.late_clients.take(address).into_iter().collect();
+        // A copy of the address that is not the resource's keeps its connections.
+        if (clients.is_empty() && left.is_empty()) || is_local(address) {
+            return;
+        }
+
+        clients.extend(left.iter().filter(|socket| socket.is_open).map(|it| it.connection));
+        self.hand_over(address, &Vec::from_iter(clients));
+        // Closed sockets too. If the address returns within their TIME_WAIT, they keep the kernel
+        // from resetting a client that has used the same port since.
+        self.orphans.extend(left);
     }
 
     /// Leaves these connections to the node that starts the address next, which may be this one.
-    fn hand_over(&mut self, address: IpAddr, sockets: &[TcpSocket]) {
-        if !sockets.is_empty() {
-            let (list, connections) = self.send_list(address, sockets);
-            self.remember(address, list, &connections);
+    fn hand_over(&mut self, address: IpAddr, connections: &[Connection]) {
+        if !connections.is_empty() {
+            let (list, sent) = self.send_list(address, connections);
+            self.remember(address, list, sent);
         }
     }
 
@@ -271,16 +290,16 @@ impl Worker {
     }
 
     /// Adds to the address's newest list on the other nodes. Returns its id and what was added.
-    fn send_list(&mut self, address: IpAddr, sockets: &[TcpSocket]) -> (u64, Vec<Connection>) {
-        if sockets.len() > LISTED_MAX {
+    fn send_list<'a>(&mut self, address: IpAddr, all: &'a [Connection]) -> (u64, &'a [Connection]) {
+        if all.len() > LISTED_MAX {
             self.warn(format!(
                 "{address} has more than {LISTED_MAX} connections; its next owner resets only that many"
             ));
         }
-        let connections: Vec<_> = sockets.iter().take(LISTED_MAX).map(|it| it.connection).collect();
+        let connections = all.get(..LISTED_MAX).unwrap_or(all);
         let list = self.lists.get(&address).copied().unwrap_or_else(|| self.begin_list(address));
         let room = OUTBOX_MAX.saturating_sub(self.outbox.len());
-        self.outbox.extend(message::write(address, list, &connections).into_iter().take(room));
+        self.outbox.extend(message::write(address, list, connections).into_iter().take(room));
         (list, connections)
     }
 
@@ -322,6 +341,9 @@ impl Worker {
         if now < self.next_report {
             return;
         }
+        if self.late_clients.collect() {
+            self.next_report = now + REPORT_INTERVAL;
+        }
         for (address, shared) in &mut self.shared {
             let new = shared.arrivals.as_ref().map(|it| it.take(BATCH * 4)).unwrap_or_default();
             if new.is_empty() {
@@ -352,7 +374,7 @@ impl Worker {
         let addresses: Vec<_> = self.shared.keys().copied().collect();
         for (address, sockets) in self.list(addresses, false) {
             self.begin_list(address);
-            self.send_list(address, &sockets);
+            self.send_list(address, &connections_of(&sockets));
             if let Some(shared) = self.shared.get_mut(&address) {
                 (shared.added, shared.idle) = (0, sockets.is_empty());
             }
@@ -398,6 +420,7 @@ impl Worker {
         let now = Instant::now();
         let paused = Some(self.next_report).filter(|until| *until > now);
         let watches = self.shared.values().filter_map(|shared| shared.arrivals.as_ref());
+        let watches = watches.chain(self.late_clients.watches());
         let sources = watches.filter(|_| paused.is_none()).map(AsFd::as_fd).chain([wake.as_fd()]);
         let mut sources: Vec<_> = sources.map(|fd| PollFd::new(fd, PollFlags::POLLIN)).collect();
         let due = [paused, self.listing_due(), self.step_due()].into_iter().flatten().min();
@@ -438,6 +461,10 @@ impl Worker {
 
 fn resets(modes: &BTreeMap<IpAddr, ResetConnections>, address: &IpAddr) -> bool {
     modes.get(address).is_some_and(|mode| *mode != ResetConnections::Never)
+}
+
+fn connections_of(sockets: &[TcpSocket]) -> Vec<Connection> {
+    sockets.iter().map(|socket| socket.connection).collect()
 }
 
 fn info(text: std::fmt::Arguments<'_>) {
