@@ -4,7 +4,6 @@ use crm_core::data::command::Command;
 use crm_core::data::encoding::write_packet;
 use crm_core::data::packet::{Message, Packet};
 use crm_core::data::record::{Record, Stored};
-use crm_core::rules::Sound;
 use crm_core::types::id::{Incarnation, LinkId, NodeId, RequestId, StoreId};
 use crm_core::types::time::Time;
 use crm_core::{Input, Node, Output, Start};
@@ -51,7 +50,7 @@ pub fn endpoint(name: &str, incarnation: u128) -> Endpoint {
 /// A real node, and everything that is said to it.
 pub struct Talk {
     own: NodeId,
-    node: Node<Sound>,
+    node: Node,
     now: Time,
     numbers: [u64; PEERS],
     /// Number of its last packet to each peer: a peer that has not seen that is not taken for alive

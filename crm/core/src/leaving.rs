@@ -9,7 +9,6 @@ use crate::local_groups::LocalGroups;
 use crate::local_groups::shutdown::longest_stop;
 use crate::model::WITNESS;
 use crate::outbox::Outbox;
-use crate::rules::Rules;
 use crate::types::hashing::hash_by;
 use crate::types::id::{NodeId, RequestId};
 use crate::types::time::{Span, Time};
@@ -84,7 +83,7 @@ impl Leaving {
         now.since(*self.leaderless_since.get_or_insert(now))
     }
 
-    pub(crate) fn begin_leaving<R: Rules>(&mut self, view: View<'_, R>, out: &mut Outbox<Effect>) {
+    pub(crate) fn begin_leaving(&mut self, view: View<'_>, out: &mut Outbox<Effect>) {
         if self.has_begun() {
             return;
         }
@@ -94,10 +93,10 @@ impl Leaving {
         out.push(Effect::Ask(request));
     }
 
-    pub(crate) fn leave_if_done<R: Rules>(
+    pub(crate) fn leave_if_done(
         &mut self,
-        view: View<'_, R>,
-        local: &LocalGroups<R>,
+        view: View<'_>,
+        local: &LocalGroups,
         commands: &Commands,
         out: &mut Outbox<Effect>,
     ) {
@@ -208,9 +207,9 @@ impl Leaving {
     }
 
     /// The request can be lost with a coordinator, or undone by an older report that arrives late.
-    fn ask_again_to_leave<R: Rules>(
+    fn ask_again_to_leave(
         &mut self,
-        view: View<'_, R>,
+        view: View<'_>,
         commands: &Commands,
         out: &mut Outbox<Effect>,
     ) {
@@ -228,7 +227,7 @@ impl Leaving {
 
 /// R14: a node of a pair stays until the other one has reached the witness, or the witness has lost
 /// its vote. A store is asked only now and then, so an earlier answer does not count.
-fn awaits_witness<R: Rules>(view: View<'_, R>, record: &Record) -> bool {
+fn awaits_witness(view: View<'_>, record: &Record) -> bool {
     let parting = view.parting_pair(record).filter(|(leaves, _)| *leaves == view.env.id);
     let Some((leaves, stays)) = parting else { return false };
     let witness = NodeId::new(WITNESS);

@@ -7,7 +7,6 @@
 
 use crate::consensus::View;
 use crate::data::record::{Maintenance, Record};
-use crate::rules::Rules;
 use crate::types::id::GroupId;
 use crate::types::time::{Span, Time};
 use std::collections::BTreeMap;
@@ -52,7 +51,7 @@ impl MaintenanceTimer {
     }
 
     /// Notes when the maintenance settings of the newest record changed.
-    pub(crate) fn note_maintenance<R: Rules>(&mut self, view: View<'_, R>) {
+    pub(crate) fn note_maintenance(&mut self, view: View<'_>) {
         let all = view.record().into_iter().flat_map(settings).map(|(group, setting)| {
             let at = self.since(&group, setting.lasts).unwrap_or(view.env.now);
             (group, MaintenanceSeen { lasts: setting.lasts, at })
@@ -72,11 +71,7 @@ impl MaintenanceTimer {
     }
 
     /// Ends each maintenance whose time is up. Returns when to check again.
-    pub(crate) fn end_maintenance<R: Rules>(
-        &mut self,
-        view: View<'_, R>,
-        next: &mut Record,
-    ) -> Option<Time> {
+    pub(crate) fn end_maintenance(&mut self, view: View<'_>, next: &mut Record) -> Option<Time> {
         let (now, mut checks) = (view.env.now, Vec::new());
         for (group, mut setting) in Vec::from_iter(settings(next)) {
             let Some(lasts) = setting.lasts else { continue };
@@ -107,26 +102,18 @@ impl MaintenanceTimer {
     }
 
     /// The remaining time of a timed maintenance of the cluster.
-    pub(crate) fn maintenance_left<R: Rules>(&self, view: View<'_, R>, now: Time) -> Option<Span> {
+    pub(crate) fn maintenance_left(&self, view: View<'_>, now: Time) -> Option<Span> {
         self.left(None, view.record()?.intents.maintenance?, now)
     }
 
     /// The groups in a maintenance of their own, each with its remaining time.
-    pub(crate) fn maintained<R: Rules>(
-        &self,
-        view: View<'_, R>,
-        now: Time,
-    ) -> BTreeMap<GroupId, Option<Span>> {
+    pub(crate) fn maintained(&self, view: View<'_>, now: Time) -> BTreeMap<GroupId, Option<Span>> {
         let all = view.record().into_iter().flat_map(|record| &record.intents.maintained);
         all.map(|(id, it)| (id.clone(), self.left(Some(id.clone()), *it, now))).collect()
     }
 
     /// The text for the status, such as `on, ends in 25m`.
-    pub(crate) fn describe_maintenance<R: Rules>(
-        &self,
-        view: View<'_, R>,
-        now: Time,
-    ) -> Option<String> {
+    pub(crate) fn describe_maintenance(&self, view: View<'_>, now: Time) -> Option<String> {
         view.record()?.intents.maintenance?;
         let Some(left) = self.maintenance_left(view, now) else { return Some("on".to_owned()) };
         let left = left.as_micros();

@@ -1,8 +1,8 @@
 //! The safety rules that a simulator can break on purpose, one at a time.
 //!
-//! A type parameter selects the rules that hold. `crmd` uses only [`Sound`], whose answer is a
-//! constant, so the product has no switch at run time. Each broken build of the simulator disables
-//! a rule. The check of the promise that the rule protects must catch that build.
+//! A rule can be broken only with the cargo feature `breakable-rules`. The product is built without
+//! it, so there every rule holds as a constant. The simulator breaks a rule to show that the check
+//! of the promise which the rule protects can fail.
 
 /// A rule that can be broken. docs/rules.md says what each hole is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -226,32 +226,71 @@ pub enum Rule {
     StoreConfirmsEpoch,
 }
 
-/// Which rules hold for a node.
-pub trait Rules: Clone + std::fmt::Debug + Default + 'static {
-    /// No rule is ever broken, so the invariants that follow from them can be asserted.
-    const ALL_HOLD: bool = false;
-
-    fn holds(rule: Rule) -> bool;
+impl Rule {
+    #[must_use]
+    #[inline]
+    pub fn holds(self) -> bool {
+        !broken().contains(&self)
+    }
 }
 
-/// The product: every rule holds.
-#[derive(Clone, Debug, Default)]
-pub struct Sound;
+#[cfg(not(any(test, feature = "breakable-rules")))]
+#[inline]
+pub(crate) const fn broken() -> &'static [Rule] {
+    &[]
+}
 
-impl Rules for Sound {
-    const ALL_HOLD: bool = true;
+#[cfg(any(test, feature = "breakable-rules"))]
+pub use breakable::{broken, without};
 
-    #[inline(always)]
-    fn holds(_: Rule) -> bool {
-        true
+/// The broken rules are chosen per thread, so that one copy of the core serves all of them. Each
+/// simulated cluster stays on one thread.
+#[cfg(any(test, feature = "breakable-rules"))]
+mod breakable {
+    use super::Rule;
+    use std::cell::Cell;
+
+    thread_local! {
+        static BROKEN: Cell<&'static [Rule]> = const { Cell::new(&[]) };
+    }
+
+    #[must_use]
+    #[inline]
+    pub fn broken() -> &'static [Rule] {
+        BROKEN.get()
+    }
+
+    /// Calls `act`, during which `rules` do not hold.
+    pub fn without<T>(rules: &'static [Rule], act: impl FnOnce() -> T) -> T {
+        struct Restore(&'static [Rule]);
+        impl Drop for Restore {
+            fn drop(&mut self) {
+                BROKEN.set(self.0);
+            }
+        }
+
+        let _restore = Restore(BROKEN.replace(rules));
+        act()
     }
 }
 
 /// A debug assertion that is off where the simulator breaks a rule on purpose, because the
 /// simulator's own checks must find that fault.
 macro_rules! invariant {
-    ($rules:ty, $condition:expr, $message:literal) => {
-        debug_assert!(!<$rules>::ALL_HOLD || $condition, $message)
+    ($condition:expr, $message:literal) => {
+        debug_assert!(!$crate::rules::broken().is_empty() || $condition, $message)
     };
 }
 pub(crate) use invariant;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_rule_is_broken_only_inside_its_scope() {
+        assert!(Rule::Restamp.holds());
+        without(&[Rule::Restamp], || assert!(!Rule::Restamp.holds() && Rule::JointVoters.holds()));
+        assert!(Rule::Restamp.holds());
+    }
+}

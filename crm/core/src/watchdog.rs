@@ -11,7 +11,7 @@ use crate::data::status::event::EventData;
 use crate::env::Env;
 use crate::model::LeaseTimes;
 use crate::outbox::Outbox;
-use crate::rules::{Rule, Rules};
+use crate::rules::Rule;
 use crate::types::time::{Span, Time};
 use std::hash::Hash;
 
@@ -57,9 +57,9 @@ impl Watchdog {
 
     /// Feeds or disarms the watchdog, or lets it expire, depending on the lease and the local
     /// groups.
-    pub(crate) fn update<R: Rules>(
+    pub(crate) fn update(
         &mut self,
-        view: View<'_, R>,
+        view: View<'_>,
         nothing_runs: bool,
         own_report: &Report,
         out: &mut Outbox,
@@ -88,7 +88,7 @@ impl Watchdog {
     /// nothing without a lease. With fewer than three voters a lease decides nothing (H4), and a
     /// peer's death must not stop running groups (H18). It stays true while the applied record
     /// lists the node as armed. During maintenance no node is listed, so that no machine is reset.
-    pub(crate) fn lease_protects<R: Rules>(&self, view: View<'_, R>) -> bool {
+    pub(crate) fn lease_protects(&self, view: View<'_>) -> bool {
         if !self.armed {
             return false;
         }
@@ -103,22 +103,22 @@ impl Watchdog {
 
     /// The times that this instance uses while `lease_protects`: the longer of those in the applied
     /// record and in the newest one, with the watchdog timeout that was set in the kernel.
-    pub(crate) fn armed_times<R: Rules>(&self, view: View<'_, R>) -> Option<LeaseTimes> {
+    pub(crate) fn armed_times(&self, view: View<'_>) -> Option<LeaseTimes> {
         let margin = self.margin.filter(|_| self.lease_protects(view))?;
         let applied = view.applied().map(|o| o.cluster.timing).unwrap_or(view.env.timing);
         let times = applied.lease_times().longest(view.env.timing.lease_times());
         Some(LeaseTimes { watchdog: margin, ..times })
     }
 
-    fn may_feed<R: Rules>(
+    fn may_feed(
         &self,
-        view: View<'_, R>,
+        view: View<'_>,
         nothing_runs: bool,
         own_report: &Report,
         has: bool,
         leased: bool,
     ) -> bool {
-        if !R::holds(Rule::FeedNeedsLease) {
+        if !Rule::FeedNeedsLease.holds() {
             return true;
         }
 
@@ -141,18 +141,12 @@ impl Watchdog {
         // H17: feed until S after the lease has ended, even if the stops are not finished.
         let margin = stop_margin(view);
         let in_time = self.lease_ended.is_some_and(|at| view.env.now < at + margin);
-        in_time || !R::holds(Rule::FeedEnds)
+        in_time || !Rule::FeedEnds.holds()
     }
 
     /// A watchdog that an earlier instance left armed, or that is no longer configured, may be
     /// disarmed if nothing runs here and no node relies on a reset.
-    fn may_disarm<R: Rules>(
-        &self,
-        view: View<'_, R>,
-        nothing_runs: bool,
-        has: bool,
-        leased: bool,
-    ) -> bool {
+    fn may_disarm(&self, view: View<'_>, nothing_runs: bool, has: bool, leased: bool) -> bool {
         if self.inherited && !self.armed && !leased {
             return nothing_runs;
         }
@@ -163,7 +157,7 @@ impl Watchdog {
     /// R21: a stop failed here, and the watchdog must reset this node. Either the node owns the
     /// group and has no fencing device, or another node owns the group by now because this instance
     /// was counted as dead and kept running (AS2, AS4).
-    fn is_to_be_reset<R: Rules>(&self, view: View<'_, R>, own_report: &Report) -> bool {
+    fn is_to_be_reset(&self, view: View<'_>, own_report: &Report) -> bool {
         let (Some(cluster), Some(record)) = (&view.env.config, view.record()) else { return false };
         let by_device = cluster.has_device(&view.env.id);
         let failed = own_report.groups.iter().any(|(group, state)| {
@@ -176,9 +170,9 @@ impl Watchdog {
         failed && self.armed && !quiet
     }
 
-    fn report_unfed_watchdog<R: Rules>(
+    fn report_unfed_watchdog(
         &mut self,
-        view: View<'_, R>,
+        view: View<'_>,
         own_report: &Report,
         may: bool,
         out: &mut Outbox,
@@ -203,12 +197,7 @@ impl Watchdog {
     }
 
     /// R14: a daemon that exits disarms the watchdog only if nothing runs.
-    pub(crate) fn disarm_at_the_end<R: Rules>(
-        &self,
-        view: View<'_, R>,
-        nothing_runs: bool,
-        out: &mut Outbox,
-    ) {
+    pub(crate) fn disarm_at_the_end(&self, view: View<'_>, nothing_runs: bool, out: &mut Outbox) {
         // During maintenance no node is listed as armed, so none relies on a reset.
         let unlisted = view.applied().is_some_and(|applied| {
             applied.record.intents.maintenance.is_some()
@@ -220,7 +209,7 @@ impl Watchdog {
     }
 
     /// Whether the other nodes may take this node's silence for a reset by its watchdog (R13).
-    pub(crate) fn watchdog_may_count<R: Rules>(&self, view: View<'_, R>) -> bool {
+    pub(crate) fn watchdog_may_count(&self, view: View<'_>) -> bool {
         let has_one = self.is_in_use(view.env);
         let applied = view.applied().map(|applied| &*applied.record);
         applied.into_iter().chain(view.record()).any(|record| {
@@ -240,7 +229,7 @@ fn has_watchdog(env: &Env) -> bool {
 }
 
 /// The stop margin S in force. A longer one counts once its record is applied.
-fn stop_margin<R: Rules>(view: View<'_, R>) -> Span {
+fn stop_margin(view: View<'_>) -> Span {
     let applied = view.applied().map(|o| o.cluster.timing.stop_margin);
     applied.map_or(view.env.timing.stop_margin, |margin| margin.min(view.env.timing.stop_margin))
 }

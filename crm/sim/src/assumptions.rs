@@ -4,7 +4,6 @@
 use crate::clock::{Clock, SECOND};
 use crate::queue::Seat;
 use crate::world::World;
-use crm_core::rules::Rules;
 
 /// What the product takes for granted about its surroundings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,7 +44,7 @@ impl Assumption {
     }
 }
 
-impl<R: Rules> World<R> {
+impl World {
     pub(crate) fn lacks(&self, assumption: Assumption) -> bool {
         self.plan.breaks == Some(assumption)
     }

@@ -5,11 +5,10 @@ use crate::directed::{Course, Cuts, Tally};
 use crate::fault_plan::{Plan, Profile};
 use crate::ground_truth::Violation;
 use crate::layouts::Layout;
-use crate::mutant::{Mutant, without};
 use crate::run::{Keep, Verdict, run};
 use crate::shrink::shrink;
 use crate::world::Figures;
-use crm_core::rules::{Rule, Sound};
+use crm_core::rules::{Rule, without};
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -29,40 +28,32 @@ impl Runner {
         Runner { broken: None }
     }
 
+    fn rules(&self) -> &'static [Rule] {
+        self.broken.map_or(&[], |(_, rules)| rules)
+    }
+
     /// # Errors
     /// A plan whose layout cannot be parsed.
     pub fn run(&self, plan: &Plan, keep: Keep) -> Result<Verdict, String> {
-        match self.broken {
-            None => run::<Sound>(plan, keep),
-            Some((_, rules)) => without(rules, || run::<Mutant>(plan, keep)),
-        }
+        without(self.rules(), || run(plan, keep))
     }
 
     /// # Errors
     /// A course whose layout cannot be parsed.
     pub fn direct(&self, course: Course, seed: u64, keep: Keep) -> Result<(Plan, Verdict), String> {
-        match self.broken {
-            None => course.run::<Sound>(seed, keep),
-            Some((_, rules)) => without(rules, || course.run::<Mutant>(seed, keep)),
-        }
+        without(self.rules(), || course.run(seed, keep))
     }
 
     /// # Errors
     /// A layout that cannot be parsed.
     pub fn cuts(&self, cuts: &Cuts, beginning: u64) -> Result<Tally, String> {
-        match self.broken {
-            None => cuts.run::<Sound>(beginning),
-            Some((_, rules)) => without(rules, || cuts.run::<Mutant>(beginning)),
-        }
+        without(self.rules(), || cuts.run(beginning))
     }
 
     /// # Errors
     /// As [`Runner::run`].
     pub fn shrink(&self, plan: &Plan, invariant: &str) -> Result<(Plan, u32), String> {
-        match self.broken {
-            None => shrink::<Sound>(plan, invariant),
-            Some((_, rules)) => without(rules, || shrink::<Mutant>(plan, invariant)),
-        }
+        without(self.rules(), || shrink(plan, invariant))
     }
 }
 

@@ -12,7 +12,6 @@ use crate::sealed_packets::Envelope;
 use crate::world::{CLOCK_OFFSET, World};
 use crm_core::data::operation::{Action, OpOutcome, OpResult};
 use crm_core::data::packet::{Message, Packet};
-use crm_core::rules::Rules;
 use crm_core::types::id::{Incarnation, LinkId, LockId};
 use crm_core::types::time::Time;
 use crm_core::{Destination, Input, Node, Order, Output, Start};
@@ -21,18 +20,18 @@ use std::collections::VecDeque;
 const PROMISE: &str = "a_clone_stays_passive_beside_its_original";
 
 #[derive(Clone)]
-pub(crate) struct ClonedNode<R: Rules> {
+pub(crate) struct ClonedNode {
     /// The original's seat, and its boot when the clone was made.
     seat: Seat,
     boot: u32,
-    node: Node<R>,
+    node: Node,
     envelope: Envelope,
     /// A peer has told it that the name is in use.
     refused: bool,
     wakes_at: u64,
 }
 
-impl<R: Rules> World<R> {
+impl World {
     /// Boots a clone of this machine, unless one runs already.
     pub(crate) fn boot_clone(&mut self, seat: Seat) {
         let upgrading = self.machines.iter().any(|machine| machine.former || machine.was_former);
@@ -112,7 +111,7 @@ impl<R: Rules> World<R> {
         self.cloned = Some(clone);
     }
 
-    fn play_clone(&mut self, clone: &mut ClonedNode<R>, output: Output) -> Option<Input> {
+    fn play_clone(&mut self, clone: &mut ClonedNode, output: Output) -> Option<Input> {
         let name = format!("clone of {}", self.machines[clone.seat].id);
         match output {
             Output::Send { to, packet, minor } => {
@@ -148,7 +147,7 @@ impl<R: Rules> World<R> {
 
     fn send_from_clone(
         &mut self,
-        clone: &mut ClonedNode<R>,
+        clone: &mut ClonedNode,
         to: &Destination,
         packet: &Packet,
         minor: u8,

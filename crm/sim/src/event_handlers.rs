@@ -13,11 +13,10 @@ use crate::sealed_packets::Opened;
 use crate::world::World;
 use crate::write_log::Entry;
 use crm_core::data::operation::{Action, OpOutcome};
-use crm_core::rules::Rules;
 use crm_core::types::id::LinkId;
 use crm_core::{FenceResult, Input, Order};
 
-impl<R: Rules> World<R> {
+impl World {
     pub(crate) fn happen(&mut self, what: Happening) {
         if let Some(later) = self.stands_still(&what) {
             self.queue.push(later, what);

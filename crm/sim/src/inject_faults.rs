@@ -12,11 +12,10 @@ use crate::sealed_packets::{Envelope, new_keys};
 use crate::world::World;
 use crm_core::data::packet::{MINOR_HIGHEST, MINOR_LOWEST, Message, Packet};
 use crm_core::data::record::Stored;
-use crm_core::rules::Rules;
 use crm_core::types::id::{Incarnation, StoreId};
 use crm_core::{Input, Shutdown};
 
-impl<R: Rules> World<R> {
+impl World {
     pub(crate) fn strikes(&mut self, number: usize) {
         if self.healed {
             return;

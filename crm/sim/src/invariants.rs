@@ -12,12 +12,11 @@ use crm_core::data::packet::Message;
 use crm_core::data::record::{GrantState, HISTORY_MAX, Record};
 use crm_core::data::status::Status;
 use crm_core::model::{Fencing, Group, WITNESS};
-use crm_core::rules::Rules;
 use crm_core::types::id::{NodeId, Stamp, StoreId};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// After every event.
-pub(crate) fn check<R: Rules>(world: &mut World<R>) {
+pub(crate) fn check(world: &mut World) {
     world.check_databases();
     if std::mem::take(&mut world.ghost.resources_moved) {
         a_group_runs_on_at_most_one_node(world);
@@ -25,7 +24,7 @@ pub(crate) fn check<R: Rules>(world: &mut World<R>) {
     }
 }
 
-impl<R: Rules> World<R> {
+impl World {
     pub(crate) fn blame(&mut self, invariant: &'static str, detail: String) {
         if self.ghost.excused.contains(&invariant) {
             return;
@@ -41,7 +40,7 @@ impl<R: Rules> World<R> {
 }
 
 /// I1. Looks at resources that run or may come to run, on machines that have power.
-pub(crate) fn a_group_runs_on_at_most_one_node<R: Rules>(world: &mut World<R>) {
+pub(crate) fn a_group_runs_on_at_most_one_node(world: &mut World) {
     for group in &world.cluster.groups {
         if world.moves_on_silence(group) {
             continue;
@@ -62,8 +61,8 @@ pub(crate) fn a_group_runs_on_at_most_one_node<R: Rules>(world: &mut World<R>) {
 }
 
 /// I2, as far as the daemon can know: by the results of its own calls.
-pub(crate) fn resources_start_in_order_and_stop_in_reverse<R: Rules>(
-    world: &mut World<R>,
+pub(crate) fn resources_start_in_order_and_stop_in_reverse(
+    world: &mut World,
     seat: Seat,
     operation: &Operation,
     starts: bool,
@@ -91,8 +90,8 @@ pub(crate) fn resources_start_in_order_and_stop_in_reverse<R: Rules>(
 
 /// I3 and R10. The record must be committed in truth, and this incarnation must have been told so,
 /// or be the coordinator that committed it.
-pub(crate) fn nothing_starts_without_a_committed_grant_of_this_incarnation<R: Rules>(
-    world: &mut World<R>,
+pub(crate) fn nothing_starts_without_a_committed_grant_of_this_incarnation(
+    world: &mut World,
     seat: Seat,
     operation: &Operation,
 ) {
@@ -152,8 +151,8 @@ pub(crate) fn nothing_starts_without_a_committed_grant_of_this_incarnation<R: Ru
 
 /// R8. `decisive` over what was on the disks in truth: more than half of both voter sets, or half
 /// and every other voter of it switched off on behalf of this node.
-pub(crate) fn a_commit_is_decisive<R: Rules>(
-    world: &mut World<R>,
+pub(crate) fn a_commit_is_decisive(
+    world: &mut World,
     seat: Seat,
     stamp: Stamp,
     invariant: &'static str,
@@ -190,8 +189,8 @@ pub(crate) fn a_commit_is_decisive<R: Rules>(
 }
 
 /// I5. Every committed record is an ancestor of every later one.
-pub(crate) fn a_committed_change_is_in_every_later_committed_record<R: Rules>(
-    world: &mut World<R>,
+pub(crate) fn a_committed_change_is_in_every_later_committed_record(
+    world: &mut World,
     stamp: Stamp,
 ) {
     const NAME: &str = "a_committed_change_is_in_every_later_committed_record";
@@ -222,11 +221,7 @@ pub(crate) fn a_committed_change_is_in_every_later_committed_record<R: Rules>(
 
 /// H23, R16: whom a word called dead goes on by its own history only while it has not learnt that another went on, in this run
 /// or from its own disk. From then on there are two, of which one is a person's choice to give up.
-pub(crate) fn who_knows_that_another_went_on_does_not<R: Rules>(
-    world: &mut World<R>,
-    seat: Seat,
-    stamp: Stamp,
-) {
+pub(crate) fn who_knows_that_another_went_on_does_not(world: &mut World, seat: Seat, stamp: Stamp) {
     let Some(lost) = &mut world.ghost.lost else { return };
     let went_on = world.ghost.committed.keys().any(|known| known.epoch >= lost.until);
     if lost.node != seat || !lost.has(stamp) || !went_on {
@@ -243,11 +238,7 @@ pub(crate) fn who_knows_that_another_went_on_does_not<R: Rules>(
 }
 
 /// H35: a record that this store knows to be committed is in the past of what replaces it.
-pub(crate) fn parted_histories_are_never_merged<R: Rules>(
-    world: &mut World<R>,
-    seat: Seat,
-    record: &Record,
-) {
+pub(crate) fn parted_histories_are_never_merged(world: &mut World, seat: Seat, record: &Record) {
     let machine = &world.machines[seat];
     let Some(known) = machine.disk.durable().committed else { return };
     if world.ghost.lost.is_some() && !record.descends_from(known) {
@@ -260,7 +251,7 @@ pub(crate) fn parted_histories_are_never_merged<R: Rules>(
 }
 
 /// I5, in the operator's terms: what was answered `done` stays until somebody asks otherwise.
-pub(crate) fn an_acknowledged_change_stays<R: Rules>(world: &mut World<R>) {
+pub(crate) fn an_acknowledged_change_stays(world: &mut World) {
     // A group that was taken out of the configuration takes what was wanted of it along.
     let Some((newest, _)) = world.newest_committed() else { return };
     let records = &world.ghost.records;
@@ -302,8 +293,8 @@ fn intent(record: &Record, key: &str) -> Option<bool> {
 }
 
 /// I6.
-pub(crate) fn one_coordinator_per_epoch<R: Rules>(
-    world: &mut World<R>,
+pub(crate) fn one_coordinator_per_epoch(
+    world: &mut World,
     seat: Seat,
     epoch: crm_core::types::id::Epoch,
 ) {
@@ -323,8 +314,8 @@ pub(crate) fn one_coordinator_per_epoch<R: Rules>(
 }
 
 /// I7: a group that follows a role starts only where the daemon knows that the role is held.
-pub(crate) fn an_address_starts_only_where_its_role_is<R: Rules>(
-    world: &mut World<R>,
+pub(crate) fn an_address_starts_only_where_its_role_is(
+    world: &mut World,
     seat: Seat,
     operation: &Operation,
 ) {
@@ -350,7 +341,7 @@ pub(crate) fn an_address_starts_only_where_its_role_is<R: Rules>(
 
 /// H30: a node that is cut off from a majority of three or more does not end the healthy side's
 /// machines.
-pub(crate) fn a_minority_fences_nobody<R: Rules>(world: &mut World<R>, by: Seat, target: Seat) {
+pub(crate) fn a_minority_fences_nobody(world: &mut World, by: Seat, target: Seat) {
     // A node that does not vote yet decides nothing, and a founder alone, or one of two, is no
     // minority.
     let record = world.newest_committed().map(|(_, record)| record.clone());
@@ -390,7 +381,7 @@ pub(crate) fn a_minority_fences_nobody<R: Rules>(world: &mut World<R>, by: Seat,
 }
 
 /// I9: a packet without the key, of another cluster, or damaged on its way.
-pub(crate) fn no_forged_packet_is_opened<R: Rules>(world: &mut World<R>, datagram: &Datagram) {
+pub(crate) fn no_forged_packet_is_opened(world: &mut World, datagram: &Datagram) {
     let node = world.machines[datagram.to].id.clone();
     let what = if datagram.damaged { "damaged" } else { "forged" };
     world.blame("no_forged_packet_is_opened", format!("{node} opened a {what} datagram"));
@@ -398,8 +389,8 @@ pub(crate) fn no_forged_packet_is_opened<R: Rules>(world: &mut World<R>, datagra
 
 /// I9: a packet seen before, or recorded before a restart, changes nothing but the counters of
 /// its link, and makes the node say nothing but what introduces it.
-pub(crate) fn no_replayed_packet_changes_state<R: Rules>(
-    world: &mut World<R>,
+pub(crate) fn no_replayed_packet_changes_state(
+    world: &mut World,
     seat: Seat,
     before: &Status,
     after: &Status,
@@ -435,11 +426,7 @@ pub(crate) fn no_replayed_packet_changes_state<R: Rules>(
 }
 
 /// AS1.
-pub(crate) fn nothing_is_said_after_a_failed_write<R: Rules>(
-    world: &mut World<R>,
-    seat: Seat,
-    output: &Output,
-) {
+pub(crate) fn nothing_is_said_after_a_failed_write(world: &mut World, seat: Seat, output: &Output) {
     // A watchdog that is disarmed says nothing to anybody.
     if !matches!(output, Output::Halt { .. } | Output::Event(_) | Output::Watchdog(_)) {
         let detail = format!("{} after a failed write: {output:?}", world.machines[seat].id);
@@ -448,7 +435,7 @@ pub(crate) fn nothing_is_said_after_a_failed_write<R: Rules>(
 }
 
 /// I10.
-pub(crate) fn memory_is_bounded<R: Rules>(world: &mut World<R>) {
+pub(crate) fn memory_is_bounded(world: &mut World) {
     const NAME: &str = "memory_is_bounded";
     let resources: usize = world.cluster.all_groups().map(|g| g.resources.len()).sum();
     // The random operator adds its own.
@@ -477,8 +464,8 @@ pub(crate) fn memory_is_bounded<R: Rules>(world: &mut World<R>) {
 }
 
 /// H21: what a machine ever told others.
-pub(crate) fn epochs_never_go_back<R: Rules>(
-    world: &mut World<R>,
+pub(crate) fn epochs_never_go_back(
+    world: &mut World,
     seat: Seat,
     epoch: crm_core::types::id::Epoch,
 ) {

@@ -4,16 +4,12 @@
 //! disks, networks, agents and fencing devices; [`invariants`] and [`liveness`] are the promises.
 //! The same plan gives the same run, event by event. Rules broken on purpose ([`broken_rules`])
 //! prove that the promises are checked. [`directed`] plans cover the rules that random plans miss.
-//!
-//! Large generic functions are `#[inline(never)]`. Then other crates use the copy of this crate, and compile none of their own.
+
+#![cfg_attr(not(feature = "campaigns"), allow(dead_code))]
 
 pub mod agents;
 pub mod assumptions;
-pub mod broken_rules;
-pub mod campaign;
-pub mod campaign_progress;
 pub mod clock;
-pub mod directed;
 pub mod disk;
 pub mod fault_plan;
 pub mod faults;
@@ -23,7 +19,6 @@ pub mod invariants;
 pub mod layouts;
 pub mod liveness;
 pub mod machine;
-pub mod mutant;
 pub mod network;
 pub mod observed_roles;
 mod old_release;
@@ -32,18 +27,30 @@ pub mod queue;
 pub mod random;
 pub mod random_operator;
 pub mod rehearse;
-pub mod report;
 pub mod run;
 pub mod scenario;
 pub mod scenario_commands;
 pub mod sealed_packets;
-pub mod search;
-pub mod shrink;
 pub mod trace;
 pub mod wiring;
 pub mod witness_store;
 pub mod world;
 pub mod write_log;
+
+#[cfg(feature = "campaigns")]
+pub mod broken_rules;
+#[cfg(feature = "campaigns")]
+pub mod campaign;
+#[cfg(feature = "campaigns")]
+pub mod campaign_progress;
+#[cfg(feature = "campaigns")]
+pub mod directed;
+#[cfg(feature = "campaigns")]
+pub mod report;
+#[cfg(feature = "campaigns")]
+pub mod search;
+#[cfg(feature = "campaigns")]
+pub mod shrink;
 
 mod clones;
 mod database;

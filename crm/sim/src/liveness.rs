@@ -11,7 +11,6 @@ use crm_core::data::operation::Action;
 use crm_core::data::packet::GroupPhase;
 use crm_core::data::status::Reason;
 use crm_core::model::Group;
-use crm_core::rules::Rules;
 use crm_core::types::id::{GroupId, NodeId, RequestId};
 
 /// How far the end of a run is.
@@ -37,7 +36,7 @@ enum Stage {
     Surviving,
 }
 
-impl<R: Rules> World<R> {
+impl World {
     /// Ends every fault. Machines get power, daemons are started, devices and agents are good.
     pub(crate) fn heals(&mut self) {
         self.healed = true;

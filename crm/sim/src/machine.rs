@@ -6,14 +6,13 @@ use crate::disk::Disk;
 use crate::pause::Pause;
 use crate::queue::Datagram;
 use crate::sealed_packets::Envelope;
-use crm_core::rules::Rules;
 use crm_core::types::id::{Incarnation, NodeId};
 use crm_core::{Input, Node};
 use std::collections::{BTreeMap, VecDeque};
 
 /// What stands between a machine's plug and its daemon.
 #[derive(Clone)]
-pub struct Machine<R: Rules> {
+pub struct Machine {
     pub id: NodeId,
     pub powered: bool,
     /// Counts boots: what belongs to an earlier one is void.
@@ -21,7 +20,7 @@ pub struct Machine<R: Rules> {
     pub clock: Clock,
     pub disk: Disk,
     pub agents: Agents,
-    pub daemon: Option<Daemon<R>>,
+    pub daemon: Option<Daemon>,
     /// Counts daemons: what belongs to an earlier one is void.
     pub run: u32,
     /// While set, the daemon gets nothing; its clock goes on.
@@ -54,8 +53,8 @@ pub struct Machine<R: Rules> {
 
 /// One run of `crmd`.
 #[derive(Clone)]
-pub struct Daemon<R: Rules> {
-    pub node: Node<R>,
+pub struct Daemon {
+    pub node: Node,
     pub incarnation: Incarnation,
     pub envelope: Envelope,
     /// When the next wake is already in the queue.
@@ -78,9 +77,9 @@ pub enum Mail {
     Datagram(Datagram),
 }
 
-impl<R: Rules> Machine<R> {
+impl Machine {
     #[must_use]
-    pub fn new(id: NodeId, disk: Disk) -> Machine<R> {
+    pub fn new(id: NodeId, disk: Disk) -> Machine {
         Machine {
             id,
             powered: false,

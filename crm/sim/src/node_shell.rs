@@ -18,11 +18,10 @@ use crm_core::data::packet::{Message, Packet};
 use crm_core::data::record::Stored;
 use crm_core::data::status::event::Severity;
 use crm_core::model::WITNESS;
-use crm_core::rules::Rules;
 use crm_core::{Destination, Input, Order, Output, WatchdogDuty};
 use std::sync::Arc;
 
-impl<R: Rules> World<R> {
+impl World {
     pub(crate) fn play_output(&mut self, seat: Seat, output: Output) {
         if self.machines[seat].daemon.as_ref().is_some_and(|daemon| daemon.write_failed) {
             invariants::nothing_is_said_after_a_failed_write(self, seat, &output);
@@ -325,7 +324,7 @@ impl<R: Rules> World<R> {
 
     fn halts(&mut self, seat: Seat, reason: &str, failed: bool) {
         let machine = &mut self.machines[seat];
-        let told = machine.daemon.as_ref().is_some_and(|daemon: &Daemon<R>| daemon.ending);
+        let told = machine.daemon.as_ref().is_some_and(|daemon: &Daemon| daemon.ending);
         machine.daemon_ended = told;
         let boot = machine.boot;
         let text = format!("halts: {reason}");

@@ -16,12 +16,11 @@ use crm_core::Input;
 use crm_core::data::operation::{Action, Operation};
 use crm_core::data::packet::{Message, Packet};
 use crm_core::data::record::Stored;
-use crm_core::rules::Rules;
 use crm_core::types::id::{Epoch, NodeId, Stamp, StoreId};
 use std::sync::Arc;
 
 /// A node says something.
-pub(crate) fn packet<R: Rules>(world: &mut World<R>, seat: Seat, packet: &Packet) {
+pub(crate) fn packet(world: &mut World, seat: Seat, packet: &Packet) {
     match &packet.message {
         Message::Heartbeat(beat) => {
             // Before its store is proved a node says nothing of it: epoch 0.
@@ -51,13 +50,7 @@ pub(crate) fn packet<R: Rules>(world: &mut World<R>, seat: Seat, packet: &Packet
 }
 
 /// AS1, R2, R9, H21: what is said was on the disk before.
-fn on_disk<R: Rules>(
-    world: &mut World<R>,
-    seat: Seat,
-    epoch: Epoch,
-    stamp: Option<Stamp>,
-    what: &str,
-) {
+fn on_disk(world: &mut World, seat: Seat, epoch: Epoch, stamp: Option<Stamp>, what: &str) {
     let machine = &world.machines[seat];
     let durable = machine.disk.durable();
     let had = stamp.is_none_or(|stamp| {
@@ -79,13 +72,7 @@ fn on_disk<R: Rules>(
 
 /// R2. A machine that came back with an empty disk is another voter (R18, H22): no vote of its new store counts where the
 /// old one is listed.
-fn one_vote_per_epoch<R: Rules>(
-    world: &mut World<R>,
-    seat: Seat,
-    store: StoreId,
-    epoch: Epoch,
-    to: &NodeId,
-) {
+fn one_vote_per_epoch(world: &mut World, seat: Seat, store: StoreId, epoch: Epoch, to: &NodeId) {
     let voted = world.ghost.votes.entry((seat, store, epoch)).or_insert_with(|| to.clone());
     if voted != to {
         let detail =
@@ -95,7 +82,7 @@ fn one_vote_per_epoch<R: Rules>(
 }
 
 /// Somebody takes a stamp for committed.
-pub(crate) fn commit<R: Rules>(world: &mut World<R>, seat: Seat, stamp: Stamp, claim: &str) {
+pub(crate) fn commit(world: &mut World, seat: Seat, stamp: Stamp, claim: &str) {
     if world.ghost.committed.contains_key(&stamp) || stamp == Stamp::default() {
         return;
     }
@@ -132,7 +119,7 @@ pub(crate) fn commit<R: Rules>(world: &mut World<R>, seat: Seat, stamp: Stamp, c
 
 /// AS6: only crm starts what it manages. What it stopped before the configuration dropped it does not run when it is
 /// configured again, whatever a failed look says then.
-fn what_was_dropped_is_not_started<R: Rules>(world: &mut World<R>) {
+fn what_was_dropped_is_not_started(world: &mut World) {
     if !world.plan.acts.iter().any(|act| matches!(act.wish, Wish::Apply { .. })) {
         return;
     }
@@ -151,7 +138,7 @@ fn what_was_dropped_is_not_started<R: Rules>(world: &mut World<R>) {
 }
 
 /// A node writes its store.
-pub(crate) fn write<R: Rules>(world: &mut World<R>, seat: Seat, stored: &Stored) {
+pub(crate) fn write(world: &mut World, seat: Seat, stored: &Stored) {
     let Some(record) = &stored.record else { return };
     parted_histories_are_never_merged(world, seat, record);
     let stamp = record.stamp;
@@ -180,7 +167,7 @@ pub(crate) fn write<R: Rules>(world: &mut World<R>, seat: Seat, stored: &Stored)
 }
 
 /// A write is through.
-pub(crate) fn durable<R: Rules>(world: &mut World<R>, seat: Seat) {
+pub(crate) fn durable(world: &mut World, seat: Seat) {
     let stored = world.machines[seat].disk.durable();
     let stamp = stored.stamp();
     if let Some(seen) = world.ghost.records.get_mut(&stamp) {
@@ -189,7 +176,7 @@ pub(crate) fn durable<R: Rules>(world: &mut World<R>, seat: Seat) {
 }
 
 /// Remembers what reached a daemon, if an attacker may send it again.
-pub(crate) fn arrival<R: Rules>(world: &mut World<R>, seat: Seat, input: &Input) {
+pub(crate) fn arrival(world: &mut World, seat: Seat, input: &Input) {
     let attacked = world.plan.faults.iter().any(|fault| matches!(fault.kind, Kind::Replay { .. }));
     if attacked && let Input::Packet { incarnation, packet, .. } = input {
         let run = world.machines[seat].run;
@@ -199,7 +186,7 @@ pub(crate) fn arrival<R: Rules>(world: &mut World<R>, seat: Seat, input: &Input)
 }
 
 /// Whether this daemon must refuse the packet: it had it before, or it is for an earlier daemon.
-pub(crate) fn came_before<R: Rules>(world: &World<R>, seat: Seat, input: &Input) -> bool {
+pub(crate) fn came_before(world: &World, seat: Seat, input: &Input) -> bool {
     let Input::Packet { incarnation, packet, .. } = input else { return false };
     let machine = &world.machines[seat];
     let mine = machine.daemon.as_ref().map(|daemon| daemon.incarnation);
@@ -209,7 +196,7 @@ pub(crate) fn came_before<R: Rules>(world: &World<R>, seat: Seat, input: &Input)
 }
 
 /// A genuine packet reaches a daemon.
-pub(crate) fn delivery<R: Rules>(world: &mut World<R>, seat: Seat, from: Seat, packet: &Packet) {
+pub(crate) fn delivery(world: &mut World, seat: Seat, from: Seat, packet: &Packet) {
     let machine = &world.machines[seat];
     let Some(daemon) = &machine.daemon else { return };
     if packet.echo != Some(daemon.incarnation) {
@@ -236,7 +223,7 @@ pub(crate) fn delivery<R: Rules>(world: &mut World<R>, seat: Seat, from: Seat, p
 }
 
 /// A node calls an agent.
-pub(crate) fn call<R: Rules>(world: &mut World<R>, seat: Seat, operation: &Operation) {
+pub(crate) fn call(world: &mut World, seat: Seat, operation: &Operation) {
     let machine = &world.machines[seat];
     let key = (operation.group.clone(), operation.resource.clone());
     let open = machine.agents.children().values().any(|c| c.run == machine.run && c.key == key);

@@ -7,7 +7,6 @@ use crate::world::World;
 use crm_core::Input;
 use crm_core::data::packet::RoleReport;
 use crm_core::model::Group;
-use crm_core::rules::Rules;
 use std::collections::BTreeMap;
 
 const PRIMARY: &str = "primary";
@@ -41,7 +40,7 @@ impl Roles {
     }
 }
 
-impl<R: Rules> World<R> {
+impl World {
     /// Promotes another one for a primary that is gone, now and then switches over, and tells the
     /// daemons.
     pub(crate) fn roles_turn(&mut self) {

@@ -8,7 +8,6 @@ use crate::random::Random;
 use crate::world::World;
 use crm_core::data::packet::{MINOR_LOWEST, Packet};
 use crm_core::data::record::Stored;
-use crm_core::rules::Rules;
 use std::borrow::Cow;
 
 /// Of a thousand clusters, those in which versions differ.
@@ -27,7 +26,7 @@ fn needs(stored: &Stored) -> u8 {
     stored.record.as_ref().map_or(0, |record| record.needs).max(MINOR_LOWEST)
 }
 
-impl<R: Rules> World<R> {
+impl World {
     /// The package was replaced: by the newer one, or by the former one where that can still be done.
     pub(crate) fn changes_release(&mut self, seat: Seat) {
         if !std::mem::take(&mut self.machines[seat].upgraded) {
@@ -67,7 +66,7 @@ impl<R: Rules> World<R> {
     /// Nothing newer is in the record before every machine has shown that it understands it.
     pub(crate) fn nothing_newer_comes_too_early(&mut self, seat: Seat, stored: &Stored) {
         let needs = needs(stored);
-        let never = |machine: &&crate::machine::Machine<R>| machine.former && !machine.was_newer;
+        let never = |machine: &&crate::machine::Machine| machine.former && !machine.was_newer;
         let Some(old) = self.machines.iter().find(never).map(|machine| machine.id.clone()) else {
             return;
         };
@@ -101,7 +100,6 @@ mod tests {
     use crate::layouts::{self, LAYOUTS};
     use crate::trace::Trace;
     use crate::world::World;
-    use crm_core::rules::Sound;
 
     /// Else a campaign shows nothing about them.
     #[test]
@@ -120,7 +118,7 @@ mod tests {
             let plan = Plan::draw(seed, known[seed as usize % known.len()], None);
             let count =
                 plan.faults.iter().filter(|f| matches!(f.kind, Kind::Upgrade { .. })).count();
-            let world = World::<Sound>::new(plan, Trace::default()).expect("a world");
+            let world = World::new(plan, Trace::default()).expect("a world");
             if world.machines.iter().any(|machine| machine.former) {
                 mixed += 1;
                 upgrades += count;
@@ -138,7 +136,7 @@ mod tests {
         for former in [None, Some(0), Some(1)] {
             let layout = layouts::find("pair").expect("it is there");
             let plan = Plan::draw(1, layout, Some(Profile::Calm));
-            let mut world = World::<Sound>::new(plan, Trace::default()).expect("a world");
+            let mut world = World::new(plan, Trace::default()).expect("a world");
             if let Some(seat) = former {
                 world.machines[seat].former = true;
             }
@@ -153,7 +151,7 @@ mod tests {
     #[test]
     fn a_machine_goes_back_to_the_first_release_only_while_it_can_read_its_store() {
         let plan = Plan::draw(1, layouts::find("pair").expect("it is there"), None);
-        let mut world = World::<Sound>::new(plan, Trace::default()).expect("a world");
+        let mut world = World::new(plan, Trace::default()).expect("a world");
         world.machines[0].was_former = true;
         for former in [true, false] {
             world.machines[1].upgraded = true;

@@ -7,7 +7,6 @@ use crate::world::World;
 use crm_core::Input;
 use crm_core::data::command::{Command, Outcome};
 use crm_core::data::preview::Preview;
-use crm_core::rules::Rules;
 use crm_core::types::id::{Epoch, GroupId, NodeId, RequestId};
 use std::collections::BTreeMap;
 
@@ -39,7 +38,7 @@ impl Operator {
     }
 }
 
-impl<R: Rules> World<R> {
+impl World {
     pub(crate) fn operator_heals(&mut self) {
         self.operator.earlier = self.operator.next;
     }

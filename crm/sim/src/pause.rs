@@ -3,7 +3,6 @@
 use crate::clock::Micros;
 use crate::queue::{Happening, Seat};
 use crate::world::World;
-use crm_core::rules::Rules;
 
 /// Why and since when a machine stands still.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -16,7 +15,7 @@ pub struct Pause {
     pub ticks: Micros,
 }
 
-impl<R: Rules> World<R> {
+impl World {
     /// A machine stands still until `until`.
     pub(crate) fn pauses(&mut self, seat: Seat, until: Micros, clock_too: bool) {
         let machine = &mut self.machines[seat];

@@ -4,7 +4,6 @@ use crate::fault_plan::Plan;
 use crate::ground_truth::Violation;
 use crate::trace::Trace;
 use crate::world::{Figures, World};
-use crm_core::rules::Rules;
 
 /// What became of a plan.
 #[derive(Clone, Debug)]
@@ -41,13 +40,12 @@ impl Keep {
 ///
 /// # Errors
 /// A layout that cannot be parsed.
-#[inline(never)]
-pub fn run<R: Rules>(plan: &Plan, keep: Keep) -> Result<Verdict, String> {
-    Ok(finish(World::<R>::new(plan.clone(), keep.trace())?))
+pub fn run(plan: &Plan, keep: Keep) -> Result<Verdict, String> {
+    Ok(finish(World::new(plan.clone(), keep.trace())?))
 }
 
 /// Runs a world to its end, or to the first broken promise.
-pub(crate) fn finish<R: Rules>(mut world: World<R>) -> Verdict {
+pub(crate) fn finish(mut world: World) -> Verdict {
     while !world.phases.done && world.step() {
         if world.figures.events > EVENTS_MAX {
             let detail = format!("more than {EVENTS_MAX} events in {} s", world.now / 1_000_000);
@@ -63,7 +61,7 @@ pub(crate) fn finish<R: Rules>(mut world: World<R>) -> Verdict {
     }
 }
 
-impl<R: Rules> World<R> {
+impl World {
     fn take_figures(&mut self) -> Figures {
         self.figures.elections = self.ghost.coordinators.len() as u64;
         std::mem::take(&mut self.figures)

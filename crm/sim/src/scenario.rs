@@ -11,7 +11,6 @@ use crate::layouts;
 use crate::scenario_commands::{self, Misread, Step};
 use crate::trace::{Entry, Trace};
 use crate::world::World;
-use crm_core::rules::Sound;
 use std::fmt::Write;
 
 /// Runs a scenario text and returns it with what was seen in place of what was expected.
@@ -45,7 +44,7 @@ pub fn rewrite(text: &str) -> Result<String, String> {
 }
 
 struct Stage {
-    world: Option<World<Sound>>,
+    world: Option<World>,
     cuts: usize,
     keys: Option<String>,
 }
@@ -125,7 +124,7 @@ impl Stage {
 }
 
 /// What the nodes said since the last time, and where everything stands in truth.
-fn show(world: &mut World<Sound>) -> Result<String, String> {
+fn show(world: &mut World) -> Result<String, String> {
     if let Some(violation) = &world.ghost.violation {
         return Err(format!("{}: {}", violation.invariant, violation.detail));
     }

@@ -17,7 +17,6 @@ use crate::queue::{Happening, Seat};
 use crate::world::World;
 use crm_core::data::operation::Action;
 use crm_core::model::{Cluster, WITNESS};
-use crm_core::rules::Rules;
 use crm_core::{Input, Shutdown};
 
 /// One command, with every name resolved.
@@ -130,7 +129,7 @@ impl Step {
     ///
     /// # Errors
     /// What cannot be done now, such as the death of what does not run.
-    pub fn act<R: Rules>(&self, world: &mut World<R>, number: usize) -> Result<(), String> {
+    pub fn act(&self, world: &mut World, number: usize) -> Result<(), String> {
         match self {
             Step::Crash(seat) => world.power_off(*seat, "crash"),
             Step::Boot(seat) => world.boot(*seat),

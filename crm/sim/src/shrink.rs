@@ -5,19 +5,17 @@ use crate::clock::SECOND;
 use crate::fault_plan::{Begin, Plan};
 use crate::faults::Kind;
 use crate::run::{Keep, Verdict, run};
-use crm_core::rules::Rules;
 
 /// The smallest plan found that still breaks `invariant`, and how often it was tried.
 ///
 /// # Errors
 /// A layout that cannot be parsed.
-#[inline(never)]
-pub fn shrink<R: Rules>(plan: &Plan, invariant: &str) -> Result<(Plan, u32), String> {
+pub fn shrink(plan: &Plan, invariant: &str) -> Result<(Plan, u32), String> {
     let mut best = plan.clone();
     let mut tries = 0;
     let mut breaks = |candidate: &Plan| -> Result<bool, String> {
         tries += 1;
-        let Verdict { violation, .. } = run::<R>(candidate, Keep::Nothing)?;
+        let Verdict { violation, .. } = run(candidate, Keep::Nothing)?;
         Ok(tries < TRIES_MAX && violation.is_some_and(|v| v.invariant == invariant))
     };
     loop {

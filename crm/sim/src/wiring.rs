@@ -14,7 +14,6 @@ use crate::queue::{Happening, Seat};
 use crate::random::Random;
 use crate::world::World;
 use crm_core::model::FenceDevice;
-use crm_core::rules::Rules;
 use crm_core::types::id::{Digest, NodeId};
 use crm_core::{Input, Order};
 use std::collections::{BTreeMap, BTreeSet};
@@ -80,7 +79,7 @@ fn is_outlet(device: &FenceDevice) -> bool {
     device.params.contains_key("supply")
 }
 
-impl<R: Rules> World<R> {
+impl World {
     fn devices_of(&self, target: Seat) -> &[FenceDevice] {
         self.cluster.fencing.devices_of(&self.machines[target].id)
     }

@@ -16,7 +16,7 @@ use crm_core::data::witness_store::{
     StoreAction, StoreAnswer, StoreFailure, StoreFault, StoreRequest, StoreValue, StoreVersion,
 };
 use crm_core::model::WITNESS;
-use crm_core::rules::{Rule, Rules};
+use crm_core::rules::Rule;
 use crm_core::types::id::{NodeId, StoreId};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -138,7 +138,7 @@ fn failed(kind: StoreFault) -> StoreAnswer {
     StoreAnswer::Failed(StoreFailure { kind, detail: "simulated".to_owned() })
 }
 
-impl<R: Rules> World<R> {
+impl World {
     pub(crate) fn store_seat(&self) -> Seat {
         self.machines.len()
     }
@@ -193,7 +193,7 @@ impl<R: Rules> World<R> {
 
     /// Carries out a request, in one instant.
     pub(crate) fn store_answer(&mut self, seat: Seat, action: &StoreAction) -> StoreAnswer {
-        let compares = !self.store.ignores_conditions && R::holds(Rule::StoreComparesAndSwaps);
+        let compares = !self.store.ignores_conditions && Rule::StoreComparesAndSwaps.holds();
         match action {
             StoreAction::Verify if compares => StoreAnswer::Verified,
             StoreAction::Verify => failed(StoreFault::NoCompareAndSwap),

@@ -24,7 +24,6 @@ use crate::write_log::{Diary, Entry};
 use crm_core::data::packet::MINOR_LOWEST;
 use crm_core::data::record::{Record, Stored};
 use crm_core::model::Cluster;
-use crm_core::rules::Rules;
 use crm_core::types::id::{GroupId, Incarnation, LockId, Stamp, StoreId};
 use crm_core::types::time::Span;
 use crm_core::{Input, Node, Start};
@@ -34,12 +33,12 @@ use std::sync::Arc;
 
 /// A whole cluster and everything around it.
 #[derive(Clone)]
-pub struct World<R: Rules> {
+pub struct World {
     pub plan: Plan,
     pub now: Micros,
     pub queue: Queue,
-    pub machines: Vec<Machine<R>>,
-    pub(crate) cloned: Option<ClonedNode<R>>,
+    pub machines: Vec<Machine>,
+    pub(crate) cloned: Option<ClonedNode>,
     pub network: Network,
     pub devices: Devices,
     pub store: Store,
@@ -140,11 +139,10 @@ impl Figures {
     }
 }
 
-impl<R: Rules> World<R> {
+impl World {
     /// # Errors
     /// A layout whose text the parser refuses, which is a mistake in the layout.
-    #[inline(never)]
-    pub fn new(plan: Plan, trace: Trace) -> Result<World<R>, String> {
+    pub fn new(plan: Plan, trace: Trace) -> Result<World, String> {
         let root = Random::new(plan.seed).fork(plan.layout.name);
         World::with(plan, trace, root, false)
     }
@@ -153,11 +151,11 @@ impl<R: Rules> World<R> {
     ///
     /// # Errors
     /// As [`World::new`].
-    pub fn without_chance(plan: Plan, trace: Trace) -> Result<World<R>, String> {
+    pub fn without_chance(plan: Plan, trace: Trace) -> Result<World, String> {
         World::with(plan, trace, Random::least(), true)
     }
 
-    fn with(plan: Plan, trace: Trace, root: Random, unsealed: bool) -> Result<World<R>, String> {
+    fn with(plan: Plan, trace: Trace, root: Random, unsealed: bool) -> Result<World, String> {
         let text = plan.layout.text();
         let cluster = Arc::new(layouts::parse(&text)?);
         let (key_text, keys) = new_keys(&mut root.fork("keys"))?;
@@ -193,7 +191,7 @@ impl<R: Rules> World<R> {
                 }
                 Machine::new(id.clone(), Disk::new(stored))
             })
-            .collect::<Vec<Machine<R>>>();
+            .collect::<Vec<Machine>>();
         let former = crate::old_release::former(&root, &plan, machines.len());
         // Nobody brings a configuration into force that some node does not know.
         let may_differ = cluster.newer.is_none() && cluster.managed().next().is_none();
@@ -281,7 +279,6 @@ impl<R: Rules> World<R> {
     }
 
     /// Lets the next thing happen. False when nothing is left, or a promise is broken.
-    #[inline(never)]
     pub fn step(&mut self) -> bool {
         if self.ghost.violation.is_some() {
             return false;

@@ -217,7 +217,7 @@ mod tests {
             maintenance_seen: None,
         };
         let now = crm_core::types::time::Time(1);
-        let mut status = crm_core::Node::<crm_core::rules::Sound>::new(now, start).status(now);
+        let mut status = crm_core::Node::new(now, start).status(now);
         status.nodes = vec![node(false)];
         let beta = NodeId::new("beta");
         assert!(may_be_cycled(&status, &beta).is_err());

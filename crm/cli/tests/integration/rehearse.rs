@@ -59,34 +59,21 @@ fn invalid_tokens_and_configurations_are_refused() {
     assert!(said(&output).1.contains("crm check"), "{:?}", said(&output));
 }
 
-/// Broken rules are the simulator's own: nothing of the product may ask for them.
+/// The packages and `cargo install` build only the product, and so get a core whose rules are
+/// constants.
 #[test]
-fn product_does_not_contain_the_broken_rules() {
-    fn walk(folder: &Path, found: &mut Vec<PathBuf>) {
-        for entry in std::fs::read_dir(folder).expect("a folder").flatten() {
-            let path = entry.path();
-            if path.is_dir() {
-                walk(&path, found);
-            } else {
-                found.push(path);
-            }
-        }
-    }
-    let crates = Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("a folder").to_owned();
-    let mut files = Vec::new();
-    for folder in ["cli/src", "daemon/src", "sim/src/rehearse"] {
-        walk(&crates.join(folder), &mut files);
-    }
-    assert!(files.len() > 50);
-    for path in files {
-        let text = std::fs::read_to_string(&path).expect("text");
-        for word in ["mutant", "Mutant", "broken::", "campaign::"] {
-            assert!(!text.contains(word), "{} names {word}", path.display());
-        }
-    }
-    let daemon = std::fs::read_to_string(crates.join("daemon/Cargo.toml")).expect("text");
-    let product = daemon.split("[dev-dependencies]").next().unwrap_or_default();
-    assert!(!product.contains("crm-sim"), "crmd must not depend on the simulator");
+fn the_product_is_built_without_breakable_rules() {
+    let can_break_rules = |packages: &[&str]| {
+        let tree = std::process::Command::new(env!("CARGO"))
+            .args(["tree", "--offline", "--edges", "normal", "--format", "{p} {f}"])
+            .args(packages)
+            .output()
+            .expect("cargo runs");
+        assert!(tree.status.success(), "{tree:?}");
+        String::from_utf8_lossy(&tree.stdout).contains("breakable-rules")
+    };
+    assert!(can_break_rules(&["-p", "crm-sim"]));
+    assert!(!can_break_rules(&["-p", "crm-cli", "-p", "crm-daemon"]));
 }
 
 #[test]

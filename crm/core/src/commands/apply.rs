@@ -10,15 +10,14 @@ use crate::data::record::{ConfigText, Record};
 use crate::model::{Cluster, Group, Newer, ResourceIndex, WITNESS};
 use crate::placement::removed_resources;
 use crate::planning::config_change::check_change;
-use crate::rules::Rules;
 use crate::types::id::{Digest, GroupId, NodeId, ResourceId};
 use std::collections::BTreeMap;
 
 /// The most resources of earlier definitions that the record keeps for one group.
 const LEFT_MAX: usize = 64;
 
-pub(super) fn apply<R: Rules>(
-    view: View<'_, R>,
+pub(super) fn apply(
+    view: View<'_>,
     next: &mut Record,
     cluster: &Cluster,
     text: &str,
@@ -149,7 +148,7 @@ pub(super) fn apply<R: Rules>(
 
 /// False if the node is configured to vote, has no vote yet and has never reported a record.
 /// Such a node knows no configuration of this cluster.
-fn may_have_joined<R: Rules>(view: View<'_, R>, record: &Record, node: &NodeId) -> bool {
+fn may_have_joined(view: View<'_>, record: &Record, node: &NodeId) -> bool {
     let to_vote = view.env.config.as_ref().is_some_and(|cluster| cluster.is_voter(node));
     let heard = view.peers().get(node).and_then(|peer| peer.heartbeat.as_ref());
     *node == view.env.id
@@ -162,18 +161,14 @@ fn may_have_joined<R: Rules>(view: View<'_, R>, record: &Record, node: &NodeId) 
 
 /// Refuses a configuration that some node is known to be too old for. An old coordinator would
 /// only report it as invalid.
-pub(super) fn is_surely_too_new<R: Rules>(view: View<'_, R>, text: &str) -> Option<Outcome> {
+pub(super) fn is_surely_too_new(view: View<'_>, text: &str) -> Option<Outcome> {
     let newer = view.env.parser.parse(text).ok()?.newer.clone()?;
     let (node, shown) = view.too_old_for(newer.minor)?;
     shown.is_some().then(|| too_new(&newer, &node, shown))
 }
 
 /// Refuses a command that needs a later protocol version than the coordinator's.
-pub(super) fn is_unknown_to<R: Rules>(
-    view: View<'_, R>,
-    leader: &NodeId,
-    command: &Command,
-) -> Option<Outcome> {
+pub(super) fn is_unknown_to(view: View<'_>, leader: &NodeId, command: &Command) -> Option<Outcome> {
     let shown = *view.members.versions().get(leader)?;
     let needs = encoding::needs(command).unwrap_or(MINOR_LOWEST);
     (needs > shown).then(|| {

@@ -5,14 +5,13 @@ use crate::consensus::View;
 use crate::data::record::Record;
 use crate::model::Cluster;
 use crate::outbox::Outbox;
-use crate::rules::Rules;
 use crate::types::id::{GroupId, NodeId};
 
 /// The protocol version that added `Intents::forget`.
 const KNOWS_FORGET: u8 = 3;
 
-pub(crate) fn clear<R: Rules>(
-    view: View<'_, R>,
+pub(crate) fn clear(
+    view: View<'_>,
     next: &mut Record,
     cluster: &Cluster,
     group: Option<&GroupId>,

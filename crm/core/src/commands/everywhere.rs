@@ -6,12 +6,11 @@ use crate::data::record::{Record, RestartStep, RollingRestart};
 use crate::local_groups::LocalGroups;
 use crate::model::{Cluster, Group};
 use crate::planning::rolling_restart::restart_order;
-use crate::rules::Rules;
 
 /// `None` if the command is not about such a service.
-pub(super) fn command_for_service<R: Rules>(
-    view: View<'_, R>,
-    local: &LocalGroups<R>,
+pub(super) fn command_for_service(
+    view: View<'_>,
+    local: &LocalGroups,
     next: &mut Record,
     cluster: &Cluster,
     command: &Command,
@@ -42,9 +41,9 @@ pub(super) fn command_for_service<R: Rules>(
     })
 }
 
-fn begin_restart<R: Rules>(
-    view: View<'_, R>,
-    local: &LocalGroups<R>,
+fn begin_restart(
+    view: View<'_>,
+    local: &LocalGroups,
     next: &mut Record,
     cluster: &Cluster,
     service: &Group,

@@ -17,16 +17,15 @@ use crate::model::{Cluster, WITNESS};
 use crate::outbox::Outbox;
 use crate::planning::Planner;
 use crate::planning::rollout::update_node;
-use crate::rules::Rules;
 use crate::types::id::{GroupId, NodeId};
 
 impl Commands {
     /// Applies a command to the next record. A refusal is answered at once. Otherwise returns the
     /// reply for when the record is committed.
-    pub(crate) fn execute<R: Rules>(
+    pub(crate) fn execute(
         &mut self,
-        view: View<'_, R>,
-        local: &LocalGroups<R>,
+        view: View<'_>,
+        local: &LocalGroups,
         planner: &Planner,
         maintenance: &MaintenanceTimer,
         next: &mut Record,
@@ -52,7 +51,7 @@ impl Commands {
     }
 }
 
-fn may_fence<R: Rules>(view: View<'_, R>, node: &NodeId) -> Result<(), Outcome> {
+fn may_fence(view: View<'_>, node: &NodeId) -> Result<(), Outcome> {
     if *node == view.env.id {
         return Err(refused(
             format!("node {node} coordinates and cannot fence itself"),
@@ -76,9 +75,9 @@ fn may_fence<R: Rules>(view: View<'_, R>, node: &NodeId) -> Result<(), Outcome> 
     Ok(())
 }
 
-pub(crate) fn carry_out<R: Rules>(
-    view: View<'_, R>,
-    local: &LocalGroups<R>,
+pub(crate) fn carry_out(
+    view: View<'_>,
+    local: &LocalGroups,
     planner: &Planner,
     maintenance: &MaintenanceTimer,
     next: &mut Record,
@@ -165,7 +164,7 @@ pub(crate) fn carry_out<R: Rules>(
             known_node(&cluster, &node)?;
             stale_marks::mark(view, local, next, (&group, &node), &by, &reason)
         }
-        Command::LiftBan { group, node, ban } => stale_marks::lift::<R>(next, &group, &node, &ban),
+        Command::LiftBan { group, node, ban } => stale_marks::lift(next, &group, &node, &ban),
         Command::Resynced { group, node } => {
             known_group(&cluster, &group)?;
             known_node(&cluster, &node)?;

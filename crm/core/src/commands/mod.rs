@@ -18,7 +18,6 @@ use crate::data::packet::Message;
 use crate::data::status::Warning;
 use crate::local_groups::LocalGroups;
 use crate::outbox::Outbox;
-use crate::rules::Rules;
 use crate::types::id::{Epoch, GroupId, Incarnation, NodeId, RequestId};
 use crate::types::time::{Span, Time};
 use apply::{is_surely_too_new, is_unknown_to};
@@ -109,9 +108,9 @@ impl Commands {
         commands.chain(self.statuses.values().copied()).min()
     }
 
-    pub(crate) fn on_operator<R: Rules>(
+    pub(crate) fn on_operator(
         &mut self,
-        view: View<'_, R>,
+        view: View<'_>,
         request: RequestId,
         command: Command,
         out: &mut Outbox<Effect>,
@@ -151,7 +150,7 @@ impl Commands {
 
     /// Without a coordinator, a confirmation serves this node's candidacy. The coordinator may have
     /// stepped down only after the command was given.
-    fn note_confirmations<R: Rules>(&mut self, view: View<'_, R>, out: &mut Outbox<Effect>) {
+    fn note_confirmations(&mut self, view: View<'_>, out: &mut Outbox<Effect>) {
         self.waiting.retain(|request, waiting| {
             let Command::ConfirmDead { node } = &waiting.command else { return true };
             if view.coordinator().is_some() || std::mem::replace(&mut waiting.is_noted, true) {
@@ -166,7 +165,7 @@ impl Commands {
     }
 
     /// R37: the one fencing that needs no quorum.
-    fn switch_off_for_override<R: Rules>(&mut self, view: View<'_, R>, out: &mut Outbox<Effect>) {
+    fn switch_off_for_override(&mut self, view: View<'_>, out: &mut Outbox<Effect>) {
         self.waiting.retain(|request, waiting| {
             let Command::Fence { node } = &waiting.command else { return true };
             if !waiting.overrides || waiting.queued || view.coordinator().is_some() {
@@ -183,7 +182,7 @@ impl Commands {
         });
     }
 
-    pub(crate) fn settle<R: Rules>(&mut self, view: View<'_, R>, out: &mut Outbox<Effect>) {
+    pub(crate) fn settle(&mut self, view: View<'_>, out: &mut Outbox<Effect>) {
         self.note_confirmations(view, out);
         self.switch_off_for_override(view, out);
 
@@ -258,10 +257,10 @@ impl Commands {
         }
     }
 
-    pub(crate) fn queue<R: Rules>(
+    pub(crate) fn queue(
         &mut self,
-        view: View<'_, R>,
-        local: &LocalGroups<R>,
+        view: View<'_>,
+        local: &LocalGroups,
         origin: Origin,
         command: Command,
         out: &mut Outbox<Effect>,
@@ -292,9 +291,9 @@ impl Commands {
         self.queue.push_back((origin, command));
     }
 
-    pub(crate) fn answer<R: Rules>(
+    pub(crate) fn answer(
         &mut self,
-        view: View<'_, R>,
+        view: View<'_>,
         origin: &Origin,
         outcome: Outcome,
         out: &mut Outbox<Effect>,
@@ -333,10 +332,10 @@ impl Commands {
         }
     }
 
-    pub(crate) fn on_forward<R: Rules>(
+    pub(crate) fn on_forward(
         &mut self,
-        view: View<'_, R>,
-        local: &LocalGroups<R>,
+        view: View<'_>,
+        local: &LocalGroups,
         from: &NodeId,
         request: u64,
         command: Command,
@@ -379,9 +378,9 @@ impl Commands {
         );
     }
 
-    pub(crate) fn on_forward_reply<R: Rules>(
+    pub(crate) fn on_forward_reply(
         &mut self,
-        view: View<'_, R>,
+        view: View<'_>,
         request: u64,
         outcome: Outcome,
         out: &mut Outbox<Effect>,
@@ -393,9 +392,9 @@ impl Commands {
         self.answer(view, &Origin::Local(request), outcome, out);
     }
 
-    pub(crate) fn on_status_wanted<R: Rules>(
+    pub(crate) fn on_status_wanted(
         &mut self,
-        view: View<'_, R>,
+        view: View<'_>,
         request: RequestId,
         out: &mut Outbox<Effect>,
     ) {
@@ -410,12 +409,7 @@ impl Commands {
     }
 
     /// The coordinator has stepped down before it proposed the queued commands.
-    pub(crate) fn drop_queue<R: Rules>(
-        &mut self,
-        view: View<'_, R>,
-        why: &str,
-        out: &mut Outbox<Effect>,
-    ) {
+    pub(crate) fn drop_queue(&mut self, view: View<'_>, why: &str, out: &mut Outbox<Effect>) {
         while let Some((origin, _)) = self.next_queued() {
             self.answer(view, &origin, Outcome::NoQuorum { reason: why.to_owned() }, out);
         }
@@ -428,8 +422,8 @@ impl Commands {
 }
 
 /// R20: a confirmation applies to one silent node and one candidacy.
-fn take_confirmation<R: Rules>(
-    view: View<'_, R>,
+fn take_confirmation(
+    view: View<'_>,
     node: &NodeId,
     overrides: bool,
     out: &mut Outbox<Effect>,
@@ -462,7 +456,7 @@ fn take_confirmation<R: Rules>(
 }
 
 /// Refuses on a node that no confirmation can make the coordinator.
-fn may_go_on<R: Rules>(view: View<'_, R>) -> Result<(), Outcome> {
+fn may_go_on(view: View<'_>) -> Result<(), Outcome> {
     if let Some(removal) = view.removal() {
         return Err(refused(removal.to_string(), "run this command on a node of the cluster"));
     }
@@ -473,7 +467,7 @@ fn may_go_on<R: Rules>(view: View<'_, R>) -> Result<(), Outcome> {
     view.fork().map_or(Ok(()), |reason| Err(refused(reason.clone(), hint)))
 }
 
-fn may_switch_off<R: Rules>(view: View<'_, R>, node: &NodeId) -> Result<(), Outcome> {
+fn may_switch_off(view: View<'_>, node: &NodeId) -> Result<(), Outcome> {
     may_go_on(view)?;
     if !view.env.config.as_ref().is_some_and(|cluster| cluster.has_device(node)) {
         return Err(refused(format!("node {node} has no fencing device"), "cut its power by hand"));
@@ -482,7 +476,7 @@ fn may_switch_off<R: Rules>(view: View<'_, R>, node: &NodeId) -> Result<(), Outc
 }
 
 /// Whether this coordinator is in standby, runs nothing, and has a successor that could fence it.
-fn may_yield<R: Rules>(view: View<'_, R>, local: &LocalGroups<R>) -> bool {
+fn may_yield(view: View<'_>, local: &LocalGroups) -> bool {
     view.coordinating().is_some()
         && view.record().is_some_and(|record| record.intents.standby.contains(&view.env.id))
         && view.env.config.as_ref().is_some_and(|cluster| cluster.has_device(&view.env.id))

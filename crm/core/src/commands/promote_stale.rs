@@ -10,14 +10,13 @@ use crate::data::record::Record;
 use crate::data::stale_mark::MarkKind;
 use crate::local_groups::LocalGroups;
 use crate::model::Cluster;
-use crate::rules::Rules;
 use crate::types::id::{GroupId, NodeId};
 
 /// `ban` is the ban that the operator saw on this copy. The command is refused if another ban
 /// is in force now.
-pub(super) fn promote_stale<R: Rules>(
-    view: View<'_, R>,
-    local: &LocalGroups<R>,
+pub(super) fn promote_stale(
+    view: View<'_>,
+    local: &LocalGroups,
     next: &mut Record,
     cluster: &Cluster,
     (group, node): (GroupId, NodeId),

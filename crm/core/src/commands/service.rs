@@ -7,7 +7,6 @@ use crate::data::replication::{CopyReport, Data, Ledger, Server, Standby, SyncSt
 use crate::local_groups::LocalGroups;
 use crate::model::{Cluster, Service};
 use crate::planning::managed_services::forget_failures;
-use crate::rules::Rules;
 use crate::types::id::{GroupId, NodeId};
 
 /// The version of the protocol that knows ledgers.
@@ -24,9 +23,9 @@ pub(super) fn check_copies_again(next: &mut Record) {
     next.ledgers.values_mut().for_each(|ledger| ledger.vacant = ledger.vacant.and(Some(stamp)));
 }
 
-pub(super) fn change_service<R: Rules>(
-    view: View<'_, R>,
-    local: &LocalGroups<R>,
+pub(super) fn change_service(
+    view: View<'_>,
+    local: &LocalGroups,
     next: &mut Record,
     cluster: &Cluster,
     (id, node): (&GroupId, &NodeId),
@@ -134,9 +133,9 @@ pub(super) fn change_service<R: Rules>(
 }
 
 /// No other node may write while the cluster forgets what it knew about the data.
-fn may_adopt<R: Rules>(
-    view: View<'_, R>,
-    local: &LocalGroups<R>,
+fn may_adopt(
+    view: View<'_>,
+    local: &LocalGroups,
     service: &Service,
     node: &NodeId,
     copy: &CopyReport,
@@ -170,9 +169,9 @@ fn may_adopt<R: Rules>(
     Ok(())
 }
 
-fn first_ledger<R: Rules>(
-    view: View<'_, R>,
-    local: &LocalGroups<R>,
+fn first_ledger(
+    view: View<'_>,
+    local: &LocalGroups,
     service: &Service,
     node: &NodeId,
     copy: &CopyReport,

@@ -6,16 +6,16 @@ use crate::data::compat::status::ban_reason;
 use crate::data::record::Record;
 use crate::data::stale_mark::MarkKind;
 use crate::local_groups::LocalGroups;
-use crate::rules::{Rule, Rules};
+use crate::rules::Rule;
 use crate::types::id::{GroupId, NodeId};
 
 /// The longest reason for a ban that a record keeps, in characters.
 const BAN_REASON_MAX: usize = 200;
 
 /// The owner `by` is about to write without the copy on `node`.
-pub(super) fn mark<R: Rules>(
-    view: View<'_, R>,
-    local: &LocalGroups<R>,
+pub(super) fn mark(
+    view: View<'_>,
+    local: &LocalGroups,
     next: &mut Record,
     (group, node): (&GroupId, &NodeId),
     by: &NodeId,
@@ -51,7 +51,7 @@ fn may_ban(next: &Record, group: &GroupId, node: &NodeId, by: &NodeId) -> Result
 }
 
 /// A resync has ended. `seen` is the mark that the caller saw before it checked the copy.
-pub(super) fn lift<R: Rules>(
+pub(super) fn lift(
     next: &mut Record,
     group: &GroupId,
     node: &NodeId,
@@ -64,7 +64,7 @@ pub(super) fn lift<R: Rules>(
         ));
     }
     let now = next.bans.get(group).and_then(|nodes| nodes.get(node));
-    if let Some(newer) = now.filter(|now| *now != seen && R::holds(Rule::LiftNamesItsBan)) {
+    if let Some(newer) = now.filter(|now| *now != seen && Rule::LiftNamesItsBan.holds()) {
         return Err(refused(
             format!("the copy of group {group} on {node} was banned again: {}", ban_reason(newer)),
             "check the copy again: the last check is older than this ban",
@@ -78,9 +78,9 @@ pub(super) fn lift<R: Rules>(
 }
 
 /// The way out for agents that cannot report a discarded copy.
-pub(super) fn confirm_full_resync<R: Rules>(
-    view: View<'_, R>,
-    local: &LocalGroups<R>,
+pub(super) fn confirm_full_resync(
+    view: View<'_>,
+    local: &LocalGroups,
     next: &mut Record,
     group: &GroupId,
     node: &NodeId,

@@ -12,7 +12,7 @@ use crate::data::status::event::EventData;
 use crate::env::Env;
 use crate::membership::Membership;
 use crate::outbox::Outbox;
-use crate::rules::{Rule, Rules, invariant};
+use crate::rules::{Rule, invariant};
 use crate::types::hashing::hash_by;
 use crate::types::id::{Epoch, NodeId, Stamp, StoreId};
 use crate::types::time::{Span, Time};
@@ -48,13 +48,13 @@ pub(crate) struct Proposal {
 
 hash_by!(Coordinator: epoch proposal committed armed acknowledged);
 
-impl<R: Rules> Consensus<R> {
+impl Consensus {
     /// R7: proposes the newest record found, restamped with this node's epoch. After a tie it omits
     /// the votes and grants of the fenced nodes. Nothing else is done until it is committed.
     pub(crate) fn become_coordinator(
         &mut self,
         env: &Env,
-        members: &Membership<R>,
+        members: &Membership,
         epoch: Epoch,
         best: Record,
         present: &BTreeSet<NodeId>,
@@ -67,11 +67,11 @@ impl<R: Rules> Consensus<R> {
     }
 
     pub(super) fn first_record(best: Record, epoch: Epoch, excluded: &BTreeSet<NodeId>) -> Record {
-        let mut record = if R::holds(Rule::Restamp) { best.restamped(epoch) } else { best };
-        bound_history::<R>(&mut record);
+        let mut record = if Rule::Restamp.holds() { best.restamped(epoch) } else { best };
+        bound_history(&mut record);
         for node in excluded {
             record.voters.remove(node);
-            if R::holds(Rule::TieEmptiesGrants) {
+            if Rule::TieEmptiesGrants.holds() {
                 record.grants.retain(|_, grant| grant.owner != *node);
                 for roles in record.roles.values_mut() {
                     roles.remove(node);
@@ -84,7 +84,7 @@ impl<R: Rules> Consensus<R> {
     pub(super) fn begin_term(
         &mut self,
         env: &Env,
-        members: &Membership<R>,
+        members: &Membership,
         epoch: Epoch,
         record: Record,
         present: &BTreeSet<NodeId>,
@@ -116,23 +116,18 @@ impl<R: Rules> Consensus<R> {
     pub(crate) fn propose(
         &mut self,
         env: &Env,
-        members: &Membership<R>,
+        members: &Membership,
         mut record: Record,
         replies: Vec<(Origin, String)>,
         out: &mut Outbox<Effect>,
     ) {
         invariant!(
-            R,
             self.coordinating().is_some_and(|it| it.proposal.is_none()),
             "a second record is in flight"
         );
-        invariant!(
-            R,
-            record.stamp.epoch == self.store.newest.epoch,
-            "it proposes in another epoch"
-        );
+        invariant!(record.stamp.epoch == self.store.newest.epoch, "it proposes in another epoch");
 
-        bound_history::<R>(&mut record);
+        bound_history(&mut record);
         record.note_needs();
         let stamp = record.stamp;
         let fences_alike = self.record().is_some_and(|before| before.fences_like(&record));
@@ -153,7 +148,7 @@ impl<R: Rules> Consensus<R> {
     pub(super) fn on_own_record_written(
         &mut self,
         env: &Env,
-        members: &Membership<R>,
+        members: &Membership,
         stamp: Stamp,
         out: &mut Outbox<Effect>,
     ) {
@@ -171,7 +166,7 @@ impl<R: Rules> Consensus<R> {
     }
 
     /// Sends the newest durable record. The configuration text is left out if the node has it.
-    fn send_record(&self, members: &Membership<R>, to: &NodeId, out: &mut Outbox<Effect>) {
+    fn send_record(&self, members: &Membership, to: &NodeId, out: &mut Outbox<Effect>) {
         let Some(epoch) = self.coordinating().map(|coordinator| coordinator.epoch) else { return };
         let Some(mut record) = self.store.newest.record.clone() else { return };
         if record.stamp != self.store.durable().stamp {
@@ -197,12 +192,7 @@ impl<R: Rules> Consensus<R> {
     }
 
     /// Repeats the newest record to each node that has not persisted it.
-    pub(crate) fn resend_record(
-        &self,
-        env: &Env,
-        members: &Membership<R>,
-        out: &mut Outbox<Effect>,
-    ) {
+    pub(crate) fn resend_record(&self, env: &Env, members: &Membership, out: &mut Outbox<Effect>) {
         if self.coordinating().is_none() {
             return;
         }
@@ -230,7 +220,7 @@ impl<R: Rules> Consensus<R> {
     pub(crate) fn on_accepted(
         &mut self,
         env: &Env,
-        members: &Membership<R>,
+        members: &Membership,
         from: &NodeId,
         epoch: Epoch,
         stamp: Stamp,
@@ -267,7 +257,7 @@ impl<R: Rules> Consensus<R> {
     pub(crate) fn commit_if_decided(
         &mut self,
         env: &Env,
-        members: &Membership<R>,
+        members: &Membership,
         out: &mut Outbox<Effect>,
     ) {
         let (Some(coordinator), Some(record)) = (self.coordinating(), self.record()) else {
@@ -280,7 +270,7 @@ impl<R: Rules> Consensus<R> {
         }
 
         let proved = self.view(env, members).proved();
-        if weigh::<R>(record, &proposal.accepted, &proved, self.view(env, members).tie_authority())
+        if weigh(record, &proposal.accepted, &proved, self.view(env, members).tie_authority())
             != Weight::Decisive
         {
             return;
@@ -309,7 +299,7 @@ impl<R: Rules> Consensus<R> {
     pub(crate) fn step_down(
         &mut self,
         env: &Env,
-        members: &Membership<R>,
+        members: &Membership,
         why: &str,
         out: &mut Outbox<Effect>,
     ) {
@@ -339,7 +329,7 @@ impl<R: Rules> Consensus<R> {
     pub(crate) fn outbid_higher_epoch(
         &mut self,
         env: &Env,
-        members: &Membership<R>,
+        members: &Membership,
         out: &mut Outbox<Effect>,
     ) -> bool {
         let epoch = self.store.newest.epoch;
@@ -367,7 +357,7 @@ impl<R: Rules> Consensus<R> {
     pub(crate) fn step_aside(
         &mut self,
         env: &Env,
-        members: &Membership<R>,
+        members: &Membership,
         why: &str,
         pause: Span,
         out: &mut Outbox<Effect>,
@@ -377,20 +367,15 @@ impl<R: Rules> Consensus<R> {
     }
 
     /// R27: this node neither leads nor follows while another machine has its name.
-    pub(crate) fn withdraw(
-        &mut self,
-        env: &Env,
-        members: &Membership<R>,
-        out: &mut Outbox<Effect>,
-    ) {
+    pub(crate) fn withdraw(&mut self, env: &Env, members: &Membership, out: &mut Outbox<Effect>) {
         self.step_down(env, members, "another machine runs under this node's name", out);
         self.election.leader = None;
     }
 }
 
-impl<R: Rules> View<'_, R> {
+impl View<'_> {
     pub(super) fn withholds_authority(self, to: &NodeId) -> bool {
-        if !R::holds(Rule::ProofIsSpent) {
+        if !Rule::ProofIsSpent.holds() {
             return false;
         }
         let (Some(peer), Some(record)) = (self.peers().get(to), self.record()) else { return true };
@@ -403,13 +388,13 @@ impl<R: Rules> View<'_, R> {
         // instance of that node dead. It would have had a majority, and asked for the proof, before
         // the current instance started.
         let followed = self.followed_at().is_some_and(|at| at >= peer.run_since);
-        if R::holds(Rule::AuthorityIsConfirmed) && !followed {
+        if Rule::AuthorityIsConfirmed.holds() && !followed {
             return true;
         }
 
         // The committed record may still hold a grant that the pending record removes because of
         // the proof.
-        let under_way = R::holds(Rule::AuthorityAwaitsMove)
+        let under_way = Rule::AuthorityAwaitsMove.holds()
             && self.coordinating().is_some_and(|c| c.committed != Some(record.stamp));
         // A proof that the old voter set still depends on is not spent yet either (H10).
         peer.is_proved_dead()

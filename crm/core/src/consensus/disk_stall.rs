@@ -13,7 +13,7 @@ use crate::env::Env;
 use crate::membership::Membership;
 use crate::model::Cluster;
 use crate::outbox::Outbox;
-use crate::rules::{Rule, Rules};
+use crate::rules::Rule;
 use crate::types::time::{Span, Time, whole};
 
 /// A write that takes longer is reported. A healthy disk needs milliseconds, a very busy one a
@@ -28,16 +28,16 @@ pub(crate) const STUCK: Span = Span::secs(40);
 /// help.
 const GIVES_WAY_AGAIN: Span = Span::secs(60);
 
-impl<R: Rules> Consensus<R> {
+impl Consensus {
     /// Reports a slow write, and ends the daemon if the write takes too long.
     pub(crate) fn watch_store(
         &mut self,
         env: &Env,
-        members: &Membership<R>,
+        members: &Membership,
         out: &mut Outbox<Effect>,
     ) {
         let Some(waits) = self.store_waits(env) else { return };
-        if waits >= STUCK && R::holds(Rule::StuckDiskFails) {
+        if waits >= STUCK && Rule::StuckDiskFails.holds() {
             out.push(Effect::Halt(format!(
                 "the store has not answered for {}: its disk hangs. Until it answers this node \
                  votes for nothing and starts nothing. The kernel's log names the disk",
@@ -94,7 +94,7 @@ impl<R: Rules> Consensus<R> {
     }
 }
 
-impl<R: Rules> View<'_, R> {
+impl View<'_> {
     pub(super) fn store_deadline(self) -> Option<Time> {
         let given = self.consensus.store.writes_since()?;
         let leads_on =

@@ -15,16 +15,16 @@ use crate::env::Env;
 use crate::membership::Membership;
 use crate::model::Fencing;
 use crate::outbox::Outbox;
-use crate::rules::{Rule, Rules};
+use crate::rules::Rule;
 use crate::types::id::{Epoch, GroupId, NodeId, Stamp};
 
-impl<R: Rules> Consensus<R> {
+impl Consensus {
     /// Whether this node must not take a record that is newer than its own. It gives way if the
     /// record is of another history, and stops giving way if the record continues its own.
     pub(super) fn refuses_history(
         &mut self,
         env: &Env,
-        members: &Membership<R>,
+        members: &Membership,
         from: &NodeId,
         record: &Record,
         out: &mut Outbox<Effect>,
@@ -41,8 +41,7 @@ impl<R: Rules> Consensus<R> {
             true => record.history.contains(&committed),
             false => record.descends_from(committed),
         };
-        if self.store.newest.committed.is_none_or(continues) || !R::holds(Rule::HistoriesStayApart)
-        {
+        if self.store.newest.committed.is_none_or(continues) || !Rule::HistoriesStayApart.holds() {
             if self.authority.reunite() {
                 out.push(Effect::Reunited);
             }
@@ -64,7 +63,7 @@ impl<R: Rules> Consensus<R> {
     pub(crate) fn compare_served(
         &mut self,
         env: &Env,
-        members: &Membership<R>,
+        members: &Membership,
         from: &NodeId,
         beat: &Heartbeat,
         served_here: &[GroupId],
@@ -97,7 +96,7 @@ impl<R: Rules> Consensus<R> {
     fn give_way_to(
         &mut self,
         env: &Env,
-        members: &Membership<R>,
+        members: &Membership,
         other: &NodeId,
         theirs: Stamp,
         fork: Fork,
@@ -118,7 +117,7 @@ impl<R: Rules> Consensus<R> {
     pub(super) fn denies_vote(
         &self,
         env: &Env,
-        members: &Membership<R>,
+        members: &Membership,
         nothing_runs: bool,
         candidate: &NodeId,
     ) -> bool {
@@ -130,7 +129,7 @@ impl<R: Rules> Consensus<R> {
     }
 }
 
-impl<R: Rules> View<'_, R> {
+impl View<'_> {
     /// The epoch whose records this node refuses, because they are of another history.
     pub(crate) fn refused_epoch(self) -> Option<Epoch> {
         self.consensus.authority.fork().filter(|it| it.refused).map(|it| it.winner)

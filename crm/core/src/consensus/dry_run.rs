@@ -4,10 +4,9 @@ use super::Consensus;
 use super::authority::Applied;
 use crate::data::record::Record;
 use crate::env::Env;
-use crate::rules::Rules;
 use std::sync::Arc;
 
-impl<R: Rules> Consensus<R> {
+impl Consensus {
     pub(crate) fn assume_committed(&mut self, env: &Env, record: Record) {
         if let Some(coordinator) = self.coordinating_mut() {
             (coordinator.proposal, coordinator.committed) = (None, Some(record.stamp));

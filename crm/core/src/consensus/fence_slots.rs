@@ -9,7 +9,7 @@
 use super::View;
 use crate::data::record::TieWait;
 use crate::model::{Fencing, slack};
-use crate::rules::{Rule, Rules};
+use crate::rules::Rule;
 use crate::types::id::NodeId;
 use crate::types::time::{Span, Time};
 use std::collections::BTreeSet;
@@ -76,14 +76,14 @@ fn by_both(one: FenceSlots, other: FenceSlots, second: bool, at: Span) -> Result
     Err(next)
 }
 
-impl<R: Rules> View<'_, R> {
+impl View<'_> {
     /// Whether it is the turn of this node's side to have `missing` fenced.
     pub(crate) fn turn(self, missing: &BTreeSet<NodeId>) -> Turn {
         let devices = self.env.config.as_ref().map(|cluster| &cluster.fencing);
         let Some(Fencing::Devices { delay, fixed, longest_turn, .. }) = devices else {
             return Turn::Mine { until: None };
         };
-        if !R::holds(Rule::OrderHasItsTurn) {
+        if !Rule::OrderHasItsTurn.holds() {
             return Turn::Mine { until: None };
         }
 

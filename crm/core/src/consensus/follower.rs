@@ -11,16 +11,16 @@ use crate::data::status::event::EventData;
 use crate::env::Env;
 use crate::membership::Membership;
 use crate::outbox::Outbox;
-use crate::rules::{Rule, Rules, invariant};
+use crate::rules::{Rule, invariant};
 use crate::types::id::{Epoch, NodeId, Stamp};
 use std::sync::Arc;
 
-impl<R: Rules> Consensus<R> {
+impl Consensus {
     /// R9: accepts a record of the sender's own epoch, unless this node's epoch is higher.
     pub(crate) fn on_propose(
         &mut self,
         env: &Env,
-        members: &Membership<R>,
+        members: &Membership,
         from: &NodeId,
         epoch: Epoch,
         mut record: Record,
@@ -52,7 +52,7 @@ impl<R: Rules> Consensus<R> {
             return;
         }
 
-        let newer = if R::holds(Rule::StampHasEpoch) && R::holds(Rule::Restamp) {
+        let newer = if Rule::StampHasEpoch.holds() && Rule::Restamp.holds() {
             record.stamp > self.stamp()
         } else {
             record.stamp.version > self.stamp().version || epoch > self.store.newest.epoch
@@ -76,7 +76,7 @@ impl<R: Rules> Consensus<R> {
 
         self.election.stand_at = Some(env.now + timing.deadtime + timing.election);
         self.persist(env, members, After::Accepted { to: from.clone(), epoch, stamp }, out);
-        if !R::holds(Rule::ObeyCommittedOnly) {
+        if !Rule::ObeyCommittedOnly.holds() {
             self.authority.committed_hint = Some((epoch, stamp));
         }
     }
@@ -85,7 +85,7 @@ impl<R: Rules> Consensus<R> {
     pub(crate) fn on_committed(
         &mut self,
         env: &Env,
-        members: &Membership<R>,
+        members: &Membership,
         from: &NodeId,
         epoch: Epoch,
         stamp: Stamp,
@@ -111,7 +111,7 @@ impl<R: Rules> Consensus<R> {
     pub(crate) fn apply_if_committed(
         &mut self,
         env: &Env,
-        members: &Membership<R>,
+        members: &Membership,
         out: &mut Outbox<Effect>,
     ) {
         let Some((epoch, stamp)) = self.authority.committed_hint else { return };
@@ -130,7 +130,7 @@ impl<R: Rules> Consensus<R> {
     pub(super) fn apply_newest(
         &mut self,
         env: &Env,
-        members: &Membership<R>,
+        members: &Membership,
         out: &mut Outbox<Effect>,
     ) {
         let (Some(record), Some(cluster)) = (self.store.newest.record.clone(), env.config.clone())
@@ -141,9 +141,8 @@ impl<R: Rules> Consensus<R> {
             return;
         }
 
-        invariant!(R, record.stamp == self.store.durable().stamp, "it applies an unwritten record");
+        invariant!(record.stamp == self.store.durable().stamp, "it applies an unwritten record");
         invariant!(
-            R,
             self.authority.applied.as_ref().is_none_or(|it| it.record.stamp <= record.stamp),
             "it applies an older record"
         );

@@ -11,11 +11,11 @@ use super::{Consensus, Effect, View};
 use crate::data::packet::{Heartbeat, Leading, Message};
 use crate::env::Env;
 use crate::outbox::Outbox;
-use crate::rules::{Rule, Rules};
+use crate::rules::Rule;
 use crate::types::id::NodeId;
 use crate::types::time::Span;
 
-impl<R: Rules> Consensus<R> {
+impl Consensus {
     /// Follows a coordinator whose lease holds. Returns false if its heartbeat is from an earlier
     /// epoch.
     pub(crate) fn follow(
@@ -44,7 +44,7 @@ impl<R: Rules> Consensus<R> {
     }
 }
 
-impl<'a, R: Rules> View<'a, R> {
+impl<'a> View<'a> {
     /// The one peer whose heartbeats this node answers.
     fn pace_setter(self) -> Option<&'a NodeId> {
         let mut owners = self.record()?.grants.values().map(|grant| &grant.owner);
@@ -105,7 +105,7 @@ impl<'a, R: Rules> View<'a, R> {
         let newest = peer.heartbeat.as_ref().is_some_and(|heartbeat| {
             heartbeat.epoch == self.durable().epoch && heartbeat.stamp == self.stamp()
         });
-        let may = newest || !R::holds(Rule::LeaseNeedsRecord);
+        let may = newest || !Rule::LeaseNeedsRecord.holds();
         let renews = if lease_holds && may && !self.armed_by_another_instance(to) {
             peer.heartbeat.as_ref().map(|heartbeat| (heartbeat.sent, left))
         } else {

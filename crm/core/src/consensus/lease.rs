@@ -9,12 +9,12 @@ use crate::env::Env;
 use crate::membership::Membership;
 use crate::model::WITNESS;
 use crate::outbox::Outbox;
-use crate::rules::{Rule, Rules};
+use crate::rules::Rule;
 use crate::types::id::{Epoch, Incarnation, NodeId};
 use crate::types::time::{Span, Time};
 use std::collections::BTreeSet;
 
-impl<R: Rules> Consensus<R> {
+impl Consensus {
     /// The lease length L in force. A longer one counts once its record is applied, a shorter one
     /// at once.
     fn lease_length(&self, env: &Env) -> Span {
@@ -43,8 +43,8 @@ impl<R: Rules> Consensus<R> {
         {
             return;
         }
-        let left = if R::holds(Rule::LeaseIsNested) { left } else { self.lease_length(env) };
-        let from = if R::holds(Rule::LeaseFromSendTime) { sent } else { env.now };
+        let left = if Rule::LeaseIsNested.holds() { left } else { self.lease_length(env) };
+        let from = if Rule::LeaseFromSendTime.holds() { sent } else { env.now };
         let until = from + self.lease_length(env).min(left);
         if until <= env.now {
             return;
@@ -73,7 +73,7 @@ impl<R: Rules> Consensus<R> {
     pub(crate) fn lapse_lease(
         &mut self,
         env: &Env,
-        members: &Membership<R>,
+        members: &Membership,
         out: &mut Outbox<Effect>,
     ) {
         let until = self
@@ -108,7 +108,7 @@ impl<R: Rules> Consensus<R> {
     }
 }
 
-impl<R: Rules> View<'_, R> {
+impl View<'_> {
     /// The coordinator answers such a heartbeat at once, before the next record outdates it.
     pub(crate) fn asks_for_renewal(self, from: &NodeId, heartbeat: &Heartbeat) -> bool {
         let missed = self.peers().get(from).is_some_and(|peer| {
@@ -136,7 +136,7 @@ impl<R: Rules> View<'_, R> {
 
     /// Whether this node holds a lease, as the coordinator or as a follower.
     pub(crate) fn lease_holds(self) -> bool {
-        if !R::holds(Rule::LeaseLapses) {
+        if !Rule::LeaseLapses.holds() {
             return true;
         }
 
@@ -194,7 +194,7 @@ impl<R: Rules> View<'_, R> {
                 .map(|(voter, _)| voter.clone())
                 .collect();
             present.insert(self.env.id.clone());
-            weigh::<R>(record, &present, &proved, authority) == Weight::Decisive
+            weigh(record, &present, &proved, authority) == Weight::Decisive
         })
     }
 
@@ -211,7 +211,7 @@ impl<R: Rules> View<'_, R> {
     }
 
     pub(crate) fn coordinator_lease_left(self) -> Span {
-        if !R::holds(Rule::LeaseLapses) {
+        if !Rule::LeaseLapses.holds() {
             return self.consensus.lease_length(self.env);
         }
         self.coordinator_lease_until().map_or(Span::ZERO, |until| until.since(self.env.now))

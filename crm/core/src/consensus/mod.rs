@@ -36,7 +36,7 @@ use crate::env::Env;
 use crate::membership::Membership;
 use crate::model::Cluster;
 use crate::outbox::Outbox;
-use crate::rules::{Rule, Rules, invariant};
+use crate::rules::{Rule, invariant};
 use crate::types::id::{Epoch, NodeId, Stamp};
 use crate::types::time::{Span, Time, whole};
 use authority::Authority;
@@ -45,12 +45,11 @@ use election::{Confirmation, Role};
 use election_state::ElectionState;
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{Hash, Hasher};
-use std::marker::PhantomData;
 use std::sync::Arc;
 use stored_state::{After, Store};
 
 #[derive(Clone)]
-pub(crate) struct Consensus<R: Rules> {
+pub(crate) struct Consensus {
     store: Store,
     election: ElectionState,
     authority: Authority,
@@ -60,7 +59,6 @@ pub(crate) struct Consensus<R: Rules> {
     confirmations: BTreeMap<NodeId, Confirmation>,
     /// The state of the generator that spreads the election timers.
     random: u64,
-    rules: PhantomData<R>,
 }
 
 /// The effects of consensus on the other components.
@@ -111,8 +109,8 @@ pub(crate) enum Effect {
     Halt(String),
 }
 
-impl<R: Rules> Consensus<R> {
-    pub(crate) fn new(stored: Stored, seed: u64) -> Consensus<R> {
+impl Consensus {
+    pub(crate) fn new(stored: Stored, seed: u64) -> Consensus {
         let heard_of = stored.company.values().map(|stamp| stamp.epoch);
         let highest_epoch = heard_of.fold(stored.epoch, Epoch::max);
         Consensus {
@@ -121,11 +119,10 @@ impl<R: Rules> Consensus<R> {
             authority: Authority::default(),
             confirmations: BTreeMap::new(),
             random: seed | 1,
-            rules: PhantomData,
         }
     }
 
-    pub(crate) fn view<'a>(&'a self, env: &'a Env, members: &'a Membership<R>) -> View<'a, R> {
+    pub(crate) fn view<'a>(&'a self, env: &'a Env, members: &'a Membership) -> View<'a> {
         View { env, members, consensus: self }
     }
 
@@ -166,7 +163,7 @@ impl<R: Rules> Consensus<R> {
     }
 
     /// Takes the state that was read from the disk into use.
-    pub(crate) fn load(&mut self, env: &Env, members: &Membership<R>, out: &mut Outbox<Effect>) {
+    pub(crate) fn load(&mut self, env: &Env, members: &Membership, out: &mut Outbox<Effect>) {
         // That state may have been renamed into place and not synced (AS1). It is written once more
         // before any of it is sent to others.
         self.persist(env, members, After::Nothing, out);
@@ -180,12 +177,12 @@ impl<R: Rules> Consensus<R> {
     pub(crate) fn after_stall(
         &mut self,
         env: &Env,
-        members: &Membership<R>,
+        members: &Membership,
         now: Time,
         gap: Span,
         out: &mut Outbox<Effect>,
     ) {
-        if R::holds(Rule::StallLapsesLease) {
+        if Rule::StallLapsesLease.holds() {
             self.lapse_lease(env, members, out);
         }
         if let Some(stand) = &mut self.election.stand_at {
@@ -199,20 +196,20 @@ impl<R: Rules> Consensus<R> {
     /// What holds between any two inputs.
     pub(crate) fn check_invariants(&self, env: &Env) {
         let (stored, durable) = (&self.store.newest, self.store.durable());
-        invariant!(R, durable.epoch <= stored.epoch, "the epoch went back");
+        invariant!(durable.epoch <= stored.epoch, "the epoch went back");
 
         let epoch = match &self.election.role {
             Role::Candidate(candidate) => candidate.epoch,
             Role::Coordinator(coordinator) => coordinator.epoch,
             Role::Follower | Role::Asking(_) => return,
         };
-        invariant!(R, epoch == stored.epoch, "a candidacy or term outlived its epoch");
-        invariant!(R, stored.vote.as_ref() == Some(&env.id), "it stands without its own vote");
-        invariant!(R, !env.is_witness(), "a witness stands for election");
+        invariant!(epoch == stored.epoch, "a candidacy or term outlived its epoch");
+        invariant!(stored.vote.as_ref() == Some(&env.id), "it stands without its own vote");
+        invariant!(!env.is_witness(), "a witness stands for election");
     }
 }
 
-impl<R: Rules> Hash for Consensus<R> {
+impl Hash for Consensus {
     fn hash<H: Hasher>(&self, state: &mut H) {
         let Consensus { store, election, authority, confirmations, .. } = self;
         (store, confirmations).hash(state);

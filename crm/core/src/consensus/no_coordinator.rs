@@ -2,10 +2,9 @@
 
 use super::View;
 use crate::data::status::Warning;
-use crate::rules::Rules;
 use crate::types::id::NodeId;
 
-impl<R: Rules> View<'_, R> {
+impl View<'_> {
     pub(crate) fn why_no_coordinator(self) -> Warning {
         if self.record().is_none() {
             return Warning::NotJoined { reason: self.why_not_joined() };

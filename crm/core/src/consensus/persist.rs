@@ -13,28 +13,28 @@ use crate::env::Env;
 use crate::membership::Membership;
 use crate::model::Timing;
 use crate::outbox::Outbox;
-use crate::rules::{Rule, Rules};
+use crate::rules::Rule;
 use crate::types::id::WriteId;
 
-impl<R: Rules> Consensus<R> {
+impl Consensus {
     /// Writes the store; `after` is done once it is durable.
     pub(super) fn persist(
         &mut self,
         env: &Env,
-        members: &Membership<R>,
+        members: &Membership,
         after: After,
         out: &mut Outbox<Effect>,
     ) {
         let before = self.store.durable();
         let at_once = match &after {
-            After::Vote { .. } => !R::holds(Rule::VoteIsPersisted),
-            After::Accepted { .. } => !R::holds(Rule::RecordIsPersisted),
+            After::Vote { .. } => !Rule::VoteIsPersisted.holds(),
+            After::Accepted { .. } => !Rule::RecordIsPersisted.holds(),
             _ => false,
         };
         let write =
             self.store.begin_write(env.now, if at_once { After::Nothing } else { after.clone() });
         let mut stored = Box::new(self.store.newest.clone());
-        if !R::holds(Rule::EpochIsPersisted) && matches!(after, After::Accepted { .. }) {
+        if !Rule::EpochIsPersisted.holds() && matches!(after, After::Accepted { .. }) {
             stored.epoch = before.epoch;
         }
         out.output(Output::Write { write, stored });
@@ -48,7 +48,7 @@ impl<R: Rules> Consensus<R> {
     pub(crate) fn on_written(
         &mut self,
         env: &Env,
-        members: &Membership<R>,
+        members: &Membership,
         write: WriteId,
         out: &mut Outbox<Effect>,
     ) -> bool {
@@ -61,7 +61,7 @@ impl<R: Rules> Consensus<R> {
     fn follow_up(
         &mut self,
         env: &Env,
-        members: &Membership<R>,
+        members: &Membership,
         after: After,
         out: &mut Outbox<Effect>,
     ) {

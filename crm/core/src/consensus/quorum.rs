@@ -1,7 +1,7 @@
 //! Determines whether a set of voters may decide (docs/rules.md; R5, R6, R8, H10).
 
 use crate::data::record::{Record, Voters};
-use crate::rules::{Rule, Rules};
+use crate::rules::Rule;
 use crate::types::id::NodeId;
 use std::collections::BTreeSet;
 
@@ -18,14 +18,14 @@ pub(crate) enum Weight {
 /// Weighs `present` under both voter sets of the record. `proved` are the nodes that a device or
 /// the operator proved dead in this candidacy or term; lease proofs are never in it (H4).
 /// `authority` is true if this node may decide a tie (H6).
-pub(crate) fn weigh<R: Rules>(
+pub(crate) fn weigh(
     record: &Record,
     present: &BTreeSet<NodeId>,
     proved: &BTreeSet<NodeId>,
     authority: bool,
 ) -> Weight {
     let mut missing = BTreeSet::new();
-    let old = if R::holds(Rule::JointVoters) { &record.old_voters } else { &record.voters };
+    let old = if Rule::JointVoters.holds() { &record.old_voters } else { &record.voters };
     for electorate in [&record.voters, old] {
         let have = electorate.keys().filter(|voter| present.contains(*voter)).count();
         match (have * 2).cmp(&electorate.len()) {
@@ -53,7 +53,6 @@ fn absent<'a>(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::rules::Sound;
     use crate::types::id::StoreId;
 
     fn set(names: &str) -> BTreeSet<NodeId> {
@@ -87,7 +86,7 @@ mod tests {
             let c: Vec<&str> = row.split('|').map(str::trim).collect();
             let record =
                 Record { voters: voters(c[0]), old_voters: voters(c[1]), ..Record::default() };
-            let got = match weigh::<Sound>(&record, &set(c[2]), &set(c[3]), c[4] == "yes") {
+            let got = match weigh(&record, &set(c[2]), &set(c[3]), c[4] == "yes") {
                 Weight::Decisive => "decisive".to_owned(),
                 Weight::Minority => "minority".to_owned(),
                 Weight::Tie(missing) => {

@@ -7,16 +7,15 @@ use crate::data::status::Warning;
 use crate::env::Env;
 use crate::membership::Membership;
 use crate::outbox::Outbox;
-use crate::rules::Rules;
 use crate::types::id::NodeId;
 
-impl<R: Rules> Consensus<R> {
+impl Consensus {
     /// A member reports that this node was removed. Only a record newer than this node's counts. So
     /// neither a late packet nor a lagging member removes a node that was added again since.
     pub(crate) fn on_removed(
         &mut self,
         env: &Env,
-        members: &Membership<R>,
+        members: &Membership,
         from: &NodeId,
         record: Record,
         out: &mut Outbox<Effect>,
@@ -50,7 +49,7 @@ impl<R: Rules> Consensus<R> {
     }
 }
 
-impl<R: Rules> View<'_, R> {
+impl View<'_> {
     /// Whether this node's own newest record omits it.
     pub(super) fn is_removed(self) -> bool {
         let (Some(record), Some(cluster)) = (self.record(), &self.env.config) else { return false };

@@ -3,14 +3,13 @@
 
 use super::View;
 use crate::data::packet::Message;
-use crate::rules::Rules;
 use crate::types::id::{Epoch, Stamp};
 
 /// One election or change each microsecond for an hour. Even a node that was away for years is not
 /// this far behind.
 const AHEAD_MAX: u64 = 1 << 32;
 
-impl<R: Rules> View<'_, R> {
+impl View<'_> {
     /// Whether the epochs and versions of a message are plausible after those known here. An epoch
     /// that overflowed would start again at the lowest, and a node could vote twice in it (I6).
     pub(crate) fn is_plausible(self, message: &Message) -> bool {

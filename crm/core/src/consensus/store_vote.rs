@@ -9,7 +9,7 @@ use crate::env::Env;
 use crate::membership::Membership;
 use crate::model::WITNESS;
 use crate::outbox::Outbox;
-use crate::rules::{Rule, Rules};
+use crate::rules::Rule;
 use crate::types::id::{Epoch, NodeId, Stamp, StoreId};
 use crate::types::time::{Span, Time};
 use std::collections::BTreeSet;
@@ -26,10 +26,10 @@ pub(crate) enum Demand {
     Lease(Stamp),
 }
 
-impl<R: Rules> Consensus<R> {
+impl Consensus {
     /// R13: the witness had voted in no later epoch when the request was sent.
     pub(crate) fn confirm_epoch(&mut self, epoch: Epoch, sent: Time) {
-        let checks = R::holds(Rule::StoreConfirmsEpoch);
+        let checks = Rule::StoreConfirmsEpoch.holds();
         if let Some(coordinator) = self.coordinating_mut()
             && (coordinator.epoch == epoch || !checks)
         {
@@ -47,7 +47,7 @@ impl<R: Rules> Consensus<R> {
     pub(crate) fn on_witness_reply(
         &mut self,
         env: &Env,
-        members: &Membership<R>,
+        members: &Membership,
         reply: Message,
         demand: Option<Demand>,
         out: &mut Outbox<Effect>,
@@ -61,7 +61,7 @@ impl<R: Rules> Consensus<R> {
             Message::Accepted { epoch, stamp, store } => {
                 self.on_accepted(env, members, from, epoch, stamp, store, out)
             }
-            Message::Behind { .. } if !R::holds(Rule::StoreConfirmsEpoch) => {}
+            Message::Behind { .. } if !Rule::StoreConfirmsEpoch.holds() => {}
             Message::Behind { .. } => match demand {
                 Some(Demand::PreVote(_) | Demand::Vote(_)) => self.ask_anew(env, out),
                 Some(Demand::Lease(_)) => {
@@ -84,7 +84,7 @@ impl<R: Rules> Consensus<R> {
     }
 }
 
-impl<R: Rules> View<'_, R> {
+impl View<'_> {
     /// The identity with which the witness votes in the newest record.
     pub(crate) fn voting_identity(self) -> Option<StoreId> {
         let (record, name) = (self.record()?, NodeId::new(WITNESS));
@@ -138,6 +138,6 @@ impl<R: Rules> View<'_, R> {
         };
         let present: BTreeSet<NodeId> =
             self.peers().keys().filter(|name| votes(name)).chain([&self.env.id]).cloned().collect();
-        weigh::<R>(record, &present, &self.proved(), self.tie_authority()) == Weight::Decisive
+        weigh(record, &present, &self.proved(), self.tie_authority()) == Weight::Decisive
     }
 }

@@ -9,11 +9,10 @@
 use super::View;
 use crate::data::packet::MINOR_HIGHEST;
 use crate::model::WITNESS;
-use crate::rules::Rules;
 use crate::types::id::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
 
-impl<R: Rules> View<'_, R> {
+impl View<'_> {
     /// The versions that the nodes of this cluster have shown, this one included.
     pub(crate) fn versions_of_members(self) -> BTreeMap<NodeId, u8> {
         let members = self.concerned().into_iter();

@@ -12,23 +12,22 @@ use crate::env::Env;
 use crate::membership::Membership;
 use crate::membership::peer::Peers;
 use crate::model::{Cluster, WITNESS};
-use crate::rules::Rules;
 use crate::types::id::{GroupId, NodeId, Stamp};
 use crate::types::time::Time;
 use std::collections::BTreeSet;
 
 /// Membership and consensus together. The components above them take it as an argument.
 #[derive(Clone)]
-pub(crate) struct View<'a, R: Rules> {
+pub(crate) struct View<'a> {
     pub(crate) env: &'a Env,
-    pub(crate) members: &'a Membership<R>,
-    pub(super) consensus: &'a Consensus<R>,
+    pub(crate) members: &'a Membership,
+    pub(super) consensus: &'a Consensus,
 }
 
-impl<R: Rules> Copy for View<'_, R> {}
+impl Copy for View<'_> {}
 
-impl<'a, R: Rules> View<'a, R> {
-    pub(crate) fn peers(self) -> &'a Peers<R> {
+impl<'a> View<'a> {
+    pub(crate) fn peers(self) -> &'a Peers {
         self.members.peers()
     }
 
@@ -135,7 +134,7 @@ impl<'a, R: Rules> View<'a, R> {
             self.peers().iter().filter(|(_, peer)| peer.alive).map(|(name, _)| name.clone());
         let present: BTreeSet<NodeId> =
             heard.chain([self.env.id.clone()]).chain(self.confirming_store()).collect();
-        weigh::<R>(record, &present, &self.proved(), self.tie_authority()) == Weight::Decisive
+        weigh(record, &present, &self.proved(), self.tie_authority()) == Weight::Decisive
     }
 
     /// Whether a reachable voter has this record as its newest.

@@ -7,7 +7,7 @@ use super::encoding;
 use super::packet::{MINOR_HIGHEST, MINOR_LOWEST};
 use crate::data::replication::Ledger;
 use crate::model::{Cluster, Group, LeaseTimes, META_DATA_MINOR, WITNESS, split_committed};
-use crate::rules::{Rule, Rules};
+use crate::rules::Rule;
 use crate::types::hashing::hash_by;
 use crate::types::id::{Digest, GroupId, Incarnation, NodeId, ServiceId, Stamp, StoreId};
 use crate::types::time::Span;
@@ -433,8 +433,8 @@ impl std::hash::Hash for Stored {
 }
 
 /// I10: bounds the history of a record.
-pub(crate) fn bound_history<R: Rules>(record: &mut Record) {
-    if R::holds(Rule::HistoryIsBounded) {
+pub(crate) fn bound_history(record: &mut Record) {
+    if Rule::HistoryIsBounded.holds() {
         while record.history.len() > HISTORY_MAX {
             record.history.pop_front();
         }

@@ -6,17 +6,12 @@ use crate::data::checks::Health;
 use crate::data::packet::GroupPhase;
 use crate::data::status::event::{Event, EventData};
 use crate::data::status::{NeedReport, NeedState, ResourcePhase};
-use crate::rules::Rules;
 use crate::types::id::{GroupId, ServiceId};
 
 impl GroupState {
     /// The health of the service here. `before` is the last report of this daemon instance.
-    pub(super) fn health<R: Rules>(
-        &self,
-        before: Option<&NeedReport>,
-        maintenance: bool,
-    ) -> NeedReport {
-        let (phase, check) = (self.phase::<R>(), self.check_health());
+    pub(super) fn health(&self, before: Option<&NeedReport>, maintenance: bool) -> NeedReport {
+        let (phase, check) = (self.phase(), self.check_health());
         let all_are = |wanted| self.resources.iter().all(|resource| resource.phase == wanted);
         let works = phase == GroupPhase::Running && all_are(ResourcePhase::Running);
         // A start after a failure is a repair, and the service counts as failed until that ends.

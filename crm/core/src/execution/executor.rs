@@ -18,17 +18,15 @@ use crate::data::rollback::DataHistory;
 use crate::data::status::event::EventData;
 use crate::data::status::{NeedReport, ResourcePhase, ResourceStatus};
 use crate::model::{Cluster, Group, Resource};
-use crate::rules::Rules;
 use crate::types::id::{GroupId, NodeId, OpId, ResourceId};
 use crate::types::time::Time;
 use std::collections::{BTreeMap, BTreeSet};
-use std::marker::PhantomData;
 use std::sync::Arc;
 
 /// Works on every group of this node. Drain [`Executor::poll_output`] after each call that takes
 /// the time; nothing else hands out work.
 #[derive(Clone, Debug)]
-pub struct Executor<R: Rules> {
+pub struct Executor {
     groups: BTreeMap<GroupId, GroupState>,
     /// Those of them that stand for a service with `kind: everywhere`. They are left out of all
     /// that is about grants.
@@ -42,25 +40,24 @@ pub struct Executor<R: Rules> {
     counters: Option<BTreeMap<GroupId, u64>>,
     /// Cached by `settle`, because the node asks for it several times after each input.
     deadline: Option<Time>,
-    rules: PhantomData<R>,
 }
 
-impl<R: Rules> std::hash::Hash for Executor<R> {
+impl std::hash::Hash for Executor {
     fn hash<H: std::hash::Hasher>(&self, state: &mut H) {
         (&self.groups, &self.duties, self.maintenance, self.since_boot, &self.counters).hash(state);
     }
 }
 
-impl<R: Rules> Default for Executor<R> {
-    fn default() -> Executor<R> {
+impl Default for Executor {
+    fn default() -> Executor {
         Executor::new()
     }
 }
 
-impl<R: Rules> Executor<R> {
+impl Executor {
     /// An executor without groups.
     #[must_use]
-    pub fn new() -> Executor<R> {
+    pub fn new() -> Executor {
         Executor {
             groups: BTreeMap::new(),
             services: BTreeSet::new(),
@@ -69,7 +66,6 @@ impl<R: Rules> Executor<R> {
             since_boot: false,
             counters: None,
             deadline: None,
-            rules: PhantomData,
         }
     }
 
@@ -397,7 +393,7 @@ impl<R: Rules> Executor<R> {
     ) -> BTreeMap<String, NeedReport> {
         let health = |id: &GroupId| {
             let group = self.groups.get(id)?;
-            let health = group.health::<R>(before.get(id.as_str()), group.maintenance);
+            let health = group.health(before.get(id.as_str()), group.maintenance);
             Some((id.to_string(), health))
         };
         self.services.iter().filter_map(health).collect()
@@ -418,20 +414,20 @@ impl<R: Rules> Executor<R> {
     /// Phase of one group here; `Unknown` for one that is not configured, or no longer.
     #[must_use]
     pub fn phase(&self, group: &GroupId) -> GroupPhase {
-        self.groups.get(group).map_or(GroupPhase::Unknown, GroupState::phase::<R>)
+        self.groups.get(group).map_or(GroupPhase::Unknown, GroupState::phase)
     }
 
     /// Every group, those that are still to be stopped and forgotten included.
     #[must_use]
     pub fn reports(&self) -> BTreeMap<GroupId, GroupReport> {
-        self.placed_groups().map(|(id, group)| (id.clone(), group.report::<R>())).collect()
+        self.placed_groups().map(|(id, group)| (id.clone(), group.report())).collect()
     }
 
     /// Whether each group could run here, for the groups whose agents report that.
     #[must_use]
     pub fn eligibility(&self) -> BTreeMap<GroupId, Eligibility> {
         let groups = self.placed_groups();
-        groups.filter_map(|(id, group)| Some((id.clone(), group.eligibility::<R>()?))).collect()
+        groups.filter_map(|(id, group)| Some((id.clone(), group.eligibility()?))).collect()
     }
 
     /// Whether a group that was wanted here has failed, or cannot run because of an external fault.
@@ -461,7 +457,7 @@ impl<R: Rules> Executor<R> {
     /// Whether every group is proved stopped and no operation could change that (H15).
     #[must_use]
     pub fn everything_stopped(&self) -> bool {
-        self.placed_groups().all(|(_, group)| group.phase::<R>().is_stopped())
+        self.placed_groups().all(|(_, group)| group.phase().is_stopped())
     }
 
     fn finished(&mut self, now: Time, op: OpId, result: &OpResult) {
@@ -477,19 +473,18 @@ impl<R: Rules> Executor<R> {
 
     /// Carries out step after step until no group needs one.
     fn settle(&mut self, now: Time) {
-        if review_order::<R>(&mut self.groups) {
+        if review_order(&mut self.groups) {
             // The log says that a base runs before it says that its dependents start.
-            let running =
-                self.groups.values_mut().filter(|it| it.phase::<R>() == GroupPhase::Running);
-            running.filter_map(|it| it.announce::<R>(now)).for_each(|it| self.duties.event(it));
+            let running = self.groups.values_mut().filter(|it| it.phase() == GroupPhase::Running);
+            running.filter_map(|it| it.announce(now)).for_each(|it| self.duties.event(it));
         }
 
         // Each round passes a change on to the next group of a chain.
         for _ in 0..=2 * self.groups.len() {
             for group in self.groups.values_mut() {
-                group.advance::<R>(now, self.counters.as_ref(), &mut self.duties);
+                group.advance(now, self.counters.as_ref(), &mut self.duties);
             }
-            if !review_order::<R>(&mut self.groups) {
+            if !review_order(&mut self.groups) {
                 break;
             }
         }
@@ -511,7 +506,7 @@ impl<R: Rules> Executor<R> {
 
 impl GroupState {
     /// Takes all steps that are possible now.
-    fn advance<R: Rules>(
+    fn advance(
         &mut self,
         now: Time,
         counters: Option<&BTreeMap<GroupId, u64>>,
@@ -524,7 +519,7 @@ impl GroupState {
 
         // Each step starts, cancels or decides one thing, so the bound is never reached.
         for _ in 0..16 + 8 * self.resources.len() {
-            let allowed = self.allowed(now, next_step::act::<R>(self));
+            let allowed = self.allowed(now, next_step::act(self));
             let Some(step) = allowed.or_else(|| next_step::check(self, now)) else { break };
             self.take_step(now, step, duties);
         }
@@ -537,7 +532,7 @@ impl GroupState {
         for event in self.overdue(now) {
             duties.event(event);
         }
-        if let Some(event) = self.announce::<R>(now) {
+        if let Some(event) = self.announce(now) {
             duties.event(event);
         }
     }

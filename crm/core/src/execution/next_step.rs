@@ -7,7 +7,7 @@ use super::group::{Goal, GroupState};
 use super::repeat_start;
 use super::resource::{FailureResponse, ResourceState};
 use crate::data::status::ResourcePhase;
-use crate::rules::{Rule, Rules};
+use crate::rules::Rule;
 use crate::types::time::Time;
 
 /// One step of one group; numbers are positions in the group.
@@ -33,7 +33,7 @@ pub(super) fn check(group: &GroupState, now: Time) -> Option<Step> {
 }
 
 /// The next step towards the group's goal, if it needs one now.
-pub(super) fn act<R: Rules>(group: &GroupState) -> Option<Step> {
+pub(super) fn act(group: &GroupState) -> Option<Step> {
     let floor = group.floor();
     let landed = |floor| group.all_stopped_from(floor) && group.all_idle_from(floor);
     if floor.is_some_and(landed) {
@@ -54,7 +54,7 @@ pub(super) fn act<R: Rules>(group: &GroupState) -> Option<Step> {
         // afterwards.
         (Goal::Up, Some(floor)) => lower(group, floor).or_else(|| quiet(group, floor)),
         (Goal::Up, None) => {
-            let step = unjudged(group).map(Step::Judge).or_else(|| raise::<R>(group));
+            let step = unjudged(group).map(Step::Judge).or_else(|| raise(group));
             step.or_else(|| repeat_start::next(group))
         }
     }
@@ -82,13 +82,13 @@ fn unjudged(group: &GroupState) -> Option<usize> {
 
 /// Starts the lowest resource that does not run, once everything after it is down (I2). A resource
 /// that is put back in place leaves the rest running.
-fn raise<R: Rules>(group: &GroupState) -> Option<Step> {
+fn raise(group: &GroupState) -> Option<Step> {
     let resources = &group.resources;
     // A later resource that has not been checked may be running.
     if resources.iter().any(|resource| resource.phase == ResourcePhase::Unknown) {
         return None;
     }
-    if !R::holds(Rule::StartInOrder) {
+    if !Rule::StartInOrder.holds() {
         let next = resources.iter().position(|r| r.is_stopped() && r.is_idle());
         return next.map(Step::Start);
     }

@@ -8,7 +8,6 @@ use super::group::{Goal, GroupState};
 use super::next_step::Step;
 use super::resource::ResourceState;
 use crate::data::packet::GroupPhase;
-use crate::rules::Rules;
 use crate::types::id::GroupId;
 use crate::types::time::{Span, Time};
 use std::collections::BTreeMap;
@@ -130,8 +129,8 @@ impl GroupState {
 }
 
 /// Tells each group the state of the groups that it is tied to. Returns whether that has changed.
-pub(super) fn review_order<R: Rules>(groups: &mut BTreeMap<GroupId, GroupState>) -> bool {
-    let phase = |id: &GroupId| groups.get(id).map_or(GroupPhase::Unknown, GroupState::phase::<R>);
+pub(super) fn review_order(groups: &mut BTreeMap<GroupId, GroupState>) -> bool {
+    let phase = |id: &GroupId| groups.get(id).map_or(GroupPhase::Unknown, GroupState::phase);
     let others_of = |group: &GroupState| {
         let Ties { bases, dependents, .. } = &group.order.ties;
         let waits_for_it = |id: &&GroupId| {

@@ -8,7 +8,7 @@ use crate::data::packet::{Eligibility, GroupPhase, GroupReport};
 use crate::data::status::event::EventData;
 use crate::data::status::{ResourcePhase, ResourceStatus};
 use crate::model::OnDiskError;
-use crate::rules::{Rule, Rules};
+use crate::rules::Rule;
 use crate::types::time::{Span, Time};
 
 /// The attribute by which an agent names them.
@@ -17,7 +17,7 @@ const IN_USE: &str = "in_use";
 impl GroupState {
     /// `Stopped` and `Failed` only if every resource is proved stopped and nothing that could
     /// start one is under way (H15).
-    pub(super) fn phase<R: Rules>(&self) -> GroupPhase {
+    pub(super) fn phase(&self) -> GroupPhase {
         if self.is_stuck() {
             return GroupPhase::StopFailed;
         }
@@ -27,7 +27,7 @@ impl GroupState {
         }
         // It waits here for an external fault to end.
         let waits = goal == Goal::Up && self.hindered().is_some();
-        if self.resources.iter().all(|resource| self.is_down::<R>(resource)) {
+        if self.resources.iter().all(|resource| self.is_down(resource)) {
             if self.is_rechecking() {
                 return GroupPhase::Unknown;
             }
@@ -54,16 +54,16 @@ impl GroupState {
         }
     }
 
-    fn is_down<R: Rules>(&self, resource: &ResourceState) -> bool {
-        if !R::holds(Rule::OpenOperationRuns) && self.goal() == Goal::Down {
+    fn is_down(&self, resource: &ResourceState) -> bool {
+        if !Rule::OpenOperationRuns.holds() && self.goal() == Goal::Down {
             let starting = resource.open.as_ref().is_some_and(|open| open.action == Action::Start);
             return starting || resource.is_stopped();
         }
         resource.is_stopped() && !resource.is_changing()
     }
 
-    pub(super) fn report<R: Rules>(&self) -> GroupReport {
-        let phase = self.phase::<R>();
+    pub(super) fn report(&self) -> GroupReport {
+        let phase = self.phase();
         GroupReport {
             phase,
             reason: self.reason(phase),
@@ -128,7 +128,7 @@ impl GroupState {
     /// Whether this node could run the group, as its agents say; `None` if none of them gives an
     /// answer. The least favourable answer counts. For a resource with data, a missing answer
     /// counts too.
-    pub(super) fn eligibility<R: Rules>(&self) -> Option<Eligibility> {
+    pub(super) fn eligibility(&self) -> Option<Eligibility> {
         if let Some(why) = self.hindered() {
             return Some(Eligibility { eligible: Some(false), reason: why.to_owned() });
         }
@@ -151,7 +151,7 @@ impl GroupState {
         // `on_disk_error: stay` holds as well while something of the group is started again.
         let stays = self.on_disk_error == OnDiskError::Stay
             && self.goal() == Goal::Up
-            && self.phase::<R>() == GroupPhase::Starting;
+            && self.phase() == GroupPhase::Starting;
         least.map(|word| Eligibility {
             eligible: word.eligible.filter(|yes| *yes || !stays),
             ..word
@@ -182,8 +182,8 @@ impl GroupState {
     }
 
     /// The event for a change of phase. `None` if another event has reported it.
-    pub(super) fn announce<R: Rules>(&mut self, now: Time) -> Option<EventData> {
-        let phase = self.phase::<R>();
+    pub(super) fn announce(&mut self, now: Time) -> Option<EventData> {
+        let phase = self.phase();
         if self.is_only_extended(phase) {
             return None;
         }

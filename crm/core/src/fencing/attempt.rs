@@ -12,7 +12,7 @@ use crate::data::output::{Order, Output};
 use crate::env::Env;
 use crate::model::{FenceDevice, SBD_AGENT};
 use crate::outbox::Outbox;
-use crate::rules::{Rule, Rules, invariant};
+use crate::rules::{Rule, invariant};
 use crate::types::hashing::hash_by;
 use crate::types::id::{Epoch, FenceId, Incarnation, NodeId};
 use crate::types::time::{Span, Time};
@@ -95,17 +95,17 @@ impl Attempt {
 }
 
 impl Fences {
-    pub(super) fn begin_attempt<R: Rules>(
+    pub(super) fn begin_attempt(
         &mut self,
-        view: View<'_, R>,
+        view: View<'_>,
         target: &NodeId,
         why: Why,
         level: u32,
         order: Order,
         out: &mut Outbox<Effect>,
     ) {
-        invariant!(R, *target != view.env.id, "a node fences itself");
-        invariant!(R, !self.open.contains_key(target), "a second attempt begins");
+        invariant!(*target != view.env.id, "a node fences itself");
+        invariant!(!self.open.contains_key(target), "a second attempt begins");
 
         let Some(cluster) = view.env.config.clone() else { return };
         let peer = view.peers().get(target);
@@ -149,7 +149,7 @@ impl Fences {
 
         let incarnation = attempt.incarnation;
         self.open.insert(target.clone(), attempt);
-        if !R::holds(Rule::FenceIsAwaited) {
+        if !Rule::FenceIsAwaited.holds() {
             out.push(Effect::Proved(target.clone(), incarnation));
         }
     }
@@ -176,9 +176,9 @@ impl Fences {
     }
 
     /// A reply counts for its own request only (AS3).
-    pub(crate) fn on_fenced<R: Rules>(
+    pub(crate) fn on_fenced(
         &mut self,
-        view: View<'_, R>,
+        view: View<'_>,
         id: FenceId,
         result: FenceResult,
         out: &mut Outbox<Effect>,
@@ -224,9 +224,9 @@ impl Fences {
         }
     }
 
-    fn on_cross_check<R: Rules>(
+    fn on_cross_check(
         &mut self,
-        view: View<'_, R>,
+        view: View<'_>,
         target: &NodeId,
         attempt: &mut Attempt,
         device: &FenceDevice,
@@ -254,9 +254,9 @@ impl Fences {
     }
 
     /// Advances the attempt on that node, if there still is one.
-    pub(crate) fn advance_attempt<R: Rules>(
+    pub(crate) fn advance_attempt(
         &mut self,
-        view: View<'_, R>,
+        view: View<'_>,
         target: &NodeId,
         out: &mut Outbox<Effect>,
     ) {
@@ -265,9 +265,9 @@ impl Fences {
         }
     }
 
-    fn advance<R: Rules>(
+    fn advance(
         &mut self,
-        view: View<'_, R>,
+        view: View<'_>,
         target: &NodeId,
         mut attempt: Attempt,
         out: &mut Outbox<Effect>,
@@ -280,9 +280,9 @@ impl Fences {
     }
 
     /// Returns whether the target is proved off.
-    fn run_stages<R: Rules>(
+    fn run_stages(
         &mut self,
-        view: View<'_, R>,
+        view: View<'_>,
         target: &NodeId,
         attempt: &mut Attempt,
         out: &mut Outbox<Effect>,
@@ -313,14 +313,14 @@ impl Fences {
             attempt.until = view.env.now + LAG + view.env.timing.deadtime;
         }
 
-        self.check_evidence::<R>(target, attempt)?;
+        self.check_evidence(target, attempt)?;
         let is_sending = view.peers().get(target).is_some_and(|peer| {
             // A node that is cut off counts as lost although its packets arrive (R28).
             let is_recent = |at: Time| view.env.now.since(at) < view.env.timing.warntime;
             let unanswered = peer.cut_off && peer.instances.last_packet.is_some_and(is_recent);
             (unanswered || (peer.alive && !peer.late)) && peer.session.live() == attempt.incarnation
         });
-        if is_sending && R::holds(Rule::MiswiredProvesNothing) {
+        if is_sending && Rule::MiswiredProvesNothing.holds() {
             return wait_until(
                 view.env,
                 attempt.until,
@@ -330,9 +330,9 @@ impl Fences {
         Ok(true)
     }
 
-    fn begin_cross_check<R: Rules>(
+    fn begin_cross_check(
         &mut self,
-        view: View<'_, R>,
+        view: View<'_>,
         target: &NodeId,
         attempt: &mut Attempt,
         out: &mut Outbox<Effect>,
@@ -344,7 +344,7 @@ impl Fences {
             }
         }
         attempt.stage = Stage::CrossCheck { since: view.env.now, lagging: BTreeMap::new() };
-        if R::holds(Rule::OnOutweighsOff) {
+        if Rule::OnOutweighsOff.holds() {
             for device in attempt.witnesses() {
                 self.ask_witness(view.env, target, attempt, device, out);
             }
@@ -364,14 +364,14 @@ impl Fences {
     }
 
     /// Fails if earlier or newer evidence contradicts the level.
-    fn check_evidence<R: Rules>(&self, target: &NodeId, attempt: &Attempt) -> Result<(), String> {
+    fn check_evidence(&self, target: &NodeId, attempt: &Attempt) -> Result<(), String> {
         // Another node's verdict does not count here: it may have checked one outlet while the
         // level was half switched off.
         let level = attempt.level();
-        if let Some(device) = level.iter().find(|device| self.found_miswired::<R>(target, device)) {
+        if let Some(device) = level.iter().find(|device| self.found_miswired(target, device)) {
             return Err(miswired(attempt, device));
         }
-        let readings = self.readings.get(target).filter(|_| R::holds(Rule::OnOutweighsOff));
+        let readings = self.readings.get(target).filter(|_| Rule::OnOutweighsOff.holds());
         let witnesses = attempt.witnesses();
         match readings.and_then(|readings| readings.contradicts(level, &witnesses)) {
             Some(device) => Err(format!(

@@ -20,7 +20,7 @@ use crate::data::status::event::EventData;
 use crate::env::Env;
 use crate::model::{FenceDevice, device_number};
 use crate::outbox::Outbox;
-use crate::rules::{Rule, Rules};
+use crate::rules::Rule;
 use crate::types::hashing::hash_by;
 use crate::types::id::{Digest, Incarnation, NodeId};
 use crate::types::time::Time;
@@ -59,9 +59,9 @@ impl Wiring {
 
 impl Fences {
     /// A device has answered a power query that began at `asked`.
-    pub(crate) fn on_power_read<R: Rules>(
+    pub(crate) fn on_power_read(
         &mut self,
-        view: View<'_, R>,
+        view: View<'_>,
         target: &NodeId,
         device: Digest,
         on: bool,
@@ -72,9 +72,9 @@ impl Fences {
 
     /// A device has completed a power-off that was ordered at `asked`. The machine may take a
     /// moment to go down.
-    pub(super) fn on_switched_off<R: Rules>(
+    pub(super) fn on_switched_off(
         &mut self,
-        view: View<'_, R>,
+        view: View<'_>,
         target: &NodeId,
         device: Digest,
         asked: Time,
@@ -83,9 +83,9 @@ impl Fences {
     }
 
     /// See [`crate::Input::SbdPinged`].
-    pub(crate) fn on_sbd_pinged<R: Rules>(
+    pub(crate) fn on_sbd_pinged(
         &mut self,
-        view: View<'_, R>,
+        view: View<'_>,
         target: &NodeId,
         device: Digest,
         overdue_at: Option<Time>,
@@ -103,14 +103,7 @@ impl Fences {
         }
     }
 
-    fn note_reading<R: Rules>(
-        &mut self,
-        view: View<'_, R>,
-        device: Device,
-        on: bool,
-        asked: Time,
-        from: Time,
-    ) {
+    fn note_reading(&mut self, view: View<'_>, device: Device, on: bool, asked: Time, from: Time) {
         let peer = view.peers().get(&device.0).filter(|peer| peer.run_since <= asked);
         let Some(incarnation) = peer.and_then(|peer| peer.session.live()) else { return };
         let wiring = &mut self.wiring;
@@ -182,31 +175,26 @@ impl Fences {
     }
 
     /// Whether this node's own readings show the device to be miswired.
-    pub(super) fn found_miswired<R: Rules>(&self, node: &NodeId, device: &FenceDevice) -> bool {
-        R::holds(Rule::MiswiredProvesNothing)
+    pub(super) fn found_miswired(&self, node: &NodeId, device: &FenceDevice) -> bool {
+        Rule::MiswiredProvesNothing.holds()
             && self.wiring.miswired.contains(&(node.clone(), device.id()))
     }
 
     /// Whether this node or a reachable one has found the device to be miswired.
-    pub(super) fn is_miswired<R: Rules>(
-        &self,
-        view: View<'_, R>,
-        node: &NodeId,
-        device: &FenceDevice,
-    ) -> bool {
-        R::holds(Rule::MiswiredProvesNothing)
+    pub(super) fn is_miswired(&self, view: View<'_>, node: &NodeId, device: &FenceDevice) -> bool {
+        Rule::MiswiredProvesNothing.holds()
             && self.all_verdicts(view).any(|(target, id)| target == node && *id == device.id())
     }
 
     /// The verdict of a silent node does not count, because that node could never withdraw it.
-    fn all_verdicts<'a, R: Rules>(&'a self, view: View<'a, R>) -> impl Iterator<Item = &'a Device> {
+    fn all_verdicts<'a>(&'a self, view: View<'a>) -> impl Iterator<Item = &'a Device> {
         let reachable = view.peers().values().filter(|peer| peer.alive);
         let beats = reachable.filter_map(|peer| peer.heartbeat.as_ref());
         self.wiring.miswired.iter().chain(beats.flat_map(|beat| &beat.miswired))
     }
 
     /// For the status.
-    pub(crate) fn miswired_devices<R: Rules>(&self, view: View<'_, R>) -> Vec<MiswiredDevice> {
+    pub(crate) fn miswired_devices(&self, view: View<'_>) -> Vec<MiswiredDevice> {
         let all: BTreeSet<&Device> = self.all_verdicts(view).collect();
         all.into_iter()
             .filter_map(|(node, device)| describe_device(view.env, node, *device))
@@ -222,8 +210,8 @@ impl Fences {
 }
 
 /// When another node changes a verdict, this node checks that device too.
-pub(crate) fn compare_verdicts<R: Rules>(
-    view: View<'_, R>,
+pub(crate) fn compare_verdicts(
+    view: View<'_>,
     from: &NodeId,
     new: &Heartbeat,
     out: &mut Outbox<Effect>,

@@ -17,7 +17,7 @@ use crate::data::status::FencingResult;
 use crate::data::status::event::{EventData, FenceCause};
 use crate::env::Env;
 use crate::outbox::Outbox;
-use crate::rules::{Rule, Rules};
+use crate::rules::Rule;
 use crate::types::hashing::hash_by;
 use crate::types::id::{Digest, Incarnation, NodeId};
 use crate::types::time::{Span, Time};
@@ -52,7 +52,7 @@ pub(crate) enum Why {
 impl Why {
     /// R37: an operator switches a node off before overriding its vote. That fencing belongs to no
     /// term, so it neither uses nor leaves a proof.
-    fn is_for_override<R: Rules>(&self, view: View<'_, R>) -> bool {
+    fn is_for_override(&self, view: View<'_>) -> bool {
         matches!(self, Why::Operator(_)) && view.coordinating().is_none()
     }
 }
@@ -125,9 +125,9 @@ impl Fences {
 
     /// When a device is to be asked to switch this silent node off: after the pause in a tie, or
     /// after a failed try.
-    pub(crate) fn switches_off_in<R: Rules>(
+    pub(crate) fn switches_off_in(
         &self,
-        view: View<'_, R>,
+        view: View<'_>,
         target: &NodeId,
         now: Time,
     ) -> Option<Span> {
@@ -138,9 +138,9 @@ impl Fences {
     }
 
     /// Asks a device to prove `target` dead, unless that is under way or done.
-    pub(crate) fn want_fence<R: Rules>(
+    pub(crate) fn want_fence(
         &mut self,
-        view: View<'_, R>,
+        view: View<'_>,
         target: &NodeId,
         why: Why,
         out: &mut Outbox<Effect>,
@@ -187,7 +187,7 @@ impl Fences {
 
     /// The first level without a miswired device. If there is none, the first one, whose attempt
     /// then fails with the reason.
-    fn first_level<R: Rules>(&self, view: View<'_, R>, target: &NodeId) -> u32 {
+    fn first_level(&self, view: View<'_>, target: &NodeId) -> u32 {
         let mut levels = view.env.config.iter().flat_map(|cluster| cluster.fencing.levels(target));
         let usable =
             levels.find(|level| !level.iter().any(|it| self.is_miswired(view, target, it)));
@@ -195,9 +195,9 @@ impl Fences {
     }
 
     /// Logged at the first try; the log repeats neither the tries nor the failures (I10).
-    fn announce<R: Rules>(
+    fn announce(
         &self,
-        view: View<'_, R>,
+        view: View<'_>,
         target: &NodeId,
         attempt: &Attempt,
         out: &mut Outbox<Effect>,
@@ -219,16 +219,16 @@ impl Fences {
         out.event(EventData::Fencing { node: target.clone(), agents, cause });
     }
 
-    fn attempt_succeeded<R: Rules>(
+    fn attempt_succeeded(
         &mut self,
-        view: View<'_, R>,
+        view: View<'_>,
         target: &NodeId,
         attempt: Attempt,
         out: &mut Outbox<Effect>,
     ) {
         // R12: void if a newer incarnation was given authority since the request.
         let authority = view.peers().get(target).and_then(|peer| peer.authority_to);
-        let void = R::holds(Rule::ProofIsSpent)
+        let void = Rule::ProofIsSpent.holds()
             && authority != attempt.authority
             && authority.is_some_and(|to| Some(to) != attempt.incarnation);
         if attempt.epoch != view.stored().epoch || void {
@@ -256,9 +256,9 @@ impl Fences {
         }
     }
 
-    fn attempt_failed<R: Rules>(
+    fn attempt_failed(
         &mut self,
-        view: View<'_, R>,
+        view: View<'_>,
         target: &NodeId,
         mut attempt: Attempt,
         reason: &str,
@@ -271,9 +271,9 @@ impl Fences {
         }
     }
 
-    fn fence_failed<R: Rules>(
+    fn fence_failed(
         &mut self,
-        view: View<'_, R>,
+        view: View<'_>,
         target: &NodeId,
         request: Attempt,
         reason: &str,

@@ -12,7 +12,7 @@ use crate::data::output::{Order, Output};
 use crate::env::Env;
 use crate::model::FenceDevice;
 use crate::outbox::Outbox;
-use crate::rules::{Rule, Rules};
+use crate::rules::Rule;
 use crate::types::hashing::hash_by;
 use crate::types::id::{FenceId, NodeId};
 use crate::types::time::{Span, Time};
@@ -38,11 +38,7 @@ hash_by!(PowerCheck: open off again);
 
 impl Fences {
     /// Starts as soon as a peer is late, so that the answer is there when the dead time is over.
-    pub(crate) fn check_power_while_waiting<R: Rules>(
-        &mut self,
-        view: View<'_, R>,
-        out: &mut Outbox<Effect>,
-    ) {
+    pub(crate) fn check_power_while_waiting(&mut self, view: View<'_>, out: &mut Outbox<Effect>) {
         if view.env.is_witness() || view.peers().values().all(|peer| peer.alive && !peer.late) {
             return;
         }
@@ -65,7 +61,7 @@ impl Fences {
     }
 
     /// The silent half of a tie, as long as this node's own turn is not near.
-    fn nodes_to_check<R: Rules>(&self, view: View<'_, R>) -> Vec<NodeId> {
+    fn nodes_to_check(&self, view: View<'_>) -> Vec<NodeId> {
         let Some(record) = view.record() else { return Vec::new() };
         let heard = view.peers().iter().filter(|(_, peer)| peer.alive && !peer.late);
         let here: BTreeSet<NodeId> = heard
@@ -79,7 +75,7 @@ impl Fences {
             return Vec::new();
         }
 
-        let Weight::Tie(missing) = weigh::<R>(record, &here, &view.proved(), true) else {
+        let Weight::Tie(missing) = weigh(record, &here, &view.proved(), true) else {
             return Vec::new();
         };
         let Turn::Later { at } = view.turn(&missing) else { return Vec::new() };
@@ -96,9 +92,9 @@ impl Fences {
     }
 
     /// Handles the answer to a power check. An answer that is no longer awaited is ignored.
-    pub(super) fn on_power_checked<R: Rules>(
+    pub(super) fn on_power_checked(
         &mut self,
-        view: View<'_, R>,
+        view: View<'_>,
         id: FenceId,
         result: &FenceResult,
         out: &mut Outbox<Effect>,
@@ -124,9 +120,9 @@ impl Fences {
     }
 
     /// Keeps a device's answer to a power query.
-    pub(super) fn note_answer<R: Rules>(
+    pub(super) fn note_answer(
         &mut self,
-        view: View<'_, R>,
+        view: View<'_>,
         node: &NodeId,
         device: &FenceDevice,
         result: &FenceResult,
@@ -141,7 +137,7 @@ impl Fences {
 
     /// Devices that have not answered yet are not waited for here. The attempt that follows asks
     /// them again and waits.
-    fn level_that_is_off<R: Rules>(&self, view: View<'_, R>, node: &NodeId) -> Option<u32> {
+    fn level_that_is_off(&self, view: View<'_>, node: &NodeId) -> Option<u32> {
         let (fencing, readings) = (&view.env.config.as_ref()?.fencing, self.readings.get(node)?);
         let is_outweighed = |level| {
             readings.is_any_on() || readings.contradicts(level, fencing.devices_of(node)).is_some()
@@ -149,7 +145,7 @@ impl Fences {
         let counts = |level| {
             readings.is_off(level)
                 && !level.iter().any(|device| self.is_miswired(view, node, device))
-                && !(R::holds(Rule::OnOutweighsOff) && is_outweighed(level))
+                && !(Rule::OnOutweighsOff.holds() && is_outweighed(level))
         };
         Some(fencing.levels(node).find(|level| counts(level))?.first()?.level)
     }
@@ -161,11 +157,7 @@ impl Fences {
     }
 
     /// The level of `target` to use now in a tie, and the order that it may be given.
-    pub(super) fn order_in_tie<R: Rules>(
-        &self,
-        view: View<'_, R>,
-        target: &NodeId,
-    ) -> Option<(u32, Order)> {
+    pub(super) fn order_in_tie(&self, view: View<'_>, target: &NodeId) -> Option<(u32, Order)> {
         if let Some(level) = self.looks.get(target).and_then(|look| look.off) {
             return Some((level, Order::Confirm));
         }
@@ -179,20 +171,16 @@ impl Fences {
 
     /// True if no device is being asked about these nodes, and none may be before this node's next
     /// turn.
-    pub(crate) fn waits_for_its_turn<R: Rules>(
-        &self,
-        view: View<'_, R>,
-        missing: &BTreeSet<NodeId>,
-    ) -> bool {
+    pub(crate) fn waits_for_its_turn(&self, view: View<'_>, missing: &BTreeSet<NodeId>) -> bool {
         let idle = |node: &NodeId| !self.open.contains_key(node) && !self.reports_off(node);
         missing.iter().all(idle) && matches!(view.turn(missing), Turn::Later { .. })
     }
 
     /// The device no longer reports "off": the machine is starting, or the reading was wrong. A
     /// candidate returns to the pre-vote, so that it repeats the last check before fencing.
-    pub(super) fn is_on_after_all<R: Rules>(
+    pub(super) fn is_on_after_all(
         &mut self,
-        view: View<'_, R>,
+        view: View<'_>,
         target: &NodeId,
         out: &mut Outbox<Effect>,
     ) {
@@ -217,9 +205,9 @@ impl Fences {
 
     /// Whether a pending fencing would give this node a quorum. A new election would only repeat
     /// it, unless an operator has confirmed that death: a candidate takes a confirmation at once.
-    pub(crate) fn awaits_proof<R: Rules>(
+    pub(crate) fn awaits_proof(
         &self,
-        view: View<'_, R>,
+        view: View<'_>,
         is_confirmed: impl Fn(&NodeId) -> bool,
     ) -> bool {
         let Some(record) = view.record() else { return false };
@@ -230,7 +218,7 @@ impl Fences {
         dead.extend(self.open.keys().cloned());
         !self.open.is_empty()
             && !self.open.keys().any(is_confirmed)
-            && weigh::<R>(record, &here, &dead, view.tie_authority()) == Weight::Decisive
+            && weigh(record, &here, &dead, view.tie_authority()) == Weight::Decisive
     }
 
     /// The nodes for which [`Self::reports_off`] holds.
@@ -241,8 +229,8 @@ impl Fences {
 
 /// Measures a power-off as the time from the order to the target's last heartbeat. If the
 /// target was already silent, only the shell's time for the device's answer is known.
-pub(super) fn record_fencing_time<R: Rules>(
-    view: View<'_, R>,
+pub(super) fn record_fencing_time(
+    view: View<'_>,
     target: &NodeId,
     attempt: &Attempt,
     out: &mut Outbox<Effect>,

@@ -9,7 +9,7 @@ use crate::data::packet::{GroupPhase, Report};
 use crate::env::Env;
 use crate::model::Fencing;
 use crate::outbox::Outbox;
-use crate::rules::{Rule, Rules};
+use crate::rules::Rule;
 use crate::types::id::{GroupId, NodeId};
 use crate::types::time::{Span, Time};
 use crate::witness_store::client::StoreClient;
@@ -22,9 +22,9 @@ impl Fences {
     /// H30: a coordinator whose first record is committed and whose lease holds fences lost nodes
     /// that own something, nodes whose death it needs for a decision, and nodes where a stop
     /// failed.
-    pub(crate) fn fence_nodes_that_need_it<R: Rules>(
+    pub(crate) fn fence_nodes_that_need_it(
         &mut self,
-        view: View<'_, R>,
+        view: View<'_>,
         witness_store: &StoreClient,
         out: &mut Outbox<Effect>,
     ) {
@@ -54,12 +54,12 @@ impl Fences {
             .chain(witness_store.store_confirmed_within(view, view.env.timing.warntime))
             .collect();
 
-        let alone_too = !R::holds(Rule::FenceNeedsCompany);
-        let successors = weigh::<R>(record, &lately, &view.proved(), view.tie_authority());
+        let alone_too = !Rule::FenceNeedsCompany.holds();
+        let successors = weigh(record, &lately, &view.proved(), view.tie_authority());
         let surrounded = successors == Weight::Decisive || alone_too;
         // In a tie, recent heartbeats from half of the voters are enough.
         let half = matches!(successors, Weight::Tie(_)) || surrounded;
-        let tied = match weigh::<R>(record, &present, &view.proved(), view.tie_authority()) {
+        let tied = match weigh(record, &present, &view.proved(), view.tie_authority()) {
             Weight::Tie(missing) if view.tie_authority() && !record.intents.cluster_stopped => {
                 missing
             }
@@ -146,11 +146,7 @@ impl Fences {
     /// R21 on the coordinator itself: a stop failed here and a device could power this machine off,
     /// but no node fences itself. Returns whether it has to step down, so that another voter can
     /// lead and fence it.
-    pub(crate) fn must_give_way<R: Rules>(
-        &mut self,
-        view: View<'_, R>,
-        own_report: &Report,
-    ) -> bool {
+    pub(crate) fn must_give_way(&mut self, view: View<'_>, own_report: &Report) -> bool {
         let (Some(record), Some(cluster)) = (view.record(), view.env.config.as_ref()) else {
             return false;
         };

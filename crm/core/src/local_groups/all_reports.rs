@@ -6,13 +6,12 @@ use crate::data::data_report::DataReport;
 use crate::data::packet::Report;
 use crate::data::replication::CopyReport;
 use crate::model::Service;
-use crate::rules::Rules;
 use crate::types::id::{GroupId, NodeId};
 use std::collections::BTreeMap;
 
-impl<R: Rules> LocalGroups<R> {
+impl LocalGroups {
     /// Newest report of every member, this node's own included.
-    pub(crate) fn reports<'a>(&'a self, view: View<'a, R>) -> BTreeMap<&'a NodeId, &'a Report> {
+    pub(crate) fn reports<'a>(&'a self, view: View<'a>) -> BTreeMap<&'a NodeId, &'a Report> {
         let mut reports: BTreeMap<&NodeId, &Report> = view
             .peers()
             .iter()
@@ -22,7 +21,7 @@ impl<R: Rules> LocalGroups<R> {
         reports
     }
 
-    pub(crate) fn report_of<'a>(&'a self, view: View<'a, R>, name: &NodeId) -> Option<&'a Report> {
+    pub(crate) fn report_of<'a>(&'a self, view: View<'a>, name: &NodeId) -> Option<&'a Report> {
         if *name == view.env.id {
             return Some(&self.report);
         }
@@ -30,11 +29,7 @@ impl<R: Rules> LocalGroups<R> {
     }
 
     /// Only the coordinator is sent reports. What another node still has of them is outdated.
-    pub(crate) fn last_report<'a>(
-        &'a self,
-        view: View<'a, R>,
-        node: &NodeId,
-    ) -> Option<&'a Report> {
+    pub(crate) fn last_report<'a>(&'a self, view: View<'a>, node: &NodeId) -> Option<&'a Report> {
         if *node == view.env.id {
             return Some(&self.report);
         }
@@ -44,7 +39,7 @@ impl<R: Rules> LocalGroups<R> {
 
     pub(crate) fn data_of<'a>(
         &'a self,
-        view: View<'a, R>,
+        view: View<'a>,
         node: &NodeId,
         group: &GroupId,
     ) -> Option<&'a DataReport> {
@@ -56,7 +51,7 @@ impl<R: Rules> LocalGroups<R> {
     /// newest.
     pub(crate) fn has_another_copy(
         &self,
-        view: View<'_, R>,
+        view: View<'_>,
         group: &GroupId,
         owner: &NodeId,
         node: &NodeId,
@@ -71,7 +66,7 @@ impl<R: Rules> LocalGroups<R> {
     /// The last report of a reachable node about its copy.
     pub(crate) fn copy_on<'a>(
         &'a self,
-        view: View<'a, R>,
+        view: View<'a>,
         service: &Service,
         node: &NodeId,
     ) -> Option<&'a CopyReport> {

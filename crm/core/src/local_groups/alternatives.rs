@@ -6,12 +6,11 @@ use crate::consensus::View;
 use crate::data::record::Record;
 use crate::execution::Alternative;
 use crate::model::{Cluster, Group};
-use crate::rules::Rules;
 use crate::types::id::NodeId;
 
-impl<R: Rules> LocalGroups<R> {
+impl LocalGroups {
     /// Returns whether anything has changed.
-    pub(super) fn update_alternatives(&mut self, view: View<'_, R>) -> bool {
+    pub(super) fn update_alternatives(&mut self, view: View<'_>) -> bool {
         let Some((record, cluster)) = view.last_known_state() else { return false };
         let has_check = |group: &&Group| group.resources.iter().any(|it| it.check.is_some());
         let mut has_changed = false;
@@ -27,12 +26,7 @@ impl<R: Rules> LocalGroups<R> {
     }
 }
 
-fn alternative<R: Rules>(
-    view: View<'_, R>,
-    record: &Record,
-    cluster: &Cluster,
-    group: &Group,
-) -> Alternative {
+fn alternative(view: View<'_>, record: &Record, cluster: &Cluster, group: &Group) -> Alternative {
     let id = &group.id;
     if cluster.everywhere_service(id.as_str()).is_some() {
         return Alternative::Exhausted;

@@ -5,11 +5,10 @@ use crate::data::operation::DataWord;
 use crate::data::record::{GrantState, Record};
 use crate::data::rollback::DataHistory;
 use crate::model::Group;
-use crate::rules::Rules;
 use crate::types::id::{GroupId, NodeId};
 use std::collections::BTreeMap;
 
-pub(super) fn data_words<R: Rules>(view: View<'_, R>) -> BTreeMap<GroupId, DataWord> {
+pub(super) fn data_words(view: View<'_>) -> BTreeMap<GroupId, DataWord> {
     let groups = view.last_known_state().into_iter().flat_map(|(_, cluster)| &cluster.groups);
     let words = groups.map(|group| {
         let recorded = view.applied().map(|it| recorded_facts(view, group, &it.record));
@@ -21,7 +20,7 @@ pub(super) fn data_words<R: Rules>(view: View<'_, R>) -> BTreeMap<GroupId, DataW
 }
 
 /// R39: a node acts on its own rollback at once, and does not wait for the mark.
-pub(super) fn history<R: Rules>(view: View<'_, R>, group: &Group) -> DataHistory {
+pub(super) fn history(view: View<'_>, group: &Group) -> DataHistory {
     match view.last_known_state() {
         Some((record, _)) if record.needs_full_resync(&group.id, &view.env.id) => {
             DataHistory::RolledBack
@@ -34,7 +33,7 @@ pub(super) fn history<R: Rules>(view: View<'_, R>, group: &Group) -> DataHistory
 /// The record is committed, and has named this daemon instance as the owner. The deaths in the
 /// grant are as old as the grant, so nothing that needs it was given to another node since. A node
 /// that is reachable again, with the same or a later instance, no longer counts as dead.
-fn recorded_facts<R: Rules>(view: View<'_, R>, group: &Group, record: &Record) -> DataWord {
+fn recorded_facts(view: View<'_>, group: &Group, record: &Record) -> DataWord {
     let is_banned = |node: &NodeId| record.is_stale(&group.id, node);
     let nodes = view.env.config.iter().flat_map(|cluster| &cluster.nodes).map(|node| &node.id);
     let mut others =

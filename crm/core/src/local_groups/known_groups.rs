@@ -5,15 +5,14 @@ use crate::consensus::View;
 use crate::data::record::Record;
 use crate::model::{Cluster, Group};
 use crate::placement::removed_resources;
-use crate::rules::Rules;
 use crate::types::id::NodeId;
 use std::sync::Arc;
 
-impl<R: Rules> LocalGroups<R> {
+impl LocalGroups {
     /// When the daemon starts, it probes every resource that may run here before anything is
     /// granted (R17). It then stops the resources that a group no longer has, as if this instance
     /// had seen the group change.
-    pub(crate) fn probe_running_groups(&mut self, view: View<'_, R>) {
+    pub(crate) fn probe_running_groups(&mut self, view: View<'_>) {
         let Some(cluster) = view.env.config.clone() else { return };
         let known = known_groups(view, &cluster);
         if let Some(record) = view.record() {
@@ -26,14 +25,14 @@ impl<R: Rules> LocalGroups<R> {
     }
 
     /// A restart that was asked for while no daemon ran here is still to be made (I5).
-    pub(crate) fn recall_restarts(&mut self, view: View<'_, R>) {
+    pub(crate) fn recall_restarts(&mut self, view: View<'_>) {
         if let Some(record) = view.record() {
             self.executor.restarts(view.env.now, &record.intents.restarts);
         }
     }
 
     /// Follows the record that has just been applied.
-    pub(crate) fn on_applied(&mut self, view: View<'_, R>, new_config: bool) {
+    pub(crate) fn on_applied(&mut self, view: View<'_>, new_config: bool) {
         let Some(applied) = view.applied() else { return };
         self.silence.settle(&view.env.id, &applied.record);
         if new_config {
@@ -53,7 +52,7 @@ impl<R: Rules> LocalGroups<R> {
 /// it dropped before their stop was proved. A witness knows none. A new group is left out while
 /// an old one may still run one of its resources. Otherwise a mount would be stopped by its new
 /// name, underneath resources that the old group still stops (I2).
-pub(super) fn known_groups<R: Rules>(view: View<'_, R>, cluster: &Arc<Cluster>) -> Arc<Cluster> {
+pub(super) fn known_groups(view: View<'_>, cluster: &Arc<Cluster>) -> Arc<Cluster> {
     if view.env.is_witness() {
         let (groups, everywhere) = (Vec::new(), Vec::new());
         return Arc::new(Cluster { groups, everywhere, ..Cluster::clone(cluster) });

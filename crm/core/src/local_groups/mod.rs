@@ -33,7 +33,6 @@ use crate::data::replication::Progress;
 use crate::env::Env;
 use crate::execution::{ExecuteInput, ExecuteOutput, Executor};
 use crate::outbox::Outbox;
-use crate::rules::Rules;
 use crate::types::id::{GroupId, OpId, ResourceId, ServiceId, Stamp};
 use crate::types::time::{Span, Time};
 use crate::watchdog::Watchdog;
@@ -55,8 +54,8 @@ const ROLES_MAX: usize = 256;
 const ROUNDS_MAX: usize = 8;
 
 #[derive(Clone)]
-pub(crate) struct LocalGroups<R: Rules> {
-    executor: Executor<R>,
+pub(crate) struct LocalGroups {
+    executor: Executor,
     controllers: ReplicaControllers,
     checks: NodeChecks,
     hooks: StandbyHookCalls,
@@ -96,8 +95,8 @@ pub(crate) enum Effect {
     RolesReported(BTreeMap<ServiceId, RoleReport>),
 }
 
-impl<R: Rules> LocalGroups<R> {
-    pub(crate) fn new(first_since_boot: bool) -> LocalGroups<R> {
+impl LocalGroups {
+    pub(crate) fn new(first_since_boot: bool) -> LocalGroups {
         let mut executor = Executor::new();
         if first_since_boot {
             executor.is_first_since_boot();
@@ -152,7 +151,7 @@ impl<R: Rules> LocalGroups<R> {
         std::mem::take(&mut self.report_stale)
     }
 
-    pub(crate) fn executor(&self) -> &Executor<R> {
+    pub(crate) fn executor(&self) -> &Executor {
         &self.executor
     }
 
@@ -167,7 +166,7 @@ impl<R: Rules> LocalGroups<R> {
     }
 
     #[cfg(test)]
-    pub(crate) fn executor_mut(&mut self) -> &mut Executor<R> {
+    pub(crate) fn executor_mut(&mut self) -> &mut Executor {
         &mut self.executor
     }
 
@@ -182,7 +181,7 @@ impl<R: Rules> LocalGroups<R> {
     /// Brings the executor up to date and carries out its requests.
     pub(crate) fn execute(
         &mut self,
-        view: View<'_, R>,
+        view: View<'_>,
         watchdog: &Watchdog,
         findings: Option<&ReadinessReport>,
         out: &mut Outbox<Effect>,
@@ -205,7 +204,7 @@ impl<R: Rules> LocalGroups<R> {
         }
     }
 
-    fn work_on_groups(&mut self, view: View<'_, R>, watchdog: &Watchdog, out: &mut Outbox<Effect>) {
+    fn work_on_groups(&mut self, view: View<'_>, watchdog: &Watchdog, out: &mut Outbox<Effect>) {
         let now = view.env.now;
         if self.take_stale_wants(shutdown_wants_stop(view)) {
             self.update_executor(view, watchdog, out);
@@ -287,7 +286,7 @@ impl<R: Rules> LocalGroups<R> {
     }
 }
 
-impl<R: Rules> Hash for LocalGroups<R> {
+impl Hash for LocalGroups {
     fn hash<H: Hasher>(&self, state: &mut H) {
         (&self.executor, &self.controllers, &self.checks, &self.hooks, &self.silence).hash(state);
         (self.report_stale, self.wants_stale, &self.report, &self.roles, &self.needs).hash(state);

@@ -13,7 +13,6 @@ use crate::data::status::{NeedReport, NeedState, UnmetNeed};
 use crate::env::Env;
 use crate::execution::Want;
 use crate::model::{Cluster, Group};
-use crate::rules::Rules;
 use crate::types::id::GroupId;
 use std::collections::BTreeMap;
 use std::hash::Hash;
@@ -45,10 +44,10 @@ impl LocalNeeds {
     }
 }
 
-impl<R: Rules> LocalGroups<R> {
+impl LocalGroups {
     /// Follows the checks, the services and the record. Returns whether the executor needs new
     /// wanted states.
-    pub(super) fn update_needs(&mut self, view: View<'_, R>) -> bool {
+    pub(super) fn update_needs(&mut self, view: View<'_>) -> bool {
         let has_news = self.update_alternatives(view) | self.validate_services(view);
         let mut reports = self.need_reports();
         let earlier_names = earlier_names(view);
@@ -104,7 +103,7 @@ impl<R: Rules> LocalGroups<R> {
 
     fn service_want(
         &self,
-        view: View<'_, R>,
+        view: View<'_>,
         service: &Group,
         record: &Record,
         cluster: &Cluster,
@@ -143,7 +142,7 @@ impl<R: Rules> LocalGroups<R> {
     /// stops it if no coordinator does.
     fn limit(
         &self,
-        view: View<'_, R>,
+        view: View<'_>,
         group: &Group,
         record: &Record,
         services: &BTreeMap<GroupId, Want>,
@@ -186,7 +185,7 @@ impl<R: Rules> LocalGroups<R> {
     }
 
     /// Whether the needs let this node take a group from a silent peer.
-    pub(super) fn needs_allow_takeover(&self, view: View<'_, R>, group: &Group) -> bool {
+    pub(super) fn needs_allow_takeover(&self, view: View<'_>, group: &Group) -> bool {
         let cluster = view.last_known_state().map(|(_, cluster)| cluster);
         cluster.is_some_and(|cluster| cluster.service_missing_on(group, &view.env.id).is_none())
             && !(group.stops_on_need_failure && self.has_need_in(group, NeedState::Failed))
@@ -207,7 +206,7 @@ impl<R: Rules> LocalGroups<R> {
 }
 
 /// The everywhere services of which this node uses an earlier definition, each with its name in it.
-fn earlier_names<R: Rules>(view: View<'_, R>) -> Vec<(&GroupId, &GroupId)> {
+fn earlier_names(view: View<'_>) -> Vec<(&GroupId, &GroupId)> {
     let Some((record, cluster)) = view.last_known_state() else { return Vec::new() };
     let services = record.rollouts.keys().filter(|id| cluster.managed_by(id).is_none());
     services.filter_map(|id| Some((id, &record.earlier_definition(id, &view.env.id)?.id))).collect()

@@ -10,7 +10,6 @@ use crate::env::Env;
 use crate::execution::ExecuteInput;
 use crate::model::{Check, Cluster};
 use crate::outbox::Outbox;
-use crate::rules::Rules;
 use crate::types::hashing::hash_by;
 use crate::types::id::{CheckId, ServiceId};
 use crate::types::time::Time;
@@ -84,7 +83,7 @@ impl NodeChecks {
     }
 }
 
-impl<R: Rules> LocalGroups<R> {
+impl LocalGroups {
     /// Starts and stops checks to match a configuration. One that has not changed keeps running.
     pub(crate) fn configure_checks(
         &mut self,

@@ -12,7 +12,7 @@ use crate::data::status::{NodeState, Status};
 use crate::env::Env;
 use crate::membership::peer::Peer;
 use crate::outbox::Outbox;
-use crate::rules::{Rule, Rules};
+use crate::rules::Rule;
 use crate::types::id::{GroupId, NodeId, RequestId, Stamp};
 use crate::types::time::Time;
 use std::collections::BTreeMap;
@@ -25,16 +25,16 @@ pub(crate) const COPIES_REQUEST: RequestId = RequestId(1 << 62);
 
 pub(crate) type OtherCopies = BTreeMap<GroupId, OtherCopy>;
 
-impl<R: Rules> LocalGroups<R> {
+impl LocalGroups {
     /// On the coordinator: a reachable node other than `owner` that has not reported the group
     /// stopped. A known copy is named before an unknown one.
     pub(crate) fn other_copy(
         &self,
-        view: View<'_, R>,
+        view: View<'_>,
         group: &GroupId,
         owner: &NodeId,
     ) -> Option<OtherCopy> {
-        let cluster = view.env.config.as_ref().filter(|_| R::holds(Rule::StartAwaitsReports))?;
+        let cluster = view.env.config.as_ref().filter(|_| Rule::StartAwaitsReports.holds())?;
         let others = cluster.nodes.iter().map(|node| &node.id).filter(|node| *node != owner);
         let copies = others.filter_map(|node| {
             let phase = if *node == view.env.id {
@@ -51,8 +51,8 @@ impl<R: Rules> LocalGroups<R> {
 
     fn phase_unless_stopped(
         &self,
-        view: View<'_, R>,
-        peer: &Peer<R>,
+        view: View<'_>,
+        peer: &Peer,
         group: &GroupId,
     ) -> Option<GroupPhase> {
         let coordinator = view.coordinating().filter(|_| peer.alive && !peer.is_proved_dead())?;
@@ -88,7 +88,7 @@ impl<R: Rules> LocalGroups<R> {
     }
 
     /// Whether the peer has yet to check for copies that were started during a maintenance.
-    fn predates_recheck(&self, env: &Env, peer: &Peer<R>, group: &GroupId) -> bool {
+    fn predates_recheck(&self, env: &Env, peer: &Peer, group: &GroupId) -> bool {
         let awaited = |(stamp, at): (Stamp, Time)| {
             let is_older = peer.report.as_ref().is_some_and(|report| report.obeyed < stamp);
             is_older && env.now.since(at) < env.timing.initdead
@@ -97,7 +97,7 @@ impl<R: Rules> LocalGroups<R> {
     }
 
     /// On the coordinator: the other copies of the groups that are granted to `owner`.
-    pub(crate) fn other_copies(&self, view: View<'_, R>, owner: &NodeId) -> OtherCopies {
+    pub(crate) fn other_copies(&self, view: View<'_>, owner: &NodeId) -> OtherCopies {
         let report = view.peers().get(owner).and_then(|peer| peer.report.as_ref());
         let runs = |group: &GroupId| {
             let state = report.and_then(|report| report.groups.get(group));
@@ -114,7 +114,7 @@ impl<R: Rules> LocalGroups<R> {
 
     /// A coordinator checks the reports for its own groups. If it loses its quorum it keeps the
     /// last result, because it could not give a new grant either.
-    pub(super) fn check_reports(&mut self, view: View<'_, R>, out: &mut Outbox<Effect>) {
+    pub(super) fn check_reports(&mut self, view: View<'_>, out: &mut Outbox<Effect>) {
         if view.coordinating().is_some() && view.record().is_some_and(|r| view.reaches_a_quorum(r))
         {
             self.note_copies(self.other_copies(view, &view.env.id), out);
@@ -124,7 +124,7 @@ impl<R: Rules> LocalGroups<R> {
     /// A follower takes the list from its coordinator's newest heartbeat.
     pub(crate) fn on_copies_listed(
         &mut self,
-        view: View<'_, R>,
+        view: View<'_>,
         coordinator: &NodeId,
         copies: &OtherCopies,
         out: &mut Outbox<Effect>,
@@ -136,7 +136,7 @@ impl<R: Rules> LocalGroups<R> {
 
     /// Runs with every heartbeat. The wait for a report can end by time alone, and the coordinator
     /// of an older release has to be asked for its status.
-    pub(super) fn recheck_copies(&mut self, view: View<'_, R>, out: &mut Outbox<Effect>) {
+    pub(super) fn recheck_copies(&mut self, view: View<'_>, out: &mut Outbox<Effect>) {
         if self.other_copies.as_ref().is_some_and(BTreeMap::is_empty) || view.env.is_witness() {
             return;
         }
@@ -152,7 +152,7 @@ impl<R: Rules> LocalGroups<R> {
     /// Derives the list from the status of a coordinator that runs an older release.
     pub(crate) fn on_copies_status(
         &mut self,
-        view: View<'_, R>,
+        view: View<'_>,
         status: &Status,
         out: &mut Outbox<Effect>,
     ) {
@@ -207,10 +207,10 @@ impl<R: Rules> LocalGroups<R> {
             Some(copies) => copies.get(group).is_some_and(|copy| is_first || copy.is_known()),
             None => is_first,
         };
-        waits && R::holds(Rule::StartAwaitsReports)
+        waits && Rule::StartAwaitsReports.holds()
     }
 }
 
-fn lists_copies<R: Rules>(view: View<'_, R>, coordinator: &NodeId) -> bool {
+fn lists_copies(view: View<'_>, coordinator: &NodeId) -> bool {
     view.members.versions().get(coordinator).is_some_and(|minor| *minor >= LISTED_SINCE)
 }

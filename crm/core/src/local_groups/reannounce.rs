@@ -11,7 +11,6 @@ use crate::consensus::View;
 use crate::data::packet::Heartbeat;
 use crate::env::Env;
 use crate::model::{Cluster, Fencing, Group};
-use crate::rules::Rules;
 use crate::types::id::{GroupId, NodeId};
 use crate::types::time::{Span, Time};
 use std::collections::BTreeMap;
@@ -37,8 +36,8 @@ struct Contact {
     not_before: Time,
 }
 
-impl<R: Rules> LocalGroups<R> {
-    pub(super) fn announce_after_split(&mut self, view: View<'_, R>) {
+impl LocalGroups {
+    pub(super) fn announce_after_split(&mut self, view: View<'_>) {
         let gap =
             view.env.now.since(std::mem::replace(&mut self.reannounce.last_pass, view.env.now));
         let Some(cluster) = view.env.config.clone().filter(|it| it.fencing == Fencing::None) else {
@@ -80,7 +79,7 @@ impl<R: Rules> LocalGroups<R> {
         }
     }
 
-    fn announce_if_due(&mut self, view: View<'_, R>, node: &NodeId, took: bool, report: u64) {
+    fn announce_if_due(&mut self, view: View<'_>, node: &NodeId, took: bool, report: u64) {
         let (now, executor) = (view.env.now, &mut self.executor);
         let Some(contact) = self.reannounce.contacts.get_mut(node) else { return };
         contact.took = took;

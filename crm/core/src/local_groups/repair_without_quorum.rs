@@ -14,14 +14,14 @@ use crate::data::record::{GrantState, Record};
 use crate::data::rollback::DataHistory;
 use crate::env::Env;
 use crate::model::{Fencing, Group};
-use crate::rules::{Rule, Rules};
+use crate::rules::Rule;
 use crate::types::id::{GroupId, Stamp};
 use crate::watchdog::Watchdog;
 
-impl<R: Rules> LocalGroups<R> {
+impl LocalGroups {
     /// Forgets grants that have ended, and adds those whose group an earlier daemon left running. A
     /// group that runs here has no other owner (I1). After a boot no daemon can have started it.
-    pub(super) fn update_established(&mut self, view: View<'_, R>) {
+    pub(super) fn update_established(&mut self, view: View<'_>) {
         let mut established = std::mem::take(&mut self.established);
         let Some((record, _)) = view.last_known_state() else { return };
         established.retain(|group, since| held_since(view.env, group, record) == Some(*since));
@@ -40,7 +40,7 @@ impl<R: Rules> LocalGroups<R> {
     }
 
     /// Notes whether this node is on its own. Much of that depends on time alone.
-    pub(super) fn update_repairs_alone(&mut self, view: View<'_, R>, watchdog: &Watchdog) {
+    pub(super) fn update_repairs_alone(&mut self, view: View<'_>, watchdog: &Watchdog) {
         let has_coordinator = match view.coordinating() {
             Some(_) => view.lease_holds(),
             None => view.live_leader().is_some(),
@@ -57,7 +57,7 @@ impl<R: Rules> LocalGroups<R> {
     }
 
     /// Whether this node restarts the group's resources although it has no coordinator.
-    pub(crate) fn repairs_alone(&self, view: View<'_, R>, group: &Group) -> bool {
+    pub(crate) fn repairs_alone(&self, view: View<'_>, group: &Group) -> bool {
         let (Some((record, cluster)), Some(newest)) = (view.last_known_state(), view.record())
         else {
             return false;
@@ -95,8 +95,8 @@ fn held_since(env: &Env, group: &GroupId, record: &Record) -> Option<Stamp> {
     (grant.owner == env.id && grant.state == GrantState::Held).then_some(grant.since)
 }
 
-pub(super) fn is_banned<R: Rules>(view: View<'_, R>, group: &Group, record: &Record) -> bool {
-    R::holds(Rule::BanIsHeeded)
+pub(super) fn is_banned(view: View<'_>, group: &Group, record: &Record) -> bool {
+    Rule::BanIsHeeded.holds()
         && (record.is_stale(&group.id, &view.env.id)
             || history(view, group) == DataHistory::RolledBack)
 }
@@ -112,7 +112,7 @@ pub(super) fn operator_forbids(env: &Env, group: &GroupId, record: &Record) -> b
 }
 
 /// An operator may have stopped the group in that record, or confirmed this node dead.
-fn knows_of_newer_record<R: Rules>(view: View<'_, R>) -> bool {
+fn knows_of_newer_record(view: View<'_>) -> bool {
     view.peers().values().any(|peer| {
         let Some(beat) = &peer.heartbeat else { return false };
         beat.obeyed > view.stamp() || (peer.alive && beat.stamp > view.stamp())

@@ -13,7 +13,6 @@ use crate::execution::{ExecuteInput, ExecuteOutput};
 use crate::model::{Cluster, Group, SERVER};
 use crate::outbox::Outbox;
 use crate::replication::replica_controller::{ControllerOutput, Orders, ReplicaController};
-use crate::rules::Rules;
 use crate::types::hashing::hash_by;
 use crate::types::id::{GroupId, OpId, ResourceId, ServiceId};
 use crate::types::time::Time;
@@ -96,20 +95,16 @@ impl ReplicaControllers {
     }
 }
 
-impl<R: Rules> LocalGroups<R> {
+impl LocalGroups {
     /// Lets each controller take its next step. True if the executor has something new to act on.
-    pub(super) fn update_controllers(
-        &mut self,
-        view: View<'_, R>,
-        out: &mut Outbox<Effect>,
-    ) -> bool {
+    pub(super) fn update_controllers(&mut self, view: View<'_>, out: &mut Outbox<Effect>) -> bool {
         let mut news = false;
         for (id, mut controller) in std::mem::take(&mut self.controllers.all) {
             let group = GroupId::new(id.as_str());
             let mut calls = self.controllers.calls;
             let (configured, orders) = self.orders(view, &id, &group).unzip();
             if let Some(orders) = &orders {
-                controller.tend::<R>(orders, &mut calls);
+                controller.tend(orders, &mut calls);
             }
             self.controllers.calls = calls;
             while let Some(output) = controller.poll_output() {
@@ -125,7 +120,7 @@ impl<R: Rules> LocalGroups<R> {
                 self.controllers.copies.insert(id.clone(), copy);
                 self.report_again();
             }
-            let role = controller.role_report::<R>(&view.env.id);
+            let role = controller.role_report(&view.env.id);
             if let Some(role) = role.filter(|role| self.roles.get(&id) != Some(role)) {
                 self.on_role(id.clone(), role);
                 news = true;
@@ -166,7 +161,7 @@ impl<R: Rules> LocalGroups<R> {
     /// Whether the configuration still has the service, and the orders for its controller.
     fn orders<'a>(
         &'a self,
-        view: View<'a, R>,
+        view: View<'a>,
         id: &ServiceId,
         group: &GroupId,
     ) -> Option<(bool, Orders<'a>)> {

@@ -6,17 +6,16 @@ use crate::data::packet::{Message, Report, RoleReport};
 use crate::data::readiness::ReadinessReport;
 use crate::env::Env;
 use crate::outbox::Outbox;
-use crate::rules::Rules;
 use crate::types::id::ServiceId;
 use crate::types::time::Span;
 use crate::watchdog::Watchdog;
 use std::collections::BTreeMap;
 
-impl<R: Rules> LocalGroups<R> {
+impl LocalGroups {
     /// Makes a new report when anything in it changed.
     pub(super) fn refresh_report(
         &mut self,
-        view: View<'_, R>,
+        view: View<'_>,
         watchdog: &Watchdog,
         findings: Option<&ReadinessReport>,
         out: &mut Outbox<Effect>,
@@ -60,14 +59,14 @@ impl<R: Rules> LocalGroups<R> {
         roles.map(|(service, report)| (service.clone(), report.clone())).collect()
     }
 
-    fn send_report(&self, view: View<'_, R>, out: &mut Outbox<Effect>) {
+    fn send_report(&self, view: View<'_>, out: &mut Outbox<Effect>) {
         if let Some(leader) = view.live_leader().map(|leader| leader.node.clone()) {
             let report = Box::new(self.report.clone());
             out.send(&leader, Message::Report(report));
         }
     }
 
-    pub(crate) fn resend_report(&mut self, view: View<'_, R>, out: &mut Outbox<Effect>) {
+    pub(crate) fn resend_report(&mut self, view: View<'_>, out: &mut Outbox<Effect>) {
         self.recheck_copies(view, out);
         let lacks =
             view.live_leader().is_some_and(|leader| leader.report_seen < self.report.number);
@@ -77,7 +76,7 @@ impl<R: Rules> LocalGroups<R> {
     }
 
     /// Sends the new report if its pause is over. Returns whether it was.
-    pub(crate) fn publish_report(&mut self, view: View<'_, R>, out: &mut Outbox<Effect>) -> bool {
+    pub(crate) fn publish_report(&mut self, view: View<'_>, out: &mut Outbox<Effect>) -> bool {
         let is_due = self.report_pace.take(view.env.now, self.report.groups.len());
         if is_due {
             self.send_report(view, out);

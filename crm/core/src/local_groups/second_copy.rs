@@ -7,13 +7,12 @@ use crate::data::readiness::{ReadinessFault, ReadinessReport};
 use crate::env::Env;
 use crate::model::WITNESS;
 use crate::outbox::Outbox;
-use crate::rules::Rules;
 use crate::types::id::{GroupId, NodeId, ResourceId};
 
 /// The first protocol version with [`Message::CopyStopped`].
 const COPY_STOPPED_SINCE: u8 = 4;
 
-impl<R: Rules> LocalGroups<R> {
+impl LocalGroups {
     /// Checks these resources again, and stops those that run.
     pub(crate) fn stop_copy(&mut self, env: &Env, group: &GroupId, resources: &[ResourceId]) {
         self.executor.recheck(env.now, group, resources);
@@ -26,7 +25,7 @@ impl<R: Rules> LocalGroups<R> {
     /// seen through a `check`. Such a report ends once the group runs nowhere.
     pub(crate) fn reported_copy(
         &self,
-        view: View<'_, R>,
+        view: View<'_>,
         group: &GroupId,
         successor: &NodeId,
     ) -> Option<OtherCopy> {
@@ -45,7 +44,7 @@ impl<R: Rules> LocalGroups<R> {
     /// has to announce its own again. `next` is the report that replaces the present one.
     pub(super) fn report_stopped_copies(
         &self,
-        view: View<'_, R>,
+        view: View<'_>,
         findings: Option<&ReadinessReport>,
         next: &Report,
         out: &mut Outbox<Effect>,
@@ -69,7 +68,7 @@ impl<R: Rules> LocalGroups<R> {
         }
     }
 
-    pub(crate) fn on_copy_stopped(&mut self, view: View<'_, R>, group: &GroupId) {
+    pub(crate) fn on_copy_stopped(&mut self, view: View<'_>, group: &GroupId) {
         if view.owns(group) {
             self.executor.announce(view.env.now, [group]);
         }

@@ -4,15 +4,14 @@
 use super::LocalGroups;
 use crate::consensus::View;
 use crate::model::WITNESS;
-use crate::rules::Rules;
 use crate::types::id::{GroupId, NodeId};
 
 /// The most bytes of names in a heartbeat, which should fit into one datagram.
 const NAMES_MAX: usize = 400;
 
-impl<R: Rules> LocalGroups<R> {
+impl LocalGroups {
     /// A copy that the init system has started at boot does not count.
-    pub(crate) fn served_groups(&self, view: View<'_, R>) -> Vec<GroupId> {
+    pub(crate) fn served_groups(&self, view: View<'_>) -> Vec<GroupId> {
         let grants = view.record().into_iter().flat_map(|record| &record.grants);
         let own = grants.filter(|(_, grant)| grant.owner == view.env.id).map(|(id, _)| id);
         own.filter(|id| !self.first_since_boot || self.established.contains_key(*id))
@@ -22,7 +21,7 @@ impl<R: Rules> LocalGroups<R> {
     }
 
     /// The served groups that a heartbeat to that peer names.
-    pub(crate) fn served_groups_for(&self, view: View<'_, R>, to: &NodeId) -> Vec<GroupId> {
+    pub(crate) fn served_groups_for(&self, view: View<'_>, to: &NodeId) -> Vec<GroupId> {
         if to.as_str() == WITNESS || !view.may_be_apart_from(to) {
             return Vec::new();
         }

@@ -7,12 +7,11 @@ use crate::data::record::Record;
 use crate::data::replication::Server;
 use crate::execution::Restart;
 use crate::model::Cluster;
-use crate::rules::Rules;
 use crate::types::id::{GroupId, NodeId, ServiceId, Stamp};
 
-impl<R: Rules> LocalGroups<R> {
+impl LocalGroups {
     /// Returns whether the executor has learnt something new.
-    pub(super) fn validate_services(&mut self, view: View<'_, R>) -> bool {
+    pub(super) fn validate_services(&mut self, view: View<'_>) -> bool {
         let Some((record, cluster)) = view.last_known_state() else { return false };
         let own = &view.env.id;
         let mut has_news = false;

@@ -7,18 +7,17 @@ use crate::data::packet::GroupPhase;
 use crate::execution::Want;
 use crate::model::{AgentClass, Cluster, Resource};
 use crate::placement::stop_order;
-use crate::rules::Rules;
 use crate::types::id::GroupId;
 use crate::types::time::Span;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-impl<R: Rules> LocalGroups<R> {
+impl LocalGroups {
     /// All groups must stop, including dropped ones. A group is held until the groups that start
     /// after it have stopped. A failed stop delays no other group.
     pub(super) fn stop_in_turn(
         &self,
-        view: View<'_, R>,
+        view: View<'_>,
         cluster: &Arc<Cluster>,
     ) -> BTreeMap<GroupId, Want> {
         let cluster = &known_groups(view, cluster);
@@ -42,7 +41,7 @@ impl<R: Rules> LocalGroups<R> {
 /// A leaving node stops its groups by itself if there is no coordinator to move them, or if it
 /// cannot read the configuration. So does any node whose name another machine has (R27), or whose
 /// history has diverged (H35).
-pub(super) fn shutdown_wants_stop<R: Rules>(view: View<'_, R>) -> bool {
+pub(super) fn shutdown_wants_stop(view: View<'_>) -> bool {
     let on_its_own = || {
         view.coordinator().is_none()
             || view.record().is_none()
@@ -55,7 +54,7 @@ pub(super) fn shutdown_wants_stop<R: Rules>(view: View<'_, R>) -> bool {
 
 /// How long the groups may take to stop, including dropped ones. They stop in reverse start
 /// order.
-pub(crate) fn longest_stop<R: Rules>(view: View<'_, R>) -> Span {
+pub(crate) fn longest_stop(view: View<'_>) -> Span {
     let Some(cluster) = &view.env.config else { return Span::ZERO };
     let cluster = &known_groups(view, cluster);
     let mut begins: BTreeMap<GroupId, Span> = BTreeMap::new();

@@ -13,7 +13,6 @@ use crate::env::Env;
 use crate::execution::Want;
 use crate::model::Group;
 use crate::outbox::Outbox;
-use crate::rules::Rules;
 use crate::types::hashing::hash_by;
 use crate::types::id::{GroupId, OpId};
 use std::collections::BTreeMap;
@@ -43,11 +42,11 @@ enum State {
     Fault,
 }
 
-impl<R: Rules> LocalGroups<R> {
+impl LocalGroups {
     /// Calls the hook of each group for which this node's state has changed.
     pub(super) fn run_standby_hooks(
         &mut self,
-        view: View<'_, R>,
+        view: View<'_>,
         findings: Option<&ReadinessReport>,
         out: &mut Outbox<Effect>,
     ) {

@@ -5,14 +5,14 @@ use crate::consensus::View;
 use crate::data::record::{GrantState, Record};
 use crate::execution::{Dependent, Ties};
 use crate::model::{Cluster, Group};
-use crate::rules::{Rule, Rules};
+use crate::rules::Rule;
 use crate::types::id::GroupId;
 use crate::types::time::Span;
 use std::collections::BTreeMap;
 
 /// `stops_all`: this node has to stop everything without help, so no base waits.
-pub(super) fn ties<R: Rules>(
-    view: View<'_, R>,
+pub(super) fn ties(
+    view: View<'_>,
     record: &Record,
     cluster: &Cluster,
     stops_all: bool,
@@ -30,7 +30,7 @@ pub(super) fn ties<R: Rules>(
         }
 
         for base in group.requires.iter().filter(is_held_here) {
-            let is_awaited = !stops_all && R::holds(Rule::DependentsStopFirst);
+            let is_awaited = !stops_all && Rule::DependentsStopFirst.holds();
             if let Some(place) = place_of(view, record, &group.id).filter(|_| is_awaited) {
                 let ties = ties.entry(base.clone()).or_default();
                 ties.dependents.push((group.id.clone(), place));
@@ -42,7 +42,7 @@ pub(super) fn ties<R: Rules>(
 }
 
 /// `None` if the dependent has no node, or if nothing would stop it there.
-fn place_of<R: Rules>(view: View<'_, R>, record: &Record, group: &GroupId) -> Option<Dependent> {
+fn place_of(view: View<'_>, record: &Record, group: &GroupId) -> Option<Dependent> {
     let grant = record.grants.get(group).filter(|_| !record.intents.in_maintenance(group))?;
     if grant.owner == view.env.id {
         return Some(Dependent::Here);
@@ -56,7 +56,7 @@ fn place_of<R: Rules>(view: View<'_, R>, record: &Record, group: &GroupId) -> Op
 }
 
 /// The time for stopping a group and all that require it, with a dead time for each hand-over.
-fn longest_stop<R: Rules>(view: View<'_, R>, cluster: &Cluster, group: &Group) -> Span {
+fn longest_stop(view: View<'_>, cluster: &Cluster, group: &Group) -> Span {
     let (mut found, mut at) = (vec![group], 0);
     while let Some(base) = found.get(at).copied() {
         for dependent in cluster.requiring(&base.id) {

@@ -15,7 +15,6 @@ use crate::execution::Want;
 use crate::model::{Cluster, Fencing, Group};
 use crate::outbox::Outbox;
 use crate::placement::removed_resources::Leftovers;
-use crate::rules::Rules;
 use crate::types::hashing::hash_by;
 use crate::types::id::{GroupId, NodeId};
 use crate::types::time::{Span, Time};
@@ -102,10 +101,10 @@ pub(crate) fn is_pair(record: &Record, cluster: &Cluster) -> bool {
     cluster.nodes.len() == 2 && record.voters.len().max(record.old_voters.len()) <= 2
 }
 
-impl<R: Rules> LocalGroups<R> {
+impl LocalGroups {
     /// The wanted state of a group that silence affects: a taken group runs, a yielded group stops,
     /// and a group in doubt stays as it is.
-    pub(super) fn silence_wants(&self, view: View<'_, R>, group: &Group) -> Option<Want> {
+    pub(super) fn silence_wants(&self, view: View<'_>, group: &Group) -> Option<Want> {
         let (record, cluster) = view.last_known_state()?;
         if cluster.fencing != Fencing::None || !record.moves_on_silence(group) {
             return None;
@@ -124,7 +123,7 @@ impl<R: Rules> LocalGroups<R> {
 
     /// Takes the groups of silent nodes that the configuration lets move on silence. A side with a
     /// quorum does this through its record (see `planning`), so this is for a side without one.
-    pub(crate) fn take_on_silence(&mut self, view: View<'_, R>, out: &mut Outbox<Effect>) {
+    pub(crate) fn take_on_silence(&mut self, view: View<'_>, out: &mut Outbox<Effect>) {
         self.apply_claims_once_current(view, out);
         if view.last_known_state().is_none_or(|(_, cluster)| cluster.fencing != Fencing::None) {
             return;
@@ -183,7 +182,7 @@ impl<R: Rules> LocalGroups<R> {
     }
 
     /// Where a majority may live elsewhere, it decides. Only the last node of a pair takes groups.
-    fn may_take_any(&self, view: View<'_, R>) -> bool {
+    fn may_take_any(&self, view: View<'_>) -> bool {
         let Some((record, cluster)) = view.last_known_state() else { return false };
         cluster.fencing == Fencing::None
             && is_alone(view)
@@ -197,13 +196,13 @@ impl<R: Rules> LocalGroups<R> {
     }
 
     /// How long this node still waits for the other node of its pair before it starts the group.
-    pub(crate) fn takes_in(&self, view: View<'_, R>, group: &Group, now: Time) -> Option<Span> {
+    pub(crate) fn takes_in(&self, view: View<'_>, group: &Group, now: Time) -> Option<Span> {
         let at = self.may_take_any(view).then(|| self.takes_at(view, group))??;
         (at > now).then(|| at.since(now))
     }
 
     /// From when this node takes the group if the silence lasts. `None` if it does not take it.
-    fn takes_at(&self, view: View<'_, R>, group: &Group) -> Option<Time> {
+    fn takes_at(&self, view: View<'_>, group: &Group) -> Option<Time> {
         let (record, cluster) = view.last_known_state()?;
         let id = &group.id;
         if !record.moves_on_silence(group) || !self.can_run(view, group, record) {
@@ -251,12 +250,12 @@ impl<R: Rules> LocalGroups<R> {
     }
 
     /// The fault that silenced its owner may also keep it from running here.
-    fn is_hindered(&self, view: View<'_, R>, group: &Group) -> bool {
+    fn is_hindered(&self, view: View<'_>, group: &Group) -> bool {
         self.report.eligible.get(&group.id).is_some_and(|word| word.eligible == Some(false))
             || !self.needs_allow_takeover(view, group)
     }
 
-    fn can_run(&self, view: View<'_, R>, group: &Group, record: &Record) -> bool {
+    fn can_run(&self, view: View<'_>, group: &Group, record: &Record) -> bool {
         let id = &group.id;
         let liked = !group.only_preferred || group.prefer.contains(&view.env.id);
         // I7: silence moves no address to a node without its role.
@@ -271,7 +270,7 @@ impl<R: Rules> LocalGroups<R> {
     /// A taken group that could not run here goes back to its owner as soon as any peer is
     /// reachable. A group that had no other owner is released once a coordinator has had a
     /// `deadtime` to grant it here, so that it can be placed elsewhere.
-    fn judge_taken(&mut self, view: View<'_, R>, out: &mut Outbox<Effect>) {
+    fn judge_taken(&mut self, view: View<'_>, out: &mut Outbox<Effect>) {
         if self.silence.taken.is_empty() {
             return;
         }
@@ -347,7 +346,7 @@ impl<R: Rules> LocalGroups<R> {
         }
     }
 
-    fn apply_claims_once_current(&mut self, view: View<'_, R>, out: &mut Outbox<Effect>) {
+    fn apply_claims_once_current(&mut self, view: View<'_>, out: &mut Outbox<Effect>) {
         let now = view.env.now;
         if self.silence.catches_up_until.take_if(|until| *until <= now).is_none() {
             return;
@@ -364,7 +363,7 @@ impl<R: Rules> LocalGroups<R> {
     /// The other side announces the groups that it took. The newer holder keeps them.
     pub(crate) fn on_taken(
         &mut self,
-        view: View<'_, R>,
+        view: View<'_>,
         from: &NodeId,
         beat: &Heartbeat,
         out: &mut Outbox<Effect>,
@@ -420,17 +419,17 @@ impl<R: Rules> LocalGroups<R> {
     }
 
     /// Whether the group is this node's because it took it on silence, whatever the record says.
-    pub(crate) fn runs_on_silence(&self, view: View<'_, R>, group: &Group) -> bool {
+    pub(crate) fn runs_on_silence(&self, view: View<'_>, group: &Group) -> bool {
         self.silence.has_taken(&group.id) && self.silence_wants(view, group).is_some()
     }
 }
 
 /// The second node of a pair.
-pub(crate) fn other_node<'a, R: Rules>(view: View<'a, R>) -> Option<&'a NodeId> {
+pub(crate) fn other_node<'a>(view: View<'a>) -> Option<&'a NodeId> {
     let (_, cluster) = view.last_known_state()?;
     cluster.nodes.iter().map(|node| &node.id).find(|node| **node != view.env.id)
 }
 
-fn is_alone<R: Rules>(view: View<'_, R>) -> bool {
+fn is_alone(view: View<'_>) -> bool {
     view.peers().values().all(|peer| !peer.alive)
 }

@@ -12,15 +12,15 @@ use crate::env::Env;
 use crate::execution::Want;
 use crate::model::Group;
 use crate::outbox::Outbox;
-use crate::rules::{Rule, Rules};
+use crate::rules::Rule;
 use crate::types::id::{GroupId, NodeId};
 use crate::watchdog::Watchdog;
 use std::collections::{BTreeMap, BTreeSet};
 
-impl<R: Rules> LocalGroups<R> {
+impl LocalGroups {
     pub(super) fn update_executor(
         &mut self,
-        view: View<'_, R>,
+        view: View<'_>,
         watchdog: &Watchdog,
         out: &mut Outbox<Effect>,
     ) {
@@ -49,7 +49,7 @@ impl<R: Rules> LocalGroups<R> {
             && record.stamp == view.durable().stamp
             && record.stamp.epoch == view.stored().epoch;
         let may_start =
-            (newest || !R::holds(Rule::Restamp)) && view.lease_holds() && view.fork().is_none();
+            (newest || !Rule::Restamp.holds()) && view.lease_holds() && view.fork().is_none();
 
         // R13, H18: a node whose watchdog the others rely on runs nothing without a lease.
         // Otherwise no node can take a running group without powering this machine off first.
@@ -151,7 +151,7 @@ impl<R: Rules> LocalGroups<R> {
 
     /// R17: before this daemon has applied a record it leaves every group as it is, except those
     /// that it repairs alone or has taken on silence.
-    fn wants_before_joining(&self, view: View<'_, R>) -> BTreeMap<GroupId, Want> {
+    fn wants_before_joining(&self, view: View<'_>) -> BTreeMap<GroupId, Want> {
         // All groups known here, including those that only an earlier configuration names.
         let known = self.executor.reports().into_keys();
         let mut wants: BTreeMap<GroupId, Want> = known.map(|id| (id, Want::Hold)).collect();
@@ -170,7 +170,7 @@ impl<R: Rules> LocalGroups<R> {
         let Some(follow) = &group.follow else { return true };
         let held = self.roles.get(&follow.service).and_then(|report| report.role.as_ref());
         let fits = |role: &String| *role == follow.role || Some(role) == follow.otherwise.as_ref();
-        held.is_some_and(fits) || !R::holds(Rule::RoleIsFollowed)
+        held.is_some_and(fits) || !Rule::RoleIsFollowed.holds()
     }
 
     /// A failure that the record no longer knows was cleared or has expired: try again.
@@ -196,11 +196,7 @@ impl<R: Rules> LocalGroups<R> {
 
 /// The groups in a maintenance of their own. The cluster goes on without a node that leaves, has
 /// lost its lease or has diverged, so such a node stops them all the same.
-fn maintained_here<R: Rules>(
-    view: View<'_, R>,
-    record: &Record,
-    lapsed: bool,
-) -> BTreeSet<GroupId> {
+fn maintained_here(view: View<'_>, record: &Record, lapsed: bool) -> BTreeSet<GroupId> {
     if lapsed || view.members.is_leaving() || view.members.is_refused() || view.fork().is_some() {
         return BTreeSet::new();
     }

@@ -4,10 +4,9 @@ use super::Membership;
 use super::peer::{Peer, Proof, ProofBy};
 use crate::data::packet::{MINOR_HIGHEST, Report};
 use crate::env::Env;
-use crate::rules::Rules;
 use crate::types::id::NodeId;
 
-impl<R: Rules> Membership<R> {
+impl Membership {
     pub(crate) fn add_self_as_peer(&mut self, env: &Env) {
         self.peers.insert(env.id.clone(), Peer { alive: true, ..Peer::new(env.started, 0) });
         self.versions.entry(env.id.clone()).or_insert(MINOR_HIGHEST);

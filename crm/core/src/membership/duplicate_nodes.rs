@@ -11,7 +11,7 @@ use crate::data::status::event::EventData;
 use crate::data::status::{DaemonInstance, Duplicate};
 use crate::env::Env;
 use crate::outbox::Outbox;
-use crate::rules::{Rule, Rules};
+use crate::rules::Rule;
 use crate::types::id::{Incarnation, LockId, NodeId, Stamp};
 use crate::types::time::{Span, Time};
 
@@ -24,7 +24,7 @@ pub(super) struct OwnInstance {
     pub(super) refused_for: Option<Incarnation>,
 }
 
-impl<R: Rules> Membership<R> {
+impl Membership {
     /// Whether this daemon instance has lost the right to act as its node.
     pub(crate) fn is_refused(&self) -> bool {
         self.own_instance.refused_for.is_some() || self.is_memory_reverted()
@@ -42,7 +42,7 @@ impl<R: Rules> Membership<R> {
     ) -> bool {
         let Some(peer) = self.peers.get(name) else { return false };
         let Some(new) = peer.instances.other(incarnation) else { return false };
-        if !R::holds(Rule::OneInstanceAtATime) || new.shares(peer.instances.lock) {
+        if !Rule::OneInstanceAtATime.holds() || new.shares(peer.instances.lock) {
             return true;
         }
 
@@ -127,7 +127,7 @@ impl<R: Rules> Membership<R> {
             let current = other.heartbeat.is_some_and(|it| it.in_service && it.stamp >= stamp);
             current && !other.shares(peer.instances.lock)
         };
-        R::holds(Rule::OneInstanceAtATime)
+        Rule::OneInstanceAtATime.holds()
             && !peer.instances.replaced
             && !is_in_service(peer)
             && peer.instances.sending(env.now, env.timing.deadtime).any(outranks)
@@ -214,7 +214,7 @@ impl<R: Rules> Membership<R> {
         if self.is_refused() {
             return None;
         }
-        let round = |peer: &Peer<R>| {
+        let round = |peer: &Peer| {
             if peer.alive {
                 return peer.late.then_some(0);
             }
@@ -234,13 +234,13 @@ const ANNOUNCEMENT_REPEATS: u64 = 5;
 const NAME_IN_USE_SINCE: u8 = 4;
 
 /// Whether this node or another has sent a committed record to the admitted instance.
-fn is_in_service<R: Rules>(peer: &Peer<R>) -> bool {
+fn is_in_service(peer: &Peer) -> bool {
     let applied = peer.heartbeat.as_ref().is_some_and(|beat| beat.obeyed != Stamp::default());
     applied || (peer.authority_to.is_some() && peer.authority_to == peer.session.live())
 }
 
 /// A disk that is not known counts as the same one.
-fn has_same_disk<R: Rules>(peer: &Peer<R>, other: &Instance) -> bool {
+fn has_same_disk(peer: &Peer, other: &Instance) -> bool {
     let stores = peer.heartbeat.as_ref().zip(other.heartbeat);
     stores.is_none_or(|(admitted, other)| admitted.store == other.store)
 }

@@ -8,7 +8,6 @@ use crate::data::status::Warning;
 use crate::data::status::event::EventData;
 use crate::env::Env;
 use crate::outbox::Outbox;
-use crate::rules::Rules;
 use crate::types::id::{LinkId, NodeId, StoreId};
 use crate::types::time::{Span, Time, whole};
 
@@ -21,7 +20,7 @@ pub(crate) struct HeartbeatNews {
     pub(crate) changed: bool,
 }
 
-impl<R: Rules> Membership<R> {
+impl Membership {
     /// Whether a round of heartbeats is due. If so, the next one is scheduled.
     pub(crate) fn begin_heartbeats(
         &mut self,

@@ -20,7 +20,6 @@ use crate::data::packet::{MINOR_LOWEST, Report};
 use crate::data::record::Record;
 use crate::env::Env;
 use crate::model::{NodeSpec, WITNESS};
-use crate::rules::Rules;
 use crate::types::id::{NodeId, StoreId};
 use crate::types::time::Time;
 use duplicate_nodes::OwnInstance;
@@ -31,8 +30,8 @@ use std::hash::{Hash, Hasher};
 use unknown_nodes::UnknownNodes;
 
 #[derive(Clone)]
-pub(crate) struct Membership<R: Rules> {
-    peers: Peers<R>,
+pub(crate) struct Membership {
+    peers: Peers,
     own_instance: OwnInstance,
     rollback: Rollback,
     unknown_nodes: UnknownNodes,
@@ -70,8 +69,8 @@ pub(crate) enum Effect {
     MemoryReverted,
 }
 
-impl<R: Rules> Membership<R> {
-    pub(crate) fn new(now: Time, joining: bool) -> Membership<R> {
+impl Membership {
+    pub(crate) fn new(now: Time, joining: bool) -> Membership {
         Membership {
             peers: Peers::new(),
             own_instance: OwnInstance::default(),
@@ -89,12 +88,12 @@ impl<R: Rules> Membership<R> {
         }
     }
 
-    pub(crate) fn peers(&self) -> &Peers<R> {
+    pub(crate) fn peers(&self) -> &Peers {
         &self.peers
     }
 
     #[cfg(test)]
-    pub(crate) fn peers_mut(&mut self) -> &mut Peers<R> {
+    pub(crate) fn peers_mut(&mut self) -> &mut Peers {
         &mut self.peers
     }
 
@@ -223,7 +222,7 @@ impl<R: Rules> Membership<R> {
     }
 }
 
-impl<R: Rules> Hash for Membership<R> {
+impl Hash for Membership {
     fn hash<H: Hasher>(&self, state: &mut H) {
         (self.joining, self.is_refused(), self.next_heartbeat).hash(state);
         (&self.peers, &self.unknown_nodes).hash(state);

@@ -11,11 +11,11 @@ use crate::data::status::OneWayLink;
 use crate::data::status::event::EventData;
 use crate::env::Env;
 use crate::outbox::Outbox;
-use crate::rules::{Rule, Rules};
+use crate::rules::Rule;
 use crate::types::id::{LinkId, NodeId};
 use crate::types::time::Time;
 
-impl<R: Rules> Membership<R> {
+impl Membership {
     /// Notes from a heartbeat whether its sender receives this node's heartbeats on that link.
     pub(super) fn judge_direction(
         &mut self,
@@ -46,7 +46,7 @@ impl<R: Rules> Membership<R> {
     }
 
     /// Whether the peer counts this node as lost, and every link that delivers anything is one-way.
-    pub(crate) fn receives_nothing(&self, env: &Env, peer: &Peer<R>, now: Time) -> bool {
+    pub(crate) fn receives_nothing(&self, env: &Env, peer: &Peer, now: Time) -> bool {
         let deadtime = env.timing.deadtime;
         let mut up = peer.links.iter().filter(|link| link.delivers(now, deadtime)).peekable();
         up.peek().is_some() && up.all(|link| link.is_one_way(now, deadtime))
@@ -55,7 +55,7 @@ impl<R: Rules> Membership<R> {
     /// For a heartbeat to the coordinator: the nodes that are reachable from here and that receive
     /// the coordinator's heartbeats.
     pub(crate) fn nodes_that_receive(&self, coordinator: &NodeId) -> Vec<NodeId> {
-        let receives = |peer: &Peer<R>| {
+        let receives = |peer: &Peer| {
             let beat = peer.heartbeat.as_ref().filter(|_| peer.alive && !peer.late);
             beat.is_some_and(|beat| beat.hears.contains(coordinator))
         };
@@ -66,12 +66,12 @@ impl<R: Rules> Membership<R> {
     /// Whether a third node reports that this lost node is alive and receives this node's
     /// heartbeats. The fault is then on the way to this node, and fencing the other would not help.
     pub(crate) fn is_only_lost_to_me(&self, name: &NodeId) -> bool {
-        let reports = |peer: &Peer<R>| {
+        let reports = |peer: &Peer| {
             let beat = peer.heartbeat.as_ref().filter(|_| peer.alive && !peer.late);
             beat.is_some_and(|beat| beat.receiving_you.contains(name))
         };
         let lost = self.peers.get(name).is_some_and(|peer| !peer.alive);
-        lost && R::holds(Rule::OneWayIsLost) && self.peers.values().any(reports)
+        lost && Rule::OneWayIsLost.holds() && self.peers.values().any(reports)
     }
 
     /// The one-way links that this node knows of.

@@ -5,14 +5,13 @@ pub(crate) use crate::membership::daemon_instances::{Instance, Instances};
 use crate::data::packet::{Heartbeat, Report};
 use crate::membership::link_quality::Link;
 use crate::membership::session::Session;
-use crate::rules::Rules;
 use crate::types::hashing::hash_by;
 use crate::types::id::{Incarnation, LinkId, NodeId, StoreId};
 use crate::types::time::{Span, Time};
 
 #[derive(Clone, Debug)]
-pub(crate) struct Peer<R: Rules> {
-    pub(crate) session: Session<R>,
+pub(crate) struct Peer {
+    pub(crate) session: Session,
     pub(crate) instances: Instances,
     pub(crate) links: Vec<Link>,
     /// It sends but receives nothing, so it counts as lost and its packets are ignored (R28).
@@ -72,8 +71,8 @@ pub(crate) enum ProofBy {
     Operator,
 }
 
-impl<R: Rules> Peer<R> {
-    pub(crate) fn new(now: Time, links: usize) -> Peer<R> {
+impl Peer {
+    pub(crate) fn new(now: Time, links: usize) -> Peer {
         Peer {
             session: Session::new(),
             instances: Instances::default(),
@@ -170,7 +169,7 @@ hash_by!(Proof: incarnation by);
 
 /// Omits the times that only serve as starting points: whether those matter depends on the
 /// configuration ([`crate::node::state_hash`]).
-impl<R: Rules> std::hash::Hash for Peer<R> {
+impl std::hash::Hash for Peer {
     fn hash<H: std::hash::Hasher>(&self, state: &mut H) {
         (&self.session, &self.links, self.heard, self.alive).hash(state);
         (&self.heartbeat, &self.report, &self.proof, self.heartbeat_at).hash(state);
@@ -180,4 +179,4 @@ impl<R: Rules> std::hash::Hash for Peer<R> {
 }
 
 /// Names of peers and their state, in a fixed order.
-pub(crate) type Peers<R> = std::collections::BTreeMap<NodeId, Peer<R>>;
+pub(crate) type Peers = std::collections::BTreeMap<NodeId, Peer>;

@@ -4,10 +4,10 @@ use super::peer::{Proof, ProofBy};
 use super::{Effect, Membership};
 use crate::data::status::event::EventData;
 use crate::outbox::Outbox;
-use crate::rules::{Rule, Rules};
+use crate::rules::Rule;
 use crate::types::id::{Incarnation, NodeId};
 
-impl<R: Rules> Membership<R> {
+impl Membership {
     pub(crate) fn prove(
         &mut self,
         target: &NodeId,
@@ -26,7 +26,7 @@ impl<R: Rules> Membership<R> {
         let Some(peer) = self.peers.get_mut(to) else { return };
         let Some(live) = peer.session.live() else { return };
         peer.authority_to = Some(live);
-        if R::holds(Rule::ProofIsSpent)
+        if Rule::ProofIsSpent.holds()
             && peer.proof.as_ref().is_some_and(|proof| proof.incarnation != Some(live))
         {
             peer.proof = None;
@@ -61,7 +61,7 @@ impl<R: Rules> Membership<R> {
     /// H5: proofs and authority end with their epoch.
     pub(crate) fn expire_proofs(&mut self) {
         for peer in self.peers.values_mut() {
-            if R::holds(Rule::ProofDiesWithEpoch) {
+            if Rule::ProofDiesWithEpoch.holds() {
                 peer.past_proof = peer.proof.take().or(peer.past_proof.take());
             }
             peer.authority_to = None;

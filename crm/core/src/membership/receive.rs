@@ -10,7 +10,7 @@ use crate::data::status::event::EventData;
 use crate::env::Env;
 use crate::model::WITNESS;
 use crate::outbox::Outbox;
-use crate::rules::{Rule, Rules};
+use crate::rules::Rule;
 use crate::types::id::{Incarnation, LinkId, NodeId};
 
 /// The most peers that a daemon without a configuration remembers.
@@ -27,7 +27,7 @@ pub(crate) enum Sender {
     Admitted,
 }
 
-impl<R: Rules> Membership<R> {
+impl Membership {
     pub(crate) fn identify_sender(
         &mut self,
         env: &Env,
@@ -92,7 +92,7 @@ impl<R: Rules> Membership<R> {
                 self.send_answer(from, incarnation, packet, Message::Hello, out);
                 Sender::Ignored
             }
-            PacketVerdict::Misaddressed if !R::holds(Rule::CommitNamesIncarnation) => {
+            PacketVerdict::Misaddressed if !Rule::CommitNamesIncarnation.holds() => {
                 Sender::Admitted
             }
             PacketVerdict::Misaddressed => {

@@ -12,7 +12,6 @@ use crate::data::status::event::EventData;
 use crate::env::Env;
 use crate::model::WITNESS;
 use crate::outbox::Outbox;
-use crate::rules::Rules;
 use crate::types::id::{NodeId, StoreId};
 use crate::types::time::{Span, Time};
 use std::collections::BTreeSet;
@@ -40,7 +39,7 @@ pub(super) struct Rollback {
     history: DataHistory,
 }
 
-impl<R: Rules> Membership<R> {
+impl Membership {
     pub(crate) fn restore_counters(&mut self, counters: DiskCounters) {
         self.rollback.durable = counters.own;
         self.rollback.counters = Some(counters);

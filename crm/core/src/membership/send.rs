@@ -4,10 +4,9 @@ use super::{Effect, Membership};
 use crate::data::output::{Destination, Output};
 use crate::data::packet::{MINOR_HIGHEST, MINOR_LOWEST, Message, Packet, common_minor};
 use crate::outbox::Outbox;
-use crate::rules::Rules;
 use crate::types::id::{Incarnation, NodeId, StoreId};
 
-impl<R: Rules> Membership<R> {
+impl Membership {
     /// Sends to a peer on every link, addressed to its live incarnation.
     pub(crate) fn send(&mut self, to: &NodeId, message: Message, out: &mut Outbox<Effect>) {
         let Some(echo) = self.peers.get(to).and_then(|peer| peer.session.live()) else { return };

@@ -6,11 +6,10 @@
 //! make it live nor bring an old one back. Whether it may replace the live one is decided in
 //! `membership/duplicate_nodes.rs`.
 
-use crate::rules::{Rule, Rules};
+use crate::rules::Rule;
 use crate::types::hashing::hash_by;
 use crate::types::id::{Incarnation, LinkId};
 use std::collections::VecDeque;
-use std::marker::PhantomData;
 
 /// The most incarnations of one peer that may wait for their echo.
 const PENDING_MAX: usize = 4;
@@ -33,10 +32,9 @@ pub(crate) enum PacketVerdict {
 }
 
 #[derive(Clone, Debug)]
-pub(crate) struct Session<R: Rules> {
+pub(crate) struct Session {
     live: Option<Run>,
     pending: VecDeque<(Run, u64)>,
-    rules: PhantomData<R>,
 }
 
 #[derive(Clone, Debug)]
@@ -47,9 +45,9 @@ struct Run {
     by_link: Vec<(LinkId, Window)>,
 }
 
-impl<R: Rules> Session<R> {
-    pub(crate) fn new() -> Session<R> {
-        Session { live: None, pending: VecDeque::new(), rules: PhantomData }
+impl Session {
+    pub(crate) fn new() -> Session {
+        Session { live: None, pending: VecDeque::new() }
     }
 
     pub(crate) fn live(&self) -> Option<Incarnation> {
@@ -100,7 +98,7 @@ impl<R: Rules> Session<R> {
             if !addressed {
                 return PacketVerdict::Misaddressed;
             }
-            return if live.window.take(number) || !R::holds(Rule::ReplayIsRefused) {
+            return if live.window.take(number) || !Rule::ReplayIsRefused.holds() {
                 PacketVerdict::Fresh
             } else {
                 PacketVerdict::Replay
@@ -109,7 +107,7 @@ impl<R: Rules> Session<R> {
 
         let met = self.pending.iter().position(|(run, _)| run.incarnation == incarnation);
         let Some(at) = met else {
-            if !R::holds(Rule::ReplayIsRefused) && addressed {
+            if !Rule::ReplayIsRefused.holds() && addressed {
                 self.live = Some(Run::new(incarnation, number));
                 return PacketVerdict::Fresh;
             }
@@ -140,7 +138,7 @@ impl<R: Rules> Session<R> {
 // The numbers of packets only tell old ones from new ones.
 hash_by!(Run: incarnation);
 
-impl<R: Rules> std::hash::Hash for Session<R> {
+impl std::hash::Hash for Session {
     fn hash<H: std::hash::Hasher>(&self, state: &mut H) {
         self.live.hash(state);
         self.pending.iter().for_each(|(run, _)| run.hash(state));
@@ -208,7 +206,6 @@ impl Window {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::rules::Sound;
 
     const ME: Incarnation = Incarnation(100);
     const A: Incarnation = Incarnation(1);
@@ -216,7 +213,7 @@ mod tests {
 
     /// Judges a packet, and admits every incarnation that proves itself.
     fn receive(
-        session: &mut Session<Sound>,
+        session: &mut Session,
         next_number: u64,
         from: Incarnation,
         number: u64,
@@ -232,7 +229,7 @@ mod tests {
 
     #[test]
     fn two_fresh_daemons_are_live_after_three_packets() {
-        let mut s = Session::<Sound>::new();
+        let mut s = Session::new();
         assert_eq!(receive(&mut s, 1, A, 1, None, 0), PacketVerdict::Answer);
         assert_eq!(receive(&mut s, 2, A, 2, Some(ME), 1), PacketVerdict::Proven);
         assert_eq!(receive(&mut s, 2, A, 3, Some(ME), 1), PacketVerdict::Fresh);
@@ -243,7 +240,7 @@ mod tests {
     #[test]
     fn h29_a_late_packet_of_an_earlier_run_does_not_evict_a_later_one() {
         let c = Incarnation(3);
-        let mut s = Session::<Sound>::new();
+        let mut s = Session::new();
         assert_eq!(receive(&mut s, 1, A, 1, None, 0), PacketVerdict::Answer);
         assert_eq!(receive(&mut s, 2, B, 1, None, 0), PacketVerdict::Answer);
         assert_eq!(receive(&mut s, 3, B, 2, Some(ME), 2), PacketVerdict::Proven);
@@ -255,7 +252,7 @@ mod tests {
 
     #[test]
     fn i9_a_packet_counts_once() {
-        let mut s = Session::<Sound>::new();
+        let mut s = Session::new();
         receive(&mut s, 1, A, 1, None, 0);
         receive(&mut s, 2, A, 2, Some(ME), 1);
         assert_eq!(receive(&mut s, 2, A, 5, Some(ME), 1), PacketVerdict::Fresh);
@@ -267,7 +264,7 @@ mod tests {
 
     #[test]
     fn i9_same_packet_on_every_link_is_not_a_replay() {
-        let mut s = Session::<Sound>::new();
+        let mut s = Session::new();
         receive(&mut s, 1, A, 1, None, 0);
         for link in [0, 1] {
             assert!(!s.repeats(LinkId(link), A, 5));
@@ -279,7 +276,7 @@ mod tests {
 
     #[test]
     fn h29_a_replayed_old_incarnation_does_not_evict_the_live_one() {
-        let mut s = Session::<Sound>::new();
+        let mut s = Session::new();
         receive(&mut s, 1, A, 1, None, 0);
         receive(&mut s, 2, A, 2, Some(ME), 1);
         // The peer restarts as B and proves itself.
@@ -298,7 +295,7 @@ mod tests {
 
     #[test]
     fn h14_packet_for_an_earlier_instance_of_this_daemon_is_ignored() {
-        let mut s = Session::<Sound>::new();
+        let mut s = Session::new();
         receive(&mut s, 1, A, 1, None, 0);
         receive(&mut s, 2, A, 2, Some(ME), 1);
         assert_eq!(
@@ -309,7 +306,7 @@ mod tests {
 
     #[test]
     fn a_flood_of_forged_incarnations_keeps_the_live_one_and_a_bound() {
-        let mut s = Session::<Sound>::new();
+        let mut s = Session::new();
         receive(&mut s, 1, A, 1, None, 0);
         receive(&mut s, 2, A, 2, Some(ME), 1);
         for forged in 1000..2000 {

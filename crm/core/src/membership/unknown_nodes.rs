@@ -26,7 +26,6 @@ use crate::data::record::Record;
 use crate::data::status::Warning;
 use crate::env::Env;
 use crate::outbox::Outbox;
-use crate::rules::Rules;
 use crate::types::id::{Incarnation, NodeId, Stamp};
 use crate::types::time::{Span, Time};
 use std::collections::BTreeMap;
@@ -66,7 +65,7 @@ impl UnknownNodes {
     }
 }
 
-impl<R: Rules> Membership<R> {
+impl Membership {
     /// Handles an authentic packet of a node that is not configured. Only its presence and the
     /// stamp of its record are believed. `own` is the stamp of this node's record, and `removal`
     /// the applied record if that omits the sender.

@@ -4,11 +4,10 @@ use super::Node;
 use crate::data::record::Record;
 use crate::model::Cluster;
 use crate::planning::finish_plan;
-use crate::rules::Rules;
 use crate::types::id::NodeId;
 use crate::types::time::Span;
 
-impl<R: Rules> Node<R> {
+impl Node {
     /// One pass of the coordinator's control loop.
     pub(super) fn coordinate(&mut self) {
         if self.base.view().coordinating().is_none() {

@@ -14,17 +14,16 @@ use crate::local_groups::LocalGroups;
 use crate::planning::finish_plan;
 use crate::planning::rollout::TRIAL;
 use crate::preview::IdealCluster;
-use crate::rules::{Rule, Rules};
+use crate::rules::Rule;
 use crate::types::id::{GroupId, NodeId, RequestId};
 use std::collections::BTreeMap;
 
 /// The most records of one dry run.
 const ROUNDS_MAX: usize = 2000;
 
-impl<R: Rules> Node<R> {
+impl Node {
     /// What would happen. Call it on a clone of the coordinator.
     #[must_use]
-    #[inline(never)]
     pub fn dry_run(mut self, scenario: Scenario) -> Preview {
         self.settle(scenario).unwrap_or_else(Preview::refused)
     }
@@ -75,7 +74,7 @@ impl<R: Rules> Node<R> {
             let has_changed = finish_plan(self.base.view(), &mut next);
             self.note_stop_reasons(&mut stop_reasons);
             let has_changed = has_changed || ideal.add_new_nodes(&record, &cluster);
-            if (!has_changed && has_waited) || !R::holds(Rule::PreviewSettles) {
+            if (!has_changed && has_waited) || !Rule::PreviewSettles.holds() {
                 return Ok(ideal.summary(&record, &cluster, &self.planner, &stop_reasons));
             }
 

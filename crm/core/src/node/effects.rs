@@ -14,7 +14,6 @@ use crate::membership::peer::ProofBy;
 use crate::model::Cluster;
 use crate::outbox::{Item, Outbox};
 use crate::planning::Planner;
-use crate::rules::Rules;
 use crate::types::id::{Epoch, NodeId};
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -27,7 +26,7 @@ pub(super) trait Route<E> {
     fn after_call(&mut self) {}
 }
 
-impl<R: Rules> Node<R> {
+impl Node {
     /// Calls a component, and then works through its outbox in order. Each effect is complete, with
     /// the effects that it has in turn, before the next one begins.
     pub(super) fn run<E, T>(&mut self, call: impl FnOnce(&mut Self, &mut Outbox<E>) -> T) -> T
@@ -55,11 +54,11 @@ impl<R: Rules> Node<R> {
     }
 }
 
-impl<R: Rules> Route<Infallible> for Node<R> {
+impl Route<Infallible> for Node {
     fn route(&mut self, _: Infallible) {}
 }
 
-impl<R: Rules> Route<membership::Effect> for Node<R> {
+impl Route<membership::Effect> for Node {
     fn route(&mut self, effect: membership::Effect) {
         use membership::Effect;
         match effect {
@@ -98,7 +97,7 @@ impl<R: Rules> Route<membership::Effect> for Node<R> {
     }
 }
 
-impl<R: Rules> Route<consensus::Effect> for Node<R> {
+impl Route<consensus::Effect> for Node {
     fn route(&mut self, effect: consensus::Effect) {
         use consensus::Effect;
         match effect {
@@ -165,7 +164,7 @@ impl<R: Rules> Route<consensus::Effect> for Node<R> {
     }
 }
 
-impl<R: Rules> Route<witness_store::Effect> for Node<R> {
+impl Route<witness_store::Effect> for Node {
     fn route(&mut self, effect: witness_store::Effect) {
         use witness_store::Effect;
         match effect {
@@ -197,7 +196,7 @@ impl<R: Rules> Route<witness_store::Effect> for Node<R> {
     }
 }
 
-impl<R: Rules> Route<fencing::Effect> for Node<R> {
+impl Route<fencing::Effect> for Node {
     fn route(&mut self, effect: fencing::Effect) {
         use fencing::Effect;
         match effect {
@@ -216,7 +215,7 @@ impl<R: Rules> Route<fencing::Effect> for Node<R> {
     }
 }
 
-impl<R: Rules> Route<local_groups::Effect> for Node<R> {
+impl Route<local_groups::Effect> for Node {
     fn route(&mut self, effect: local_groups::Effect) {
         use local_groups::Effect;
         match effect {
@@ -227,7 +226,7 @@ impl<R: Rules> Route<local_groups::Effect> for Node<R> {
     }
 }
 
-impl<R: Rules> Route<readiness::Effect> for Node<R> {
+impl Route<readiness::Effect> for Node {
     fn route(&mut self, effect: readiness::Effect) {
         use readiness::Effect;
         match effect {
@@ -239,7 +238,7 @@ impl<R: Rules> Route<readiness::Effect> for Node<R> {
     }
 }
 
-impl<R: Rules> Route<planning::Effect> for Node<R> {
+impl Route<planning::Effect> for Node {
     fn route(&mut self, effect: planning::Effect) {
         use planning::Effect;
         match effect {
@@ -255,7 +254,7 @@ impl<R: Rules> Route<planning::Effect> for Node<R> {
     }
 }
 
-impl<R: Rules> Route<commands::Effect> for Node<R> {
+impl Route<commands::Effect> for Node {
     fn route(&mut self, effect: commands::Effect) {
         use commands::Effect;
         match effect {
@@ -284,7 +283,7 @@ impl<R: Rules> Route<commands::Effect> for Node<R> {
     }
 }
 
-impl<R: Rules> Route<leaving::Effect> for Node<R> {
+impl Route<leaving::Effect> for Node {
     fn route(&mut self, effect: leaving::Effect) {
         use leaving::Effect;
         match effect {
@@ -307,7 +306,7 @@ impl<R: Rules> Route<leaving::Effect> for Node<R> {
     }
 }
 
-impl<R: Rules> Node<R> {
+impl Node {
     pub(super) fn send(&mut self, to: &NodeId, message: Message) {
         self.run(|node, out| node.base.members.send(to, message, out));
     }

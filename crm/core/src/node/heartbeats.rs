@@ -5,10 +5,9 @@ use super::Node;
 use crate::data::packet::Heartbeat;
 use crate::fencing::compare_verdicts;
 use crate::membership::failure_detector::HeartbeatNews;
-use crate::rules::Rules;
 use crate::types::id::{LinkId, NodeId};
 
-impl<R: Rules> Node<R> {
+impl Node {
     /// Sends a heartbeat on every link when it is due.
     pub(super) fn send_heartbeats(&mut self) {
         let store = self.base.view().stored().store;

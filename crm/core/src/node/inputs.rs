@@ -3,9 +3,8 @@
 use super::Node;
 use crate::data::input::{Input, Shutdown};
 use crate::data::packet::Message;
-use crate::rules::Rules;
 
-impl<R: Rules> Node<R> {
+impl Node {
     pub(super) fn on_input(&mut self, input: Input) {
         match input {
             Input::Wake => {}

@@ -14,9 +14,7 @@ use crate::commands::Commands;
 use crate::consensus::{Consensus, View};
 use crate::data::input::Input;
 use crate::data::output::Output;
-use crate::data::preview::{Preview, Scenario};
 use crate::data::record::Stored;
-use crate::data::status::Status;
 use crate::data::status::event::EventData;
 use crate::env::Env;
 use crate::fencing::Fences;
@@ -27,7 +25,7 @@ use crate::membership::Membership;
 use crate::model::ParseConfig;
 use crate::planning::Planner;
 use crate::readiness::schedule::ReadinessChecks;
-use crate::rules::{Rules, Sound, invariant};
+use crate::rules::invariant;
 use crate::status::draft::Draft;
 use crate::status::service_roles::RoleChanges;
 use crate::types::id::{Epoch, Incarnation, NodeId};
@@ -60,12 +58,12 @@ pub struct Start {
 
 /// One node of the cluster.
 #[derive(Clone)]
-pub struct Node<R: Rules = Sound> {
-    base: Base<R>,
+pub struct Node {
+    base: Base,
     watchdog: Watchdog,
     witness_store: StoreClient,
     fences: Fences,
-    local: LocalGroups<R>,
+    local: LocalGroups,
     readiness: ReadinessChecks,
     planner: Planner,
     maintenance: MaintenanceTimer,
@@ -79,22 +77,21 @@ pub struct Node<R: Rules = Sound> {
 
 /// The lowest layers. They are one field, so that they can be read while a higher one changes.
 #[derive(Clone)]
-struct Base<R: Rules> {
+struct Base {
     env: Env,
-    members: Membership<R>,
-    consensus: Consensus<R>,
+    members: Membership,
+    consensus: Consensus,
 }
 
-impl<R: Rules> Base<R> {
-    fn view(&self) -> View<'_, R> {
+impl Base {
+    fn view(&self) -> View<'_> {
         self.consensus.view(&self.env, &self.members)
     }
 }
 
-impl<R: Rules> Node<R> {
+impl Node {
     #[must_use]
-    #[inline(never)]
-    pub fn new(now: Time, start: Start) -> Node<R> {
+    pub fn new(now: Time, start: Start) -> Node {
         let base = Base {
             env: Env::new(now, start.id, start.incarnation, start.parse),
             members: Membership::new(now, start.joining),
@@ -130,7 +127,6 @@ impl<R: Rules> Node<R> {
     }
 
     /// Takes one input. Drain [`Node::poll_output`] after each call.
-    #[inline(never)]
     pub fn handle(&mut self, now: Time, input: Input) {
         if self.halted {
             return;
@@ -151,7 +147,6 @@ impl<R: Rules> Node<R> {
 
         self.base.consensus.check_invariants(&self.base.env);
         invariant!(
-            R,
             self.base.view().coordinating().is_some() || !self.commands.has_queued(),
             "commands are queued on a follower"
         );
@@ -165,7 +160,6 @@ impl<R: Rules> Node<R> {
 
     /// When to call [`Node::handle`] with [`Input::Wake`] if nothing else happens before.
     #[must_use]
-    #[inline(never)]
     pub fn deadline(&self) -> Option<Time> {
         if self.halted {
             return None;
@@ -294,15 +288,3 @@ impl<R: Rules> Node<R> {
         self.outputs.push_back(Output::Halt { reason, failed });
     }
 }
-
-/// Compiles the node with the sound rules here, once. [`Node`] is generic, so the daemon, the
-/// simulator and each test would compile a copy of their own. They use this crate's copy of a
-/// function that is named here and marked `#[inline(never)]`.
-#[used]
-static ENTRIES: (
-    fn(Time, Start) -> Node,
-    fn(&mut Node, Time, Input),
-    fn(&Node) -> Option<Time>,
-    fn(&Node, Time) -> Status,
-    fn(Node, Scenario) -> Preview,
-) = (Node::new, Node::handle, Node::deadline, Node::status, Node::dry_run);

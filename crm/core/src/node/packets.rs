@@ -6,10 +6,9 @@ use crate::data::packet::{Message, Packet, Report};
 use crate::data::status::Status;
 use crate::local_groups::other_copies::COPIES_REQUEST;
 use crate::membership::receive::Sender;
-use crate::rules::Rules;
 use crate::types::id::{Incarnation, LinkId, NodeId, RequestId};
 
-impl<R: Rules> Node<R> {
+impl Node {
     pub(super) fn on_packet(
         &mut self,
         link: LinkId,

@@ -8,16 +8,14 @@ use crate::data::rollback::DiskCounters;
 use crate::data::status::Status;
 use crate::data::witness_store::StoreValue;
 use crate::maintenance::MaintenanceSeen;
-use crate::rules::Rules;
 use crate::status::Snapshot;
 use crate::types::id::{GroupId, Incarnation, LockId, NodeId, Stamp, StoreId};
 use crate::types::time::Time;
 use std::collections::BTreeMap;
 
-impl<R: Rules> Node<R> {
+impl Node {
     /// This node's own view; complete if it coordinates.
     #[must_use]
-    #[inline(never)]
     pub fn status(&self, now: Time) -> Status {
         self.snapshot().status(now)
     }
@@ -139,8 +137,8 @@ impl<R: Rules> Node<R> {
     }
 }
 
-impl<R: Rules> Node<R> {
-    pub(super) fn snapshot(&self) -> Snapshot<'_, R> {
+impl Node {
+    pub(super) fn snapshot(&self) -> Snapshot<'_> {
         Snapshot {
             view: self.base.view(),
             watchdog: &self.watchdog,

@@ -16,12 +16,11 @@
 use super::Node;
 use crate::membership::peer::Peer;
 use crate::model::Cluster;
-use crate::rules::Rules;
 use crate::types::id::NodeId;
 use crate::types::time::{Span, Time};
 use std::hash::{Hash, Hasher};
 
-impl<R: Rules> Hash for Node<R> {
+impl Hash for Node {
     fn hash<H: Hasher>(&self, state: &mut H) {
         let view = self.base.view();
         (&view.env.id, view.env.incarnation, self.halted).hash(state);
@@ -45,9 +44,9 @@ impl<R: Rules> Hash for Node<R> {
     }
 }
 
-impl<R: Rules> Node<R> {
+impl Node {
     /// Hashes the times of a peer that only serve as starting points.
-    fn moments_of<H: Hasher>(&self, name: &NodeId, peer: &Peer<R>, state: &mut H) {
+    fn moments_of<H: Hasher>(&self, name: &NodeId, peer: &Peer, state: &mut H) {
         self.past(peer.alive_since, state);
         self.past(peer.run_since, state);
         peer.proposed_at.is_some().hash(state);

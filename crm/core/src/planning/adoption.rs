@@ -10,7 +10,6 @@ use crate::data::record::Record;
 use crate::local_groups::LocalGroups;
 use crate::model::Cluster;
 use crate::placement::{Choice, NodeSituation};
-use crate::rules::Rules;
 use crate::types::id::{GroupId, NodeId};
 use std::collections::BTreeMap;
 
@@ -18,9 +17,9 @@ use std::collections::BTreeMap;
 ///
 /// A grant starts nothing during a maintenance. Afterwards the owner waits for the other nodes to
 /// check their copies again, as every owner does (R22).
-pub(super) fn adopting_node<R: Rules>(
-    view: View<'_, R>,
-    local: &LocalGroups<R>,
+pub(super) fn adopting_node(
+    view: View<'_>,
+    local: &LocalGroups,
     next: &Record,
     cluster: &Cluster,
     (group, choice): (&GroupId, &Choice),

@@ -9,12 +9,12 @@ use crate::data::config_change::CHANGES_MINOR;
 use crate::data::record::Record;
 use crate::model::Cluster;
 use crate::placement::removed_resources;
-use crate::rules::{Rule, Rules};
+use crate::rules::Rule;
 use crate::types::id::GroupId;
 
 /// Refuses a change that cannot be carried out in the present state.
-pub(crate) fn check_change<R: Rules>(
-    view: View<'_, R>,
+pub(crate) fn check_change(
+    view: View<'_>,
     record: &Record,
     before: &Cluster,
     after: &Cluster,
@@ -61,8 +61,8 @@ pub(crate) fn check_change<R: Rules>(
 }
 
 /// Returns the groups whose resources have changed.
-pub(super) fn carry_over<R: Rules>(
-    view: View<'_, R>,
+pub(super) fn carry_over(
+    view: View<'_>,
     next: &mut Record,
     before: &Cluster,
     after: &Cluster,
@@ -81,16 +81,16 @@ pub(super) fn carry_over<R: Rules>(
     let before = &renamed;
 
     removed_resources::keep(next, before, after);
-    if is_upgraded && R::holds(Rule::ChangeIsRolledOut) {
+    if is_upgraded && Rule::ChangeIsRolledOut.holds() {
         begin_rollouts(next, before, after);
     }
-    if is_upgraded && R::holds(Rule::HandoverIsAwaited) {
+    if is_upgraded && Rule::HandoverIsAwaited.holds() {
         begin_handovers(next, before, after);
     }
     forget_what_is_gone(next, before, after);
 
     let changed = after.groups.iter().filter(|new| {
-        R::holds(Rule::FailuresEndWithDefinition)
+        Rule::FailuresEndWithDefinition.holds()
             && before.group(&new.id).is_some_and(|old| old.resources != new.resources)
     });
     let changed: Vec<GroupId> = changed.map(|group| group.id.clone()).collect();

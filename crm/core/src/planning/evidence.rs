@@ -6,7 +6,6 @@ use crate::consensus::View;
 use crate::data::packet::{GroupPhase, Report};
 use crate::local_groups::LocalGroups;
 use crate::membership::peer::ProofBy;
-use crate::rules::Rules;
 use crate::types::id::{GroupId, NodeId};
 use crate::types::time::Span;
 
@@ -14,11 +13,7 @@ use crate::types::time::Span;
 const NAMED_MAX: usize = 6;
 
 /// One line for each node, such as `alpha: silent for 2.8s, proved dead by its device`.
-pub(super) fn evidence<R: Rules>(
-    view: View<'_, R>,
-    local: &LocalGroups<R>,
-    group: &GroupId,
-) -> Vec<String> {
+pub(super) fn evidence(view: View<'_>, local: &LocalGroups, group: &GroupId) -> Vec<String> {
     let mut clauses: Vec<(bool, String)> = view
         .peers()
         .iter()
@@ -34,7 +29,7 @@ pub(super) fn evidence<R: Rules>(
     named.chain((more > 0).then(|| format!("and {more} more that are reachable"))).collect()
 }
 
-fn evidence_of<R: Rules>(view: View<'_, R>, name: &NodeId, group: &GroupId) -> String {
+fn evidence_of(view: View<'_>, name: &NodeId, group: &GroupId) -> String {
     let Some(peer) = view.peers().get(name) else { return format!("{name}: not known") };
     let mut text = match peer.silent_for(view.env.now) {
         None => format!("{name}: no heartbeat since this daemon started"),

@@ -10,7 +10,6 @@ use crate::data::packet::GroupPhase;
 use crate::data::record::{GrantState, Record};
 use crate::local_groups::LocalGroups;
 use crate::placement::Hindered;
-use crate::rules::Rules;
 use crate::types::id::{GroupId, NodeId};
 use crate::types::time::{Span, Time};
 use std::collections::BTreeMap;
@@ -30,10 +29,10 @@ pub(super) struct ExternalFaultTimers {
 
 impl Planner {
     /// Those that have waited for long enough to go elsewhere.
-    pub(super) fn hindered<R: Rules>(
+    pub(super) fn hindered(
         &mut self,
-        view: View<'_, R>,
-        local: &LocalGroups<R>,
+        view: View<'_>,
+        local: &LocalGroups,
         next: &Record,
     ) -> BTreeMap<GroupId, Hindered> {
         let (now, awhile) = (view.env.now, view.env.timing.deadtime);

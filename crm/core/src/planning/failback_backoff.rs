@@ -11,7 +11,6 @@ use crate::data::status::Reason;
 use crate::data::status::event::GrantChange;
 use crate::model::Cluster;
 use crate::placement::Placement;
-use crate::rules::Rules;
 use crate::types::id::{GroupId, NodeId};
 use crate::types::time::Span;
 use std::collections::BTreeMap;
@@ -38,9 +37,9 @@ pub(super) fn longer_delays(next: &Record, cluster: &Cluster) -> BTreeMap<(Group
 
 impl Planner {
     /// Counts the failbacks that begin with these decisions, and forgets those that have lasted.
-    pub(super) fn count_failbacks<R: Rules>(
+    pub(super) fn count_failbacks(
         &mut self,
-        view: View<'_, R>,
+        view: View<'_>,
         next: &mut Record,
         cluster: &Cluster,
         placement: &Placement,

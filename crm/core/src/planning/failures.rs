@@ -11,7 +11,6 @@ use crate::local_groups::LocalGroups;
 use crate::membership::peer::Peer;
 use crate::model::Cluster;
 use crate::outbox::Outbox;
-use crate::rules::Rules;
 use crate::types::id::{GroupId, NodeId, Stamp};
 use crate::types::time::Time;
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,10 +20,10 @@ const FAILURES_MAX: u32 = 1_000_000;
 
 impl Planner {
     /// Removes expired failures, and the leave of a node that is back.
-    pub(super) fn forget_what_expired<R: Rules>(
+    pub(super) fn forget_what_expired(
         &mut self,
-        view: View<'_, R>,
-        local: &LocalGroups<R>,
+        view: View<'_>,
+        local: &LocalGroups,
         next: &mut Record,
         cluster: &Cluster,
     ) {
@@ -107,9 +106,9 @@ impl Planner {
     }
 }
 
-pub(super) fn count_failures<R: Rules>(
-    view: View<'_, R>,
-    local: &LocalGroups<R>,
+pub(super) fn count_failures(
+    view: View<'_>,
+    local: &LocalGroups,
     next: &mut Record,
     cluster: &Cluster,
     redefined: &BTreeMap<GroupId, Stamp>,
@@ -158,9 +157,9 @@ pub(super) fn count_failures<R: Rules>(
 
 /// Failed stops whose node has since checked again, perhaps after a boot, and reports the group
 /// stopped.
-fn settled_stops<R: Rules>(
-    view: View<'_, R>,
-    local: &LocalGroups<R>,
+fn settled_stops(
+    view: View<'_>,
+    local: &LocalGroups,
     next: &Record,
 ) -> BTreeSet<(GroupId, NodeId)> {
     let reports = local.reports(view);
@@ -177,7 +176,7 @@ fn settled_stops<R: Rules>(
 
 /// Drops a request to reset the restart count once the owner has applied the record with it. For an
 /// everywhere service, all nodes that follow this coordinator must have applied it.
-pub(super) fn answer_cleared<R: Rules>(view: View<'_, R>, next: &mut Record) {
+pub(super) fn answer_cleared(view: View<'_>, next: &mut Record) {
     let Some(current) = view.record() else { return };
     let has_applied = |node: &NodeId| match *node == view.env.id {
         true => view.applied().is_some_and(|applied| applied.record.stamp == current.stamp),
@@ -196,7 +195,7 @@ pub(super) fn answer_cleared<R: Rules>(view: View<'_, R>, next: &mut Record) {
             .as_ref()
             .is_some_and(|it| it.everywhere_service(group.as_str()).is_some())
         {
-            let follows = |peer: &Peer<R>| {
+            let follows = |peer: &Peer| {
                 let applied = peer.heartbeat.as_ref().map(|beat| beat.obeyed.epoch);
                 peer.alive && applied == Some(current.stamp.epoch)
             };

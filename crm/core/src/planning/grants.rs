@@ -15,15 +15,15 @@ use crate::local_groups::LocalGroups;
 use crate::model::{Cluster, Fencing};
 use crate::outbox::Outbox;
 use crate::placement::{Choice, NodeSituation, Placement, removed_resources};
-use crate::rules::{Rule, Rules};
+use crate::rules::Rule;
 use crate::types::id::{GroupId, Incarnation, NodeId};
 use std::collections::BTreeMap;
 
 impl Planner {
-    pub(crate) fn change_grants<R: Rules>(
+    pub(crate) fn change_grants(
         &mut self,
-        view: View<'_, R>,
-        local: &LocalGroups<R>,
+        view: View<'_>,
+        local: &LocalGroups,
         next: &mut Record,
         cluster: &Cluster,
         survey: Survey,
@@ -61,9 +61,9 @@ impl Planner {
 
 /// Takes the next safe step for each configured group. Returns the decisions, for `crm why`,
 /// and whether a grant waits for a node that has not joined yet.
-fn grant_as_placed<R: Rules>(
-    view: View<'_, R>,
-    local: &LocalGroups<R>,
+fn grant_as_placed(
+    view: View<'_>,
+    local: &LocalGroups,
     next: &mut Record,
     cluster: &Cluster,
     placement: &Placement,
@@ -153,9 +153,9 @@ fn grant_as_placed<R: Rules>(
 }
 
 /// A group that the configuration has dropped ends like any other, and not during maintenance.
-fn end_dropped_groups<R: Rules>(
-    view: View<'_, R>,
-    local: &LocalGroups<R>,
+fn end_dropped_groups(
+    view: View<'_>,
+    local: &LocalGroups,
     next: &mut Record,
     cluster: &Cluster,
     nodes: &BTreeMap<NodeId, NodeSituation>,
@@ -183,9 +183,9 @@ fn end_dropped_groups<R: Rules>(
 /// Whether another dropped group that starts after this one must stop first. As with configured
 /// groups, there is no wait for a silent owner or a failed stop. An owner that has not checked
 /// yet may be running it.
-fn stops_later<R: Rules>(
-    view: View<'_, R>,
-    local: &LocalGroups<R>,
+fn stops_later(
+    view: View<'_>,
+    local: &LocalGroups,
     next: &Record,
     cluster: &Cluster,
     group: &GroupId,
@@ -211,7 +211,7 @@ fn stops_later<R: Rules>(
 
 /// The daemon instances that a device or the operator has proved dead. Silence and T_out do not
 /// count, because the machine may only be paused (H25).
-fn deaths<R: Rules>(view: View<'_, R>) -> BTreeMap<NodeId, Incarnation> {
+fn deaths(view: View<'_>) -> BTreeMap<NodeId, Incarnation> {
     let proofs = view.peers().iter().filter_map(|(name, peer)| {
         let run = peer.proof.as_ref()?.incarnation?;
         (peer.session.live() == Some(run)).then(|| (name.clone(), run))
@@ -220,9 +220,9 @@ fn deaths<R: Rules>(view: View<'_, R>) -> BTreeMap<NodeId, Incarnation> {
 }
 
 /// R11 for one group that has an owner. Returns the change, for `crm why`.
-fn change_grant<R: Rules>(
-    view: View<'_, R>,
-    local: &LocalGroups<R>,
+fn change_grant(
+    view: View<'_>,
+    local: &LocalGroups,
     next: &mut Record,
     cluster: &Cluster,
     group: &GroupId,
@@ -272,11 +272,11 @@ fn change_grant<R: Rules>(
         };
     }
 
-    if !R::holds(Rule::OwnerStays) && grant.state == GrantState::Held {
+    if !Rule::OwnerStays.holds() && grant.state == GrantState::Held {
         next.grants.remove(group);
         return Some(GrantChange::Released { from, proof: StopProof::Missing });
     }
-    if !R::holds(Rule::StopBeforeStart)
+    if !Rule::StopBeforeStart.holds()
         && let Some(node) = wanted
         && nodes.get(&node) == Some(&NodeSituation::Online)
     {
@@ -298,9 +298,9 @@ fn change_grant<R: Rules>(
 
 /// When the nodes meet again, a group that was taken on silence becomes a grant like any other:
 /// the newer holder keeps it.
-pub(super) fn reconcile_taken<R: Rules>(
-    view: View<'_, R>,
-    local: &LocalGroups<R>,
+pub(super) fn reconcile_taken(
+    view: View<'_>,
+    local: &LocalGroups,
     next: &mut Record,
     cluster: &Cluster,
 ) {

@@ -10,7 +10,6 @@ use crate::data::record::{Grant, GrantState, Record};
 use crate::local_groups::LocalGroups;
 use crate::model::Cluster;
 use crate::placement::{Choice, NodeSituation, Placement};
-use crate::rules::Rules;
 use crate::types::id::{GroupId, NodeId};
 use crate::types::time::Span;
 use std::collections::BTreeMap;
@@ -20,10 +19,10 @@ const WAIT_MAX: Span = Span::secs(10);
 
 impl Planner {
     /// Whether restarts of services have to wait now.
-    pub(super) fn awaits_groups<R: Rules>(
+    pub(super) fn awaits_groups(
         &mut self,
-        view: View<'_, R>,
-        local: &LocalGroups<R>,
+        view: View<'_>,
+        local: &LocalGroups,
         next: &Record,
         cluster: &Cluster,
         nodes: &BTreeMap<NodeId, NodeSituation>,

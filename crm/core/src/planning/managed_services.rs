@@ -12,7 +12,7 @@ use crate::outbox::Outbox;
 use crate::placement::NodeSituation;
 use crate::replication::primary_candidates::{Candidates, Election};
 use crate::replication::sync_standby::{Evidence, note_interruptions, self_reported, settle};
-use crate::rules::{Rule, Rules};
+use crate::rules::Rule;
 use crate::types::id::{GroupId, NodeId, ServiceId};
 use std::collections::BTreeMap;
 
@@ -28,9 +28,9 @@ type Situations = BTreeMap<NodeId, NodeSituation>;
 type Copies<'a> = BTreeMap<&'a NodeId, Option<&'a CopyReport>>;
 
 /// Brings the ledgers up to date, and says for the group of each service which nodes may get it.
-pub(super) fn elect_primaries<R: Rules>(
-    view: View<'_, R>,
-    local: &LocalGroups<R>,
+pub(super) fn elect_primaries(
+    view: View<'_>,
+    local: &LocalGroups,
     next: &mut Record,
     cluster: &Cluster,
     nodes: &Situations,
@@ -38,7 +38,7 @@ pub(super) fn elect_primaries<R: Rules>(
 ) -> BTreeMap<GroupId, Election> {
     forget_dropped_ledgers(view, local, next, cluster);
     drop_refused_restarts(view, local, next);
-    if !R::holds(Rule::PromotionAwaitsProof) {
+    if !Rule::PromotionAwaitsProof.holds() {
         let lost = |owner: &NodeId| nodes.get(owner) == Some(&NodeSituation::Lost);
         next.grants.retain(|id, grant| cluster.managed_by(id).is_none() || !lost(&grant.owner));
     }
@@ -59,7 +59,7 @@ pub(super) fn elect_primaries<R: Rules>(
 
         let upgraded = view.all_understand(KNOWS_PROGRESS);
         let mut notices = Vec::from_iter(note_rollback(next, service, &copies));
-        let reported = note_primary_report::<R>(next, service, &copies, nodes, upgraded);
+        let reported = note_primary_report(next, service, &copies, nodes, upgraded);
         if reported.is_some() && view.all_understand(KNOWS_PUBLISHED) {
             note_published(next, service, &copies);
         }
@@ -71,7 +71,7 @@ pub(super) fn elect_primaries<R: Rules>(
         }
         notices.extend(reported.unwrap_or_default());
         events.extend(notices.into_iter().map(|data| Event::from(data).group(&service.group_id())));
-        elections.insert(service.group_id(), elect::<R>(next, service, copies, nodes));
+        elections.insert(service.group_id(), elect(next, service, copies, nodes));
     }
 
     events.into_iter().for_each(|event| out.event(event));
@@ -79,9 +79,9 @@ pub(super) fn elect_primaries<R: Rules>(
 }
 
 /// The ledger of a dropped service stays until the nodes have stopped its servers.
-fn forget_dropped_ledgers<R: Rules>(
-    view: View<'_, R>,
-    local: &LocalGroups<R>,
+fn forget_dropped_ledgers(
+    view: View<'_>,
+    local: &LocalGroups,
     next: &mut Record,
     cluster: &Cluster,
 ) {
@@ -118,7 +118,7 @@ pub(super) fn ledgers_differ(current: &Record, next: &Record) -> bool {
 }
 
 /// A standby whose `validate` command has failed is not restarted, and not later either.
-fn drop_refused_restarts<R: Rules>(view: View<'_, R>, local: &LocalGroups<R>, next: &mut Record) {
+fn drop_refused_restarts(view: View<'_>, local: &LocalGroups, next: &mut Record) {
     for (id, ledger) in &mut next.ledgers {
         ledger.restart.retain(|node, asked| {
             let report = local.report_of(view, node).filter(|it| it.obeyed >= *asked);
@@ -206,12 +206,7 @@ pub(super) fn note_grants(next: &mut Record, cluster: &Cluster) {
     }
 }
 
-fn elect<R: Rules>(
-    next: &Record,
-    service: &Service,
-    copies: Copies<'_>,
-    nodes: &Situations,
-) -> Election {
+fn elect(next: &Record, service: &Service, copies: Copies<'_>, nodes: &Situations) -> Election {
     let Some(ledger) = next.ledgers.get(&service.id) else { return Election::before_init(service) };
     let (group, intents) = (service.group_id(), &next.intents);
     let failed = |node| next.failures.get(&group).is_some_and(|nodes| nodes.contains_key(node));
@@ -229,11 +224,11 @@ fn elect<R: Rules>(
         moved: ledger.failing_back
             || intents.pins.get(&group).is_some_and(|node| *node != ledger.primary),
     };
-    candidates.elect::<R>()
+    candidates.elect()
 }
 
 /// Takes in the report of a primary that holds its grant; `None` if there is none.
-fn note_primary_report<R: Rules>(
+fn note_primary_report(
     next: &mut Record,
     service: &Service,
     copies: &Copies<'_>,
@@ -275,7 +270,7 @@ fn note_primary_report<R: Rules>(
     }
 
     let runs = |copy: &CopyReport| matches!(copy.server, Server::Standby | Server::Unknown);
-    let names_standbys = upgraded && R::holds(Rule::StandbyIsIdentified);
+    let names_standbys = upgraded && Rule::StandbyIsIdentified.holds();
     for node in service.nodes.iter().filter(|_| names_standbys) {
         // A standby that runs under its node's name is not restarted just for a new one.
         if !copy_of(node).is_none_or(runs) {
@@ -323,8 +318,8 @@ fn note_primary_report<R: Rules>(
         }
 
         let known = ledger.standbys.remove(node);
-        let settled = settle::<R>(service.sync, known, evidence, next.stamp)
-            .filter(|_| !is_asynchronous(node));
+        let settled =
+            settle(service.sync, known, evidence, next.stamp).filter(|_| !is_asynchronous(node));
         ledger.standbys.extend(settled.map(|standby| (node.clone(), standby)));
 
         let [before, now] = [known, settled].map(|standby| standby.map(|one| one.standing));
@@ -339,7 +334,7 @@ fn note_primary_report<R: Rules>(
     }
 
     ledger.require_a_standby(service, next.stamp);
-    ledger.update_quorum::<R>(service.policy.wait_for, &primary.standbys, next.stamp);
+    ledger.update_quorum(service.policy.wait_for, &primary.standbys, next.stamp);
     recovered.into_iter().for_each(|node| forget_failures(next, &group, node));
     Some(events)
 }

@@ -38,7 +38,6 @@ use crate::local_groups::LocalGroups;
 use crate::model::Cluster;
 use crate::outbox::Outbox;
 use crate::placement::{Choice, Placement};
-use crate::rules::Rules;
 use crate::types::backoff::Backoff;
 use crate::types::hashing::hash_by;
 use crate::types::id::{Epoch, GroupId, NodeId, ResourceId, Stamp};
@@ -154,17 +153,13 @@ impl Planner {
     }
 
     /// Whether a plan is to be made now. Only one record is in flight at a time (R8).
-    pub(crate) fn take_due_plan<R: Rules>(
-        &mut self,
-        view: View<'_, R>,
-        has_commands: bool,
-    ) -> bool {
+    pub(crate) fn take_due_plan(&mut self, view: View<'_>, has_commands: bool) -> bool {
         self.dirty |= self.plan_at.take_if(|at| *at <= view.env.now).is_some();
         view.may_propose() && (std::mem::take(&mut self.dirty) || has_commands)
     }
 
     /// When the coordinator has to plan, or its lease ends.
-    pub(crate) fn deadline<R: Rules>(&self, view: View<'_, R>, has_commands: bool) -> Option<Time> {
+    pub(crate) fn deadline(&self, view: View<'_>, has_commands: bool) -> Option<Time> {
         let lease = view.coordinator_lease_until().filter(|until| *until > view.env.now)?;
         let has_work = view.may_propose() && (self.dirty || has_commands);
         let work = has_work.then(|| view.awaits_follower_until().unwrap_or(view.env.now));
@@ -177,11 +172,11 @@ impl Planner {
     /// A node that cannot read a new configuration reports that once it has it, and must be given
     /// nothing. So the result is `None` if the configuration changes, and grants follow one round
     /// later.
-    pub(crate) fn update_record<R: Rules>(
+    pub(crate) fn update_record(
         &mut self,
-        view: View<'_, R>,
+        view: View<'_>,
         witness_store: &StoreClient,
-        local: &LocalGroups<R>,
+        local: &LocalGroups,
         next: &mut Record,
         out: &mut Outbox<Effect>,
     ) -> Option<Arc<Cluster>> {
@@ -230,7 +225,7 @@ fn planned_cluster(env: &Env, current: &Record, next: &Record) -> Option<Arc<Clu
 }
 
 /// Completes `next`. Returns whether it has to be proposed even if no command waits for it.
-pub(crate) fn finish_plan<R: Rules>(view: View<'_, R>, next: &mut Record) -> bool {
+pub(crate) fn finish_plan(view: View<'_>, next: &mut Record) -> bool {
     let Record { retired, grants, .. } = next;
     retired.retain(|group, _| grants.contains_key(group));
     handovers::end_handovers(next);
@@ -241,9 +236,9 @@ pub(crate) fn finish_plan<R: Rules>(view: View<'_, R>, next: &mut Record) -> boo
 
 /// Forgets a group's old definition once its owner has applied the current record and runs
 /// nothing of it. A dropped group's definition is removed with its grant.
-fn forget_what_ended<R: Rules>(
-    view: View<'_, R>,
-    local: &LocalGroups<R>,
+fn forget_what_ended(
+    view: View<'_>,
+    local: &LocalGroups,
     current: &Record,
     next: &mut Record,
     cluster: &Cluster,

@@ -16,7 +16,7 @@ use crate::local_groups::LocalGroups;
 use crate::model::{Cluster, Failback, Group};
 use crate::outbox::Outbox;
 use crate::placement::{NeedsSituation, NodeSituation, Placement};
-use crate::rules::{Rule, Rules};
+use crate::rules::Rule;
 use crate::types::id::{CheckId, GroupId, NodeId, Stamp};
 use crate::types::time::{Span, Time};
 use std::collections::BTreeMap;
@@ -67,10 +67,10 @@ pub(super) struct NeedTimers {
 }
 
 impl Planner {
-    pub(super) fn needs_situation<R: Rules>(
+    pub(super) fn needs_situation(
         &mut self,
-        view: View<'_, R>,
-        local: &LocalGroups<R>,
+        view: View<'_>,
+        local: &LocalGroups,
         next: &Record,
         cluster: &Cluster,
         nodes: &BTreeMap<NodeId, NodeSituation>,
@@ -140,7 +140,7 @@ impl Planner {
                 let failed = on_owner.iter().filter(|unmet| unmet.state == NeedState::Failed);
                 timers.failed_on_owner.insert(group.id.clone(), failed.cloned().collect());
             }
-            if R::holds(Rule::NeedsAreHeeded) {
+            if Rule::NeedsAreHeeded.holds() {
                 situation.unmet.insert(group.id.clone(), unmet);
             }
         }
@@ -198,9 +198,9 @@ impl Planner {
 
 /// What an operator has ordered counts before the nodes report it, because they carry it out a
 /// moment apart.
-fn reports_on<'a, R: Rules>(
-    view: View<'_, R>,
-    local: &LocalGroups<R>,
+fn reports_on<'a>(
+    view: View<'_>,
+    local: &LocalGroups,
     need: &str,
     next: &Record,
     nodes: &'a BTreeMap<NodeId, NodeSituation>,

@@ -16,7 +16,7 @@ use crate::outbox::Outbox;
 use crate::placement::{Hindered, NeedsSituation, NodeSituation, Placement, Situation, place};
 use crate::readiness::schedule::ReadinessChecks;
 use crate::replication::primary_candidates::Election;
-use crate::rules::{Rule, Rules};
+use crate::rules::Rule;
 use crate::types::id::{GroupId, NodeId, Stamp};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -33,10 +33,10 @@ pub(crate) struct Survey {
 
 impl Planner {
     /// Gathers the input of placement, and updates the ledgers and the stale marks in `next`.
-    pub(crate) fn survey<R: Rules>(
+    pub(crate) fn survey(
         &mut self,
-        view: View<'_, R>,
-        local: &LocalGroups<R>,
+        view: View<'_>,
+        local: &LocalGroups,
         next: &mut Record,
         cluster: &Cluster,
         out: &mut Outbox<Effect>,
@@ -48,15 +48,15 @@ impl Planner {
         let hindered = self.hindered(view, local, next);
         let may_run = may_run(view, local, &nodes, cluster);
         let needs = self.needs_situation(view, local, next, cluster, &nodes, out);
-        let retried = self.retried::<R>(view.env.now);
+        let retried = self.retried(view.env.now);
         Survey { nodes, may_run, elections, hindered, needs, retried, questions }
     }
 
     /// Where each group should be, without the moves that still need a check of the data.
-    pub(crate) fn place_groups<R: Rules>(
+    pub(crate) fn place_groups(
         &mut self,
-        view: View<'_, R>,
-        local: &LocalGroups<R>,
+        view: View<'_>,
+        local: &LocalGroups,
         readiness: &ReadinessChecks,
         next: &Record,
         cluster: &Cluster,
@@ -81,8 +81,8 @@ impl Planner {
 }
 
 /// The state of every configured node, and of every other one that still owns a group.
-pub(super) fn situations<R: Rules>(
-    view: View<'_, R>,
+pub(super) fn situations(
+    view: View<'_>,
     next: &Record,
     cluster: &Cluster,
 ) -> BTreeMap<NodeId, NodeSituation> {
@@ -111,12 +111,7 @@ pub(super) fn situations<R: Rules>(
     nodes
 }
 
-fn situation_of<R: Rules>(
-    view: View<'_, R>,
-    name: &NodeId,
-    peer: &Peer<R>,
-    record: &Record,
-) -> NodeSituation {
+fn situation_of(view: View<'_>, name: &NodeId, peer: &Peer, record: &Record) -> NodeSituation {
     if peer.is_proved_dead() || is_proved_reset(view, name) {
         return NodeSituation::Gone;
     }
@@ -149,9 +144,9 @@ fn situation_of<R: Rules>(
 }
 
 /// Where each group should be.
-fn placement<R: Rules>(
-    view: View<'_, R>,
-    local: &LocalGroups<R>,
+fn placement(
+    view: View<'_>,
+    local: &LocalGroups,
     readiness: &ReadinessChecks,
     next: &Record,
     cluster: &Cluster,
@@ -193,7 +188,7 @@ fn placement<R: Rules>(
         nodes,
         intents: &next.intents,
         failures: &next.failures,
-        bans: if R::holds(Rule::BanIsHeeded) { &next.bans } else { &empty },
+        bans: if Rule::BanIsHeeded.holds() { &next.bans } else { &empty },
         grants: &next.grants,
         retired: &next.retired,
         phases: &phases,
@@ -213,9 +208,9 @@ fn placement<R: Rules>(
 }
 
 /// The phase of each granted group on its owner.
-fn phases<R: Rules>(
-    view: View<'_, R>,
-    local: &LocalGroups<R>,
+fn phases(
+    view: View<'_>,
+    local: &LocalGroups,
     next: &Record,
     cluster: &Cluster,
 ) -> BTreeMap<GroupId, GroupPhase> {

@@ -12,17 +12,17 @@ use crate::local_groups::LocalGroups;
 use crate::model::Cluster;
 use crate::outbox::Outbox;
 use crate::placement::is_exclusive;
-use crate::rules::{Rule, Rules};
+use crate::rules::Rule;
 use crate::types::id::GroupId;
 use crate::types::time::Time;
 use std::collections::BTreeSet;
 
 impl Planner {
     /// Forgets the failures of groups whose pause is over.
-    pub(super) fn try_again<R: Rules>(
+    pub(super) fn try_again(
         &mut self,
-        view: View<'_, R>,
-        local: &LocalGroups<R>,
+        view: View<'_>,
+        local: &LocalGroups,
         next: &mut Record,
         cluster: &Cluster,
         out: &mut Outbox<Effect>,
@@ -73,10 +73,10 @@ impl Planner {
     }
 
     /// The groups that have failed wherever they could run, and have not worked for long since.
-    pub(super) fn retried<R: Rules>(&self, now: Time) -> BTreeSet<GroupId> {
+    pub(super) fn retried(&self, now: Time) -> BTreeSet<GroupId> {
         let retried =
             self.retries.iter().filter(|(_, it)| it.trusted_at().is_none_or(|at| now < at));
-        retried.filter(|_| R::holds(Rule::RetryMovesNothing)).map(|(id, _)| id.clone()).collect()
+        retried.filter(|_| Rule::RetryMovesNothing.holds()).map(|(id, _)| id.clone()).collect()
     }
 
     /// Begins every pause anew. A dry run would assume that a retry succeeds.

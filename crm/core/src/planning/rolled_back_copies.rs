@@ -9,12 +9,11 @@ use crate::data::status::event::EventData;
 use crate::local_groups::LocalGroups;
 use crate::model::{Cluster, Group};
 use crate::outbox::Outbox;
-use crate::rules::Rules;
 use crate::types::id::NodeId;
 
-pub(super) fn mark_rolled_back_copies<R: Rules>(
-    view: View<'_, R>,
-    local: &LocalGroups<R>,
+pub(super) fn mark_rolled_back_copies(
+    view: View<'_>,
+    local: &LocalGroups,
     next: &mut Record,
     cluster: &Cluster,
     out: &mut Outbox<Effect>,
@@ -49,9 +48,9 @@ pub(super) fn mark_rolled_back_copies<R: Rules>(
 
 /// Normally that is the copy on the reverted node. But that node may have gone on serving alone
 /// while the nodes that could notice the rollback were away. Stopping it would help no client.
-fn copies_to_replace<'a, R: Rules>(
-    view: View<'_, R>,
-    local: &LocalGroups<R>,
+fn copies_to_replace<'a>(
+    view: View<'_>,
+    local: &LocalGroups,
     next: &Record,
     cluster: &'a Cluster,
     group: &'a Group,

@@ -16,7 +16,6 @@ use crate::local_groups::LocalGroups;
 use crate::model::{Cluster, Group};
 use crate::outbox::Outbox;
 use crate::placement::{NodeSituation, Placement};
-use crate::rules::Rules;
 use crate::types::id::{NodeId, ServiceId};
 use std::collections::BTreeMap;
 
@@ -32,9 +31,9 @@ enum Next {
 /// The nodes in the order of a restart. A fault in the service's new settings then shows first
 /// where it costs least: on a node where the service is down anyway, or that has none of its
 /// groups.
-pub(crate) fn restart_order<R: Rules>(
-    view: View<'_, R>,
-    local: &LocalGroups<R>,
+pub(crate) fn restart_order(
+    view: View<'_>,
+    local: &LocalGroups,
     service: &Group,
     next: &Record,
     cluster: &Cluster,
@@ -52,9 +51,9 @@ pub(crate) fn restart_order<R: Rules>(
     nodes
 }
 
-pub(super) fn advance_restarts<R: Rules>(
-    view: View<'_, R>,
-    local: &LocalGroups<R>,
+pub(super) fn advance_restarts(
+    view: View<'_>,
+    local: &LocalGroups,
     next: &mut Record,
     cluster: &Cluster,
     nodes: &BTreeMap<NodeId, NodeSituation>,
@@ -130,9 +129,9 @@ pub(super) fn advance_restarts<R: Rules>(
 }
 
 /// Only a report that was made under the present step counts.
-fn after_report<R: Rules>(
-    view: View<'_, R>,
-    local: &LocalGroups<R>,
+fn after_report(
+    view: View<'_>,
+    local: &LocalGroups,
     service: &Group,
     node: &NodeId,
     restart: &RollingRestart,

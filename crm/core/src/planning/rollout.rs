@@ -15,7 +15,6 @@ use crate::data::status::NeedState;
 use crate::local_groups::LocalGroups;
 use crate::model::{Cluster, Group, Service};
 use crate::placement::NodeSituation;
-use crate::rules::Rules;
 use crate::types::id::{GroupId, NodeId, ServiceId};
 use crate::types::time::{Span, Time};
 use std::collections::BTreeMap;
@@ -200,10 +199,10 @@ pub(super) fn copy_state(next: &Record, id: &GroupId, node: &NodeId, report: &Re
 }
 
 impl Planner {
-    pub(super) fn advance_rollouts<R: Rules>(
+    pub(super) fn advance_rollouts(
         &mut self,
-        view: View<'_, R>,
-        local: &LocalGroups<R>,
+        view: View<'_>,
+        local: &LocalGroups,
         next: &mut Record,
         cluster: &Cluster,
         nodes: &BTreeMap<NodeId, NodeSituation>,
@@ -274,9 +273,9 @@ impl Planner {
 }
 
 /// How often the service was restarted after a failure, on the nodes that have the new definition.
-fn crashes<R: Rules>(
-    view: View<'_, R>,
-    local: &LocalGroups<R>,
+fn crashes(
+    view: View<'_>,
+    local: &LocalGroups,
     next: &Record,
     id: &GroupId,
     states: &BTreeMap<NodeId, CopyState>,

@@ -6,14 +6,13 @@ use crate::consensus::View;
 use crate::data::packet::GroupPhase;
 use crate::data::record::Record;
 use crate::local_groups::LocalGroups;
-use crate::rules::Rules;
 use crate::types::id::NodeId;
 
 impl Planner {
-    pub(super) fn forget_shared_faults<R: Rules>(
+    pub(super) fn forget_shared_faults(
         &mut self,
-        view: View<'_, R>,
-        local: &LocalGroups<R>,
+        view: View<'_>,
+        local: &LocalGroups,
         next: &mut Record,
     ) {
         let before = std::mem::take(&mut self.tolerated);

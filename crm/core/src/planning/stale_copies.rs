@@ -16,17 +16,16 @@ use crate::local_groups::LocalGroups;
 use crate::model::{Cluster, Group};
 use crate::outbox::Outbox;
 use crate::placement::{Choice, NodeSituation, Placement};
-use crate::rules::Rules;
 use crate::types::id::{GroupId, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 
 impl Planner {
     /// Removes the marks of the copies that a new check has found current. The owner makes that
     /// check, or any node without a mark if there is no owner. Returns the checks that are needed.
-    pub(super) fn unmark_current_copies<R: Rules>(
+    pub(super) fn unmark_current_copies(
         &self,
-        view: View<'_, R>,
-        local: &LocalGroups<R>,
+        view: View<'_>,
+        local: &LocalGroups,
         next: &mut Record,
         cluster: &Cluster,
         out: &mut Outbox<Effect>,
@@ -63,10 +62,10 @@ impl Planner {
 
     /// Keeps each running group on its owner until the move that placement wants is known to lose
     /// nothing. Returns the checks that are needed.
-    pub(super) fn delay_unconfirmed_moves<R: Rules>(
+    pub(super) fn delay_unconfirmed_moves(
         &self,
-        view: View<'_, R>,
-        local: &LocalGroups<R>,
+        view: View<'_>,
+        local: &LocalGroups,
         next: &Record,
         cluster: &Cluster,
         nodes: &BTreeMap<NodeId, NodeSituation>,
@@ -148,9 +147,9 @@ impl Planner {
 
 /// Only the owner marks other copies, and only while its own has no mark. So one copy always
 /// stays unmarked.
-pub(super) fn mark_stale_copies<R: Rules>(
-    view: View<'_, R>,
-    local: &LocalGroups<R>,
+pub(super) fn mark_stale_copies(
+    view: View<'_>,
+    local: &LocalGroups,
     next: &mut Record,
     out: &mut Outbox<Effect>,
 ) {
@@ -175,9 +174,9 @@ pub(super) fn mark_stale_copies<R: Rules>(
 }
 
 /// The owner of a group that runs and that no operator has stopped.
-fn serving_node<'a, R: Rules>(
-    view: View<'_, R>,
-    local: &LocalGroups<R>,
+fn serving_node<'a>(
+    view: View<'_>,
+    local: &LocalGroups,
     next: &'a Record,
     group: &GroupId,
 ) -> Option<&'a NodeId> {

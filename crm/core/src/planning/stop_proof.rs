@@ -8,14 +8,14 @@ use crate::local_groups::LocalGroups;
 use crate::membership::peer::ProofBy;
 use crate::model::{Cluster, Fencing};
 use crate::placement::NodeSituation;
-use crate::rules::{Rule, Rules};
+use crate::rules::Rule;
 use crate::types::id::{GroupId, NodeId};
 use std::collections::BTreeMap;
 
 /// Whether the owner is known not to run the group, and how that is known.
-pub(super) fn owner_is_proved_off<R: Rules>(
-    view: View<'_, R>,
-    local: &LocalGroups<R>,
+pub(super) fn owner_is_proved_off(
+    view: View<'_>,
+    local: &LocalGroups,
     next: &Record,
     cluster: &Cluster,
     group: &GroupId,
@@ -39,7 +39,7 @@ pub(super) fn owner_is_proved_off<R: Rules>(
     };
     // H13: only a report made under the version that ended the grant, or a later one.
     let reported = report.is_some_and(|report| {
-        let bound = report.obeyed >= grant.since || !R::holds(Rule::ReportIsBound);
+        let bound = report.obeyed >= grant.since || !Rule::ReportIsBound.holds();
         let stopped = match report.groups.get(group) {
             Some(state) => state.phase.is_stopped(),
             // A node that has applied this record knows the group. It omits the group from its
@@ -69,9 +69,9 @@ pub(super) fn owner_is_proved_off<R: Rules>(
 
 /// The reachable nodes that have not reported each group stopped. A node that does not know a
 /// group yet has not probed it.
-pub(super) fn may_run<R: Rules>(
-    view: View<'_, R>,
-    local: &LocalGroups<R>,
+pub(super) fn may_run(
+    view: View<'_>,
+    local: &LocalGroups,
     nodes: &BTreeMap<NodeId, NodeSituation>,
     cluster: &Cluster,
 ) -> MayRun {

@@ -6,7 +6,6 @@ use crate::data::record::{Record, TieWait};
 use crate::data::status::FencingTimes;
 use crate::local_groups::LocalGroups;
 use crate::model::{Cluster, Fencing};
-use crate::rules::Rules;
 use crate::types::time::Span;
 
 /// The protocol version that added `Record::tie_wait`.
@@ -15,9 +14,9 @@ const KNOWS_TIE_WAIT: u8 = 3;
 /// Each change takes two record versions, and at most halves or doubles the wait. The nodes of
 /// a tie may hold consecutive records, and the turns by both values must overlap (see
 /// `consensus/fence_slots.rs`).
-pub(super) fn measure_tie_wait<R: Rules>(
-    view: View<'_, R>,
-    local: &LocalGroups<R>,
+pub(super) fn measure_tie_wait(
+    view: View<'_>,
+    local: &LocalGroups,
     next: &mut Record,
     cluster: &Cluster,
 ) {
@@ -51,9 +50,9 @@ pub(super) fn measure_tie_wait<R: Rules>(
 
 /// The wait for the slowest device. `None` until every node that may have to use one has
 /// reported its measurement.
-fn wanted_tie_wait<R: Rules>(
-    view: View<'_, R>,
-    local: &LocalGroups<R>,
+fn wanted_tie_wait(
+    view: View<'_>,
+    local: &LocalGroups,
     cluster: &Cluster,
     bound: Span,
 ) -> Option<Span> {
@@ -67,10 +66,7 @@ fn wanted_tie_wait<R: Rules>(
 }
 
 /// For the status; `None` without devices.
-pub(crate) fn fencing_times<R: Rules>(
-    view: View<'_, R>,
-    local: &LocalGroups<R>,
-) -> Option<FencingTimes> {
+pub(crate) fn fencing_times(view: View<'_>, local: &LocalGroups) -> Option<FencingTimes> {
     let cluster = view.env.config.as_ref()?;
     let Fencing::Devices { delay, fixed, .. } = &cluster.fencing else { return None };
     let TieWait { now, before } = view.record()?.tie_wait;

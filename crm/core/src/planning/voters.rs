@@ -9,7 +9,7 @@ use crate::data::status::event::{EventData, VoteLoss};
 use crate::local_groups::LocalGroups;
 use crate::model::{Cluster, WITNESS};
 use crate::outbox::Outbox;
-use crate::rules::{Rule, Rules};
+use crate::rules::Rule;
 use crate::types::id::{NodeId, StoreId};
 use crate::types::time::Time;
 use crate::witness_store::client::StoreClient;
@@ -18,11 +18,11 @@ use std::collections::BTreeSet;
 impl Planner {
     /// R19: a voter is removed if it was fenced in a tie, or has left a pair cleanly. R18: a node
     /// that is configured to vote, follows and is stable is added, one at a time.
-    pub(super) fn change_voters<R: Rules>(
+    pub(super) fn change_voters(
         &mut self,
-        view: View<'_, R>,
+        view: View<'_>,
         witness_store: &StoreClient,
-        local: &LocalGroups<R>,
+        local: &LocalGroups,
         next: &mut Record,
         cluster: &Cluster,
         out: &mut Outbox<Effect>,
@@ -36,11 +36,11 @@ impl Planner {
         present.extend(view.confirming_store());
 
         let tied = |record: &Record| {
-            matches!(weigh::<R>(record, &present, &BTreeSet::new(), false), Weight::Tie(_))
+            matches!(weigh(record, &present, &BTreeSet::new(), false), Weight::Tie(_))
         };
         let dead: Vec<NodeId> =
             next.voters.keys().filter(|voter| proved.contains(*voter)).cloned().collect();
-        let may = tied(next) || !R::holds(Rule::VotesStay);
+        let may = tied(next) || !Rule::VotesStay.holds();
         if !dead.is_empty() && may && view.tie_authority() {
             for node in dead {
                 next.voters.remove(&node);
@@ -126,8 +126,8 @@ impl Planner {
 
 /// R19, H28: a voter that the configuration does not list as one, or that came back with
 /// another store (H22). One at a time, and only if the reachable nodes can commit the change.
-fn voter_to_drop<R: Rules>(
-    view: View<'_, R>,
+fn voter_to_drop(
+    view: View<'_>,
     witness_store: &StoreClient,
     next: &Record,
     cluster: &Cluster,
@@ -172,16 +172,16 @@ fn voter_to_drop<R: Rules>(
         || (why == VoteLoss::OlderDisk && !view.members.may_vote_twice(view.env, Some(next), name));
     let decide: BTreeSet<NodeId> =
         present.iter().filter(|node| *node != name || still_counts).cloned().collect();
-    let weight = weigh::<R>(&without, &decide, &view.proved(), view.tie_authority());
+    let weight = weigh(&without, &decide, &view.proved(), view.tie_authority());
     (weight == Weight::Decisive).then(|| (name.clone(), why))
 }
 
 /// R14: the node asked to leave, and reported under the present record that it runs nothing.
 /// The remaining voter must be able to lead. A witness never does (R4), so beside one the
 /// leaving node keeps its vote for its return.
-fn has_left<R: Rules>(
-    view: View<'_, R>,
-    local: &LocalGroups<R>,
+fn has_left(
+    view: View<'_>,
+    local: &LocalGroups,
     record: &Record,
     node: &NodeId,
     present: &BTreeSet<NodeId>,
@@ -202,7 +202,7 @@ fn has_left<R: Rules>(
 /// Whether the voting store has the newest record. With a proof, a record that makes a node a
 /// voter can be committed without that node. Left alone it could not stand, because it would
 /// not know of its vote (R4).
-fn has_the_record<R: Rules>(view: View<'_, R>, name: &NodeId, store: StoreId) -> bool {
+fn has_the_record(view: View<'_>, name: &NodeId, store: StoreId) -> bool {
     view.peers().get(name).is_some_and(|peer| {
         let has = |beat: &Heartbeat| beat.store == store && beat.stamp == view.stamp();
         !peer.forked && !peer.rolled_back && peer.heartbeat.as_ref().is_some_and(has)

@@ -8,15 +8,14 @@ use super::{Planner, differs};
 use crate::consensus::View;
 use crate::data::record::Record;
 use crate::placement::{Choice, NodeSituation, Placement};
-use crate::rules::Rules;
 use crate::types::id::NodeId;
 use std::collections::BTreeMap;
 
 impl Planner {
     /// The waits for nodes that this daemon instance has not reached yet.
-    pub(super) fn plan_again_for_absent_nodes<R: Rules>(
+    pub(super) fn plan_again_for_absent_nodes(
         &mut self,
-        view: View<'_, R>,
+        view: View<'_>,
         next: &Record,
         nodes: &BTreeMap<NodeId, NodeSituation>,
     ) {
@@ -35,12 +34,7 @@ impl Planner {
 
     /// Retries and placement itself read the previous placement, so a change needs another plan.
     /// If the record changes too, its commit causes that plan.
-    pub(super) fn keep_placement<R: Rules>(
-        &mut self,
-        view: View<'_, R>,
-        next: &Record,
-        placement: Placement,
-    ) {
+    pub(super) fn keep_placement(&mut self, view: View<'_>, next: &Record, placement: Placement) {
         let has_changed = placement.groups.iter().any(|(group, choice)| {
             self.choice(group).is_none_or(|before| !decide_the_same(before, choice))
         });

@@ -9,7 +9,7 @@ use crate::consensus::View;
 use crate::data::record::{Armed, Record};
 use crate::local_groups::LocalGroups;
 use crate::model::{Cluster, NodeSpec};
-use crate::rules::{Rule, Rules};
+use crate::rules::Rule;
 use crate::types::id::NodeId;
 use crate::types::time::{Span, Time};
 
@@ -24,10 +24,10 @@ impl Planner {
     /// A later instance removes the entry only once it has run for a while. Until then it has no
     /// lease (`armed_by_another_instance`), so it starts nothing and does not feed the
     /// watchdog, which still resets the machine. So the proof survives a crash loop (H16).
-    pub(super) fn note_armed<R: Rules>(
+    pub(super) fn note_armed(
         &mut self,
-        view: View<'_, R>,
-        local: &LocalGroups<R>,
+        view: View<'_>,
+        local: &LocalGroups,
         next: &mut Record,
         cluster: &Cluster,
     ) {
@@ -75,7 +75,7 @@ impl Planner {
 
     /// Schedules a new plan for when the next silent node must have been reset. That ends its grants,
     /// and also settles a failed stop of a group that it does not own.
-    pub(super) fn plan_again_when_reset<R: Rules>(&mut self, view: View<'_, R>) {
+    pub(super) fn plan_again_when_reset(&mut self, view: View<'_>) {
         let resets = view.peers().keys().filter_map(|node| reset_proved_at(view, node));
         self.plan_again_at(resets.filter(|at| *at > view.env.now).min());
     }
@@ -84,7 +84,7 @@ impl Planner {
 /// When to check again whether a node's current instance has run long enough, or `None` if it
 /// has. An eighth of the watchdog timeout is enough, so that it gets its lease before the
 /// machine is reset.
-fn lasts_at<R: Rules>(view: View<'_, R>, name: &NodeId, known: &Armed) -> Option<Time> {
+fn lasts_at(view: View<'_>, name: &NodeId, known: &Armed) -> Option<Time> {
     let span = Span(known.times.watchdog.0 / 8).min(LASTS_AT_MOST);
     let (since, heard) = if *name == view.env.id {
         (view.env.started, view.env.now)
@@ -98,7 +98,7 @@ fn lasts_at<R: Rules>(view: View<'_, R>, name: &NodeId, known: &Armed) -> Option
 
 /// Whether the node's newest report says that it is not armed. A report from an earlier term of
 /// this coordinator does not count if heartbeats show that there is a newer one.
-fn denies<R: Rules>(view: View<'_, R>, local: &LocalGroups<R>, name: &NodeId) -> bool {
+fn denies(view: View<'_>, local: &LocalGroups, name: &NodeId) -> bool {
     let newest = view.peers().get(name).and_then(|peer| peer.heartbeat.as_ref());
     local.report_of(view, name).is_some_and(|report| {
         report.armed.is_none() && newest.is_none_or(|beat| beat.report <= report.number)
@@ -107,11 +107,7 @@ fn denies<R: Rules>(view: View<'_, R>, local: &LocalGroups<R>, name: &NodeId) ->
 
 /// The watchdog state that a node's live instance reports under the currently committed record.
 /// An earlier report may have been withdrawn under a record in between.
-fn reports_armed<R: Rules>(
-    view: View<'_, R>,
-    local: &LocalGroups<R>,
-    name: &NodeId,
-) -> Option<Armed> {
+fn reports_armed(view: View<'_>, local: &LocalGroups, name: &NodeId) -> Option<Armed> {
     let report = local.report_of(view, name)?;
     let committed = view.coordinating()?.committed;
     if committed != Some(report.obeyed) {
@@ -122,7 +118,7 @@ fn reports_armed<R: Rules>(
 
 /// When the silence of a lost node proves that nothing of it runs: T_out after this
 /// coordinator's election or its last renewal, whichever is later (H9). `None`: never.
-fn reset_proved_at<R: Rules>(view: View<'_, R>, name: &NodeId) -> Option<Time> {
+fn reset_proved_at(view: View<'_>, name: &NodeId) -> Option<Time> {
     let term = view.coordinating()?;
     term.committed?;
     let record = view.record()?;
@@ -135,7 +131,7 @@ fn reset_proved_at<R: Rules>(view: View<'_, R>, name: &NodeId) -> Option<Time> {
     if peer.alive {
         return None;
     }
-    let from = if R::holds(Rule::WaitFromElection) {
+    let from = if Rule::WaitFromElection.holds() {
         peer.renewed.max(term.elected)
     } else {
         peer.heard.unwrap_or(view.env.started)
@@ -144,7 +140,7 @@ fn reset_proved_at<R: Rules>(view: View<'_, R>, name: &NodeId) -> Option<Time> {
 }
 
 /// R13: a lost node whose lease ended and whose watchdog has reset it since.
-pub(super) fn is_proved_reset<R: Rules>(view: View<'_, R>, name: &NodeId) -> bool {
+pub(super) fn is_proved_reset(view: View<'_>, name: &NodeId) -> bool {
     view.coordinator_lease_left() > Span::ZERO
         && reset_proved_at(view, name).is_some_and(|at| view.env.now >= at)
 }

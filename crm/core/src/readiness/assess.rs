@@ -10,16 +10,15 @@ use crate::data::status::Status;
 use crate::env::Env;
 use crate::local_groups::LocalGroups;
 use crate::model::{Cluster, Group};
-use crate::rules::Rules;
 use crate::types::id::{GroupId, NodeId};
 use std::collections::BTreeMap;
 
 impl ReadinessChecks {
     /// The readiness of each reachable node that may run the group and does not own it.
-    pub(crate) fn readiness_for<R: Rules>(
+    pub(crate) fn readiness_for(
         &self,
-        view: View<'_, R>,
-        local: &LocalGroups<R>,
+        view: View<'_>,
+        local: &LocalGroups,
         group: &Group,
         owner: Option<&NodeId>,
     ) -> BTreeMap<NodeId, Readiness> {
@@ -43,10 +42,10 @@ impl ReadinessChecks {
     }
 
     /// For placement: the nodes that are not known to be ready.
-    pub(crate) fn unready_nodes<R: Rules>(
+    pub(crate) fn unready_nodes(
         &self,
-        view: View<'_, R>,
-        local: &LocalGroups<R>,
+        view: View<'_>,
+        local: &LocalGroups,
         cluster: &Cluster,
         record: &Record,
     ) -> BTreeMap<GroupId, BTreeMap<NodeId, Readiness>> {
@@ -74,10 +73,7 @@ impl ReadinessChecks {
 }
 
 /// The findings of each reachable node about itself and its links.
-pub(crate) fn node_findings<R: Rules>(
-    view: View<'_, R>,
-    local: &LocalGroups<R>,
-) -> BTreeMap<NodeId, NodeFindings> {
+pub(crate) fn node_findings(view: View<'_>, local: &LocalGroups) -> BTreeMap<NodeId, NodeFindings> {
     let nodes = view
         .peers()
         .keys()

@@ -9,7 +9,6 @@ use crate::data::readiness::{FileDigests, FileState, ReadinessFault, compared_fi
 use crate::env::Env;
 use crate::model::{Cluster, Group};
 use crate::outbox::Outbox;
-use crate::rules::Rules;
 use crate::types::id::{GroupId, NodeId};
 use crate::types::time::Time;
 use std::collections::BTreeMap;
@@ -30,7 +29,7 @@ impl ReadinessChecks {
         self.other_files.received.insert(from.clone(), (env.now, digests));
     }
 
-    pub(super) fn note_file_owners<R: Rules>(&mut self, view: View<'_, R>, cluster: &Cluster) {
+    pub(super) fn note_file_owners(&mut self, view: View<'_>, cluster: &Cluster) {
         let record = view.record();
         let OtherFiles { received, owners } = &mut self.other_files;
         received.retain(|node, _| cluster.node(node).is_some());
@@ -82,8 +81,8 @@ impl ReadinessChecks {
     }
 }
 
-pub(super) fn send_digests<R: Rules>(
-    view: View<'_, R>,
+pub(super) fn send_digests(
+    view: View<'_>,
     cluster: &Cluster,
     digests: &FileDigests,
     out: &mut Outbox<Effect>,

@@ -14,7 +14,6 @@ use crate::local_groups::LocalGroups;
 use crate::local_groups::known_groups::groups_of;
 use crate::model::{Cluster, Group};
 use crate::outbox::Outbox;
-use crate::rules::Rules;
 use crate::types::id::ResourceId;
 use crate::types::time::{Span, Time};
 use std::collections::{BTreeMap, BTreeSet};
@@ -84,10 +83,10 @@ impl ReadinessChecks {
     }
 
     /// See [`crate::Node::readiness_due`].
-    pub(crate) fn readiness_due<R: Rules>(
+    pub(crate) fn readiness_due(
         &self,
-        view: View<'_, R>,
-        local: &LocalGroups<R>,
+        view: View<'_>,
+        local: &LocalGroups,
         now: Time,
         can_begin: impl Fn(&Subject) -> bool,
     ) -> Option<ReadinessOrder> {
@@ -125,10 +124,10 @@ impl ReadinessChecks {
         Some(order)
     }
 
-    pub(crate) fn on_input<R: Rules>(
+    pub(crate) fn on_input(
         &mut self,
-        view: View<'_, R>,
-        local: &LocalGroups<R>,
+        view: View<'_>,
+        local: &LocalGroups,
         input: ReadinessInput,
         out: &mut Outbox<Effect>,
     ) {
@@ -155,10 +154,10 @@ impl ReadinessChecks {
         }
     }
 
-    fn on_result<R: Rules>(
+    fn on_result(
         &mut self,
-        view: View<'_, R>,
-        local: &LocalGroups<R>,
+        view: View<'_>,
+        local: &LocalGroups,
         order: &ReadinessOrder,
         mut findings: Findings,
         out: &mut Outbox<Effect>,
@@ -204,7 +203,7 @@ impl ReadinessChecks {
 
     /// Follows the configuration and the grants, and reports the results that still count. It needs
     /// no deadline, because every heartbeat leads here.
-    pub(crate) fn review<R: Rules>(&mut self, view: View<'_, R>, out: &mut Outbox<Effect>) {
+    pub(crate) fn review(&mut self, view: View<'_>, out: &mut Outbox<Effect>) {
         if self.report.is_none() {
             return;
         }
@@ -306,7 +305,7 @@ fn announce_changes(before: &ReadinessReport, now: &ReadinessReport, out: &mut O
     }
 }
 
-fn subjects<R: Rules>(view: View<'_, R>, cluster: &Arc<Cluster>) -> Vec<Subject> {
+fn subjects(view: View<'_>, cluster: &Arc<Cluster>) -> Vec<Subject> {
     if cluster.node(&view.env.id).is_none() {
         return Vec::new();
     }

@@ -11,14 +11,13 @@ use crate::data::record::GrantState;
 use crate::local_groups::LocalGroups;
 use crate::model::{AgentClass, Cluster, Group, Resource, Service};
 use crate::outbox::Outbox;
-use crate::rules::Rules;
 use crate::types::id::{GroupId, ResourceId};
 
 /// The protocol version that knows [`ReadinessFault::DiskMounted`].
 const KNOWS_MOUNTED_DISKS: u8 = 6;
 
 /// Replaces a mounted disk by the nearest fault that the nodes of an older release understand.
-pub(super) fn adapt_to_older_nodes<R: Rules>(view: View<'_, R>, fault: &mut ReadinessFault) {
+pub(super) fn adapt_to_older_nodes(view: View<'_>, fault: &mut ReadinessFault) {
     if let ReadinessFault::DiskMounted { resource, writable, detail } = fault.clone()
         && !view.all_understand(KNOWS_MOUNTED_DISKS)
     {
@@ -30,9 +29,9 @@ pub(super) fn adapt_to_older_nodes<R: Rules>(view: View<'_, R>, fault: &mut Read
 }
 
 /// Has a second copy stopped if that is safe, and returns the fault to report.
-pub(super) fn on_found_running<R: Rules>(
-    view: View<'_, R>,
-    local: &LocalGroups<R>,
+pub(super) fn on_found_running(
+    view: View<'_>,
+    local: &LocalGroups,
     cluster: &Cluster,
     id: &GroupId,
     running: &[ResourceId],
@@ -58,9 +57,9 @@ pub(super) fn on_found_running<R: Rules>(
 }
 
 /// What this node runs or may run for the other groups, and for the services.
-fn rightful_resources<R: Rules>(
-    view: View<'_, R>,
-    local: &LocalGroups<R>,
+fn rightful_resources(
+    view: View<'_>,
+    local: &LocalGroups,
     cluster: &Cluster,
     except: &GroupId,
 ) -> Vec<Resource> {
@@ -78,7 +77,7 @@ fn rightful_resources<R: Rules>(
 
 /// Not in maintenance, not on outdated knowledge, and not if the group is on its way here: then
 /// this node adopts the copy.
-fn may_stop_copy<R: Rules>(view: View<'_, R>, cluster: &Cluster, group: &Group) -> bool {
+fn may_stop_copy(view: View<'_>, cluster: &Cluster, group: &Group) -> bool {
     let Some(record) = view.applied().map(|applied| &applied.record) else {
         return false;
     };

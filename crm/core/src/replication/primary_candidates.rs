@@ -11,7 +11,7 @@ use crate::data::packet::Eligibility;
 use crate::data::replication::{CopyReport, Data, Position, Server};
 use crate::data::replication::{Ledger, SyncState};
 use crate::model::{Service, SyncMode};
-use crate::rules::{Rule, Rules};
+use crate::rules::Rule;
 use crate::types::id::{NodeId, Stamp};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -55,7 +55,7 @@ impl Election {
 }
 
 impl Candidates<'_> {
-    pub(crate) fn elect<R: Rules>(&self) -> Election {
+    pub(crate) fn elect(&self) -> Election {
         let primary = &self.ledger.primary;
         let mut election = Election::default();
         if self.ledger.rollback.is_some() {
@@ -84,7 +84,7 @@ impl Candidates<'_> {
                 election.is_final = true;
             }
             Some(vacant) if self.all_have_reported(vacant) => {
-                self.compare::<R>(vacant, &mut election);
+                self.compare(vacant, &mut election);
                 election.is_final = true;
             }
             // The standbys cannot stream while the primary stops. That is nothing against them.
@@ -197,9 +197,9 @@ impl Candidates<'_> {
     }
 
     /// Of the nodes that may follow the old primary, those with the latest position are eligible.
-    fn compare<R: Rules>(&self, vacant: Stamp, election: &mut Election) {
+    fn compare(&self, vacant: Stamp, election: &mut Election) {
         let old = self.primary_copy().filter(|old| old.under >= vacant);
-        let judge = |(node, copy)| (node, self.may_succeed::<R>(node, copy, old));
+        let judge = |(node, copy)| (node, self.may_succeed(node, copy, old));
         let judged: Vec<_> = self.others().map(judge).collect();
         let usable = judged.iter().filter(|(node, _)| self.usable.contains(node));
         let latest = usable.filter_map(|(node, at)| Some((*at.as_ref().ok()?, *node))).max();
@@ -211,7 +211,7 @@ impl Candidates<'_> {
                 Some((best, other)) if is_scored && best > position => {
                     Err(format!("node {other} has a higher score"))
                 }
-                Some((latest, other)) if latest > position && R::holds(Rule::LatestIsPromoted) => {
+                Some((latest, other)) if latest > position && Rule::LatestIsPromoted.holds() => {
                     Err(format!("its log ends at {position}, and that of node {other} at {latest}"))
                 }
                 _ => Ok(()),
@@ -220,7 +220,7 @@ impl Candidates<'_> {
         }
     }
 
-    fn may_succeed<R: Rules>(
+    fn may_succeed(
         &self,
         node: &NodeId,
         copy: &CopyReport,
@@ -231,12 +231,12 @@ impl Candidates<'_> {
         let in_vain =
             old.is_some_and(|old| (old.server, old.data) == (Server::Stopped, Data::Standby));
         let goes_back = in_vain && self.ledger.former.as_ref() == Some(node);
-        let believed = copy.data == Data::Primary && !R::holds(Rule::OldPrimaryRejoins);
+        let believed = copy.data == Data::Primary && !Rule::OldPrimaryRejoins.holds();
         if (goes_back || believed) && self.ledger.defect(copy).is_none() {
             return Ok(Position(u64::MAX));
         }
         let position = self.promotable(node, copy)?;
-        let known = self.ledger.progress.as_ref().filter(|_| R::holds(Rule::StandbyIsIdentified));
+        let known = self.ledger.progress.as_ref().filter(|_| Rule::StandbyIsIdentified.holds());
         if let Some((known, log)) = known.zip(copy.log())
             && let Some(missing) = known.missing_on(node, log)
         {
@@ -250,10 +250,10 @@ impl Candidates<'_> {
                 && old.timeline == copy.timeline
                 && old.stopped_at.is_some_and(|last| copy.position > Some(last))
         });
-        if has_shutdown || !R::holds(Rule::InSyncIsRecorded) {
+        if has_shutdown || !Rule::InSyncIsRecorded.holds() {
             return Ok(position);
         }
-        if self.ledger.quorum.is_some() && R::holds(Rule::HoldersAreConsulted) {
+        if self.ledger.quorum.is_some() && Rule::HoldersAreConsulted.holds() {
             let is_final = |copy: &&CopyReport| Some(copy.under) >= self.ledger.vacant;
             let report = |holder: &NodeId| self.copies.get(holder).copied()?.filter(is_final);
             return self.ledger.consult_holders(node, report).map(|()| position);

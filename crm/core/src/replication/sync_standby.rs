@@ -11,7 +11,7 @@
 use crate::data::replication::{CopyReport, Stream};
 use crate::data::replication::{Ledger, Standby, SyncState};
 use crate::model::{Service, SyncMode};
-use crate::rules::{Rule, Rules};
+use crate::rules::Rule;
 use crate::types::id::{NodeId, Stamp};
 
 /// The coordinator's view of one standby.
@@ -60,14 +60,14 @@ pub(crate) fn note_interruptions<'a>(
 }
 
 /// A standby's entry in the record with the stamp `next`.
-pub(crate) fn settle<R: Rules>(
+pub(crate) fn settle(
     sync: SyncMode,
     known: Option<Standby>,
     evidence: Evidence<'_>,
     next: Stamp,
 ) -> Option<Standby> {
     let Evidence { stream, copy, away, replaced } = evidence;
-    let checks = R::holds(Rule::StandbyIsIdentified);
+    let checks = Rule::StandbyIsIdentified.holds();
     // That the standby does not stream refutes nothing: it is the first sign of the primary's death
     // too.
     let refuted = checks && (stream.duplicated || copy.is_some_and(|copy| copy.behind));
@@ -79,7 +79,7 @@ pub(crate) fn settle<R: Rules>(
     let Some(known) = known.filter(|known| (known.standing == SyncState::Near) == off) else {
         return anew(if off { SyncState::Near } else { SyncState::Joining }).filter(|_| follows);
     };
-    let caught_up = stream.caught_up == Some(known.since) || !R::holds(Rule::SyncAwaitsCatchUp);
+    let caught_up = stream.caught_up == Some(known.since) || !Rule::SyncAwaitsCatchUp.holds();
     match known.standing {
         SyncState::Near => {
             Some(known).filter(|_| stream.near != Some(false) && !stream.missing && !refuted)

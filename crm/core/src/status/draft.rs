@@ -3,7 +3,6 @@
 use crate::consensus::View;
 use crate::data::status::event::EventData;
 use crate::outbox::Outbox;
-use crate::rules::Rules;
 use crate::types::id::Digest;
 use std::hash::Hash;
 
@@ -21,12 +20,7 @@ impl Draft {
         self.differs
     }
 
-    pub(crate) fn on_draft<R: Rules>(
-        &mut self,
-        view: View<'_, R>,
-        digest: Option<Digest>,
-        out: &mut Outbox,
-    ) {
+    pub(crate) fn on_draft(&mut self, view: View<'_>, digest: Option<Digest>, out: &mut Outbox) {
         let differed = self.differs.is_some();
         *self = Draft { seen: digest, follows: false, differs: None };
         self.judge_draft(view);
@@ -36,7 +30,7 @@ impl Draft {
     }
 
     /// After the file or the configuration in force has changed.
-    pub(crate) fn judge_draft<R: Rules>(&mut self, view: View<'_, R>) {
+    pub(crate) fn judge_draft(&mut self, view: View<'_>) {
         let in_force = view.record().map(|record| record.config.file_digest());
         let (Some(seen), Some(in_force)) = (self.seen, in_force) else { return };
         if seen == in_force {

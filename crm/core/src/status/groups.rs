@@ -10,7 +10,6 @@ use crate::data::status::{GroupStatus, Reason, Reasons, Status, WithoutQuorum};
 use crate::local_groups::other_node;
 use crate::model::{Fencing, Group};
 use crate::placement::removed_resources::Leftovers;
-use crate::rules::Rules;
 use crate::types::id::{GroupId, NodeId, ResourceId};
 use crate::types::time::Time;
 use std::collections::{BTreeMap, BTreeSet};
@@ -26,7 +25,7 @@ pub(super) fn doubt_stopped_groups(status: &mut Status) {
     status.groups = groups;
 }
 
-impl<R: Rules> Snapshot<'_, R> {
+impl Snapshot<'_> {
     pub(super) fn group_statuses(&self, now: Time) -> Vec<GroupStatus> {
         let (Some(cluster), Some(record)) = (&self.view.env.config, self.view.record()) else {
             return Vec::new();

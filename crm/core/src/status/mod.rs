@@ -19,7 +19,6 @@ use crate::planning::Planner;
 use crate::planning::tie_wait::fencing_times;
 use crate::readiness::assess::node_findings;
 use crate::readiness::schedule::ReadinessChecks;
-use crate::rules::Rules;
 use crate::types::time::Time;
 use crate::watchdog::Watchdog;
 use crate::witness_store::client::StoreClient;
@@ -27,12 +26,12 @@ use draft::Draft;
 use service_roles::RoleChanges;
 
 /// The components that the status is read from.
-pub(crate) struct Snapshot<'a, R: Rules> {
-    pub(crate) view: View<'a, R>,
+pub(crate) struct Snapshot<'a> {
+    pub(crate) view: View<'a>,
     pub(crate) watchdog: &'a Watchdog,
     pub(crate) witness_store: &'a StoreClient,
     pub(crate) fences: &'a Fences,
-    pub(crate) local: &'a LocalGroups<R>,
+    pub(crate) local: &'a LocalGroups,
     pub(crate) readiness: &'a ReadinessChecks,
     pub(crate) planner: &'a Planner,
     pub(crate) maintenance: &'a MaintenanceTimer,
@@ -40,7 +39,7 @@ pub(crate) struct Snapshot<'a, R: Rules> {
     pub(crate) role_changes: &'a RoleChanges,
 }
 
-impl<R: Rules> Snapshot<'_, R> {
+impl Snapshot<'_> {
     /// See [`crate::Node::status`].
     pub(crate) fn status(&self, now: Time) -> Status {
         let now = now.max(self.view.env.now);

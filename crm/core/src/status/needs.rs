@@ -3,11 +3,10 @@
 use super::Snapshot;
 use crate::data::status::{NeedReport, NeedState, NeedStatus, Reason, RolloutStatus, UnmetNeed};
 use crate::model::Group;
-use crate::rules::Rules;
 use crate::types::id::{GroupId, NodeId};
 use std::collections::BTreeMap;
 
-impl<R: Rules> Snapshot<'_, R> {
+impl Snapshot<'_> {
     pub(super) fn check_statuses(&self) -> Vec<NeedStatus> {
         let checks = self.view.env.config.iter().flat_map(|cluster| &cluster.checks);
         checks.filter_map(|check| self.need_status(check.id.as_str())).collect()

@@ -4,12 +4,11 @@ use super::Snapshot;
 use crate::data::compat::status as compat;
 use crate::data::status::{NodeState, NodeStatus};
 use crate::model::{NodeSpec, WITNESS};
-use crate::rules::Rules;
 use crate::types::id::NodeId;
 use crate::types::time::Time;
 use std::collections::BTreeSet;
 
-impl<R: Rules> Snapshot<'_, R> {
+impl Snapshot<'_> {
     pub(super) fn node_statuses(&self, now: Time) -> Vec<NodeStatus> {
         let Some(cluster) = &self.view.env.config else { return Vec::new() };
         let record = self.view.record();

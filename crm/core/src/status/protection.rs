@@ -3,10 +3,9 @@
 use super::Snapshot;
 use crate::data::status::{NodeState, Protection, Status, Warning};
 use crate::model::Fencing;
-use crate::rules::Rules;
 use crate::types::time::whole;
 
-impl<R: Rules> Snapshot<'_, R> {
+impl Snapshot<'_> {
     pub(super) fn protection(&self) -> Option<Protection> {
         let cluster = self.view.env.config.as_ref()?;
         // The watchdog wait is a proof only with at least three voters (R13).

@@ -3,11 +3,10 @@
 use super::Snapshot;
 use crate::data::data_report::{DataFinding, DataReport, FindingLevel};
 use crate::model::Group;
-use crate::rules::Rules;
 use crate::types::id::NodeId;
 use std::collections::BTreeMap;
 
-impl<R: Rules> Snapshot<'_, R> {
+impl Snapshot<'_> {
     /// The settings are replaced by a finding for those that differ from the first node's.
     pub(super) fn data_status(&self, group: &Group) -> BTreeMap<NodeId, DataReport> {
         let nodes =

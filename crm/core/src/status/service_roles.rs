@@ -12,7 +12,6 @@ use crate::local_groups::node_checks::CHECK_ATTRIBUTE;
 use crate::model::Service;
 use crate::outbox::Outbox;
 use crate::placement::is_exclusive;
-use crate::rules::Rules;
 use crate::types::id::{GroupId, NodeId, ServiceId};
 use crate::types::time::Time;
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,9 +26,9 @@ pub(crate) struct RoleChanges {
 
 impl RoleChanges {
     /// Notes changes in the roles that a node reports.
-    pub(crate) fn note_roles<R: Rules>(
+    pub(crate) fn note_roles(
         &mut self,
-        view: View<'_, R>,
+        view: View<'_>,
         node: &NodeId,
         roles: &BTreeMap<ServiceId, RoleReport>,
         out: &mut Outbox,
@@ -49,7 +48,7 @@ impl RoleChanges {
     }
 
     /// The coordinator logs a dispute once. The status shows it for as long as it lasts.
-    fn report_disputes<R: Rules>(&mut self, view: View<'_, R>, out: &mut Outbox) {
+    fn report_disputes(&mut self, view: View<'_>, out: &mut Outbox) {
         let Some(cluster) = view.env.config.clone().filter(|_| view.coordinating().is_some())
         else {
             return;
@@ -72,9 +71,9 @@ impl RoleChanges {
 
     /// The answers of the reachable nodes. Only the coordinator gets those of the others; what a
     /// former one remembers is outdated.
-    fn answers<'a, R: Rules>(
+    fn answers<'a>(
         &'a self,
-        view: View<'a, R>,
+        view: View<'a>,
         service: &ServiceId,
     ) -> impl Iterator<Item = (&'a NodeId, &'a RoleReport, Time)> {
         let heard = move |node: &NodeId| {
@@ -89,7 +88,7 @@ impl RoleChanges {
     }
 
     /// Two nodes claim a role that only one may have.
-    fn dispute<R: Rules>(&self, view: View<'_, R>, service: &Service) -> Option<Warning> {
+    fn dispute(&self, view: View<'_>, service: &Service) -> Option<Warning> {
         let mut claims: BTreeMap<&str, Vec<NodeId>> = BTreeMap::new();
         for (node, report, _) in self.answers(view, &service.id) {
             if let Some(role) = report.role.as_deref().filter(|role| is_exclusive(role)) {
@@ -100,13 +99,13 @@ impl RoleChanges {
         Some(Warning::RoleDisputed { service: service.id.clone(), role: role.to_owned(), nodes })
     }
 
-    pub(super) fn disputes<R: Rules>(&self, view: View<'_, R>) -> Vec<Warning> {
+    pub(super) fn disputes(&self, view: View<'_>) -> Vec<Warning> {
         let services = view.env.config.iter().flat_map(|cluster| &cluster.services);
         services.filter_map(|service| self.dispute(view, service)).collect()
     }
 
     /// The observed services whose role some nodes still find by an earlier definition.
-    pub(super) fn rollouts<R: Rules>(&self, view: View<'_, R>) -> BTreeMap<GroupId, RolloutStatus> {
+    pub(super) fn rollouts(&self, view: View<'_>) -> BTreeMap<GroupId, RolloutStatus> {
         let mut rollouts: BTreeMap<GroupId, RolloutStatus> = BTreeMap::new();
         for service in view.env.config.iter().flat_map(|cluster| &cluster.services) {
             for (node, report, _) in self.answers(view, &service.id) {
@@ -122,20 +121,20 @@ impl RoleChanges {
         rollouts
     }
 
-    pub(super) fn service_statuses<R: Rules>(
+    pub(super) fn service_statuses(
         &self,
-        view: View<'_, R>,
-        local: &LocalGroups<R>,
+        view: View<'_>,
+        local: &LocalGroups,
         now: Time,
     ) -> Vec<ServiceStatus> {
         let services = view.env.config.iter().flat_map(|cluster| &cluster.services);
         services.map(|service| self.service_status(view, local, service, now)).collect()
     }
 
-    fn service_status<R: Rules>(
+    fn service_status(
         &self,
-        view: View<'_, R>,
-        local: &LocalGroups<R>,
+        view: View<'_>,
+        local: &LocalGroups,
         service: &Service,
         now: Time,
     ) -> ServiceStatus {
@@ -165,11 +164,7 @@ impl RoleChanges {
     }
 }
 
-fn managed_status<R: Rules>(
-    view: View<'_, R>,
-    local: &LocalGroups<R>,
-    service: &Service,
-) -> ManagedStatus {
+fn managed_status(view: View<'_>, local: &LocalGroups, service: &Service) -> ManagedStatus {
     let (max_lag, max_lag_age) = service.lag_limits();
     let copy = |node: &NodeId| Some((node.clone(), local.copy_on(view, service, node)?.clone()));
     let record = view.applied().map(|applied| &*applied.record).or(view.record());

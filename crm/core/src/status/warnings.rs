@@ -4,10 +4,9 @@ use super::Snapshot;
 use crate::data::packet::GroupPhase;
 use crate::data::status::{NodeState, Protection, Status, Warning};
 use crate::membership::peer::Peer;
-use crate::rules::Rules;
 use crate::types::id::NodeId;
 
-impl<R: Rules> Snapshot<'_, R> {
+impl Snapshot<'_> {
     pub(super) fn warnings(&self, status: &Status) -> Vec<Warning> {
         let mut warnings = Vec::from_iter(self.view.histories_diverged());
         warnings.extend(self.view.config_unreadable());
@@ -89,7 +88,7 @@ impl<R: Rules> Snapshot<'_, R> {
             return Vec::new();
         };
         let patience = self.view.env.timing.deadtime * 3;
-        let stays_behind = |peer: &&Peer<R>| {
+        let stays_behind = |peer: &&Peer| {
             let since = coordinator.elected.max(peer.alive_since).max(peer.run_since);
             let apart = peer
                 .heartbeat

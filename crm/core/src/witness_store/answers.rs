@@ -9,7 +9,6 @@ use crate::data::status::event::EventData;
 use crate::data::witness_store::{StoreAnswer, StoreFailure, StoreFault, StoreValue};
 use crate::env::Env;
 use crate::outbox::Outbox;
-use crate::rules::Rules;
 use crate::types::time::{Span, Time};
 use crate::watchdog::Watchdog;
 use std::sync::Arc;
@@ -89,9 +88,9 @@ impl StoreClient {
     }
 
     /// The store had this content at some moment after `sent`.
-    pub(crate) fn use_store_content<R: Rules>(
+    pub(crate) fn use_store_content(
         &mut self,
-        view: View<'_, R>,
+        view: View<'_>,
         watchdog: &Watchdog,
         sent: Time,
         out: &mut Outbox<Effect>,
@@ -117,9 +116,9 @@ impl StoreClient {
     }
 
     /// Notes what is left to do, now that the witness's replies have been counted.
-    pub(crate) fn finish_answer<R: Rules>(
+    pub(crate) fn finish_answer(
         &mut self,
-        view: View<'_, R>,
+        view: View<'_>,
         watchdog: &Watchdog,
         out: &mut Outbox<Effect>,
     ) {
@@ -137,9 +136,9 @@ impl StoreClient {
     }
 
     /// R1: notes whether a challenge is new, answered, or has stayed unanswered for long enough.
-    fn follow_challenge<R: Rules>(
+    fn follow_challenge(
         &mut self,
-        view: View<'_, R>,
+        view: View<'_>,
         watchdog: &Watchdog,
         value: &StoreValue,
         sent: Time,

@@ -11,7 +11,6 @@ use crate::data::witness_store::{
     STORE_REPORT_MINOR, StoreFailure, StoreFault, StoreReport, StoreValue, StoreWrite,
 };
 use crate::outbox::Outbox;
-use crate::rules::Rules;
 use crate::types::digest::digest;
 use crate::types::id::{Digest, NodeId};
 use crate::types::time::Time;
@@ -49,7 +48,7 @@ impl StoreClient {
     }
 
     /// Whether the store could give its vote to two nodes.
-    pub(crate) fn is_unsafe<R: Rules>(&self, view: View<'_, R>) -> bool {
+    pub(crate) fn is_unsafe(&self, view: View<'_>) -> bool {
         self.is_disqualified() || self.peer_with_another_copy(view).is_some()
     }
 
@@ -59,11 +58,7 @@ impl StoreClient {
     }
 
     /// A violation that one node has seen counts for all.
-    pub(super) fn adopt_disqualification<R: Rules>(
-        &mut self,
-        view: View<'_, R>,
-        out: &mut Outbox<Effect>,
-    ) {
+    pub(super) fn adopt_disqualification(&mut self, view: View<'_>, out: &mut Outbox<Effect>) {
         let found = reports(view)
             .find(|(_, it)| it.disqualified.is_some() && it.disqualified == self.location_digest());
         if let Some((node, _)) = found.filter(|_| !self.is_disqualified()) {
@@ -76,7 +71,7 @@ impl StoreClient {
         self.store.as_ref().map(|store| digest(store.location().as_bytes()))
     }
 
-    pub(super) fn peer_with_another_copy<R: Rules>(&self, view: View<'_, R>) -> Option<NodeId> {
+    pub(super) fn peer_with_another_copy(&self, view: View<'_>) -> Option<NodeId> {
         let checked = &self.cross_check.checked;
         let is_missed = |node: &&NodeId| matches!(checked.get(*node), Some((_, Finding::Missing)));
         reports(view).map(|(node, _)| node).find(is_missed).cloned()
@@ -84,7 +79,7 @@ impl StoreClient {
 
     /// The value, if this node is due to write it again. It leaves a value alone that a node relies
     /// on or competes for.
-    pub(super) fn value_to_rewrite<R: Rules>(&self, view: View<'_, R>) -> Option<&StoreValue> {
+    pub(super) fn value_to_rewrite(&self, view: View<'_>) -> Option<&StoreValue> {
         let value = self.value().filter(|it| it.holder.is_none() && !it.challenged)?;
         let is_due = view.env.now >= self.cross_check.write_at
             && view.env.config.as_ref().is_some_and(|it| it.is_voter(&view.env.id))
@@ -94,20 +89,20 @@ impl StoreClient {
         is_due.then_some(&**value)
     }
 
-    pub(super) fn is_cross_check_due<R: Rules>(&self, view: View<'_, R>) -> bool {
+    pub(super) fn is_cross_check_due(&self, view: View<'_>) -> bool {
         !self.unchecked_writes(view).is_empty()
             || self.value_to_rewrite(view).is_some()
             || leaving_nodes(view) != self.cross_check.answered_since_leave
     }
 
-    fn unchecked_writes<R: Rules>(&self, view: View<'_, R>) -> Vec<(NodeId, StoreWrite)> {
+    fn unchecked_writes(&self, view: View<'_>) -> Vec<(NodeId, StoreWrite)> {
         let writes = reports(view).filter_map(|(node, it)| Some((node.clone(), it.written?)));
         let checked = &self.cross_check.checked;
         writes.filter(|(node, write)| checked.get(node).is_none_or(|it| it.0 != *write)).collect()
     }
 
     /// A request is about to be sent.
-    pub(super) fn begin_cross_check<R: Rules>(&mut self, view: View<'_, R>) {
+    pub(super) fn begin_cross_check(&mut self, view: View<'_>) {
         self.cross_check.expected = self.unchecked_writes(view);
         self.cross_check.leaving = leaving_nodes(view);
     }
@@ -136,12 +131,12 @@ impl StoreClient {
 }
 
 /// The reports of the reachable peers.
-fn reports<'a, R: Rules>(view: View<'a, R>) -> impl Iterator<Item = (&'a NodeId, &'a StoreReport)> {
+fn reports<'a>(view: View<'a>) -> impl Iterator<Item = (&'a NodeId, &'a StoreReport)> {
     let alive = view.peers().iter().filter(|(_, peer)| peer.alive);
     alive
         .filter_map(|(node, peer)| Some((node, peer.heartbeat.as_ref()?.witness_store.as_deref()?)))
 }
 
-fn leaving_nodes<R: Rules>(view: View<'_, R>) -> BTreeSet<NodeId> {
+fn leaving_nodes(view: View<'_>) -> BTreeSet<NodeId> {
     view.record().iter().flat_map(|record| &record.intents.leaving).cloned().collect()
 }

@@ -9,7 +9,7 @@ use crate::data::packet::Message;
 use crate::data::record::Record;
 use crate::data::witness_store::StoreValue;
 use crate::model::WITNESS;
-use crate::rules::{Rule, Rules};
+use crate::rules::Rule;
 use crate::types::id::{NodeId, StoreId};
 use crate::types::time::{Span, Time};
 use crate::watchdog::Watchdog;
@@ -25,7 +25,7 @@ pub(super) struct Step {
 
 impl StoreClient {
     /// What this node needs the store for now, and when time alone may change that.
-    pub(super) fn demand<R: Rules>(&mut self, view: View<'_, R>) -> (Option<Demand>, Option<Time>) {
+    pub(super) fn demand(&mut self, view: View<'_>) -> (Option<Demand>, Option<Time>) {
         let (now, timing, stamp) = (view.env.now, view.env.timing, view.durable().stamp);
         let asked = match view.coordinating() {
             Some(coordinator) => coordinator.proposal.as_ref().map(|it| Demand::Accept(it.stamp)),
@@ -66,21 +66,13 @@ impl StoreClient {
     }
 
     /// The same, if that answer arrived within `span`.
-    pub(crate) fn store_confirmed_within<R: Rules>(
-        &self,
-        view: View<'_, R>,
-        span: Span,
-    ) -> Option<NodeId> {
+    pub(crate) fn store_confirmed_within(&self, view: View<'_>, span: Span) -> Option<NodeId> {
         let (at, _) = self.answered?;
         view.confirming_store().filter(|_| view.env.now.since(at) <= span)
     }
 
     /// R18: the identity that the coordinator may add to the voters of `next`.
-    pub(crate) fn store_to_admit<R: Rules>(
-        &self,
-        view: View<'_, R>,
-        next: &Record,
-    ) -> Option<StoreId> {
+    pub(crate) fn store_to_admit(&self, view: View<'_>, next: &Record) -> Option<StoreId> {
         let ready =
             may_admit_a_store(next) && view.confirming_store().is_some() && !self.is_unsafe(view);
         self.identity().filter(|_| ready)
@@ -93,9 +85,9 @@ impl StoreClient {
 
     /// R1: how long this node's challenge of the value must stay unanswered before it takes the
     /// vote. `None` if it needs no challenge.
-    pub(super) fn challenge_wait<R: Rules>(
+    pub(super) fn challenge_wait(
         &self,
-        view: View<'_, R>,
+        view: View<'_>,
         watchdog: &Watchdog,
         value: &StoreValue,
     ) -> Option<Span> {
@@ -118,9 +110,9 @@ impl StoreClient {
 
     /// Applies this node's demand to the value. A coordinator without a demand brings the record up
     /// to date, and removes the holder.
-    pub(super) fn step<R: Rules>(
+    pub(super) fn step(
         &self,
-        view: View<'_, R>,
+        view: View<'_>,
         watchdog: &Watchdog,
         value: &StoreValue,
         demand: Option<Demand>,
@@ -139,7 +131,7 @@ impl StoreClient {
         };
 
         if let Some(message) = message {
-            let reaction = react::<R>(&value.stored, &view.env.id, message);
+            let reaction = react(&value.stored, &view.env.id, message);
             (next.stored, step.replies) = (reaction.stored, reaction.replies);
             step.diverged = reaction.diverged;
         }
@@ -165,7 +157,7 @@ impl StoreClient {
         if !same || self.reseal {
             next.stored.writes += 1;
             step.write = Some(next);
-            if !same && R::holds(Rule::StoreWriteIsConfirmed) {
+            if !same && Rule::StoreWriteIsConfirmed.holds() {
                 step.replies.clear();
             }
         }
@@ -175,7 +167,7 @@ impl StoreClient {
 
 /// A change of the voters may make the lease depend on the witness at once. So the witness has to
 /// confirm the epoch before it is admitted, and before a node loses its vote.
-fn voters_await_the_store<R: Rules>(view: View<'_, R>) -> bool {
+fn voters_await_the_store(view: View<'_>) -> bool {
     let (Some(record), Some(cluster)) = (view.record(), &view.env.config) else { return false };
     let drops = record.voters.keys().any(|voter| !cluster.is_voter(voter));
     (drops || may_admit_a_store(record))
@@ -184,7 +176,7 @@ fn voters_await_the_store<R: Rules>(view: View<'_, R>) -> bool {
 }
 
 /// R8: the coordinator's newest record, once it is on its own disk.
-fn durable_proposal<R: Rules>(view: View<'_, R>) -> Option<Message> {
+fn durable_proposal(view: View<'_>) -> Option<Message> {
     let epoch = view.coordinating()?.epoch;
     let record = view.record().filter(|record| record.stamp == view.durable().stamp)?;
     Some(Message::Propose { epoch, record: Box::new(record.clone()) })

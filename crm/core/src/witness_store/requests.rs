@@ -10,7 +10,7 @@ use crate::data::witness_store::{StoreAction, StoreFailure, StoreFault, StoreReq
 use crate::env::Env;
 use crate::model::Cluster;
 use crate::outbox::Outbox;
-use crate::rules::{Rule, Rules};
+use crate::rules::Rule;
 use crate::types::digest::digest;
 use crate::types::id::{Epoch, StoreId};
 use crate::types::time::{Span, Time};
@@ -24,9 +24,9 @@ const VERIFY_INTERVAL: Span = Span::secs(600);
 
 impl StoreClient {
     /// Takes the store from the newest configuration.
-    pub(crate) fn configure<R: Rules>(
+    pub(crate) fn configure(
         &mut self,
-        view: View<'_, R>,
+        view: View<'_>,
         cluster: &Cluster,
         is_first: bool,
         out: &mut Outbox<Effect>,
@@ -48,9 +48,9 @@ impl StoreClient {
 
     /// Makes the request that is due. Probes have no deadline of their own, because a pass runs at
     /// every heartbeat.
-    pub(crate) fn request_if_due<R: Rules>(
+    pub(crate) fn request_if_due(
         &mut self,
-        view: View<'_, R>,
+        view: View<'_>,
         watchdog: &Watchdog,
         out: &mut Outbox<Effect>,
     ) {
@@ -103,11 +103,7 @@ impl StoreClient {
     }
 
     /// When the next request is due.
-    fn store_request_at<R: Rules>(
-        &self,
-        view: View<'_, R>,
-        demand: Option<Demand>,
-    ) -> Option<Time> {
+    fn store_request_at(&self, view: View<'_>, demand: Option<Demand>) -> Option<Time> {
         self.store.as_ref()?;
         // A record that is still being written here is sent when that is done.
         let is_writing = view.stamp() != view.durable().stamp;
@@ -124,7 +120,7 @@ impl StoreClient {
 
     /// Whether a probe is due early: this node has just been elected, the record names a voter that
     /// it has not looked for, or it can remove a holder that would delay the next election.
-    fn has_news_for_the_store<R: Rules>(&self, view: View<'_, R>) -> bool {
+    fn has_news_for_the_store(&self, view: View<'_>) -> bool {
         let voter = view.voting_identity();
         let is_held = view.coordinating().zip(self.value()).is_some_and(|(coordinator, value)| {
             value.holder.is_some()
@@ -138,9 +134,9 @@ impl StoreClient {
     }
 
     /// The value that is to replace the one that this node last saw.
-    pub(super) fn value_to_write<R: Rules>(
+    pub(super) fn value_to_write(
         &self,
-        view: View<'_, R>,
+        view: View<'_>,
         watchdog: &Watchdog,
         demand: Option<Demand>,
     ) -> Option<StoreValue> {
@@ -166,9 +162,9 @@ impl StoreClient {
         })
     }
 
-    fn make_request<R: Rules>(
+    fn make_request(
         &mut self,
-        view: View<'_, R>,
+        view: View<'_>,
         watchdog: &Watchdog,
         demand: Option<Demand>,
         out: &mut Outbox<Effect>,
@@ -176,7 +172,7 @@ impl StoreClient {
         let Some(store) = self.store.clone() else { return };
         let (now, lease) = (view.env.now, view.env.timing.lease);
 
-        let verify = R::holds(Rule::StoreComparesAndSwaps)
+        let verify = Rule::StoreComparesAndSwaps.holds()
             && self
                 .verified_at
                 .is_none_or(|verified| demand.is_none() && now.since(verified) >= VERIFY_INTERVAL);
@@ -214,6 +210,6 @@ impl StoreClient {
 }
 
 /// The epoch that this node leads, once its first record is committed.
-fn epoch_in_office<R: Rules>(view: View<'_, R>) -> Option<Epoch> {
+fn epoch_in_office(view: View<'_>) -> Option<Epoch> {
     view.coordinating().and_then(|it| it.committed).map(|stamp| stamp.epoch)
 }

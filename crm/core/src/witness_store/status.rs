@@ -4,7 +4,6 @@ use super::client::{Content, StoreClient};
 use crate::consensus::View;
 use crate::data::status::{LinkStatus, NodeState, NodeStatus, Warning};
 use crate::data::witness_store::{StoreFault, StoreValue};
-use crate::rules::Rules;
 use crate::types::id::NodeId;
 use crate::types::time::{Span, Time};
 use crate::watchdog::Watchdog;
@@ -16,9 +15,9 @@ impl StoreClient {
     }
 
     /// The store appears like a witness process with one link. `status` is its entry as a peer.
-    pub(crate) fn status<R: Rules>(
+    pub(crate) fn status(
         &self,
-        view: View<'_, R>,
+        view: View<'_>,
         status: NodeStatus,
         now: Time,
     ) -> Option<NodeStatus> {
@@ -54,26 +53,21 @@ impl StoreClient {
         })
     }
 
-    fn awaits_the_vote<R: Rules>(
-        &self,
-        view: View<'_, R>,
-        watchdog: &Watchdog,
-        value: &StoreValue,
-    ) -> bool {
+    fn awaits_the_vote(&self, view: View<'_>, watchdog: &Watchdog, value: &StoreValue) -> bool {
         view.coordinator().is_none()
             && !view.nodes_are_a_quorum()
             && self.challenge_wait(view, watchdog, value).is_some()
     }
 
-    fn has_lost_its_voter<R: Rules>(&self, view: View<'_, R>) -> bool {
+    fn has_lost_its_voter(&self, view: View<'_>) -> bool {
         view.voting_identity().is_some_and(|voter| self.store_has_lost(voter))
     }
 
     /// Why this node, or another one, could not count on the store's vote. That stops nothing while
     /// the nodes are a quorum.
-    pub(crate) fn warnings<R: Rules>(
+    pub(crate) fn warnings(
         &self,
-        view: View<'_, R>,
+        view: View<'_>,
         watchdog: &Watchdog,
         witness: Option<&NodeStatus>,
     ) -> Vec<Warning> {

@@ -7,7 +7,6 @@ use crate::env::Env;
 use crate::membership::Membership;
 use crate::model::WITNESS;
 use crate::outbox::{Item, Outbox};
-use crate::rules::Rules;
 use crate::types::id::{Incarnation, NodeId, WriteId};
 use crate::types::time::Time;
 
@@ -22,10 +21,10 @@ pub(super) struct Reaction {
 
 /// Starts a witness from `stored`, and gives it one message. Its clock stands at zero, and it reads
 /// no configuration.
-pub(super) fn react<R: Rules>(stored: &Stored, from: &NodeId, message: Message) -> Reaction {
+pub(super) fn react(stored: &Stored, from: &NodeId, message: Message) -> Reaction {
     let env =
         &Env::new(Time(0), NodeId::new(WITNESS), Incarnation::default(), |_| Err(String::new()));
-    let members = &Membership::<R>::new(env.now, false);
+    let members = &Membership::new(env.now, false);
     let (mut witness, mut out) = (Consensus::new(stored.clone(), 0), Outbox::new());
     let all_writes = WriteId(u64::MAX);
     witness.load(env, members, &mut out);

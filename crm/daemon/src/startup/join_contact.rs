@@ -137,7 +137,7 @@ pub fn probe_contact(
 /// The packet that a daemon without cluster state sends, and its protocol minor version.
 fn join_request(me: &NodeId, incarnation: Incarnation) -> Option<(Packet, u8)> {
     let now = clock::now();
-    let mut node = Node::<crm_core::rules::Sound>::new(
+    let mut node = Node::new(
         now,
         Start {
             id: me.clone(),

@@ -1,10 +1,9 @@
 //! `crm-search`: tries every placement of a few faults in small clusters, and reports what broke.
 
 use clap::Parser;
-use crm_core::rules::Sound;
+use crm_core::rules;
 use crm_sim::assumptions::Assumption;
 use crm_sim::broken_rules::Broken;
-use crm_sim::mutant::{self, Mutant};
 use crm_sim::search::layouts::{self, SEARCHED};
 use crm_sim::search::{Bounds, Cost, Found, Menu, Path, WORKLOADS, Workload, explore, replay};
 use crm_sim::trace::Trace;
@@ -120,9 +119,9 @@ fn work(arguments: &Arguments) -> Result<bool, String> {
                     if done.has(&name) {
                         continue;
                     }
-                    let search = || one(job, bounds, arguments, broken.is_some());
+                    let search = || search(job, bounds, arguments);
                     let outcome = match broken {
-                        Some(broken) => mutant::without(broken.rules, search),
+                        Some(broken) => rules::without(broken.rules, search),
                         None => search(),
                     };
                     match outcome {
@@ -157,31 +156,18 @@ fn title((layout, workload): &Job, arguments: &Arguments) -> String {
     format!("{:<22} {:<16} {} {menu:<5} {without}", layout.name, workload.name(), arguments.twists)
 }
 
-fn one(
-    job: &Job,
-    bounds: Bounds,
-    arguments: &Arguments,
-    broken: bool,
-) -> Result<(String, String, bool), String> {
-    if broken {
-        search::<Mutant>(job, bounds, arguments)
-    } else {
-        search::<Sound>(job, bounds, arguments)
-    }
-}
-
-fn search<R: crm_core::rules::Rules>(
+fn search(
     (layout, workload): &Job,
     bounds: Bounds,
     arguments: &Arguments,
 ) -> Result<(String, String, bool), String> {
     let began = Instant::now();
-    let (found, broken) = explore(workload.begin::<R>(*layout, Trace::silent())?, bounds);
+    let (found, broken) = explore(workload.begin(*layout, Trace::silent())?, bounds);
     let line = figures(&found, began.elapsed());
     let mut text = if arguments.costs { costs(&found) } else { String::new() };
     let Some((path, violation)) = broken else { return Ok((line, text, true)) };
     text += &format!("  VIOLATION {}: {}\n", violation.invariant, violation.detail);
-    let mut world = workload.begin::<R>(*layout, Trace::whole())?;
+    let mut world = workload.begin(*layout, Trace::whole())?;
     let before = world.trace.lines().len();
     let again = replay(&mut world, &path);
     text.push_str(&told(&path));

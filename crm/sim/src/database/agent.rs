@@ -6,9 +6,8 @@ use crate::queue::Seat;
 use crate::world::World;
 use crm_core::data::operation::{Action, OpOutcome, OpResult, RoleOrder};
 use crm_core::data::replication::{Data, PRIMARY, Position, STANDBY};
-use crm_core::rules::Rules;
 
-impl<R: Rules> World<R> {
+impl World {
     /// A call for a managed service ends: this decides its effect and its answer.
     pub(crate) fn database_call_ends(&mut self, seat: Seat, child: &Child, result: &mut OpResult) {
         let number = self.databases.iter().position(|database| database.key == child.key);

@@ -16,7 +16,6 @@ use crm_core::Input;
 use crm_core::data::command::{Command, ServiceStep};
 use crm_core::data::replication::Data;
 use crm_core::model::{SERVER, Service};
-use crm_core::rules::Rules;
 use crm_core::types::id::{RequestId, Stamp};
 use std::collections::BTreeMap;
 
@@ -123,7 +122,7 @@ impl Database {
     }
 }
 
-impl<R: Rules> World<R> {
+impl World {
     /// The first node of each service has the data, and the others have empty directories.
     pub(crate) fn install_databases(&mut self) {
         for service in self.cluster.clone().managed() {

@@ -5,9 +5,8 @@ use crate::queue::Seat;
 use crate::world::World;
 use crm_core::data::replication::{PRIMARY, STANDBY, SyncState};
 use crm_core::model::{Follow, SyncMode};
-use crm_core::rules::Rules;
 
-impl<R: Rules> World<R> {
+impl World {
     /// After every event.
     pub(crate) fn check_databases(&mut self) {
         self.notice_dead_servers();

@@ -11,7 +11,7 @@ use crate::world::World;
 use crm_core::data::command::ServiceStep;
 use crm_core::data::operation::Action;
 use crm_core::data::replication::{Data, Ledger};
-use crm_core::rules::{Rule, Rules};
+use crm_core::rules::Rule;
 
 /// Adds restores and clones to the plan of a layout with a managed database.
 pub(crate) fn draw(random: &mut Random, plan: &mut Plan) {
@@ -30,7 +30,7 @@ pub(crate) fn draw(random: &mut Random, plan: &mut Plan) {
     }
 }
 
-impl<R: Rules> World<R> {
+impl World {
     fn committed_ledger(&self, database: &Database) -> Option<Ledger> {
         self.newest_committed()?.1.ledgers.get(&database.service.id).cloned()
     }
@@ -68,7 +68,7 @@ impl<R: Rules> World<R> {
         let (&seat, copy) = database.copies.iter_mut().find(|(_, copy)| copy.streams)?;
         let name = self.machines[seat].id.to_string();
         // A standby that has not restarted since an upgrade is not protected yet.
-        if copy.name == name && R::holds(Rule::StandbyIsIdentified) {
+        if copy.name == name && Rule::StandbyIsIdentified.holds() {
             return None;
         }
         database.clone = Some(super::ClonedStandby { of: seat, follows: copy.follows?, name });

@@ -4,12 +4,11 @@
 use super::driver::{Driver, FOR_LONG, committed, leader, on_disk};
 use crate::clock::{MILLI, SECOND};
 use crate::faults::{Kind, Wish};
-use crm_core::rules::Rules;
 
 /// While a record is under way, slow disks keeping it from being committed, the owner of a group is
 /// proved dead and back at once. It persists that record, and its lease is renewed. The record is
 /// committed, and the next one gives the group away: the coordinator's own disk takes a while.
-pub(super) fn back_too_soon<R: Rules>(driver: &mut Driver<R>) -> Option<()> {
+pub(super) fn back_too_soon(driver: &mut Driver) -> Option<()> {
     driver.settles()?;
     let coordinator = leader(&driver.world)?;
     let others = driver.others(&[coordinator]);
@@ -40,7 +39,7 @@ pub(super) fn back_too_soon<R: Rules>(driver: &mut Driver<R>) -> Option<()> {
 /// The owner of a group is cut off together with the coordinator. The others elect one of their own,
 /// which has the owner proved dead and gives the group away. The owner is back at once, beside the
 /// old coordinator, whose lease still holds.
-pub(super) fn back_beside_the_deposed<R: Rules>(driver: &mut Driver<R>) -> Option<()> {
+pub(super) fn back_beside_the_deposed(driver: &mut Driver) -> Option<()> {
     driver.settles()?;
     let deposed = leader(&driver.world)?;
     let others = driver.others(&[deposed]);

@@ -6,12 +6,11 @@ use crate::clock::{MILLI, SECOND};
 use crate::faults::Kind;
 use crate::queue::Seat;
 use crm_core::data::command::{Command, Outcome};
-use crm_core::rules::Rules;
 
 /// The owner writes alone, so the other copy is banned; then that is whole again, and its handler
 /// says so. Before its report arrives the owner writes alone once more, under a new ban. The report
 /// is late, and the owner dies.
-pub(super) fn late_lift<R: Rules>(driver: &mut Driver<R>) -> Option<()> {
+pub(super) fn late_lift(driver: &mut Driver) -> Option<()> {
     driver.settles()?;
     let owner = owner(&driver.world, 0)?;
     let other = *driver.others(&[owner]).first()?;
@@ -30,7 +29,7 @@ pub(super) fn late_lift<R: Rules>(driver: &mut Driver<R>) -> Option<()> {
     driver.waits(40 * SECOND)
 }
 
-impl<R: Rules> Driver<R> {
+impl Driver {
     /// The owner of the first group is told that another copy lacks its writes from now on: the ban's words.
     fn bans(&mut self, owner: Seat, other: Seat) -> Option<String> {
         let group = self.world.cluster.groups.first()?.id.clone();

@@ -6,7 +6,6 @@ use super::{
     watchdog_feeding,
 };
 use super::{last_survivors, optional_moves, other_copies, survivor, two_sides, witness_store};
-use crm_core::rules::Rules;
 
 /// A directed plan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -146,7 +145,7 @@ impl Course {
     }
 
     /// `None` where something that it waits for does not come.
-    pub(super) fn drive<R: Rules>(self, driver: &mut Driver<R>) -> Option<()> {
+    pub(super) fn drive(self, driver: &mut Driver) -> Option<()> {
         match self {
             Course::SameVersion => forks::same_version(driver),
             Course::OldProof => proofs::old_proof(driver),

@@ -4,11 +4,10 @@ use super::driver::{Driver, FOR_LONG, owner};
 use crate::clock::SECOND;
 use crate::faults::Kind;
 use crate::network::Path;
-use crm_core::rules::Rules;
 
 /// A clone of the node that runs a group boots. Later the daemon of another node restarts, and
 /// meets both instances anew.
-pub(super) fn clone_boots<R: Rules>(driver: &mut Driver<R>) -> Option<()> {
+pub(super) fn clone_boots(driver: &mut Driver) -> Option<()> {
     driver.settles()?;
     let original = owner(&driver.world, 0)?;
     driver.strikes(Kind::Clone { seat: original }, FOR_LONG);
@@ -21,7 +20,7 @@ pub(super) fn clone_boots<R: Rules>(driver: &mut Driver<R>) -> Option<()> {
 }
 
 /// The node that runs no group stops receiving. The other one must stay on.
-pub(super) fn standby_receives_nothing<R: Rules>(driver: &mut Driver<R>) -> Option<()> {
+pub(super) fn standby_receives_nothing(driver: &mut Driver) -> Option<()> {
     driver.settles()?;
     let serving = owner(&driver.world, 0)?;
     for group in 1..driver.world.cluster.groups.len() {

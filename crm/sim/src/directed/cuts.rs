@@ -12,7 +12,6 @@ use crate::queue::Seat;
 use crate::random::Random;
 use crate::trace::Trace;
 use crate::world::World;
-use crm_core::rules::Rules;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
@@ -60,8 +59,7 @@ impl Cuts {
     ///
     /// # Errors
     /// A layout that cannot be parsed.
-    #[inline(never)]
-    pub fn run<R: Rules>(&self, beginning: u64) -> Result<Tally, String> {
+    pub fn run(&self, beginning: u64) -> Result<Tally, String> {
         let plan = Plan {
             seed: beginning,
             layout: Course::Cut.layout()?,
@@ -74,7 +72,7 @@ impl Cuts {
             breaks: None,
         };
         let dice = Random::new(beginning).fork("cuts");
-        let mut driver = Driver { world: World::<R>::new(plan, Trace::silent())?, dice };
+        let mut driver = Driver { world: World::new(plan, Trace::silent())?, dice };
         let mut tally = Tally::default();
         if prepare(&mut driver, self.pace).is_none() {
             let wait = driver.world.newest_committed().map(|(_, record)| record.tie_wait);
@@ -152,7 +150,7 @@ impl fmt::Display for Tally {
 }
 
 /// The directed plan: one beginning, one cut.
-pub(super) fn cut<R: Rules>(driver: &mut Driver<R>) -> Option<()> {
+pub(super) fn cut(driver: &mut Driver) -> Option<()> {
     prepare(driver, PACE)?;
     let decided = strikes(driver);
     if ended(&driver.world).len() > 1 && driver.world.ghost.violation.is_none() {
@@ -163,7 +161,7 @@ pub(super) fn cut<R: Rules>(driver: &mut Driver<R>) -> Option<()> {
 }
 
 /// Everything runs somewhere, and the record says how long the devices take.
-fn prepare<R: Rules>(driver: &mut Driver<R>, (least, most): (u64, u64)) -> Option<()> {
+fn prepare(driver: &mut Driver, (least, most): (u64, u64)) -> Option<()> {
     for machine in &mut driver.world.machines {
         // Beside the first release nothing is measured.
         (machine.former, machine.was_former) = (false, false);
@@ -184,7 +182,7 @@ fn prepare<R: Rules>(driver: &mut Driver<R>, (least, most): (u64, u64)) -> Optio
 }
 
 /// Cuts at any moment, often one way first, and goes on until that is decided.
-fn strikes<R: Rules>(driver: &mut Driver<R>) -> Option<()> {
+fn strikes(driver: &mut Driver) -> Option<()> {
     let at = driver.world.now + driver.dice.below(500 * MILLI);
     driver.world.run_until(at).is_none().then_some(())?;
     let from = driver.dice.index(2);
@@ -199,13 +197,13 @@ fn strikes<R: Rules>(driver: &mut Driver<R>) -> Option<()> {
 }
 
 /// Machines that were on when a device switched them off.
-fn ended<R: Rules>(world: &World<R>) -> BTreeSet<Seat> {
+fn ended(world: &World) -> BTreeSet<Seat> {
     let requests = world.devices.requests.values();
     requests.filter(|request| request.ended).map(|request| request.target).collect()
 }
 
 /// Both are off; or one is, the other runs everything, and no device has anything left to do.
-fn is_decided<R: Rules>(world: &World<R>) -> bool {
+fn is_decided(world: &World) -> bool {
     let ended = ended(world);
     let Some(dead) = ended.first() else { return false };
     let waits = world.devices.requests.values().any(|request| {

@@ -7,19 +7,18 @@ use crate::queue::{Happening, Seat};
 use crate::random::Random;
 use crate::world::World;
 use crm_core::data::command::Outcome;
-use crm_core::rules::Rules;
 use crm_core::types::id::Stamp;
 
 /// A world, and the dice of the plan that directs it. Waits give `None` when what they wait for
 /// does not come, or a promise is broken: the course ends there.
-pub(super) struct Driver<R: Rules> {
-    pub(super) world: World<R>,
+pub(super) struct Driver {
+    pub(super) world: World,
     pub(super) dice: Random,
 }
 
-impl<R: Rules> Driver<R> {
+impl Driver {
     /// Goes on until `what` holds.
-    pub(super) fn until(&mut self, within: Micros, what: impl Fn(&World<R>) -> bool) -> Option<()> {
+    pub(super) fn until(&mut self, within: Micros, what: impl Fn(&World) -> bool) -> Option<()> {
         let end = self.world.now + within;
         while !what(&self.world) {
             if self.world.queue.next_at().is_none_or(|at| at > end) || !self.world.step() {
@@ -124,38 +123,38 @@ impl<R: Rules> Driver<R> {
 }
 
 /// The node that wrote the first record of the newest epoch.
-pub(super) fn leader<R: Rules>(world: &World<R>) -> Option<Seat> {
+pub(super) fn leader(world: &World) -> Option<Seat> {
     world.ghost.coordinators.last_key_value().map(|(_, (seat, _))| *seat)
 }
 
-pub(super) fn committed<R: Rules>(world: &World<R>) -> Stamp {
+pub(super) fn committed(world: &World) -> Stamp {
     world.newest_committed().map(|(stamp, _)| stamp).unwrap_or_default()
 }
 
 /// The newest record on a machine's disk.
-pub(super) fn on_disk<R: Rules>(world: &World<R>, seat: Seat) -> Stamp {
+pub(super) fn on_disk(world: &World, seat: Seat) -> Stamp {
     world.machines[seat].disk.durable().stamp()
 }
 
 /// To whom the newest committed record grants a group.
-pub(super) fn owner<R: Rules>(world: &World<R>, group: usize) -> Option<Seat> {
+pub(super) fn owner(world: &World, group: usize) -> Option<Seat> {
     let (_, record) = world.newest_committed()?;
     let group = &world.cluster.groups.get(group)?.id;
     world.seat_of(record.owner(group)?)
 }
 
 /// Whether anything of a group runs here, or may come to run.
-pub(super) fn holds<R: Rules>(world: &World<R>, seat: Seat, group: usize) -> bool {
+pub(super) fn holds(world: &World, seat: Seat, group: usize) -> bool {
     world.cluster.groups.get(group).is_some_and(|g| world.machines[seat].agents.holds_group(&g.id))
 }
 
 /// Whether all of a group runs here.
-pub(super) fn runs<R: Rules>(world: &World<R>, seat: Seat, group: usize) -> bool {
+pub(super) fn runs(world: &World, seat: Seat, group: usize) -> bool {
     world.cluster.groups.get(group).is_some_and(|g| world.runs_whole(seat, g))
 }
 
 /// Everything runs, every machine has the newest record, and no call or write is open.
-fn at_rest<R: Rules>(world: &World<R>) -> bool {
+fn at_rest(world: &World) -> bool {
     let newest = committed(world);
     let still = world.machines.iter().enumerate().all(|(seat, machine)| {
         machine.powered

@@ -3,12 +3,11 @@
 use super::driver::{Driver, FOR_LONG, committed, leader, on_disk};
 use crate::clock::{MILLI, SECOND};
 use crate::faults::{Kind, Wish};
-use crm_core::rules::Rules;
 
 /// H1: a version alone does not order records. The coordinator is cut off and writes one more record, on its own disk only. Another is elected
 /// and writes its first record, of the same version, to a majority, but does not hear so. The first
 /// one is back, stands, and is shown that record. Then the second hears that its own was accepted.
-pub(super) fn same_version<R: Rules>(driver: &mut Driver<R>) -> Option<()> {
+pub(super) fn same_version(driver: &mut Driver) -> Option<()> {
     driver.settles()?;
     let first = leader(&driver.world)?;
     let others = driver.others(&[first]);
@@ -33,7 +32,7 @@ pub(super) fn same_version<R: Rules>(driver: &mut Driver<R>) -> Option<()> {
 
 /// H4: two and two of four do not hear one another for longer than T_out. Neither half may go on:
 /// that a silent node has stopped does not say that it does not elect itself.
-pub(super) fn halves<R: Rules>(driver: &mut Driver<R>) -> Option<()> {
+pub(super) fn halves(driver: &mut Driver) -> Option<()> {
     driver.settles()?;
     let first = leader(&driver.world)?;
     let others = driver.others(&[first]);

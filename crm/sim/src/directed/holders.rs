@@ -4,14 +4,13 @@ use super::driver::{Driver, FOR_LONG, owner};
 use crate::clock::{MILLI, SECOND};
 use crate::faults::Kind;
 use crate::network::Path;
-use crm_core::rules::Rules;
 
 /// The database is the third group, and its server the third resource.
 const DATABASE: usize = 2;
 
 /// One standby loses its replication link, so the other one acknowledges commits alone. Then that
 /// one loses power, and the primary's server dies.
-pub(super) fn only_holder_dies<R: Rules>(driver: &mut Driver<R>) -> Option<()> {
+pub(super) fn only_holder_dies(driver: &mut Driver) -> Option<()> {
     driver.settles()?;
     let primary = owner(&driver.world, DATABASE)?;
     let holder = driver.one_of(&driver.others(&[primary]))?;

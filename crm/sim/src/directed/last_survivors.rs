@@ -11,10 +11,9 @@ use crate::world::World;
 use crm_api::{DownSince, ProblemInput, problems};
 use crm_core::data::command::Command;
 use crm_core::data::status::{Status, Warning};
-use crm_core::rules::Rules;
 use crm_core::types::id::{Epoch, NodeId};
 
-pub(super) fn follow_advice<R: Rules>(driver: &mut Driver<R>) -> Option<()> {
+pub(super) fn follow_advice(driver: &mut Driver) -> Option<()> {
     driver.settles()?;
     let nodes = Vec::from_iter(0..driver.world.plan.layout.nodes.len());
     let survivor = driver.one_of(&nodes)?;
@@ -48,7 +47,7 @@ pub(super) fn follow_advice<R: Rules>(driver: &mut Driver<R>) -> Option<()> {
 }
 
 /// The machines lose their power, and some of their fencing devices too. Returns the faults of those.
-fn lose<R: Rules>(driver: &mut Driver<R>, survivor: Seat, lost: &[Seat]) -> Option<Vec<usize>> {
+fn lose(driver: &mut Driver, survivor: Seat, lost: &[Seat]) -> Option<Vec<usize>> {
     // A database must not lose commits here, because only the operator could accept that.
     let may_lose_changes = driver.world.cluster.managed().next().is_none();
     if may_lose_changes && driver.dice.chance(400) {
@@ -78,8 +77,8 @@ fn lose<R: Rules>(driver: &mut Driver<R>, survivor: Seat, lost: &[Seat]) -> Opti
 }
 
 /// Gives the advised commands until every group runs.
-fn recover<R: Rules>(driver: &mut Driver<R>, survivor: Seat, lost: &[Seat]) -> Option<()> {
-    let all_run = |world: &World<R>| {
+fn recover(driver: &mut Driver, survivor: Seat, lost: &[Seat]) -> Option<()> {
+    let all_run = |world: &World| {
         let living = || (0..world.machines.len()).filter(|seat| world.machines[*seat].powered);
         let mut wanted = world.cluster.groups.iter().enumerate().filter(|(_, group)| {
             group.follow.as_ref().is_none_or(|it| it.role == "primary")
@@ -109,13 +108,13 @@ fn recover<R: Rules>(driver: &mut Driver<R>, survivor: Seat, lost: &[Seat]) -> O
     None
 }
 
-fn own_view<R: Rules>(world: &World<R>, seat: Seat) -> Option<Status> {
+fn own_view(world: &World, seat: Seat) -> Option<Status> {
     let machine = &world.machines[seat];
     Some(machine.daemon.as_ref()?.node.status(machine.clock.read(world.now)))
 }
 
 /// What `crm status` shows there: the coordinator's view, if there is one.
-fn status<R: Rules>(world: &World<R>, seat: Seat) -> Option<Status> {
+fn status(world: &World, seat: Seat) -> Option<Status> {
     let own = own_view(world, seat)?;
     own.coordinator.as_ref().and_then(|node| own_view(world, world.seat_of(node)?)).or(Some(own))
 }
@@ -147,7 +146,7 @@ fn confirmation(line: &str) -> Option<(NodeId, Command)> {
 }
 
 /// The operator gives up the records that only the lost machines have.
-fn accept_loss<R: Rules>(world: &mut World<R>, dead: Seat, lost: &[Seat]) {
+fn accept_loss(world: &mut World, dead: Seat, lost: &[Seat]) {
     let living = (0..world.machines.len()).filter(|seat| !lost.contains(seat));
     let after = living.map(|seat| on_disk(world, seat)).max().unwrap_or_default();
     let until = Epoch(after.epoch.0 + crate::operator::FAR_EPOCHS);

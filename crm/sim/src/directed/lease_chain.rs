@@ -4,12 +4,11 @@ use super::driver::{Driver, holds, leader};
 use crate::clock::SECOND;
 use crate::faults::Kind;
 use crate::network::Sort;
-use crm_core::rules::Rules;
 
 /// The coordinator and a follower that runs a group are cut off from three of five. The three elect
 /// another coordinator, which counts the follower out T_out after its election. Meanwhile the first
 /// coordinator renews the follower's lease, until its own has ended.
-pub(super) fn chain<R: Rules>(driver: &mut Driver<R>) -> Option<()> {
+pub(super) fn chain(driver: &mut Driver) -> Option<()> {
     driver.settles()?;
     let first = leader(&driver.world)?;
     let others = driver.others(&[first]);
@@ -27,7 +26,7 @@ pub(super) fn chain<R: Rules>(driver: &mut Driver<R>) -> Option<()> {
 /// One of three does not hear the owner of a group for longer than T_out, while the coordinator hears
 /// both and renews the owner's lease. Then the coordinator's daemon restarts, and the first is
 /// elected: T_out begins now, and not when it last heard the owner.
-pub(super) fn long_silence<R: Rules>(driver: &mut Driver<R>) -> Option<()> {
+pub(super) fn long_silence(driver: &mut Driver) -> Option<()> {
     driver.settles()?;
     let coordinator = leader(&driver.world)?;
     let others = driver.others(&[coordinator]);

@@ -38,7 +38,6 @@ use crate::queue::Happening;
 use crate::random::Random;
 use crate::run::{Keep, Verdict, finish};
 use crate::world::World;
-use crm_core::rules::Rules;
 use driver::Driver;
 
 impl Course {
@@ -57,8 +56,7 @@ impl Course {
     ///
     /// # Errors
     /// A layout that cannot be parsed.
-    #[inline(never)]
-    pub fn run<R: Rules>(self, seed: u64, keep: Keep) -> Result<(Plan, Verdict), String> {
+    pub fn run(self, seed: u64, keep: Keep) -> Result<(Plan, Verdict), String> {
         let plan = Plan {
             seed,
             layout: self.layout()?,
@@ -71,7 +69,7 @@ impl Course {
             breaks: None,
         };
         let dice = Random::new(seed).fork("directed").fork(self.name());
-        let mut driver = Driver { world: World::<R>::new(plan, keep.trace())?, dice };
+        let mut driver = Driver { world: World::new(plan, keep.trace())?, dice };
         let led = self.drive(&mut driver);
         let mut world = driver.world;
         let end = if led.is_some() { "the course is run" } else { "the course ends here" };

@@ -5,12 +5,11 @@ use crate::agents::Mood;
 use crate::clock::{MILLI, SECOND};
 use crate::faults::Kind;
 use crm_core::data::operation::Action;
-use crm_core::rules::Rules;
 use std::cell::Cell;
 
 /// The primary's node dies again and again, so each failback waits longer. The last one comes when
 /// everything has long been healed, and is no ping-pong.
-pub(super) fn delayed_failback<R: Rules>(driver: &mut Driver<R>) -> Option<()> {
+pub(super) fn delayed_failback(driver: &mut Driver) -> Option<()> {
     const DATABASE: usize = 2;
     driver.settles()?;
     let home = owner(&driver.world, DATABASE)?;
@@ -27,7 +26,7 @@ pub(super) fn delayed_failback<R: Rules>(driver: &mut Driver<R>) -> Option<()> {
 /// Two groups that avoid each other share a node until the other node is back. Only one of them
 /// gives way, even if the coordinator restarts meanwhile. The second time, most status checks fail
 /// while a group stops.
-pub(super) fn avoided_groups_part<R: Rules>(driver: &mut Driver<R>) -> Option<()> {
+pub(super) fn avoided_groups_part(driver: &mut Driver) -> Option<()> {
     const PAIR: [usize; 2] = [1, 2];
     for checks_fail in [false, true] {
         driver.settles()?;

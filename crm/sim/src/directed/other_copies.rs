@@ -6,11 +6,10 @@ use crate::clock::SECOND;
 use crate::faults::Kind;
 use crate::queue::Happening;
 use crm_core::data::operation::Action;
-use crm_core::rules::Rules;
 
 /// Both machines lose power. The one that does not own the first group boots first, starts the group
 /// before its daemon runs, and is slow to stop it. Then the owner boots.
-pub(super) fn copy_at_boot<R: Rules>(driver: &mut Driver<R>) -> Option<()> {
+pub(super) fn copy_at_boot(driver: &mut Driver) -> Option<()> {
     driver.settles()?;
     let owner = owner(&driver.world, 0)?;
     let first = *driver.others(&[owner]).first()?;

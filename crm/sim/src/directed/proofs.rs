@@ -6,12 +6,11 @@ use crate::faults::{Kind, Wish};
 use crate::fence::Device;
 use crate::network::Sort;
 use crate::queue::Happening;
-use crm_core::rules::Rules;
 
 /// H5: a proof says nothing in another epoch. The coordinator, which runs nothing, has a node proved dead and is then cut off. That node boots,
 /// elects another coordinator together with the third one, and is given a group. The first one is
 /// back and follows; then the second dies, and the first leads again.
-pub(super) fn old_proof<R: Rules>(driver: &mut Driver<R>) -> Option<()> {
+pub(super) fn old_proof(driver: &mut Driver) -> Option<()> {
     driver.settles()?;
     let first = leader(&driver.world)?;
     let others = driver.others(&[first]);
@@ -48,7 +47,7 @@ pub(super) fn old_proof<R: Rules>(driver: &mut Driver<R>) -> Option<()> {
 
 /// H7: the coordinator of two, which runs the group, dies. The other proves it dead, is elected, and
 /// writes its first record on a slow disk; by then the dead one is back, and reads along.
-pub(super) fn tie_winner<R: Rules>(driver: &mut Driver<R>) -> Option<()> {
+pub(super) fn tie_winner(driver: &mut Driver) -> Option<()> {
     driver.settles()?;
     let loser = leader(&driver.world)?;
     driver.brings(0, loser)?;
@@ -71,7 +70,7 @@ pub(super) fn tie_winner<R: Rules>(driver: &mut Driver<R>) -> Option<()> {
 
 /// H11: one of three dies and is proved dead, then another, of which no proof can be had. The first
 /// is back: two of three are a majority, and go on.
-pub(super) fn two_of_three<R: Rules>(driver: &mut Driver<R>) -> Option<()> {
+pub(super) fn two_of_three(driver: &mut Driver) -> Option<()> {
     driver.settles()?;
     let lost = leader(&driver.world)?;
     let others = driver.others(&[lost]);

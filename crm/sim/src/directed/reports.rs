@@ -6,11 +6,10 @@ use crate::clock::{MILLI, SECOND};
 use crate::faults::{Kind, Wish};
 use crate::network::Sort;
 use crm_core::data::operation::Action;
-use crm_core::rules::Rules;
 
 /// A node is given a group and starts it, but its reports are lost: the coordinator knows the last
 /// one, which says that the group is stopped there. Then the group is to move on.
-pub(super) fn lost_reports<R: Rules>(driver: &mut Driver<R>) -> Option<()> {
+pub(super) fn lost_reports(driver: &mut Driver) -> Option<()> {
     driver.settles()?;
     let coordinator = leader(&driver.world)?;
     let from = owner(&driver.world, 0)?;

@@ -5,12 +5,11 @@ use crate::clock::{MILLI, SECOND};
 use crate::faults::{Kind, Wish};
 use crate::fence::Device;
 use crate::queue::{Happening, Seat};
-use crm_core::rules::Rules;
 
 /// One of two leaves in order, and so without a vote; the other one loses its power. The first is back, and an operator says
 /// of the other what is true: it is dead. Then that one is back as well, behind a cut link, and alone votes in its record.
 /// The device of the first does not answer.
-pub(super) fn back_alone<R: Rules>(driver: &mut Driver<R>) -> Option<()> {
+pub(super) fn back_alone(driver: &mut Driver) -> Option<()> {
     let (first, last, leave) = one_leaves(driver)?;
     driver.strikes(Kind::Crash { seat: last }, FOR_LONG);
     // The node that has seen less does not go on: this operator accepts no loss.
@@ -33,7 +32,7 @@ pub(super) fn back_alone<R: Rules>(driver: &mut Driver<R>) -> Option<()> {
 /// back, and an operator lets it go on without that. Then the other is back, too: what each has is
 /// no part of the other's history. In the end the operator follows the advice: its state directory
 /// is emptied, and it joins anew.
-pub(super) fn parted<R: Rules>(driver: &mut Driver<R>) -> Option<()> {
+pub(super) fn parted(driver: &mut Driver) -> Option<()> {
     let (first, last, leave) = one_leaves(driver)?;
     // Of the last change before a power cut its disk does not say yet that it was committed.
     for wish in [Wish::Standby { node: first }, Wish::Online { node: first }] {
@@ -55,7 +54,7 @@ pub(super) fn parted<R: Rules>(driver: &mut Driver<R>) -> Option<()> {
 
 /// Both have gone on, one runs everything and the other one is back behind a cut link. The link recovers as the daemon of the
 /// first has just restarted: it runs, and obeys nothing yet.
-pub(super) fn beside_a_restart<R: Rules>(driver: &mut Driver<R>) -> Option<()> {
+pub(super) fn beside_a_restart(driver: &mut Driver) -> Option<()> {
     let (_, last, cut) = both_went_on(driver)?;
     let back = driver.about(100 * MILLI);
     driver.strikes(Kind::DaemonCrash { seat: last }, back);
@@ -68,7 +67,7 @@ pub(super) fn beside_a_restart<R: Rules>(driver: &mut Driver<R>) -> Option<()> {
 
 /// The same, and the link recovers for no longer than it takes the one that runs to hear of the other's epoch, and to be elected
 /// above it. The other one, which has not heard of that, has it fenced and is elected, too.
-pub(super) fn one_epoch_each<R: Rules>(driver: &mut Driver<R>) -> Option<()> {
+pub(super) fn one_epoch_each(driver: &mut Driver) -> Option<()> {
     let (first, last, cut) = both_went_on(driver)?;
     driver.repairs(cut);
     let above = on_disk(&driver.world, first).epoch;
@@ -86,7 +85,7 @@ pub(super) fn one_epoch_each<R: Rules>(driver: &mut Driver<R>) -> Option<()> {
 /// As in [`parted`], but the one that is back is behind a cut link, has the other one fenced, and
 /// runs everything by its own history. Returns the node that was fenced and is back, the node that
 /// runs, and the cut.
-fn both_went_on<R: Rules>(driver: &mut Driver<R>) -> Option<(Seat, Seat, usize)> {
+fn both_went_on(driver: &mut Driver) -> Option<(Seat, Seat, usize)> {
     let (first, last, leave) = one_leaves(driver)?;
     driver.strikes(Kind::Crash { seat: last }, FOR_LONG);
     driver.repairs(leave);
@@ -102,14 +101,14 @@ fn both_went_on<R: Rules>(driver: &mut Driver<R>) -> Option<(Seat, Seat, usize)>
 }
 
 /// What the operator is told to do with the node whose changes are given up.
-fn joins_anew<R: Rules>(driver: &mut Driver<R>, seat: Seat) -> Option<()> {
+fn joins_anew(driver: &mut Driver, seat: Seat) -> Option<()> {
     driver.strikes(Kind::EmptyDisk { seat }, 4 * SECOND);
     driver.waits(20 * SECOND)
 }
 
 /// Returns the node that left, the node that stayed and alone votes, and the fault that ends when
 /// the first is back.
-fn one_leaves<R: Rules>(driver: &mut Driver<R>) -> Option<(Seat, Seat, usize)> {
+fn one_leaves(driver: &mut Driver) -> Option<(Seat, Seat, usize)> {
     driver.settles()?;
     let seats = driver.others(&[]);
     let first = driver.one_of(&seats)?;

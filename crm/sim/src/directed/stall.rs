@@ -5,13 +5,12 @@ use super::driver::{Driver, FOR_LONG, holds, leader, owner, runs};
 use crate::clock::{MILLI, SECOND};
 use crate::faults::{Kind, Wish};
 use crate::network::Sort;
-use crm_core::rules::Rules;
 
 /// A node has written the record that grants it a group when its machine stands still; the notice
 /// that it is committed waits in its socket. The others count the node out and take the group. Then
 /// it goes on, and by its own clock hardly more than a second is over: AS2 does not hold. It must
 /// not trust a lease that, by that clock, still lasts.
-pub(super) fn slow_wake<R: Rules>(driver: &mut Driver<R>) -> Option<()> {
+pub(super) fn slow_wake(driver: &mut Driver) -> Option<()> {
     driver.settles()?;
     let coordinator = leader(&driver.world)?;
     let from = owner(&driver.world, 0)?;
@@ -52,7 +51,7 @@ pub(super) fn slow_wake<R: Rules>(driver: &mut Driver<R>) -> Option<()> {
 
 /// AS1: the coordinator's disk neither writes nor fails, its heartbeats go on, and an operator wants a group away
 /// from there. The two others are a majority: they must not wait for who can commit nothing.
-pub(super) fn hanging_disk<R: Rules>(driver: &mut Driver<R>) -> Option<()> {
+pub(super) fn hanging_disk(driver: &mut Driver) -> Option<()> {
     driver.settles()?;
     let coordinator = leader(&driver.world)?;
     driver.brings(0, coordinator)?;

@@ -5,11 +5,10 @@ use crate::clock::SECOND;
 use crate::faults::Kind;
 use crate::fence::Device;
 use crate::queue::{Happening, Seat};
-use crm_core::rules::Rules;
 
 /// The standby dies and its fencing device fails. The owner repairs its group, also after a restart
 /// of its daemon.
-pub(super) fn owner_alone<R: Rules>(driver: &mut Driver<R>) -> Option<()> {
+pub(super) fn owner_alone(driver: &mut Driver) -> Option<()> {
     driver.settles()?;
     let owner = owner(&driver.world, 0)?;
     let standby = *driver.others(&[owner]).first()?;
@@ -23,7 +22,7 @@ pub(super) fn owner_alone<R: Rules>(driver: &mut Driver<R>) -> Option<()> {
 }
 
 /// Either node dies. The other one serves and repairs a stateless group, also after its own reboot.
-pub(super) fn survivor_reboots<R: Rules>(driver: &mut Driver<R>) -> Option<()> {
+pub(super) fn survivor_reboots(driver: &mut Driver) -> Option<()> {
     driver.settles()?;
     let seats = driver.others(&[]);
     let dead = driver.one_of(&seats)?;
@@ -38,7 +37,7 @@ pub(super) fn survivor_reboots<R: Rules>(driver: &mut Driver<R>) -> Option<()> {
     repairs(driver, survivor)
 }
 
-fn repairs<R: Rules>(driver: &mut Driver<R>, seat: Seat) -> Option<()> {
+fn repairs(driver: &mut Driver, seat: Seat) -> Option<()> {
     let resources = driver.world.cluster.groups.first()?.resources.len();
     let which = driver.dice.index(resources);
     driver.strikes(Kind::Death { seat, which, told: true }, 0);
@@ -46,7 +45,7 @@ fn repairs<R: Rules>(driver: &mut Driver<R>, seat: Seat) -> Option<()> {
     driver.waits(SECOND)
 }
 
-fn serves<R: Rules>(driver: &mut Driver<R>, seat: Seat) -> Option<()> {
+fn serves(driver: &mut Driver, seat: Seat) -> Option<()> {
     let served = driver.until(120 * SECOND, |world| runs(world, seat, 0));
     if served.is_none() && driver.world.ghost.violation.is_none() {
         let scene = driver.world.scene(&driver.world.cluster.groups.first()?.id.clone());

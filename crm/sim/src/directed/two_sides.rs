@@ -8,7 +8,6 @@ use crate::fence::Device;
 use crate::queue::Seat;
 use crate::world::World;
 use crm_core::data::command::{Command, Outcome};
-use crm_core::rules::Rules;
 
 /// The promises that a false confirmation gives up. The first holds again once the sides have met.
 const GIVEN_UP: &[&str] = &[
@@ -21,7 +20,7 @@ const GIVEN_UP: &[&str] = &[
     "nothing_starts_without_a_committed_grant_of_this_incarnation",
 ];
 
-pub(super) fn meet_again<R: Rules>(driver: &mut Driver<R>) -> Option<()> {
+pub(super) fn meet_again(driver: &mut Driver) -> Option<()> {
     // The sides learn of each other through fields that earlier releases do not send.
     driver.world.machines.iter_mut().for_each(|it| (it.former, it.was_former) = (false, false));
     let led = split_and_heal(driver);
@@ -30,7 +29,7 @@ pub(super) fn meet_again<R: Rules>(driver: &mut Driver<R>) -> Option<()> {
     led
 }
 
-fn split_and_heal<R: Rules>(driver: &mut Driver<R>) -> Option<()> {
+fn split_and_heal(driver: &mut Driver) -> Option<()> {
     driver.settles()?;
     let nodes = Vec::from_iter(0..driver.world.plan.layout.nodes.len());
     let mut minority = vec![driver.one_of(&nodes)?];
@@ -61,7 +60,7 @@ fn split_and_heal<R: Rules>(driver: &mut Driver<R>) -> Option<()> {
 }
 
 /// Lets both sides continue. Returns the cuts between them.
-fn split<R: Rules>(driver: &mut Driver<R>, minority: &[Seat]) -> Option<Vec<usize>> {
+fn split(driver: &mut Driver, minority: &[Seat]) -> Option<Vec<usize>> {
     let others = driver.others(minority);
     for target in 0..driver.world.plan.layout.nodes.len() {
         driver.strikes(Kind::Device { target, device: Device::Fails }, FOR_LONG);
@@ -85,7 +84,7 @@ fn split<R: Rules>(driver: &mut Driver<R>, minority: &[Seat]) -> Option<Vec<usiz
 }
 
 /// An operator on that node overrides the votes of the other side.
-fn confirm<R: Rules>(driver: &mut Driver<R>, seat: Seat, dead: &[Seat]) -> Option<()> {
+fn confirm(driver: &mut Driver, seat: Seat, dead: &[Seat]) -> Option<()> {
     for _ in 0..10 {
         driver.waits(3 * SECOND)?;
         let mut last = None;
@@ -102,7 +101,7 @@ fn confirm<R: Rules>(driver: &mut Driver<R>, seat: Seat, dead: &[Seat]) -> Optio
     None
 }
 
-fn restart_daemons<R: Rules>(driver: &mut Driver<R>, nodes: &[Seat]) -> Option<()> {
+fn restart_daemons(driver: &mut Driver, nodes: &[Seat]) -> Option<()> {
     for seat in nodes.iter().copied() {
         if driver.dice.chance(600) {
             driver.strikes(Kind::DaemonCrash { seat }, 100 * MILLI);
@@ -112,12 +111,12 @@ fn restart_daemons<R: Rules>(driver: &mut Driver<R>, nodes: &[Seat]) -> Option<(
     driver.waits(pause)
 }
 
-fn all_are_up<R: Rules>(world: &World<R>) -> bool {
+fn all_are_up(world: &World) -> bool {
     world.machines.iter().all(|machine| machine.daemon.is_some())
 }
 
 /// The judge: two consecutive checks must soon find one coordinator, and one owner of each group.
-fn one_owner_remains<R: Rules>(driver: &mut Driver<R>) -> Option<()> {
+fn one_owner_remains(driver: &mut Driver) -> Option<()> {
     let (mut was_right, mut detail) = (false, String::new());
     for _ in 0..40 {
         driver.waits(2 * SECOND)?;
@@ -131,7 +130,7 @@ fn one_owner_remains<R: Rules>(driver: &mut Driver<R>) -> Option<()> {
     None
 }
 
-fn fault<R: Rules>(world: &World<R>) -> Option<String> {
+fn fault(world: &World) -> Option<String> {
     let statuses = world.machines.iter().filter_map(|machine| {
         Some(machine.daemon.as_ref()?.node.status(machine.clock.read(world.now)))
     });

@@ -2,11 +2,10 @@
 
 use super::driver::{Driver, holds, leader};
 use crate::clock::{MILLI, SECOND};
-use crm_core::rules::Rules;
 
 /// Both nodes lose each other and the store. The store returns and is slow, so that each reads the
 /// value before the other's vote is written.
-pub(super) fn race<R: Rules>(driver: &mut Driver<R>) -> Option<()> {
+pub(super) fn race(driver: &mut Driver) -> Option<()> {
     driver.settles()?;
     let store = driver.world.store_seat();
     driver.parts(&[0], &[1]);
@@ -21,7 +20,7 @@ pub(super) fn race<R: Rules>(driver: &mut Driver<R>) -> Option<()> {
 
 /// The coordinator runs a group. It loses the other node, and the store until that node is elected.
 /// It reaches the store again before its lease has ended.
-pub(super) fn deposed<R: Rules>(driver: &mut Driver<R>) -> Option<()> {
+pub(super) fn deposed(driver: &mut Driver) -> Option<()> {
     driver.world.store.latency = 10 * MILLI;
     driver.settles()?;
     let first = leader(&driver.world)?;

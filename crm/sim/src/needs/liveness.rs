@@ -8,7 +8,6 @@ use crate::clock::{Micros, SECOND};
 use crate::faults::Wish;
 use crate::queue::Seat;
 use crate::world::World;
-use crm_core::rules::Rules;
 use crm_core::types::id::GroupId;
 use std::collections::BTreeMap;
 
@@ -48,7 +47,7 @@ enum Step {
     Recovery,
 }
 
-impl<R: Rules> World<R> {
+impl World {
     /// Begins the trial, if the layout has a check and a service.
     pub(crate) fn begin_need_trial(&mut self) -> bool {
         let seed = self.plan.seed as usize;

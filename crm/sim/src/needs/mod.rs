@@ -19,7 +19,6 @@ use crm_core::data::checks::{
 };
 use crm_core::data::operation::{Action, Operation};
 use crm_core::model::Group;
-use crm_core::rules::Rules;
 use crm_core::types::id::GroupId;
 use crm_core::types::time::Time;
 use std::collections::{BTreeMap, BTreeSet};
@@ -77,7 +76,7 @@ pub(crate) fn draw(random: &mut Random, plan: &mut Plan) {
     }
 }
 
-impl<R: Rules> World<R> {
+impl World {
     pub(crate) fn start_check(&mut self, seat: Seat, order: CheckOrder) {
         let (run, check) = (self.machines[seat].run, order.run);
         let Some(daemon) = &mut self.machines[seat].daemon else { return };

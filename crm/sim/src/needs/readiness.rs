@@ -6,12 +6,11 @@ use crate::queue::{Happening, Seat};
 use crate::world::World;
 use crm_core::Input;
 use crm_core::data::readiness::{Findings, ReadinessFault, ReadinessInput};
-use crm_core::rules::Rules;
 
 /// How often a daemon asks its core for the checks that are due.
 const TURN: Micros = SECOND / 2;
 
-impl<R: Rules> World<R> {
+impl World {
     pub(crate) fn set_unready(&mut self, seat: Seat, unready: bool) {
         let troubles = &mut self.machines[seat].agents.troubles;
         if unready && self.health.unready.insert(seat) {

@@ -13,7 +13,6 @@ use crm_core::data::command::{Command, Outcome};
 use crm_core::data::operation::{Action, Operation};
 use crm_core::data::preview::{Preview, Scenario};
 use crm_core::data::status::Status;
-use crm_core::rules::Rules;
 use crm_core::types::id::RequestId;
 use std::collections::BTreeMap;
 
@@ -29,7 +28,7 @@ pub(crate) struct AgentLog {
 }
 
 /// Odd seeds have faults.
-pub(crate) fn run<R: Rules>(world: &mut World<R>, requires: bool) -> Option<()> {
+pub(crate) fn run(world: &mut World, requires: bool) -> Option<()> {
     let seed = world.plan.seed;
     world.draws_anew(&Random::new(seed));
     world.machines.iter_mut().for_each(|it| (it.former, it.was_former) = (false, false));
@@ -42,7 +41,7 @@ pub(crate) fn run<R: Rules>(world: &mut World<R>, requires: bool) -> Option<()> 
     result.map_err(|finding| world.blame(finding.promise, finding.detail)).ok()
 }
 
-impl<R: Rules> World<R> {
+impl World {
     /// Notes a call that is about to begin. Returns whether it is to fail.
     pub(crate) fn log_call(&mut self, seat: Seat, operation: &Operation) -> bool {
         let Some(log) = &mut self.agent_log else { return false };
@@ -80,15 +79,15 @@ impl<R: Rules> World<R> {
     }
 }
 
-struct Simulated<'a, R: Rules> {
-    world: &'a mut World<R>,
+struct Simulated<'a> {
+    world: &'a mut World,
 }
 
 fn seat_of(node: &str) -> Seat {
     NODES.iter().position(|it| *it == node).unwrap_or_default()
 }
 
-impl<R: Rules> Simulated<'_, R> {
+impl Simulated<'_> {
     fn pass(&mut self, time: Micros) -> Option<()> {
         self.world.run_until(self.world.now + time).is_none().then_some(())
     }
@@ -124,7 +123,7 @@ impl<R: Rules> Simulated<'_, R> {
     }
 }
 
-impl<R: Rules> Operated for Simulated<'_, R> {
+impl Operated for Simulated<'_> {
     const HAS_SCRIPTS: bool = true;
 
     fn header(&self, nodes: &[&str]) -> String {
@@ -182,7 +181,7 @@ impl<R: Rules> Operated for Simulated<'_, R> {
     }
 
     fn settle(&mut self) -> Option<Status> {
-        let activity = |world: &World<R>| {
+        let activity = |world: &World| {
             let changes: u64 = world.machines.iter().map(|it| it.agents.changes).sum();
             let daemons = Vec::from_iter(world.machines.iter().map(|it| it.run));
             (changes, daemons, world.newest_committed().map(|(stamp, _)| stamp))

@@ -14,12 +14,11 @@ use crate::scenario_commands::both;
 use crate::witness_store::Trouble;
 use crate::world::World;
 use crm_core::data::operation::Action;
-use crm_core::rules::Sound;
 use crm_core::types::id::{GroupId, ResourceId};
 
 /// Injects a fault now. `number` identifies it for [`lift`]; `random` picks the duration of a fault that ends by itself.
 pub(super) fn strike(
-    world: &mut World<Sound>,
+    world: &mut World,
     subject: &Subject,
     number: usize,
     fault: &Fault,
@@ -140,7 +139,7 @@ pub(super) fn strike(
 }
 
 /// Repairs every fault: power, daemons, cables and devices.
-pub(super) fn lift(world: &mut World<Sound>) {
+pub(super) fn lift(world: &mut World) {
     world.trace.line(world.now, "*", "repaired", format_args!("every fault is over"));
     for (at, datagram) in world.network.heal(world.now) {
         world.queue.push(at, Happening::Arrives(datagram));
@@ -163,11 +162,11 @@ pub(super) fn lift(world: &mut World<Sound>) {
 }
 
 /// Runs `crm clear` as an operator would after the repair. False if no daemon can take the command.
-pub(super) fn clear(world: &mut World<Sound>) -> bool {
+pub(super) fn clear(world: &mut World) -> bool {
     (0..world.plan.layout.nodes.len()).any(|seat| world.wish(seat, Wish::Clear).is_some())
 }
 
-fn device(world: &mut World<Sound>, node: Seat, device: Device) {
+fn device(world: &mut World, node: Seat, device: Device) {
     world.devices.moods.insert(node, device);
 }
 
@@ -181,7 +180,7 @@ fn while_it_lasts(subject: &Subject, random: &mut Random) -> Micros {
 }
 
 /// Where something of this group runs.
-fn host(world: &World<Sound>, group: &GroupId) -> Option<Seat> {
+fn host(world: &World, group: &GroupId) -> Option<Seat> {
     world.machines.iter().position(|machine| machine.powered && machine.agents.holds_group(group))
 }
 
@@ -193,13 +192,7 @@ fn hangs(only: Action) -> Mood {
     Mood { hang_per_mille: 1000, only: Some(only), ..Mood::default() }
 }
 
-fn trouble(
-    world: &mut World<Sound>,
-    seats: &[Seat],
-    group: &GroupId,
-    resource: &ResourceId,
-    mood: Mood,
-) {
+fn trouble(world: &mut World, seats: &[Seat], group: &GroupId, resource: &ResourceId, mood: Mood) {
     for seat in seats {
         let key = (group.clone(), resource.clone());
         world.machines[*seat].agents.troubles.push((key, mood.clone()));
@@ -207,7 +200,7 @@ fn trouble(
 }
 
 /// Kills a resource where it runs. The kernel reports some deaths at once; the next status check finds the others.
-fn dies(world: &mut World<Sound>, group: &GroupId, resource: &ResourceId, random: &mut Random) {
+fn dies(world: &mut World, group: &GroupId, resource: &ResourceId, random: &mut Random) {
     let key: Key = (group.clone(), resource.clone());
     let spec = world
         .cluster
@@ -229,7 +222,7 @@ fn dies(world: &mut World<Sound>, group: &GroupId, resource: &ResourceId, random
 }
 
 /// An operator moves a group; where it cannot move it is restarted.
-fn moves(world: &mut World<Sound>, group: &GroupId) {
+fn moves(world: &mut World, group: &GroupId) {
     let Some(number) = world.cluster.groups.iter().position(|g| &g.id == group) else { return };
     let from = host(world, group);
     let others = (0..world.plan.layout.nodes.len()).filter(|seat| Some(*seat) != from);

@@ -5,7 +5,6 @@ use crate::clock::Micros;
 use crate::queue::Seat;
 use crate::world::World;
 use crm_core::model::Group;
-use crm_core::rules::Sound;
 
 /// The history of all groups, in the order of the configuration.
 #[derive(Clone, Debug)]
@@ -41,7 +40,7 @@ impl OutageTracker {
     }
 
     /// Updates the history if anything changed.
-    pub(super) fn observe(&mut self, world: &mut World<Sound>) {
+    pub(super) fn observe(&mut self, world: &mut World) {
         let fingerprint = fingerprint(world);
         if fingerprint == self.fingerprint {
             return;
@@ -63,7 +62,7 @@ impl OutageTracker {
 }
 
 impl GroupHistory {
-    fn observe(&mut self, world: &World<Sound>, number: usize) {
+    fn observe(&mut self, world: &World, number: usize) {
         let Some(group) = world.cluster.groups.get(number) else { return };
         let now = world.now;
         let runs: Vec<Seat> = live(world).filter(|seat| is_whole(world, *seat, group)).collect();
@@ -106,16 +105,16 @@ impl GroupHistory {
 }
 
 /// Machines that have power and do not stand still.
-fn live(world: &World<Sound>) -> impl Iterator<Item = Seat> {
+fn live(world: &World) -> impl Iterator<Item = Seat> {
     let machines = world.machines.iter().enumerate();
     machines.filter(|(_, m)| m.powered && m.pause.is_none()).map(|(seat, _)| seat)
 }
 
-fn is_whole(world: &World<Sound>, seat: Seat, group: &Group) -> bool {
+fn is_whole(world: &World, seat: Seat, group: &Group) -> bool {
     world.runs_whole(seat, group) && world.needs_hold(seat, group)
 }
 
-fn is_starting(world: &World<Sound>, group: &Group) -> bool {
+fn is_starting(world: &World, group: &Group) -> bool {
     live(world).any(|seat| {
         let mut states = world.machines[seat].agents.holding();
         states.any(|(key, state)| key.0 == group.id && state == State::Starting)
@@ -123,7 +122,7 @@ fn is_starting(world: &World<Sound>, group: &Group) -> bool {
 }
 
 /// A fingerprint that changes whenever something that [`OutageTracker`] records has changed.
-fn fingerprint(world: &World<Sound>) -> u64 {
+fn fingerprint(world: &World) -> u64 {
     world.machines.iter().fold(1 + world.health.changes, |fingerprint: u64, machine| {
         let state = machine.agents.changes * 4
             + u64::from(machine.powered) * 2
@@ -133,7 +132,7 @@ fn fingerprint(world: &World<Sound>) -> u64 {
 }
 
 fn trace_change(
-    world: &mut World<Sound>,
+    world: &mut World,
     number: usize,
     notes: &GroupHistory,
     before: (Option<Seat>, bool),

@@ -11,7 +11,6 @@ use crate::trace::{Entry, Trace};
 use crate::world::World;
 use crm_core::data::operation::Action;
 use crm_core::model::Failback;
-use crm_core::rules::Sound;
 
 /// How a group ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -147,7 +146,7 @@ pub fn try_once(subject: &Subject, case: &Case, traced: bool) -> Result<Trial, S
 
 /// A simulated cluster with its outage tracker.
 pub(super) struct Stage {
-    pub(super) world: World<Sound>,
+    pub(super) world: World,
     pub(super) watch: OutageTracker,
     pub(super) broken: Vec<Violation>,
     quiet: Micros,
@@ -170,7 +169,7 @@ impl Stage {
             last_blow: None,
         };
         let trace = if traced { Trace::whole() } else { Trace::silent() };
-        let mut world = World::<Sound>::new(plan, trace)?;
+        let mut world = World::new(plan, trace)?;
         world.devices.measured = Some(subject.devices());
         world.devices.need_checks = true;
         for machine in &mut world.machines {

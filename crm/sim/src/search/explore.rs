@@ -7,7 +7,6 @@ use crate::assumptions::Assumption;
 use crate::clock::{Micros, SECOND};
 use crate::ground_truth::Violation;
 use crate::world::World;
-use crm_core::rules::Rules;
 use std::collections::{BTreeMap, HashMap};
 use std::hash::{BuildHasherDefault, Hasher};
 use std::time::{Duration, Instant};
@@ -65,8 +64,7 @@ pub struct Cost {
 pub type Path = Vec<(u64, Twist)>;
 
 /// Searches from `world` on. The path to the first broken promise, if there is one.
-#[inline(never)]
-pub fn explore<R: Rules>(world: World<R>, bounds: Bounds) -> (Found, Option<(Path, Violation)>) {
+pub fn explore(world: World, bounds: Bounds) -> (Found, Option<(Path, Violation)>) {
     let mut search = Search {
         bounds,
         until: bounds.lasts.map(|lasts| Instant::now() + lasts),
@@ -82,8 +80,7 @@ pub fn explore<R: Rules>(world: World<R>, bounds: Bounds) -> (Found, Option<(Pat
 }
 
 /// Carries out a path again, and goes on until the world has settled or a promise breaks.
-#[inline(never)]
-pub fn replay<R: Rules>(world: &mut World<R>, path: &[(u64, Twist)]) -> Option<Violation> {
+pub fn replay(world: &mut World, path: &[(u64, Twist)]) -> Option<Violation> {
     let mut last = world.now;
     let mut left = path.iter().enumerate().peekable();
     loop {
@@ -139,7 +136,7 @@ struct Search {
 
 impl Search {
     /// Follows what happens by itself, and branches off at every event.
-    fn walk<R: Rules>(&mut self, mut world: World<R>, left: u8) -> Option<Violation> {
+    fn walk(&mut self, mut world: World, left: u8) -> Option<Violation> {
         self.walks += 1;
         let (me, began) = (self.walks, world.now);
         let mut before = None;
@@ -218,7 +215,7 @@ impl Search {
     }
 
     /// A restored voter of two leaves no majority without it: that one waits for a person (H20).
-    fn complaint<R: Rules>(&self, world: &World<R>) -> Option<Violation> {
+    fn complaint(&self, world: &World) -> Option<Violation> {
         let waits = self.bounds.breaks == Some(Assumption::Disk) && world.machines.len() < 3;
         if waits { None } else { complaint(world) }
     }
@@ -236,7 +233,7 @@ impl Search {
 }
 
 /// I4, where nothing moves any more: every group runs unless somebody or a failure forbids it.
-fn complaint<R: Rules>(world: &World<R>) -> Option<Violation> {
+fn complaint(world: &World) -> Option<Violation> {
     let (_, record) = world.newest_committed()?;
     let intents = &record.intents;
     let forbidden = intents.cluster_stopped

@@ -9,7 +9,6 @@ use crate::queue::{Happening, Seat};
 use crate::world::World;
 use crm_core::data::packet::Message;
 use crm_core::data::witness_store::StoreAction;
-use crm_core::rules::Rules;
 
 /// One thing that goes wrong, at the event that would have come next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -107,11 +106,7 @@ pub enum Menu {
 }
 
 /// The choices at the next event.
-pub(crate) fn choices<R: Rules>(
-    world: &World<R>,
-    menu: Menu,
-    breaks: Option<Assumption>,
-) -> Vec<Twist> {
+pub(crate) fn choices(world: &World, menu: Menu, breaks: Option<Assumption>) -> Vec<Twist> {
     let mut all = within(world, menu);
     let seats: Vec<Seat> = all.iter().filter_map(|twist| twist.power_cut()).collect();
     if breaks == Some(Assumption::Disk) && all.contains(&Twist::StoreEmptied) {
@@ -139,7 +134,7 @@ pub(crate) fn choices<R: Rules>(
 }
 
 /// Those that leave the assumptions alone.
-fn within<R: Rules>(world: &World<R>, menu: Menu) -> Vec<Twist> {
+fn within(world: &World, menu: Menu) -> Vec<Twist> {
     let Some((_, what)) = world.queue.peek() else { return Vec::new() };
     let mut all = Vec::new();
     match what {
@@ -210,7 +205,7 @@ fn within<R: Rules>(world: &World<R>, menu: Menu) -> Vec<Twist> {
     all
 }
 
-fn machine<R: Rules>(world: &World<R>, seat: Seat, menu: Menu, all: &mut Vec<Twist>) {
+fn machine(world: &World, seat: Seat, menu: Menu, all: &mut Vec<Twist>) {
     let machine = &world.machines[seat];
     if !machine.powered {
         return;
@@ -235,7 +230,7 @@ fn machine<R: Rules>(world: &World<R>, seat: Seat, menu: Menu, all: &mut Vec<Twi
     }
 }
 
-fn network<R: Rules>(world: &World<R>, menu: Menu, all: &mut Vec<Twist>) {
+fn network(world: &World, menu: Menu, all: &mut Vec<Twist>) {
     let seats = world.parties();
     let lengths: &[Micros] = if menu == Menu::Full { &[SHORT, LONG] } else { &[LONG] };
     for lasts in lengths.iter().copied() {
@@ -266,7 +261,7 @@ fn network<R: Rules>(world: &World<R>, menu: Menu, all: &mut Vec<Twist>) {
 }
 
 /// Lets it go wrong. `number` tells the faults of one path apart.
-pub(crate) fn apply<R: Rules>(world: &mut World<R>, twist: Twist, number: usize) {
+pub(crate) fn apply(world: &mut World, twist: Twist, number: usize) {
     let Some((next, _)) = world.queue.peek() else { return };
     match twist {
         Twist::PowerCut { .. }
@@ -285,7 +280,7 @@ pub(crate) fn apply<R: Rules>(world: &mut World<R>, twist: Twist, number: usize)
     invariants::check(world);
 }
 
-fn strike<R: Rules>(world: &mut World<R>, twist: Twist, number: usize) {
+fn strike(world: &mut World, twist: Twist, number: usize) {
     let now = world.now;
     match twist {
         Twist::PowerCut { seat, back, torn } => {
@@ -339,7 +334,7 @@ fn strike<R: Rules>(world: &mut World<R>, twist: Twist, number: usize) {
 }
 
 /// Another outcome of the event itself.
-fn bend<R: Rules>(world: &mut World<R>, twist: Twist) {
+fn bend(world: &mut World, twist: Twist) {
     let Some((at, mut what)) = world.queue.pop() else { return };
     world.now = at;
     match (twist, &mut what) {

@@ -7,12 +7,11 @@ use crate::machine::Machine;
 use crate::queue::{Datagram, Happening};
 use crate::world::World;
 use crm_core::data::witness_store::{StoreAction, StoreAnswer, StoreValue};
-use crm_core::rules::Rules;
 use crm_core::types::hashing::{EPOCHS, VERSIONS};
 use std::hash::{Hash, Hasher};
 
 /// The digest of a state. Two different states share one by chance once in 2^64 pairs.
-pub(crate) fn digest<R: Rules>(world: &World<R>, breaks: Option<Assumption>) -> u64 {
+pub(crate) fn digest(world: &World, breaks: Option<Assumption>) -> u64 {
     let clock = world.machines.first().map_or(0, |machine| machine.clock.read(world.now).0);
     let stores = || world.machines.iter().map(|machine| machine.disk.durable());
     let epoch = stores().map(|stored| stored.epoch.0).max().unwrap_or(0);
@@ -68,13 +67,13 @@ pub(crate) fn digest<R: Rules>(world: &World<R>, breaks: Option<Assumption>) -> 
 }
 
 /// The write counter of the witness's value matters only beside the one in the store.
-fn compare_with_store<R: Rules>(world: &World<R>, value: &StoreValue, hasher: &mut Canonical) {
+fn compare_with_store(world: &World, value: &StoreValue, hasher: &mut Canonical) {
     let stored = world.store.value().map(|stored| stored.stored.writes);
     stored.map(|writes| writes.cmp(&value.stored.writes)).hash(hasher);
 }
 
 /// H20: what a store may go back to, and by how much others know more of it.
-fn counters<R: Rules>(world: &World<R>, machine: &Machine<R>, hasher: &mut Canonical) {
+fn counters(world: &World, machine: &Machine, hasher: &mut Canonical) {
     machine.disk.before().for_each(|stored| stored.hash(hasher));
     let Some(daemon) = &machine.daemon else { return };
     for (store, writes) in daemon.node.writes_known() {
@@ -85,7 +84,7 @@ fn counters<R: Rules>(world: &World<R>, machine: &Machine<R>, hasher: &mut Canon
 }
 
 /// What is still to happen; what is void by now is left out.
-fn happening<R: Rules>(world: &World<R>, at: Micros, what: &Happening, hasher: &mut Canonical) {
+fn happening(world: &World, at: Micros, what: &Happening, hasher: &mut Canonical) {
     let kind = std::mem::discriminant(what);
     let put = |hasher: &mut Canonical| {
         kind.hash(hasher);
@@ -234,7 +233,7 @@ fn happening<R: Rules>(world: &World<R>, at: Micros, what: &Happening, hasher: &
     }
 }
 
-fn network<R: Rules>(world: &World<R>, hasher: &mut Canonical) {
+fn network(world: &World, hasher: &mut Canonical) {
     let seats = world.parties();
     for from in 0..seats {
         for to in 0..seats {
@@ -247,7 +246,7 @@ fn network<R: Rules>(world: &World<R>, hasher: &mut Canonical) {
 }
 
 /// What the promises look at beside the machines.
-fn truth<R: Rules>(world: &World<R>, hasher: &mut Canonical) {
+fn truth(world: &World, hasher: &mut Canonical) {
     let newest = world.ghost.committed.last_key_value().map(|(stamp, _)| *stamp);
     newest.hash(hasher);
     for (stamp, seen) in world.ghost.records.range(newest.unwrap_or_default()..) {

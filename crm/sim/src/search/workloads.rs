@@ -10,7 +10,6 @@ use crate::queue::Happening;
 use crate::trace::Trace;
 use crate::world::World;
 use crm_core::Shutdown;
-use crm_core::rules::Rules;
 
 /// What goes on by itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -91,8 +90,7 @@ impl Workload {
     ///
     /// # Errors
     /// A layout that cannot be parsed, or one that does not come up by itself.
-    #[inline(never)]
-    pub fn begin<R: Rules>(self, layout: Layout, trace: Trace) -> Result<World<R>, String> {
+    pub fn begin(self, layout: Layout, trace: Trace) -> Result<World, String> {
         let begin = match self {
             Workload::Joins => Begin::Joined,
             Workload::Banned => Begin::Banned { node: 1 },

@@ -1,6 +1,5 @@
 //! The product's own rules keep every promise, on every layout; and the same seed is the same run.
 
-use crm_core::rules::Sound;
 use crm_sim::campaign::{Campaign, Runner, campaign};
 use crm_sim::directed::{COURSES, Course};
 use crm_sim::fault_plan::Plan;
@@ -106,12 +105,12 @@ fn a_campaign_begins_no_run_after_its_time() {
 fn the_same_seed_is_the_same_run() {
     for (seed, layout) in [(1, "pair"), (2, "trio"), (3, "five"), (4, "pair-stateless")] {
         let plan = Plan::draw(seed, layouts::find(layout).unwrap(), None);
-        let first = run::<Sound>(&plan, Keep::Whole).unwrap();
-        let second = run::<Sound>(&plan, Keep::Whole).unwrap();
+        let first = run(&plan, Keep::Whole).unwrap();
+        let second = run(&plan, Keep::Whole).unwrap();
         assert_eq!(first.lines, second.lines);
         assert_eq!((first.digest, first.figures.events), (second.digest, second.figures.events));
         let other = Plan::draw(seed + 100, layouts::find(layout).unwrap(), None);
-        assert_ne!(run::<Sound>(&other, Keep::Nothing).unwrap().digest, first.digest);
+        assert_ne!(run(&other, Keep::Nothing).unwrap().digest, first.digest);
     }
 }
 

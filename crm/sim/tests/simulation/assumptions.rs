@@ -1,7 +1,6 @@
 //! Each assumption carries something: with it broken, and it alone, a promise falls, and the same
 //! plans pass where it holds.
 
-use crm_core::rules::Sound;
 use crm_sim::assumptions::Assumption;
 use crm_sim::fault_plan::Plan;
 use crm_sim::layouts;
@@ -12,10 +11,10 @@ fn falls(name: &str, layout: &str, seeds: std::ops::Range<u64>, promises: &[&str
     let assumption = Assumption::find(name).unwrap();
     for seed in seeds {
         let plan = Plan::draw(seed, layout, None);
-        let without = run::<Sound>(&plan.clone().lacking(assumption), Keep::Nothing).unwrap();
+        let without = run(&plan.clone().lacking(assumption), Keep::Nothing).unwrap();
         let Some(violation) = without.violation else { continue };
         if promises.contains(&violation.invariant) {
-            let sound = run::<Sound>(&plan, Keep::Nothing).unwrap();
+            let sound = run(&plan, Keep::Nothing).unwrap();
             assert_eq!(sound.violation, None, "seed {seed} breaks where {name} holds too");
             return;
         }

@@ -1,22 +1,17 @@
 //! Every placement of one fault in a few workloads keeps every promise; and the search finds broken
 //! rules, those among them that drawn faults did not find.
 
-use crm_core::rules::{Rules, Sound};
+use crm_core::rules;
 use crm_sim::assumptions::Assumption;
 use crm_sim::broken_rules::Broken;
-use crm_sim::mutant::{self, Mutant};
 use crm_sim::search::{Bounds, Found, Menu, Path, Workload, explore, layouts, replay};
 use crm_sim::trace::Trace;
 
-fn search<R: Rules>(
-    layout: &str,
-    workload: &str,
-    twists: u8,
-) -> (Found, Option<(Path, &'static str)>) {
-    search_without::<R>(layout, workload, twists, None)
+fn search(layout: &str, workload: &str, twists: u8) -> (Found, Option<(Path, &'static str)>) {
+    search_without(layout, workload, twists, None)
 }
 
-fn search_without<R: Rules>(
+fn search_without(
     layout: &str,
     workload: &str,
     twists: u8,
@@ -26,10 +21,10 @@ fn search_without<R: Rules>(
     let workload = Workload::find(workload).unwrap();
     let bounds =
         Bounds { twists, menu: Menu::Short, states_max: STATES_MAX, lasts: None, from: 0, breaks };
-    let (found, broken) = explore(workload.begin::<R>(layout, Trace::silent()).unwrap(), bounds);
+    let (found, broken) = explore(workload.begin(layout, Trace::silent()).unwrap(), bounds);
     let broken = broken.map(|(path, violation)| {
         // The path alone leads there again.
-        let mut world = workload.begin::<R>(layout, Trace::tail()).unwrap();
+        let mut world = workload.begin(layout, Trace::tail()).unwrap();
         let again = replay(&mut world, &path).map(|violation| violation.invariant);
         assert_eq!(again, Some(violation.invariant), "{}", violation.detail);
         (path, violation.invariant)
@@ -47,14 +42,14 @@ fn every_placement_of_one_fault_keeps_every_promise() {
     ];
     for (layout, workloads) in searches {
         for workload in workloads {
-            let (found, broken) = search::<Sound>(layout, workload, 1);
+            let (found, broken) = search(layout, workload, 1);
             assert_eq!(broken, None, "{layout} {workload}");
             assert!(found.exhausted && found.branches > 50, "{layout} {workload} {found:?}");
             states += found.states;
         }
     }
     for layout in ["pair-witness", "pair-witness-watchdog", "trio-watchdog"] {
-        let (found, broken) = search::<Sound>(layout, "calm", 1);
+        let (found, broken) = search(layout, "calm", 1);
         assert_eq!(broken, None, "{layout}");
         states += found.states;
     }
@@ -64,7 +59,7 @@ fn every_placement_of_one_fault_keeps_every_promise() {
 #[test]
 fn r31_every_placement_of_one_fault_with_a_witness_store_keeps_every_promise() {
     for (layout, workload) in [("pair-store-watchdog", "calm"), ("pair-store", "owner-dies")] {
-        let (found, broken) = search::<Sound>(layout, workload, 1);
+        let (found, broken) = search(layout, workload, 1);
         assert_eq!(broken, None, "{layout} {workload}");
         assert!(found.exhausted && found.branches > 50, "{layout} {workload} {found:?}");
     }
@@ -72,17 +67,17 @@ fn r31_every_placement_of_one_fault_with_a_witness_store_keeps_every_promise() {
 
 #[test]
 fn every_placement_of_two_faults_in_a_calm_pair_keeps_every_promise() {
-    let (found, broken) = search::<Sound>("pair", "calm", 2);
+    let (found, broken) = search("pair", "calm", 2);
     assert_eq!(broken, None);
     assert!(found.exhausted && found.states > 300_000, "{found:?}");
 }
 
 /// The first search keeps every promise without the assumption, the second one does not.
 fn rests_on(breaks: Assumption, safe: (&str, &str), unsafe_one: (&str, &str), promise: &str) {
-    let (found, broken) = search_without::<Sound>(safe.0, safe.1, 1, Some(breaks));
+    let (found, broken) = search_without(safe.0, safe.1, 1, Some(breaks));
     assert_eq!(broken, None);
     assert!(found.exhausted, "{found:?}");
-    let (_, broken) = search_without::<Sound>(unsafe_one.0, unsafe_one.1, 1, Some(breaks));
+    let (_, broken) = search_without(unsafe_one.0, unsafe_one.1, 1, Some(breaks));
     assert_eq!(broken.map(|(_, promise)| promise), Some(promise));
 }
 
@@ -98,15 +93,14 @@ fn h25_a_paused_machine_is_harmless_with_a_device_and_with_a_watchdog_it_is_not(
 
 #[test]
 fn search_is_deterministic() {
-    let first = search::<Sound>("pair", "cut", 1);
-    assert_eq!(first, search::<Sound>("pair", "cut", 1));
+    let first = search("pair", "cut", 1);
+    assert_eq!(first, search("pair", "cut", 1));
 }
 
 /// A broken rule is found where the sound rules pass.
 fn must_be_found(name: &str, layout: &str, workload: &str, twists: u8, promise: &str) {
     let broken = Broken::find(name).unwrap_or_else(|| panic!("no rule is called {name}"));
-    let (found, caught) =
-        mutant::without(broken.rules, || search::<Mutant>(layout, workload, twists));
+    let (found, caught) = rules::without(broken.rules, || search(layout, workload, twists));
     let caught = caught.map(|(_, promise)| promise);
     assert_eq!(caught, Some(promise), "{name}: {found:?}");
 }

@@ -2,7 +2,6 @@
 
 use crm_core::data::status::{Status, Warning};
 use crm_core::data::witness_store::StoreFault;
-use crm_core::rules::Sound;
 use crm_core::types::id::StoreId;
 use crm_sim::clock::{MILLI, Micros, SECOND};
 use crm_sim::fault_plan::{Begin, Plan, Profile};
@@ -32,7 +31,7 @@ groups:
 ";
 const GROUPS: [&str; 2] = ["db", "files"];
 
-struct Pair(World<Sound>);
+struct Pair(World);
 
 impl Pair {
     fn new(layout: Layout, latency: Micros) -> Pair {

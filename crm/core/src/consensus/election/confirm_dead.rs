@@ -9,7 +9,6 @@ use crate::membership::Membership;
 use crate::membership::peer::Peer;
 use crate::model::{Cluster, WITNESS};
 use crate::outbox::Outbox;
-use crate::rules::Rules;
 use crate::types::id::{Epoch, NodeId};
 use crate::types::time::{Span, Time};
 use std::collections::BTreeSet;
@@ -26,12 +25,12 @@ pub(in crate::consensus) struct Confirmation {
     pub(super) overrides_quorum: bool,
 }
 
-impl<R: Rules> Consensus<R> {
+impl Consensus {
     /// The node gives up an earlier candidacy: after a confirmation it stands in a new epoch.
     pub(crate) fn confirm_dead(
         &mut self,
         env: &Env,
-        members: &Membership<R>,
+        members: &Membership,
         node: NodeId,
         out: &mut Outbox<Effect>,
     ) {
@@ -63,7 +62,7 @@ impl<R: Rules> Consensus<R> {
     pub(super) fn inherit(
         &mut self,
         env: &Env,
-        members: &Membership<R>,
+        members: &Membership,
         epoch: Epoch,
         best: Record,
         dead: &BTreeSet<NodeId>,
@@ -79,7 +78,7 @@ impl<R: Rules> Consensus<R> {
     }
 }
 
-impl<R: Rules> View<'_, R> {
+impl View<'_> {
     /// R20: the operator's confirmations cover every missing voter, and none of them is reachable.
     pub(super) fn operator_confirmed_dead(self, missing: &BTreeSet<NodeId>) -> bool {
         let confirmations = &self.consensus.confirmations;
@@ -110,7 +109,7 @@ impl<R: Rules> View<'_, R> {
         }
 
         let sends = |at| self.env.now.since(at) < self.env.timing.deadtime;
-        let is_heard = |peer: &Peer<R>| peer.alive || peer.instances.last_packet.is_some_and(sends);
+        let is_heard = |peer: &Peer| peer.alive || peer.instances.last_packet.is_some_and(sends);
         if self.peers().get(node).is_none_or(is_heard) {
             return Err(refused(format!("node {node} still sends heartbeats"), hint));
         }
@@ -144,7 +143,7 @@ impl<R: Rules> View<'_, R> {
         let heard = self.peers().iter().filter(|(_, peer)| peer.alive).map(|(name, _)| name);
         let here: BTreeSet<NodeId> =
             heard.chain([&self.env.id]).cloned().chain(self.reachable_store()).collect();
-        let Weight::Tie(missing) = weigh::<R>(record, &here, &BTreeSet::new(), false) else {
+        let Weight::Tie(missing) = weigh(record, &here, &BTreeSet::new(), false) else {
             return None;
         };
         let by_device = |node| cluster.has_device(node) || self.silence_proves(node);

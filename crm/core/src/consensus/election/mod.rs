@@ -20,7 +20,7 @@ use crate::data::record::Record;
 use crate::env::Env;
 use crate::membership::Membership;
 use crate::outbox::Outbox;
-use crate::rules::{Rule, Rules, invariant};
+use crate::rules::{Rule, invariant};
 use crate::types::id::{Epoch, NodeId, StoreId};
 use crate::types::time::{Span, Time};
 use sole_voter::PossibleSuccessors;
@@ -68,9 +68,9 @@ pub(super) struct Candidate {
     until: Time,
 }
 
-impl<R: Rules> Consensus<R> {
+impl Consensus {
     /// Lower names stand first, and no two nodes at the same moment.
-    fn standing_delay(&mut self, env: &Env, members: &Membership<R>) -> Span {
+    fn standing_delay(&mut self, env: &Env, members: &Membership) -> Span {
         let rank = self.record().map_or(0, |record| {
             record
                 .voters
@@ -86,7 +86,7 @@ impl<R: Rules> Consensus<R> {
     /// does it.
     fn resume_candidacy(&mut self, env: &Env) {
         let own = self.store.newest.vote.as_ref() == Some(&env.id);
-        if own && !R::holds(Rule::CandidacyIsNew) {
+        if own && !Rule::CandidacyIsNew.holds() {
             let (epoch, until) = (self.store.newest.epoch, env.now + env.timing.election);
             let votes = BTreeMap::new();
             self.election.role =
@@ -97,7 +97,7 @@ impl<R: Rules> Consensus<R> {
     pub(crate) fn stand_if_due(
         &mut self,
         env: &Env,
-        members: &Membership<R>,
+        members: &Membership,
         powered_off: &BTreeSet<NodeId>,
         out: &mut Outbox<Effect>,
     ) {
@@ -145,7 +145,7 @@ impl<R: Rules> Consensus<R> {
     fn ask(
         &mut self,
         env: &Env,
-        members: &Membership<R>,
+        members: &Membership,
         powered_off: &BTreeSet<NodeId>,
         out: &mut Outbox<Effect>,
     ) {
@@ -190,7 +190,7 @@ impl<R: Rules> Consensus<R> {
     fn count_pre_votes(
         &mut self,
         env: &Env,
-        members: &Membership<R>,
+        members: &Membership,
         powered_off: &BTreeSet<NodeId>,
         out: &mut Outbox<Effect>,
     ) {
@@ -198,7 +198,7 @@ impl<R: Rules> Consensus<R> {
         let (epoch, until) = (asking.epoch, asking.until);
         let Some(record) = self.record() else { return };
 
-        match weigh::<R>(record, &asking.yes, &BTreeSet::new(), false) {
+        match weigh(record, &asking.yes, &BTreeSet::new(), false) {
             Weight::Decisive => match self.view(env, members).possible_successors(record) {
                 PossibleSuccessors::Clear => self.stand(env, members, epoch, out),
                 successors => {
@@ -226,7 +226,7 @@ impl<R: Rules> Consensus<R> {
     pub(super) fn stand(
         &mut self,
         env: &Env,
-        members: &Membership<R>,
+        members: &Membership,
         epoch: Epoch,
         out: &mut Outbox<Effect>,
     ) {
@@ -245,11 +245,11 @@ impl<R: Rules> Consensus<R> {
     pub(super) fn adopt_epoch(
         &mut self,
         env: &Env,
-        members: &Membership<R>,
+        members: &Membership,
         epoch: Epoch,
         out: &mut Outbox<Effect>,
     ) {
-        invariant!(R, epoch > self.store.newest.epoch, "the new epoch is not higher");
+        invariant!(epoch > self.store.newest.epoch, "the new epoch is not higher");
         self.step_down(env, members, "a newer election has begun", out);
         self.store.newest.epoch = epoch;
         self.store.newest.vote = None;
@@ -260,7 +260,7 @@ impl<R: Rules> Consensus<R> {
     pub(super) fn ask_for_votes(
         &mut self,
         env: &Env,
-        members: &Membership<R>,
+        members: &Membership,
         epoch: Epoch,
         out: &mut Outbox<Effect>,
     ) {
@@ -279,7 +279,7 @@ impl<R: Rules> Consensus<R> {
     pub(crate) fn resend_election(
         &self,
         env: &Env,
-        members: &Membership<R>,
+        members: &Membership,
         out: &mut Outbox<Effect>,
     ) {
         match &self.election.role {
@@ -336,7 +336,7 @@ impl<R: Rules> Consensus<R> {
     pub(crate) fn count_votes(
         &mut self,
         env: &Env,
-        members: &Membership<R>,
+        members: &Membership,
         out: &mut Outbox<Effect>,
     ) {
         let Role::Candidate(candidate) = &self.election.role else { return };
@@ -348,7 +348,7 @@ impl<R: Rules> Consensus<R> {
         let Some(own) = self.record() else { return };
         let mut best = own;
         for record in candidate.votes.values().filter_map(|(_, record)| record.as_ref()) {
-            if newer::<R>(record, best) {
+            if newer(record, best) {
                 best = record;
             }
         }
@@ -388,13 +388,13 @@ impl<R: Rules> Consensus<R> {
         present.insert(env.id.clone());
 
         let proved = self.view(env, members).proved();
-        match weigh::<R>(best, &present, &proved, self.view(env, members).tie_authority()) {
+        match weigh(best, &present, &proved, self.view(env, members).tie_authority()) {
             Weight::Decisive => {
                 let successors = self.view(env, members).possible_successors(best);
                 if successors != PossibleSuccessors::Clear {
                     return self.resolve_successors(env, members, successors, until, out);
                 }
-                let by_tie = weigh::<R>(best, &present, &BTreeSet::new(), true) != Weight::Decisive;
+                let by_tie = weigh(best, &present, &BTreeSet::new(), true) != Weight::Decisive;
                 let best = best.clone();
                 self.forget_confirmation(None);
                 // No node that was declared dead keeps a grant, whether its vote was needed or not
@@ -423,7 +423,7 @@ impl<R: Rules> Consensus<R> {
     }
 
     /// A daemon that has just started listens for a coordinator before it stands.
-    pub(crate) fn schedule_first_election(&mut self, env: &Env, members: &Membership<R>) {
+    pub(crate) fn schedule_first_election(&mut self, env: &Env, members: &Membership) {
         self.election.stand_at =
             Some(env.now + env.timing.keepalive * 2 + self.standing_delay(env, members));
         self.resume_candidacy(env);
@@ -433,7 +433,7 @@ impl<R: Rules> Consensus<R> {
         self.election.hear_of(epoch);
     }
 
-    pub(crate) fn on_lost(&mut self, env: &Env, members: &Membership<R>, name: &NodeId) {
+    pub(crate) fn on_lost(&mut self, env: &Env, members: &Membership, name: &NodeId) {
         if self.election.leader.as_ref().is_some_and(|leader| leader.node == *name) {
             self.election.leader = None;
         }
@@ -444,7 +444,7 @@ impl<R: Rules> Consensus<R> {
     }
 }
 
-impl<R: Rules> View<'_, R> {
+impl View<'_> {
     /// R4: a node stands only if it votes in its own record, or takes over the votes of dead nodes. A
     /// witness never stands.
     fn can_stand(self) -> bool {
@@ -486,7 +486,7 @@ impl<R: Rules> View<'_, R> {
 
     /// H4: the silence of an armed node proves nothing to a node that does not lead.
     fn silence_proves(self, name: &NodeId) -> bool {
-        if R::holds(Rule::SilenceDecidesNoTie) {
+        if Rule::SilenceDecidesNoTie.holds() {
             return false;
         }
         let armed = self.record().and_then(|record| record.armed.get(name));
@@ -531,8 +531,8 @@ impl<R: Rules> View<'_, R> {
 }
 
 /// H1: epoch first, then version.
-fn newer<R: Rules>(one: &Record, other: &Record) -> bool {
-    if R::holds(Rule::StampHasEpoch) {
+fn newer(one: &Record, other: &Record) -> bool {
+    if Rule::StampHasEpoch.holds() {
         one.stamp > other.stamp
     } else {
         one.stamp.version > other.stamp.version

@@ -11,7 +11,7 @@ use crate::data::record::Record;
 use crate::env::Env;
 use crate::membership::Membership;
 use crate::outbox::Outbox;
-use crate::rules::{Rule, Rules};
+use crate::rules::Rule;
 use crate::types::id::{NodeId, Stamp};
 use crate::types::time::Span;
 use std::collections::BTreeSet;
@@ -19,11 +19,11 @@ use std::collections::BTreeSet;
 /// How long the operator has for confirming the other silent nodes.
 pub(crate) const OVERRIDE_HOLDS: Span = Span::secs(300);
 
-impl<R: Rules> Consensus<R> {
+impl Consensus {
     pub(crate) fn override_quorum(
         &mut self,
         env: &Env,
-        members: &Membership<R>,
+        members: &Membership,
         node: NodeId,
         out: &mut Outbox<Effect>,
     ) {
@@ -33,7 +33,7 @@ impl<R: Rules> Consensus<R> {
     }
 }
 
-impl<R: Rules> View<'_, R> {
+impl View<'_> {
     fn is_overridden(self, node: &NodeId) -> bool {
         let confirmation = self.consensus.confirmations.get(node);
         confirmation.is_some_and(|it| it.overrides_quorum && self.env.now < it.until)
@@ -67,7 +67,7 @@ impl<R: Rules> View<'_, R> {
                 || !self.consensus.authority.joined
         };
         beats.any(|beat| is_after_a_confirmation(beat.stamp, record.stamp) && may_yield(beat))
-            && R::holds(Rule::SurvivorIsNotOutvoted)
+            && Rule::SurvivorIsNotOutvoted.holds()
     }
 }
 

@@ -36,7 +36,7 @@ use crate::membership::Membership;
 use crate::membership::peer::ProofBy;
 use crate::model::Cluster;
 use crate::outbox::Outbox;
-use crate::rules::{Rule, Rules};
+use crate::rules::Rule;
 use crate::types::id::{Epoch, NodeId, Stamp};
 use crate::types::time::{Time, whole};
 use std::collections::BTreeSet;
@@ -60,13 +60,13 @@ pub(super) enum PossibleSuccessors {
     Silent(BTreeSet<NodeId>, Time),
 }
 
-impl<R: Rules> Consensus<R> {
+impl Consensus {
     /// Remembers on disk each peer that holds a record of this cluster and is configured to vote. A
     /// node that was never up, as at the founding, cannot have continued alone.
     pub(crate) fn remember_successors(
         &mut self,
         env: &Env,
-        members: &Membership<R>,
+        members: &Membership,
         name: &NodeId,
         out: &mut Outbox<Effect>,
     ) {
@@ -105,13 +105,13 @@ impl<R: Rules> Consensus<R> {
     /// Whether this node, the only voter of its record, refuses its vote. The groups that run here
     /// may be unknown to the candidate's history.
     pub(in crate::consensus) fn keeps_its_vote(&self, env: &Env, nothing_runs: bool) -> bool {
-        R::holds(Rule::CompanyIsAsked) && self.votes_alone(env) && !nothing_runs
+        Rule::CompanyIsAsked.holds() && self.votes_alone(env) && !nothing_runs
     }
 
     /// This node has voted for a node that is no voter in its record. It must check its peers
     /// before it leads again.
     pub(super) fn gives_its_vote_away(&mut self, env: &Env) {
-        if R::holds(Rule::CompanyIsAsked) && self.votes_alone(env) {
+        if Rule::CompanyIsAsked.holds() && self.votes_alone(env) {
             self.authority.joined = false;
         }
     }
@@ -130,9 +130,10 @@ impl<R: Rules> Consensus<R> {
         let by_operator = !self.confirmations.is_empty();
         let step = if by_operator { CONFIRMATION_STEP } else { 1 };
         let next = self.election.highest_epoch().max(self.store.newest.epoch).0 + step;
-        let nodes = env.config.as_ref().map(|cluster| &cluster.nodes).filter(|_| {
-            (by_operator || self.votes_alone(env)) && R::holds(Rule::AloneHasItsEpochs)
-        });
+        let nodes =
+            env.config.as_ref().map(|cluster| &cluster.nodes).filter(|_| {
+                (by_operator || self.votes_alone(env)) && Rule::AloneHasItsEpochs.holds()
+            });
         let Some(nodes) = nodes else { return Epoch(next) };
         // The nodes take epochs in rotation, in the order of their names.
         let count = nodes.len() as u64;
@@ -146,7 +147,7 @@ impl<R: Rules> Consensus<R> {
     pub(super) fn await_successors(
         &mut self,
         env: &Env,
-        members: &Membership<R>,
+        members: &Membership,
         powered_off: &BTreeSet<NodeId>,
         successors: PossibleSuccessors,
         epoch: Epoch,
@@ -173,7 +174,7 @@ impl<R: Rules> Consensus<R> {
     pub(super) fn resolve_successors(
         &mut self,
         env: &Env,
-        members: &Membership<R>,
+        members: &Membership,
         successors: PossibleSuccessors,
         until: Time,
         out: &mut Outbox<Effect>,
@@ -207,17 +208,17 @@ impl<R: Rules> Consensus<R> {
     }
 }
 
-impl<R: Rules> View<'_, R> {
+impl View<'_> {
     /// R16: true if this instance has not joined a cluster yet and is the only voter of its record.
     fn checks_peers_first(self, record: &Record) -> bool {
         !self.consensus.authority.joined
-            && R::holds(Rule::AloneLooksFirst)
+            && Rule::AloneLooksFirst.holds()
             && self.consensus.alone_votes_in(self.env, record)
     }
 
     /// The peers that are asked for their votes although the quorum does not need them.
     pub(super) fn successors_to_ask(self, record: &Record) -> impl Iterator<Item = NodeId> {
-        let asks = self.checks_peers_first(record) && R::holds(Rule::CompanyIsAsked);
+        let asks = self.checks_peers_first(record) && Rule::CompanyIsAsked.holds();
         self.stored().company.keys().filter(move |_| asks).cloned()
     }
 
@@ -252,7 +253,7 @@ impl<R: Rules> View<'_, R> {
             let by_operator =
                 peer.proof.as_ref().is_some_and(|proof| proof.by == ProofBy::Operator);
             if peer.alive && peer.heartbeat.is_some() {
-                if R::holds(Rule::CompanyIsAsked) && !self.has_answered(name) {
+                if Rule::CompanyIsAsked.holds() && !self.has_answered(name) {
                     unasked.insert(name.clone());
                 }
                 continue;

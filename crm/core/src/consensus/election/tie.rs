@@ -10,16 +10,16 @@ use crate::data::status::event::EventData;
 use crate::env::Env;
 use crate::membership::Membership;
 use crate::outbox::Outbox;
-use crate::rules::{Rule, Rules};
+use crate::rules::Rule;
 use crate::types::id::NodeId;
 use crate::types::time::{Span, Time, whole};
 use std::collections::BTreeSet;
 
-impl<R: Rules> Consensus<R> {
+impl Consensus {
     pub(super) fn prepare_tie(
         &mut self,
         env: &Env,
-        members: &Membership<R>,
+        members: &Membership,
         powered_off: &BTreeSet<NodeId>,
         missing: &BTreeSet<NodeId>,
         out: &mut Outbox<Effect>,
@@ -71,7 +71,7 @@ impl<R: Rules> Consensus<R> {
     fn report_tie_wait(
         &self,
         env: &Env,
-        members: &Membership<R>,
+        members: &Membership,
         missing: &BTreeSet<NodeId>,
         at: Time,
         out: &mut Outbox<Effect>,
@@ -93,12 +93,12 @@ impl<R: Rules> Consensus<R> {
     }
 }
 
-impl<R: Rules> View<'_, R> {
+impl View<'_> {
     /// R6, R16: whether this daemon instance may decide a tie. Being the only voter gives no such
     /// right: while `old_voters` has more nodes, the record may never have been committed, and one
     /// of them may have been elected since. Once both sets name only this node, there is no tie.
     pub(crate) fn tie_authority(self) -> bool {
-        self.consensus.authority.joined || !R::holds(Rule::TieNeedsAuthority)
+        self.consensus.authority.joined || !Rule::TieNeedsAuthority.holds()
     }
 
     /// H30: this node may fence `missing` to win if it has authority, and each of them is silent
@@ -149,12 +149,12 @@ impl<R: Rules> View<'_, R> {
             .partition(|(_, peer)| self.members.receives_nothing(self.env, peer, self.env.now));
         let present: BTreeSet<NodeId> =
             receiving.into_iter().map(|(name, _)| name).chain([&self.env.id]).cloned().collect();
-        let Weight::Tie(missing) = weigh::<R>(record, &present, &self.proved(), true) else {
+        let Weight::Tie(missing) = weigh(record, &present, &self.proved(), true) else {
             return Vec::new();
         };
         let can_win = missing.iter().all(|node| cluster.has_device(node))
             && !self.fences_second(&missing)
-            && R::holds(Rule::OneWayIsLost);
+            && Rule::OneWayIsLost.holds();
         let deaf = deaf.into_iter().map(|(name, _)| name.clone());
         deaf.filter(|name| can_win && missing.contains(name)).collect()
     }

@@ -7,16 +7,16 @@ use crate::data::packet::Message;
 use crate::env::Env;
 use crate::membership::Membership;
 use crate::outbox::Outbox;
-use crate::rules::{Rule, Rules, invariant};
+use crate::rules::{Rule, invariant};
 use crate::types::id::{Epoch, NodeId};
 use crate::types::time::Span;
 
-impl<R: Rules> Consensus<R> {
+impl Consensus {
     /// R1: answers yes, unless a coordinator with a valid lease is reachable.
     pub(crate) fn on_pre_vote(
         &self,
         env: &Env,
-        members: &Membership<R>,
+        members: &Membership,
         nothing_runs: bool,
         from: &NodeId,
         epoch: Epoch,
@@ -40,7 +40,7 @@ impl<R: Rules> Consensus<R> {
     pub(crate) fn on_vote_request(
         &mut self,
         env: &Env,
-        members: &Membership<R>,
+        members: &Membership,
         nothing_runs: bool,
         from: &NodeId,
         epoch: Epoch,
@@ -78,10 +78,10 @@ impl<R: Rules> Consensus<R> {
         if self.store.newest.epoch != epoch || self.store.newest.vote.as_ref() != Some(to) {
             return;
         }
-        invariant!(R, self.store.durable().epoch == epoch, "it sends a vote that is not on disk");
+        invariant!(self.store.durable().epoch == epoch, "it sends a vote that is not on disk");
 
         let store = self.store.newest.store;
-        let record = if R::holds(Rule::VoteCarriesRecord) {
+        let record = if Rule::VoteCarriesRecord.holds() {
             self.store.newest.record.clone().map(Box::new)
         } else {
             None

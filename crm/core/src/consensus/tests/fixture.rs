@@ -8,7 +8,6 @@ use crate::env::Env;
 use crate::membership::Membership;
 use crate::membership::peer::Peer;
 use crate::outbox::{Item, Outbox};
-use crate::rules::Sound;
 use crate::types::id::{Epoch, Incarnation, LinkId, NodeId, StoreId};
 use crate::types::time::{Span, Time};
 use std::collections::BTreeSet;
@@ -25,8 +24,8 @@ pub(super) type Case = (&'static str, fn(&mut Voter));
 /// Node `a`, which has run for a minute and may decide a tie. All nodes vote and are reachable.
 pub(crate) struct Voter {
     pub(crate) env: Env,
-    pub(super) members: Membership<Sound>,
-    pub(super) consensus: Consensus<Sound>,
+    pub(super) members: Membership,
+    pub(super) consensus: Consensus,
 }
 
 impl Voter {
@@ -51,11 +50,11 @@ impl Voter {
         voter
     }
 
-    pub(crate) fn view(&self) -> View<'_, Sound> {
+    pub(crate) fn view(&self) -> View<'_> {
         self.consensus.view(&self.env, &self.members)
     }
 
-    pub(crate) fn peer(&mut self, name: &str) -> &mut Peer<Sound> {
+    pub(crate) fn peer(&mut self, name: &str) -> &mut Peer {
         self.members.peers_mut().get_mut(&name.into()).unwrap()
     }
 

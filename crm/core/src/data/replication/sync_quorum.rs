@@ -7,7 +7,7 @@ use super::ledger::{Ledger, SyncState};
 use super::progress::LogPoint;
 use super::replica_report::{CopyReport, Server, Stream};
 use crate::model::WaitFor;
-use crate::rules::{Rule, Rules};
+use crate::rules::Rule;
 use crate::types::id::{NodeId, Stamp};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -68,7 +68,7 @@ impl Ledger {
 
     /// Updates the holders in the record `next`, after its standbys are settled. `streams` is the
     /// primary's report.
-    pub(crate) fn update_quorum<R: Rules>(
+    pub(crate) fn update_quorum(
         &mut self,
         wait_for: WaitFor,
         streams: &BTreeMap<NodeId, Stream>,
@@ -92,7 +92,7 @@ impl Ledger {
             true => self.all(SyncState::InSync).any(has_passed),
             false => awaited.keys().all(has_passed),
         };
-        if is_handed_over || !R::holds(Rule::FormerHolderStays) {
+        if is_handed_over || !Rule::FormerHolderStays.holds() {
             quorum.former.clear();
         }
         self.quorum = Some(quorum).filter(|it| is_quorum || !it.former.is_empty());

@@ -4,7 +4,6 @@ use crate::data::operation::{Action, OpOutcome, OpResult, Operation};
 use crate::data::packet::GroupPhase;
 use crate::execution::{ExecuteInput, ExecuteOutput, Executor, Want};
 use crate::model::*;
-use crate::rules::Sound;
 use crate::types::id::{GroupId, OpId};
 use crate::types::time::{Span, Time};
 use fastrand::Rng;
@@ -71,7 +70,7 @@ fn cluster(groups: &[(&str, &[&str])]) -> Arc<Cluster> {
 
 /// The world: which resources run, which calls are open, how agents behave.
 struct Model {
-    executor: Executor<Sound>,
+    executor: Executor,
     now: Time,
     running: BTreeSet<(String, String)>,
     open: BTreeMap<OpId, Operation>,

@@ -3,9 +3,8 @@
 
 use super::script::{Bench, UP, check};
 use crate::data::packet::Eligibility;
-use crate::rules::Sound;
 
-fn word(bench: &Bench<Sound>) -> Option<Eligibility> {
+fn word(bench: &Bench) -> Option<Eligibility> {
     bench.executor.eligibility().remove(&"g".into())
 }
 

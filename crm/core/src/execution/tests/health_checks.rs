@@ -4,11 +4,10 @@ use super::script::{Bench, check};
 use crate::data::checks::Health;
 use crate::data::packet::FailureKind;
 use crate::execution::Alternative;
-use crate::rules::Sound;
 
 /// Starts `a b c`, of which `b` has a check, until that check has begun. `b` may carry an
 /// `on_fail`.
-fn starting(b: &str) -> Bench<Sound> {
+fn starting(b: &str) -> Bench {
     check(&format!(
         "groups g: a {b}? c => a status, b status, c status
          a status not-running =>
@@ -20,7 +19,7 @@ fn starting(b: &str) -> Bench<Sound> {
     ))
 }
 
-fn running(b: &str) -> Bench<Sound> {
+fn running(b: &str) -> Bench {
     let mut bench = starting(b);
     bench.check("check 1 fails => [starting]");
     assert!(bench.reason().starts_with("b has started, and its check"), "{}", bench.reason());
@@ -28,7 +27,7 @@ fn running(b: &str) -> Bench<Sound> {
     bench
 }
 
-fn fault(bench: &Bench<Sound>) -> Option<Health> {
+fn fault(bench: &Bench) -> Option<Health> {
     bench.executor.reports().remove(&"g".into())?.check_fault.map(|fault| fault.health)
 }
 
@@ -116,7 +115,7 @@ fn a_check_is_added_and_removed_without_a_restart() {
 }
 
 /// The check of `b` has not passed within the start timeout, and the group cannot move.
-fn tolerated(alternative: Alternative) -> Bench<Sound> {
+fn tolerated(alternative: Alternative) -> Bench {
     let mut bench = starting("b");
     bench.executor.set_alternative(&"g".into(), alternative);
     bench.check(

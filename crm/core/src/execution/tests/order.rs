@@ -2,7 +2,7 @@
 //! H15).
 
 use super::script::{Bench, UP, check};
-use crate::rules::{Rule, Rules};
+use crate::rules::Rule;
 
 #[test]
 fn i2_a_group_starts_in_order_and_stops_in_reverse() {
@@ -93,33 +93,23 @@ fn h15_a_group_is_not_stopped_while_an_operation_is_open() {
         want stop => cancel a start, !group-stopping";
     assert_eq!(check(script).phase(), "stopping");
 
-    #[derive(Clone, Debug, Default)]
-    struct Broken;
-    impl Rules for Broken {
-        fn holds(rule: Rule) -> bool {
-            rule != Rule::OpenOperationRuns
-        }
-    }
-    let mut bench = Bench::<Broken>::new();
-    bench.check(&script.replace("!group-stopping", "!group-stopped"));
-    assert_eq!(bench.phase(), "stopped");
+    crate::rules::without(&[Rule::OpenOperationRuns], || {
+        let mut bench = Bench::new();
+        bench.check(&script.replace("!group-stopping", "!group-stopped"));
+        assert_eq!(bench.phase(), "stopped");
+    });
 }
 
 #[test]
 fn i2_the_broken_rule_starts_everything_at_once() {
-    #[derive(Clone, Debug, Default)]
-    struct Broken;
-    impl Rules for Broken {
-        fn holds(rule: Rule) -> bool {
-            rule != Rule::StartInOrder
-        }
-    }
-    Bench::<Broken>::new().check(
-        "groups g: a b => a status, b status
+    crate::rules::without(&[Rule::StartInOrder], || {
+        Bench::new().check(
+            "groups g: a b => a status, b status
          a status not-running =>
          b status not-running =>
          want run => a start, b start, !group-starting",
-    );
+        );
+    });
 }
 
 #[test]

@@ -7,7 +7,7 @@ use crate::data::operation::{Action, OpOutcome, OpResult, Operation};
 use crate::data::packet::GroupPhase;
 use crate::data::status::ResourcePhase;
 use crate::execution::{ExecuteInput, ExecuteOutput, Executor, Want};
-use crate::rules::{Rule, Rules, Sound};
+use crate::rules::Rule;
 use crate::types::id::{GroupId, OpId};
 use crate::types::time::{Span, Time};
 use fastrand::Rng;
@@ -21,8 +21,8 @@ const DEFINITIONS: [&str; 5] = [
     "g: b a / h: y x*",
 ];
 
-struct World<R: Rules> {
-    executor: Executor<R>,
+struct World {
+    executor: Executor,
     now: Time,
     random: Rng,
     open: BTreeMap<OpId, Operation>,
@@ -35,7 +35,7 @@ fn thing(op: &Operation) -> String {
     format!("{}/{}{:?}", op.group, op.resource, op.spec.params)
 }
 
-impl<R: Rules> World<R> {
+impl World {
     fn below(&mut self, bound: u64) -> u64 {
         self.random.u64(..bound)
     }
@@ -189,8 +189,8 @@ impl<R: Rules> World<R> {
     }
 }
 
-fn rehearse<R: Rules>(seed: u64) {
-    let mut world = World::<R> {
+fn rehearse(seed: u64) {
+    let mut world = World {
         executor: Executor::new(),
         now: Time(1_000_000_000),
         random: Rng::with_seed(seed),
@@ -238,32 +238,18 @@ fn rehearse<R: Rules>(seed: u64) {
 #[test]
 fn i2_h15_hold_in_random_runs_and_the_goal_is_reached() {
     for seed in 1..400 {
-        rehearse::<Sound>(seed);
+        rehearse(seed);
     }
 }
 
 #[test]
 #[should_panic(expected = "called")]
 fn h15_random_runs_catch_a_group_that_is_called_stopped_too_early() {
-    #[derive(Clone, Debug, Default)]
-    struct Broken;
-    impl Rules for Broken {
-        fn holds(rule: Rule) -> bool {
-            rule != Rule::OpenOperationRuns
-        }
-    }
-    (1..600).for_each(rehearse::<Broken>);
+    crate::rules::without(&[Rule::OpenOperationRuns], || (1..600).for_each(rehearse));
 }
 
 #[test]
 #[should_panic(expected = " starts ")]
 fn i2_random_runs_catch_a_start_out_of_order() {
-    #[derive(Clone, Debug, Default)]
-    struct Broken;
-    impl Rules for Broken {
-        fn holds(rule: Rule) -> bool {
-            rule != Rule::StartInOrder
-        }
-    }
-    (1..600).for_each(rehearse::<Broken>);
+    crate::rules::without(&[Rule::StartInOrder], || (1..600).for_each(rehearse));
 }

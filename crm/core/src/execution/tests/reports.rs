@@ -3,10 +3,9 @@
 use super::script::{Bench, UP, check, cluster};
 use crate::data::packet::GroupReport;
 use crate::model::OnDiskError;
-use crate::rules::Sound;
 use std::sync::Arc;
 
-fn report(bench: &Bench<Sound>) -> GroupReport {
+fn report(bench: &Bench) -> GroupReport {
     bench.executor.reports()[&"g".into()].clone()
 }
 
@@ -67,7 +66,7 @@ fn i8_only_a_successful_check_updates_eligibility() {
 /// The coordinator would take a starting group with a bad copy for a hindered one, and move it.
 #[test]
 fn group_with_on_disk_error_stay_reports_no_bad_copy_while_it_starts() {
-    let eligible = |bench: &Bench<Sound>| bench.executor.eligibility()[&"g".into()].eligible;
+    let eligible = |bench: &Bench| bench.executor.eligibility()[&"g".into()].eligible;
     for (policy, starting) in [(OnDiskError::Stay, None), (OnDiskError::Move, Some(false))] {
         let mut bench = check(
             "groups g: d* s => d status, s status
@@ -86,7 +85,7 @@ fn group_with_on_disk_error_stay_reports_no_bad_copy_while_it_starts() {
 
 #[test]
 fn the_newest_failures_are_kept_until_the_coordinator_has_counted_them() {
-    let numbers = |bench: &Bench<Sound>| -> Vec<u64> {
+    let numbers = |bench: &Bench| -> Vec<u64> {
         bench.executor.failures().iter().map(|failure| failure.number).collect()
     };
     let mut bench = check(

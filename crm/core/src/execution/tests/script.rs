@@ -14,14 +14,13 @@ use crate::model::{
     AgentClass, AgentRef, Check, Cluster, Failback, Fencing, Group, OnDiskError, OnFail, Probe,
     Resource, RestartPolicy, Timeouts, Timing,
 };
-use crate::rules::{Rules, Sound};
 use crate::types::id::{GroupId, OpId};
 use crate::types::time::{Span, Time};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-pub(super) struct Bench<R: Rules> {
-    pub(super) executor: Executor<R>,
+pub(super) struct Bench {
+    pub(super) executor: Executor,
     pub(super) now: Time,
     /// Open operations by `resource action`.
     open: BTreeMap<String, OpId>,
@@ -32,7 +31,7 @@ pub(super) struct Bench<R: Rules> {
 }
 
 /// Runs a script from a fresh executor; each line must give exactly what it says.
-pub(super) fn check(script: &str) -> Bench<Sound> {
+pub(super) fn check(script: &str) -> Bench {
     let mut bench = Bench::new();
     bench.check(script);
     bench
@@ -49,8 +48,8 @@ pub(super) const UP: &str = "
     b start done => c start
     c start done => !group-running [running]";
 
-impl<R: Rules> Bench<R> {
-    pub(super) fn new() -> Bench<R> {
+impl Bench {
+    pub(super) fn new() -> Bench {
         let (open, probes, lasted) = (BTreeMap::new(), Vec::new(), BTreeMap::new());
         Bench { executor: Executor::new(), now: Time(1_000_000_000), open, probes, lasted }
     }

@@ -6,7 +6,6 @@ use super::script::cluster;
 use crate::data::operation::{Action, OpOutcome, OpResult, Operation};
 use crate::data::packet::GroupPhase;
 use crate::execution::{ExecuteInput, ExecuteOutput, Executor, Want};
-use crate::rules::Sound;
 use crate::types::id::{GroupId, OpId};
 use crate::types::time::{Span, Time};
 use fastrand::Rng;
@@ -19,7 +18,7 @@ const SINGLE: [&str; 4] = ["g: a#1 b", "g: a#2 b", "g: c b", "g: z c b"];
 const UNIONS: [&str; 4] = ["g: a#1 a#2 b", "g: a#2 a#1 c b", "g: c a#2 b", "g: a#1 z c b"];
 
 struct World {
-    executor: Executor<Sound>,
+    executor: Executor,
     now: Time,
     random: Rng,
     /// Each with the state that a `status` call saw when it began.

@@ -1,11 +1,10 @@
 //! A broken configuration stops no working server in a planned restart.
 
 use super::script::{Bench, UP, check, cluster};
-use crate::rules::Sound;
 use std::sync::Arc;
 
 /// The group runs as `a b c`, and its edit to `a b#2 c` waits.
-fn waiting_edit() -> Bench<Sound> {
+fn waiting_edit() -> Bench {
     let mut bench = check(UP);
     bench.check(
         "restart 0 =>

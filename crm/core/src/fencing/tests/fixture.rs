@@ -5,7 +5,6 @@ use crate::consensus::tests::fixture::Voter;
 use crate::fencing::{Effect, Fences, Why};
 use crate::model::{FenceDevice, Fencing};
 use crate::outbox::{Item, Outbox};
-use crate::rules::Sound;
 use crate::types::id::{FenceId, NodeId};
 use crate::types::time::{Span, Time};
 use crate::{FenceResult, Order, Output};
@@ -69,7 +68,7 @@ impl Rack {
     /// Makes a call about `b`, and notes its requests and proofs.
     pub(super) fn call(
         &mut self,
-        call: impl FnOnce(&mut Fences, View<'_, Sound>, &NodeId, &mut Outbox<Effect>),
+        call: impl FnOnce(&mut Fences, View<'_>, &NodeId, &mut Outbox<Effect>),
     ) {
         let mut out = Outbox::new();
         call(&mut self.fences, self.a.view(), &"b".into(), &mut out);

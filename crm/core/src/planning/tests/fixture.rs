@@ -14,7 +14,6 @@ use crate::membership::peer::{Peer, Proof, ProofBy};
 use crate::model::Cluster;
 use crate::outbox::Outbox;
 use crate::planning::Planner;
-use crate::rules::{Rule, Rules, Sound};
 use crate::types::id::{Epoch, Incarnation, LinkId, Stamp, StoreId};
 use crate::types::time::{Span, Time};
 use std::collections::BTreeSet;
@@ -31,21 +30,11 @@ const DISK: StoreId = StoreId(1);
 /// Something that a test changes, and its description.
 pub(super) type Case = (&'static str, fn(&mut Scene));
 
-/// All rules but one. The simulator relies on such a node to do harm.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Without<const RULE: usize>;
-
-impl<const RULE: usize> Rules for Without<RULE> {
-    fn holds(rule: Rule) -> bool {
-        rule as usize != RULE
-    }
-}
-
 /// Node `a` started and was elected at [`START`]. All nodes vote, are reachable, have applied
 /// [`COMMITTED`] and run nothing.
-pub(super) struct Scene<R: Rules = Sound> {
-    pub(super) base: Base<R>,
-    pub(super) local: LocalGroups<R>,
+pub(super) struct Scene {
+    pub(super) base: Base,
+    pub(super) local: LocalGroups,
     pub(super) planner: Planner,
     /// The record that is being planned.
     pub(super) next: Record,
@@ -54,27 +43,20 @@ pub(super) struct Scene<R: Rules = Sound> {
 }
 
 /// The components that make a [`View`].
-pub(super) struct Base<R: Rules> {
+pub(super) struct Base {
     pub(super) env: Env,
-    pub(super) members: Membership<R>,
-    pub(super) consensus: Consensus<R>,
+    pub(super) members: Membership,
+    pub(super) consensus: Consensus,
 }
 
-impl<R: Rules> Base<R> {
-    pub(super) fn view(&self) -> View<'_, R> {
+impl Base {
+    pub(super) fn view(&self) -> View<'_> {
         self.consensus.view(&self.env, &self.members)
     }
 }
 
 impl Scene {
     pub(super) fn new(config: &str) -> Scene {
-        Scene::under(config)
-    }
-}
-
-impl<R: Rules> Scene<R> {
-    /// The same under other rules than the product's.
-    pub(super) fn under(config: &str) -> Scene<R> {
         let cluster = parse(config).unwrap();
         let base = elected(config, &cluster, |_| {});
         let next = base.view().record().unwrap().successor(COMMITTED.epoch);
@@ -115,7 +97,7 @@ impl<R: Rules> Scene<R> {
         self.base.consensus.term_mut().unwrap()
     }
 
-    pub(super) fn peer(&mut self, name: &str) -> &mut Peer<R> {
+    pub(super) fn peer(&mut self, name: &str) -> &mut Peer {
         self.base.members.peers_mut().get_mut(&name.into()).unwrap()
     }
 
@@ -185,7 +167,7 @@ impl<R: Rules> Scene<R> {
     }
 }
 
-fn elected<R: Rules>(config: &str, cluster: &Cluster, prepare: fn(&mut Record)) -> Base<R> {
+fn elected(config: &str, cluster: &Cluster, prepare: fn(&mut Record)) -> Base {
     let all: BTreeSet<_> = cluster.nodes.iter().map(|node| node.id.clone()).collect();
     let mut record = Record { stamp: EARLIER, ..Record::founding(config, &"a".into(), DISK) };
     record.voters = all.iter().map(|name| (name.clone(), DISK)).collect();
@@ -209,7 +191,7 @@ fn elected<R: Rules>(config: &str, cluster: &Cluster, prepare: fn(&mut Record)) 
 }
 
 /// The first status checks find nothing running here.
-fn idle<R: Rules>(view: View<'_, R>) -> LocalGroups<R> {
+fn idle(view: View<'_>) -> LocalGroups {
     let mut local = LocalGroups::new(false);
     local.probe_running_groups(view);
     let executor = local.executor_mut();

@@ -1,12 +1,12 @@
 //! The next step of a grant.
 
-use super::fixture::{Case, EARLIER, Scene, Without};
+use super::fixture::{Case, EARLIER, Scene};
 use crate::data::packet::GroupPhase;
 use crate::data::record::GrantState::{Ending, Held};
 use crate::data::record::Maintenance;
 use crate::planning::grants::reconcile_taken;
 use crate::planning::stop_proof::owner_is_proved_off;
-use crate::rules::{Rule, Rules, Sound};
+use crate::rules::{Rule, without};
 use crate::types::id::Incarnation;
 use std::sync::Arc;
 
@@ -65,19 +65,17 @@ fn r11_a_takeover_waits_for_a_third_node_that_runs_the_group_but_not_for_its_tar
 
 #[test]
 fn r11_a_move_begins_with_the_end_of_the_grant_and_each_of_two_rules_is_needed_for_that() {
-    fn moved<R: Rules>() -> Scene<R> {
-        let mut scene = Scene::under("device a b | g");
+    fn moved() -> Scene {
+        let mut scene = Scene::new("device a b | g");
         scene.grant("g", "b", Held);
         scene.says("b", "g", GroupPhase::Running);
         scene.next.intents.standby.insert("b".into());
         scene.change_grants();
         scene
     }
-    type Forgetful = Without<{ Rule::OwnerStays as usize }>;
-    type Hasty = Without<{ Rule::StopBeforeStart as usize }>;
-    assert_eq!(moved::<Sound>().grant_of("g"), Some(("b", Ending)));
-    assert_eq!(moved::<Forgetful>().grant_of("g"), None);
-    assert_eq!(moved::<Hasty>().grant_of("g"), Some(("a", Held)));
+    assert_eq!(moved().grant_of("g"), Some(("b", Ending)));
+    assert_eq!(without(&[Rule::OwnerStays], moved).grant_of("g"), None);
+    assert_eq!(without(&[Rule::StopBeforeStart], moved).grant_of("g"), Some(("a", Held)));
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! How reports update a ledger, and which node the ledger allows to become the primary.
 
-use super::fixture::{COMMITTED, Case, EARLIER, Scene, Without};
+use super::fixture::{COMMITTED, Case, EARLIER, Scene};
 use crate::data::packet::GroupPhase;
 use crate::data::record::GrantState::{Ending, Held};
 use crate::data::replication::{
@@ -11,7 +11,7 @@ use crate::model::{Failback, WaitFor};
 use crate::outbox::Outbox;
 use crate::planning::managed_services::elect_primaries;
 use crate::planning::placement_input::situations;
-use crate::rules::{Rule, Rules, Sound};
+use crate::rules::{Rule, without};
 use crate::types::id::NodeId;
 use crate::types::time::Span;
 use std::sync::Arc;
@@ -63,7 +63,7 @@ fn stands(scene: &mut Scene, name: &str, standing: SyncState) {
 }
 
 /// Brings the ledger up to date. Returns the nodes that may be the primary.
-fn elect<R: Rules>(scene: &mut Scene<R>) -> Vec<String> {
+fn elect(scene: &mut Scene) -> Vec<String> {
     let nodes = situations(scene.base.view(), &scene.next, &scene.cluster);
     let elections = elect_primaries(
         scene.base.view(),
@@ -323,9 +323,8 @@ fn unreported_ledger_stays_while_its_service_is_configured_or_retired() {
 
 #[test]
 fn without_the_proof_wait_only_an_unreachable_primary_loses_its_grant() {
-    fn granted<R: Rules>() -> Vec<String> {
-        let mut scene =
-            Scene::<R>::under("device a b c | heard@a,b:sync=on plain silent@b,a:sync=on");
+    fn granted() -> Vec<String> {
+        let mut scene = Scene::new("device a b c | heard@a,b:sync=on plain silent@b,a:sync=on");
         for (group, owner) in [("heard", "a"), ("plain", "b"), ("silent", "b")] {
             scene.grant(group, owner, Held);
         }
@@ -333,9 +332,8 @@ fn without_the_proof_wait_only_an_unreachable_primary_loses_its_grant() {
         elect(&mut scene);
         scene.next.grants.keys().map(ToString::to_string).collect()
     }
-    type Hasty = Without<{ Rule::PromotionAwaitsProof as usize }>;
-    assert_eq!(granted::<Sound>(), ["heard", "plain", "silent"]);
-    assert_eq!(granted::<Hasty>(), ["heard", "plain"]);
+    assert_eq!(granted(), ["heard", "plain", "silent"]);
+    assert_eq!(without(&[Rule::PromotionAwaitsProof], granted), ["heard", "plain"]);
 }
 
 #[test]

@@ -7,7 +7,7 @@
 use super::{Orders, ReplicaController};
 use crate::data::operation::Action;
 use crate::data::replication::{CopyReport, Data, LogPoint, Position, Progress, Rollback, Server};
-use crate::rules::{Rule, Rules};
+use crate::rules::Rule;
 use crate::types::time::Span;
 
 /// How long a stopped primary waits for the positions of a node that is reachable.
@@ -60,7 +60,7 @@ impl ReplicaController {
     }
 
     /// Judges a status check by the positions that were `known` when it began.
-    pub(super) fn check_log<R: Rules>(
+    pub(super) fn check_log(
         &mut self,
         orders: &Orders<'_>,
         known: Option<&Progress>,
@@ -85,7 +85,7 @@ impl ReplicaController {
         let is_promoted = !ledger.opened && found.timeline > expected.timeline;
         let is_older = !found.contains(&expected) && !is_promoted;
         let rollback = Rollback { found, expected, diverged: copy.server == Server::Primary };
-        self.rollback = (is_older && R::holds(Rule::RolledBackStaysClosed)).then_some(rollback);
+        self.rollback = (is_older && Rule::RolledBackStaysClosed.holds()).then_some(rollback);
     }
 
     /// After a boot, only a standby may know how far the primary had come.

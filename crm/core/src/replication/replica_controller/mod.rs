@@ -21,7 +21,7 @@ use crate::data::replication::{PRIMARY, STANDBY};
 use crate::data::replication::{Progress, Rollback};
 use crate::data::status::event::{Event, EventData};
 use crate::model::{Cluster, Resource, Service};
-use crate::rules::{Rule, Rules};
+use crate::rules::Rule;
 use crate::types::hashing::hash_by;
 use crate::types::id::{NodeId, OpId, Stamp};
 use crate::types::time::{Span, Time};
@@ -297,11 +297,11 @@ impl ReplicaController {
     }
 
     /// The role that groups may follow here; `None` before the first look.
-    pub(crate) fn role_report<R: Rules>(&self, own: &NodeId) -> Option<RoleReport> {
+    pub(crate) fn role_report(&self, own: &NodeId) -> Option<RoleReport> {
         let copy = self.copy_report()?;
         let named = self.lead.as_ref().is_some_and(|lead| lead.primary == *own);
         let role = match self.role {
-            _ if named && !R::holds(Rule::AddressAwaitsRole) => Some(PRIMARY),
+            _ if named && !Rule::AddressAwaitsRole.holds() => Some(PRIMARY),
             role => role.filter(|role| named || *role == STANDBY),
         };
         let lag = copy.lag_bytes.map(|bytes| ("lag".to_owned(), format!("{bytes} bytes")));

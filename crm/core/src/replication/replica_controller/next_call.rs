@@ -7,7 +7,7 @@ use crate::data::replication::SyncOrder;
 use crate::data::replication::{CopyReport, Data, Ledger, Server, SyncState};
 use crate::data::status::event::EventData;
 use crate::model::SyncMode;
-use crate::rules::{Rule, Rules};
+use crate::rules::Rule;
 use crate::types::id::{OpId, Stamp};
 use crate::types::time::Span;
 use std::sync::Arc;
@@ -20,14 +20,14 @@ const STALLED_MAX: Span = Span::secs(80);
 impl ReplicaController {
     /// Takes in the work that has ended, and begins the next call if one is due. `calls` numbers
     /// the calls of all controllers.
-    pub(crate) fn tend<R: Rules>(&mut self, orders: &Orders<'_>, calls: &mut u64) {
+    pub(crate) fn tend(&mut self, orders: &Orders<'_>, calls: &mut u64) {
         if self.lead != orders.lead() {
             self.lead = orders.lead();
             (self.tries, self.retry_at, self.stalled) = (0, orders.now, None);
             self.starts = 0;
             (self.pause, self.look_at) = (EAGER, self.look_at.min(orders.now + EAGER));
         }
-        self.take_result::<R>(orders);
+        self.take_result(orders);
         self.may_reopen |=
             self.server() == Server::Primary || (orders.obeyed.is_some() && !orders.granted);
         let (restart, has_stopped) =
@@ -38,7 +38,7 @@ impl ReplicaController {
         self.answer_without_a_call(orders);
         self.open_to_clients(orders);
         if let Some(open) = &self.open {
-            if self.is_overtaken::<R>(open, orders) {
+            if self.is_overtaken(open, orders) {
                 self.cancel_open();
             }
             return;
@@ -49,9 +49,9 @@ impl ReplicaController {
             (self.tries, self.retry_at) = (0, orders.now);
         }
         let asked = self.for_the_executor(orders).filter(|_| !waits);
-        if let Some(action) = asked.or_else(|| self.of_its_own::<R>(orders)) {
+        if let Some(action) = asked.or_else(|| self.of_its_own(orders)) {
             *calls += 1;
-            self.call::<R>(orders, OpId(*calls), action, asked.is_some());
+            self.call(orders, OpId(*calls), action, asked.is_some());
         }
     }
 
@@ -100,7 +100,7 @@ impl ReplicaController {
     }
 
     /// Whether a call that the controller began by itself stands in the way.
-    fn is_overtaken<R: Rules>(&self, open: &OpenCall, orders: &Orders<'_>) -> bool {
+    fn is_overtaken(&self, open: &OpenCall, orders: &Orders<'_>) -> bool {
         let demotes = self.asked.as_ref().is_some_and(|asked| asked.action == Action::Stop);
         match open.action {
             _ if open.asked => false,
@@ -108,7 +108,7 @@ impl ReplicaController {
                 demotes
                     || (self.server() == Server::Standby && orders.needs_check_after(open.under))
             }
-            Action::Sync => demotes || open.awaited != self.awaited::<R>(orders),
+            Action::Sync => demotes || open.awaited != self.awaited(orders),
             Action::Start => {
                 let leads = open.lead.as_ref().zip(self.lead.as_ref());
                 let same = leads.is_some_and(|(then, now)| {
@@ -132,7 +132,7 @@ impl ReplicaController {
         }
     }
 
-    fn of_its_own<R: Rules>(&mut self, orders: &Orders<'_>) -> Option<Action> {
+    fn of_its_own(&mut self, orders: &Orders<'_>) -> Option<Action> {
         let member = self.service.nodes.contains(orders.own) || orders.names_own();
         if !member && self.copy.as_ref().is_none_or(|copy| copy.server == Server::Stopped) {
             return None;
@@ -151,7 +151,7 @@ impl ReplicaController {
             && copy.score.is_none()
             && may_try
             && orders.obeyed.is_some()
-            && !self.feed.is_applied(&self.awaited::<R>(orders))
+            && !self.feed.is_applied(&self.awaited(orders))
         {
             return Some(Action::Sync);
         }
@@ -217,9 +217,9 @@ impl ReplicaController {
 
     /// The primary waits for the standbys that the committed record names, and never decides that
     /// by itself.
-    fn awaited<R: Rules>(&self, orders: &Orders<'_>) -> SyncOrder {
+    fn awaited(&self, orders: &Orders<'_>) -> SyncOrder {
         let mut order = orders.ledger.map(Ledger::sync_order).unwrap_or_default();
-        if !R::holds(Rule::WaitEndsByRecord) {
+        if !Rule::WaitEndsByRecord.holds() {
             order
                 .awaited
                 .retain(|node, _| self.feed.streams().get(node).is_none_or(|one| one.streams));
@@ -227,7 +227,7 @@ impl ReplicaController {
         order
     }
 
-    fn call<R: Rules>(&mut self, orders: &Orders<'_>, op: OpId, action: Action, asked: bool) {
+    fn call(&mut self, orders: &Orders<'_>, op: OpId, action: Action, asked: bool) {
         let mut timeouts = self.service.timeouts;
         if let Some(operation) = self.asked.as_ref().filter(|_| asked) {
             self.spec = operation.spec.clone();
@@ -250,7 +250,7 @@ impl ReplicaController {
             }
             _ => {}
         }
-        let (awaited, lead) = (self.awaited::<R>(orders), self.lead.clone());
+        let (awaited, lead) = (self.awaited(orders), self.lead.clone());
         let standby = self.copy.as_ref().filter(|copy| copy.server == Server::Standby);
         let urgent = action == Action::Status
             && standby.is_some_and(|copy| orders.needs_check_after(copy.under));

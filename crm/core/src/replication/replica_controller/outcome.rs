@@ -9,7 +9,6 @@ use crate::data::replication::{published, why_failed};
 use crate::data::status::event::EventData;
 use crate::model::SyncMode;
 use crate::replication::standby_tracker::StandbyTracker;
-use crate::rules::Rules;
 use crate::types::time::Span;
 
 /// Between two tries of a call that fails, at first and at most.
@@ -20,11 +19,11 @@ const RETRY_MOST: Span = Span::secs(30);
 const GRACE: Span = Span::secs(3);
 
 impl ReplicaController {
-    pub(super) fn take_result<R: Rules>(&mut self, orders: &Orders<'_>) {
+    pub(super) fn take_result(&mut self, orders: &Orders<'_>) {
         let Some(result) = self.open.as_mut().and_then(|open| open.result.take()) else { return };
         let Some(call) = self.open.take() else { return };
         if call.action == Action::Status {
-            return self.looked::<R>(orders, &call, result);
+            return self.looked(orders, &call, result);
         }
         let stops = matches!(call.action, Action::Stop | Action::Demote);
         let done =
@@ -101,7 +100,7 @@ impl ReplicaController {
         self.failure = why.map(|why| (action, why));
     }
 
-    fn looked<R: Rules>(&mut self, orders: &Orders<'_>, call: &OpenCall, mut result: OpResult) {
+    fn looked(&mut self, orders: &Orders<'_>, call: &OpenCall, mut result: OpResult) {
         if call.cancelled {
             self.stale = true;
         } else {
@@ -109,7 +108,7 @@ impl ReplicaController {
             if call.urgent && copy.server == Server::Standby && copy.settings.is_none() {
                 copy.settings = self.copy.as_ref().and_then(|before| before.settings.clone());
             }
-            self.check_log::<R>(orders, call.known.as_ref(), &mut copy);
+            self.check_log(orders, call.known.as_ref(), &mut copy);
             if ["misnamed", "needs_restart"].iter().any(|it| result.attributes.contains_key(*it)) {
                 // The next `start` restarts the standby.
                 (self.follows, copy.streams) = (None, false);

@@ -6,7 +6,6 @@ use crate::data::packet::GroupPhase;
 use crate::data::replication::{Ledger, STANDBY};
 use crate::model;
 use crate::model::Service;
-use crate::rules::Sound;
 use crate::types::id::{NodeId, Stamp};
 use crate::types::time::{Span, Time};
 
@@ -52,7 +51,7 @@ impl Standby {
             writers_here: false,
             readers_here: false,
         };
-        self.controller.tend::<Sound>(&orders, &mut self.calls);
+        self.controller.tend(&orders, &mut self.calls);
     }
 
     fn next_output(&mut self) -> Option<ControllerOutput> {

@@ -14,7 +14,6 @@ use crate::event_loop::loop_event::{LoopEvent, LoopSender};
 use crate::store::{Spare, StoreWriter};
 use crm_core::Input;
 use crm_core::data::record::{Failures, GrantState, Record, RoleGrant, Stored};
-use crm_core::rules::Sound;
 use crm_core::types::id::{Epoch, GroupId, ServiceId, Stamp, StoreId, WriteId};
 use crm_sim::fault_plan::{Begin, Plan, Profile};
 use crm_sim::layouts;
@@ -78,7 +77,7 @@ fn diaries(run: &Run) -> Vec<Vec<Entry>> {
     let layout = layouts::find(run.layout).expect("a layout");
     let mut plan = Plan::draw(run.seed, layout, Some(run.profile));
     plan.begin = run.begin;
-    let mut world = World::<Sound>::new(plan, Trace::silent()).expect("a world");
+    let mut world = World::new(plan, Trace::silent()).expect("a world");
     world.diary.open();
     assert!(world.run_until(run.seconds * 1_000_000).is_none(), "the run itself is sound");
     let mut diaries: Vec<Vec<Entry>> = (0..run.machines).map(|seat| world.diary.of(seat)).collect();
