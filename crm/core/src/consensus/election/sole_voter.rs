@@ -6,10 +6,12 @@
 //! would become a second owner of its groups. So before this node stands, it checks its *possible
 //! successors*: every peer that ever held a record of this cluster and is configured to vote.
 //!
-//! - A reachable peer with a newer record has continued without this node. This node waits for it
-//!   and does not stand. It keeps waiting if the peer falls silent before the record arrives, or if
-//!   this node reboots. It knows that its own record is outdated, and fencing cannot bring back the
-//!   peer's changes. Only `crm confirm-dead` discards them.
+//! - A reachable peer with a newer record may have continued without this node. If it has a
+//!   coordinator, or its record follows a `crm confirm-dead`, this node waits and does not stand.
+//!   Otherwise that peer may be unable to stand: it wrote a last record as it left, or this node's
+//!   state is from a backup. So this node asks for its vote, which carries the record (R5).
+//! - If such a peer falls silent before its record arrives, this node waits, even after a reboot.
+//!   Fencing cannot bring back the peer's changes. Only `crm confirm-dead` discards them.
 //! - A reachable peer that has applied a record outside this record's past has a diverged history
 //!   (H35). While that peer coordinates, this node does not stand. Otherwise it needs the peer's
 //!   vote, as described below.
@@ -26,7 +28,7 @@
 //! instead, as in a tie. A `crm confirm-dead` for the missing peers ends every wait. None of these
 //! checks gives a node authority that it did not have before.
 
-use super::Role;
+use super::{Role, is_after_a_confirmation};
 use crate::consensus::stored_state::After;
 use crate::consensus::{Consensus, Effect, View};
 use crate::data::record::{Record, Voters};
@@ -231,6 +233,23 @@ impl View<'_> {
         }
     }
 
+    /// Whether an election can bring this node the newer record that a peer has reported.
+    fn can_take_record_of(self, name: &NodeId, reported: Stamp) -> bool {
+        let beat = self.peers().get(name).and_then(|peer| peer.heartbeat.as_ref());
+        let has_no_coordinator =
+            beat.is_some_and(|it| it.coordinator.is_none() && it.leading.is_none());
+        if !has_no_coordinator || is_after_a_confirmation(reported, self.stamp()) {
+            return false;
+        }
+
+        let Role::Candidate(candidate) = &self.consensus.election.role else { return true };
+        let Some((_, sent)) = candidate.votes.get(name) else { return true };
+        sent.as_ref().is_some_and(|sent| {
+            sent.stamp >= reported
+                && self.stored().committed.is_none_or(|own| sent.descends_from(own))
+        })
+    }
+
     /// The state of the peers that may have continued without this node.
     pub(super) fn possible_successors(self, record: &Record) -> PossibleSuccessors {
         if !self.checks_peers_first(record) {
@@ -246,7 +265,8 @@ impl View<'_> {
             let peer_stamp = peer.heartbeat.as_ref().map(|beat| beat.obeyed).unwrap_or_default();
             let elsewhere = peer_stamp != Stamp::default() && !record.may_descend_from(peer_stamp);
             let leads = peer.heartbeat.as_ref().is_some_and(|beat| beat.leading.is_some());
-            if peer.alive && (ahead || (elsewhere && leads)) {
+            let must_wait = ahead && !self.can_take_record_of(name, *known);
+            if peer.alive && (must_wait || (elsewhere && leads)) {
                 return PossibleSuccessors::Ahead(name.clone());
             }
 

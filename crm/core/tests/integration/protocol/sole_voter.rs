@@ -200,6 +200,33 @@ fn r16_the_only_voter_that_hears_a_newer_record_follows() {
     }
 }
 
+/// The peer has left again since the backup, so it has the newest record and cannot stand.
+#[test]
+fn r16_the_only_voter_that_was_restored_takes_the_newer_record_of_its_peer() {
+    let (a, b) = (NodeId::new("a"), NodeId::new("b"));
+    let mut lab = a_alone("device a b | web@a mail@a");
+    let backup = lab.machines[&a].disk.clone();
+    lab.boot(&a);
+    lab.boot(&b);
+    lab.run(Span::secs(20));
+    ask(&mut lab, "a", 1, Command::Stop { group: "mail".into() });
+    lab.run(Span::secs(2));
+    lab.handle(&b, Input::Shutdown { how: Shutdown::Leave });
+    lab.run(Span::secs(5));
+
+    lab.crash(&b);
+    lab.crash(&a);
+    lab.machines.get_mut(&a).unwrap().disk = backup;
+    lab.boot(&a);
+    lab.boot(&b);
+    lab.run(Span::secs(20));
+
+    once(&lab);
+    assert_eq!(lab.holders("web"), ["a"], "{}", lab.log.join("\n"));
+    assert!(lab.holders("mail").is_empty(), "the stop that the backup lacks was lost");
+    assert!(lab.fenced.is_empty());
+}
+
 /// A node that was never up cannot have gone on: a founder waits for no peer, and fences none.
 #[test]
 fn r16_a_founder_that_reboots_before_anybody_joined_starts_at_once() {
