@@ -227,7 +227,16 @@ fn phases(
             service.tells_role_on(&grant.owner)
                 && report.is_some_and(|report| !report.services.contains_key(&service.id))
         });
-        let phase = phase.filter(|phase| !untold || *phase != GroupPhase::Running);
+        let role = service.and_then(|service| report?.services.get(&service.id)?.role.as_ref());
+        let lacks_role = service.is_some() && !untold && role.is_none();
+
+        let phase = match phase {
+            Some(GroupPhase::Running) if untold => None,
+            // An owner without the role repairs nothing, so waiting would never end. The group
+            // counts as partly started, and is stopped like one that runs.
+            Some(GroupPhase::Unknown) if lacks_role => Some(GroupPhase::Starting),
+            phase => phase,
+        };
         phases.insert(group.clone(), phase.unwrap_or(GroupPhase::Unknown));
     }
     phases
