@@ -39,6 +39,7 @@ impl Planner {
         self.plan_again_at(awaits_report.then_some(view.env.now + view.env.timing.keepalive));
         end_dropped_groups(view, local, next, cluster, &nodes, &may_run);
         self.count_failbacks(view, next, cluster, &placement, &decided);
+        managed_services::note_chosen_positions(view, local, next);
         managed_services::note_grants(next, cluster);
         let awaits_groups = self.awaits_groups(view, local, next, cluster, &nodes, &placement);
         advance_restarts(view, local, next, cluster, &nodes, &placement, awaits_groups, out);

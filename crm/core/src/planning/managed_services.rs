@@ -189,6 +189,27 @@ fn note_primary_stop(next: &mut Record, service: &Service, copies: &Copies<'_>) 
     }
 }
 
+/// R29: records the position for which a standby has just been chosen. Its node confirms that
+/// position before the promotion. An incomplete last record does not count, because an ordinary
+/// restart may discard it.
+pub(super) fn note_chosen_positions(view: View<'_>, local: &LocalGroups, next: &mut Record) {
+    for (id, ledger) in &mut next.ledgers {
+        let owner = next.grants.get(&GroupId::new(id.as_str())).map(|grant| &grant.owner);
+        let Some(chosen) = owner.filter(|owner| **owner != ledger.primary) else { continue };
+
+        let copy = local.report_of(view, chosen).and_then(|report| report.copies.get(id));
+        let standby = copy.filter(|copy| copy.server == Server::Standby && copy.log().is_some());
+        let (Some(standby), Some(progress)) = (standby, &mut ledger.progress) else { continue };
+        let Some(end) = standby.end.map(|end| standby.point(end)) else { continue };
+        if standby.streams {
+            // It may have received more than it has replayed.
+            progress.note_acknowledged(chosen, end);
+        } else {
+            progress.acknowledged.insert(chosen.clone(), end);
+        }
+    }
+}
+
 /// Writes into each ledger the state of the grant of its primary.
 pub(super) fn note_grants(next: &mut Record, cluster: &Cluster) {
     for service in cluster.managed() {

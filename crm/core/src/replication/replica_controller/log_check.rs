@@ -12,6 +12,8 @@ use crate::types::time::Span;
 
 /// How long a stopped primary waits for the positions of a node that is reachable.
 const STANDBY_WAIT: Span = Span::secs(3);
+/// How often a chosen standby is asked for its position before its promotion fails.
+const PROMOTION_CHECKS_MAX: u32 = 3;
 
 impl ReplicaController {
     /// For heartbeats. `None` until this node has checked its own copy.
@@ -86,6 +88,33 @@ impl ReplicaController {
         let is_older = !found.contains(&expected) && !is_promoted;
         let rollback = Rollback { found, expected, diverged: copy.server == Server::Primary };
         self.rollback = (is_older && Rule::RolledBackStaysClosed.holds()).then_some(rollback);
+    }
+
+    /// R29: the data may have been replaced since this standby was chosen. So when nothing else
+    /// delays the promotion, a new status check compares them with the position in the record.
+    pub(super) fn confirm_before_promotion(&mut self, orders: &Orders<'_>) {
+        let starts = self.asked.as_ref().is_some_and(|asked| asked.action == Action::Start);
+        let is_chosen = orders.ledger.is_some_and(|it| !it.opened && it.progress.is_some());
+        if !starts || !is_chosen || orders.readers_here {
+            self.promotion_checks = 0;
+            return;
+        }
+
+        let repeats = self.has_failed_to_confirm() && self.promotion_checks < PROMOTION_CHECKS_MAX;
+        if self.promotion_checks == 0 || repeats {
+            self.promotion_checks += 1;
+            self.stale = true;
+        }
+    }
+
+    /// Whether the check before the promotion has ended without a position.
+    pub(super) fn has_failed_to_confirm(&self) -> bool {
+        let lacks_position = match self.server() {
+            Server::Unknown => true,
+            Server::Standby => self.copy.as_ref().and_then(CopyReport::log).is_none(),
+            Server::Stopped | Server::Starting | Server::Primary => false,
+        };
+        self.promotion_checks > 0 && !self.stale && self.open.is_none() && lacks_position
     }
 
     /// After a boot, only a standby may know how far the primary had come.

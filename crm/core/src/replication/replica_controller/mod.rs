@@ -128,7 +128,7 @@ struct OpenCall {
     /// It serves the operation of the executor.
     asked: bool,
     cancelled: bool,
-    /// A status check for which the choice of a primary waits. It leaves the settings out.
+    /// A status check for which a failover waits. It leaves the settings out.
     urgent: bool,
     under: Stamp,
     lead: Option<Lead>,
@@ -183,6 +183,8 @@ pub(crate) struct ReplicaController {
     may_reopen: bool,
     progress: Option<Progress>,
     rollback: Option<Rollback>,
+    /// How many status checks were ordered to confirm the position for the promotion that is due.
+    promotion_checks: u32,
     /// When a stopped primary starts even without the positions of its standbys.
     start_due: Option<Time>,
     /// The open request for a restart, once the server has been stopped for it.
@@ -190,7 +192,7 @@ pub(crate) struct ReplicaController {
     outputs: VecDeque<ControllerOutput>,
 }
 
-hash_by!(ReplicaController: asked demoted open copy stale look_at feed follows catching_up role tries retry_at progress restarted rollback);
+hash_by!(ReplicaController: asked demoted open copy stale look_at feed follows catching_up role tries retry_at progress restarted rollback promotion_checks);
 
 impl ReplicaController {
     pub(crate) fn new(now: Time, service: &Service) -> ReplicaController {
@@ -221,6 +223,7 @@ impl ReplicaController {
             may_reopen: false,
             progress: None,
             rollback: None,
+            promotion_checks: 0,
             start_due: None,
             restarted: None,
             outputs: VecDeque::new(),
@@ -244,6 +247,7 @@ impl ReplicaController {
         // The data may have been replaced since the last check.
         self.stale |= operation.action == Action::Start && self.server() == Server::Stopped;
         (self.asked, self.demoted) = (Some(operation), false);
+        self.promotion_checks = 0;
     }
 
     /// The executor cancels an operation. False if the controller does not have it.
@@ -260,8 +264,9 @@ impl ReplicaController {
 
     /// A call has ended. False if it is not the controller's.
     pub(crate) fn finished(&mut self, op: OpId, result: &OpResult) -> bool {
-        let open = self.open.as_mut().filter(|open| open.op == op);
-        open.map(|open| open.result = Some(result.clone())).is_some()
+        let Some(open) = self.open.as_mut().filter(|open| open.op == op) else { return false };
+        open.result = Some(result.clone());
+        true
     }
 
     /// The server's process has ended, or may have.

@@ -34,6 +34,7 @@ impl ReplicaController {
             (orders.restart(), matches!(self.server(), Server::Stopped | Server::Starting));
         self.restarted = restart.filter(|_| has_stopped || self.restarted == restart);
         self.update_progress(orders);
+        self.confirm_before_promotion(orders);
         let waits = self.awaits_standby_positions(orders);
         self.answer_without_a_call(orders);
         self.open_to_clients(orders);
@@ -72,6 +73,9 @@ impl ReplicaController {
                 let refusal = match (orders.ledger, &self.copy) {
                     _ if !orders.names_own() => Some("the record does not name its data"),
                     _ if !self.stale && self.rollback.is_some() => Some(ROLLED_BACK),
+                    _ if self.has_failed_to_confirm() => {
+                        Some("its server does not report its position")
+                    }
                     (Some(ledger), Some(copy))
                         if !self.stale && self.needs_election(ledger, copy) =>
                     {
@@ -253,7 +257,9 @@ impl ReplicaController {
         let (awaited, lead) = (self.awaited(orders), self.lead.clone());
         let standby = self.copy.as_ref().filter(|copy| copy.server == Server::Standby);
         let urgent = action == Action::Status
-            && standby.is_some_and(|copy| orders.needs_check_after(copy.under));
+            && standby.is_some_and(|copy| {
+                self.promotion_checks > 0 || orders.needs_check_after(copy.under)
+            });
         let roles = RoleOrder {
             peers: self.peers.clone(),
             addresses: self.addresses.clone(),

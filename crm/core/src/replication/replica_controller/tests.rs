@@ -3,7 +3,7 @@
 use super::{ControllerOutput, Orders, ReplicaController};
 use crate::data::operation::{Action, OpOutcome, OpResult, Operation};
 use crate::data::packet::GroupPhase;
-use crate::data::replication::{Ledger, STANDBY};
+use crate::data::replication::{Ledger, LogPoint, Position, Progress, STANDBY};
 use crate::model;
 use crate::model::Service;
 use crate::types::id::{NodeId, Stamp};
@@ -80,6 +80,30 @@ impl Standby {
     fn vacate(&mut self) {
         self.obeyed.version += 1;
         self.ledger.vacant = Some(self.obeyed);
+    }
+
+    /// The record chooses it for the position 0/200, and the executor asks for the promotion.
+    fn chosen() -> Standby {
+        let mut standby = Standby::new();
+        standby.vacate();
+        let check = standby.next_check(true);
+        standby.answer(&check, &[("timeline", "1"), ("end", "0/200")]);
+
+        standby.obeyed.version += 1;
+        let end = LogPoint { timeline: 1, fork: None, position: Position(0x200) };
+        let progress = Some(Progress::new(standby.obeyed, end));
+        standby.ledger = Ledger { progress, ..Ledger::new(NodeId::new("beta"), "") };
+        standby.controller.ask(Operation { action: Action::Start, ..check });
+        standby
+    }
+
+    /// Whether it promotes now. Otherwise it must have refused.
+    fn promotes(&mut self) -> bool {
+        match self.next_output() {
+            Some(ControllerOutput::Run(call)) if call.action == Action::Promote => true,
+            Some(ControllerOutput::Answer(_, result)) if result.outcome != OpOutcome::Done => false,
+            other => panic!("neither a promotion nor a refusal: {other:?}"),
+        }
     }
 
     fn pass_an_interval(&mut self) {
@@ -181,4 +205,26 @@ fn a_standby_that_streams_between_its_restarts_gets_longer_pauses() {
         }
     }
     assert_eq!(starts, 7, "in one minute");
+}
+
+#[test]
+fn r29_a_chosen_standby_is_promoted_only_if_a_new_check_finds_its_position() {
+    for (end, is_promoted) in [("0/200", true), ("0/300", true), ("0/1FF", false)] {
+        let mut standby = Standby::chosen();
+        let check = standby.next_check(true);
+        standby.answer(&check, &[("timeline", "1"), ("end", end)]);
+        assert_eq!(standby.promotes(), is_promoted, "{end}");
+    }
+}
+
+#[test]
+fn r29_a_chosen_standby_has_three_checks_to_report_its_position() {
+    for last in [&[("timeline", "1"), ("end", "0/200")][..], &[]] {
+        let mut standby = Standby::chosen();
+        for answer in [&[], &[], last] {
+            let check = standby.next_check(true);
+            standby.answer(&check, answer);
+        }
+        assert_eq!(standby.promotes(), !last.is_empty());
+    }
 }
