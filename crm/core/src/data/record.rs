@@ -372,6 +372,12 @@ impl Record {
         from.filter_map(|from| Some((from, self.owner(from)?)))
     }
 
+    /// R34: whether this node still has a removed service that may be the same as this new one.
+    pub(crate) fn awaits_former_service(&self, service: &GroupId, node: &NodeId) -> bool {
+        let awaited = self.handovers.values().filter(|it| it.to.contains(service));
+        awaited.flat_map(|it| &it.from).any(|from| self.earlier_definition(from, node).is_some())
+    }
+
     /// R35: the definition of a service that this node uses in place of the configured one.
     pub(crate) fn earlier_definition(&self, service: &GroupId, node: &NodeId) -> Option<&Group> {
         self.rollouts.get(service)?.earlier.get(node).map(Arc::as_ref)

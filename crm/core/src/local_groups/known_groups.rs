@@ -2,7 +2,7 @@
 
 use super::LocalGroups;
 use crate::consensus::View;
-use crate::data::record::Record;
+use crate::data::record::{Record, has_no_place};
 use crate::model::{Cluster, Group};
 use crate::placement::removed_resources;
 use crate::types::id::NodeId;
@@ -16,8 +16,17 @@ impl LocalGroups {
         let Some(cluster) = view.env.config.clone() else { return };
         let known = known_groups(view, &cluster);
         if let Some(record) = view.record() {
-            let before = with_leftovers(&known, record);
-            self.executor.configure(view.env.now, &before);
+            let mut before = with_leftovers(&known, record);
+            if !view.env.is_witness() && has_no_place(record, &cluster, &view.env.id) {
+                // The last daemon instance may have ended before it acted on the node's removal.
+                let left = cluster.everywhere.iter().filter(|it| {
+                    it.is_allowed_on(&view.env.id)
+                        && record.earlier_definition(&it.id, &view.env.id).is_none()
+                        && !record.intents.in_maintenance(&it.id)
+                });
+                before.everywhere.extend(left.cloned());
+            }
+            self.executor.configure(view.env.now, &Arc::new(before));
             record.retired.values().for_each(|old| self.executor.recall_definition(old));
         }
         self.executor.configure(view.env.now, &known);
@@ -133,12 +142,12 @@ fn with_retired(cluster: &Arc<Cluster>, record: &Record) -> Arc<Cluster> {
 
 /// The configuration plus the removed resources that an earlier daemon instance may have left
 /// running.
-fn with_leftovers(cluster: &Arc<Cluster>, record: &Record) -> Arc<Cluster> {
+fn with_leftovers(cluster: &Arc<Cluster>, record: &Record) -> Cluster {
     let mut cluster = Cluster::clone(cluster);
     for group in &mut cluster.groups {
         if let Some(old) = record.retired.get(&group.id) {
             *group = old.followed_by(group);
         }
     }
-    Arc::new(cluster)
+    cluster
 }

@@ -126,6 +126,8 @@ impl LocalGroups {
             Want::Hold
         } else if stops || empties {
             Want::Stop
+        } else if record.awaits_former_service(id, &view.env.id) {
+            Want::Hold
         } else {
             Want::Run
         }

@@ -34,14 +34,15 @@ impl Planner {
                 return false;
             };
             let phase = report.groups.get(id).map(|group| group.phase);
-            let bases = cluster.group(id).into_iter().flat_map(|group| &group.starts_after);
-            let is_held_up = bases.chain([id]).any(|id| next.intents.in_maintenance(id))
+            let mut bases = cluster.group(id).into_iter().flat_map(|group| &group.starts_after);
+            let may_lack_base = bases.any(|base| next.intents.in_maintenance(base));
+            let is_held_up = next.intents.in_maintenance(id)
                 || phase == Some(GroupPhase::StopFailed)
                 || report.eligible.get(id).is_some_and(|it| it.eligible == Some(false))
                 || next.awaited_handover(id).is_some();
             let is_undecided = placement.groups.get(id).is_some_and(|choice| choice.is_undecided);
             let runs = grant.state == GrantState::Held && phase == Some(GroupPhase::Running);
-            !is_held_up && (is_undecided || !runs)
+            !is_held_up && (is_undecided || !(runs || may_lack_base))
         };
 
         // Such a group is granted as soon as the nodes have checked that it is stopped.

@@ -52,9 +52,12 @@ pub(super) fn begin_handovers(next: &mut Record, before: &Cluster, after: &Clust
 }
 
 pub(super) fn end_handovers(next: &mut Record) {
-    let Record { handovers, retired, .. } = next;
+    let Record { handovers, retired, rollouts, .. } = next;
+    let has_former_name = |id: &GroupId| {
+        rollouts.get(id).is_some_and(|it| it.earlier.values().any(|old| old.id != *id))
+    };
     handovers.retain(|_, handover| {
-        handover.from.retain(|id| retired.contains_key(id));
+        handover.from.retain(|id| retired.contains_key(id) || has_former_name(id));
         !handover.from.is_empty() && !handover.to.is_empty()
     });
 }

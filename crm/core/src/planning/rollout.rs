@@ -5,7 +5,7 @@
 //! rollout stops at the first node that fails, and a rollback touches only that node.
 
 use super::Planner;
-use super::renames::{carry_intents, pair_up};
+use super::renames::{carry_intents, is_as_likely, pair_up};
 use crate::consensus::View;
 use crate::data::config_change::Rollout;
 use crate::data::packet::{GroupPhase, Report};
@@ -50,11 +50,24 @@ pub(super) fn begin_rollouts(next: &mut Record, before: &Cluster, after: &Cluste
     let added = after
         .service_groups()
         .filter(|it| before.service_group(&it.id).is_none() && !next.rollouts.contains_key(&it.id));
+    let added = Vec::from_iter(added);
     // The same agent with other parameters may be another database, which must not get the ledger.
-    let renames = pair_up(removed.collect(), added.collect(), |old, new| {
+    let renames = pair_up(removed.collect(), added.clone(), |old, new| {
         let mut both = old.resources.iter().zip(&new.resources);
         !is_managed(&old.id) && !is_managed(&new.id) && both.all(|(a, b)| a.agent == b.agent)
     });
+
+    // R34: if either of two new services may be the old one, neither starts beside it.
+    let unpaired = added
+        .iter()
+        .filter(|it| !is_managed(&it.id) && renames.iter().all(|(_, new)| new.id != it.id));
+    for other in unpaired {
+        for (_, new) in renames.iter().filter(|(old, new)| is_as_likely(old, new, other)) {
+            let handover = next.handovers.entry(format!("service {}", new.id)).or_default();
+            handover.from.insert(new.id.clone());
+            handover.to.insert(other.id.clone());
+        }
+    }
 
     let mut rollouts = std::mem::take(&mut next.rollouts);
     for old in before.service_groups() {
@@ -251,7 +264,12 @@ impl Planner {
                         _ => view.env.now + TRIAL_AFTER_A_CRASH,
                     };
                     let is_due = ends <= view.env.now && !awaits_groups;
-                    if is_due || states.get(&node) != Some(&CopyState::Healthy) {
+                    // A copy that is coming up is not broken, and a group may be waiting for it.
+                    let need =
+                        local.report_of(view, &node).and_then(|it| it.needs.get(id.as_str()));
+                    let is_awaited =
+                        awaits_groups && need.is_some_and(|it| it.state == NeedState::Pending);
+                    if is_due || (states.get(&node) != Some(&CopyState::Healthy) && !is_awaited) {
                         roll_out_to(next, cluster, &id, node);
                         continue;
                     }

@@ -281,7 +281,9 @@ impl IdealNode {
             || !cluster.has_service_on(id, &self.id);
         let awaits_users = is_unwanted && !must_stop && !users.is_empty();
 
-        if !intents.in_maintenance(id) && !awaits_users {
+        if record.awaits_former_service(id, &self.id) && !must_stop && !is_unwanted {
+            state.state = NeedState::Pending;
+        } else if !intents.in_maintenance(id) && !awaits_users {
             let is_wanted = !must_stop && !is_unwanted;
             if !phase.is_stopped() && (!is_wanted || replaces) {
                 log.services.push(self.step(id, true));
