@@ -38,6 +38,8 @@ lints() {
     cargo clippy --target-dir "$target/lints" --all-targets -- -D warnings
     # --all-targets omits the test programs that run only when named.
     cargo clippy --target-dir "$target/lints" --test '*' -- -D warnings
+    # The product alone has no breakable rules, so this fails if it tries to break one.
+    cargo check --target-dir "$target/lints" -p crm-cli -p crm-daemon
     RUSTDOCFLAGS='-D warnings' cargo doc --target-dir "$target/lints" --quiet --no-deps
     licences
     scripts

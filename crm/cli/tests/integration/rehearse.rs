@@ -1,6 +1,6 @@
 //! `crm verify`, `replay` and `simulate` as an operator and a build of a configuration meet them.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Command, Output};
 
 fn crm(args: &[&str]) -> Output {
