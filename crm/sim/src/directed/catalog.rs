@@ -6,6 +6,7 @@ use super::{
     watchdog_feeding,
 };
 use super::{last_survivors, optional_moves, other_copies, survivor, two_sides, witness_store};
+use super::{promotions, restarts};
 
 /// A directed plan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -74,6 +75,18 @@ pub enum Course {
     Advice(&'static str),
     /// R37, H35: both sides of this layout continue after an override, and the network heals.
     TwoSides(&'static str),
+    /// R16: a coordinator leaves with a record that it never sent, and the only voter restarts.
+    UnsentRecord,
+    /// R17: a crash leaves an address partly started on a node that then loses its role.
+    HalfStartedAddress,
+    /// R29: a standby is restored from a backup between its choice and its promotion.
+    ChosenThenRestored,
+    /// R29: a standby restarts with intact data between its choice and its promotion.
+    ChosenThenRestarted,
+    /// R14, R16: in this layout, a daemon restarts after each step of an orderly leave.
+    SweepLeave(&'static str),
+    /// R17: in this layout, a daemon crashes after each step of a start and of a stop.
+    SweepCalls(&'static str),
     /// I12: a hundred random edits and commands.
     RandomOperator,
     /// R38: the same, and the edits also use `requires`.
@@ -125,6 +138,22 @@ pub const COURSES: &[(&str, Course, &str)] = &[
     ("two-sides-trio-watchdog", Course::TwoSides("trio-watchdog"), "trio-watchdog"),
     ("two-sides-pair-witness", Course::TwoSides("pair-witness"), "pair-witness"),
     ("two-sides-pg-trio", Course::TwoSides("pg-trio"), "pg-trio"),
+    ("unsent-record", Course::UnsentRecord, "pair"),
+    ("half-started-address", Course::HalfStartedAddress, "pg-quorum"),
+    ("chosen-then-restored", Course::ChosenThenRestored, "pg-pair"),
+    ("chosen-then-restarted", Course::ChosenThenRestarted, "pg-pair"),
+    ("sweep-leave-pair", Course::SweepLeave("pair"), "pair"),
+    ("sweep-leave-pair-witness", Course::SweepLeave("pair-witness"), "pair-witness"),
+    ("sweep-leave-trio", Course::SweepLeave("trio"), "trio"),
+    ("sweep-leave-pg-pair", Course::SweepLeave("pg-pair"), "pg-pair"),
+    ("sweep-leave-pg-trio", Course::SweepLeave("pg-trio"), "pg-trio"),
+    ("sweep-calls-example", Course::SweepCalls("example"), "example"),
+    ("sweep-calls-pair-roles", Course::SweepCalls("pair-roles"), "pair-roles"),
+    ("sweep-calls-pair-proxy", Course::SweepCalls("pair-proxy"), "pair-proxy"),
+    ("sweep-calls-pg-pair", Course::SweepCalls("pg-pair"), "pg-pair"),
+    ("sweep-calls-trio-tied", Course::SweepCalls("trio-tied"), "trio-tied"),
+    ("sweep-calls-trio-needs", Course::SweepCalls("trio-needs"), "trio-needs"),
+    ("sweep-calls-pg-trio", Course::SweepCalls("pg-trio"), "pg-trio"),
     ("random-operator", Course::RandomOperator, "trio-empty"),
     ("random-requires", Course::RandomRequires, "trio-empty"),
 ];
@@ -181,6 +210,12 @@ impl Course {
                 crate::random_operator::simulated::run(&mut driver.world, requires)
             }
             Course::TwoSides(_) => two_sides::meet_again(driver),
+            Course::UnsentRecord => restarts::unsent_record(driver),
+            Course::HalfStartedAddress => promotions::half_started_address(driver),
+            Course::ChosenThenRestored => promotions::chosen_then_restored(driver),
+            Course::ChosenThenRestarted => promotions::chosen_then_restarted(driver),
+            Course::SweepLeave(_) => restarts::sweep_leave(driver),
+            Course::SweepCalls(_) => restarts::sweep_calls(driver),
             Course::Cut => cuts::cut(driver),
             Course::BackTooSoon => authority::back_too_soon(driver),
         }

@@ -179,3 +179,36 @@ fn r37_the_advice_of_the_status_brings_every_group_back() {
         follow(*course, 0..30);
     }
 }
+
+#[test]
+fn r16_the_only_voter_is_elected_beside_a_peer_with_an_unsent_record() {
+    follow(Course::UnsentRecord, 0..8);
+}
+
+#[test]
+fn r17_a_partly_started_address_leaves_a_node_that_has_lost_its_role() {
+    follow(Course::HalfStartedAddress, 0..8);
+}
+
+#[test]
+fn r29_a_chosen_standby_is_promoted_after_a_restart_but_not_after_a_restore() {
+    follow(Course::ChosenThenRestored, 0..8);
+    follow(Course::ChosenThenRestarted, 0..8);
+}
+
+#[test]
+fn a_daemon_may_restart_after_any_step_of_a_leave_a_start_or_a_stop() {
+    for (_, course, _) in COURSES {
+        if matches!(course, Course::SweepLeave(_) | Course::SweepCalls(_)) {
+            follow(*course, [0]);
+        }
+    }
+}
+
+/// The seeds replace one service with two, restart a node that was just removed, and roll a service out
+/// beside a base in maintenance and while its copies are starting.
+#[test]
+fn i12_services_change_as_previewed_and_never_run_twice() {
+    follow(Course::RandomOperator, [6300, 6633, 261_230_040]);
+    follow(Course::RandomRequires, [191]);
+}
