@@ -64,7 +64,7 @@ fn invalid_tokens_and_configurations_are_refused() {
 #[test]
 fn the_product_is_built_without_breakable_rules() {
     let can_break_rules = |packages: &[&str]| {
-        let tree = std::process::Command::new(env!("CARGO"))
+        let tree = Command::new(env!("CARGO"))
             .args(["tree", "--offline", "--edges", "normal", "--format", "{p} {f}"])
             .args(packages)
             .output()

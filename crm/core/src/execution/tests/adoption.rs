@@ -119,7 +119,7 @@ fn eligibility_is_polled_where_the_group_does_not_run() {
          b status not-running =>
          a status not-running/eligible=yes => [stopped]",
     );
-    let eligible = |bench: &super::script::Bench<_>| {
+    let eligible = |bench: &super::script::Bench| {
         bench.executor.eligibility().get(&"g".into()).map(|e| e.eligible)
     };
     assert_eq!(eligible(&bench), Some(Some(true)));
