@@ -63,17 +63,21 @@ fn invalid_tokens_and_configurations_are_refused() {
 /// constants.
 #[test]
 fn the_product_is_built_without_breakable_rules() {
-    let can_break_rules = |packages: &[&str]| {
+    let dependencies = |packages: &[&str]| {
         let tree = Command::new(env!("CARGO"))
             .args(["tree", "--offline", "--edges", "normal", "--format", "{p} {f}"])
             .args(packages)
             .output()
             .expect("cargo runs");
         assert!(tree.status.success(), "{tree:?}");
-        String::from_utf8_lossy(&tree.stdout).contains("breakable-rules")
+        String::from_utf8_lossy(&tree.stdout).into_owned()
     };
-    assert!(can_break_rules(&["-p", "crm-sim"]));
-    assert!(!can_break_rules(&["-p", "crm-cli", "-p", "crm-daemon"]));
+    assert!(dependencies(&["-p", "crm-sim"]).contains("breakable-rules"));
+    assert!(!dependencies(&["-p", "crm-cli", "-p", "crm-daemon"]).contains("breakable-rules"));
+    assert!(
+        !dependencies(&["-p", "crm-daemon"]).contains("crm-sim"),
+        "crmd must not depend on the simulator"
+    );
 }
 
 #[test]
