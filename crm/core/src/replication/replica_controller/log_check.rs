@@ -107,12 +107,25 @@ impl ReplicaController {
         }
     }
 
+    /// A stopped server may have reported no position. It is then checked once it has started.
+    pub(super) fn confirm_after_start(&mut self) {
+        self.stale = self.promotion_checks > 0 && !self.has_position();
+        self.promotion_checks += u32::from(self.stale);
+    }
+
+    fn has_position(&self) -> bool {
+        self.copy.as_ref().and_then(CopyReport::log).is_some()
+    }
+
     /// Whether the check before the promotion has ended without a position.
     pub(super) fn has_failed_to_confirm(&self) -> bool {
         let lacks_position = match self.server() {
             Server::Unknown => true,
-            Server::Standby => self.copy.as_ref().and_then(CopyReport::log).is_none(),
-            Server::Stopped | Server::Starting | Server::Primary => false,
+            Server::Standby => !self.has_position(),
+            Server::Stopped => {
+                !self.has_position() && self.promotion_checks >= PROMOTION_CHECKS_MAX
+            }
+            Server::Starting | Server::Primary => false,
         };
         self.promotion_checks > 0 && !self.stale && self.open.is_none() && lacks_position
     }

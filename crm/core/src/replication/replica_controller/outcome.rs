@@ -34,7 +34,7 @@ impl ReplicaController {
         match call.action {
             Action::Start if done && call.asked && !call.cancelled => {
                 // The promotion follows.
-                self.stale = false;
+                self.confirm_after_start();
                 return self.set_server(Server::Starting);
             }
             Action::Start if done => self.follows = call.lead.map(|lead| lead.primary),

@@ -97,6 +97,18 @@ impl Standby {
         standby
     }
 
+    /// A check finds the server stopped, and cannot read where its log ends.
+    fn is_found_stopped(&mut self, urgent: bool) {
+        let check = self.next_check(urgent);
+        self.controller.finished(check.op, &OpResult::of(OpOutcome::NotRunning));
+    }
+
+    fn starts(&mut self) {
+        let Some(ControllerOutput::Run(call)) = self.next_output() else { panic!("no call") };
+        assert_eq!(call.action, Action::Start);
+        self.answer(&call, &[]);
+    }
+
     /// Whether it promotes now. Otherwise it must have refused.
     fn promotes(&mut self) -> bool {
         match self.next_output() {
@@ -227,4 +239,27 @@ fn r29_a_chosen_standby_has_three_checks_to_report_its_position() {
         }
         assert_eq!(standby.promotes(), !last.is_empty());
     }
+}
+
+#[test]
+fn r29_a_stopped_standby_without_a_position_is_checked_after_its_start() {
+    for (end, is_promoted) in [("0/200", true), ("0/1FF", false)] {
+        let mut standby = Standby::chosen();
+        standby.is_found_stopped(true);
+        standby.starts();
+        let check = standby.next_check(false);
+        standby.answer(&check, &[("timeline", "1"), ("end", end)]);
+        assert_eq!(standby.promotes(), is_promoted, "{end}");
+    }
+}
+
+#[test]
+fn r29_a_chosen_standby_that_keeps_stopping_fails_its_promotion() {
+    let mut standby = Standby::chosen();
+    standby.is_found_stopped(true);
+    for _ in 0..2 {
+        standby.starts();
+        standby.is_found_stopped(false);
+    }
+    assert!(!standby.promotes());
 }
