@@ -252,7 +252,8 @@ impl View<'_> {
 
     /// The state of the peers that may have continued without this node.
     pub(super) fn possible_successors(self, record: &Record) -> PossibleSuccessors {
-        if !self.checks_peers_first(record) {
+        // `record` may have come with a vote. More voters in it do not end the checks.
+        if !self.record().into_iter().chain([record]).any(|it| self.checks_peers_first(it)) {
             return PossibleSuccessors::Clear;
         }
 
