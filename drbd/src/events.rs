@@ -1,6 +1,6 @@
 //! One line of `drbdsetup events2`, of 8.4 and 9, with or without timestamps and statistics.
 
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 
 use crate::Unreadable;
 
@@ -16,7 +16,7 @@ pub enum Event<'a> {
         /// The object that it is about.
         object: Object<'a>,
         /// Everything else on the line.
-        fields: BTreeMap<&'a str, &'a str>,
+        fields: SortedMap<&'a str, &'a str>,
     },
     /// DRBD calls a program on this node (`call`), or that program has ended (`response`).
     Helper {
@@ -94,7 +94,7 @@ pub fn read(line: &str) -> Result<Event<'_>, Unreadable> {
     if (verb, kind) == ("exists", "-") {
         return if words.next().is_none() { Ok(Event::DumpEnds) } else { Err(unreadable()) };
     }
-    let mut fields = BTreeMap::new();
+    let mut fields = SortedMap::new();
     for word in words {
         let (key, value) = crate::fields::split(word).ok_or_else(unreadable)?;
         if fields.insert(key, value).is_some_and(|before| before != value) {

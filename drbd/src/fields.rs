@@ -1,6 +1,6 @@
 //! Parses the `key:value` fields that `events2` and `status` share.
 
-use std::collections::BTreeSet;
+use crm_collections::SortedSet;
 use std::time::Duration;
 
 use crate::state::{
@@ -19,7 +19,7 @@ pub(crate) fn number<T: std::str::FromStr>(text: &str) -> Option<T> {
 }
 
 /// The reasons for a suspension; `no` is none.
-pub(crate) fn reasons(value: &str) -> BTreeSet<String> {
+pub(crate) fn reasons(value: &str) -> SortedSet<String> {
     let words = value.split(',').filter(|word| !matches!(*word, "no" | ""));
     words.take(MOST_REASONS).map(crate::clip).collect()
 }

@@ -1,6 +1,6 @@
 //! `drbdsetup status --json` of DRBD 9. 8.4 has no JSON: it answers with its usage and exit code 20.
 
-use std::collections::BTreeSet;
+use crm_collections::SortedSet;
 
 use serde_json::Value;
 
@@ -49,17 +49,18 @@ fn resource(value: &Value) -> Option<Resource> {
 }
 
 /// `false`, `true`, or the reasons, which newer versions give beside it.
-fn suspended(value: &Value) -> BTreeSet<String> {
+fn suspended(value: &Value) -> SortedSet<String> {
     match value.get("suspended") {
-        None | Some(Value::Null | Value::Bool(false)) => BTreeSet::new(),
+        None | Some(Value::Null | Value::Bool(false)) => SortedSet::new(),
         Some(Value::String(words)) => crate::fields::reasons(words),
         Some(_) => {
             let kinds = ["user", "no-data", "fencing", "quorum"];
             let set = |kind: &&str| {
                 value.get(format!("suspended-{kind}")).and_then(Value::as_bool) == Some(true)
             };
-            let said: BTreeSet<String> = kinds.into_iter().filter(set).map(str::to_owned).collect();
-            if said.is_empty() { BTreeSet::from(["yes".to_owned()]) } else { said }
+            let said: SortedSet<String> =
+                kinds.into_iter().filter(set).map(str::to_owned).collect();
+            if said.is_empty() { SortedSet::from(["yes".to_owned()]) } else { said }
         }
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! A device is known there by its minor number; the name of its resource is in the configuration. With 9 the file names the version and nothing else.
 
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 use std::time::Duration;
 
 use crate::fields::number;
@@ -19,7 +19,7 @@ pub struct ProcDrbd {
     /// `8.4.11`.
     pub version: String,
     /// By minor number.
-    pub devices: BTreeMap<u32, Device>,
+    pub devices: SortedMap<u32, Device>,
 }
 
 /// One device.
@@ -61,7 +61,7 @@ pub fn read(text: &str) -> Result<ProcDrbd, Unreadable> {
         .and_then(|rest| rest.split_whitespace().next())
         .filter(|version| version.starts_with(|c: char| c.is_ascii_digit()))
         .ok_or_else(|| Unreadable::new("`version: X.Y.Z` as the first line", first))?;
-    let mut proc = ProcDrbd { version: clip(version), devices: BTreeMap::new() };
+    let mut proc = ProcDrbd { version: clip(version), devices: SortedMap::new() };
     let mut current: Option<u32> = None;
     for line in lines.map(str::trim) {
         if let Some((minor, rest)) = device_line(line) {
@@ -217,7 +217,7 @@ impl ProcDrbd {
     /// The resource whose volumes have these minor numbers; devices that are not there are
     /// volumes of which nothing is known.
     #[must_use]
-    pub fn resource(&self, name: &str, minors: &BTreeMap<u32, u32>) -> Resource {
+    pub fn resource(&self, name: &str, minors: &SortedMap<u32, u32>) -> Resource {
         let mut resource = Resource { name: name.to_owned(), ..Resource::default() };
         let mut peer = Peer { node_id: Some(0), ..Peer::default() };
         for (volume, minor) in minors {

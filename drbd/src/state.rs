@@ -1,6 +1,6 @@
 //! The state of DRBD on one node, independent of the output that it was parsed from.
 
-use std::collections::{BTreeMap, BTreeSet};
+use crm_collections::{SortedMap, SortedSet};
 use std::fmt;
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use serde::Serialize;
 pub use crate::vocabulary::{Connection, Disk, Replication, Role};
 
 /// All resources of this node, by name.
-pub type DrbdState = BTreeMap<String, Resource>;
+pub type DrbdState = SortedMap<String, Resource>;
 
 /// One DRBD resource.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
@@ -19,14 +19,14 @@ pub struct Resource {
     /// The role of this node.
     pub role: Role,
     /// Why I/O is suspended: `user`, `no-data`, `fencing`, `quorum`; empty if it is not.
-    pub suspended: BTreeSet<String>,
+    pub suspended: SortedSet<String>,
     /// All I/O fails, because the node was demoted by force while the device was in use (9).
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub fails_io: bool,
     /// The local copies, by volume number.
-    pub volumes: BTreeMap<u32, Volume>,
+    pub volumes: SortedMap<u32, Volume>,
     /// The peers, by the name of the connection.
-    pub peers: BTreeMap<String, Peer>,
+    pub peers: SortedMap<String, Peer>,
 }
 
 /// One volume of a resource on this node.
@@ -59,7 +59,7 @@ pub struct Peer {
     /// The link cannot keep up.
     pub congested: Option<bool>,
     /// The replication and disk states of the peer's volumes, by volume number.
-    pub volumes: BTreeMap<u32, PeerVolume>,
+    pub volumes: SortedMap<u32, PeerVolume>,
 }
 
 /// One volume, seen across one connection.
@@ -74,7 +74,7 @@ pub struct PeerVolume {
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub client: bool,
     /// What holds the resync back: `user`, `peer`, `dependency`; empty if nothing does.
-    pub resync_suspended: BTreeSet<String>,
+    pub resync_suspended: SortedSet<String>,
     /// How far a resync or verify has come.
     pub resync: Option<Resync>,
     /// Counters.

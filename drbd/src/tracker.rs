@@ -3,7 +3,7 @@
 //! The caller feeds lines, and calls [`Tracker::restart`] whenever it restarts the program. The state is available only while it is known to be
 //! complete: after an unexpected line, there is none until the next full dump.
 
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 use std::fmt;
 
 use crate::clip;
@@ -237,7 +237,7 @@ fn put(
     picture: &mut DrbdState,
     verb: Verb,
     object: Object<'_>,
-    fields: &BTreeMap<&str, &str>,
+    fields: &SortedMap<&str, &str>,
 ) -> Result<(), &'static str> {
     let name = object.resource();
     if let Object::Resource(_) = object {
@@ -281,7 +281,7 @@ fn put_resource(
     picture: &mut DrbdState,
     verb: Verb,
     name: &str,
-    fields: &BTreeMap<&str, &str>,
+    fields: &SortedMap<&str, &str>,
 ) -> Result<(), &'static str> {
     if verb == Verb::Rename {
         let new = fields.get("new_name").ok_or("the new name is missing")?;
@@ -302,7 +302,7 @@ fn put_resource(
 
 /// The thing that a verb is about; `None` once it is destroyed.
 fn entry<K: Ord, V: Default>(
-    things: &mut BTreeMap<K, V>,
+    things: &mut SortedMap<K, V>,
     verb: Verb,
     key: K,
 ) -> Result<Option<&mut V>, &'static str> {
@@ -322,7 +322,7 @@ fn entry<K: Ord, V: Default>(
     }
 }
 
-fn fill<T>(thing: Option<&mut T>, fields: &BTreeMap<&str, &str>, set: fn(&mut T, &str, &str)) {
+fn fill<T>(thing: Option<&mut T>, fields: &SortedMap<&str, &str>, set: fn(&mut T, &str, &str)) {
     if let Some(thing) = thing {
         fields.iter().for_each(|(key, value)| set(thing, key, value));
     }
@@ -396,11 +396,11 @@ fn changed<T: Clone + PartialEq>(from: &T, to: &T) -> Option<(T, T)> {
 
 /// Every key of both maps with its old and new value; a missing value is the default.
 fn pairs<'a, K: Ord, V: Default + Clone>(
-    old: &'a BTreeMap<K, V>,
-    new: &'a BTreeMap<K, V>,
+    old: &'a SortedMap<K, V>,
+    new: &'a SortedMap<K, V>,
 ) -> Vec<(&'a K, V, V)> {
     let gone = old.keys().filter(|key| !new.contains_key(*key));
-    let of = |things: &BTreeMap<K, V>, key: &K| things.get(key).cloned().unwrap_or_default();
+    let of = |things: &SortedMap<K, V>, key: &K| things.get(key).cloned().unwrap_or_default();
     gone.chain(new.keys()).map(|key| (key, of(old, key), of(new, key))).collect()
 }
 

@@ -5,7 +5,8 @@ use crm_core::data::command::Command;
 use crm_core::data::packet::Message;
 use crm_core::data::record::Stored;
 use crm_core::types::id::{GroupId, NodeId};
-use std::collections::{BTreeMap, HashSet};
+use crm_collections::{SortedMap};
+use std::collections::{HashSet};
 use std::io;
 use std::mem::{Discriminant, discriminant, take};
 use std::path::Path;
@@ -88,8 +89,8 @@ impl Scenario {
     }
 
     /// What each node heard from the start, and the first of each kind alone.
-    fn messages(&self) -> BTreeMap<String, Vec<u8>> {
-        let mut seeds = BTreeMap::new();
+    fn messages(&self) -> SortedMap<String, Vec<u8>> {
+        let mut seeds = SortedMap::new();
         let mut known: HashSet<Discriminant<Message>> = HashSet::new();
         for (seat, heard) in self.heard.iter().enumerate() {
             let mut whole = vec![seat as u8];
@@ -123,8 +124,8 @@ impl Scenario {
     }
 
     /// The file itself, and what stands in it under the checksum.
-    fn states(&self) -> BTreeMap<String, Vec<u8>> {
-        let mut seeds = BTreeMap::new();
+    fn states(&self) -> SortedMap<String, Vec<u8>> {
+        let mut seeds = SortedMap::new();
         for (place, stored) in self.written.iter().enumerate() {
             seeds.insert(format!("file-{place}"), crm_daemon::fuzzing::encode_state(stored));
             if let Ok((_, bytes)) = crm_core::data::encoding::write_stored(stored) {

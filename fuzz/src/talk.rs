@@ -8,7 +8,7 @@ use crm_core::types::id::{Incarnation, LinkId, NodeId, RequestId, StoreId};
 use crm_core::types::time::Time;
 use crm_core::{Input, Node, Output, Start};
 use crm_wire::{AuthKeys, ClusterId, Endpoint};
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 
 /// Of the configuration below.
 pub const CLUSTER: &str = "fuzz";
@@ -55,7 +55,7 @@ pub struct Talk {
     numbers: [u64; PEERS],
     /// Number of its last packet to each peer: a peer that has not seen that is not taken for alive
     /// (H29).
-    sent: BTreeMap<NodeId, u64>,
+    sent: SortedMap<NodeId, u64>,
     /// What it has said to others, newest last, if somebody wants it.
     pub said: Option<Vec<Packet>>,
     /// What it wrote last.
@@ -103,7 +103,7 @@ impl Talk {
             node: Node::new(now, start),
             now,
             numbers: [0; PEERS],
-            sent: BTreeMap::new(),
+            sent: SortedMap::new(),
             said: None,
             wrote: None,
         };

@@ -4,7 +4,7 @@
 //! same name. If that unit is masked, they exit with 0 for any action. In both cases the unit
 //! decides, not the script.
 
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 use std::fs::{self, File};
 use std::io::Read;
 use std::path::{Path, PathBuf};
@@ -55,7 +55,7 @@ impl InitScript {
     /// A missing file that makes the script exit with 0 for any action, as in `test -x $DAEMON ||
     /// exit 0`.
     pub fn lacks(&self) -> Option<PathBuf> {
-        let mut variables: BTreeMap<&str, String> = BTreeMap::new();
+        let mut variables: SortedMap<&str, String> = SortedMap::new();
         let lines: Vec<&str> = self.lines().take_while(|line| !line.starts_with("case ")).collect();
         for (at, line) in lines.iter().enumerate() {
             if let Some((name, value)) = line.split_once('=')
@@ -128,7 +128,7 @@ fn tested(line: &str) -> Option<(&str, bool)> {
 }
 
 /// Expands the variables in a word. `None` if that would need a shell.
-fn expand(word: &str, variables: &BTreeMap<&str, String>) -> Option<String> {
+fn expand(word: &str, variables: &SortedMap<&str, String>) -> Option<String> {
     let mut out = String::new();
     let mut rest = word.trim_matches(['"', '\'']);
     while let Some((before, after)) = rest.split_once('$') {

@@ -1,6 +1,6 @@
 //! Lets `crm check` ask a built-in agent whether it would refuse its parameters.
 
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 
 use crate::agents;
 use crate::contract::Parameters;
@@ -15,7 +15,7 @@ pub fn settings_faults(name: &str, check: &SettingsCheck<'_>) -> Vec<SettingsFau
 /// Why the built-in agent `name` would refuse these parameters on every machine.
 ///
 /// What the meta-data show already, such as a wrong type, is left to the caller.
-pub fn parameter_fault(name: &str, written: &BTreeMap<String, String>) -> Option<String> {
+pub fn parameter_fault(name: &str, written: &SortedMap<String, String>) -> Option<String> {
     let agent = agents::find(name)?;
     let meta = (agent.meta_data)();
     // To an agent, an empty value is no value.

@@ -1,7 +1,7 @@
 //! Checks that docs/rules.md refers only to things that exist, and that every rule has a test named
 //! after it.
 
-use std::collections::BTreeSet;
+use crm_collections::SortedSet;
 
 use crate::sources::{functions, read, root, rust_code};
 
@@ -37,7 +37,7 @@ const BROKEN: [(&str, u64); 26] = [
 ];
 
 /// The words of a text that could name a rule.
-fn words(text: &str) -> BTreeSet<&str> {
+fn words(text: &str) -> SortedSet<&str> {
     text.split(|c: char| !c.is_ascii_alphanumeric()).collect()
 }
 

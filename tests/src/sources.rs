@@ -1,6 +1,6 @@
 //! Reads the repository's own files, for the tests that keep them consistent.
 
-use std::collections::BTreeSet;
+use crm_collections::SortedSet;
 use std::path::{Path, PathBuf};
 
 pub(crate) fn root() -> PathBuf {
@@ -27,7 +27,7 @@ pub(crate) fn rust_code(path: &Path) -> String {
 }
 
 /// The names of the private functions in a Rust file, or in all those below a directory.
-pub(crate) fn functions(path: &Path) -> BTreeSet<String> {
+pub(crate) fn functions(path: &Path) -> SortedSet<String> {
     let name = |line: &str| {
         let signature = line.trim_start().trim_start_matches("async ").strip_prefix("fn ")?;
         Some(signature.split_once('(')?.0.to_owned())

@@ -6,12 +6,12 @@
 
 use crate::alert::{Alert, State, kind_of};
 use crm_api::{ClusterProblem, Gravity, ProblemKind, Snapshot};
+use crm_collections::SortedMap;
 use crm_config::AlertKind;
 use crm_core::data::status::Warning;
 use crm_core::types::digest::digest;
 use crm_core::types::id::GroupId;
 use serde_json::Value;
-use std::collections::BTreeMap;
 
 /// Earlier releases know these two conditions by the same names.
 pub(crate) const QUORUM: &str = "quorum";
@@ -57,8 +57,8 @@ pub(crate) fn group_of(condition: &str) -> Option<GroupId> {
 
 /// The alert for each present condition. Of several problems with one condition, the first counts.
 /// The caller completes each text, and appends the next step.
-pub(crate) fn present(picture: &Snapshot, problems: &[ClusterProblem]) -> BTreeMap<String, Alert> {
-    let mut all = BTreeMap::new();
+pub(crate) fn present(picture: &Snapshot, problems: &[ClusterProblem]) -> SortedMap<String, Alert> {
+    let mut all = SortedMap::new();
     for problem in problems.iter().filter(|problem| problem.gravity != Gravity::Note) {
         let json = serde_json::json!(problem);
         let code = json["code"].as_str().unwrap_or_default();

@@ -3,11 +3,11 @@
 
 use crate::{Undelivered, marks, redelivery};
 use crm_api::{ApiError, Client, Reply, Request};
+use crm_collections::SortedMap;
 use crm_config::AlertSpec;
 use crm_core::data::compat::events::alert_note;
 use crm_core::data::status::event::EventData;
 use crm_core::types::id::NodeId;
-use std::collections::BTreeMap;
 use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
@@ -20,7 +20,7 @@ const SERVICE_START: Duration = Duration::from_secs(5);
 const POLL: Duration = Duration::from_millis(300);
 
 /// By the node and the index of the recipient.
-type Results = BTreeMap<(NodeId, usize), Result<(), Undelivered>>;
+type Results = SortedMap<(NodeId, usize), Result<(), Undelivered>>;
 
 /// Has each of `nodes` send a test alert to each recipient. `own` is this node.
 ///
@@ -70,8 +70,8 @@ pub fn test_delivery(
 fn noted_results(
     control: &Path,
     since: Option<u64>,
-) -> Result<BTreeMap<String, Result<(), String>>, ApiError> {
-    let mut results = BTreeMap::new();
+) -> Result<SortedMap<String, Result<(), String>>, ApiError> {
+    let mut results = SortedMap::new();
     for entry in Client::connect(control)?.history(since, false)? {
         results.extend(match entry?.event.data {
             EventData::AlertSettled { id, .. } => Some((id, Ok(()))),

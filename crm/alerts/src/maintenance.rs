@@ -1,15 +1,15 @@
 //! Whatever is in maintenance pages nobody.
 
+use crm_collections::SortedMap;
 use crm_core::data::status::Status;
 use crm_core::types::id::GroupId;
-use std::collections::BTreeMap;
 
 /// The time that a group has to come back after its maintenance, in microseconds.
 const GRACE: u64 = 10_000_000;
 
 /// Until when each group raises no alert, on the history's clock.
 #[derive(Debug, Default)]
-pub(crate) struct Silences(BTreeMap<GroupId, u64>);
+pub(crate) struct Silences(SortedMap<GroupId, u64>);
 
 impl Silences {
     pub(crate) fn update(&mut self, status: &Status, now: u64) {

@@ -11,10 +11,11 @@
 use crate::alert::{Alert, State, kind_of};
 use crate::conditions::QUORUM;
 use crm_api::{Gravity, StampedEvent};
+use crm_collections::SortedMap;
 use crm_config::AlertKind;
 use crm_core::data::status::event::EventData;
 use crm_core::types::id::{GroupId, NodeId};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::fmt;
 use std::time::Duration;
 
@@ -30,7 +31,7 @@ pub(crate) const NEXT: &str = ". Next: ";
 #[derive(Debug, Default)]
 pub(crate) struct Marks {
     notices: VecDeque<String>,
-    conditions: BTreeMap<String, Condition>,
+    conditions: SortedMap<String, Condition>,
     /// The number of the last request for a test.
     pub(crate) test_requested: u64,
 }
@@ -39,9 +40,9 @@ pub(crate) struct Marks {
 #[derive(Debug, Default)]
 struct Condition {
     /// In a split, each side may send its own alert. Each of them needs a resolution.
-    began: BTreeMap<Labels, Open>,
+    began: SortedMap<Labels, Open>,
     /// `None` stands for all alerts.
-    ended: BTreeMap<Option<Labels>, u64>,
+    ended: SortedMap<Option<Labels>, u64>,
 }
 
 /// What a recipient tells alerts apart by.

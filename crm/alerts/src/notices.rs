@@ -3,10 +3,10 @@
 use crate::Alert;
 use crm_api::formatting::lasting;
 use crm_api::{Interruption, OutageLog, StampedEvent};
+use crm_collections::{SortedMap, SortedSet};
 use crm_config::AlertKind;
 use crm_core::data::status::event::EventCode;
 use crm_core::types::id::{GroupId, NodeId};
-use std::collections::{BTreeMap, BTreeSet};
 
 /// Finished outages that are kept of each group; one alert may cover several.
 const OUTAGES_KEPT: usize = 16;
@@ -20,9 +20,9 @@ const PROVES_ITSELF: u64 = 30_000_000;
 pub(crate) struct Notices {
     pub(crate) outages: OutageLog,
     pub(crate) pending: Vec<Notice>,
-    failing: BTreeMap<GroupId, Failing>,
+    failing: SortedMap<GroupId, Failing>,
     /// Nodes that could not be fenced since they fell silent, and whether all devices had failed.
-    unfenced: BTreeSet<(NodeId, bool)>,
+    unfenced: SortedSet<(NodeId, bool)>,
 }
 
 #[derive(Clone, Debug)]
@@ -45,8 +45,8 @@ impl Notices {
         Notices {
             outages: OutageLog::new(OUTAGES_KEPT),
             pending: Vec::new(),
-            failing: BTreeMap::new(),
-            unfenced: BTreeSet::new(),
+            failing: SortedMap::new(),
+            unfenced: SortedSet::new(),
         }
     }
 

@@ -6,9 +6,9 @@
 use crate::alert::{Alert, State};
 use crate::duty::Duty;
 use crm_api::UndeliveredAlert;
+use crm_collections::SortedMap;
 use crm_config::{AlertKind, AlertSpec, AlertTo};
 use crm_core::types::id::NodeId;
-use std::collections::BTreeMap;
 
 const SECOND: u64 = 1_000_000;
 /// The first turn comes after the sender's own retries. Each pause is twice the one before.
@@ -30,7 +30,7 @@ pub(crate) enum Task {
 #[derive(Debug, Default)]
 pub(crate) struct Redelivery {
     /// The last turn in which this node has acted on each alert, by its number in the history.
-    acted: BTreeMap<u64, usize>,
+    acted: SortedMap<u64, usize>,
 }
 
 /// Names an alert and its recipient on all nodes, and shows no secret.

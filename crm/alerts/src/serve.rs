@@ -9,9 +9,9 @@ use crate::redelivery::{Redelivery, Task};
 use crate::spool::Spool;
 use crate::triggers::{Step, Watch};
 use crm_api::{ApiError, Client, Reply, Request, Snapshot, StampedEvent};
+use crm_collections::SortedMap;
 use crm_core::data::compat::events::{alert_note, parse_alert_note};
 use crm_core::types::id::{Digest, NodeId};
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
@@ -293,7 +293,7 @@ impl Service {
 }
 
 /// The number of the last stored entry of each node.
-type Newest = BTreeMap<Option<NodeId>, u64>;
+type Newest = SortedMap<Option<NodeId>, u64>;
 
 /// The step's marks as notes that fit into an event. Each one repeats the alert's description.
 fn notes(step: &Step) -> Vec<String> {

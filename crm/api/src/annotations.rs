@@ -1,10 +1,10 @@
 //! What the history adds to the status: who asked for a state, what agents on any node report, and what failed lately.
 
 use crate::{Availability, Interruption, OutageLog, StampedEvent};
+use crm_collections::{SortedMap, SortedSet};
 use crm_core::data::status::event::{EventCode, EventData, OperatorAction};
 use crm_core::types::id::{GroupId, NodeId, ResourceId};
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// The most commands that are kept. The history also has refused ones, which may name any node.
@@ -19,24 +19,24 @@ const SERIES_PAUSE: Duration = Duration::from_secs(86_400);
 #[serde(default)]
 pub struct Annotations {
     /// The newest order of each sort, by its first two words: `standby alpha`, `maintenance on`, `leave beta`.
-    pub orders: BTreeMap<String, Order>,
+    pub orders: SortedMap<String, Order>,
     /// The last finished interruption of each group that a fault caused.
-    pub recovered: BTreeMap<GroupId, Interruption>,
+    pub recovered: SortedMap<GroupId, Interruption>,
     /// Resources that run with a fault.
     pub degraded: Vec<Remark>,
     /// The newest `progress` line of each group that starts or stops.
-    pub progress: BTreeMap<GroupId, Remark>,
+    pub progress: SortedMap<GroupId, Remark>,
     /// Nodes whose daemon has refused a reload and has not been replaced since.
-    pub refused_reloads: BTreeMap<NodeId, RefusedReload>,
-    pub nodes: BTreeMap<NodeId, crate::node_history::NodeHistory>,
+    pub refused_reloads: SortedMap<NodeId, RefusedReload>,
+    pub nodes: SortedMap<NodeId, crate::node_history::NodeHistory>,
     /// The latest series of repairs of each resource that had one.
     pub repairs: Vec<Repairs>,
     /// Of each group that has ever run.
-    pub availability: BTreeMap<GroupId, Availability>,
+    pub availability: SortedMap<GroupId, Availability>,
     /// When each group last ran on each node.
-    pub last_runs: BTreeMap<GroupId, BTreeMap<NodeId, crate::LastRun>>,
+    pub last_runs: SortedMap<GroupId, SortedMap<NodeId, crate::LastRun>>,
     /// Nodes on which alerts are configured and the alert service is not running.
-    pub without_alert_service: BTreeSet<NodeId>,
+    pub without_alert_service: SortedSet<NodeId>,
     /// Oldest first.
     pub undelivered_alerts: Vec<UndeliveredAlert>,
     /// The present time on the clock of [`StampedEvent::number`]; `None` from an earlier release.

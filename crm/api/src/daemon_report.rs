@@ -1,9 +1,9 @@
 //! The daemon's own reports, besides the core's status.
 
+use crm_collections::SortedMap;
 use crm_core::data::status::Status;
 use crm_core::types::id::{Digest, Incarnation, NodeId, Stamp, StoreId};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
 
 /// Which daemon answers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -136,7 +136,7 @@ impl DeviceCheck {
 pub struct LinksReport {
     pub links: Vec<LinkCounters>,
     /// Datagrams dropped by the wire and authentic packets that nothing was done for, by reason (I9). Reasons that never came are not in it.
-    pub rejected: BTreeMap<String, u64>,
+    pub rejected: SortedMap<String, u64>,
     /// Authentic payloads that this version cannot read.
     pub not_understood: u64,
     /// Packets for a node whose address is not known.
@@ -181,5 +181,5 @@ pub struct WitnessCluster {
     /// The cluster as this voter sees it.
     pub status: Option<Box<Status>>,
     /// As [`LinksReport::rejected`].
-    pub rejected: BTreeMap<String, u64>,
+    pub rejected: SortedMap<String, u64>,
 }

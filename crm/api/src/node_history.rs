@@ -1,9 +1,9 @@
 //! What the history says about one node: why it was fenced, and what it reported about itself.
 
+use crm_collections::SortedMap;
 use crm_core::data::status::event::{EventData, FenceCause, LinkFault, SilenceFinding};
 use crm_core::types::id::{GroupId, NodeId, ResourceId};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// Facts about a node's latest daemon instance. Times count from the Unix epoch.
@@ -16,13 +16,13 @@ pub struct NodeHistory {
     /// The last thing that it reported which would explain its silence.
     pub last_report: Option<LastReport>,
     /// The faults of its own interfaces, by link.
-    pub link_faults: BTreeMap<u8, LinkFault>,
+    pub link_faults: SortedMap<u8, LinkFault>,
     /// What it has found out about the nodes that are silent to it.
-    pub silent_nodes: BTreeMap<NodeId, SilenceFinding>,
+    pub silent_nodes: SortedMap<NodeId, SilenceFinding>,
     /// Its machine has answered ping during its latest silence.
     pub answered_ping: bool,
     /// The resource of each group that has failed there and was not restarted.
-    pub failed_resources: BTreeMap<GroupId, ResourceId>,
+    pub failed_resources: SortedMap<GroupId, ResourceId>,
     /// The other nodes' fencing devices that it cannot use.
     pub unusable_devices: Vec<UnusableDevice>,
     /// When this instance started, unless it has announced its end.
@@ -113,7 +113,7 @@ pub enum LastReport {
 
 /// Takes the next event, which node `on` recorded.
 pub(crate) fn update(
-    all: &mut BTreeMap<NodeId, NodeHistory>,
+    all: &mut SortedMap<NodeId, NodeHistory>,
     on: &NodeId,
     data: &EventData,
     at: Duration,
@@ -209,7 +209,7 @@ pub(crate) fn update(
     }
 }
 
-fn note_silence(all: &mut BTreeMap<NodeId, NodeHistory>, on: &NodeId, data: &EventData) {
+fn note_silence(all: &mut SortedMap<NodeId, NodeHistory>, on: &NodeId, data: &EventData) {
     match data {
         EventData::SilenceProbed { node, finding } => {
             all.entry(on.clone()).or_default().silent_nodes.insert(node.clone(), *finding);
@@ -235,7 +235,7 @@ mod tests {
     use crate::test_events::started;
 
     fn alpha_after(events: &[(u64, &str, EventData)]) -> Option<NodeHistory> {
-        let mut all = BTreeMap::new();
+        let mut all = SortedMap::new();
         for (secs, on, data) in events {
             update(&mut all, &NodeId::new(on), data, Duration::from_secs(*secs));
         }

@@ -1,9 +1,9 @@
 //! Compares and describes the nodes' reports about the settings of a managed service.
 
+use crm_collections::SortedMap;
 use crm_core::data::replication::SettingsReport;
 use crm_core::data::status::ManagedStatus;
 use crm_core::types::id::NodeId;
-use std::collections::BTreeMap;
 
 /// `None` while no server runs on this node, or its agent has not checked the settings.
 #[must_use]
@@ -17,7 +17,7 @@ pub fn reports(service: &ManagedStatus) -> impl Iterator<Item = (&NodeId, &Setti
 
 /// The settings that differ between the nodes, each with a description of its values. Those that wait for a restart are left out.
 #[must_use]
-pub fn differences(service: &ManagedStatus) -> BTreeMap<String, String> {
+pub fn differences(service: &ManagedStatus) -> SortedMap<String, String> {
     let all: Vec<_> = reports(service).collect();
     let differs = |(name, value): &(&String, &String)| {
         all.iter().any(|(_, other)| other.values.get(*name) != Some(*value))

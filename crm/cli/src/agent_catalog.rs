@@ -5,10 +5,10 @@ use crm_agents::is_executable;
 use crm_agents::metadata::{Parameter, SettingsCheck, SettingsFault};
 use crm_agents::ocf::{OCF_ROOT, agent_path, parse_meta_data, promotable};
 use crm_agents::{MetaData, builtin_names, meta_data};
+use crm_collections::SortedMap;
 use crm_config::{AgentCatalog, FenceAgent, FenceParameter, Lookup, Objection, Sbd, SbdTimes};
 use crm_core::model::{AgentClass, AgentRef, Cluster};
 use crm_linux::{child, deadline::Deadline};
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::{Mutex, PoisonError};
@@ -28,7 +28,7 @@ pub(crate) struct Installed;
 
 impl AgentCatalog for Installed {
     fn lookup(&self, agent: &AgentRef) -> Lookup {
-        static ASKED: Mutex<BTreeMap<AgentRef, Lookup>> = Mutex::new(BTreeMap::new());
+        static ASKED: Mutex<SortedMap<AgentRef, Lookup>> = Mutex::new(SortedMap::new());
         let mut asked = ASKED.lock().unwrap_or_else(PoisonError::into_inner);
         asked.entry(agent.clone()).or_insert_with(|| ask(agent)).clone()
     }
@@ -37,7 +37,7 @@ impl AgentCatalog for Installed {
         all()
     }
 
-    fn objections(&self, agent: &AgentRef, params: &BTreeMap<String, String>) -> Vec<Objection> {
+    fn objections(&self, agent: &AgentRef, params: &SortedMap<String, String>) -> Vec<Objection> {
         objections(agent, params)
     }
 
@@ -48,7 +48,7 @@ impl AgentCatalog for Installed {
     fn parameter_fault(
         &self,
         agent: &AgentRef,
-        params: &BTreeMap<String, String>,
+        params: &SortedMap<String, String>,
     ) -> Option<String> {
         let is_built_in = agent.class == AgentClass::Own && added_program(&agent.name).is_none();
         is_built_in.then(|| crm_agents::parameter_fault(&agent.name, params)).flatten()
@@ -64,7 +64,7 @@ impl AgentCatalog for Installed {
     fn objections_to_observing(
         &self,
         agent: &AgentRef,
-        params: &BTreeMap<String, String>,
+        params: &SortedMap<String, String>,
     ) -> Vec<Objection> {
         to_observing(agent, params).into_iter().collect()
     }

@@ -5,9 +5,9 @@ use crate::agent_catalog::{describe, parse_name};
 use crm_agents::agents::systemd;
 use crm_agents::init_script::{InitScript, is_masked};
 use crm_agents::ocf;
+use crm_collections::SortedMap;
 use crm_config::Objection;
 use crm_core::model::{AgentClass, AgentRef, Resource};
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ const SCRIPTS: &str = "/etc/init.d";
 const HEARTBEAT_SCRIPTS: &str = "/etc/ha.d/resource.d";
 
 /// The problems that can be found without running the resource.
-pub(crate) fn objections(agent: &AgentRef, params: &BTreeMap<String, String>) -> Vec<Objection> {
+pub(crate) fn objections(agent: &AgentRef, params: &SortedMap<String, String>) -> Vec<Objection> {
     let name = &agent.name;
     match &agent.class {
         AgentClass::Own if name == ocf::promotable::NAME => {
@@ -77,7 +77,7 @@ pub(crate) fn advice(resource: &Resource) -> Vec<Objection> {
 /// An OCF agent that never exits with 8 (promoted) would make every node a standby.
 pub(crate) fn to_observing(
     agent: &AgentRef,
-    params: &BTreeMap<String, String>,
+    params: &SortedMap<String, String>,
 ) -> Option<Objection> {
     let replicates = matches!(params.get("rep_mode").map(String::as_str), Some("sync" | "async"));
     let instead = match describe(agent)? {
@@ -95,7 +95,7 @@ pub(crate) fn to_observing(
 }
 
 /// Heartbeat's scripts looked such a file up in `/etc/ha.d`. The OCF agents do not.
-fn relative_file(agent: &AgentRef, params: &BTreeMap<String, String>) -> Option<Objection> {
+fn relative_file(agent: &AgentRef, params: &SortedMap<String, String>) -> Option<Objection> {
     let file =
         params.get("configfile").filter(|file| !file.is_empty() && !file.starts_with('/'))?;
     Some(Objection {
@@ -105,7 +105,7 @@ fn relative_file(agent: &AgentRef, params: &BTreeMap<String, String>) -> Option<
     })
 }
 
-fn promotable(params: &BTreeMap<String, String>) -> Option<Objection> {
+fn promotable(params: &SortedMap<String, String>) -> Option<Objection> {
     let name = params.get("agent")?;
     let object = |refuses, what, instead: &str| {
         Some(Objection { refuses, what, instead: instead.to_owned() })

@@ -3,9 +3,9 @@
 use crate::daemon_client::Session;
 use crate::output::{Failure, say};
 use crm_api::{Annotations, Exit, progress};
+use crm_collections::SortedMap;
 use crm_core::data::packet::GroupPhase;
 use crm_core::data::status::{GroupStatus, Status};
-use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 /// Between two looks at the status: a move takes some milliseconds, a database minutes.
@@ -29,7 +29,7 @@ pub(crate) fn wait(
     mut judge: impl FnMut(&Status) -> Progress,
 ) -> Result<(), Failure> {
     let until = Instant::now() + timeout;
-    let mut known: BTreeMap<String, String> = BTreeMap::new();
+    let mut known: SortedMap<String, String> = SortedMap::new();
     let mut first = true;
     let mut pause = FIRST_LOOK;
     loop {

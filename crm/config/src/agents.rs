@@ -1,9 +1,9 @@
 //! What `crm check` and `crm apply` ask the machine on which they run about its agents.
 
 use crate::sbd::{Sbd, SbdTimes};
+use crm_collections::SortedMap;
 use crm_core::model::{AgentRef, Resource};
 use crm_metadata::{MetaData, SettingsCheck, SettingsFault};
-use std::collections::BTreeMap;
 
 /// The agent that implements `observe: {command: …}`.
 pub(crate) const OBSERVE: &str = "observe";
@@ -71,7 +71,7 @@ pub trait AgentCatalog {
         Vec::new()
     }
     /// Problems with these parameters that can be found without starting anything.
-    fn objections(&self, _: &AgentRef, _: &BTreeMap<String, String>) -> Vec<Objection> {
+    fn objections(&self, _: &AgentRef, _: &SortedMap<String, String>) -> Vec<Objection> {
         Vec::new()
     }
     /// Warnings about a resource's timeouts and its `validate` command.
@@ -79,7 +79,7 @@ pub trait AgentCatalog {
         Vec::new()
     }
     /// Why the agent would refuse these parameters on every machine, although they fit its meta-data.
-    fn parameter_fault(&self, _: &AgentRef, _: &BTreeMap<String, String>) -> Option<String> {
+    fn parameter_fault(&self, _: &AgentRef, _: &SortedMap<String, String>) -> Option<String> {
         None
     }
     /// What the agent of a managed service refuses in its `settings` and `hba`.
@@ -90,7 +90,7 @@ pub trait AgentCatalog {
     fn objections_to_observing(
         &self,
         _: &AgentRef,
-        _: &BTreeMap<String, String>,
+        _: &SortedMap<String, String>,
     ) -> Vec<Objection> {
         Vec::new()
     }

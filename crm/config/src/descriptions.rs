@@ -9,11 +9,11 @@
 //! A daemon uses only 2 and 3, so all nodes read a configuration alike, whatever is installed on them.
 
 use crate::agents::{AgentCatalog, Lookup};
+use crm_collections::SortedMap;
 use crm_core::model::{AgentClass, AgentRef, Resource, Timeouts};
 use crm_core::types::time::Span;
 use crm_metadata::{MetaData, committed};
 use std::cell::RefCell;
-use std::collections::BTreeMap;
 use std::rc::Rc;
 
 pub(crate) struct Description {
@@ -28,7 +28,7 @@ pub(crate) struct Description {
 pub(crate) struct Descriptions<'a> {
     catalog: &'a dyn AgentCatalog,
     committed: committed::Descriptions,
-    used: RefCell<BTreeMap<AgentRef, Option<Rc<Description>>>>,
+    used: RefCell<SortedMap<AgentRef, Option<Rc<Description>>>>,
 }
 
 impl<'a> Descriptions<'a> {

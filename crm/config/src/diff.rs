@@ -2,9 +2,9 @@
 //! run of the core.
 
 use crate::keys::{PreviewKey, group, heartbeat, node, top};
+use crm_collections::{SortedMap, SortedSet};
 use crm_core::model::{Cluster, Fencing, Follow, Group, Resource, Service};
 use crm_core::types::id::{GroupId, NodeId};
-use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 /// How a change would affect a resource that runs. A dry run corrects this where there is one.
@@ -322,7 +322,7 @@ impl Preview {
     /// Values are not shown because they may be confidential.
     fn server_settings(&mut self, old: &Service, new: &Service) {
         let (id, old, new) = (&new.id, &old.settings, &new.settings);
-        let names: BTreeSet<&String> = old.values.keys().chain(new.values.keys()).collect();
+        let names: SortedSet<&String> = old.values.keys().chain(new.values.keys()).collect();
         for name in names {
             let how = match (old.values.get(name), new.values.get(name)) {
                 (before, after) if before == after => continue,
@@ -345,7 +345,7 @@ impl Preview {
     }
 
     fn services(&mut self, old: &Cluster, new: &Cluster) {
-        let before: BTreeMap<_, &Service> = old.services.iter().map(|s| (&s.id, s)).collect();
+        let before: SortedMap<_, &Service> = old.services.iter().map(|s| (&s.id, s)).collect();
         for service in &new.services {
             match before.get(&service.id) {
                 None => self.add(Effect::Starts, format!("service {}: added", service.id)),

@@ -1,7 +1,7 @@
 //! What a fence agent proves (AS3). The classes are data: `fence_agents.txt` has a line for each known agent.
 
+use crm_collections::SortedMap;
 use crm_core::model::FenceDevice;
-use std::collections::BTreeMap;
 
 const TABLE: &str = include_str!("fence_agents.txt");
 
@@ -151,7 +151,7 @@ impl WeakeningFlag {
 
     /// Every value but a clear "no" counts.
     #[must_use]
-    pub fn is_set(&self, params: &BTreeMap<String, String>) -> bool {
+    pub fn is_set(&self, params: &SortedMap<String, String>) -> bool {
         let is_no = |value: &str| {
             matches!(value.trim().to_lowercase().as_str(), "0" | "no" | "off" | "false")
         };

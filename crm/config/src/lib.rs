@@ -54,13 +54,13 @@ pub use unfinished::TO_FILL_IN;
 pub use witness::{CLUSTERS_MAX, CheckedWitness, WitnessConfig, WitnessedCluster, check_witness};
 pub use yaml_parser::{DEPTH_MAX, NODES_MAX, SCALAR_BYTES_MAX, TEXT_BYTES_MAX};
 
+use crm_collections::SortedMap;
 use crm_core::model::{Cluster, META_DATA_MINOR, Newer, join_committed, split_committed};
 use crm_core::types::id::GroupId;
 use crm_core::types::time::Span;
 use crm_metadata::committed;
 use descriptions::Descriptions;
 use diagnostic::Findings;
-use std::collections::BTreeMap;
 
 /// The file name used in diagnostics when the caller gives none.
 pub const FILE_NAME: &str = "cluster.yaml";
@@ -77,7 +77,7 @@ pub struct Checked {
     /// The recipients of alerts, which are not part of the model.
     pub alerts: Vec<AlertSpec>,
     /// The groups' `max_outage`, which is not part of the model either.
-    pub outage_limits: BTreeMap<GroupId, Span>,
+    pub outage_limits: SortedMap<GroupId, Span>,
 }
 
 /// Turns a configuration that may be in force into the model, every default filled in. Whatever an earlier version of this

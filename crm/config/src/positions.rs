@@ -1,11 +1,11 @@
 //! The position of each named part of the configuration, for checks that run after reading.
 
 use crate::yaml_tree::TextRange;
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 
 /// Places by path: `nodes/alpha/links/0`, `groups/db1/resources/2/device`.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Places(BTreeMap<String, TextRange>);
+pub(crate) struct Places(SortedMap<String, TextRange>);
 
 impl Places {
     pub(crate) fn note(&mut self, path: impl Into<String>, at: &TextRange) {

@@ -5,8 +5,8 @@ use crate::keys::{witness_file, witnessed};
 use crate::read::{Reader, Section};
 use crate::yaml_parser;
 use crate::yaml_tree::{Tree, Value, shorten};
+use crm_collections::SortedMap;
 use crm_core::model::Timing;
-use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::path::PathBuf;
 
@@ -147,7 +147,7 @@ impl Reader<'_> {
 
     /// Each cluster needs its own keys, so that a node of one cluster cannot act in another.
     fn shared_keys(&mut self, clusters: &[WitnessedCluster]) {
-        let mut seen: BTreeMap<&PathBuf, &str> = BTreeMap::new();
+        let mut seen: SortedMap<&PathBuf, &str> = SortedMap::new();
         for cluster in clusters {
             let Some(path) = &cluster.authkeys else { continue };
             if let Some(first) = seen.insert(path, &cluster.name) {

@@ -28,7 +28,7 @@ pub(crate) struct Leaving {
     leaderless_since: Option<Time>,
 }
 
-hash_by!(Leaving: until asked leaderless_since);
+hash_by!(Leaving: until asked leaderless_since; without repeats);
 
 /// The effects of leaving on the other components.
 #[derive(Debug)]

@@ -9,7 +9,7 @@ use crate::consensus::View;
 use crate::data::record::{Maintenance, Record};
 use crate::types::id::GroupId;
 use crate::types::time::{Span, Time};
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 use std::hash::Hash;
 
 /// A daemon passes only the cluster's timer on to its next instance. The remaining time of a group
@@ -27,7 +27,7 @@ pub struct MaintenanceSeen {
 #[derive(Clone, Debug)]
 pub(crate) struct MaintenanceTimer {
     /// By group. `None` stands for the whole cluster, here and in the arguments below.
-    seen: BTreeMap<Option<GroupId>, MaintenanceSeen>,
+    seen: SortedMap<Option<GroupId>, MaintenanceSeen>,
 }
 
 fn settings(record: &Record) -> impl Iterator<Item = (Option<GroupId>, Maintenance)> {
@@ -107,7 +107,7 @@ impl MaintenanceTimer {
     }
 
     /// The groups in a maintenance of their own, each with its remaining time.
-    pub(crate) fn maintained(&self, view: View<'_>, now: Time) -> BTreeMap<GroupId, Option<Span>> {
+    pub(crate) fn maintained(&self, view: View<'_>, now: Time) -> SortedMap<GroupId, Option<Span>> {
         let all = view.record().into_iter().flat_map(|record| &record.intents.maintained);
         all.map(|(id, it)| (id.clone(), self.left(Some(id.clone()), *it, now))).collect()
     }

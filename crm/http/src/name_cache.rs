@@ -2,7 +2,7 @@
 //!
 //! A request uses the addresses that the name had last, and a thread looks the name up again meanwhile.
 
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use ureq::Error;
@@ -23,7 +23,7 @@ struct Name {
 
 /// The names with their ports. The condition variable signals the end of a lookup.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct NameCache(Arc<(Mutex<BTreeMap<String, Name>>, Condvar)>);
+pub(crate) struct NameCache(Arc<(Mutex<SortedMap<String, Name>>, Condvar)>);
 
 impl NameCache {
     /// Moves the first address of the URL's host to the end.
@@ -46,7 +46,7 @@ impl NameCache {
             self.start_lookup(host.to_owned())?;
             name.is_being_resolved = true;
         }
-        let is_awaited = |names: &mut BTreeMap<String, Name>| {
+        let is_awaited = |names: &mut SortedMap<String, Name>| {
             names.get(host).is_some_and(|name| name.is_being_resolved && name.addresses.is_empty())
         };
         let waited = resolved.wait_timeout_while(names, *timeout.after, is_awaited);

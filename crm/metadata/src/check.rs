@@ -1,6 +1,6 @@
 //! Checks parameter values against the meta-data.
 
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 use std::fmt;
 use std::net::IpAddr;
 
@@ -55,7 +55,7 @@ impl fmt::Display for Problem {
 
 impl MetaData {
     /// Every problem of `given`, in the order of the meta-data, unknown names last.
-    pub fn check(&self, given: &BTreeMap<String, String>) -> Vec<Problem> {
+    pub fn check(&self, given: &SortedMap<String, String>) -> Vec<Problem> {
         let mut problems = Vec::new();
         for parameter in &self.parameters {
             match given.get(&parameter.name).map(String::as_str) {
@@ -146,7 +146,7 @@ pub fn parse_address(text: &str) -> Option<(IpAddr, Option<u8>)> {
 mod tests {
     use super::*;
 
-    fn given(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {
+    fn given(pairs: &[(&str, &str)]) -> SortedMap<String, String> {
         pairs.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())).collect()
     }
 

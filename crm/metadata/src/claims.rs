@@ -2,8 +2,8 @@
 //! name such a thing.
 
 use crate::{Kind, MetaData, Parameter, parse_address};
+use crm_collections::SortedMap;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
 use std::fmt;
 
 /// The kind of thing that a parameter names. Claims of one kind conflict whatever their agents are.
@@ -64,7 +64,7 @@ pub struct Listens {
     /// The parameter that holds the listen addresses, separated by commas. Without a value the server listens on all.
     pub address: Option<String>,
     /// Parameters, each with the words that turn networking off if its value contains one.
-    pub disabled_by: BTreeMap<String, Vec<String>>,
+    pub disabled_by: SortedMap<String, Vec<String>>,
 }
 
 /// A TCP port that a resource opens.
@@ -77,13 +77,13 @@ pub struct Port {
     pub parameter: Option<String>,
 }
 
-type Values = BTreeMap<String, String>;
+type Values = SortedMap<String, String>;
 
 impl MetaData {
     /// The cluster-wide claims of a resource. `agent` is the agent's full name, as in `cluster.yaml`.
     pub fn claims(&self, agent: &str, values: &Values) -> Vec<Claim> {
         let mut claims = Vec::new();
-        let mut groups: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+        let mut groups: SortedMap<&str, Vec<String>> = SortedMap::new();
         for parameter in &self.parameters {
             let name = &parameter.name;
             let given = values.get(name).filter(|value| !value.is_empty());

@@ -1,12 +1,12 @@
 //! The meta-data that are committed with a configuration, and those that apply when none were committed.
 
 use crate::{DEFAULT_INTERVAL_MS, EVENTS, Kind, MetaData};
+use crm_collections::SortedMap;
 use serde_json::Value;
-use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 /// Meta-data by the agent's full name, as in `cluster.yaml`.
-pub type Descriptions = BTreeMap<String, MetaData>;
+pub type Descriptions = SortedMap<String, MetaData>;
 
 /// How the releases without committed meta-data understood their built-in agents. Their configurations must keep this meaning,
 /// so the file is never edited: a new or changed agent gets its meta-data committed instead.

@@ -1,12 +1,12 @@
 //! The question that `crm check` asks a built-in agent about `settings` and `hba` of a service, and its answer.
 
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 
 /// What the agent needs to know about the service.
 #[derive(Clone, Copy, Debug)]
 pub struct SettingsCheck<'a> {
-    pub params: &'a BTreeMap<String, String>,
-    pub settings: &'a BTreeMap<String, String>,
+    pub params: &'a SortedMap<String, String>,
+    pub settings: &'a SortedMap<String, String>,
     pub hba: Option<&'a [String]>,
     /// Every node of the service as `NODE=ADDRESS`, separated by spaces.
     pub peers: &'a str,

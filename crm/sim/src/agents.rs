@@ -5,9 +5,9 @@
 
 use crate::clock::{MILLI, Micros, SECOND};
 use crate::random::Random;
+use crm_collections::{SortedMap, SortedSet};
 use crm_core::data::operation::{Action, OpOutcome, OpResult, Operation, RoleOrder};
 use crm_core::types::id::{GroupId, OpId, ResourceId};
-use std::collections::{BTreeMap, BTreeSet};
 
 /// True state of a resource, which nobody is told.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -83,10 +83,10 @@ pub struct Course {
 /// The resources of one machine, and the calls that are open.
 #[derive(Clone, Debug, Default)]
 pub struct Agents {
-    states: BTreeMap<Key, State>,
+    states: SortedMap<Key, State>,
     /// What was started since the boot, or tried to be.
-    started: BTreeSet<Key>,
-    children: BTreeMap<u64, Child>,
+    started: SortedSet<Key>,
+    children: SortedMap<u64, Child>,
     next: u64,
     pub mood: Mood,
     /// Single resources that misbehave; the first that fits a call counts.
@@ -114,7 +114,7 @@ impl Agents {
     }
 
     #[must_use]
-    pub fn children(&self) -> &BTreeMap<u64, Child> {
+    pub fn children(&self) -> &SortedMap<u64, Child> {
         &self.children
     }
 
@@ -366,7 +366,7 @@ mod tests {
 
     #[test]
     fn killed_start_has_a_random_outcome() {
-        let mut seen = BTreeSet::new();
+        let mut seen = SortedSet::new();
         for seed in 0..50 {
             let (mut agents, mut random) = (Agents::default(), Random::new(seed));
             let course = agents.begin(0, &mut random, 1, &operation(1, Action::Start));

@@ -8,8 +8,8 @@ use crate::layouts::Layout;
 use crate::run::{Keep, Verdict, run};
 use crate::shrink::shrink;
 use crate::world::Figures;
+use crm_collections::SortedMap;
 use crm_core::rules::{Rule, without};
-use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Instant;
@@ -88,7 +88,7 @@ pub struct Totals {
     pub figures: Figures,
     pub failures: Vec<Failure>,
     /// Failures by invariant.
-    pub violations: BTreeMap<&'static str, u64>,
+    pub violations: SortedMap<&'static str, u64>,
 }
 
 /// Runs everything; with failures, in order of their seeds.

@@ -1,8 +1,8 @@
 //! Saves a campaign's progress in a file, so that it can be resumed.
 
 use crate::campaign::Totals;
+use crm_collections::SortedMap;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
 use std::io::{self, Write};
 use std::path::Path;
 
@@ -23,16 +23,16 @@ pub struct Ledger {
     pub starts: u64,
     pub fences: u64,
     pub acknowledged: u64,
-    pub faults: BTreeMap<String, u64>,
+    pub faults: SortedMap<String, u64>,
     /// Violations by promise; found ones stay here also after they were fixed.
-    pub violations: BTreeMap<String, u64>,
+    pub violations: SortedMap<String, u64>,
     pub wall_seconds: f64,
     /// Seconds until everything ran again after the last fault (I4), and in how many runs.
     #[serde(default)]
-    pub healed: BTreeMap<u64, u64>,
+    pub healed: SortedMap<u64, u64>,
     /// Seconds until the groups of one more lost machine ran elsewhere.
     #[serde(default)]
-    pub survived: BTreeMap<u64, u64>,
+    pub survived: SortedMap<u64, u64>,
     pub pieces: Vec<Piece>,
 }
 

@@ -448,7 +448,7 @@ mod tests {
 
     #[test]
     fn the_same_seed_draws_the_same_plan_and_every_kind_is_drawn() {
-        let mut kinds = std::collections::BTreeSet::new();
+        let mut kinds = crm_collections::SortedSet::new();
         for seed in 0..600 {
             let layout = LAYOUTS[seed as usize % LAYOUTS.len()];
             let plan = Plan::draw(seed, layout, None);

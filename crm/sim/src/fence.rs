@@ -5,10 +5,10 @@ use crate::clock::{MILLI, Micros, SECOND};
 use crate::queue::Seat;
 use crate::random::Random;
 use crate::wiring::Wiring;
+use crm_collections::SortedMap;
 use crm_core::Order;
 use crm_core::model::FenceDevice;
 use crm_core::types::id::FenceId;
-use std::collections::BTreeMap;
 
 /// How the device of one machine behaves (faults).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -72,8 +72,8 @@ pub struct Course {
 /// Every request of a world.
 #[derive(Clone, Debug, Default)]
 pub struct Devices {
-    pub moods: BTreeMap<Seat, Device>,
-    pub requests: BTreeMap<u64, Request>,
+    pub moods: SortedMap<Seat, Device>,
+    pub requests: SortedMap<u64, Request>,
     pub measured: Option<Measured>,
     /// A `command` without `check` tells nothing of the power, as in the daemon. Otherwise every device does.
     pub need_checks: bool,

@@ -2,11 +2,11 @@
 
 use crate::clock::Micros;
 use crate::queue::Seat;
+use crm_collections::{SortedMap, SortedSet};
 use crm_core::data::record::Record;
 use crm_core::types::id::{
     Epoch, GroupId, Incarnation, NodeId, RequestId, ResourceId, Stamp, StoreId,
 };
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// A broken promise.
@@ -24,7 +24,7 @@ pub struct SeenRecord {
     pub record: Arc<Record>,
     pub fingerprint: u64,
     /// Seats whose disk held it at some time.
-    pub durable: BTreeSet<Seat>,
+    pub durable: SortedSet<Seat>,
 }
 
 /// What a daemon has learnt of one resource from its own calls; truth may have moved on.
@@ -40,30 +40,30 @@ pub enum Belief {
 /// Everything observed.
 #[derive(Clone, Debug, Default)]
 pub struct Ghost {
-    pub records: BTreeMap<Stamp, SeenRecord>,
+    pub records: SortedMap<Stamp, SeenRecord>,
     /// Stamps that a coordinator claimed to be committed, and which it was.
-    pub committed: BTreeMap<Stamp, u64>,
-    pub coordinators: BTreeMap<Epoch, (Seat, Incarnation)>,
+    pub committed: SortedMap<Stamp, u64>,
+    pub coordinators: SortedMap<Epoch, (Seat, Incarnation)>,
     /// Highest epoch that each machine told anybody.
-    pub epochs: BTreeMap<Seat, Epoch>,
+    pub epochs: SortedMap<Seat, Epoch>,
     /// Votes given, by voter, its store and epoch.
-    pub votes: BTreeMap<(Seat, StoreId, Epoch), NodeId>,
+    pub votes: SortedMap<(Seat, StoreId, Epoch), NodeId>,
     /// Committed notices that reached a daemon in its present incarnation, by seat and run.
-    pub told: BTreeMap<(Seat, u32), BTreeSet<Stamp>>,
+    pub told: SortedMap<(Seat, u32), SortedSet<Stamp>>,
     /// Packets that reached a daemon, by seat and run: sender's incarnation and number. Kept only
     /// where an attacker replays some.
-    pub delivered: BTreeMap<(Seat, u32), BTreeSet<(Incarnation, u64)>>,
+    pub delivered: SortedMap<(Seat, u32), SortedSet<(Incarnation, u64)>>,
     /// When a packet last reached a machine from another one, which knew of its present run.
-    pub heard: BTreeMap<(Seat, Seat), Micros>,
-    pub beliefs: BTreeMap<(Seat, GroupId, ResourceId), Belief>,
+    pub heard: SortedMap<(Seat, Seat), Micros>,
+    pub beliefs: SortedMap<(Seat, GroupId, ResourceId), Belief>,
     /// Starts of each group, by time: for ping-pong.
-    pub starts: BTreeMap<GroupId, Vec<Micros>>,
+    pub starts: SortedMap<GroupId, Vec<Micros>>,
     /// What operators were promised: a key such as `standby beta`, and what may be true of it.
-    pub promises: BTreeMap<String, Promise>,
+    pub promises: SortedMap<String, Promise>,
     /// Machines that were off when an operator said so.
-    pub confirmed: BTreeSet<Seat>,
+    pub confirmed: SortedSet<Seat>,
     /// Copies of a group's data that lack what its owner wrote alone (H24); only directed plans know of any.
-    pub lacking: BTreeMap<GroupId, BTreeSet<Seat>>,
+    pub lacking: SortedMap<GroupId, SortedSet<Seat>>,
     /// What an operator gave up knowingly (H23).
     pub lost: Option<Lost>,
     /// The invariants that a directed plan has given up by a false confirmation.
@@ -101,9 +101,9 @@ impl Lost {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Promise {
     /// Values and stamp of the last acknowledged command, or commands, if one record took several.
-    pub acknowledged: Option<(BTreeSet<bool>, Stamp)>,
+    pub acknowledged: Option<(SortedSet<bool>, Stamp)>,
     /// Values of commands whose outcome is not known, which may come true at any time.
-    pub open: BTreeMap<RequestId, bool>,
+    pub open: SortedMap<RequestId, bool>,
 }
 
 impl Ghost {

@@ -6,6 +6,7 @@ use crate::faults::Wish;
 use crate::ground_truth::Belief;
 use crate::queue::{Datagram, Seat};
 use crate::world::World;
+use crm_collections::{SortedMap, SortedSet};
 use crm_core::Output;
 use crm_core::data::operation::Operation;
 use crm_core::data::packet::Message;
@@ -13,7 +14,6 @@ use crm_core::data::record::{GrantState, HISTORY_MAX, Record};
 use crm_core::data::status::Status;
 use crm_core::model::{Fencing, Group, WITNESS};
 use crm_core::types::id::{NodeId, Stamp, StoreId};
-use std::collections::{BTreeMap, BTreeSet};
 
 /// After every event.
 pub(crate) fn check(world: &mut World) {
@@ -159,7 +159,7 @@ pub(crate) fn a_commit_is_decisive(
     claim: &str,
 ) -> bool {
     let Some(seen) = world.ghost.records.get(&stamp).cloned() else { return true };
-    let fenced: BTreeSet<Seat> = world
+    let fenced: SortedSet<Seat> = world
         .devices
         .requests
         .values()
@@ -354,14 +354,14 @@ pub(crate) fn a_minority_fences_nobody(world: &mut World, by: Seat, target: Seat
         return;
     }
     let lately = world.cluster.timing.deadtime.as_micros();
-    let near: BTreeSet<NodeId> = (0..world.parties())
+    let near: SortedSet<NodeId> = (0..world.parties())
         .filter(|other| {
             let heard = world.ghost.heard.get(&(by, *other));
             *other == by || heard.is_some_and(|at| world.now.saturating_sub(*at) < lately * 3 / 4)
         })
         .map(|seat| world.machines.get(seat).map_or(WITNESS.into(), |machine| machine.id.clone()))
         .collect();
-    let half_of = |voters: &BTreeMap<NodeId, StoreId>| {
+    let half_of = |voters: &SortedMap<NodeId, StoreId>| {
         voters.keys().filter(|voter| near.contains(*voter)).count() * 2 >= voters.len()
     };
     // The coordinator may have committed a record with fewer voters, and told it to no node yet: a

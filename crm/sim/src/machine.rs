@@ -6,9 +6,10 @@ use crate::disk::Disk;
 use crate::pause::Pause;
 use crate::queue::Datagram;
 use crate::sealed_packets::Envelope;
+use crm_collections::SortedMap;
 use crm_core::types::id::{Incarnation, NodeId};
 use crm_core::{Input, Node};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 /// What stands between a machine's plug and its daemon.
 #[derive(Clone)]
@@ -44,7 +45,7 @@ pub struct Machine {
     pub was_former: bool,
     pub was_newer: bool,
     /// What the others have shown to speak, as a daemon keeps it for its next run.
-    pub versions: BTreeMap<NodeId, u8>,
+    pub versions: SortedMap<NodeId, u8>,
     /// A daemon ran since it booted.
     pub daemon_ran: bool,
     /// The daemon ended on purpose and is not restarted before things heal.
@@ -100,7 +101,7 @@ impl Machine {
             upgraded: false,
             was_former: false,
             was_newer: false,
-            versions: BTreeMap::new(),
+            versions: SortedMap::new(),
             daemon_ran: false,
             daemon_ended: false,
         }

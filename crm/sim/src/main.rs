@@ -1,6 +1,7 @@
 //! `crm-sim`: runs clusters from seeds, and says which promise broke.
 
 use clap::Parser;
+use crm_collections::SortedMap;
 use crm_sim::assumptions::{ASSUMPTIONS, Assumption};
 use crm_sim::broken_rules::{self, Broken};
 use crm_sim::campaign::{Campaign, Runner, Totals, campaign};
@@ -10,7 +11,6 @@ use crm_sim::fault_plan::{PROFILES, Plan, Profile};
 use crm_sim::layouts::{self, LARGE, LAYOUTS, Layout};
 use crm_sim::report;
 use crm_sim::run::Keep;
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -203,7 +203,7 @@ fn directed(arguments: &Arguments, runner: &Runner, name: &str) -> Result<bool, 
         print!("{}", report::whole(&plan, &verdict));
         return Ok(verdict.violation.is_none());
     }
-    let mut broken: BTreeMap<&str, u64> = BTreeMap::new();
+    let mut broken: SortedMap<&str, u64> = SortedMap::new();
     let mut led = 0;
     for seed in arguments.from..arguments.from + arguments.seeds {
         let (_, verdict) = runner.direct(course, seed, Keep::Nothing)?;

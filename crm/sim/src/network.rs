@@ -4,8 +4,9 @@
 use crate::clock::{MILLI, Micros};
 use crate::queue::{Datagram, Origin, Seat};
 use crate::random::Random;
+use crm_collections::SortedMap;
 use crm_core::data::packet::Message;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 /// How the network behaves, all links alike.
@@ -85,12 +86,12 @@ pub struct Counters {
 #[derive(Clone, Debug)]
 pub struct Network {
     /// Weather by the fault that brought it.
-    weathers: BTreeMap<usize, Weather>,
+    weathers: SortedMap<usize, Weather>,
     weather: Weather,
-    cuts: BTreeMap<usize, Vec<Path>>,
+    cuts: SortedMap<usize, Vec<Path>>,
     /// What is lost on which way, by fault.
-    losses: BTreeMap<usize, (Seat, Seat, Sort)>,
-    holds: BTreeMap<(Seat, Seat), Vec<Datagram>>,
+    losses: SortedMap<usize, (Seat, Seat, Sort)>,
+    holds: SortedMap<(Seat, Seat), Vec<Datagram>>,
     /// What an attacker recorded: heartbeats are many, so other packets have a ring of their own.
     recorded: [VecDeque<Datagram>; 2],
     random: Random,
@@ -101,11 +102,11 @@ impl Network {
     #[must_use]
     pub fn new(random: Random) -> Network {
         Network {
-            weathers: BTreeMap::new(),
+            weathers: SortedMap::new(),
             weather: Weather::FAIR,
-            cuts: BTreeMap::new(),
-            losses: BTreeMap::new(),
-            holds: BTreeMap::new(),
+            cuts: SortedMap::new(),
+            losses: SortedMap::new(),
+            holds: SortedMap::new(),
             recorded: [VecDeque::new(), VecDeque::new()],
             random,
             counters: Counters::default(),

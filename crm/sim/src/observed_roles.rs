@@ -4,10 +4,10 @@
 use crate::clock::{MILLI, Micros, SECOND};
 use crate::queue::{Happening, Seat};
 use crate::world::World;
+use crm_collections::SortedMap;
 use crm_core::Input;
 use crm_core::data::packet::RoleReport;
 use crm_core::model::Group;
-use std::collections::BTreeMap;
 
 const PRIMARY: &str = "primary";
 const STANDBY: &str = "standby";
@@ -24,7 +24,7 @@ pub struct Roles {
     /// A former primary that came back and does not know that there is another one.
     stale: Option<Seat>,
     /// What each run of a daemon was told last, by seat.
-    told: BTreeMap<Seat, (u32, Option<&'static str>)>,
+    told: SortedMap<Seat, (u32, Option<&'static str>)>,
 }
 
 impl Roles {
@@ -82,7 +82,7 @@ impl World {
                 let cluster = self.cluster.clone();
                 for service in cluster.services.iter().filter(|service| !service.is_managed()) {
                     let role = role.map(str::to_owned);
-                    let report = RoleReport { role, attributes: BTreeMap::new() };
+                    let report = RoleReport { role, attributes: SortedMap::new() };
                     self.give(seat, Input::RoleSeen { service: service.id.clone(), report });
                 }
             }

@@ -4,11 +4,11 @@ use crate::faults::Wish;
 use crate::ground_truth::Lost;
 use crate::queue::Seat;
 use crate::world::World;
+use crm_collections::SortedMap;
 use crm_core::Input;
 use crm_core::data::command::{Command, Outcome};
 use crm_core::data::preview::Preview;
 use crm_core::types::id::{Epoch, GroupId, NodeId, RequestId};
-use std::collections::BTreeMap;
 
 /// What operators wait for.
 #[derive(Clone, Debug, Default)]
@@ -16,7 +16,7 @@ pub struct Operator {
     next: u64,
     /// The last request before the healing.
     earlier: u64,
-    open: BTreeMap<RequestId, Open>,
+    open: SortedMap<RequestId, Open>,
     /// The last answers, newest last, for people.
     pub answers: Vec<(RequestId, Outcome)>,
     /// The last preview that has arrived.

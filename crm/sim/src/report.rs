@@ -6,7 +6,7 @@ use crate::fault_plan::Plan;
 use crate::faults::{Act, Fault};
 use crate::liveness::{HEAL_MAX, SURVIVE_MAX};
 use crate::run::{Keep, Verdict};
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 use std::fmt::Write;
 
 /// The figures of a campaign.
@@ -47,7 +47,7 @@ pub fn healed(totals: &Totals) -> String {
 }
 
 /// How long it took until everything ran again (I4): seconds, and in how many runs.
-fn spread(seconds: &BTreeMap<u64, u64>, bound: Micros) -> String {
+fn spread(seconds: &SortedMap<u64, u64>, bound: Micros) -> String {
     let runs: u64 = seconds.values().sum();
     let within = |share: u64| {
         let mut left = (runs * share).div_ceil(100);
@@ -180,7 +180,7 @@ mod tests {
 
     #[test]
     fn i4_recovery_times_report_median_high_percentile_and_maximum() {
-        assert_eq!(spread(&BTreeMap::new(), HEAL_MAX), "in no run");
+        assert_eq!(spread(&SortedMap::new(), HEAL_MAX), "in no run");
         let seconds = [(3, 50), (7, 49), (40, 1)].into();
         assert_eq!(
             spread(&seconds, HEAL_MAX),

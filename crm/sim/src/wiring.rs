@@ -13,10 +13,10 @@ use crate::network::Path;
 use crate::queue::{Happening, Seat};
 use crate::random::Random;
 use crate::world::World;
+use crm_collections::{SortedMap, SortedSet};
 use crm_core::model::FenceDevice;
 use crm_core::types::id::{Digest, NodeId};
 use crm_core::{Input, Order};
-use std::collections::{BTreeMap, BTreeSet};
 
 const SUPPLIES: [&str; 2] = ["a", "b"];
 /// As in the daemon.
@@ -30,15 +30,15 @@ pub(crate) const TWO_SUPPLIES: &str = include_str!("two-supplies.yaml");
 #[derive(Clone, Debug, Default)]
 pub struct Wiring {
     /// Machines whose first device is connected to an unused outlet, which is off.
-    pub miswired: BTreeSet<Seat>,
+    pub miswired: SortedSet<Seat>,
     /// Outlets that are off, with the machine's boot at that time: whoever boots a machine switches its outlets on.
-    outlets_off: BTreeMap<(Seat, String), u32>,
+    outlets_off: SortedMap<(Seat, String), u32>,
     /// Devices that have reported "off" while their machine was running.
-    misleading: BTreeSet<(Seat, Digest)>,
+    misleading: SortedSet<(Seat, Digest)>,
     /// The verdicts that each node has stored.
-    stored: BTreeSet<(NodeId, NodeId, Digest)>,
+    stored: SortedSet<(NodeId, NodeId, Digest)>,
     /// When a daemon next checks the devices of a machine.
-    due: BTreeMap<(Seat, Seat), Micros>,
+    due: SortedMap<(Seat, Seat), Micros>,
 }
 
 /// Adds faults of the wiring to a plan. They have their own dice, so that all else is drawn as before.

@@ -10,6 +10,7 @@ use crate::network::Path;
 use crate::queue::{Happening, Seat};
 use crate::random::Random;
 use crate::world::World;
+use crm_collections::{SortedMap, SortedSet};
 use crm_core::Input;
 use crm_core::data::record::Record;
 use crm_core::data::witness_store::{
@@ -18,7 +19,7 @@ use crm_core::data::witness_store::{
 use crm_core::model::WITNESS;
 use crm_core::rules::Rule;
 use crm_core::types::id::{NodeId, StoreId};
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 /// How many earlier values can be restored.
@@ -56,9 +57,9 @@ pub struct Store {
     copy: Option<(Seat, Option<Version>)>,
     /// Earlier values, the newest first.
     backups: VecDeque<Version>,
-    identities: BTreeSet<StoreId>,
+    identities: SortedSet<StoreId>,
     /// By the number of the fault.
-    pub troubles: BTreeMap<usize, Trouble>,
+    pub troubles: SortedMap<usize, Trouble>,
     /// The time of one round trip.
     pub latency: Micros,
     pub ignores_conditions: bool,
@@ -73,8 +74,8 @@ impl Store {
             value: None,
             copy: None,
             backups: VecDeque::new(),
-            identities: BTreeSet::new(),
-            troubles: BTreeMap::new(),
+            identities: SortedSet::new(),
+            troubles: SortedMap::new(),
             latency: random.spread(2 * MILLI, 300 * MILLI),
             ignores_conditions: false,
             requests: 0,

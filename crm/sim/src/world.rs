@@ -21,6 +21,7 @@ use crate::sealed_packets::{Envelope, new_keys};
 use crate::trace::Trace;
 use crate::witness_store::Store;
 use crate::write_log::{Diary, Entry};
+use crm_collections::SortedMap;
 use crm_core::data::packet::MINOR_LOWEST;
 use crm_core::data::record::{Record, Stored};
 use crm_core::model::Cluster;
@@ -28,7 +29,6 @@ use crm_core::types::id::{GroupId, Incarnation, LockId, Stamp, StoreId};
 use crm_core::types::time::Span;
 use crm_core::{Input, Node, Start};
 use crm_wire::AuthKeys;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// A whole cluster and everything around it.
@@ -66,7 +66,7 @@ pub struct World {
     /// After this nothing goes wrong any more.
     pub healed: bool,
     /// Faults of the kind `When` that wait for their moment, with how many to let pass.
-    pub armed: BTreeMap<usize, u32>,
+    pub armed: SortedMap<usize, u32>,
     pub(crate) random: Streams,
     pub(crate) phases: crate::liveness::Phases,
 }
@@ -87,7 +87,7 @@ pub(crate) struct Streams {
 pub struct Figures {
     pub events: u64,
     pub simulated: Micros,
-    pub faults: BTreeMap<&'static str, u64>,
+    pub faults: SortedMap<&'static str, u64>,
     pub datagrams: u64,
     pub elections: u64,
     pub fences: u64,
@@ -96,9 +96,9 @@ pub struct Figures {
     pub commits: u64,
     pub acknowledged: u64,
     /// I4: seconds from the end of all faults until everything ran and voted again, and in how many runs.
-    pub healed: BTreeMap<u64, u64>,
+    pub healed: SortedMap<u64, u64>,
     /// Seconds from the loss of one more machine until its groups ran elsewhere.
-    pub survived: BTreeMap<u64, u64>,
+    pub survived: SortedMap<u64, u64>,
 }
 
 impl Figures {
@@ -161,7 +161,7 @@ impl World {
         let (key_text, keys) = new_keys(&mut root.fork("keys"))?;
         let mut stores = root.fork("stores");
         let ids = plan.layout.machines();
-        let store_ids: BTreeMap<_, _> =
+        let store_ids: SortedMap<_, _> =
             ids.iter().map(|id| (id.clone(), StoreId(stores.next_u128()))).collect();
         let mut voters = store_ids.clone();
         voters.retain(|id, _| cluster.node(id).is_none_or(|node| node.voter));
@@ -223,7 +223,7 @@ impl World {
             databases: Vec::new(),
             unsealed,
             healed: false,
-            armed: BTreeMap::new(),
+            armed: SortedMap::new(),
             random: Streams {
                 disk: root.fork("disk"),
                 agents: root.fork("agents"),

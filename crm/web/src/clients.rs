@@ -2,7 +2,7 @@
 //!
 //! A load balancer takes a refused health check for an outage. So a new client is never refused for the sake of a slow one.
 
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::Notify;
 
@@ -18,7 +18,7 @@ pub(crate) struct Clients(Mutex<Open>);
 struct Open {
     admitted: u64,
     /// Oldest first.
-    all: BTreeMap<u64, State>,
+    all: SortedMap<u64, State>,
 }
 
 #[derive(Debug, Default)]

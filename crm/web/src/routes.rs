@@ -4,10 +4,10 @@ use crate::http::Response;
 use crate::status_cache::{CachedStatus, Source};
 use crate::{dashboard, health, metrics};
 use crm_api::{Availability, ClusterProblem, DeviceCheck, Interruption, StampedEvent};
+use crm_collections::SortedMap;
 use crm_core::data::status::Status;
 use crm_core::types::id::GroupId;
 use serde::Serialize;
-use std::collections::BTreeMap;
 
 const PAGE: &str = include_str!("../assets/page.html");
 const STYLE: &str = include_str!("../assets/page.css");
@@ -20,7 +20,7 @@ struct Everything<'a> {
     status: &'a Status,
     problems: Vec<ClusterProblem>,
     devices: &'a [DeviceCheck],
-    availability: &'a BTreeMap<GroupId, Availability>,
+    availability: &'a SortedMap<GroupId, Availability>,
     /// Periods in which no node served a group.
     interruptions: Vec<&'a Interruption>,
     events: Vec<&'a StampedEvent>,

@@ -1,9 +1,10 @@
 //! Caches the daemon's last status, for at most a second, and its history.
 
 use crm_api::{ApiError, Client, OutageLog, Reply, Request, Snapshot, StampedEvent, VersionReport};
+use crm_collections::SortedMap;
 use crm_core::data::status::event::{Event, EventCode, Severity};
 use crm_core::model::Cluster;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::io;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -99,7 +100,7 @@ impl Source {
         // Listen first and read afterwards, so that no entry falls between the two.
         let mut news = Client::connect_masked(&self.control)?.history(Some(u64::MAX), true)?;
         let mut past = Past { outages: OutageLog::new(INTERRUPTIONS), events: VecDeque::new() };
-        let mut newest = BTreeMap::new();
+        let mut newest = SortedMap::new();
         for event in Client::connect_masked(&self.control)?.history(None, false)? {
             let event = event?;
             newest.insert(event.on.clone(), event.number);

@@ -3,8 +3,9 @@
 
 use crate::Item::Vote;
 use crate::*;
+use crm_collections::SortedMap;
 use crm_test_support::TempDir;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::io::{BufRead, BufReader, Read, Write as _};
 use std::net::{TcpListener, TcpStream};
 use std::time::Duration;
@@ -31,8 +32,8 @@ enum Next {
 struct Server {
     flaw: Option<Flaw>,
     script: VecDeque<Next>,
-    objects: BTreeMap<String, (u32, Vec<u8>)>,
-    requests: Vec<BTreeMap<String, String>>,
+    objects: SortedMap<String, (u32, Vec<u8>)>,
+    requests: Vec<SortedMap<String, String>>,
 }
 
 struct Fixture {
@@ -95,7 +96,7 @@ fn serve(shared: &Mutex<Server>, mut stream: &TcpStream) -> Option<()> {
     let first = lines.next()?;
     let header =
         |line: String| line.split_once(": ").map(|(a, b)| (a.to_lowercase(), b.to_owned()));
-    let headers: BTreeMap<String, String> = lines.filter_map(header).collect();
+    let headers: SortedMap<String, String> = lines.filter_map(header).collect();
     let mut body = vec![0; headers.get("content-length").map_or(0, |it| it.parse().unwrap())];
     reader.read_exact(&mut body).ok()?;
     let path = first.split(' ').nth(1)?.to_owned();

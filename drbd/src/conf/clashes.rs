@@ -1,6 +1,6 @@
 //! Finds conflicts between volumes on one host: the same device, disk, metadata location or address.
 
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 
 use super::finding::{Finding, Harm, Severity};
 use super::hosts;
@@ -24,7 +24,7 @@ struct Taken<'a> {
 }
 
 pub(super) fn check(configuration: &Configuration, findings: &mut Vec<Finding>) {
-    let mut seen: BTreeMap<(String, String), Vec<Taken<'_>>> = BTreeMap::new();
+    let mut seen: SortedMap<(String, String), Vec<Taken<'_>>> = SortedMap::new();
     for resource in &configuration.resources {
         for host in &resource.hosts {
             let mut take = |on: &str, thing: String, what| {

@@ -1,6 +1,6 @@
 //! The model of a configuration, independent of the DRBD version that it was written for.
 
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 use std::fmt;
 use std::net::IpAddr;
 
@@ -38,7 +38,7 @@ pub struct Resource {
 
 /// Options by section and name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Settings(pub(super) BTreeMap<(String, String), Setting>);
+pub struct Settings(pub(super) SortedMap<(String, String), Setting>);
 
 /// One option.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -65,7 +65,7 @@ pub struct Host {
     /// The resource's settings, overridden by the host's own.
     pub settings: Settings,
     /// Its copies, by number.
-    pub volumes: BTreeMap<u32, Volume>,
+    pub volumes: SortedMap<u32, Volume>,
 }
 
 /// One `connection`, or all of a `connection-mesh`.
@@ -203,7 +203,7 @@ impl Resource {
 
     /// The minor numbers by volume on a host, which is how `/proc/drbd` names them.
     #[must_use]
-    pub fn minors(&self, host: &str) -> BTreeMap<u32, u32> {
+    pub fn minors(&self, host: &str) -> SortedMap<u32, u32> {
         let host = self.hosts.iter().find(|one| one.names.iter().any(|name| name == host));
         let volumes = host.map(|host| &host.volumes).into_iter().flatten();
         volumes.filter_map(|(number, volume)| Some((*number, volume.minor?))).collect()

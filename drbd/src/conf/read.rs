@@ -1,8 +1,8 @@
 //! Converts sections and statements to resources. Old syntax is accepted: `syncer`, `protocol` outside `net`, and implicit volumes. The innermost
 //! section wins: a connection overrides its resource, which overrides `common`.
 
+use crm_collections::SortedMap;
 use std::cmp::Ordering;
-use std::collections::BTreeMap;
 
 use super::finding::{Finding, Harm, Place, Severity, SyntaxError};
 use super::grammar::{self, GrammarCheck};
@@ -60,7 +60,7 @@ pub fn read(
             None => configuration.resources.push(resource),
         }
     }
-    let below: BTreeMap<String, Resource> =
+    let below: SortedMap<String, Resource> =
         configuration.resources.iter().map(|one| (one.name.clone(), one.clone())).collect();
     for host in configuration.resources.iter_mut().flat_map(|resource| &mut resource.hosts) {
         if let Some(lower) = host.on_top_of.as_ref().and_then(|name| below.get(name)) {
@@ -111,7 +111,7 @@ fn resource(section: &Section, common: &Settings, source: &mut dyn Source) -> Re
         None => own.inherit(common),
     }
     // Volume settings outside the `on` sections apply to all hosts.
-    let mut shared = BTreeMap::new();
+    let mut shared = SortedMap::new();
     volumes(&section.items, &mut shared);
     let connections: Vec<Connection> = sections(&section.items, &["connection", "connection-mesh"])
         .map(|section| connection(section, &own))
@@ -177,7 +177,7 @@ fn end(words: &[String], connection: &mut Connection) {
     }
 }
 
-fn host(item: &Item, shared: &BTreeMap<u32, Volume>, above: &Settings) -> Option<Host> {
+fn host(item: &Item, shared: &SortedMap<u32, Volume>, above: &Settings) -> Option<Host> {
     let (keyword, words, items, place) = match item {
         Item::Section(Section { keyword, words, items, place }) => {
             (keyword, words, items.as_slice(), place)
@@ -243,7 +243,7 @@ fn find_addresses(resource: &mut Resource) {
 }
 
 /// `volume N { ... }`, or the same statements without it for volume 0.
-fn volumes(items: &[Item], volumes: &mut BTreeMap<u32, Volume>) {
+fn volumes(items: &[Item], volumes: &mut SortedMap<u32, Volume>) {
     for item in items {
         match item {
             Item::Statement(statement) => volume(statement, 0, volumes),
@@ -263,7 +263,7 @@ fn volumes(items: &[Item], volumes: &mut BTreeMap<u32, Volume>) {
     }
 }
 
-fn volume(statement: &Statement, number: u32, volumes: &mut BTreeMap<u32, Volume>) {
+fn volume(statement: &Statement, number: u32, volumes: &mut SortedMap<u32, Volume>) {
     let words = texts(&statement.words);
     let joined = || Some(words.concat()).filter(|text| !text.is_empty());
     match statement.keyword.as_str() {

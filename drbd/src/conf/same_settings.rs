@@ -3,7 +3,7 @@
 
 use super::fencing::fencing_policy;
 use super::model::{Host, Resource, Setting};
-use std::collections::{BTreeMap, BTreeSet};
+use crm_collections::{SortedMap, SortedSet};
 
 /// Options of `net`, with their defaults.
 const NET: [(&str, &str); 12] = [
@@ -25,11 +25,11 @@ const NET: [(&str, &str); 12] = [
 
 /// A checksum of each such setting. It has 16 bits, which are too few to confirm a guessed secret.
 #[must_use]
-pub fn same_settings(resource: &Resource) -> BTreeMap<&'static str, u16> {
+pub fn same_settings(resource: &Resource) -> SortedMap<&'static str, u16> {
     let value = |setting: Option<&Setting>, default: &str| {
         setting.map_or(default, |it| &it.value).to_owned()
     };
-    let mut all = BTreeMap::new();
+    let mut all = SortedMap::new();
 
     for (name, default) in NET {
         let values = resource.between_copies().map(|it| value(it.find("net", name), default));
@@ -71,7 +71,7 @@ pub fn same_settings(resource: &Resource) -> BTreeMap<&'static str, u16> {
 
 /// FNV-1a of the distinct values, in any order. Nodes of different releases compare it.
 fn checksum(values: impl IntoIterator<Item = String>) -> u16 {
-    let values = BTreeSet::from_iter(values);
+    let values = SortedSet::from_iter(values);
     let bytes = values.iter().flat_map(|value| value.bytes().chain([0]));
     let hash = bytes
         .fold(0x811c_9dc5_u32, |hash, byte| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193));

@@ -1,6 +1,6 @@
 //! Parses tokens into sections and statements, and follows includes.
 
-use std::collections::BTreeSet;
+use crm_collections::SortedSet;
 use std::fmt;
 
 use crm_text::Saved;
@@ -70,7 +70,7 @@ pub struct Tree {
 ///
 /// # Errors A syntax error, or a missing file.
 pub fn parse(file: &str, bytes: &[u8], source: &mut dyn Source) -> Result<Tree, SyntaxError> {
-    let mut reader = Reader { source, tree: Tree::default(), seen: BTreeSet::new() };
+    let mut reader = Reader { source, tree: Tree::default(), seen: SortedSet::new() };
     reader.file(file, bytes, 0)?;
     Ok(reader.tree)
 }
@@ -79,7 +79,7 @@ struct Reader<'a> {
     source: &'a mut dyn Source,
     tree: Tree,
     /// What was read already is not read again.
-    seen: BTreeSet<String>,
+    seen: SortedSet<String>,
 }
 
 impl Reader<'_> {

@@ -1,7 +1,7 @@
 //! No text makes any reader panic, and none makes a bad copy eligible: recorded texts, damaged at
 //! random from fixed seeds.
 
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 
 use crate::common;
 use crm_drbd::eligibility::eligibility;
@@ -19,9 +19,9 @@ const PUNCTUATION: &[u8] = b" \n:/-,.%()[]{};\"\\#0919azZ\t\0";
 fn read_with_everything(text: &str) {
     let mut pictures: Vec<DrbdState> = Vec::new();
     if let Ok(proc) = proc_drbd::read(text) {
-        let minors: BTreeMap<u32, u32> =
+        let minors: SortedMap<u32, u32> =
             proc.devices.keys().map(|minor| (*minor, *minor)).collect();
-        pictures.push(BTreeMap::from([("r".to_owned(), proc.resource("r", &minors))]));
+        pictures.push(SortedMap::from([("r".to_owned(), proc.resource("r", &minors))]));
     }
     pictures.extend(status::read(text));
     pictures.extend(json::read(text));
@@ -33,7 +33,7 @@ fn read_with_everything(text: &str) {
         }
     }
     pictures.extend(tracker.picture().cloned());
-    for resource in pictures.iter().flat_map(BTreeMap::values) {
+    for resource in pictures.iter().flat_map(SortedMap::values) {
         let answer = eligibility(resource, RecordWord::Silent);
         let good = resource.volumes.values().all(|volume| volume.disk == Disk::UpToDate);
         assert!(!answer.is_yes() || good, "{resource:#?} is eligible");

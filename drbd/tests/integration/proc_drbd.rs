@@ -1,6 +1,6 @@
 //! `/proc/drbd` of every generation.
 
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 use std::time::Duration;
 
 use crate::common;
@@ -94,7 +94,7 @@ fn an_inconsistent_replica_is_never_eligible() {
 }
 
 fn resource(name: &str) -> Resource {
-    file(name).resource("drbd0", &BTreeMap::from([(0, 0)]))
+    file(name).resource("drbd0", &SortedMap::from([(0, 0)]))
 }
 
 #[test]
@@ -192,6 +192,6 @@ fn a_file_without_devices_is_empty_and_other_text_is_an_error() {
 fn a_device_that_is_not_there_is_unknown() {
     let loaded = common::answer("00-module-loaded.a", "cat /proc/drbd").output;
     let proc = read(&loaded).expect("readable");
-    let resource = proc.resource("r0", &BTreeMap::from([(0, 0)]));
+    let resource = proc.resource("r0", &SortedMap::from([(0, 0)]));
     assert_eq!(eligibility(&resource, RecordWord::Freshest).word(), "unknown");
 }

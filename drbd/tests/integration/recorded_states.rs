@@ -1,6 +1,6 @@
 //! Every text of one recorded state tells the same.
 
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 
 use crate::common::{self, STATES, answer, first_answer};
 use crm_drbd::eligibility::eligibility;
@@ -33,7 +33,7 @@ fn all_texts_of_a_state_agree() {
         let plain = from_events(&answer(state, "drbdsetup events2").output);
         let short = one(&status::read(&answer(state, "drbdadm status").output).expect("readable"));
         let proc = proc_drbd::read(&answer(state, "cat /proc/drbd").output).expect("readable");
-        let proc = proc.resource("r0", &BTreeMap::from([(0, 0)]));
+        let proc = proc.resource("r0", &SortedMap::from([(0, 0)]));
         let others =
             [("events", &events), ("plain events", &plain), ("short", &short), ("proc", &proc)];
         for (name, other) in others {
@@ -79,7 +79,7 @@ fn answers_agree(state: &str, proc: &Resource) {
 
 #[test]
 fn i8_eligibility_in_each_recorded_state() {
-    let told: BTreeMap<&str, &str> = STATES
+    let told: SortedMap<&str, &str> = STATES
         .iter()
         .map(|state| {
             let text = first_answer(state, EVENTS).output;

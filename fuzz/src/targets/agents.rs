@@ -2,7 +2,7 @@
 
 use crate::planted;
 use crm_daemon::fuzzing;
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 
 pub fn feed(data: &[u8]) {
     let Some((kind, data)) = data.split_first() else { return };
@@ -13,14 +13,14 @@ pub fn feed(data: &[u8]) {
             let text = String::from_utf8_lossy(data);
             fuzzing::agent_prints(&text);
             if let Ok(meta) = crm_agents::metadata::MetaData::parse(&text) {
-                drop((meta.to_json(), meta.to_xml(), meta.check(&BTreeMap::new())));
+                drop((meta.to_json(), meta.to_xml(), meta.check(&SortedMap::new())));
                 planted::reached(meta.name.bytes().any(|byte| byte.is_ascii_digit()));
             }
         }
         _ => {
             let text = String::from_utf8_lossy(data);
             let mut words = text.split('\u{1}');
-            let mut given = BTreeMap::new();
+            let mut given = SortedMap::new();
             while let (Some(name), Some(value)) = (words.next(), words.next()) {
                 given.insert(name.to_owned(), value.to_owned());
             }

@@ -7,7 +7,7 @@ use crm_drbd::refusal::Refusal;
 use crm_drbd::state::{Disk, DrbdState};
 use crm_drbd::tracker::Tracker;
 use crm_drbd::{RecordWord, answers, json, proc_drbd, status};
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 
 pub fn feed(data: &[u8]) {
     let Some((kind, data)) = data.split_first() else { return };
@@ -16,9 +16,9 @@ pub fn feed(data: &[u8]) {
     match kind % 5 {
         0 => {
             if let Ok(proc) = proc_drbd::read(text) {
-                let minors: BTreeMap<u32, u32> =
+                let minors: SortedMap<u32, u32> =
                     proc.devices.keys().map(|minor| (*minor, *minor)).collect();
-                pictures.push(BTreeMap::from([("r".to_owned(), proc.resource("r", &minors))]));
+                pictures.push(SortedMap::from([("r".to_owned(), proc.resource("r", &minors))]));
             }
         }
         1 => pictures.extend(status::read(text)),
@@ -39,9 +39,9 @@ pub fn feed(data: &[u8]) {
             drop(Refusal::read(11, text).to_string());
         }
     }
-    let named = pictures.iter().flat_map(BTreeMap::keys);
+    let named = pictures.iter().flat_map(SortedMap::keys);
     planted::reached({ named }.any(|name| name.bytes().any(|byte| byte.is_ascii_uppercase())));
-    for resource in pictures.iter().flat_map(BTreeMap::values) {
+    for resource in pictures.iter().flat_map(SortedMap::values) {
         let answer = eligibility(resource, RecordWord::Silent);
         let good = resource.volumes.values().all(|volume| volume.disk == Disk::UpToDate);
         assert!(!answer.is_yes() || good, "{resource:#?} is eligible");

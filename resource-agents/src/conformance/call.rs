@@ -114,8 +114,8 @@ impl<'a> Caller<'a> {
                     )
                 })?;
                 let mut command = Command::new(path);
-                command
-                    .envs(ocf::environment(&root, provider, name, instance, timeout, parameters));
+                let given = parameters.clone().into_iter().collect();
+                command.envs(ocf::environment(&root, provider, name, instance, timeout, &given));
                 (command, name.clone())
             }
         };

@@ -7,7 +7,7 @@ pub(crate) mod roles;
 
 pub(crate) use crm_linux::deadline;
 
-use std::collections::{BTreeMap, BTreeSet};
+use crm_collections::{SortedMap, SortedSet};
 use std::fmt;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -205,7 +205,7 @@ pub(crate) struct Context {
     pub(crate) freshest: bool,
     pub(crate) data_history: DataHistory,
     /// Nodes that the cluster has proved dead.
-    pub(crate) peers_dead: BTreeSet<String>,
+    pub(crate) peers_dead: SortedSet<String>,
     pub(crate) roles: Roles,
     pub(crate) absent: AbsentParts,
 }
@@ -225,7 +225,7 @@ impl Context {
     pub(crate) fn read(
         agent: &str,
         variable: impl Fn(&str) -> Option<String>,
-        seed: &BTreeMap<String, String>,
+        seed: &SortedMap<String, String>,
     ) -> Result<Context, Failure> {
         let timeout = match variable("CRM_TIMEOUT_MS") {
             None => DEFAULT_TIMEOUT,
@@ -285,8 +285,8 @@ fn instance_of(group: &str, resource: &str) -> String {
 /// The parameters of a call, already checked against the meta-data.
 #[derive(Debug, Clone)]
 pub(crate) struct Parameters {
-    given: BTreeMap<String, String>,
-    defaults: BTreeMap<String, String>,
+    given: SortedMap<String, String>,
+    defaults: SortedMap<String, String>,
 }
 
 impl Parameters {
@@ -294,8 +294,8 @@ impl Parameters {
     pub(crate) fn read(
         meta: &MetaData,
         variable: impl Fn(&str) -> Option<String>,
-    ) -> BTreeMap<String, String> {
-        let mut given = BTreeMap::new();
+    ) -> SortedMap<String, String> {
+        let mut given = SortedMap::new();
         for parameter in &meta.parameters {
             let ours = format!("CRM_{}", parameter.name.to_ascii_uppercase());
             let theirs = format!("OCF_RESKEY_{}", parameter.name);
@@ -311,7 +311,7 @@ impl Parameters {
     /// A configuration error (exit code 6) that lists all problems.
     pub(crate) fn checked(
         meta: &MetaData,
-        given: BTreeMap<String, String>,
+        given: SortedMap<String, String>,
     ) -> Result<Parameters, Failure> {
         let problems: Vec<String> = meta.check(&given).iter().map(Problem::to_string).collect();
         if !problems.is_empty() {
@@ -373,7 +373,7 @@ fn file_name(text: &str) -> String {
 }
 
 /// FNV-1a, which is stable across runs, unlike the standard library's hashes.
-fn fingerprint(values: &BTreeMap<String, String>) -> u64 {
+fn fingerprint(values: &SortedMap<String, String>) -> u64 {
     let mut hash: u64 = 0xcbf2_9ce4_8422_2325;
     for (name, value) in values {
         for byte in name.bytes().chain([0]).chain(value.bytes()).chain([0]) {
@@ -417,7 +417,7 @@ mod tests {
         let read = Context::read(
             "vip",
             |name| (name == "CRM_TIMEOUT_MS").then(|| "soon".to_owned()),
-            &BTreeMap::new(),
+            &SortedMap::new(),
         );
         assert_eq!(read.expect_err("refused").exit, Exit::Arguments);
     }

@@ -1,6 +1,6 @@
 //! The role information that the daemon passes to the agent of a replicated service.
 
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 
 /// From `CRM_ROLE_PRIMARY` and related variables. Without them, the agent runs a standalone server.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -28,9 +28,9 @@ pub(crate) struct Roles {
     /// Commits wait for a standby even right after a promotion.
     pub(crate) sync_required: bool,
     /// The name under which each node's standby connects, if the cluster has assigned one.
-    pub(crate) names: BTreeMap<String, String>,
+    pub(crate) names: SortedMap<String, String>,
     /// `settings` of the service, by their lower-case names.
-    pub(crate) settings: BTreeMap<String, String>,
+    pub(crate) settings: SortedMap<String, String>,
     /// `hba` of the service, one rule a line.
     pub(crate) hba: Option<String>,
 }

@@ -3,9 +3,9 @@
 //! It reads one [`Request`] per line of its standard input, and writes one [`Answer`] per line to descriptor 3, both as JSON. It
 //! exits when its input is closed, so it never outlives the daemon.
 
+use crm_collections::SortedMap;
 use crm_http::{CheckClient, CheckError, Trust};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::Write;
 use std::net::SocketAddr;
@@ -54,7 +54,7 @@ pub enum Outcome {
 
 struct Pool {
     answers: Mutex<File>,
-    clients: Mutex<BTreeMap<Target, (Instant, CheckClient)>>,
+    clients: Mutex<SortedMap<Target, (Instant, CheckClient)>>,
     /// The threads that wait for a request.
     idle: AtomicUsize,
 }

@@ -1,7 +1,7 @@
 //! What Pacemaker gives an instance of a promotable clone. Without it, most agents never report the
 //! promoted role.
 
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 use std::path::Path;
 
 use super::tools;
@@ -26,7 +26,7 @@ const FEATURE_SET: &str = "3.0.14";
 
 /// The clone's variables, and those that make the agent call the tools in `directory`, not those of a
 /// Pacemaker that may be installed. `path` is the search path for other programs.
-pub fn clone_variables(directory: &Path, path: &str) -> BTreeMap<String, String> {
+pub fn clone_variables(directory: &Path, path: &str) -> SortedMap<String, String> {
     let directory = directory.display().to_string();
     let others = [
         ("OCF_RESKEY_crm_feature_set", FEATURE_SET.to_owned()),

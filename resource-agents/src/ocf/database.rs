@@ -1,7 +1,7 @@
 //! Queries to the server behind an OCF agent. The agents report neither the state of the replication
 //! nor a position, and a safe promotion needs both.
 
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
@@ -48,7 +48,7 @@ pub(super) struct FinalPosition {
 }
 
 /// The lines `NAME: VALUE` of a client's output.
-pub(super) struct Fields(BTreeMap<String, String>);
+pub(super) struct Fields(SortedMap<String, String>);
 
 impl Fields {
     pub(super) fn parse(text: &str) -> Fields {

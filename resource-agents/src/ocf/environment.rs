@@ -1,6 +1,6 @@
 //! The path of an OCF agent, and the environment that it expects.
 
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 use std::path::PathBuf;
 
 /// The standard root directory of OCF agents.
@@ -24,9 +24,9 @@ pub fn environment(
     name: &str,
     instance: &str,
     timeout_ms: u64,
-    parameters: &BTreeMap<String, String>,
-) -> BTreeMap<String, String> {
-    let mut all: BTreeMap<String, String> = parameters
+    parameters: &SortedMap<String, String>,
+) -> SortedMap<String, String> {
+    let mut all: SortedMap<String, String> = parameters
         .iter()
         .map(|(name, value)| (format!("OCF_RESKEY_{name}"), value.clone()))
         .collect();
@@ -61,7 +61,7 @@ mod tests {
 
     #[test]
     fn parameters_cannot_displace_the_contract() {
-        let given = BTreeMap::from([("CRM_meta_timeout".to_owned(), "9".to_owned())]);
+        let given = SortedMap::from([("CRM_meta_timeout".to_owned(), "9".to_owned())]);
         let all = environment(OCF_ROOT, "heartbeat", "Dummy", "d", 20_000, &given);
         assert_eq!(all.get("OCF_RESKEY_CRM_meta_timeout").map(String::as_str), Some("20000"));
     }

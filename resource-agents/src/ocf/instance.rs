@@ -1,6 +1,6 @@
 //! Calls an OCF agent as an instance of a promotable clone, with the variables and tools that Pacemaker gives it.
 
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 use std::path::PathBuf;
 use std::process::Command;
 
@@ -27,7 +27,7 @@ pub(super) struct Instance<'a> {
     call: &'a Call,
     pub(super) agent: &'a str,
     program: PathBuf,
-    variables: BTreeMap<String, String>,
+    variables: SortedMap<String, String>,
     /// Holds the tools and their attributes.
     pub(super) directory: PathBuf,
     /// `OCF_RESOURCE_INSTANCE`.
@@ -57,7 +57,7 @@ impl<'a> Instance<'a> {
         let named = std::env::var("OCF_RESKEY_ocf_instance").ok().filter(|name| !name.is_empty());
         let instance = named.unwrap_or_else(|| call.context.instance.clone());
         // The agent inherits its parameters from this process.
-        let variables = environment(&root, provider, name, &instance, 0, &BTreeMap::new());
+        let variables = environment(&root, provider, name, &instance, 0, &SortedMap::new());
         Ok(Instance { call, agent, program, variables, directory, name: instance })
     }
 

@@ -1,6 +1,6 @@
 //! The agent `promotable`: an OCF agent with roles is promoted where its group runs, and demoted when the group stops.
 
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 
 use super::instance::{Instance, Role};
 use crate::agents::Agent;
@@ -51,7 +51,7 @@ impl Agent for Promotable {
 }
 
 /// Whether the agent would have to find the best copy by attributes of other nodes, which our tools do not share.
-pub fn compares_copies(name: &str, parameters: &BTreeMap<String, String>) -> bool {
+pub fn compares_copies(name: &str, parameters: &SortedMap<String, String>) -> bool {
     parameters.get("copies").is_some_and(|copies| copies == EACH_NODE)
         && ["db2", "galera", "mariadb", "mysql", "pgsql", "pgsqlms", "rabbitmq-server-ha", "redis"]
             .contains(&name)

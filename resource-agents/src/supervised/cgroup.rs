@@ -3,7 +3,7 @@
 //! The daemon gives each call its own cgroup where it can. A call without one, such as a call by hand, creates one if that
 //! is permitted.
 
-use std::collections::BTreeSet;
+use crm_collections::SortedSet;
 use std::ffi::OsStr;
 use std::fs::{self, File};
 use std::io;
@@ -69,7 +69,7 @@ pub(crate) fn notes(foreign: &[u64]) -> Vec<(Cgroup, String)> {
     let own = own.path();
     let parent = own.parent().filter(|_| is_of_this_call(own)).unwrap_or(own);
     let mut entries = procfs::directories(parent).unwrap_or_default();
-    let foreign: BTreeSet<&u64> = foreign.iter().collect();
+    let foreign: SortedSet<&u64> = foreign.iter().collect();
     let daemon = own.file_name().filter(|_| parent != own).and_then(daemon_of);
     entries.retain(|(name, inode)| {
         !foreign.contains(inode)

@@ -3,8 +3,8 @@
 //! Certain members are the recorded processes, those in the start's cgroup, and their descendants.
 //! An environment marker is weaker evidence: it does not extend to the process's session.
 
+use crm_collections::SortedSet;
 use std::cell::OnceCell;
-use std::collections::BTreeSet;
 
 use nix::unistd::{Pid, getsid};
 
@@ -150,7 +150,7 @@ fn leaders(record: &Record) -> [Process; 2] {
 /// The members within one snapshot of all processes.
 struct Snapshot<'a> {
     all: &'a [Stat],
-    members: BTreeSet<i32>,
+    members: SortedSet<i32>,
 }
 
 impl Snapshot<'_> {
@@ -175,7 +175,7 @@ impl Snapshot<'_> {
         let is_adopted = |stat: &Stat, process: &Process| {
             adopted.is_some_and(|adopted| stat.parent == me && !adopted.before.contains(process))
         };
-        let mut tree = Snapshot { all, members: BTreeSet::new() };
+        let mut tree = Snapshot { all, members: SortedSet::new() };
         tree.add(|stat, _| {
             let process = Process::from(*stat);
             leaders.contains(&process)
@@ -236,7 +236,7 @@ impl Snapshot<'_> {
             // A tool that this agent ran may have left something in the agent's own session.
             let own = getsid(None).map_or(0, Pid::as_raw);
             let members = self.all.iter().filter(|stat| self.has(stat));
-            let sessions: BTreeSet<i32> =
+            let sessions: SortedSet<i32> =
                 members.map(|stat| stat.session).filter(|id| *id > 1 && *id != own).collect();
             if !self.add(|stat, _| sessions.contains(&stat.session)) {
                 return;

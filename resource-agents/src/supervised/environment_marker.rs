@@ -104,7 +104,7 @@ fn is_environment(bytes: &[u8]) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::collections::BTreeMap;
+    use crm_collections::SortedMap;
 
     fn context(state: &str, node: &str) -> Context {
         let variable = |name: &str| match name {
@@ -114,7 +114,7 @@ mod tests {
             "CRM_NODE" => Some(node.to_owned()),
             _ => None,
         };
-        Context::read("process", variable, &BTreeMap::new()).expect("a context")
+        Context::read("process", variable, &SortedMap::new()).expect("a context")
     }
 
     fn environ(mark: &str, node: &str) -> Environ {

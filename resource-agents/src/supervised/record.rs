@@ -1,8 +1,8 @@
 //! The record of a started program. It is kept in the state directory between calls, and rebuilt if
 //! the file is lost.
 
+use crm_collections::SortedSet;
 use std::cell::RefCell;
-use std::collections::BTreeSet;
 
 use super::cgroup::{self, Cgroup};
 use super::delegated_server::DelegatedServer;
@@ -112,7 +112,7 @@ impl Record {
         let mark_of = |stat: &Stat| Environ::of(stat).mark_of(context).map(str::to_owned);
         // Skip processes known to have no marker. The second scan is for new processes and for
         // those whose environment was unreadable.
-        let unmarked = RefCell::new(BTreeSet::new());
+        let unmarked = RefCell::new(SortedSet::new());
         let is_foreign = |pid: i32, inode: u64| {
             if others_listed.has(pid, inode) || unmarked.borrow().contains(&(pid, inode)) {
                 return true;

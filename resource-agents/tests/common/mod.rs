@@ -1,8 +1,8 @@
 //! Helpers for the agents' tests. A test that needs root re-executes itself in new namespaces, so
 //! the addresses, mounts and processes that it leaves behind disappear with them.
 
+use crm_collections::SortedMap;
 use crm_test_support::{TempDir, may_run_as_root, run_again};
-use std::collections::BTreeMap;
 use std::fs;
 use std::io::Read;
 use std::os::unix::process::CommandExt;
@@ -97,7 +97,7 @@ impl Answer {
 pub(crate) struct Resource {
     agent: &'static str,
     name: &'static str,
-    parameters: BTreeMap<String, String>,
+    parameters: SortedMap<String, String>,
     state: PathBuf,
     timeout: Duration,
     within: PathBuf,

@@ -1,7 +1,7 @@
 //! `pgsql` with roles: two real servers that swap roles, on the loopback interface of a private
 //! network.
 
-use std::collections::BTreeSet;
+use crm_collections::SortedSet;
 use std::fs;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
@@ -101,7 +101,7 @@ impl<'a> Pair<'a> {
         wait_for("its end", || self.node(name, primary).run("status").code == 7);
     }
 
-    pub(crate) fn rows(&self, name: &str) -> BTreeSet<i32> {
+    pub(crate) fn rows(&self, name: &str) -> SortedSet<i32> {
         self.sql(name, "SELECT n FROM t")
             .lines()
             .map(|line| line.parse().expect("a number"))
@@ -131,8 +131,8 @@ pub(crate) fn attribute(answer: &Answer, name: &str) -> String {
 }
 
 /// Inserts through whichever server takes writes, and returns what was acknowledged and the longest gap.
-fn write(end: &AtomicBool) -> (BTreeSet<i32>, Duration) {
-    let mut acknowledged = BTreeSet::new();
+fn write(end: &AtomicBool) -> (SortedSet<i32>, Duration) {
+    let mut acknowledged = SortedSet::new();
     let begun = Instant::now();
     let (mut last, mut gap) = (begun, Duration::ZERO);
     let to = format!(

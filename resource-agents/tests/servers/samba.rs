@@ -1,6 +1,6 @@
 //! `samba` with Debian's Samba server and client.
 
-use std::collections::BTreeSet;
+use crm_collections::SortedSet;
 use std::fs;
 use std::path::Path;
 use std::process::Command;
@@ -112,7 +112,7 @@ fn client(address: &str, command: &str) -> Result<String, String> {
 }
 
 /// Each server has one session. Its children come and go with the connections.
-fn sessions() -> BTreeSet<String> {
+fn sessions() -> SortedSet<String> {
     let all = processes();
     let servers = all.lines().filter(|line| line.contains("smbd"));
     servers.filter_map(|line| line.split_whitespace().nth(1)).map(str::to_owned).collect()

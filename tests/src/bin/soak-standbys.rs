@@ -6,11 +6,11 @@
 //! It runs for that time, and until each breakage has had its turn. `--short` checks every five seconds
 //! instead of every minute. The course goes to standard error, and a summary as JSON to standard output.
 
+use crm_collections::SortedMap;
 use crm_tests::namespaces::Laboratory;
 use crm_tests::random::Rng;
 use crm_tests::readiness::{ADDRESS, BREAKAGES, Breakage};
 use serde_json::Value;
-use std::collections::BTreeMap;
 use std::io::Write;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
@@ -32,7 +32,7 @@ struct Run {
     lab: Laboratory,
     /// A status that has been clean for this long promises a takeover.
     period: Duration,
-    broken: BTreeMap<&'static str, u64>,
+    broken: SortedMap<&'static str, u64>,
     takeovers: u64,
 }
 
@@ -73,7 +73,7 @@ fn run(plan: &Plan) {
     let interval = Duration::from_secs(if plan.short { 6 } else { 60 });
     lab.found(&lab.software_yaml(interval, "prefer: [alpha, beta]"));
     let period = if plan.short { interval + CONFIRMATION } else { interval };
-    let mut run = Run { lab, period, broken: BTreeMap::new(), takeovers: 0 };
+    let mut run = Run { lab, period, broken: SortedMap::new(), takeovers: 0 };
     let (begun, mut rng, mut deck) = (Instant::now(), Rng::with_seed(plan.seed), Vec::new());
     run.wait_clean();
     while begun.elapsed() < plan.time || run.broken.len() < BREAKAGES.len() {

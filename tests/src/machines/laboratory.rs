@@ -1,6 +1,6 @@
 //! Everything of one test, and the end of it.
 
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 use std::fs::File;
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
@@ -21,7 +21,7 @@ pub const LINKS: usize = 2;
 pub struct Laboratory {
     // The order of the fields is the order in which they end.
     power: PowerController,
-    switches: BTreeMap<String, Arc<PowerSwitch>>,
+    switches: SortedMap<String, Arc<PowerSwitch>>,
     links: Vec<Switch>,
     images: Images,
     directory: PathBuf,
@@ -54,7 +54,7 @@ impl Laboratory {
         let links = (0..LINKS).map(|n| Switch::new(&directory, &format!("link{n}"))).collect();
         Ok(Self {
             power: PowerController::default(),
-            switches: BTreeMap::new(),
+            switches: SortedMap::new(),
             links,
             images,
             directory,

@@ -1,7 +1,7 @@
 //! The power of the machines, outside of all of them: switches, and the controller that guests may ask to
 //! switch one another off. It is the laboratory's fencing device.
 
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 use std::fs::File;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
@@ -140,7 +140,7 @@ pub struct Request {
 
 #[derive(Default)]
 struct Controlled {
-    switches: Mutex<BTreeMap<String, Arc<PowerSwitch>>>,
+    switches: Mutex<SortedMap<String, Arc<PowerSwitch>>>,
     requests: Mutex<Vec<Request>>,
     broken: AtomicBool,
     ended: AtomicBool,

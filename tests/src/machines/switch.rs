@@ -1,7 +1,7 @@
 //! An Ethernet hub in this process, on unix datagram sockets: no privilege, and any direction of any path can
 //! be cut or made lossy.
 
-use std::collections::{BTreeMap, BTreeSet};
+use crm_collections::{SortedMap, SortedSet};
 use std::os::unix::net::UnixDatagram;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -20,8 +20,8 @@ const QUEUE: Duration = Duration::from_millis(1);
 
 #[derive(Default)]
 struct Rules {
-    cut: BTreeSet<(String, String)>,
-    loss: BTreeMap<(String, String), u8>,
+    cut: SortedSet<(String, String)>,
+    loss: SortedMap<(String, String), u8>,
 }
 
 struct Port {

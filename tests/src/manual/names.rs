@@ -1,10 +1,10 @@
 //! The reference names every metric and every field of the status.
 
 use super::{files, read};
-use std::collections::BTreeSet;
+use crm_collections::SortedSet;
 
 /// The words of `text` that begin with `crm_` and stand between two `quote`s.
-fn metrics(text: &str, quote: char) -> BTreeSet<String> {
+fn metrics(text: &str, quote: char) -> SortedSet<String> {
     let is_name = |word: &&str| word.chars().all(|c| c.is_ascii_lowercase() || c == '_');
     let quoted = text.split(quote).filter(|word| word.starts_with("crm_") && *word != "crm_");
     quoted.filter(is_name).map(str::to_owned).collect()

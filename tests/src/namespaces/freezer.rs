@@ -2,7 +2,7 @@
 
 use super::cleanup::Guard;
 use super::laboratory::Laboratory;
-use std::collections::BTreeSet;
+use crm_collections::SortedSet;
 use std::path::{Path, PathBuf};
 use std::sync::PoisonError;
 use std::time::{Duration, Instant};
@@ -44,7 +44,7 @@ impl Laboratory {
         if frozen {
             std::fs::create_dir_all(&group).expect("a control group");
             // What is forked meanwhile is found by the next look.
-            let mut moved = BTreeSet::new();
+            let mut moved = SortedSet::new();
             loop {
                 let all = self.processes_of(name);
                 let new: Vec<i32> = all.into_iter().filter(|pid| moved.insert(*pid)).collect();

@@ -6,9 +6,9 @@ use super::node::{Node, install_programs};
 use super::packet_injector::Radio;
 use super::probe::Probe;
 use super::watchdog::Watchdogs;
+use crm_collections::SortedMap;
 use crm_core::data::status::{LinkStatus, Status};
 use crm_sandbox::{FenceMode, NamespaceHolder, Power, SharedPower, Switchboard, script};
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -48,7 +48,7 @@ impl Options {
 #[derive(Debug)]
 pub struct Laboratory {
     pub directory: PathBuf,
-    pub nodes: BTreeMap<String, Node>,
+    pub nodes: SortedMap<String, Node>,
     options: Options,
     switch: NamespaceHolder,
     client: NamespaceHolder,
@@ -83,7 +83,7 @@ impl Laboratory {
             ip(&switch, &format!("link set br{link} up"));
         }
         let power: SharedPower = Arc::new(Mutex::new(Power {
-            holders: BTreeMap::new(),
+            holders: Default::default(),
             mode: FenceMode::Works,
             requests: Vec::new(),
             killed: Vec::new(),
@@ -381,7 +381,7 @@ impl Laboratory {
     /// Lets a node hear `count` more heartbeats of each node that it hears at all: for what must not
     /// happen, a time in which it would have.
     pub fn beats(&self, node: &str, count: u64) {
-        let heard = |lab: &Laboratory| -> BTreeMap<String, u64> {
+        let heard = |lab: &Laboratory| -> SortedMap<String, u64> {
             let status = lab.node(node).status();
             let up = status.nodes.iter().filter(|peer| peer.links.iter().any(|link| link.up));
             let sum = |links: &[LinkStatus]| links.iter().map(|link| link.received).sum();

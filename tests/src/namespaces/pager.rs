@@ -1,7 +1,7 @@
 //! The alert service on every node, and a recipient that writes each alert into a file.
 
 use super::Laboratory;
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 use std::path::PathBuf;
 use std::process::{Child, Stdio};
 
@@ -23,7 +23,7 @@ pub struct Page {
 /// The services end with their nodes.
 #[derive(Debug, Default)]
 pub struct Pager {
-    services: BTreeMap<String, Child>,
+    services: SortedMap<String, Child>,
 }
 
 fn file(lab: &Laboratory) -> PathBuf {

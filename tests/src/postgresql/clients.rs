@@ -2,8 +2,8 @@
 
 use super::connection::Connection;
 use crate::namespaces::Laboratory;
+use crm_collections::SortedMap;
 use nix::sched::{CloneFlags, setns};
-use std::collections::BTreeMap;
 use std::fs::File;
 use std::io;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -17,7 +17,7 @@ const PATIENCE: Duration = Duration::from_millis(500);
 const LONGEST: Duration = Duration::from_secs(1800);
 
 /// Each acknowledged number, and when the client was told.
-pub type Written = BTreeMap<u64, Instant>;
+pub type Written = SortedMap<u64, Instant>;
 
 fn in_network<T: Send + 'static>(
     lab: &Laboratory,

@@ -268,7 +268,7 @@ fn assert_kept(light: &mut Light, node: &str) -> String {
             }
         };
         let there = light.node(node).ok(there).unwrap();
-        let there: std::collections::BTreeSet<&str> = there.lines().collect();
+        let there: crm_collections::SortedSet<&str> = there.lines().collect();
         let missing: Vec<&str> = told.lines().filter(|number| !there.contains(number)).collect();
         assert!(missing.is_empty(), "{kind}: acknowledged, and not on {node}: {missing:?}");
         said.push(format!("{} of {kind}", told.lines().count()));

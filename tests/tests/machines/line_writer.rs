@@ -1,6 +1,6 @@
 //! The service of `Pair` and `Light`: a writer of numbered lines, and what its client has seen acknowledged.
 
-use std::collections::BTreeSet;
+use crm_collections::SortedSet;
 
 use crm_tests::machines::Machine;
 
@@ -28,7 +28,7 @@ done
 /// The acknowledged lines that the client has fetched, with their numbers. They are kept here because the file
 /// `acknowledged` is not synced, and may show an earlier line after a power cut.
 #[derive(Default)]
-pub(crate) struct AcknowledgedLines(BTreeSet<(u64, String)>);
+pub(crate) struct AcknowledgedLines(SortedSet<(u64, String)>);
 
 impl AcknowledgedLines {
     /// Waits until the service shows an acknowledged line, remembers it, and returns its number.

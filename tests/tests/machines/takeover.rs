@@ -1,7 +1,7 @@
 //! A database on DRBD (docs/layouts/database.yaml) loses its machine: every acknowledged row is on the other, and where
 //! the time went.
 
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 use std::process::Command;
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -118,7 +118,7 @@ fn clock_ahead(machine: &mut Machine) -> f64 {
     answers.min_by(|one, other| one.0.total_cmp(&other.0)).unwrap().1
 }
 
-fn steps(text: &str) -> BTreeMap<String, f64> {
+fn steps(text: &str) -> SortedMap<String, f64> {
     let line = |line: &str| {
         let (step, at) = line.split_once(' ').unwrap();
         (step.to_owned(), at.parse().unwrap())

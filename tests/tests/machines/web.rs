@@ -192,7 +192,7 @@ fn assert_kept(light: &mut Light, node: &str) {
     {
         let told = light.client.ok(&format!("cut -d' ' -f1 /root/{kind}.acknowledged")).unwrap();
         let there = light.node(node).ok(&format!("cat {file}")).unwrap();
-        let there: std::collections::BTreeSet<&str> = there.lines().collect();
+        let there: crm_collections::SortedSet<&str> = there.lines().collect();
         let missing: Vec<&str> = told.lines().filter(|number| !there.contains(number)).collect();
         assert!(missing.is_empty(), "{kind}: acknowledged, and not on {node}: {missing:?}");
         println!("{} rows of {kind} were acknowledged, all are on {node}", told.lines().count());

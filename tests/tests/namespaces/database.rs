@@ -1,8 +1,8 @@
 //! A real database on a real filesystem, by the agent `mysql`, and a client that only knows its address.
 
 use super::support::{THREE, TWO, WEB, bring_back, patient, pids, say, wait_whole, with_device};
+use crm_collections::SortedSet;
 use crm_tests::namespaces::{Disk, Laboratory, NamespaceHolder, Options};
-use std::collections::BTreeSet;
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
@@ -155,7 +155,7 @@ fn the_database_of_a_killed_node_goes_on(names: &[&str]) {
     }
 }
 
-fn numbers(lab: &Laboratory) -> BTreeSet<u32> {
+fn numbers(lab: &Laboratory) -> SortedSet<u32> {
     let mut rows = None;
     lab.wait("the rows are told", Duration::from_secs(20), |lab| {
         rows = sql(lab, "SELECT number FROM orders");

@@ -4,11 +4,11 @@ use super::support::{
     A_WHILE, THREE, TWO, WEB, decisions, patient, rest, say, wait_whole, web_group, with_device,
 };
 use crm_api::LinksReport;
+use crm_collections::SortedMap;
 use crm_core::data::status::{NodeState, Status};
 use crm_tests::namespaces::{Laboratory, Options};
 use crm_tests::random::Rng;
 use crm_wire::{AuthKeys, ClusterId, Endpoint, Reject, generate};
-use std::collections::BTreeMap;
 use std::os::unix::fs::PermissionsExt;
 use std::time::{Duration, Instant};
 
@@ -41,7 +41,7 @@ struct Seen {
 }
 
 /// What a node has refused so far, by reason.
-fn refused(lab: &Laboratory, node: &str) -> BTreeMap<String, u64> {
+fn refused(lab: &Laboratory, node: &str) -> SortedMap<String, u64> {
     let text = lab.node(node).crm(&["status", "--json", "--links"]);
     let seen: Seen = serde_json::from_str(&text).unwrap_or_else(|error| panic!("{error}: {text}"));
     let mut all = seen.sockets.rejected;
@@ -308,7 +308,7 @@ fn i9_of_three_nodes_foreign_packets_are_counted_exactly_and_change_nothing() {
 /// Does something to the key file of each node, and waits until each daemon has read it.
 fn change_keys(lab: &Laboratory, change: impl Fn(&Laboratory, &str)) {
     let read = |name: &str| lab.node(name).log().matches("keys-changed").count();
-    let before: BTreeMap<&String, usize> = lab.nodes.keys().map(|n| (n, read(n))).collect();
+    let before: SortedMap<&String, usize> = lab.nodes.keys().map(|n| (n, read(n))).collect();
     for (name, count) in &before {
         change(lab, name);
         lab.wait("the daemon has read its keys again", Duration::from_secs(20), |_| {

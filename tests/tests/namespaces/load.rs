@@ -2,10 +2,10 @@
 
 use super::support::{THREE, say, wait_whole};
 use crm_api::{Client, Reply, Request};
+use crm_collections::SortedSet;
 use crm_core::data::packet::GroupPhase;
 use crm_core::types::time::Span;
 use crm_tests::namespaces::{Busy, Laboratory, Metronome, Options};
-use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 /// Groups of four small services, unless `CRM_LOAD_GROUPS` says another number.
@@ -96,7 +96,7 @@ fn step(
 /// Waits until both standbys of each group have been reported as ready. That need not be at the same moment: on busy processors,
 /// the first results of a round may expire before its last ones arrive.
 fn wait_each_checked(lab: &Laboratory, groups: usize) {
-    let mut ready = BTreeSet::new();
+    let mut ready = SortedSet::new();
     lab.wait("each standby has been ready", Duration::from_secs(180), |lab| {
         std::thread::sleep(Duration::from_secs(1));
         for group in lab.view().into_iter().flat_map(|status| status.groups) {

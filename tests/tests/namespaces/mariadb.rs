@@ -1,10 +1,10 @@
 //! The layout docs/layouts/mariadb.md, with Debian's unmodified agent `mysql`.
 
 use super::support::{HEARTBEAT, TWO, WEB, holds, patient, pids, say, wait_whole};
+use crm_collections::SortedSet;
 use crm_core::data::replication::{CopyReport, Server};
 use crm_tests::namespaces::{Laboratory, Options};
 use std::cell::RefCell;
-use std::collections::BTreeSet;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
@@ -94,7 +94,7 @@ impl Pair {
         node
     }
 
-    fn orders_on(&self, node: &str) -> BTreeSet<usize> {
+    fn orders_on(&self, node: &str) -> SortedSet<usize> {
         let rows = self.ask_node(node, "SELECT number FROM orders").expect("the orders");
         rows.lines().map(|row| row.parse().expect("a number")).collect()
     }

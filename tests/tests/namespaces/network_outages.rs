@@ -2,10 +2,10 @@
 //! groups, and no operator was needed.
 
 use super::support::{HEARTBEAT, THREE, TWO, WEB, bring_home, holds, say, web_group};
+use crm_collections::SortedSet;
 use crm_core::data::packet::GroupPhase;
 use crm_tests::namespaces::{Answer, Laboratory, Options, Outage, Part, Probe, draw_outages};
 use crm_tests::random::Rng;
-use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 const MAIL: &str = "10.77.0.101";
@@ -43,7 +43,7 @@ fn found(names: &[&str], device: bool) -> Laboratory {
 /// Lets it all happen. Whoever was shot meanwhile boots again, as machines do. Gives when the last part was back.
 fn happen(lab: &mut Laboratory, names: &[&str], outages: &[Outage]) -> Instant {
     let begun = Instant::now();
-    let mut away: BTreeSet<&Part> = BTreeSet::new();
+    let mut away: SortedSet<&Part> = SortedSet::new();
     loop {
         let now = begun.elapsed();
         let over = outages.iter().all(|outage| outage.ends <= now);
@@ -55,7 +55,7 @@ fn happen(lab: &mut Laboratory, names: &[&str], outages: &[Outage]) -> Instant {
                 away.retain(|part| !matches!(part, Part::Port { node, .. } | Part::Interface { node, .. } if node.as_str() == *name));
             }
         }
-        let wanted: BTreeSet<&Part> = outages
+        let wanted: SortedSet<&Part> = outages
             .iter()
             .filter(|outage| outage.begins <= now && now < outage.ends)
             .map(|outage| &outage.part)

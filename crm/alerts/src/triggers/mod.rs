@@ -12,10 +12,10 @@ use crate::marks::{self, Marks, NEXT, Open};
 use crate::notices::{Notice, Notices, length};
 use crm_api::formatting::{lasting, names};
 use crm_api::{Gravity, Interruption, Snapshot, StampedEvent, is_served};
+use crm_collections::SortedMap;
 use crm_config::AlertKind;
 use crm_core::data::status::Status;
 use crm_core::types::id::GroupId;
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 const SECOND: u64 = 1_000_000;
@@ -65,7 +65,7 @@ pub(crate) struct Watch {
     notices: Notices,
     silences: Silences,
     /// Since when each condition has been present without an alert, or absent without a resolution.
-    changed: BTreeMap<String, u64>,
+    changed: SortedMap<String, u64>,
     duty: Duty,
     calm_since: u64,
     /// The time of the last check.
@@ -74,7 +74,7 @@ pub(crate) struct Watch {
     configured_since: u64,
     /// Notices that were left out, to be marked with the next alert.
     skipped: Vec<String>,
-    repaired: BTreeMap<GroupId, u64>,
+    repaired: SortedMap<GroupId, u64>,
 }
 
 impl Watch {
@@ -83,13 +83,13 @@ impl Watch {
             marks: Marks::default(),
             notices: Notices::new(),
             silences: Silences::default(),
-            changed: BTreeMap::new(),
+            changed: SortedMap::new(),
             duty: Duty::default(),
             calm_since: 0,
             now: 0,
             configured_since,
             skipped: Vec::new(),
-            repaired: BTreeMap::new(),
+            repaired: SortedMap::new(),
         }
     }
 
@@ -127,7 +127,7 @@ impl Watch {
     /// The open alerts that this node is to resolve.
     pub(crate) fn own_open_alerts(&self) -> Vec<Alert> {
         let own = self.marks.all_open().filter(|(name, open)| self.resolves(name, open));
-        let by_key: BTreeMap<_, _> = own.map(|(_, open)| (&open.alert.key, &open.alert)).collect();
+        let by_key: SortedMap<_, _> = own.map(|(_, open)| (&open.alert.key, &open.alert)).collect();
         by_key.into_values().cloned().collect()
     }
 
@@ -206,7 +206,7 @@ impl Watch {
     }
 
     /// The conditions of the problem list, and outages that were over before it showed them.
-    fn present(&self, picture: &Snapshot) -> BTreeMap<String, Alert> {
+    fn present(&self, picture: &Snapshot) -> SortedMap<String, Alert> {
         let (expected, problems): (Vec<_>, Vec<_>) =
             picture.problems().into_iter().partition(|problem| problem.in_maintenance);
         // A maintenance raises no alert, and resolves none either.
@@ -261,7 +261,7 @@ impl Watch {
         self.notices.outages.of(group).last().filter(|last| last.ended.is_none() && !last.stopped)
     }
 
-    fn note_changes(&mut self, present: &BTreeMap<String, Alert>, status: &Status) {
+    fn note_changes(&mut self, present: &SortedMap<String, Alert>, status: &Status) {
         let new = present.keys().filter(|name| self.marks.open(name).is_none());
         let new = new.map(|name| marks::began(name));
         let over = self.marks.all_open().filter(|(name, open)| {
@@ -336,7 +336,7 @@ impl Watch {
         }
     }
 
-    fn openings(&self, present: &BTreeMap<String, Alert>) -> Vec<Step> {
+    fn openings(&self, present: &SortedMap<String, Alert>) -> Vec<Step> {
         let due = present.iter().filter(|(name, alert)| {
             self.is_due(name) && !self.silences.cover(alert.group.as_ref(), self.now)
         });
@@ -356,7 +356,7 @@ impl Watch {
     }
 
     fn resolutions(&self, picture: &Snapshot) -> Vec<Step> {
-        let mut by_key: BTreeMap<&str, Vec<(&String, &Open)>> = BTreeMap::new();
+        let mut by_key: SortedMap<&str, Vec<(&String, &Open)>> = SortedMap::new();
         for (name, open) in self.marks.all_open() {
             by_key.entry(&open.alert.key).or_default().push((name, open));
         }

@@ -2,13 +2,14 @@
 
 use super::{Interruption, Totals};
 use crate::availability::{Downtime, Stretch};
+use crm_collections::SortedSet;
 use crm_core::data::status::event::{
     Event, EventCode, EventData, GrantChange, MoveMotive, OperatorAction,
 };
 use crm_core::types::id::{GroupId, NodeId};
 use crm_core::types::time::Span;
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::time::Duration;
 
 /// A failure or a decision explains what follows within this time.
@@ -56,7 +57,7 @@ pub(super) struct GroupLog {
     /// The silence of its node is the only evidence for the open interruption.
     only_silent: bool,
     /// The nodes that reported that silence.
-    silent_to: BTreeSet<NodeId>,
+    silent_to: SortedSet<NodeId>,
     gap: Option<Gap>,
     /// When a group that an operator had stopped began to start again.
     wanted_again: Option<u64>,

@@ -10,10 +10,10 @@ pub use interruption::Interruption;
 
 use crate::StampedEvent;
 use crate::availability::Availability;
+use crm_collections::SortedMap;
 use crm_core::types::id::{GroupId, NodeId};
 use group_log::{GroupLog, Moment};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// The totals of one group, as far as the history goes back.
@@ -31,7 +31,7 @@ pub struct Totals {
 pub struct OutageLog {
     /// Finished interruptions that are kept of each group.
     keep: usize,
-    groups: BTreeMap<GroupId, GroupLog>,
+    groups: SortedMap<GroupId, GroupLog>,
     #[serde(skip)]
     disordered: bool,
 }
@@ -57,7 +57,7 @@ impl OutageLog {
 
     /// Of each group that has ever run. `number` is the present time on the history's clock.
     #[must_use]
-    pub fn availability(&self, number: u64) -> BTreeMap<GroupId, Availability> {
+    pub fn availability(&self, number: u64) -> SortedMap<GroupId, Availability> {
         let of = |(id, log): (&GroupId, &GroupLog)| {
             let open = log.open.as_ref().map(|open| log.stretch(open, number));
             Some((id.clone(), log.downtime.availability(open, Duration::from_micros(number))?))
@@ -67,7 +67,7 @@ impl OutageLog {
 
     /// The groups that no node serves, and since when.
     #[must_use]
-    pub fn down_since(&self) -> BTreeMap<GroupId, Duration> {
+    pub fn down_since(&self) -> SortedMap<GroupId, Duration> {
         let open = |(id, log): (&GroupId, &GroupLog)| {
             // During a maintenance nothing follows a failure.
             let failed = log.failure.as_ref().map(|(at, _)| at.wall);

@@ -1,8 +1,8 @@
 //! What keeps alerts from arriving: a service that is not running, and recipients that fail.
 
 use super::{ClusterProblem, ProblemInput, ProblemKind};
+use crm_collections::SortedMap;
 use crm_core::data::status::NodeState;
-use std::collections::BTreeMap;
 
 /// A recipient that fails for a shorter time, in microseconds, is no problem. By then a second node has tried.
 const UNDELIVERED_MIN: u64 = 20_000_000;
@@ -27,7 +27,7 @@ pub(super) fn problems(seen: ProblemInput<'_>) -> Vec<ClusterProblem> {
 
 fn undelivered(seen: ProblemInput<'_>) -> impl Iterator<Item = ClusterProblem> {
     let now = seen.background.clock.unwrap_or(0);
-    let mut by_recipient = BTreeMap::new();
+    let mut by_recipient = SortedMap::new();
     for alert in &seen.background.undelivered_alerts {
         by_recipient.entry(&alert.recipient).or_insert((alert, 0)).1 += 1;
     }

@@ -3,11 +3,11 @@
 use super::advice::find_node;
 use super::{ClusterProblem, Gravity, ProblemInput, ProblemKind, lost_quorum};
 use crate::formatting::names;
+use crm_collections::SortedSet;
 use crm_core::data::readiness::ReadinessFault;
 use crm_core::data::status::event::{LinkFault, SilenceFinding};
 use crm_core::data::status::{NodeState, NodeStatus, Warning};
 use crm_core::types::id::NodeId;
-use std::collections::BTreeSet;
 
 /// The faults that the node has reported, on links that are still silent.
 fn faults<'a>(node: &NodeId, seen: ProblemInput<'a>) -> Vec<(u8, &'a LinkFault)> {
@@ -137,7 +137,7 @@ fn reporter<'a>(node: &NodeId, link: u8, seen: ProblemInput<'a>) -> Option<&'a N
 fn suspect(link: u8, seen: ProblemInput<'_>) -> String {
     let pairs = seen.status.warning_details.iter().filter_map(|warning| match warning {
         Warning::LinkDown { node, link: of, .. } if *of == link => {
-            Some(BTreeSet::from([node, reporter(node, link, seen)?]))
+            Some(SortedSet::from([node, reporter(node, link, seen)?]))
         }
         _ => None,
     });

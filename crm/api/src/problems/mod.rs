@@ -35,10 +35,10 @@ pub use readiness::is_successor;
 pub use replicated_data::{is_safe_target, resync_text, resyncs};
 
 use crate::{Annotations, DeviceCheck, formatting};
+use crm_collections::SortedMap;
 use crm_core::data::status::{Status, Warning};
 use crm_core::types::id::{GroupId, NodeId};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// Longest clause that says why.
@@ -89,7 +89,7 @@ pub struct ClusterProblem {
 }
 
 /// Since when each group has been down, as time since the Unix epoch. It comes from the history.
-pub type DownSince = BTreeMap<GroupId, Duration>;
+pub type DownSince = SortedMap<GroupId, Duration>;
 
 /// What the problems are read from.
 #[derive(Clone, Copy, Debug)]

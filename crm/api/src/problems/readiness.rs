@@ -1,10 +1,10 @@
 //! I11: nodes that could not take a group over, and nodes of which that is not known.
 
 use super::{ClusterProblem, ProblemKind};
+use crm_collections::SortedSet;
 use crm_core::data::readiness::{LinkFinding, Readiness, ReadinessFault};
 use crm_core::data::status::{GroupStatus, NodeState, Obstacle, Status};
 use crm_core::types::id::{GroupId, NodeId};
-use std::collections::BTreeSet;
 
 pub(super) fn problems(status: &Status) -> Vec<ClusterProblem> {
     // Groups with the same finding on the same node share a line. `None`: it has no result.
@@ -119,9 +119,9 @@ fn repair(node: &NodeId, fault: &ReadinessFault) -> String {
 
 /// Both ends of a link may report the same.
 fn links(status: &Status) -> Vec<ClusterProblem> {
-    let findings: BTreeSet<&LinkFinding> =
+    let findings: SortedSet<&LinkFinding> =
         status.readiness.values().flat_map(|findings| &findings.links).collect();
-    let mut skewed = BTreeSet::new();
+    let mut skewed = SortedSet::new();
     let problems = findings.into_iter().cloned().filter_map(|finding| match finding {
         LinkFinding::LargeDatagramsLost { from, to, link } => Some(
             ClusterProblem::new(ProblemKind::LargeDatagramsLost { from, to: to.clone(), link })

@@ -2,12 +2,12 @@
 
 use super::{ClusterProblem, ProblemKind, is_served, is_successor};
 use crate::formatting::lasting;
+use crm_collections::SortedMap;
 use crm_core::data::compat::status::ban_reason;
 use crm_core::data::data_report::{DataFinding, FindingLevel, Resync};
 use crm_core::data::stale_mark::MarkKind;
 use crm_core::data::status::{GroupStatus, Status};
 use crm_core::types::id::{NodeId, ResourceId};
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 pub(super) fn problems(status: &Status) -> Vec<ClusterProblem> {
@@ -109,7 +109,7 @@ pub fn is_safe_target(group: &GroupStatus, node: &NodeId) -> bool {
 
 /// The resyncs of a group. Both ends report each one; the owner's report is preferred.
 #[must_use]
-pub fn resyncs(group: &GroupStatus) -> BTreeMap<&ResourceId, Resync> {
+pub fn resyncs(group: &GroupStatus) -> SortedMap<&ResourceId, Resync> {
     let of_owner = group.owner.as_ref().and_then(|owner| group.data.get(owner));
     let all = group.data.values().chain(of_owner).flat_map(|report| &report.resyncs);
     all.map(|(resource, progress)| (resource, *progress)).collect()

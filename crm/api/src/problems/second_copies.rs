@@ -1,13 +1,13 @@
 //! Groups that a node reports as running although they are not assigned to it.
 
 use super::{ClusterProblem, ProblemKind};
+use crm_collections::SortedMap;
 use crm_core::data::readiness::ReadinessFault;
 use crm_core::data::status::{GroupStatus, Status};
 use crm_core::types::id::{GroupId, NodeId};
-use std::collections::BTreeMap;
 
 pub(super) fn problems(status: &Status) -> Vec<ClusterProblem> {
-    let mut copies: BTreeMap<&NodeId, Vec<GroupId>> = BTreeMap::new();
+    let mut copies: SortedMap<&NodeId, Vec<GroupId>> = SortedMap::new();
     for group in &status.groups {
         for (node, _) in status.other_copies(group).filter(|(node, _)| !has_a_line(group, node)) {
             copies.entry(node).or_default().push(group.id.clone());

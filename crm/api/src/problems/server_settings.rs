@@ -3,14 +3,14 @@
 use super::{ClusterProblem, ProblemKind, WHY_CHARS};
 use crate::formatting::clause;
 use crate::server_settings::{differences, reports};
+use crm_collections::SortedSet;
 use crm_core::data::status::Status;
-use std::collections::BTreeSet;
 
 pub(super) fn problems(status: &Status) -> Vec<ClusterProblem> {
     let mut all = Vec::new();
     for service in status.services.iter().filter(|_| status.complete) {
         let (Some(managed), id) = (&service.managed, &service.id) else { continue };
-        let (mut nodes, mut pending) = (Vec::new(), BTreeSet::new());
+        let (mut nodes, mut pending) = (Vec::new(), SortedSet::new());
         for (node, report) in reports(managed) {
             if let Some(why) = &report.fault {
                 let kind = ProblemKind::SettingsRefused { service: id.clone(), node: node.clone() };
@@ -26,7 +26,7 @@ pub(super) fn problems(status: &Status) -> Vec<ClusterProblem> {
                     node: node.clone(),
                     settings,
                 };
-                let places: BTreeSet<&str> =
+                let places: SortedSet<&str> =
                     report.overridden.values().map(String::as_str).collect();
                 let why = format!("another value is in {}", Vec::from_iter(places).join(" and "));
                 let next = "remove it there, for example with `ALTER SYSTEM RESET`, and reload that server";

@@ -5,10 +5,10 @@ use crate::daemon_client::Session;
 use crate::output::{Failure, Output};
 use crate::render;
 use crm_api::{Availability, ClusterProblem, DeviceCheck, Exit, LinksReport, Reply, Request};
+use crm_collections::SortedMap;
 use crm_core::data::status::Status;
 use crm_core::types::id::GroupId;
 use serde::Serialize;
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// Refresh interval of `--watch`.
@@ -21,7 +21,7 @@ struct Printed<'a> {
     status: &'a Status,
     problems: &'a [ClusterProblem],
     devices: &'a [DeviceCheck],
-    availability: BTreeMap<&'a GroupId, &'a Availability>,
+    availability: SortedMap<&'a GroupId, &'a Availability>,
     #[serde(skip_serializing_if = "Option::is_none")]
     sockets: Option<LinksReport>,
 }

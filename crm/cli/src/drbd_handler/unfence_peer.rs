@@ -9,11 +9,11 @@
 
 use super::cluster::{ClusterView, HandlerError, commit, connect, retry};
 use super::{Call, log};
+use crm_collections::SortedSet;
 use crm_core::data::command::Command;
 use crm_core::types::id::{GroupId, NodeId};
 use crm_drbd::state::{Connection, Disk, Peer, Role};
 use crm_drbd::{Eligibility, RecordWord, Resource};
-use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::os::unix::process::CommandExt;
 use std::process::Stdio;
@@ -82,7 +82,7 @@ fn lift(call: &Call, group: Option<GroupId>) -> Result<String, HandlerError> {
     }
     let picture =
         crm_agents::agents::drbd::picture(TOOL_TIMEOUT).map_err(HandlerError::Transient)?;
-    let stale: BTreeSet<NodeId> = banned.keys().cloned().collect();
+    let stale: SortedSet<NodeId> = banned.keys().cloned().collect();
     let mut said = Vec::new();
     for (node, ban) in banned.into_iter().filter(|(node, _)| concerns(call, &view, node)) {
         // The ban covers the whole group, so all of its DRBD resources must be in sync.
@@ -115,7 +115,7 @@ fn check_in_sync(
     resource: &Resource,
     me: &NodeId,
     node: &NodeId,
-    stale: &BTreeSet<NodeId>,
+    stale: &SortedSet<NodeId>,
     owner: Option<&NodeId>,
 ) -> Result<(), HandlerError> {
     if has_no_copy(resource, me, node) {

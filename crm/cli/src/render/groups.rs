@@ -5,9 +5,9 @@ use crate::group_state::{GroupState, is_running, other_copies};
 use crate::output::{Output, Tone};
 use crm_api::formatting::{clause, names};
 use crm_api::{Annotations, degradations, is_left_broken, is_served, progress};
+use crm_collections::SortedMap;
 use crm_core::data::packet::GroupPhase;
 use crm_core::data::status::{GroupStatus, Reason, Reasons, Status};
-use std::collections::BTreeMap;
 
 /// So many are all shown.
 const ALL_SHOWN: usize = 20;
@@ -30,7 +30,7 @@ pub(super) fn draw(
     }
     let odd: Vec<&GroupStatus> =
         status.groups.iter().filter(|group| !is_running(group, status)).collect();
-    let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
+    let mut counts: SortedMap<&str, usize> = SortedMap::new();
     for group in &status.groups {
         *counts.entry(GroupState::of(group, status).word()).or_default() += 1;
     }

@@ -1,6 +1,7 @@
 //! Draws a preview: what stops, starts and moves, in order, and for how long nobody serves it.
 
 use crm_api::{StampedEvent, formatting};
+use crm_collections::SortedMap;
 use crm_config::{GroupBudget, Usual};
 use crm_core::data::preview::{GroupChange, Impact, Preview, ServiceChange};
 use crm_core::data::status::event::EventCode;
@@ -9,14 +10,13 @@ use crm_core::model::Cluster;
 use crm_core::types::id::{GroupId, NodeId};
 use crm_core::types::time::Span;
 use std::cmp::Ordering;
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// How long each group took to stop and to start, the last time.
 #[derive(Debug, Default)]
 pub(crate) struct Pace {
-    stops: BTreeMap<GroupId, Span>,
-    starts: BTreeMap<GroupId, Span>,
+    stops: SortedMap<GroupId, Span>,
+    starts: SortedMap<GroupId, Span>,
 }
 
 impl Pace {

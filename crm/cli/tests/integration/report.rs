@@ -1,13 +1,13 @@
 //! `crm report` with two real daemons; the archive is unpacked by tar.
 
 use crate::support::{Machine, said};
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::Command;
 
 /// The files of a new report by their paths.
-pub(crate) fn report(machine: &Machine, name: &str, timeout: &str) -> BTreeMap<String, String> {
+pub(crate) fn report(machine: &Machine, name: &str, timeout: &str) -> SortedMap<String, String> {
     let (archive, unpacked) =
         (machine.home.join(format!("{name}.tar.gz")), machine.home.join(name));
     let made = machine.crm(&["report", "--timeout", timeout, archive.to_str().expect("UTF-8")]);

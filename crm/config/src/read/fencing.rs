@@ -5,10 +5,10 @@ use super::section::Section;
 use crate::fence_classes::{DeviceKind, FenceTraits};
 use crate::keys::{device, top};
 use crate::yaml_tree::{Entry, Tree, Value};
+use crm_collections::SortedMap;
 use crm_core::model::{FenceDevice, Fencing};
 use crm_core::types::id::NodeId;
 use crm_core::types::time::Span;
-use std::collections::BTreeMap;
 
 const CHOICES: &str = "a device for each node (`fencing: {alpha: {agent: fence_ipmilan, …}}`), or `fencing: none` together with a watchdog on each node and three \
      votes (a third node's or a `witness`), or `fencing: none` alone: then groups with data wait for the operator when a node becomes unreachable";
@@ -48,7 +48,7 @@ impl Reader<'_> {
     }
 
     fn devices(&mut self, entries: &[Entry], top: &Section<'_>) -> Fencing {
-        let mut devices: BTreeMap<NodeId, Vec<FenceDevice>> = BTreeMap::new();
+        let mut devices: SortedMap<NodeId, Vec<FenceDevice>> = SortedMap::new();
         for entry in entries {
             let path = format!("fencing/{}", entry.key);
             self.places.note(path.as_str(), &entry.key_at);
@@ -130,7 +130,7 @@ impl Reader<'_> {
         }
         let timeout = self.value(&section, device::TIMEOUT);
 
-        let mut params = BTreeMap::new();
+        let mut params = SortedMap::new();
         for entry in
             section.entries.iter().filter(|entry| !device::ALL.contains(&entry.key.as_str()))
         {

@@ -8,10 +8,10 @@ use super::section::Section;
 use crate::agents::HOOK;
 use crate::keys::{group, hook};
 use crate::yaml_tree::{Entry, Value};
+use crm_collections::SortedMap;
 use crm_core::model::{AgentClass, AgentRef, OnFail, Resource, StandbyHooks, Timeouts};
 use crm_core::types::id::ResourceId;
 use crm_core::types::time::Span;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// The hooks of a group.
@@ -30,7 +30,7 @@ impl Reader<'_> {
         path: &str,
         taken: &mut Names,
     ) -> Option<Resource> {
-        let mut params = BTreeMap::new();
+        let mut params = SortedMap::new();
         let mut longest = [hook::TIMEOUT.default_value(); 2];
         for (hook, longest) in HOOKS.into_iter().zip(&mut longest) {
             if let Some(entry) = section.entry(hook) {
@@ -58,7 +58,7 @@ impl Reader<'_> {
 
     /// A hook that is called once for an occasion, and is no resource of a group.
     pub(super) fn single_hook(&mut self, entry: &Entry, path: &str) -> Option<Resource> {
-        let mut params = BTreeMap::new();
+        let mut params = SortedMap::new();
         let longest = self.hook(entry, path, &mut params)?;
         Some(resource(ResourceId::new(HOOK), params, [longest, hook::TIMEOUT.default_value()]))
     }
@@ -68,7 +68,7 @@ impl Reader<'_> {
         &mut self,
         entry: &Entry,
         path: &str,
-        params: &mut BTreeMap<String, String>,
+        params: &mut SortedMap<String, String>,
     ) -> Option<Span> {
         let name = &entry.key;
         self.places.note(format!("{path}/{name}"), &entry.key_at);
@@ -97,7 +97,7 @@ fn agent() -> AgentRef {
 }
 
 /// `longest` holds the timeouts of the start and the stop command.
-fn resource(id: ResourceId, params: BTreeMap<String, String>, longest: [Span; 2]) -> Resource {
+fn resource(id: ResourceId, params: SortedMap<String, String>, longest: [Span; 2]) -> Resource {
     let [start, stop] = longest.map(|span| span + AGENT_MARGIN);
     Resource {
         id,

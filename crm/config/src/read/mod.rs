@@ -32,9 +32,9 @@ pub(crate) use top::read_cluster;
 use crate::descriptions::{Description, Descriptions};
 use crate::diagnostic::Findings;
 use crate::positions::Places;
+use crm_collections::SortedMap;
 use crm_core::model::{AgentRef, Newer, ResetConnections};
 use crm_core::types::id::GroupId;
-use std::collections::BTreeMap;
 use std::rc::Rc;
 
 /// State shared by all parts of the reader.
@@ -44,7 +44,7 @@ pub(crate) struct Reader<'f> {
     /// A value that older programs refuse, under a key that they know.
     newer: Option<Newer>,
     /// Collected while the groups are read.
-    reset_connections: BTreeMap<GroupId, ResetConnections>,
+    reset_connections: SortedMap<GroupId, ResetConnections>,
     /// `None` while reading something that has no agents.
     agents: Option<&'f Descriptions<'f>>,
 }
@@ -55,7 +55,7 @@ impl<'f> Reader<'f> {
             findings,
             places: Places::default(),
             newer: None,
-            reset_connections: BTreeMap::new(),
+            reset_connections: SortedMap::new(),
             agents: None,
         }
     }

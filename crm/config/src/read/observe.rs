@@ -4,8 +4,8 @@ use super::Reader;
 use super::section::Section;
 use crate::keys::observe;
 use crate::yaml_tree::{Entry, Value, shorten};
+use crm_collections::SortedMap;
 use crm_core::types::id::is_valid_name;
-use std::collections::BTreeMap;
 
 impl Reader<'_> {
     /// Reads `observe: COMMAND` or `observe: {command: COMMAND, user: oracle}` into the parameters of the agent behind it.
@@ -13,7 +13,7 @@ impl Reader<'_> {
         &mut self,
         entry: &Entry,
         path: &str,
-        params: &mut BTreeMap<String, String>,
+        params: &mut SortedMap<String, String>,
     ) {
         if let Value::Scalar(command) = &entry.value.value {
             self.places.note(format!("{path}/command"), &entry.value.at);
@@ -49,8 +49,8 @@ impl Reader<'_> {
     }
 
     /// Reads `roles: {"SNAPSHOT STANDBY": none, 0: primary}`: a word or an exit code, and the role that it means.
-    pub(super) fn meanings(&mut self, entry: &Entry, path: &str) -> BTreeMap<String, String> {
-        let mut roles = BTreeMap::new();
+    pub(super) fn meanings(&mut self, entry: &Entry, path: &str) -> SortedMap<String, String> {
+        let mut roles = SortedMap::new();
         let Some(section) = Section::open(&entry.value, "`roles`".to_owned(), self) else {
             return roles;
         };

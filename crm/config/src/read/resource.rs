@@ -9,14 +9,14 @@ use crate::keys::{resource, timeouts};
 use crate::ocf_agents::INSTANCE;
 use crate::rules::suggest_agent;
 use crate::yaml_tree::{Entry, TextRange, Tree, Value, shorten};
+use crm_collections::SortedMap;
 use crm_core::model::{AgentClass, AgentRef, Resource, Timeouts};
 use crm_core::types::id::{ResourceId, is_valid_name};
 use crm_metadata::{MetaData, Observe};
-use std::collections::BTreeMap;
 
 /// The names used in a group so far, each with the last numeric suffix that was tried.
 #[derive(Default)]
-pub(super) struct Names(BTreeMap<String, u32>);
+pub(super) struct Names(SortedMap<String, u32>);
 
 impl Names {
     /// `base`, or the first of `base-2`, `base-3`, … that is free.
@@ -75,7 +75,7 @@ impl Reader<'_> {
         let (timeouts, interval) = default_times(meta);
         let mut resource = Resource {
             id: ResourceId::new(""),
-            params: BTreeMap::new(),
+            params: SortedMap::new(),
             args: Vec::new(),
             timeouts,
             interval,
@@ -126,7 +126,7 @@ impl Reader<'_> {
     pub(super) fn required_parameters(
         &mut self,
         agent: &AgentRef,
-        params: &BTreeMap<String, String>,
+        params: &SortedMap<String, String>,
         at: &TextRange,
         help: impl Fn(&str) -> String,
     ) {
@@ -350,7 +350,7 @@ impl Reader<'_> {
         &mut self,
         entry: &Entry,
         path: &str,
-        params: &mut BTreeMap<String, String>,
+        params: &mut SortedMap<String, String>,
     ) {
         if !is_parameter_name(&entry.key) {
             self.findings

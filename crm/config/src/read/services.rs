@@ -9,10 +9,10 @@ use crate::agents::OBSERVE;
 use crate::descriptions::default_times;
 use crate::keys::{resource, service, top};
 use crate::yaml_tree::{Entry, Value, shorten};
+use crm_collections::SortedMap;
 use crm_core::model::{AgentClass, RolePolicy, Service, ServiceKind, SyncMode};
 use crm_core::types::id::ServiceId;
 use crm_metadata::{EVENTS, MetaData, parse_boolean};
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 const CHECKS_MAX: u32 = 100;
@@ -63,14 +63,14 @@ impl Reader<'_> {
         let mut service = Service {
             id: ServiceId::new(&entry.key),
             agent,
-            params: BTreeMap::new(),
+            params: SortedMap::new(),
             nodes: Vec::new(),
             // An agent that can only report a role cannot be managed.
             kind: match meta.reports_roles.is_some() {
                 true => ServiceKind::Observed,
                 false => ServiceKind::Managed,
             },
-            roles: BTreeMap::new(),
+            roles: SortedMap::new(),
             rise: service::RISE.default_value(),
             fall: service::FALL.default_value(),
             on_stale: None,

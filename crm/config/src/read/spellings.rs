@@ -2,9 +2,9 @@
 
 use super::Reader;
 use crate::yaml_tree::{Tree, Value};
+use crm_collections::SortedMap;
 use crm_core::model::{AgentClass, AgentRef};
 use crm_metadata::{Kind, MetaData};
-use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 
 impl Reader<'_> {
@@ -33,7 +33,7 @@ impl Reader<'_> {
     pub(super) fn replace_netmasks(
         &mut self,
         meta: &MetaData,
-        params: &mut BTreeMap<String, String>,
+        params: &mut SortedMap<String, String>,
     ) {
         let has_address = meta.parameters.iter().any(|parameter| parameter.kind == Kind::Address);
         for (name, value) in params {

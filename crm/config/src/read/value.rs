@@ -4,11 +4,11 @@ use super::{Reader, Section};
 use crate::duration::{parse_duration, parse_relaxed};
 use crate::keys::{Key, ListKey};
 use crate::yaml_tree::{Entry, TextRange, Tree, Value, shorten};
+use crm_collections::SortedSet;
 use crm_core::types::id::{NAME_BYTES_MAX, is_valid_name};
 use crm_core::types::time::Span;
 use crm_metadata::parse_boolean;
 use crm_text::nearest;
-use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::num::NonZeroU16;
 use std::str::FromStr;
@@ -194,7 +194,7 @@ impl Reader<'_> {
         };
         self.places.note(path, &entry.key_at);
         let mut names: Vec<String> = Vec::new();
-        let mut seen: BTreeSet<&str> = BTreeSet::new();
+        let mut seen: SortedSet<&str> = SortedSet::new();
         for item in items {
             let Some(name) = self.text(item, &what, "a name") else { continue };
             if !seen.insert(name) {

@@ -3,7 +3,7 @@
 //! Known secrets are masked for every reader, including root. A false match therefore hides a part of an ordinary error.
 
 use crate::yaml_tree::{TextRange, Tree, Value};
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 
 /// Words in a name that mark its value as a secret.
 const SECRET: &str = "apikey authorization bearer community credential credentials pass passphrase \
@@ -31,7 +31,7 @@ const WORD_LETTERS_MAX: usize = 12;
 
 /// The known secrets among these parameters.
 #[must_use]
-pub fn secrets_in(params: &BTreeMap<String, String>) -> Vec<String> {
+pub fn secrets_in(params: &SortedMap<String, String>) -> Vec<String> {
     params.iter().flat_map(|(name, value)| secrets_of(name, value)).collect()
 }
 

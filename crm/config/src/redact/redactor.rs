@@ -1,6 +1,6 @@
 //! Replaces given values in any text.
 
-use std::collections::{BTreeMap, BTreeSet};
+use crm_collections::{SortedMap, SortedSet};
 use std::ops::Range;
 
 pub(super) const BLANK: &str = "***";
@@ -13,8 +13,8 @@ const REMAINDER_BYTES_MIN: usize = 8;
 #[derive(Clone, Default)]
 pub struct Redactor {
     /// Indexed by their first bytes, so that a long history is searched in one pass.
-    long: BTreeMap<[u8; WHOLE_WORD_BELOW], BTreeSet<String>>,
-    short: BTreeSet<String>,
+    long: SortedMap<[u8; WHOLE_WORD_BELOW], SortedSet<String>>,
+    short: SortedSet<String>,
 }
 
 impl std::fmt::Debug for Redactor {

@@ -4,10 +4,10 @@ use super::Rulebook;
 use crate::agents::{AgentCatalog, Lookup, Objection};
 use crate::ocf_agents::{INSTANCE, STANDALONE};
 use crate::yaml_tree::shorten;
+use crm_collections::SortedMap;
 use crm_core::model::{AgentClass, AgentRef};
 use crm_metadata::{MetaData, committed};
 use crm_text::nearest;
-use std::collections::BTreeMap;
 
 impl Rulebook<'_> {
     pub(super) fn agents(&mut self, catalog: &dyn AgentCatalog) {
@@ -62,7 +62,7 @@ impl Rulebook<'_> {
         &mut self,
         catalog: &dyn AgentCatalog,
         agent: &AgentRef,
-        params: &BTreeMap<String, String>,
+        params: &SortedMap<String, String>,
         path: &str,
         agent_path: &str,
     ) {
@@ -121,7 +121,7 @@ impl Rulebook<'_> {
         &mut self,
         agent: &AgentRef,
         meta: &MetaData,
-        params: &BTreeMap<String, String>,
+        params: &SortedMap<String, String>,
         path: &str,
     ) {
         for (name, value) in params {

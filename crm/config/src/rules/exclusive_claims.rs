@@ -2,9 +2,9 @@
 
 use super::Rulebook;
 use crate::yaml_tree::shorten;
+use crm_collections::SortedMap;
 use crm_core::model::{AgentClass, AgentRef, Resource};
 use crm_metadata::{Claim, ClaimKind};
-use std::collections::BTreeMap;
 
 /// A claim with the resource that makes it.
 struct Claimant {
@@ -37,7 +37,7 @@ impl Claimant {
 
 impl Rulebook<'_> {
     pub(super) fn clashes(&mut self) {
-        let mut first = BTreeMap::new();
+        let mut first = SortedMap::new();
         let cluster = self.cluster;
         for group in &cluster.groups {
             for (index, resource) in group.resources.iter().enumerate() {
@@ -62,7 +62,7 @@ impl Rulebook<'_> {
 
     fn claims(
         &mut self,
-        first: &mut BTreeMap<(Option<ClaimKind>, String), Claimant>,
+        first: &mut SortedMap<(Option<ClaimKind>, String), Claimant>,
         resource: &Resource,
         owner: &str,
         path: &str,

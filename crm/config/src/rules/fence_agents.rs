@@ -5,9 +5,9 @@ use super::Rulebook;
 use crate::agents::{AgentCatalog, FenceAgent, FenceParameter};
 use crate::fence_classes::{FenceClass, FenceTraits};
 use crate::yaml_tree::shorten;
+use crm_collections::SortedMap;
 use crm_core::model::{FenceDevice, Fencing};
 use crm_text::nearest;
-use std::collections::BTreeMap;
 
 /// Parameters that `crmd` adds: the action and the target node.
 const GIVEN: [&str; 2] = ["action", "nodename"];
@@ -26,7 +26,7 @@ impl Rulebook<'_> {
         let cluster = self.cluster;
         let Fencing::Devices { devices, .. } = &cluster.fencing else { return };
         // Query each agent only once, because running it is slow.
-        let mut told: BTreeMap<&str, FenceAgent> = BTreeMap::new();
+        let mut told: SortedMap<&str, FenceAgent> = SortedMap::new();
         for (node, levels) in devices {
             for (level, device) in levels.iter().enumerate() {
                 self.check_of_a_command(&format!("fencing/{node}/{level}"), device);

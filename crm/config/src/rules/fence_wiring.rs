@@ -3,9 +3,9 @@
 
 use super::Rulebook;
 use crate::{DeviceKind, FenceTraits};
+use crm_collections::{SortedMap, SortedSet};
 use crm_core::model::{FenceDevice, Fencing};
 use crm_core::types::id::NodeId;
-use std::collections::{BTreeMap, BTreeSet};
 
 /// The names, new and old, under which the agents take the device's address.
 const ADDRESS: [&str; 2] = ["ip", "ipaddr"];
@@ -44,7 +44,7 @@ struct Switch {
     address: Option<String>,
     plug: Option<String>,
     /// The other parameters that may select a machine.
-    selectors: BTreeMap<String, String>,
+    selectors: SortedMap<String, String>,
 }
 
 /// One for each plug, since the agents take a list. None where the agent finds the machine by the node's name.
@@ -53,7 +53,7 @@ fn switches(device: &FenceDevice) -> Vec<Switch> {
         return Vec::new();
     }
     let params = device.params.iter().map(|(name, value)| (name.replace('-', "_"), value.trim()));
-    let params: BTreeMap<String, &str> = params.collect();
+    let params: SortedMap<String, &str> = params.collect();
     let given = |names: [&str; 2]| names.iter().find_map(|name| params.get(*name).copied());
     let selects = |(name, value): &(&String, &&str)| {
         let name = name.as_str();
@@ -63,7 +63,7 @@ fn switches(device: &FenceDevice) -> Vec<Switch> {
             || is_usual_port
             || ADDRESS.iter().chain(&PLUG).chain(&ACCESS).any(|it| *it == name))
     };
-    let selectors: BTreeMap<String, String> = params
+    let selectors: SortedMap<String, String> = params
         .iter()
         .filter(selects)
         .map(|(name, value)| (name.clone(), (*value).to_owned()))
@@ -85,7 +85,7 @@ fn switches(device: &FenceDevice) -> Vec<Switch> {
 impl Rulebook<'_> {
     pub(super) fn fence_wiring(&mut self) {
         let Fencing::Devices { devices, .. } = &self.cluster.fencing else { return };
-        let mut owners: BTreeMap<(Option<&str>, Switch), (&NodeId, String)> = BTreeMap::new();
+        let mut owners: SortedMap<(Option<&str>, Switch), (&NodeId, String)> = SortedMap::new();
         for (node, devices) in devices {
             for (index, device) in devices.iter().enumerate() {
                 let path = format!("fencing/{node}/{index}");
@@ -131,7 +131,7 @@ impl Rulebook<'_> {
     /// Levels of outlets that do not switch the same outlets. The same outlet may be reached in two ways.
     fn alternative_outlets(&mut self, node: &NodeId, devices: &[FenceDevice]) {
         let is_outlet = |device: &FenceDevice| FenceTraits::of(device).kind == DeviceKind::Pdu;
-        let outlets = |level: &[FenceDevice]| -> BTreeSet<_> {
+        let outlets = |level: &[FenceDevice]| -> SortedSet<_> {
             let plugs = |device: &FenceDevice| {
                 let address = ADDRESS.iter().find_map(|name| device.params.get(*name)).cloned();
                 let mut plugs: Vec<_> = switches(device).into_iter().map(|it| it.plug).collect();

@@ -1,8 +1,8 @@
 //! Nodes, links and the witness.
 
 use super::Rulebook;
+use crm_collections::SortedMap;
 use crm_core::model::{Fencing, WITNESS};
-use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 /// Most nodes of a cluster.
@@ -168,7 +168,7 @@ impl Rulebook<'_> {
     }
 
     fn addresses(&mut self) {
-        let mut seen: BTreeMap<&str, String> = BTreeMap::new();
+        let mut seen: SortedMap<&str, String> = SortedMap::new();
         let links = self.cluster.nodes.iter().flat_map(|node| {
             let links = node.links.iter().enumerate();
             links.map(move |(index, link)| {

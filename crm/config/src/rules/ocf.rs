@@ -3,9 +3,9 @@
 use super::Rulebook;
 use crate::ocf_agents::{INSTANCE, STANDALONE, Support, as_service, replacement, unpromoted};
 use crate::yaml_tree::shorten;
+use crm_collections::SortedSet;
 use crm_core::model::{AgentClass, Resource, Service};
 use crm_metadata::parse_boolean;
-use std::collections::BTreeSet;
 
 impl Rulebook<'_> {
     pub(super) fn ocf_agents(&mut self) {
@@ -30,7 +30,7 @@ impl Rulebook<'_> {
             all.push((&service.agent, &service.params, format!("services/{}", service.id)));
         }
 
-        let mut instances = BTreeSet::new();
+        let mut instances = SortedSet::new();
         for (agent, params, path) in all {
             if let Some(name) = params.get(INSTANCE).filter(|it| !instances.insert((agent, *it))) {
                 let message = format!("`{agent}` has the instance name `{}` twice", shorten(name));

@@ -2,9 +2,9 @@
 
 use super::Rulebook;
 use crate::yaml_tree::shorten;
+use crm_collections::{SortedMap, SortedSet};
 use crm_core::model::Group;
 use crm_core::types::id::GroupId;
-use std::collections::{BTreeMap, BTreeSet};
 
 impl Rulebook<'_> {
     pub(super) fn order(&mut self) {
@@ -15,9 +15,9 @@ impl Rulebook<'_> {
     }
 
     fn cycle(&mut self, keys: &[&str], next: impl Fn(&Group) -> Vec<GroupId>, harm: &str) {
-        let edges: BTreeMap<&GroupId, Vec<GroupId>> =
+        let edges: SortedMap<&GroupId, Vec<GroupId>> =
             self.cluster.groups.iter().map(|group| (&group.id, next(group))).collect();
-        let mut settled: BTreeSet<&GroupId> = BTreeSet::new();
+        let mut settled: SortedSet<&GroupId> = SortedSet::new();
         for group in &self.cluster.groups {
             let Some(round) = find_cycle(&group.id, &edges, &mut settled) else { continue };
             let names: Vec<&str> = round.iter().map(|id| id.as_str()).collect();
@@ -39,7 +39,7 @@ impl Rulebook<'_> {
 
     /// Groups connected by `runs_with`, in either direction and transitively, must not avoid one another.
     fn together_and_apart(&mut self) {
-        let mut team: BTreeMap<&GroupId, &GroupId> =
+        let mut team: SortedMap<&GroupId, &GroupId> =
             self.cluster.groups.iter().map(|group| (&group.id, &group.id)).collect();
         for group in &self.cluster.groups {
             for other in &group.runs_with {
@@ -72,8 +72,8 @@ impl Rulebook<'_> {
 /// the depth.
 fn find_cycle<'a>(
     start: &'a GroupId,
-    edges: &'a BTreeMap<&'a GroupId, Vec<GroupId>>,
-    settled: &mut BTreeSet<&'a GroupId>,
+    edges: &'a SortedMap<&'a GroupId, Vec<GroupId>>,
+    settled: &mut SortedSet<&'a GroupId>,
 ) -> Option<Vec<&'a GroupId>> {
     let mut path: Vec<(&GroupId, usize)> = vec![(start, 0)];
     let mut found = None;

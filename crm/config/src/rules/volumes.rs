@@ -2,22 +2,22 @@
 
 use super::Rulebook;
 use crate::yaml_tree::shorten;
+use crm_collections::{SortedMap, SortedSet};
 use crm_core::model::{Cluster, Group, Resource};
 use crm_core::types::id::GroupId;
 use crm_metadata::ClaimKind;
-use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 impl Rulebook<'_> {
     pub(super) fn volumes(&mut self) {
         let cluster = self.cluster;
-        let mut owners: BTreeMap<PathBuf, &GroupId> = BTreeMap::new();
+        let mut owners: SortedMap<PathBuf, &GroupId> = SortedMap::new();
         for group in &cluster.groups {
             owners.extend(mount_points(group).map(|path| (path, &group.id)));
         }
 
         for group in &cluster.groups {
-            let mut warned = BTreeSet::new();
+            let mut warned = SortedSet::new();
             for (index, resource) in group.resources.iter().enumerate() {
                 for path in paths(resource) {
                     let volume = path.ancestors().find_map(|it| owners.get_key_value(it));
@@ -55,7 +55,7 @@ fn paths(resource: &Resource) -> impl Iterator<Item = &Path> {
 }
 
 fn is_or_requires(cluster: &Cluster, group: &Group, base: &GroupId) -> bool {
-    let (mut found, mut open) = (BTreeSet::new(), vec![&group.id]);
+    let (mut found, mut open) = (SortedSet::new(), vec![&group.id]);
     while let Some(id) = open.pop() {
         if found.insert(id) {
             open.extend(cluster.group(id).into_iter().flat_map(|it| &it.requires));

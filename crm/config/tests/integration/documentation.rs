@@ -1,9 +1,9 @@
 //! The example and the reference match the code.
 
+use crm_collections::SortedSet;
 use crm_config::{AgentCatalog, KEYS, Lookup, NoCatalog, Severity, check};
 use crm_core::model::{AgentClass, AgentRef, Fencing};
 use crm_core::types::time::Span;
-use std::collections::BTreeSet;
 use std::fs;
 
 fn root_file(name: &str) -> String {
@@ -171,8 +171,8 @@ impl AgentCatalog for BuiltIn {
 fn every_layout_has_no_diagnostics_and_is_named_in_its_chapter() {
     let directory = format!("{}/../../docs/layouts", env!("CARGO_MANIFEST_DIR"));
     let index = root_file("docs/layouts/README.md");
-    let mut named = BTreeSet::new();
-    let mut files = BTreeSet::new();
+    let mut named = SortedSet::new();
+    let mut files = SortedSet::new();
     for entry in fs::read_dir(&directory).unwrap() {
         let name = entry.unwrap().file_name().into_string().unwrap();
         if name.ends_with(".res") {

@@ -11,7 +11,7 @@ use crate::model::{Cluster, Group, Newer, ResourceIndex, WITNESS};
 use crate::placement::removed_resources;
 use crate::planning::config_change::check_change;
 use crate::types::id::{Digest, GroupId, NodeId, ResourceId};
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 
 /// The most resources of earlier definitions that the record keeps for one group.
 const LEFT_MAX: usize = 64;
@@ -221,7 +221,7 @@ fn refuse_to_cut_off(cut_off: &CutOff) -> Outcome {
 /// Finds a group with too many removed resources that have not stopped yet, to keep the record
 /// bounded (I10). The configuration's own limits bound what a single change can remove.
 fn overfull(
-    had: BTreeMap<GroupId, Group>,
+    had: SortedMap<GroupId, Group>,
     after: &Cluster,
     record: &Record,
 ) -> Option<(GroupId, usize)> {
@@ -254,7 +254,7 @@ fn moved_resources(
 /// Finds a resource that was removed from a granted group, may still run, and now appears in
 /// another granted group. A group without a grant is safe: it waits for the resource to stop.
 fn inherited_resource(
-    had: &BTreeMap<GroupId, Group>,
+    had: &SortedMap<GroupId, Group>,
     after: &Cluster,
     later: &ResourceIndex,
 ) -> Option<(ResourceId, GroupId, GroupId)> {

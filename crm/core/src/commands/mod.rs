@@ -21,7 +21,8 @@ use crate::outbox::Outbox;
 use crate::types::id::{Epoch, GroupId, Incarnation, NodeId, RequestId};
 use crate::types::time::{Span, Time};
 use apply::{is_surely_too_new, is_unknown_to};
-use std::collections::{BTreeMap, VecDeque};
+use crm_collections::SortedMap;
+use std::collections::VecDeque;
 use std::hash::Hash;
 
 /// How long a command waits for a coordinator.
@@ -40,8 +41,8 @@ const QUEUE_MAX: usize = 256;
 
 #[derive(Clone, Debug, Hash, Default)]
 pub(crate) struct Commands {
-    waiting: BTreeMap<RequestId, Waiting>,
-    statuses: BTreeMap<RequestId, Time>,
+    waiting: SortedMap<RequestId, Waiting>,
+    statuses: SortedMap<RequestId, Time>,
     answered: VecDeque<(NodeId, Incarnation, u64, Option<Outcome>)>,
     /// On the coordinator: the commands that wait for the next record.
     queue: VecDeque<(Origin, Command)>,

@@ -16,7 +16,7 @@ use crate::rules::{Rule, invariant};
 use crate::types::hashing::hash_by;
 use crate::types::id::{Epoch, NodeId, Stamp, StoreId};
 use crate::types::time::{Span, Time};
-use std::collections::{BTreeMap, BTreeSet};
+use crm_collections::{SortedMap, SortedSet};
 use std::hash::Hash;
 
 /// State of a node that coordinates an epoch.
@@ -30,23 +30,23 @@ pub(crate) struct Coordinator {
     pub(crate) committed: Option<Stamp>,
     /// The nodes whose current daemon instance has an armed watchdog in the newest committed
     /// record (H16).
-    pub(crate) armed: BTreeMap<NodeId, Armed>,
+    pub(crate) armed: SortedMap<NodeId, Armed>,
     /// Newest send time that each voter has acknowledged (R13).
-    pub(crate) acknowledged: BTreeMap<NodeId, Time>,
+    pub(crate) acknowledged: SortedMap<NodeId, Time>,
 }
 
 /// A record on its way to a quorum.
 #[derive(Clone, Debug, Hash)]
 pub(crate) struct Proposal {
     pub(crate) stamp: Stamp,
-    accepted: BTreeSet<NodeId>,
+    accepted: SortedSet<NodeId>,
     /// The commands that this record carries out, each with its reply.
     replies: Vec<(Origin, String)>,
     /// It differs from the record before in nothing that fencing depends on.
     fences_alike: bool,
 }
 
-hash_by!(Coordinator: epoch proposal committed armed acknowledged);
+hash_by!(Coordinator: epoch proposal committed armed acknowledged; without elected);
 
 impl Consensus {
     /// R7: proposes the newest record found, restamped with this node's epoch. After a tie it omits
@@ -57,8 +57,8 @@ impl Consensus {
         members: &Membership,
         epoch: Epoch,
         best: Record,
-        present: &BTreeSet<NodeId>,
-        excluded: &BTreeSet<NodeId>,
+        present: &SortedSet<NodeId>,
+        excluded: &SortedSet<NodeId>,
         asked: Time,
         out: &mut Outbox<Effect>,
     ) {
@@ -66,7 +66,7 @@ impl Consensus {
         self.begin_term(env, members, epoch, record, present, excluded, asked, out);
     }
 
-    pub(super) fn first_record(best: Record, epoch: Epoch, excluded: &BTreeSet<NodeId>) -> Record {
+    pub(super) fn first_record(best: Record, epoch: Epoch, excluded: &SortedSet<NodeId>) -> Record {
         let mut record = if Rule::Restamp.holds() { best.restamped(epoch) } else { best };
         bound_history(&mut record);
         for node in excluded {
@@ -87,8 +87,8 @@ impl Consensus {
         members: &Membership,
         epoch: Epoch,
         record: Record,
-        present: &BTreeSet<NodeId>,
-        excluded: &BTreeSet<NodeId>,
+        present: &SortedSet<NodeId>,
+        excluded: &SortedSet<NodeId>,
         asked: Time,
         out: &mut Outbox<Effect>,
     ) {
@@ -139,7 +139,7 @@ impl Consensus {
         }
         if let Some(coordinator) = self.coordinating_mut() {
             coordinator.proposal =
-                Some(Proposal { stamp, accepted: BTreeSet::new(), replies, fences_alike });
+                Some(Proposal { stamp, accepted: SortedSet::new(), replies, fences_alike });
         }
         out.push(Effect::ReviewGroups);
         self.persist(env, members, After::Proposed { stamp }, out);

@@ -12,7 +12,7 @@ use crate::model::{Fencing, slack};
 use crate::rules::Rule;
 use crate::types::id::NodeId;
 use crate::types::time::{Span, Time};
-use std::collections::BTreeSet;
+use crm_collections::SortedSet;
 
 /// Bounds the search for a moment that suits both turn lengths of the record. A few turns are
 /// enough.
@@ -78,7 +78,7 @@ fn by_both(one: FenceSlots, other: FenceSlots, second: bool, at: Span) -> Result
 
 impl View<'_> {
     /// Whether it is the turn of this node's side to have `missing` fenced.
-    pub(crate) fn turn(self, missing: &BTreeSet<NodeId>) -> Turn {
+    pub(crate) fn turn(self, missing: &SortedSet<NodeId>) -> Turn {
         let devices = self.env.config.as_ref().map(|cluster| &cluster.fencing);
         let Some(Fencing::Devices { delay, fixed, longest_turn, .. }) = devices else {
             return Turn::Mine { until: None };
@@ -111,7 +111,7 @@ impl View<'_> {
     /// The moment from which both sides count: the dead time after the last heartbeat that the
     /// others are known to have received. That is a little before they count as lost. So with a
     /// very short configured delay (not `together`), the count starts when they are lost.
-    fn tie_began(self, missing: &BTreeSet<NodeId>, together: bool) -> Time {
+    fn tie_began(self, missing: &SortedSet<NodeId>, together: bool) -> Time {
         let peers = missing.iter().filter_map(|node| self.peers().get(node));
         let last = peers.filter_map(|peer| peer.acknowledged.filter(|_| together).or(peer.heard));
         let last = last.min();

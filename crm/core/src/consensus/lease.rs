@@ -12,7 +12,7 @@ use crate::outbox::Outbox;
 use crate::rules::Rule;
 use crate::types::id::{Epoch, Incarnation, NodeId};
 use crate::types::time::{Span, Time};
-use std::collections::BTreeSet;
+use crm_collections::SortedSet;
 
 impl Consensus {
     /// The lease length L in force. A longer one counts once its record is applied, a shorter one
@@ -186,7 +186,7 @@ impl View<'_> {
         times.push(self.env.now);
         times.sort_unstable();
         times.into_iter().rev().find(|time| {
-            let mut present: BTreeSet<NodeId> = coordinator
+            let mut present: SortedSet<NodeId> = coordinator
                 .acknowledged
                 .iter()
                 .filter(|(name, acknowledged)| **acknowledged >= *time && self.votes(record, name))

@@ -41,9 +41,9 @@ use crate::types::id::{Epoch, NodeId, Stamp};
 use crate::types::time::{Span, Time, whole};
 use authority::Authority;
 use coordinator::Coordinator;
+use crm_collections::{SortedMap, SortedSet};
 use election::{Confirmation, Role};
 use election_state::ElectionState;
-use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 use stored_state::{After, Store};
@@ -56,7 +56,7 @@ pub(crate) struct Consensus {
     /// The silent nodes that the operator confirmed dead, on a side without a coordinator (R20).
     /// Each confirmation holds for one candidacy, and not beyond this time. Several count
     /// together.
-    confirmations: BTreeMap<NodeId, Confirmation>,
+    confirmations: SortedMap<NodeId, Confirmation>,
     /// The state of the generator that spreads the election timers.
     random: u64,
 }
@@ -98,7 +98,7 @@ pub(crate) enum Effect {
     Reunited,
     /// An operator's confirmation now counts as a proof.
     ConfirmedDead(NodeId),
-    FenceInTie(BTreeSet<NodeId>),
+    FenceInTie(SortedSet<NodeId>),
     FenceSuccessor(NodeId),
     CancelFencing,
     /// Count the votes again, with the proofs of the effects before this one.
@@ -117,7 +117,7 @@ impl Consensus {
             store: Store::new(stored),
             election: ElectionState::new(highest_epoch),
             authority: Authority::default(),
-            confirmations: BTreeMap::new(),
+            confirmations: SortedMap::new(),
             random: seed | 1,
         }
     }

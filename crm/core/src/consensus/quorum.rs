@@ -3,7 +3,7 @@
 use crate::data::record::{Record, Voters};
 use crate::rules::Rule;
 use crate::types::id::NodeId;
-use std::collections::BTreeSet;
+use crm_collections::SortedSet;
 
 /// Whether a set of voters is a quorum, a tie or a minority.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -11,7 +11,7 @@ pub(crate) enum Weight {
     Decisive,
     /// Exactly half of a voter set is present. A device or the operator would have to prove these
     /// voters dead.
-    Tie(BTreeSet<NodeId>),
+    Tie(SortedSet<NodeId>),
     Minority,
 }
 
@@ -20,11 +20,11 @@ pub(crate) enum Weight {
 /// `authority` is true if this node may decide a tie (H6).
 pub(crate) fn weigh(
     record: &Record,
-    present: &BTreeSet<NodeId>,
-    proved: &BTreeSet<NodeId>,
+    present: &SortedSet<NodeId>,
+    proved: &SortedSet<NodeId>,
     authority: bool,
 ) -> Weight {
-    let mut missing = BTreeSet::new();
+    let mut missing = SortedSet::new();
     let old = if Rule::JointVoters.holds() { &record.old_voters } else { &record.voters };
     for electorate in [&record.voters, old] {
         let have = electorate.keys().filter(|voter| present.contains(*voter)).count();
@@ -45,7 +45,7 @@ pub(crate) fn weigh(
 
 fn absent<'a>(
     electorate: &'a Voters,
-    present: &'a BTreeSet<NodeId>,
+    present: &'a SortedSet<NodeId>,
 ) -> impl Iterator<Item = NodeId> + 'a {
     electorate.keys().filter(|voter| !present.contains(*voter)).cloned()
 }
@@ -55,7 +55,7 @@ mod tests {
     use super::*;
     use crate::types::id::StoreId;
 
-    fn set(names: &str) -> BTreeSet<NodeId> {
+    fn set(names: &str) -> SortedSet<NodeId> {
         names.split_whitespace().map(NodeId::new).collect()
     }
 

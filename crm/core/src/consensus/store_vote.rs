@@ -12,7 +12,7 @@ use crate::outbox::Outbox;
 use crate::rules::Rule;
 use crate::types::id::{Epoch, NodeId, Stamp, StoreId};
 use crate::types::time::{Span, Time};
-use std::collections::BTreeSet;
+use crm_collections::SortedSet;
 use std::hash::Hash;
 
 /// What a node wants from the witness.
@@ -136,7 +136,7 @@ impl View<'_> {
             let peer = self.peers().get(name).filter(|peer| peer.alive && !peer.late);
             name.as_str() != WITNESS && peer.is_some() && self.votes(record, name)
         };
-        let present: BTreeSet<NodeId> =
+        let present: SortedSet<NodeId> =
             self.peers().keys().filter(|name| votes(name)).chain([&self.env.id]).cloned().collect();
         weigh(record, &present, &self.proved(), self.tie_authority()) == Weight::Decisive
     }

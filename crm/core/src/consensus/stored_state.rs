@@ -19,7 +19,7 @@ pub(super) struct Store {
     pub(super) gave_way: Option<Time>,
 }
 
-hash_by!(Store: newest durable writing);
+hash_by!(Store: newest durable writing; without next_write slow gave_way);
 
 impl Store {
     pub(super) fn new(found: Stored) -> Store {
@@ -89,7 +89,7 @@ pub(crate) struct Durable {
     pub(crate) writes: u64,
 }
 
-hash_by!(Durable: epoch stamp config);
+hash_by!(Durable: epoch stamp config; without writes);
 
 /// A write under way.
 #[derive(Clone, Debug)]
@@ -101,7 +101,7 @@ struct Pending {
 }
 
 // The start time matters only for a hung disk, which the exhaustive search does not model.
-hash_by!(Pending: write durable after);
+hash_by!(Pending: write durable after; without given);
 
 /// The action that follows a write.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]

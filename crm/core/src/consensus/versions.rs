@@ -10,11 +10,11 @@ use super::View;
 use crate::data::packet::MINOR_HIGHEST;
 use crate::model::WITNESS;
 use crate::types::id::NodeId;
-use std::collections::{BTreeMap, BTreeSet};
+use crm_collections::{SortedMap, SortedSet};
 
 impl View<'_> {
     /// The versions that the nodes of this cluster have shown, this one included.
-    pub(crate) fn versions_of_members(self) -> BTreeMap<NodeId, u8> {
+    pub(crate) fn versions_of_members(self) -> SortedMap<NodeId, u8> {
         let members = self.concerned().into_iter();
         let known = members.filter_map(|node| {
             let shown = self.members.versions().get(&node).copied();
@@ -45,8 +45,8 @@ impl View<'_> {
 
     /// The nodes that must understand the record: the configured ones, and those that still vote or
     /// own a group.
-    fn concerned(self) -> BTreeSet<NodeId> {
-        let mut nodes = BTreeSet::new();
+    fn concerned(self) -> SortedSet<NodeId> {
+        let mut nodes = SortedSet::new();
         if let Some(cluster) = &self.env.config {
             nodes.extend(cluster.nodes.iter().map(|node| node.id.clone()));
             nodes.extend(cluster.witness.is_some().then(|| NodeId::new(WITNESS)));

@@ -14,7 +14,7 @@ use crate::membership::peer::Peers;
 use crate::model::{Cluster, WITNESS};
 use crate::types::id::{GroupId, NodeId, Stamp};
 use crate::types::time::Time;
-use std::collections::BTreeSet;
+use crm_collections::SortedSet;
 
 /// Membership and consensus together. The components above them take it as an argument.
 #[derive(Clone)]
@@ -132,7 +132,7 @@ impl<'a> View<'a> {
     pub(crate) fn reaches_a_quorum(self, record: &Record) -> bool {
         let heard =
             self.peers().iter().filter(|(_, peer)| peer.alive).map(|(name, _)| name.clone());
-        let present: BTreeSet<NodeId> =
+        let present: SortedSet<NodeId> =
             heard.chain([self.env.id.clone()]).chain(self.confirming_store()).collect();
         weigh(record, &present, &self.proved(), self.tie_authority()) == Weight::Decisive
     }
@@ -154,8 +154,8 @@ impl<'a> View<'a> {
     }
 
     /// The silent voters.
-    pub(crate) fn silent_voters(self) -> BTreeSet<NodeId> {
-        let Some(record) = self.record() else { return BTreeSet::new() };
+    pub(crate) fn silent_voters(self) -> SortedSet<NodeId> {
+        let Some(record) = self.record() else { return SortedSet::new() };
         let voters = record.voters.keys().chain(record.old_voters.keys());
         let silent = |node: &&NodeId| self.peers().get(*node).is_some_and(|peer| !peer.alive);
         voters.filter(silent).cloned().collect()

@@ -2,8 +2,8 @@
 
 use crate::model::Group;
 use crate::types::id::{GroupId, NodeId};
+use crm_collections::{SortedMap, SortedSet};
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// The protocol version that knows these types, previews, and maintenance of single groups.
@@ -18,7 +18,7 @@ pub const OUTDATED_ATTRIBUTE: &str = "outdated";
 #[serde(default)]
 pub struct Rollout {
     /// The definition on each of those nodes, with the name that the service had.
-    pub earlier: BTreeMap<NodeId, Arc<Group>>,
+    pub earlier: SortedMap<NodeId, Arc<Group>>,
     /// The health check has changed too, so it says nothing about those nodes.
     pub check_changed: bool,
     /// The managed service whose ledger this one gets once all its servers have stopped.
@@ -30,7 +30,7 @@ pub struct Rollout {
 #[serde(default)]
 pub struct Handover {
     /// These groups may still run such a resource, although they no longer have it.
-    pub from: BTreeSet<GroupId>,
+    pub from: SortedSet<GroupId>,
     /// These have gained one, and start nothing until then.
-    pub to: BTreeSet<GroupId>,
+    pub to: SortedSet<GroupId>,
 }

@@ -1,8 +1,8 @@
 //! What a node reports about a group's replicated data, such as a DRBD volume.
 
 use crate::types::id::{Epoch, NodeId, ResourceId};
+use crm_collections::SortedMap;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
 
 /// The first protocol version with these reports.
 pub const DATA_REPORT_MINOR: u8 = 5;
@@ -13,15 +13,15 @@ pub const DATA_REPORT_MINOR: u8 = 5;
 pub struct DataReport {
     /// The copies on the other nodes, compared with this node's data. Empty if no agent reports
     /// them.
-    pub peers: BTreeMap<NodeId, PeerCopy>,
+    pub peers: SortedMap<NodeId, PeerCopy>,
     /// This node's own copy lacks data, for example because its disk has failed.
     pub incomplete: bool,
     /// The checks began after this request had arrived.
     pub answers: Option<CheckRequest>,
     pub findings: Vec<DataFinding>,
-    pub resyncs: BTreeMap<ResourceId, Resync>,
+    pub resyncs: SortedMap<ResourceId, Resync>,
     /// The settings that must be equal on all nodes. They are left out of the status.
-    pub settings: BTreeMap<ResourceId, BTreeMap<String, String>>,
+    pub settings: SortedMap<ResourceId, SortedMap<String, String>>,
     /// After a rollback: the commands that discard what is left of this node's copy (R39).
     pub discard_commands: Vec<String>,
     /// After a rollback: every resource's copy is discarded, so its next resync is a full one.

@@ -4,8 +4,8 @@ use crate::data::rollback::DataHistory;
 use crate::model::{Resource, ServerSettings};
 use crate::types::id::{GroupId, NodeId, OpId, ResourceId, Stamp};
 use crate::types::time::Span;
+use crm_collections::{SortedMap, SortedSet};
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// The attribute by which `status` declares that its watches report every failure that it could
@@ -48,7 +48,7 @@ impl Action {
 /// Facts about a group's data that this node's own copy cannot show. Empty unless the applied
 /// record and a proof support them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub struct DataWord {
+pub struct DataFacts {
     /// Every other node that may run the group is recorded to have a stale copy, and this one is
     /// not (I8): no newer data is anywhere.
     pub freshest: bool,
@@ -56,7 +56,7 @@ pub struct DataWord {
     pub history: DataHistory,
     /// Nodes that a device or the operator proved dead before this node was given the group, and
     /// that have been silent since.
-    pub peers_dead: BTreeSet<NodeId>,
+    pub peers_dead: SortedSet<NodeId>,
     /// Set in every call for a managed service.
     pub roles: Option<RoleOrder>,
 }
@@ -65,7 +65,7 @@ pub struct DataWord {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct RoleOrder {
     /// The nodes of the service, each with the address of its first link.
-    pub peers: BTreeMap<NodeId, String>,
+    pub peers: SortedMap<NodeId, String>,
     /// The addresses at which clients expect the primary itself.
     pub addresses: Vec<String>,
     /// `None` until an operator has named the first one.
@@ -75,7 +75,7 @@ pub struct RoleOrder {
     /// The text that the primary's agent has published for its standbys.
     pub published: Option<String>,
     /// The standbys for which commits wait.
-    pub sync: BTreeSet<NodeId>,
+    pub sync: SortedSet<NodeId>,
     /// One of them is enough.
     pub sync_any: bool,
     /// Commits wait for a standby even right after a promotion.
@@ -87,15 +87,15 @@ pub struct RoleOrder {
     /// The request of an operator that this node take a new copy.
     pub renew: Option<Stamp>,
     /// The name under which each node's standby connects to the primary.
-    pub names: BTreeMap<NodeId, String>,
+    pub names: SortedMap<NodeId, String>,
     pub settings: Arc<ServerSettings>,
 }
 
 impl RoleOrder {
     /// As the agent finds it in its environment.
     #[must_use]
-    pub fn variables(&self) -> BTreeMap<String, String> {
-        let list = |values: &BTreeMap<NodeId, String>| {
+    pub fn variables(&self) -> SortedMap<String, String> {
+        let list = |values: &SortedMap<NodeId, String>| {
             values.iter().map(|(node, it)| format!("{node}={it}")).collect::<Vec<_>>().join(" ")
         };
         let sync: Vec<&str> = self.sync.iter().map(NodeId::as_str).collect();
@@ -130,7 +130,7 @@ pub struct Operation {
     /// The shell kills the whole tree after this long and reports [`OpOutcome::TimedOut`].
     pub timeout: Span,
     pub spec: Arc<Resource>,
-    pub word: DataWord,
+    pub word: DataFacts,
     /// A status, or a stop, of a resource that has not been seen to run here since this daemon
     /// began, or since it was stopped.
     pub probe: bool,
@@ -144,14 +144,14 @@ pub struct OpResult {
     /// The agent's own message, for the operator.
     pub reason: Option<String>,
     /// `attribute NAME VALUE` lines.
-    pub attributes: BTreeMap<String, String>,
+    pub attributes: SortedMap<String, String>,
 }
 
 impl OpResult {
     /// A result without a message.
     #[must_use]
     pub fn of(outcome: OpOutcome) -> OpResult {
-        OpResult { outcome, reason: None, attributes: BTreeMap::new() }
+        OpResult { outcome, reason: None, attributes: SortedMap::new() }
     }
 }
 

@@ -15,8 +15,8 @@ use crate::types::id::{
     Digest, Epoch, GroupId, Incarnation, LockId, NodeId, ResourceId, ServiceId, Stamp, StoreId,
 };
 use crate::types::time::{Span, Time};
+use crm_collections::SortedMap;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
 
 /// Lowest and highest minor version this build speaks (see [`crate::data::encoding`]).
 pub const MINOR_LOWEST: u8 = 2;
@@ -172,7 +172,7 @@ pub enum KeyStep {
 pub struct KeysHeld {
     /// Those that it can open packets with, by number.
     #[serde(default)]
-    pub accepts: BTreeMap<u8, u32>,
+    pub accepts: SortedMap<u8, u32>,
     /// The number of the one that its file names for sending.
     #[serde(default)]
     pub sends_with: u8,
@@ -224,7 +224,7 @@ pub struct Heartbeat {
     pub receiving_you: Vec<NodeId>,
     /// The furthest log positions of each managed service that the sender knows (R29, R30).
     #[serde(default)]
-    pub progress: BTreeMap<ServiceId, Progress>,
+    pub progress: SortedMap<ServiceId, Progress>,
     /// The sender's `cluster.yaml` differs from the configuration in force.
     #[serde(default)]
     pub config_differs: bool,
@@ -251,14 +251,14 @@ pub struct Leading {
     pub renews: Option<(Time, Span)>,
     /// The recipient's groups that another reachable node has not reported stopped (R22).
     #[serde(default)]
-    pub other_copies: BTreeMap<GroupId, OtherCopy>,
+    pub other_copies: SortedMap<GroupId, OtherCopy>,
     /// The named checks that the recipient is to probe at once, because a group waits to leave a
     /// node on which they fail. The time of that failure identifies the request.
     #[serde(default)]
-    pub reprobe: BTreeMap<String, Time>,
+    pub reprobe: SortedMap<String, Time>,
     /// The groups whose replicated resources the recipient is to check at once (R33).
     #[serde(default)]
-    pub check_data: BTreeMap<GroupId, CheckRequest>,
+    pub check_data: SortedMap<GroupId, CheckRequest>,
 }
 
 /// A node that does not own a group and may run it all the same.
@@ -279,15 +279,15 @@ pub struct Report {
     pub obeyed: Stamp,
     /// Number of this report in the sender's incarnation.
     pub number: u64,
-    pub groups: BTreeMap<GroupId, GroupReport>,
-    pub services: BTreeMap<ServiceId, RoleReport>,
+    pub groups: SortedMap<GroupId, GroupReport>,
+    pub services: SortedMap<ServiceId, RoleReport>,
     /// Set if this instance's watchdog is armed: the times by which it stops its groups when its
     /// lease ends.
     pub armed: Option<LeaseTimes>,
     /// The sender is shutting down and wants its groups moved (R14).
     pub leaving: bool,
     /// Groups whose data this node could serve, where an agent observes that.
-    pub eligible: BTreeMap<GroupId, Eligibility>,
+    pub eligible: SortedMap<GroupId, Eligibility>,
     /// Not yet counted failures, numbered in this incarnation.
     pub failures: Vec<FailureReport>,
     /// The measured time within which every device of the other nodes powers its machine off. Zero
@@ -296,16 +296,16 @@ pub struct Report {
     pub devices_act: Span,
     /// The sender's copy of each managed service.
     #[serde(default)]
-    pub copies: BTreeMap<ServiceId, CopyReport>,
+    pub copies: SortedMap<ServiceId, CopyReport>,
     /// The named checks and the everywhere services on the sender, by name.
     #[serde(default)]
-    pub needs: BTreeMap<String, crate::data::status::NeedReport>,
+    pub needs: SortedMap<String, crate::data::status::NeedReport>,
     /// `None` from a node that makes no readiness checks.
     #[serde(default)]
     pub readiness: Option<crate::data::readiness::ReadinessReport>,
     /// For each named check, the last request of [`Leading::reprobe`] whose result is in `needs`.
     #[serde(default)]
-    pub reprobed: BTreeMap<String, Time>,
+    pub reprobed: SortedMap<String, Time>,
     /// The sender applies no record of this epoch, because its history has diverged (H35).
     #[serde(default)]
     pub refuses: Option<Epoch>,
@@ -348,7 +348,7 @@ pub struct GroupReport {
     pub validation: Option<RestartValidation>,
     /// For each volume, the users who own its data, as `NAME=UID` words.
     #[serde(default)]
-    pub data_owners: BTreeMap<ResourceId, String>,
+    pub data_owners: SortedMap<ResourceId, String>,
 }
 
 /// Why the last planned restart has not begun.
@@ -398,7 +398,7 @@ impl GroupPhase {
 pub struct RoleReport {
     /// `None`: unknown, which is never a role.
     pub role: Option<String>,
-    pub attributes: BTreeMap<String, String>,
+    pub attributes: SortedMap<String, String>,
 }
 
 /// Whether a node could serve a group's data; missing or unknown is no.
@@ -437,9 +437,13 @@ impl FailureKind {
     }
 }
 
-hash_by!(Packet: to echo message);
-hash_by!(Heartbeat: sent heard epoch stamp obeyed store config coordinator leading hears taken serving miswired receiving_you progress witness_store);
-hash_by!(Report: readiness obeyed refuses groups services needs armed leaving eligible failures copies devices_act);
+hash_by!(Packet: to echo message; without number seen minor_lowest minor_highest lock refused);
+hash_by!(Heartbeat: sent heard epoch stamp obeyed store config coordinator leading hears taken
+    serving miswired receiving_you progress witness_store;
+    without beat writes report report_seen keys duplicate config_differs counters);
+hash_by!(Report: readiness obeyed refuses groups services needs armed leaving eligible failures
+    copies devices_act;
+    without number reprobed);
 
 impl OtherCopy {
     /// The node has reported that something of the group is there. Otherwise it has not finished

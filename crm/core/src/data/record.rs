@@ -11,15 +11,16 @@ use crate::rules::Rule;
 use crate::types::hashing::hash_by;
 use crate::types::id::{Digest, GroupId, Incarnation, NodeId, ServiceId, Stamp, StoreId};
 use crate::types::time::Span;
+use crm_collections::{SortedMap, SortedSet};
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 /// How many committed (stamp, digest) pairs a record remembers, to find forks (H35).
 pub const HISTORY_MAX: usize = 64;
 
 /// Voters, each bound to the store it votes with (H22).
-pub type Voters = BTreeMap<NodeId, StoreId>;
+pub type Voters = SortedMap<NodeId, StoreId>;
 
 /// The state that the cluster agrees on.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -32,19 +33,19 @@ pub struct Record {
     pub config: ConfigText,
     pub intents: Intents,
     /// Failures of a group on a node, until cleared or expired.
-    pub failures: BTreeMap<GroupId, BTreeMap<NodeId, Failures>>,
+    pub failures: SortedMap<GroupId, SortedMap<NodeId, Failures>>,
     /// The newest failure of each node that has been counted, so that none counts twice.
-    pub failures_counted: BTreeMap<NodeId, (Incarnation, u64)>,
+    pub failures_counted: SortedMap<NodeId, (Incarnation, u64)>,
     /// Nodes whose replica of a group's data lacks acknowledged writes (H24), with the reason.
-    pub bans: BTreeMap<GroupId, BTreeMap<NodeId, String>>,
-    pub grants: BTreeMap<GroupId, Grant>,
+    pub bans: SortedMap<GroupId, SortedMap<NodeId, String>>,
+    pub grants: SortedMap<GroupId, Grant>,
     /// Always empty. The encoding of the first release has this field.
-    pub roles: BTreeMap<ServiceId, BTreeMap<NodeId, RoleGrant>>,
+    pub roles: SortedMap<ServiceId, SortedMap<NodeId, RoleGrant>>,
     /// Daemon instances that reported an armed watchdog. Lease proofs apply only to these (H16).
-    pub armed: BTreeMap<NodeId, Armed>,
+    pub armed: SortedMap<NodeId, Armed>,
     /// Resources that owners may still run although the configuration dropped them or their group.
     /// They are granted to no one else, and a daemon that starts meanwhile must probe them.
-    pub retired: BTreeMap<GroupId, Arc<Group>>,
+    pub retired: SortedMap<GroupId, Arc<Group>>,
     /// The last committed records, oldest first.
     pub history: VecDeque<(Stamp, u64)>,
     /// The lowest protocol version that understands all of this record, or 0 if every version
@@ -60,13 +61,13 @@ pub struct Record {
     pub tie_wait: TieWait,
     /// The primary and the standbys of each managed service.
     #[serde(default)]
-    pub ledgers: BTreeMap<ServiceId, Ledger>,
+    pub ledgers: SortedMap<ServiceId, Ledger>,
     /// By the present name of the service.
     #[serde(default)]
-    pub rollouts: BTreeMap<GroupId, Rollout>,
+    pub rollouts: SortedMap<GroupId, Rollout>,
     /// By the name of the agent. Groups that only replace its resources wait under a key of their own.
     #[serde(default)]
-    pub handovers: BTreeMap<String, Handover>,
+    pub handovers: SortedMap<String, Handover>,
 }
 
 /// The length of the first turn in a tie (R6). Two nodes that lose contact may hold consecutive
@@ -121,28 +122,28 @@ impl ConfigText {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Intents {
     /// Groups that must not run anywhere.
-    pub stopped: BTreeSet<GroupId>,
+    pub stopped: SortedSet<GroupId>,
     /// Nodes that must run nothing.
-    pub standby: BTreeSet<NodeId>,
+    pub standby: SortedSet<NodeId>,
     pub maintenance: Option<Maintenance>,
     /// The target of a group's migration. It is removed when the group has arrived or failed.
-    pub pins: BTreeMap<GroupId, NodeId>,
+    pub pins: SortedMap<GroupId, NodeId>,
     /// Nodes that shut down and want their groups moved (R14).
-    pub leaving: BTreeSet<NodeId>,
+    pub leaving: SortedSet<NodeId>,
     /// Everything is to stop and stay down (R15).
     pub cluster_stopped: bool,
     /// Counts the restarts asked for; a node that sees it rise restarts the group in place.
-    pub restarts: BTreeMap<GroupId, u64>,
+    pub restarts: SortedMap<GroupId, u64>,
     /// Groups whose owner must reset its count of restarts in place. Each is removed once that is
     /// done.
     #[serde(default)]
-    pub forget: BTreeSet<GroupId>,
+    pub forget: SortedSet<GroupId>,
     /// The services that `crm restart` or a rollout takes through their nodes.
     #[serde(default)]
-    pub rolling: BTreeMap<GroupId, RollingRestart>,
+    pub rolling: SortedMap<GroupId, RollingRestart>,
     /// The groups and services that are in a maintenance of their own.
     #[serde(default)]
-    pub maintained: BTreeMap<GroupId, Maintenance>,
+    pub maintained: SortedMap<GroupId, Maintenance>,
 }
 
 impl Intents {
@@ -236,14 +237,14 @@ pub struct Grant {
     pub since: Stamp,
     /// Daemon instances that a device or the operator had proved dead when this was granted. While
     /// the grant exists, nothing that needs it was given to a later instance on those nodes.
-    pub deaths: BTreeMap<NodeId, Incarnation>,
+    pub deaths: SortedMap<NodeId, Incarnation>,
 }
 
 impl Grant {
     /// A grant that is held from the version `since` on, with no deaths recorded.
     #[must_use]
     pub fn held(owner: NodeId, since: Stamp) -> Grant {
-        Grant { owner, state: GrantState::Held, since, deaths: BTreeMap::new() }
+        Grant { owner, state: GrantState::Held, since, deaths: SortedMap::new() }
     }
 }
 
@@ -276,7 +277,7 @@ pub struct Stored {
     pub committed: Option<(Stamp, u64)>,
     /// Configured voters that have ever reported a record of this cluster. The stamp is set if
     /// this node is the only voter and the peer's record is newer than its own (R16).
-    pub company: BTreeMap<NodeId, Stamp>,
+    pub company: SortedMap<NodeId, Stamp>,
 }
 
 impl Stored {
@@ -290,7 +291,7 @@ impl Stored {
             vote: None,
             record: None,
             committed: None,
-            company: BTreeMap::new(),
+            company: SortedMap::new(),
         }
     }
 
@@ -385,7 +386,7 @@ impl Record {
 
     /// The nodes on which a service may still run by an earlier definition. A primary counts until it
     /// has stopped, although it has been given the new one.
-    pub(crate) fn outdated_nodes(&self, service: &GroupId) -> BTreeSet<&NodeId> {
+    pub(crate) fn outdated_nodes(&self, service: &GroupId) -> SortedSet<&NodeId> {
         let waiting = self.rollouts.get(service).into_iter().flat_map(|it| it.earlier.keys());
         waiting.chain(self.owner(service).filter(|_| self.retired.contains_key(service))).collect()
     }
@@ -425,8 +426,10 @@ impl Record {
     }
 }
 
-hash_by!(ConfigText: digest);
-hash_by!(Record: stamp voters old_voters config intents failures failures_counted bans grants roles armed retired tie_wait ledgers rollouts handovers);
+hash_by!(ConfigText: digest; without text);
+hash_by!(Record: stamp voters old_voters config intents failures failures_counted bans grants roles
+    armed retired tie_wait ledgers rollouts handovers;
+    without history needs seal);
 
 /// Fingerprints are left out of the hash: they only show whether histories have diverged.
 impl std::hash::Hash for Stored {

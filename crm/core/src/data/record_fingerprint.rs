@@ -11,7 +11,7 @@ use crate::data::record::{
 };
 use crate::data::replication::Ledger;
 use crate::types::id::Stamp;
-use std::collections::{BTreeMap, BTreeSet};
+use crm_collections::{SortedMap, SortedSet};
 
 impl Record {
     /// Covers everything that operators and placement decide. It omits the history, the counters,
@@ -104,7 +104,7 @@ impl Fnv {
         self.number(stamp.version);
     }
 
-    fn map<K: AsName, V>(&mut self, map: &BTreeMap<K, V>, mut value: impl FnMut(&mut Fnv, &V)) {
+    fn map<K: AsName, V>(&mut self, map: &SortedMap<K, V>, mut value: impl FnMut(&mut Fnv, &V)) {
         self.length(map.len());
         for (key, of) in map {
             self.text(key.name());
@@ -112,7 +112,7 @@ impl Fnv {
         }
     }
 
-    fn names<K: AsName>(&mut self, names: &BTreeSet<K>) {
+    fn names<K: AsName>(&mut self, names: &SortedSet<K>) {
         self.length(names.len());
         names.iter().for_each(|name| self.text(name.name()));
     }
@@ -270,14 +270,14 @@ mod tests {
             |r| r.intents.cluster_stopped = true,
             |r| r.intents.restarts.clear(),
             |r| r.intents.rolling = [("db".into(), Default::default())].into(),
-            |r| r.intents.forget = BTreeSet::from(["db".into()]),
+            |r| r.intents.forget = SortedSet::from(["db".into()]),
             |r| r.failures.clear(),
             |r| r.bans.clear(),
             |r| r.grants.values_mut().for_each(|grant| grant.state = GrantState::Ending),
             |r| r.grants.values_mut().for_each(|grant| grant.deaths.clear()),
             |r| r.roles.clear(),
         ];
-        let mut seen = BTreeSet::from([full().fingerprint()]);
+        let mut seen = SortedSet::from([full().fingerprint()]);
         for change in changes {
             let mut record = full();
             change(&mut record);
@@ -285,7 +285,7 @@ mod tests {
         }
         // Moving a name from one set to the other changes the fingerprint, too.
         let mut record = full();
-        let (stopped, leaving) = (BTreeSet::from(["x".into()]), BTreeSet::new());
+        let (stopped, leaving) = (SortedSet::from(["x".into()]), SortedSet::new());
         (record.intents.stopped, record.intents.leaving) = (stopped, leaving);
         assert!(seen.insert(record.fingerprint()));
     }

@@ -1,8 +1,8 @@
 //! The counters that show when a node has been reverted to a snapshot (R39).
 
 use crate::types::id::{NodeId, StoreId};
+use crm_collections::SortedMap;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
 
 /// The first protocol version with these counters.
 pub const ROLLBACK_MINOR: u8 = 6;
@@ -14,7 +14,7 @@ pub struct DiskCounters {
     pub own: u64,
     /// The highest counter that each peer has reported. A snapshot can bring an earlier state
     /// directory back, so there is one for each of the peer's last stores.
-    pub peers: BTreeMap<NodeId, BTreeMap<StoreId, u64>>,
+    pub peers: SortedMap<NodeId, SortedMap<StoreId, u64>>,
 }
 
 /// The part of a heartbeat about the counters.
@@ -24,7 +24,7 @@ pub struct CounterReport {
     /// The counter that is on the sender's disk. A power cut cannot lower it.
     pub own: u64,
     /// The highest counters that the recipient has reported to the sender.
-    pub yours: BTreeMap<StoreId, u64>,
+    pub yours: SortedMap<StoreId, u64>,
     /// The sender went back in time, and waits for its copies to be marked.
     pub went_back: bool,
 }

@@ -1,7 +1,8 @@
 //! The executor runs a service with `kind: everywhere` like a group of one resource. This file
 //! turns the state and the events of that group into those of a service.
 
-use super::group::{Goal, GroupState};
+use super::Want;
+use super::group::GroupState;
 use crate::data::checks::Health;
 use crate::data::packet::GroupPhase;
 use crate::data::status::event::{Event, EventData};
@@ -23,7 +24,7 @@ impl GroupState {
         let is_coming_up = match phase {
             GroupPhase::Unknown => true,
             GroupPhase::Stopped | GroupPhase::Starting => {
-                self.goal() != Goal::Down
+                self.goal() != Want::Stop
                     && !maintenance
                     && self.hindered().is_none()
                     && self.resources.iter().all(|resource| resource.reason.is_none())

@@ -5,7 +5,8 @@
 //! then counts no failure and does not give up the group. It leaves running resources alone. It
 //! retries a resource that cannot start, with short pauses at first.
 
-use super::group::{Goal, GroupState};
+use super::Want;
+use super::group::GroupState;
 use super::outputs::Outputs;
 use super::resource::{FailureResponse, ResourceState, cut};
 use super::status_schedule::RARELY;
@@ -111,7 +112,7 @@ impl ResourceState {
     }
 
     /// Decides after a status check whether the fault is over.
-    pub(super) fn assess_external_fault(&mut self, now: Time, result: &OpResult, goal: Goal) {
+    pub(super) fn assess_external_fault(&mut self, now: Time, result: &OpResult, goal: Want) {
         let fault = self.outside.fault.take();
         if self.phase != ResourcePhase::Stopped {
             return;
@@ -121,7 +122,7 @@ impl ResourceState {
             // events announce a change.
             if self.spec.is_like_an_address() {
                 let could = self.eligible.as_ref().and_then(|word| word.eligible) != Some(false);
-                self.look_at = now + if could { self.interval() * RARELY } else { PAUSE_MAX };
+                self.next_check = now + if could { self.interval() * RARELY } else { PAUSE_MAX };
             }
             return;
         };
@@ -134,12 +135,12 @@ impl ResourceState {
         if let Some(why) = said {
             self.reason = Some(why.clone());
             let again_at =
-                if goal == Goal::Up { self.pause_while_waiting(now) } else { self.pause(now) };
+                if goal == Want::Run { self.pause_while_waiting(now) } else { self.pause(now) };
             fault = ExternalFault { why, seen: true, again_at };
         } else if fault.seen || now >= fault.again_at {
             return;
         }
-        self.look_at = fault.again_at;
+        self.next_check = fault.again_at;
         self.outside.fault = Some(fault);
     }
 }
@@ -158,11 +159,11 @@ impl GroupState {
         let resource = &mut self.resources[i];
         let Some(why) = cause(resource, result) else { return false };
         let waits = match goal {
-            Goal::Up => is_ineligible(result),
-            Goal::Stay | Goal::Down => resource.hindered().is_some(),
+            Want::Run => is_ineligible(result),
+            Want::Hold | Want::Stop => resource.hindered().is_some(),
         };
         match (result.outcome, resource.phase) {
-            _ if goal == Goal::Down => return false,
+            _ if goal == Want::Stop => return false,
             // An address that cannot be put back yet is like one without a carrier: what follows it
             // keeps running.
             (OpOutcome::NotRunning, ResourcePhase::Running)
@@ -173,7 +174,7 @@ impl GroupState {
                     said.filter(|said| is_ineligible(result) && !said.is_empty()).unwrap_or(why);
                 self.hinder(now, i, why, true, duties);
             }
-            (OpOutcome::NotRunning, ResourcePhase::Running) if goal == Goal::Up => {
+            (OpOutcome::NotRunning, ResourcePhase::Running) if goal == Want::Run => {
                 resource.set(ResourcePhase::Failed, None);
                 resource.verdict = FailureResponse::Recover;
                 self.taken_away(now, i, why, duties);
@@ -204,7 +205,7 @@ impl GroupState {
         }
         resource.doubts = 0;
         resource.reason = Some(why.clone());
-        resource.look_at = again_at;
+        resource.next_check = again_at;
         resource.outside.fault = Some(ExternalFault { why, seen, again_at });
         self.report_cause(i, false, duties);
     }
@@ -215,7 +216,7 @@ impl GroupState {
         let resource = &mut self.resources[i];
         let again_at = resource.pause(now);
         resource.reason = Some(why.clone());
-        resource.look_at = again_at;
+        resource.next_check = again_at;
         let could = resource.eligible.as_ref().and_then(|word| word.eligible) != Some(false);
         resource.outside.in_place = could && resource.is_put_back(now);
         resource.false_alarms = 0;

@@ -1,7 +1,7 @@
 //! Handles a failure: the executor restarts in place up to a limit, then gives the group up on this
 //! node.
 
-use super::group::{Goal, GroupState};
+use super::group::GroupState;
 use super::outputs::Outputs;
 use super::resource::{FailureResponse, ResourceState, cut};
 use super::{Alternative, Want};
@@ -23,7 +23,7 @@ impl GroupState {
         let reason = describe(resource, Action::Status, result);
         resource.check.has_failed_it = false;
         resource.set(ResourcePhase::Failed, Some(reason.clone()));
-        if goal == Goal::Down {
+        if goal == Want::Stop {
             // It is to be stopped anyway.
             resource.verdict = FailureResponse::Recover;
             return;
@@ -179,7 +179,7 @@ impl ResourceState {
             ResourcePhase::Failed if self.is_tolerated() => {}
             // It was blocked or ignored so far, and the operator wants it retried.
             ResourcePhase::Failed => self.verdict = FailureResponse::Recover,
-            ResourcePhase::Unknown => self.look_at = now,
+            ResourcePhase::Unknown => self.next_check = now,
             _ => {}
         }
     }

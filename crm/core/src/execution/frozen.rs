@@ -10,7 +10,7 @@ use crate::data::status::ResourcePhase;
 use crate::data::status::event::EventData;
 use crate::types::id::GroupId;
 use crate::types::time::{Span, Time};
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 
 /// The attribute by which an agent reports it.
 const FROZEN: &str = "frozen";
@@ -45,7 +45,7 @@ impl GroupState {
         }
 
         let resource = &mut self.resources[i];
-        resource.look_at = resource.look_at.min(now + TOLERATED);
+        resource.next_check = resource.next_check.min(now + TOLERATED);
         let known_for = resource.attributes.get(FROZEN_MS).and_then(|it| it.parse::<u32>().ok());
         let since = now - Span::millis(known_for.unwrap_or(0).into());
         let frozen = self.frozen.get_or_insert(Frozen { since, reason: None });
@@ -63,7 +63,7 @@ impl GroupState {
 
 /// The clients at the address of a frozen primary get no service either.
 pub(super) fn freeze_followers(
-    groups: &mut BTreeMap<GroupId, GroupState>,
+    groups: &mut SortedMap<GroupId, GroupState>,
     now: Time,
     duties: &mut Outputs,
 ) {

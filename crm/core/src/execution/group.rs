@@ -1,17 +1,20 @@
 //! The state of one group on this node.
 
 use super::Want;
+use super::change::{GroupOrders, Present};
+use super::edit::{Clearance, Edit};
 use super::frozen::Frozen;
 use super::health_check::Alternative;
 use super::order::Order;
-use super::resource::ResourceState;
-use super::validation::{Planned, Validation};
+use super::resource::{FailureResponse, ResourceState};
+use super::restarts::Restarts;
+use super::validation::Validation;
 use crate::data::checks::CheckFault;
 use crate::data::data_report::CheckRequest;
-use crate::data::operation::DataWord;
+use crate::data::operation::DataFacts;
 use crate::data::packet::GroupPhase;
 use crate::data::status::ResourcePhase;
-use crate::model::{Follow, Group, OnDiskError, Resource, RestartPolicy};
+use crate::model::{Follow, Group, OnDiskError, RestartPolicy};
 use crate::types::backoff::Backoff;
 use crate::types::id::GroupId;
 use crate::types::time::Time;
@@ -28,9 +31,7 @@ pub(super) struct GroupState {
     pub(super) want: Want,
     pub(super) maintenance: bool,
     pub(super) order: Order,
-    /// The number of resources that ran when an edit appended others, until those run too.
-    pub(super) extended_from: Option<usize>,
-    pub(super) word: DataWord,
+    pub(super) word: DataFacts,
     /// The coordinator's last request to check the replicated resources.
     pub(super) data_request: Option<CheckRequest>,
     pub(super) frozen: Option<Frozen>,
@@ -45,16 +46,9 @@ pub(super) struct GroupState {
     pub(super) fatal_check: Option<CheckFault>,
     /// When it is retried if no coordinator moves it.
     pub(super) retry: Backoff,
-    /// A definition that needs a restart from one resource on; waits until those are down.
-    pub(super) incoming: Option<Incoming>,
-    /// The definition that an earlier daemon instance may have left running, until all is checked.
-    pub(super) earlier: Option<Arc<Group>>,
-    /// The restart counter being carried out: everything stops once before it starts again.
-    pub(super) restart_to: Option<u64>,
-    pub(super) restarts_done: u64,
+    pub(super) edit: Edit,
+    pub(super) restarts: Restarts,
     pub(super) validation: Validation,
-    /// For a service: the restart that the record has in store for it.
-    pub(super) service_restart: Option<Planned>,
     pub(super) alternative: Alternative,
     /// When resources were restarted in place, oldest first; no older than the window.
     pub(super) restarted: VecDeque<Time>,
@@ -65,31 +59,6 @@ pub(super) struct GroupState {
     /// The phase that was last reported to the operator, and since when.
     pub(super) announced: GroupPhase,
     pub(super) since: Time,
-}
-
-/// Resources that replace those from `from` on.
-#[derive(Clone, Debug, Hash)]
-pub(super) struct Incoming {
-    pub(super) from: usize,
-    pub(super) resources: Vec<Arc<Resource>>,
-    pub(super) clearance: Clearance,
-}
-
-/// Whether the `validate` commands of a new definition let it take effect.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(super) enum Clearance {
-    /// It is not known yet whether the group works.
-    Undecided,
-    Awaited,
-    Given,
-}
-
-/// Where a group is to go now.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(super) enum Goal {
-    Up,
-    Down,
-    Stay,
 }
 
 impl GroupState {
@@ -108,8 +77,7 @@ impl GroupState {
             want: Want::Hold,
             maintenance: false,
             order: Order::default(),
-            extended_from: None,
-            word: DataWord::default(),
+            word: DataFacts::default(),
             data_request: None,
             frozen: None,
             follow: group.follow.clone(),
@@ -118,11 +86,8 @@ impl GroupState {
             gave_up: None,
             fatal_check: None,
             retry: Backoff::default(),
-            incoming: None,
-            earlier: None,
-            service_restart: None,
-            restart_to: None,
-            restarts_done,
+            edit: Edit::default(),
+            restarts: Restarts::new(restarts_done),
             validation: Validation::default(),
             alternative: Alternative::Available,
             restarted: VecDeque::new(),
@@ -144,32 +109,46 @@ impl GroupState {
         if self.is_untouched(resource) { 2 } else { 1 }
     }
 
-    pub(super) fn goal(&self) -> Goal {
-        match self.want {
-            _ if self.retiring || self.order.must_stop() => Goal::Down,
-            Want::Hold => Goal::Stay,
-            Want::Stop => Goal::Down,
-            Want::Run if self.gave_up.is_some() => Goal::Down,
-            Want::Run => Goal::Up,
+    /// The wanted state, unless this node has a reason of its own to stop the group.
+    pub(super) fn goal(&self) -> Want {
+        let has_given_up = self.want == Want::Run && self.gave_up.is_some();
+        if has_given_up || self.retiring || self.order.must_stop() { Want::Stop } else { self.want }
+    }
+
+    pub(super) fn orders(&self) -> GroupOrders {
+        GroupOrders {
+            want: self.goal(),
+            in_maintenance: self.maintenance,
+            restarts: self.restarts.is_under_way(),
+            edited_from: self.edit.incoming().filter(|_| !self.holds_edit()).map(|it| it.from),
+        }
+    }
+
+    pub(super) fn present(&self) -> Present {
+        let resources = || self.resources.iter();
+        let mut failed = resources().filter(|it| it.phase == ResourcePhase::Failed);
+        Present {
+            first_down: resources().position(|it| !it.is_up()),
+            stopped_from: resources().rposition(|it| !it.is_stopped()).map_or(0, |last| last + 1),
+            is_stuck: self.is_stuck() || self.is_rechecking(),
+            is_blocked: failed.any(|it| it.verdict == FailureResponse::Block),
         }
     }
 
     /// The lowest resource that must go down once, for a restart or a new definition.
     pub(super) fn floor(&self) -> Option<usize> {
-        let restart = self.restart_to.map(|_| 0);
-        let incoming = self.incoming.as_ref().filter(|_| !self.holds_edit());
-        restart.into_iter().chain(incoming.map(|incoming| incoming.from)).min()
+        self.orders().restarts_from()
     }
 
     /// Whether a new definition is being put into effect.
     pub(super) fn takes_edit(&self) -> bool {
-        self.incoming.is_some() && !self.holds_edit()
+        self.edit.incoming().is_some() && !self.holds_edit()
     }
 
     /// Whether the group goes on by its present definition, although it has a new one.
     pub(super) fn holds_edit(&self) -> bool {
-        self.incoming.as_ref().is_some_and(|it| it.clearance != Clearance::Given)
-            && self.goal() != Goal::Down
+        self.edit.incoming().is_some_and(|it| it.clearance != Clearance::Given)
+            && self.goal() != Want::Stop
     }
 
     /// A stop failed: nothing more is tried until the operator clears it (R21).

@@ -9,7 +9,8 @@
 //! elsewhere, as in a back end. The resource is then *tolerated*: reported, and left running.
 
 use super::ExecuteOutput;
-use super::group::{Goal, GroupState};
+use super::Want;
+use super::group::GroupState;
 use super::outputs::Outputs;
 use super::resource::{FailureResponse, ResourceState, cut};
 use crate::data::checks::{CheckFailure, CheckFault, CheckOrder, CheckRun, CheckSubject, Health};
@@ -53,7 +54,9 @@ pub(super) struct HealthCheck {
     tolerated: Option<(Time, Alternative)>,
 }
 
-hash_by!(HealthCheck: health wavering first_pass_by releases_addresses grace_until has_failed_it tolerated);
+hash_by!(HealthCheck: health wavering first_pass_by releases_addresses grace_until has_failed_it
+    tolerated;
+    without running);
 
 impl HealthCheck {
     pub(super) fn note_wavering(&mut self, run: CheckRun, wavering: bool) {
@@ -154,7 +157,7 @@ impl GroupState {
         let stays = resource.phase == ResourcePhase::Running
             || (resource.phase == ResourcePhase::Failed
                 && resource.verdict != FailureResponse::Recover);
-        let goes_down = self.goal() == Goal::Down || self.floor().is_some_and(|floor| floor <= i);
+        let goes_down = self.goal() == Want::Stop || self.floor().is_some_and(|floor| floor <= i);
         stays
             && (maintenance || !goes_down)
             && self.hindered().is_none()
@@ -197,7 +200,7 @@ impl GroupState {
     }
 
     fn judge_check(&mut self, now: Time, i: usize, maintenance: bool, duties: &mut Outputs) {
-        let may_act = self.goal() == Goal::Up && !maintenance;
+        let may_act = self.goal() == Want::Run && !maintenance;
         let may_be_busy = self.resources[..=i].iter().any(ResourceState::may_be_busy);
         let may_release = self.may_release_addresses(i);
         let resource = &mut self.resources[i];

@@ -2,11 +2,14 @@
 //! level-triggered and local. It starts resources in order and stops them in reverse, without a
 //! round trip per step (I2).
 //!
-//! [`Executor`] keeps one state per group. After every input it asks `decide` for the next step of
+//! [`Executor`] keeps one state per group. After every input it asks `next_step` for the next step of
 //! each group until there is none; a step opens or cancels at most one agent operation. Nothing is
 //! taken for granted: a resource is `Unknown` until its agent has answered, and a group counts as
 //! stopped only when every resource is proved stopped and no operation could change that (H15).
 
+mod advance;
+mod change;
+mod edit;
 mod everywhere;
 mod executor;
 mod external_fault;
@@ -25,12 +28,15 @@ mod repeat_start;
 mod replicated_data;
 mod report;
 mod resource;
+mod restarts;
 mod status_schedule;
 #[cfg(test)]
 mod tests;
 mod validation;
 
+pub(crate) use change::{Change, GroupOrders, Present, next_change};
 pub use executor::Executor;
+pub(crate) use executor::{OperatorOrders, Orders};
 pub(crate) use health_check::Alternative;
 pub(crate) use order::{Dependent, Ties};
 pub(crate) use validation::Restart;

@@ -3,7 +3,8 @@
 //! The executor calls the function after every step, until no step is left. The function never
 //! plans ahead, so it never acts on outdated state.
 
-use super::group::{Goal, GroupState};
+use super::change::{Change, next_change};
+use super::group::GroupState;
 use super::repeat_start;
 use super::resource::{FailureResponse, ResourceState};
 use crate::data::status::ResourcePhase;
@@ -39,32 +40,22 @@ pub(super) fn act(group: &GroupState) -> Option<Step> {
     if floor.is_some_and(landed) {
         return Some(Step::Landed);
     }
-    if group.maintenance || group.is_stuck() || group.is_rechecking() {
-        return None;
-    }
-    match (group.goal(), floor) {
-        (Goal::Stay, _) => None,
-        (Goal::Down, _) => lower(group, 0).or_else(|| {
+
+    match next_change(&group.orders(), &group.present()) {
+        Change::Wait => None,
+        Change::Stop => lower(group, 0).or_else(|| {
             // A check that ends after another group has started the same thing would find it
             // running here.
             quiet(group, if group.retiring { 0 } else { floor? })
         }),
-        (Goal::Up, None) if is_blocked(group) => None,
         // Resources that must go down anyway are stopped, not judged. The others are judged
         // afterwards.
-        (Goal::Up, Some(floor)) => lower(group, floor).or_else(|| quiet(group, floor)),
-        (Goal::Up, None) => {
-            let step = unjudged(group).map(Step::Judge).or_else(|| raise(group));
+        Change::Restart { from } => lower(group, from).or_else(|| quiet(group, from)),
+        change @ (Change::Keep | Change::Start { .. } | Change::Repair { .. }) => {
+            let step = unjudged(group).map(Step::Judge).or_else(|| raise(group, change));
             step.or_else(|| repeat_start::next(group))
         }
     }
-}
-
-/// `on_fail: block`: everything is left as it is for the operator.
-fn is_blocked(group: &GroupState) -> bool {
-    let left =
-        |r: &ResourceState| r.phase == ResourcePhase::Failed && r.verdict == FailureResponse::Block;
-    group.resources.iter().any(left)
 }
 
 /// A failure that has not been handled yet, including an unclear result that a second check
@@ -82,7 +73,7 @@ fn unjudged(group: &GroupState) -> Option<usize> {
 
 /// Starts the lowest resource that does not run, once everything after it is down (I2). A resource
 /// that is put back in place leaves the rest running.
-fn raise(group: &GroupState) -> Option<Step> {
+fn raise(group: &GroupState, change: Change) -> Option<Step> {
     let resources = &group.resources;
     // A later resource that has not been checked may be running.
     if resources.iter().any(|resource| resource.phase == ResourcePhase::Unknown) {
@@ -92,13 +83,16 @@ fn raise(group: &GroupState) -> Option<Step> {
         let next = resources.iter().position(|r| r.is_stopped() && r.is_idle());
         return next.map(Step::Start);
     }
-    let lowest = resources.iter().position(|resource| !resource.is_up())?;
+
+    let (Change::Start { from: lowest } | Change::Repair { from: lowest }) = change else {
+        return None;
+    };
     if resources[..lowest].iter().any(|resource| resource.hindered().is_some()) {
         return None;
     }
     let in_place = resources[lowest].outside.in_place;
     match resources[lowest].phase {
-        ResourcePhase::Stopped if group.all_stopped_from(lowest + 1) => start(group, lowest),
+        _ if matches!(change, Change::Start { .. }) => start(group, lowest),
         ResourcePhase::Failed if in_place => start(group, lowest),
         ResourcePhase::Starting if in_place => None,
         ResourcePhase::Failed => lower(group, lowest),

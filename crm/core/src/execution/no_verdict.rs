@@ -1,8 +1,9 @@
 //! Results of `status` that say nothing against the resource: another program is restarting it, the
 //! machine is short of something, or an earlier resource has yet to create its interface.
 
+use super::Want;
 use super::external_fault::ELIGIBLE;
-use super::group::{Goal, GroupState};
+use super::group::GroupState;
 use super::outputs::Outputs;
 use super::resource::{FailureResponse, INVOCATION, ResourceState};
 use crate::data::operation::{Action, BUSY, MISSING_INTERFACE, OpOutcome, OpResult, SHORTAGE};
@@ -30,7 +31,7 @@ impl GroupState {
         let was_busy = resource.attributes.contains_key(BUSY);
         let since = resource.excused_since.take();
         let is_running = resource.phase == ResourcePhase::Running;
-        if goal == Goal::Down || !(is_running || resource.phase == ResourcePhase::Unknown) {
+        if goal == Want::Stop || !(is_running || resource.phase == ResourcePhase::Unknown) {
             return false;
         }
         let invocation = result.attributes.get(INVOCATION);
@@ -65,7 +66,7 @@ impl GroupState {
         }
         resource.take_attributes(result);
         resource.reason = Some(super::failure::describe(resource, Action::Status, result));
-        resource.look_at = now + ASK_AGAIN_AFTER;
+        resource.next_check = now + ASK_AGAIN_AFTER;
         true
     }
 
@@ -80,7 +81,7 @@ impl GroupState {
         };
         let resource = &self.resources[i];
         let is_untried = matches!(resource.phase, ResourcePhase::Stopped | ResourcePhase::Unknown)
-            && (resource.hindered().is_none() || self.goal() == Goal::Down);
+            && (resource.hindered().is_none() || self.goal() == Want::Stop);
         (is_untried && self.resources[..i].iter().any(may_create)).then(|| {
             let mut result = result.clone();
             result.attributes.remove(ELIGIBLE);

@@ -4,13 +4,14 @@
 //! restart first waits for the groups that require it (R38). Those on this node stop by themselves.
 //! The coordinator stops the others, because the base reports that it is stopping.
 
-use super::group::{Goal, GroupState};
+use super::Want;
+use super::group::GroupState;
 use super::next_step::Step;
 use super::resource::ResourceState;
 use crate::data::packet::GroupPhase;
 use crate::types::id::GroupId;
 use crate::types::time::{Span, Time};
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 
 /// What the record says about the groups that a granted group is ordered against.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -90,7 +91,7 @@ impl GroupState {
             true => others.delays_stop.is_some(),
             false => others.delays_start.is_some(),
         };
-        let is_whole = self.goal() != Goal::Down
+        let is_whole = self.goal() != Want::Stop
             && self.floor().is_none()
             && self.resources.iter().all(ResourceState::is_up);
 
@@ -124,12 +125,12 @@ impl GroupState {
             Step::Start(i) if !self.resources[i].outside.in_place => (i, false),
             _ => return None,
         };
-        self.extended_from.is_none_or(|count| i < count).then_some(stops)
+        self.edit.extended_from().is_none_or(|count| i < count).then_some(stops)
     }
 }
 
 /// Tells each group the state of the groups that it is tied to. Returns whether that has changed.
-pub(super) fn review_order(groups: &mut BTreeMap<GroupId, GroupState>) -> bool {
+pub(super) fn review_order(groups: &mut SortedMap<GroupId, GroupState>) -> bool {
     let phase = |id: &GroupId| groups.get(id).map_or(GroupPhase::Unknown, GroupState::phase);
     let others_of = |group: &GroupState| {
         let Ties { bases, dependents, .. } = &group.order.ties;

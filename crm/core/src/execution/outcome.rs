@@ -1,8 +1,9 @@
 //! Derives a resource's state from the result of an operation.
 
+use super::Want;
 use super::external_fault::{self, is_ineligible};
 use super::failure::{describe, lacks_something};
-use super::group::{Goal, GroupState};
+use super::group::GroupState;
 use super::outputs::Outputs;
 use super::resource::{FailureResponse, Open, ResourceState, cut};
 use crate::data::operation::{Action, BUSY, OpOutcome, OpResult, SHORTAGE};
@@ -114,7 +115,7 @@ impl GroupState {
                 && resource.timeout(Action::Start) > open.timeout =>
             {
                 resource.set(ResourcePhase::Unknown, None);
-                resource.look_at = now;
+                resource.next_check = now;
                 return;
             }
             // No agent, nothing started: there is nothing to stop, and nothing to stop it with.
@@ -125,7 +126,7 @@ impl GroupState {
                 resource.verdict = FailureResponse::Recover;
             }
         }
-        resource.look_at = now + resource.interval();
+        resource.next_check = now + resource.interval();
         if open.cancelled {
             return;
         }
@@ -156,13 +157,13 @@ impl GroupState {
             let resource = &mut self.resources[i];
             resource.set(ResourcePhase::Unknown, Some(reason));
             resource.unstoppable = true;
-            resource.look_at = now;
+            resource.next_check = now;
             return;
         }
         let resource = &mut self.resources[i];
         resource.set(ResourcePhase::StopFailed, Some(reason.clone()));
         resource.repeats_stop = result.attributes.contains_key(SHORTAGE);
-        resource.look_at = now + resource.interval();
+        resource.next_check = now + resource.interval();
         duties.failure(&self.id, &id, FailureKind::Stop, &reason);
         duties.event(EventData::StopFailed { group: self.id.clone(), resource: id, reason });
     }
@@ -176,7 +177,7 @@ impl GroupState {
         let reason = resource.reason.take().filter(|_| stays);
         resource.set(ResourcePhase::Stopped, reason);
         if resource.spec.observe_everywhere {
-            resource.look_at = now;
+            resource.next_check = now;
         } else {
             duties.unwatch(group, &resource.spec.id);
         }
@@ -195,7 +196,7 @@ impl GroupState {
         let resource = &mut self.resources[i];
         // The answer may predate a stop.
         if open.cancelled {
-            resource.look_at = now;
+            resource.next_check = now;
             return;
         }
         let before = resource.phase;
@@ -203,7 +204,7 @@ impl GroupState {
         resource.looked = Some(now);
         resource.unsure = false;
         resource.recheck = false;
-        resource.look_at = now + resource.interval();
+        resource.next_check = now + resource.interval();
         resource.take_attributes(result);
         resource.observe(result, &reason);
         resource.read_findings(result);
@@ -272,15 +273,15 @@ impl GroupState {
             (Answer::Unclear | Answer::Missing, ResourcePhase::Unknown) => {
                 resource.doubts = resource.doubts.saturating_add(1);
                 resource.reason = Some(reason);
-                if (goal == Goal::Up || untouched) && resource.doubts == 1 {
-                    resource.look_at = now;
+                if (goal == Want::Run || untouched) && resource.doubts == 1 {
+                    resource.next_check = now;
                 }
             }
             (Answer::Unclear, ResourcePhase::Running) if resource.doubts == 0 => {
                 // A single failed check moves nothing. Check once more.
                 resource.doubts = 1;
                 resource.reason = Some(reason);
-                resource.look_at = now;
+                resource.next_check = now;
             }
             (Answer::Unclear, ResourcePhase::Running) => self.fail(now, i, result, duties),
             _ => {}

@@ -19,7 +19,7 @@ pub(super) struct Outputs {
     failures_made: u64,
 }
 
-crate::types::hashing::hash_by!(Outputs: failures);
+crate::types::hashing::hash_by!(Outputs: failures; without outputs ops checks failures_made);
 
 impl Outputs {
     pub(super) fn next_op(&mut self) -> OpId {

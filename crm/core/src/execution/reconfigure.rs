@@ -4,7 +4,7 @@
 //! difference on are stopped by their old definition and started by the new one.
 
 use super::ExecuteOutput;
-use super::group::{Clearance, GroupState, Incoming};
+use super::group::GroupState;
 use super::outputs::Outputs;
 use super::resource::{FailureResponse, ResourceState};
 use crate::data::operation::Action;
@@ -34,17 +34,18 @@ impl GroupState {
             let same = group.resources.iter().find(|new| resource.spec.is_same_thing(new));
             if let Some(new) = same.filter(|new| **new != *resource.spec) {
                 resource.spec = Arc::new(new.clone());
-                resource.look_at = resource.look_at.min(now + resource.interval());
+                resource.next_check = resource.next_check.min(now + resource.interval());
             }
         }
 
         let same = group.keeps(self.resources.iter().map(|resource| resource.spec.as_ref()));
-        if self.announced == GroupPhase::Running && same == self.resources.len() {
-            self.extended_from =
-                self.extended_from.or((same < group.resources.len()).then_some(same));
+        let only_appends = same == self.resources.len() && same < group.resources.len();
+        if self.announced == GroupPhase::Running && only_appends {
+            self.edit.begin_extension(same);
         }
+
         // While hundreds of groups restart, each record brings the same definitions again.
-        let waiting = self.incoming.as_ref().filter(|incoming| incoming.from == same);
+        let waiting = self.edit.incoming().filter(|incoming| incoming.from == same);
         if waiting
             .is_some_and(|it| it.resources.iter().map(Arc::as_ref).eq(&group.resources[same..]))
         {
@@ -54,12 +55,9 @@ impl GroupState {
     }
 
     fn replace_from(&mut self, from: usize, new: &[Resource]) {
-        let had_edit = self.incoming.is_some();
-        self.incoming = (from < self.resources.len().max(new.len())).then(|| {
-            let resources = new[from..].iter().cloned().map(Arc::new).collect();
-            Incoming { from, resources, clearance: Clearance::Undecided }
-        });
-        if had_edit || self.incoming.is_some() {
+        let had_edit = self.edit.incoming().is_some();
+        self.edit.begin(from, self.resources.len(), new);
+        if had_edit || self.edit.incoming().is_some() {
             self.validation = Default::default();
         }
     }
@@ -67,7 +65,7 @@ impl GroupState {
     /// A new daemon instance checks the resources of both definitions. If the earlier one runs
     /// completely, the edit may have been waiting for a `validate` command, and must do so again.
     pub(super) fn resume_edit(&mut self) {
-        let Some(earlier) = self.earlier.take() else { return };
+        let Some(earlier) = self.edit.take_recalled() else { return };
         let is_earlier =
             |it: &ResourceState| earlier.resources.iter().any(|old| old.is_same_thing(&it.spec));
         let new = Vec::from_iter(self.definition().cloned());
@@ -83,9 +81,9 @@ impl GroupState {
 
     /// The resources of the newest definition.
     pub(super) fn definition(&self) -> impl Iterator<Item = &Resource> {
-        let kept = self.incoming.as_ref().map_or(usize::MAX, |incoming| incoming.from);
+        let kept = self.edit.incoming().map_or(usize::MAX, |incoming| incoming.from);
         let kept = self.resources.iter().take(kept).map(|resource| &resource.spec);
-        kept.chain(self.incoming.iter().flat_map(|it| &it.resources)).map(Arc::as_ref)
+        kept.chain(self.edit.incoming().into_iter().flat_map(|it| &it.resources)).map(Arc::as_ref)
     }
 
     /// Continues under the name of `new`, which has the same resources.
@@ -94,7 +92,7 @@ impl GroupState {
         for (resource, spec) in self.resources.iter_mut().zip(&new.resources) {
             // The next status check sets the watches up again.
             duties.unwatch(&old, &resource.spec.id);
-            (resource.spec, resource.look_at) = (Arc::new(spec.clone()), now);
+            (resource.spec, resource.next_check) = (Arc::new(spec.clone()), now);
         }
         for failure in duties.failures.iter_mut().filter(|failure| failure.group == old) {
             failure.group = new.id.clone();
@@ -106,10 +104,8 @@ impl GroupState {
 
     /// Installs the new definition, once everything that had to stop has stopped.
     pub(super) fn land(&mut self, now: Time, duties: &mut Outputs) {
-        if let Some(counter) = self.restart_to.take() {
-            self.restarts_done = counter;
-        }
-        let Some(incoming) = self.incoming.take() else { return };
+        self.restarts.finish();
+        let Some(incoming) = self.edit.install() else { return };
         let mut old = self.resources.split_off(incoming.from);
         for spec in incoming.resources {
             let known = old.iter().position(|resource| resource.spec.is_same_thing(&spec));
@@ -155,7 +151,7 @@ impl GroupState {
                 }
                 _ => continue,
             }
-            resource.look_at = now;
+            resource.next_check = now;
         }
     }
 }

@@ -75,7 +75,7 @@ impl GroupState {
             return;
         }
         resource.unsure = true;
-        resource.look_at = resource.pause(now);
+        resource.next_check = resource.pause(now);
         if !open.cancelled {
             let reason = describe(resource, Action::Start, result);
             let (group, resource) = (self.id.clone(), resource.spec.id.clone());

@@ -6,10 +6,10 @@ use super::resource::{Open, ResourceState, cut};
 use crate::data::data_report::{
     CheckRequest, DataFinding, DataReport, FindingLevel, PeerCopy, Resync,
 };
-use crate::data::operation::{DataWord, OpResult};
+use crate::data::operation::{DataFacts, OpResult};
 use crate::types::id::{NodeId, ResourceId};
 use crate::types::time::Time;
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 
 const PEERS: &str = "peers";
 /// It may be derived from secrets, so it is not shown with the other attributes.
@@ -21,14 +21,14 @@ const FINDINGS_MAX: usize = 8;
 #[derive(Clone, Debug, Default, Hash)]
 pub(super) struct DataState {
     /// By host name.
-    peers: BTreeMap<String, PeerCopy>,
+    peers: SortedMap<String, PeerCopy>,
     incomplete: bool,
     /// The hosts that are configured to have a copy.
     hosts: Vec<String>,
     answers: Option<CheckRequest>,
     findings: Vec<DataFinding>,
     resync: Option<Resync>,
-    settings: BTreeMap<String, String>,
+    settings: SortedMap<String, String>,
     discard_command: Option<String>,
     discarded: bool,
 }
@@ -129,7 +129,7 @@ impl ResourceState {
 
 impl GroupState {
     /// Takes new facts about the data, and repeats the checks whose result they may change.
-    pub(super) fn set_word(&mut self, now: Time, word: DataWord) {
+    pub(super) fn set_data_facts(&mut self, now: Time, word: DataFacts) {
         if word.freshest != self.word.freshest && self.all_stopped_from(0) {
             self.check_data(now);
         }
@@ -191,7 +191,7 @@ impl GroupState {
 }
 
 /// Reads `NAME=VALUE NAME=VALUE`.
-fn pairs(text: &str) -> BTreeMap<String, String> {
+fn pairs(text: &str) -> SortedMap<String, String> {
     let pairs = text.split_whitespace().filter_map(|word| word.split_once('='));
     pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
 }

@@ -1,7 +1,7 @@
 //! Turns a group's state into a report for the coordinator and the operator.
 
 use super::Want;
-use super::group::{Goal, GroupState};
+use super::group::GroupState;
 use super::resource::{Open, ResourceState};
 use crate::data::operation::Action;
 use crate::data::packet::{Eligibility, GroupPhase, GroupReport};
@@ -22,11 +22,11 @@ impl GroupState {
             return GroupPhase::StopFailed;
         }
         let goal = self.goal();
-        if self.resources.is_empty() && goal == Goal::Up {
+        if self.resources.is_empty() && goal == Want::Run {
             return GroupPhase::Running;
         }
         // It waits here for an external fault to end.
-        let waits = goal == Goal::Up && self.hindered().is_some();
+        let waits = goal == Want::Run && self.hindered().is_some();
         if self.resources.iter().all(|resource| self.is_down(resource)) {
             if self.is_rechecking() {
                 return GroupPhase::Unknown;
@@ -40,22 +40,22 @@ impl GroupState {
         }
         let unknown = self.resources.iter().any(|r| r.phase == ResourcePhase::Unknown);
         let changing = self.resources.iter().any(ResourceState::is_changing);
-        if unknown && !changing && !(self.looked && goal == Goal::Up) {
+        if unknown && !changing && !(self.looked && goal == Want::Run) {
             return GroupPhase::Unknown;
         }
         let up = self.resources.iter().all(ResourceState::is_up) && self.hindered().is_none();
         let stopping = self.resources.iter().any(|r| r.phase == ResourcePhase::Stopping);
         match goal {
             _ if self.order.waits_until().is_some() => GroupPhase::Stopping,
-            Goal::Up | Goal::Stay if up && self.floor().is_none() => GroupPhase::Running,
-            Goal::Down => GroupPhase::Stopping,
-            Goal::Stay if stopping && self.floor().is_none() => GroupPhase::Stopping,
-            Goal::Up | Goal::Stay => GroupPhase::Starting,
+            Want::Run | Want::Hold if up && self.floor().is_none() => GroupPhase::Running,
+            Want::Stop => GroupPhase::Stopping,
+            Want::Hold if stopping && self.floor().is_none() => GroupPhase::Stopping,
+            Want::Run | Want::Hold => GroupPhase::Starting,
         }
     }
 
     fn is_down(&self, resource: &ResourceState) -> bool {
-        if !Rule::OpenOperationRuns.holds() && self.goal() == Goal::Down {
+        if !Rule::OpenOperationRuns.holds() && self.goal() == Want::Stop {
             let starting = resource.open.as_ref().is_some_and(|open| open.action == Action::Start);
             return starting || resource.is_stopped();
         }
@@ -67,8 +67,8 @@ impl GroupState {
         GroupReport {
             phase,
             reason: self.reason(phase),
-            restarts_done: self.restarts_done,
-            redefining: self.incoming.is_some(),
+            restarts_done: self.restarts.done(),
+            redefining: self.edit.incoming().is_some(),
             in_use: self.in_use(),
             check_fault: match self.want {
                 Want::Stop if phase.is_stopped() => self.fatal_check.clone(),
@@ -114,7 +114,7 @@ impl GroupState {
     }
 
     fn under_way(&self) -> Option<String> {
-        if self.restart_to.is_some() {
+        if self.restarts.is_under_way() {
             return Some("an operator asked for a restart".into());
         }
         if self.takes_edit() {
@@ -150,7 +150,7 @@ impl GroupState {
         });
         // `on_disk_error: stay` holds as well while something of the group is started again.
         let stays = self.on_disk_error == OnDiskError::Stay
-            && self.goal() == Goal::Up
+            && self.goal() == Want::Run
             && self.phase() == GroupPhase::Starting;
         least.map(|word| Eligibility {
             eligible: word.eligible.filter(|yes| *yes || !stays),
@@ -174,8 +174,8 @@ impl GroupState {
     /// no outage.
     fn is_only_extended(&self, phase: GroupPhase) -> bool {
         matches!(phase, GroupPhase::Starting | GroupPhase::Unknown)
-            && self.goal() != Goal::Down
-            && self.extended_from.is_some_and(|count| {
+            && self.goal() != Want::Stop
+            && self.edit.extended_from().is_some_and(|count| {
                 self.floor().is_none_or(|floor| floor >= count)
                     && self.resources.iter().take(count).all(ResourceState::is_up)
             })
@@ -188,7 +188,7 @@ impl GroupState {
             return None;
         }
         if !self.holds_edit() {
-            self.extended_from = None;
+            self.edit.end_extension();
         }
         // Each new record holds a start up for a moment. It is still the same start.
         if (self.announced, phase) == (GroupPhase::Starting, GroupPhase::Unknown) {

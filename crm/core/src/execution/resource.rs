@@ -11,7 +11,7 @@ use crate::data::status::ResourcePhase;
 use crate::model::Resource;
 use crate::types::id::{OpId, ResourceId};
 use crate::types::time::{Span, Time};
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 use std::sync::Arc;
 
 /// Limits on the attributes of one resource and on the bytes of one agent text. The rest is cut
@@ -36,14 +36,14 @@ pub(super) struct ResourceState {
     pub(super) phase: ResourcePhase,
     /// Why it is not simply running or stopped.
     pub(super) reason: Option<String>,
-    pub(super) attributes: BTreeMap<String, String>,
+    pub(super) attributes: SortedMap<String, String>,
     /// From the last status, for resources that are observed everywhere.
     pub(super) eligible: Option<Eligibility>,
     pub(super) data: DataState,
     /// At most one operation at a time.
     pub(super) open: Option<Open>,
     /// When `status` is due.
-    pub(super) look_at: Time,
+    pub(super) next_check: Time,
     /// When the last status ended.
     pub(super) looked: Option<Time>,
     pub(super) failure_time: FailureTime,
@@ -119,11 +119,11 @@ impl ResourceState {
             spec,
             phase: ResourcePhase::Unknown,
             reason: None,
-            attributes: BTreeMap::new(),
+            attributes: SortedMap::new(),
             eligible: None,
             data: DataState::default(),
             open: None,
-            look_at: now,
+            next_check: now,
             looked: None,
             failure_time: FailureTime::default(),
             false_alarms: 0,

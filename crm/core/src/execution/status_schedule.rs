@@ -1,7 +1,7 @@
 //! When `status` is due: at once when nothing is known or an event came, else every interval.
 
 use super::Want;
-use super::group::{Goal, GroupState};
+use super::group::GroupState;
 use super::resource::{FailureResponse, ResourceState};
 use crate::data::operation::{OpResult, WATCHED};
 use crate::data::status::ResourcePhase;
@@ -35,12 +35,12 @@ impl GroupState {
             ResourcePhase::Unknown | ResourcePhase::StopFailed => true,
             // A copy can also fall behind while the later resources stop.
             ResourcePhase::Running => {
-                !(working && self.goal() == Goal::Down) || resource.data.reports_peers()
+                !(working && self.goal() == Want::Stop) || resource.data.reports_peers()
             }
             ResourcePhase::Failed => {
                 let recovering =
-                    resource.verdict == FailureResponse::Recover && self.goal() == Goal::Up;
-                !(working && (recovering || self.goal() == Goal::Down))
+                    resource.verdict == FailureResponse::Recover && self.goal() == Want::Run;
+                !(working && (recovering || self.goal() == Want::Stop))
             }
             // The resources of a departing group may belong to another group by now, so they are
             // not checked again.
@@ -52,7 +52,7 @@ impl GroupState {
             }
             ResourcePhase::Starting | ResourcePhase::Stopping => false,
         };
-        (wanted && self.busy(i).is_none()).then_some(resource.look_at)
+        (wanted && self.busy(i).is_none()).then_some(resource.next_check)
     }
 
     /// Checks whether a group that belongs elsewhere was started here, as during a maintenance.
@@ -66,7 +66,7 @@ impl GroupState {
         }
         for resource in self.resources.iter_mut().filter(|r| r.is_stopped() && is_meant(&r.spec.id))
         {
-            (resource.recheck, resource.look_at) = (true, now);
+            (resource.recheck, resource.next_check) = (true, now);
         }
     }
 
@@ -87,7 +87,7 @@ impl ResourceState {
     pub(super) fn skip_polling_if_watched(&mut self, now: Time) {
         let watched = self.attributes.get(WATCHED).is_some_and(|said| said == "yes");
         if watched && self.spec.may_rest {
-            self.look_at = now + self.interval() * RARELY;
+            self.next_check = now + self.interval() * RARELY;
         }
     }
 
@@ -96,7 +96,8 @@ impl ResourceState {
         if let Some(millis) =
             result.attributes.get("recheck_ms").and_then(|it| it.parse::<u32>().ok())
         {
-            self.look_at = self.look_at.min(now + Span::millis(millis.into()).max(INTERVAL_MIN));
+            self.next_check =
+                self.next_check.min(now + Span::millis(millis.into()).max(INTERVAL_MIN));
         }
     }
 
@@ -104,7 +105,7 @@ impl ResourceState {
     pub(super) fn delay_check_if_stopped(&mut self, now: Time) {
         let is_clean = self.phase == ResourcePhase::Stopped && self.hindered().is_none();
         if is_clean && self.spec.observe_everywhere && !self.spec.has_copies() {
-            self.look_at = self.look_at.max(now + STOP_SETTLES);
+            self.next_check = self.next_check.max(now + STOP_SETTLES);
         }
     }
 
@@ -117,13 +118,13 @@ impl ResourceState {
         });
         let interval = self.interval();
         let part = (mixed >> 32) % 500 + 500;
-        self.look_at = now + Span(interval.0 / 1000 * part);
+        self.next_check = now + Span(interval.0 / 1000 * part);
     }
 
     /// Something about this resource changed while its start was under way, which has succeeded
     /// since.
     pub(super) fn hint_of_start(&mut self, now: Time) {
-        self.look_at = self.look_at.min(now + START_SETTLES);
+        self.next_check = self.next_check.min(now + START_SETTLES);
     }
 
     /// Something about this resource has changed, so check it at once.
@@ -151,8 +152,8 @@ impl ResourceState {
             alarms => Span(HINT_GAP_FIRST.0 << alarms.min(10)).min(HINT_GAP_MAX),
         };
         let at = (looked + gap).max(now);
-        if at < self.look_at {
-            self.look_at = at;
+        if at < self.next_check {
+            self.next_check = at;
             self.false_alarms = self.false_alarms.saturating_add(1);
         }
     }

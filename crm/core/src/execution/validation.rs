@@ -4,7 +4,9 @@
 //! The commands are those of the definition that would be started. If one fails, a restart that an
 //! operator has asked for is dropped. A restart for an edit waits, and the commands are repeated.
 
-use super::group::{Clearance, Goal, GroupState};
+use super::Want;
+use super::edit::Clearance;
+use super::group::GroupState;
 use super::outputs::Outputs;
 use super::resource::{Open, ResourceState, cut};
 use crate::data::operation::{Action, OpOutcome, OpResult};
@@ -14,7 +16,7 @@ use crate::data::status::event::EventData;
 use crate::model::Resource;
 use crate::types::id::{GroupId, OpId, Stamp};
 use crate::types::time::{Span, Time};
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 use std::sync::Arc;
 
 const REPEAT_AFTER: Span = Span::secs(5);
@@ -85,21 +87,22 @@ impl GroupState {
     pub(super) fn review_validation(
         &mut self,
         now: Time,
-        counters: Option<&BTreeMap<GroupId, u64>>,
+        counters: Option<&SortedMap<GroupId, u64>>,
     ) {
         if self.validation.has_passed(Restart::Edit) {
-            self.clear_edit();
+            self.edit.decide(Clearance::Given);
         }
         self.examine_edit();
 
         let asked = counters.and_then(|counters| counters.get(&self.id)).copied();
-        let asked = asked.filter(|asked| *asked > self.restarts_done && self.restart_to.is_none());
-        let planned = match (asked, &self.incoming) {
+        let asked =
+            asked.filter(|asked| *asked > self.restarts.done() && !self.restarts.is_under_way());
+        let planned = match (asked, self.edit.incoming()) {
             (Some(asked), _) => Some((Restart::Counter(asked), self.testable(0))),
             (None, Some(edit)) if edit.clearance == Clearance::Awaited => {
                 Some((Restart::Edit, self.testable(edit.from)))
             }
-            _ => self.service_restart.clone(),
+            _ => self.restarts.of_service().cloned(),
         };
 
         let validation = &mut self.validation;
@@ -110,35 +113,27 @@ impl GroupState {
         }
     }
 
-    /// Lets the new definition take effect.
-    pub(super) fn clear_edit(&mut self) {
-        if let Some(edit) = &mut self.incoming {
-            edit.clearance = Clearance::Given;
-        }
-    }
-
     /// An edit waits only for a group that works. Otherwise there is nothing to lose, and the edit may
     /// be the repair.
     fn examine_edit(&mut self) {
         let is_known = |resource: &ResourceState| resource.phase != ResourcePhase::Unknown;
-        if self.earlier.is_some() && self.resources.iter().all(is_known) {
+        if self.resources.iter().all(is_known) {
             self.resume_edit();
         }
 
-        let Some(edit) = self.incoming.as_ref().filter(|it| it.clearance != Clearance::Given)
-        else {
+        let Some(edit) = self.edit.incoming().filter(|it| it.clearance != Clearance::Given) else {
             return;
         };
         let has_command = edit.resources.iter().any(|it| it.options.validate.is_some());
         let works = !self.resources.is_empty() && self.resources.iter().all(ResourceState::is_up);
         let clearance = match edit.clearance {
-            _ if self.goal() == Goal::Down || !has_command => Clearance::Given,
+            _ if self.goal() == Want::Stop || !has_command => Clearance::Given,
             Clearance::Undecided if !self.resources.iter().all(is_known) => return,
             Clearance::Undecided if !works => Clearance::Given,
             _ if self.testable(edit.from).is_empty() => Clearance::Given,
             _ => Clearance::Awaited,
         };
-        self.incoming.iter_mut().for_each(|edit| edit.clearance = clearance);
+        self.edit.decide(clearance);
     }
 
     /// The resources of the newest definition, from this position on, whose commands can be run now. A
@@ -151,7 +146,7 @@ impl GroupState {
                 self.resources.iter().find(|it| it.spec.id == new.id || it.spec.acts_alike(new));
             let can_run = present.map_or(has_base, |it| it.is_up() || is_awaited);
             has_base &= present.is_some_and(|it| it.spec.acts_alike(new));
-            can_run && new.options.validate.is_some() && self.goal() != Goal::Down
+            can_run && new.options.validate.is_some() && self.goal() != Want::Stop
         });
         testable.cloned().collect()
     }
@@ -159,7 +154,7 @@ impl GroupState {
     /// Calls the next command, in the place of a status check of its resource.
     pub(super) fn call_validate_command(&mut self, now: Time, duties: &mut Outputs) {
         // A result must be fresh when the restart begins. A service's standby has no goal here.
-        let may_restart = self.goal() == Goal::Up || self.service_restart.is_some();
+        let may_restart = self.goal() == Want::Run || self.restarts.of_service().is_some();
         if self.maintenance || !may_restart || self.validation.call.is_some() {
             return;
         }

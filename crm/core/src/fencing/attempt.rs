@@ -16,7 +16,7 @@ use crate::rules::{Rule, invariant};
 use crate::types::hashing::hash_by;
 use crate::types::id::{Epoch, FenceId, Incarnation, NodeId};
 use crate::types::time::{Span, Time};
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 use std::hash::Hash;
 
 /// How long after a device's timeout the shell must have answered.
@@ -39,7 +39,7 @@ pub(super) struct Attempt {
     /// All devices of the target, as configured when the order was issued.
     pub(super) devices: Vec<FenceDevice>,
     /// The unanswered requests to the shell: to which device, and since when.
-    calls: BTreeMap<FenceId, (FenceDevice, Time)>,
+    calls: SortedMap<FenceId, (FenceDevice, Time)>,
     /// A device of the level has cut the power, and did not merely find it off.
     pub(super) switched: bool,
     stage: Stage,
@@ -47,7 +47,8 @@ pub(super) struct Attempt {
     until: Time,
 }
 
-hash_by!(Attempt: why epoch incarnation authority level order issued switched stage until);
+hash_by!(Attempt: why epoch incarnation authority level order issued switched stage until;
+    without devices calls);
 
 #[derive(Clone, Debug, Hash)]
 enum Stage {
@@ -56,7 +57,7 @@ enum Stage {
     /// times, by position.
     CrossCheck {
         since: Time,
-        lagging: BTreeMap<usize, Time>,
+        lagging: SortedMap<usize, Time>,
     },
     AwaitingSilence,
 }
@@ -118,7 +119,7 @@ impl Fences {
             order,
             issued: view.env.now,
             devices: cluster.fencing.devices_of(target).to_vec(),
-            calls: BTreeMap::new(),
+            calls: SortedMap::new(),
             switched: false,
             stage: Stage::Ordered,
             until: view.env.now,
@@ -343,7 +344,7 @@ impl Fences {
                 false => self.on_power_read(view, target, device.id(), false, attempt.issued),
             }
         }
-        attempt.stage = Stage::CrossCheck { since: view.env.now, lagging: BTreeMap::new() };
+        attempt.stage = Stage::CrossCheck { since: view.env.now, lagging: SortedMap::new() };
         if Rule::OnOutweighsOff.holds() {
             for device in attempt.witnesses() {
                 self.ask_witness(view.env, target, attempt, device, out);

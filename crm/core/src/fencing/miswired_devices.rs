@@ -24,7 +24,7 @@ use crate::rules::Rule;
 use crate::types::hashing::hash_by;
 use crate::types::id::{Digest, Incarnation, NodeId};
 use crate::types::time::Time;
-use std::collections::{BTreeMap, BTreeSet};
+use crm_collections::{SortedMap, SortedSet};
 use std::hash::Hash;
 
 /// A node, and the [`FenceDevice::id`] of one of its devices.
@@ -32,9 +32,9 @@ type Device = (NodeId, Digest);
 
 #[derive(Clone, Debug, Default, Hash)]
 pub(crate) struct Wiring {
-    miswired: BTreeSet<Device>,
+    miswired: SortedSet<Device>,
     /// Readings that change a verdict if the node turns out to have been running.
-    pending: BTreeMap<Device, Reading>,
+    pending: SortedMap<Device, Reading>,
 }
 
 #[derive(Clone, Debug)]
@@ -48,7 +48,7 @@ struct Reading {
     from: Time,
 }
 
-hash_by!(Reading: on incarnation);
+hash_by!(Reading: on incarnation; without mark from);
 
 impl Wiring {
     /// This node's own verdicts.
@@ -195,7 +195,7 @@ impl Fences {
 
     /// For the status.
     pub(crate) fn miswired_devices(&self, view: View<'_>) -> Vec<MiswiredDevice> {
-        let all: BTreeSet<&Device> = self.all_verdicts(view).collect();
+        let all: SortedSet<&Device> = self.all_verdicts(view).collect();
         all.into_iter()
             .filter_map(|(node, device)| describe_device(view.env, node, *device))
             .collect()
@@ -223,7 +223,7 @@ pub(crate) fn compare_verdicts(
     }
     let changed = |device: &&Device| old.contains(device) != new.miswired.contains(device);
     let all = old.iter().chain(&new.miswired).filter(changed);
-    let nodes: BTreeSet<NodeId> = all.map(|(node, _)| node.clone()).collect();
+    let nodes: SortedSet<NodeId> = all.map(|(node, _)| node.clone()).collect();
     for node in nodes {
         check_devices(view.env, &node, out);
     }

@@ -22,9 +22,9 @@ use crate::types::hashing::hash_by;
 use crate::types::id::{Digest, Incarnation, NodeId};
 use crate::types::time::{Span, Time};
 use attempt::{Attempt, cancel_calls};
+use crm_collections::SortedMap;
 use miswired_devices::check_devices;
 use power_checks::record_fencing_time;
-use std::collections::BTreeMap;
 use std::hash::Hash;
 
 /// The first and the longest delay between two attempts to fence the same node.
@@ -60,29 +60,30 @@ impl Why {
 /// The attempts in progress, and the delays between them.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Fences {
-    open: BTreeMap<NodeId, Attempt>,
+    open: SortedMap<NodeId, Attempt>,
     next: u64,
     /// When each failed target may be tried again, and how long the last wait was. Kept while a
     /// try is open, so that the next wait is longer.
-    waiting: BTreeMap<NodeId, (Time, Span)>,
+    waiting: SortedMap<NodeId, (Time, Span)>,
     /// The result of the last attempt for each node, for the status.
-    last: BTreeMap<NodeId, FencingResult>,
+    last: SortedMap<NodeId, FencingResult>,
     /// The failure that was last logged for each node since it came back or was proved dead.
-    logged: BTreeMap<NodeId, String>,
+    logged: SortedMap<NodeId, String>,
     /// When this node last stepped down in order to be fenced.
     gave_way: Option<Time>,
     /// The power queries to the devices of silent nodes during the other side's turn.
-    looks: BTreeMap<NodeId, power_checks::PowerCheck>,
+    looks: SortedMap<NodeId, power_checks::PowerCheck>,
     /// What the devices of each node have reported since its last heartbeat.
-    readings: BTreeMap<NodeId, power_readings::Readings>,
+    readings: SortedMap<NodeId, power_readings::Readings>,
     wiring: miswired_devices::Wiring,
     /// The level to try next for each node in a tie. The earlier levels have failed.
-    next_level: BTreeMap<NodeId, u32>,
+    next_level: SortedMap<NodeId, u32>,
     /// When this coordinator last pinged the `tiebreak` address, and whether it has answered.
     pinged: Option<(Time, bool)>,
 }
 
-hash_by!(Fences: open waiting gave_way looks readings wiring next_level pinged);
+hash_by!(Fences: open waiting gave_way looks readings wiring next_level pinged;
+    without next last logged);
 
 /// The effects of fencing on the other components.
 #[derive(Debug)]

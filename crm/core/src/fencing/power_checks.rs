@@ -16,7 +16,7 @@ use crate::rules::Rule;
 use crate::types::hashing::hash_by;
 use crate::types::id::{FenceId, NodeId};
 use crate::types::time::{Span, Time};
-use std::collections::{BTreeMap, BTreeSet};
+use crm_collections::{SortedMap, SortedSet};
 
 /// Time between the end of one power check and the next.
 const AGAIN: Span = Span::secs(1);
@@ -25,7 +25,7 @@ const AGAIN: Span = Span::secs(1);
 #[derive(Clone, Debug)]
 pub(crate) struct PowerCheck {
     /// Which devices are being asked, by their position, and since when.
-    open: BTreeMap<FenceId, usize>,
+    open: SortedMap<FenceId, usize>,
     asked: Time,
     /// The level that reported "off" while no device reported "on". This is no proof yet: a proof
     /// belongs to one candidacy or term (H5).
@@ -34,7 +34,7 @@ pub(crate) struct PowerCheck {
     pub(super) again: Time,
 }
 
-hash_by!(PowerCheck: open off again);
+hash_by!(PowerCheck: open off again; without asked);
 
 impl Fences {
     /// Starts as soon as a peer is late, so that the answer is there when the dead time is over.
@@ -48,7 +48,7 @@ impl Fences {
             let Some(longest) = devices.iter().map(|device| device.timeout).max() else { continue };
             let again = view.env.now + longest + AGAIN;
             let mut look =
-                PowerCheck { open: BTreeMap::new(), asked: view.env.now, off: None, again };
+                PowerCheck { open: SortedMap::new(), asked: view.env.now, off: None, again };
             for (number, device) in devices.iter().enumerate() {
                 self.next += 1;
                 let request = FenceId(self.next);
@@ -64,7 +64,7 @@ impl Fences {
     fn nodes_to_check(&self, view: View<'_>) -> Vec<NodeId> {
         let Some(record) = view.record() else { return Vec::new() };
         let heard = view.peers().iter().filter(|(_, peer)| peer.alive && !peer.late);
-        let here: BTreeSet<NodeId> = heard
+        let here: SortedSet<NodeId> = heard
             .map(|(name, _)| name.clone())
             .chain([view.env.id.clone()])
             .chain(view.reachable_store())
@@ -171,7 +171,7 @@ impl Fences {
 
     /// True if no device is being asked about these nodes, and none may be before this node's next
     /// turn.
-    pub(crate) fn waits_for_its_turn(&self, view: View<'_>, missing: &BTreeSet<NodeId>) -> bool {
+    pub(crate) fn waits_for_its_turn(&self, view: View<'_>, missing: &SortedSet<NodeId>) -> bool {
         let idle = |node: &NodeId| !self.open.contains_key(node) && !self.reports_off(node);
         missing.iter().all(idle) && matches!(view.turn(missing), Turn::Later { .. })
     }
@@ -212,7 +212,7 @@ impl Fences {
     ) -> bool {
         let Some(record) = view.record() else { return false };
         let heard = view.peers().iter().filter(|(_, peer)| peer.alive).map(|(name, _)| name);
-        let here: BTreeSet<NodeId> =
+        let here: SortedSet<NodeId> =
             heard.chain([&view.env.id]).cloned().chain(view.reachable_store()).collect();
         let mut dead = view.proved();
         dead.extend(self.open.keys().cloned());
@@ -222,7 +222,7 @@ impl Fences {
     }
 
     /// The nodes for which [`Self::reports_off`] holds.
-    pub(crate) fn powered_off(&self) -> BTreeSet<NodeId> {
+    pub(crate) fn powered_off(&self) -> SortedSet<NodeId> {
         self.looks.keys().filter(|node| self.reports_off(node)).cloned().collect()
     }
 }

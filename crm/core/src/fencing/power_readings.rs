@@ -6,21 +6,21 @@ use crate::FenceResult;
 use crate::model::FenceDevice;
 use crate::types::id::Digest;
 use crate::types::time::{Span, Time};
-use std::collections::{BTreeMap, BTreeSet};
+use crm_collections::{SortedMap, SortedSet};
 
 /// Devices are named by their [`FenceDevice::id`].
 #[derive(Clone, Debug, Default, Hash)]
 pub(super) struct Readings {
     /// The devices whose last answer was "on".
-    on: BTreeSet<Digest>,
+    on: SortedSet<Digest>,
     /// The devices whose last answer was "off", and since when they have answered so.
-    off: BTreeMap<Digest, Time>,
+    off: SortedMap<Digest, Time>,
     /// The first device still reported "on" well after the second one reported "off". So the
     /// second one alone does not switch the machine off, and a later silence of the first one
     /// does not change that.
-    conflicts: BTreeSet<(Digest, Digest)>,
+    conflicts: SortedSet<(Digest, Digest)>,
     /// How long each device whose last order failed has kept this node waiting.
-    waited: BTreeMap<Digest, Span>,
+    waited: SortedMap<Digest, Span>,
 }
 
 impl Readings {
@@ -85,7 +85,7 @@ mod tests {
     use super::*;
 
     fn device(agent: &str) -> FenceDevice {
-        let (agent, params, timeout) = (agent.to_owned(), BTreeMap::new(), Span::secs(20));
+        let (agent, params, timeout) = (agent.to_owned(), SortedMap::new(), Span::secs(20));
         FenceDevice { level: 1, agent, params, timeout, switches_machine: false }
     }
 

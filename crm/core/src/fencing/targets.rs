@@ -13,7 +13,7 @@ use crate::rules::Rule;
 use crate::types::id::{GroupId, NodeId};
 use crate::types::time::{Span, Time};
 use crate::witness_store::client::StoreClient;
-use std::collections::BTreeSet;
+use crm_collections::SortedSet;
 
 /// A coordinator that stepped down to be fenced, and was not, tries again after this.
 const GIVES_WAY_AGAIN: Span = Span::secs(60);
@@ -35,7 +35,7 @@ impl Fences {
             return;
         }
 
-        let mut present: BTreeSet<NodeId> =
+        let mut present: SortedSet<NodeId> =
             view.peers().iter().filter(|(_, p)| p.alive).map(|(name, _)| name.clone()).collect();
         present.insert(view.env.id.clone());
         present.extend(view.reachable_store());
@@ -43,7 +43,7 @@ impl Fences {
         // A node that is cut off loses all the others at nearly the same moment, while its lease
         // still holds. It may conclude that others are lost only if it has recent heartbeats from a
         // quorum (H30).
-        let lately: BTreeSet<NodeId> = view
+        let lately: SortedSet<NodeId> = view
             .peers()
             .iter()
             .filter(|(_, p)| {
@@ -63,7 +63,7 @@ impl Fences {
             Weight::Tie(missing) if view.tie_authority() && !record.intents.cluster_stopped => {
                 missing
             }
-            _ => BTreeSet::new(),
+            _ => SortedSet::new(),
         };
 
         let unseen_for =

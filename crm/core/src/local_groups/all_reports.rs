@@ -7,12 +7,12 @@ use crate::data::packet::Report;
 use crate::data::replication::CopyReport;
 use crate::model::Service;
 use crate::types::id::{GroupId, NodeId};
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 
 impl LocalGroups {
     /// Newest report of every member, this node's own included.
-    pub(crate) fn reports<'a>(&'a self, view: View<'a>) -> BTreeMap<&'a NodeId, &'a Report> {
-        let mut reports: BTreeMap<&NodeId, &Report> = view
+    pub(crate) fn reports<'a>(&'a self, view: View<'a>) -> SortedMap<&'a NodeId, &'a Report> {
+        let mut reports: SortedMap<&NodeId, &Report> = view
             .peers()
             .iter()
             .filter_map(|(name, peer)| peer.report.as_ref().map(|report| (name, report)))

@@ -1,18 +1,18 @@
 //! What the cluster tells the agents about each group's data (I8).
 
 use crate::consensus::View;
-use crate::data::operation::DataWord;
+use crate::data::operation::DataFacts;
 use crate::data::record::{GrantState, Record};
 use crate::data::rollback::DataHistory;
 use crate::model::Group;
 use crate::types::id::{GroupId, NodeId};
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 
-pub(super) fn data_words(view: View<'_>) -> BTreeMap<GroupId, DataWord> {
+pub(super) fn data_facts(view: View<'_>) -> SortedMap<GroupId, DataFacts> {
     let groups = view.last_known_state().into_iter().flat_map(|(_, cluster)| &cluster.groups);
     let words = groups.map(|group| {
         let recorded = view.applied().map(|it| recorded_facts(view, group, &it.record));
-        let mut word = DataWord { history: history(view, group), ..recorded.unwrap_or_default() };
+        let mut word = DataFacts { history: history(view, group), ..recorded.unwrap_or_default() };
         word.freshest &= word.history != DataHistory::RolledBack;
         (group.id.clone(), word)
     });
@@ -33,7 +33,7 @@ pub(super) fn history(view: View<'_>, group: &Group) -> DataHistory {
 /// The record is committed, and has named this daemon instance as the owner. The deaths in the
 /// grant are as old as the grant, so nothing that needs it was given to another node since. A node
 /// that is reachable again, with the same or a later instance, no longer counts as dead.
-fn recorded_facts(view: View<'_>, group: &Group, record: &Record) -> DataWord {
+fn recorded_facts(view: View<'_>, group: &Group, record: &Record) -> DataFacts {
     let is_banned = |node: &NodeId| record.is_stale(&group.id, node);
     let nodes = view.env.config.iter().flat_map(|cluster| &cluster.nodes).map(|node| &node.id);
     let mut others =
@@ -48,9 +48,9 @@ fn recorded_facts(view: View<'_>, group: &Group, record: &Record) -> DataWord {
         let peer = view.peers().get(*node);
         peer.is_some_and(|peer| !peer.alive && peer.session.live() == Some(**run))
     });
-    DataWord {
+    DataFacts {
         freshest,
         peers_dead: peers_dead.map(|(node, _)| node.clone()).collect(),
-        ..DataWord::default()
+        ..DataFacts::default()
     }
 }

@@ -6,6 +6,7 @@ mod data_facts;
 pub(crate) mod known_groups;
 mod needs;
 pub(crate) mod node_checks;
+pub(crate) mod orders;
 pub(crate) mod other_copies;
 mod reannounce;
 mod repair_without_quorum;
@@ -36,6 +37,7 @@ use crate::outbox::Outbox;
 use crate::types::id::{GroupId, OpId, ResourceId, ServiceId, Stamp};
 use crate::types::time::{Span, Time};
 use crate::watchdog::Watchdog;
+use crm_collections::{SortedMap, SortedSet};
 use needs::LocalNeeds;
 use node_checks::NodeChecks;
 use other_copies::OtherCopies;
@@ -44,7 +46,6 @@ use replicas::ReplicaControllers;
 use report_rate::ReportPace;
 use shutdown::shutdown_wants_stop;
 use standby_hooks::StandbyHookCalls;
-use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{Hash, Hasher};
 use unfenced_takeover::Silence;
 
@@ -62,7 +63,7 @@ pub(crate) struct LocalGroups {
     report: Report,
     report_pace: ReportPace,
     /// The roles that services hold here.
-    roles: BTreeMap<ServiceId, RoleReport>,
+    roles: SortedMap<ServiceId, RoleReport>,
     /// The time that the shell has measured: see [`Report::devices_act`].
     devices_act: Span,
     /// This is the first daemon since the machine booted.
@@ -72,7 +73,7 @@ pub(crate) struct LocalGroups {
     other_copies: Option<OtherCopies>,
     /// The held grants, by their age, under which this daemon was cleared to start the group or
     /// found it running. A later start under the same grant is a repair.
-    established: BTreeMap<GroupId, Stamp>,
+    established: SortedMap<GroupId, Stamp>,
     /// The record that ended the last maintenance, and when it was applied (R22).
     maintenance_ended: Option<(Stamp, Time)>,
     /// This node has no coordinator, and no reason to think that it has lost its grants (R23).
@@ -83,7 +84,7 @@ pub(crate) struct LocalGroups {
     /// Groups whose failure on this node is in the applied record.
     failures_known: Vec<GroupId>,
     /// Groups whose restarts were forgotten here when the record last asked for it.
-    forgotten: BTreeSet<GroupId>,
+    forgotten: SortedSet<GroupId>,
     wants_stale: bool,
     report_stale: bool,
 }
@@ -92,34 +93,30 @@ pub(crate) struct LocalGroups {
 #[derive(Debug)]
 pub(crate) enum Effect {
     /// There is a new report, with these roles.
-    RolesReported(BTreeMap<ServiceId, RoleReport>),
+    RolesReported(SortedMap<ServiceId, RoleReport>),
 }
 
 impl LocalGroups {
     pub(crate) fn new(first_since_boot: bool) -> LocalGroups {
-        let mut executor = Executor::new();
-        if first_since_boot {
-            executor.is_first_since_boot();
-        }
         LocalGroups {
-            executor,
+            executor: Executor::new(first_since_boot),
             controllers: ReplicaControllers::default(),
             checks: NodeChecks::default(),
             hooks: StandbyHookCalls::default(),
             report: Report { number: 1, ..Report::default() },
             report_pace: ReportPace::default(),
-            roles: BTreeMap::new(),
+            roles: SortedMap::new(),
             devices_act: Span::ZERO,
             first_since_boot,
             other_copies: None,
-            established: BTreeMap::new(),
+            established: SortedMap::new(),
             maintenance_ended: None,
             repairs_alone: false,
             reannounce: Reannounce::default(),
             silence: Silence::default(),
             needs: LocalNeeds::default(),
             failures_known: Vec::new(),
-            forgotten: BTreeSet::new(),
+            forgotten: SortedSet::new(),
             wants_stale: true,
             report_stale: false,
         }
@@ -170,7 +167,7 @@ impl LocalGroups {
         &mut self.executor
     }
 
-    pub(crate) fn progress(&self) -> BTreeMap<ServiceId, Progress> {
+    pub(crate) fn progress(&self) -> SortedMap<ServiceId, Progress> {
         self.controllers.progress()
     }
 
@@ -269,7 +266,7 @@ impl LocalGroups {
     }
 
     /// The coordinator wants new checks of these groups' replicated data (R33).
-    pub(crate) fn check_data(&mut self, env: &Env, requests: &BTreeMap<GroupId, CheckRequest>) {
+    pub(crate) fn check_data(&mut self, env: &Env, requests: &SortedMap<GroupId, CheckRequest>) {
         self.executor.check_data(env.now, requests);
     }
 

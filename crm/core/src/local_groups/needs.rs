@@ -4,6 +4,7 @@
 //! A service needs neither a grant nor a lease, because copies on several nodes are what it is for.
 
 use super::LocalGroups;
+use super::orders::{ServiceFacts, service_want};
 use super::repair_without_quorum::operator_forbids;
 use crate::consensus::View;
 use crate::data::checks::Health;
@@ -14,16 +15,16 @@ use crate::env::Env;
 use crate::execution::Want;
 use crate::model::{Cluster, Group};
 use crate::types::id::GroupId;
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 use std::hash::Hash;
 
 #[derive(Clone, Debug, Default, Hash)]
 pub(crate) struct LocalNeeds {
-    pub(super) reports: BTreeMap<String, NeedReport>,
+    pub(super) reports: SortedMap<String, NeedReport>,
     /// The wanted state of each service.
-    services: BTreeMap<GroupId, Want>,
+    services: SortedMap<GroupId, Want>,
     /// What replaces `Run` for a group because of its needs.
-    limits: BTreeMap<GroupId, Want>,
+    limits: SortedMap<GroupId, Want>,
 }
 
 impl LocalNeeds {
@@ -33,7 +34,7 @@ impl LocalNeeds {
     }
 
     /// Adds the services to the wanted states of the groups, and holds back or stops groups.
-    pub(super) fn amend(&self, wants: &mut BTreeMap<GroupId, Want>) {
+    pub(super) fn amend(&self, wants: &mut SortedMap<GroupId, Want>) {
         for (group, limit) in &self.limits {
             let yields = |want: &&mut Want| **want == Want::Run || *limit == Want::Stop;
             if let Some(want) = wants.get_mut(group).filter(yields) {
@@ -62,13 +63,17 @@ impl LocalGroups {
 
         let Some((record, cluster)) = view.last_known_state() else { return false };
         let want = |it: &Group| (it.id.clone(), self.service_want(view, it, record, cluster));
-        let mut services: BTreeMap<GroupId, Want> = cluster.everywhere.iter().map(want).collect();
+        let mut services: SortedMap<GroupId, Want> = cluster.everywhere.iter().map(want).collect();
         for (id, earlier) in earlier_names {
             let want = services.get(id).filter(|_| cluster.has_service_on(id, &view.env.id));
-            // A removed service stops once the groups that need it have left.
-            let may_stop = (view.applied().is_some() || view.members.is_leaving())
-                && !self.is_in_use(id, cluster);
-            let want = want.copied().unwrap_or(if may_stop { Want::Stop } else { Want::Hold });
+            let removed = ServiceFacts {
+                is_uninformed: view.applied().is_none(),
+                node_leaves: view.members.is_leaving(),
+                is_removed: true,
+                stops_for_restart: false,
+                is_in_use: self.is_in_use(id, cluster),
+            };
+            let want = want.copied().unwrap_or(service_want(record, id, &view.env.id, removed));
             services.insert(earlier.clone(), want);
         }
 
@@ -76,7 +81,7 @@ impl LocalGroups {
         let groups = if all_healthy { &[] } else { cluster.groups.as_slice() };
         let limit =
             |group: &Group| Some((group.id.clone(), self.limit(view, group, record, &services)?));
-        let limits: BTreeMap<GroupId, Want> = groups.iter().filter_map(limit).collect();
+        let limits: SortedMap<GroupId, Want> = groups.iter().filter_map(limit).collect();
         let needs = &mut self.needs;
         if !has_news && (&services, &limits) == (&needs.services, &needs.limits) {
             return false;
@@ -86,7 +91,7 @@ impl LocalGroups {
         true
     }
 
-    fn need_reports(&self) -> BTreeMap<String, NeedReport> {
+    fn need_reports(&self) -> SortedMap<String, NeedReport> {
         let checks = self.checks.named().map(|(id, health, wavering)| {
             let (state, reason) = match health {
                 Health::Passing => (NeedState::Healthy, String::new()),
@@ -108,29 +113,23 @@ impl LocalGroups {
         record: &Record,
         cluster: &Cluster,
     ) -> Want {
-        let (id, intents) = (&service.id, &record.intents);
-        let leaves = view.members.is_leaving() || view.fork().is_some();
-        let empties = leaves || intents.cluster_stopped || intents.standby.contains(&view.env.id);
-        // Without a coordinator, no node would order the start that follows.
-        let restarts =
-            view.lease_holds() && self.stops_for_restart(record, cluster, id, &view.env.id);
-        let stops = restarts || intents.stopped.contains(id);
-
+        let id = &service.id;
         // R17: the record on the disk may be outdated. It is good enough to start a service, once
         // no coordinator has answered.
         let goes_by_disk =
             || view.env.startup_wait_is_over() && !operator_forbids(view.env, id, record);
         let knows_enough = !view.has_diverged() && (view.applied().is_some() || goes_by_disk());
-        let is_left_alone = !knows_enough || intents.in_maintenance(id);
-        if (is_left_alone && !leaves) || (empties && !stops && self.is_in_use(id, cluster)) {
-            Want::Hold
-        } else if stops || empties {
-            Want::Stop
-        } else if record.awaits_former_service(id, &view.env.id) {
-            Want::Hold
-        } else {
-            Want::Run
-        }
+
+        let facts = ServiceFacts {
+            is_uninformed: !knows_enough,
+            node_leaves: view.members.is_leaving() || view.fork().is_some(),
+            is_removed: false,
+            // Without a coordinator, no node would order the start that follows.
+            stops_for_restart: view.lease_holds()
+                && self.stops_for_restart(record, cluster, id, &view.env.id),
+            is_in_use: self.is_in_use(id, cluster),
+        };
+        service_want(record, id, &view.env.id, facts)
     }
 
     /// Whether a group that needs the service may run here. The executor does not know a new group
@@ -147,7 +146,7 @@ impl LocalGroups {
         view: View<'_>,
         group: &Group,
         record: &Record,
-        services: &BTreeMap<GroupId, Want>,
+        services: &SortedMap<GroupId, Want>,
     ) -> Option<Want> {
         let fails = group.stops_on_need_failure && self.has_need_in(group, NeedState::Failed);
         let decides_alone = || {

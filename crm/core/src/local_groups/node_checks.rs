@@ -13,7 +13,7 @@ use crate::outbox::Outbox;
 use crate::types::hashing::hash_by;
 use crate::types::id::{CheckId, ServiceId};
 use crate::types::time::Time;
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 use std::sync::Arc;
 
 /// The numbers of these checks begin here, far above those of the executor.
@@ -23,13 +23,13 @@ pub(crate) const CHECK_ATTRIBUTE: &str = "health_check";
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct NodeChecks {
-    running: BTreeMap<CheckSubject, Running>,
+    running: SortedMap<CheckSubject, Running>,
     runs: u64,
     /// The roles of checked services as their agents report them.
-    roles: BTreeMap<ServiceId, RoleReport>,
+    roles: SortedMap<ServiceId, RoleReport>,
 }
 
-hash_by!(NodeChecks: running roles);
+hash_by!(NodeChecks: running roles; without runs);
 
 #[derive(Clone, Debug)]
 struct Running {
@@ -46,7 +46,7 @@ struct Running {
     reprobed: Option<Time>,
 }
 
-hash_by!(Running: health wavering failed requested reprobed);
+hash_by!(Running: health wavering failed requested reprobed; without run check);
 
 impl NodeChecks {
     /// The verdicts of the named checks on this node, and whether each is wavering.
@@ -58,7 +58,7 @@ impl NodeChecks {
     }
 
     /// See [`crate::data::packet::Report::reprobed`].
-    pub(crate) fn reprobed(&self) -> BTreeMap<String, Time> {
+    pub(crate) fn reprobed(&self) -> SortedMap<String, Time> {
         let answered = self.running.iter().filter_map(|(subject, running)| match subject {
             CheckSubject::Named(id) => Some((id.to_string(), running.reprobed?)),
             _ => None,
@@ -91,7 +91,7 @@ impl LocalGroups {
         cluster: &Cluster,
         out: &mut Outbox<Effect>,
     ) {
-        let mut wanted = BTreeMap::new();
+        let mut wanted = SortedMap::new();
         if cluster.node(&env.id).is_some() {
             for named in &cluster.checks {
                 wanted.insert(CheckSubject::Named(named.id.clone()), &named.check);
@@ -189,7 +189,7 @@ impl LocalGroups {
 
     /// Orders the probes that the coordinator requests, each once. A check that does not pass has
     /// nothing to confirm.
-    pub(crate) fn reprobe(&mut self, requests: &BTreeMap<String, Time>, out: &mut Outbox<Effect>) {
+    pub(crate) fn reprobe(&mut self, requests: &SortedMap<String, Time>, out: &mut Outbox<Effect>) {
         for (name, &request) in requests {
             let subject = CheckSubject::Named(CheckId::new(name));
             if let Some(running) = self.checks.running.get_mut(&subject)

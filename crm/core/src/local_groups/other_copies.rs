@@ -15,7 +15,7 @@ use crate::outbox::Outbox;
 use crate::rules::Rule;
 use crate::types::id::{GroupId, NodeId, RequestId, Stamp};
 use crate::types::time::Time;
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 
 /// The first protocol version in which a coordinator's heartbeat lists the other copies.
 const LISTED_SINCE: u8 = 4;
@@ -23,7 +23,7 @@ const LISTED_SINCE: u8 = 4;
 /// those of a leaving node count down from the maximum.
 pub(crate) const COPIES_REQUEST: RequestId = RequestId(1 << 62);
 
-pub(crate) type OtherCopies = BTreeMap<GroupId, OtherCopy>;
+pub(crate) type OtherCopies = SortedMap<GroupId, OtherCopy>;
 
 impl LocalGroups {
     /// On the coordinator: a reachable node other than `owner` that has not reported the group
@@ -137,7 +137,7 @@ impl LocalGroups {
     /// Runs with every heartbeat. The wait for a report can end by time alone, and the coordinator
     /// of an older release has to be asked for its status.
     pub(super) fn recheck_copies(&mut self, view: View<'_>, out: &mut Outbox<Effect>) {
-        if self.other_copies.as_ref().is_some_and(BTreeMap::is_empty) || view.env.is_witness() {
+        if self.other_copies.as_ref().is_some_and(SortedMap::is_empty) || view.env.is_witness() {
             return;
         }
         if view.coordinating().is_some() {

@@ -13,7 +13,7 @@ use crate::env::Env;
 use crate::model::{Cluster, Fencing, Group};
 use crate::types::id::{GroupId, NodeId};
 use crate::types::time::{Span, Time};
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 
 /// The shortest time between two announcements.
 const PAUSE: Span = Span::secs(1);
@@ -21,7 +21,7 @@ const PAUSE: Span = Span::secs(1);
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Reannounce {
     /// One entry for each reachable node.
-    contacts: BTreeMap<NodeId, Contact>,
+    contacts: SortedMap<NodeId, Contact>,
     last_pass: Time,
 }
 
@@ -30,7 +30,7 @@ struct Contact {
     /// It had taken groups on silence, by its last heartbeat.
     took: bool,
     /// Groups whose addresses it may still hold, and until when.
-    groups: BTreeMap<GroupId, Time>,
+    groups: SortedMap<GroupId, Time>,
     /// The number of its report at the last announcement.
     announced: Option<u64>,
     not_before: Time,

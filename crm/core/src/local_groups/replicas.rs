@@ -14,22 +14,22 @@ use crate::model::{Cluster, Group, SERVER};
 use crate::outbox::Outbox;
 use crate::replication::replica_controller::{ControllerOutput, Orders, ReplicaController};
 use crate::types::hashing::hash_by;
-use crate::types::id::{GroupId, OpId, ResourceId, ServiceId};
+use crate::types::id::{GroupId, NodeId, OpId, ResourceId, ServiceId};
 use crate::types::time::Time;
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 
 /// The numbers of the controllers' calls begin here, far above those of the executor.
 const FIRST_CALL: u64 = 1 << 61;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ReplicaControllers {
-    all: BTreeMap<ServiceId, ReplicaController>,
+    all: SortedMap<ServiceId, ReplicaController>,
     calls: u64,
     /// The controllers' last reports about their copies.
-    copies: BTreeMap<ServiceId, CopyReport>,
+    copies: SortedMap<ServiceId, CopyReport>,
 }
 
-hash_by!(ReplicaControllers: all);
+hash_by!(ReplicaControllers: all; without calls copies);
 
 impl ReplicaControllers {
     /// The controller of a service that the configuration has dropped stays until it has stopped
@@ -83,14 +83,14 @@ impl ReplicaControllers {
     }
 
     /// The furthest log positions of each service that this node knows.
-    pub(crate) fn progress(&self) -> BTreeMap<ServiceId, Progress> {
+    pub(crate) fn progress(&self) -> SortedMap<ServiceId, Progress> {
         let known = |(id, one): (&ServiceId, &ReplicaController)| {
             Some((id.clone(), one.progress()?.clone()))
         };
         self.all.iter().filter_map(known).collect()
     }
 
-    pub(crate) fn copies(&self) -> &BTreeMap<ServiceId, CopyReport> {
+    pub(crate) fn copies(&self) -> &SortedMap<ServiceId, CopyReport> {
         &self.copies
     }
 }
@@ -222,9 +222,9 @@ impl LocalGroups {
 }
 
 /// I7: whether a group is only for a standby, and this node is about to be promoted.
-pub(super) fn stands_before_promotion(env: &Env, group: &Group, record: &Record) -> bool {
+pub(super) fn stands_before_promotion(node: &NodeId, group: &Group, record: &Record) -> bool {
     let mut ledgers = record.ledgers.iter();
-    ledgers.any(|(id, ledger)| ledger.primary == env.id && follows_only(group, id, STANDBY))
+    ledgers.any(|(id, ledger)| ledger.primary == *node && follows_only(group, id, STANDBY))
 }
 
 fn follows_only(group: &Group, service: &ServiceId, role: &str) -> bool {

@@ -9,7 +9,7 @@ use crate::outbox::Outbox;
 use crate::types::id::ServiceId;
 use crate::types::time::Span;
 use crate::watchdog::Watchdog;
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 
 impl LocalGroups {
     /// Makes a new report when anything in it changed.
@@ -53,8 +53,8 @@ impl LocalGroups {
         self.report_pace.owe();
     }
 
-    fn configured_roles(&self, env: &Env) -> BTreeMap<ServiceId, RoleReport> {
-        let Some(cluster) = &env.config else { return BTreeMap::new() };
+    fn configured_roles(&self, env: &Env) -> SortedMap<ServiceId, RoleReport> {
+        let Some(cluster) = &env.config else { return SortedMap::new() };
         let roles = self.roles.iter().filter(|(service, _)| cluster.service(service).is_some());
         roles.map(|(service, report)| (service.clone(), report.clone())).collect()
     }

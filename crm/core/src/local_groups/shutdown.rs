@@ -9,7 +9,7 @@ use crate::model::{AgentClass, Cluster, Resource};
 use crate::placement::stop_order;
 use crate::types::id::GroupId;
 use crate::types::time::Span;
-use std::collections::{BTreeMap, BTreeSet};
+use crm_collections::{SortedMap, SortedSet};
 use std::sync::Arc;
 
 impl LocalGroups {
@@ -19,11 +19,11 @@ impl LocalGroups {
         &self,
         view: View<'_>,
         cluster: &Arc<Cluster>,
-    ) -> BTreeMap<GroupId, Want> {
+    ) -> SortedMap<GroupId, Want> {
         let cluster = &known_groups(view, cluster);
         let reports = self.executor.reports();
-        let mut held: BTreeSet<GroupId> = BTreeSet::new();
-        let mut wants = BTreeMap::new();
+        let mut held: SortedSet<GroupId> = SortedSet::new();
+        let mut wants = SortedMap::new();
         for group in stop_order(cluster).iter().filter_map(|id| cluster.group(id)) {
             let want = if held.contains(&group.id) { Want::Hold } else { Want::Stop };
             wants.insert(group.id.clone(), want);
@@ -57,7 +57,7 @@ pub(super) fn shutdown_wants_stop(view: View<'_>) -> bool {
 pub(crate) fn longest_stop(view: View<'_>) -> Span {
     let Some(cluster) = &view.env.config else { return Span::ZERO };
     let cluster = &known_groups(view, cluster);
-    let mut begins: BTreeMap<GroupId, Span> = BTreeMap::new();
+    let mut begins: SortedMap<GroupId, Span> = SortedMap::new();
     let mut longest = Span::ZERO;
     for group in stop_order(cluster).iter().filter_map(|id| cluster.group(id)) {
         let own = group.resources.iter().fold(Span::ZERO, |sum, r| sum + stop_time(r));

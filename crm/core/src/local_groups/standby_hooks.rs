@@ -15,7 +15,7 @@ use crate::model::Group;
 use crate::outbox::Outbox;
 use crate::types::hashing::hash_by;
 use crate::types::id::{GroupId, OpId};
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 use std::hash::Hash;
 use std::sync::Arc;
 
@@ -27,13 +27,13 @@ const REASON: &str = "reason";
 #[derive(Clone, Debug, Default)]
 pub(crate) struct StandbyHookCalls {
     /// The last state of this node for each group that has such hooks.
-    states: BTreeMap<GroupId, State>,
+    states: SortedMap<GroupId, State>,
     /// The open calls, and whether each has been cancelled.
-    open: BTreeMap<GroupId, (OpId, bool)>,
+    open: SortedMap<GroupId, (OpId, bool)>,
     calls: u64,
 }
 
-hash_by!(StandbyHookCalls: states open);
+hash_by!(StandbyHookCalls: states open; without calls);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 enum State {
@@ -167,7 +167,7 @@ impl LocalGroups {
     /// have ended.
     pub(super) fn hold_for_standby_hooks(
         &mut self,
-        wants: &mut BTreeMap<GroupId, Want>,
+        wants: &mut SortedMap<GroupId, Want>,
         out: &mut Outbox<Effect>,
     ) {
         for (group, (op, cancelled)) in &mut self.hooks.open {

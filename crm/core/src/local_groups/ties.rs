@@ -8,7 +8,7 @@ use crate::model::{Cluster, Group};
 use crate::rules::Rule;
 use crate::types::id::GroupId;
 use crate::types::time::Span;
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 
 /// `stops_all`: this node has to stop everything without help, so no base waits.
 pub(super) fn ties(
@@ -16,12 +16,12 @@ pub(super) fn ties(
     record: &Record,
     cluster: &Cluster,
     stops_all: bool,
-) -> BTreeMap<GroupId, Ties> {
+) -> SortedMap<GroupId, Ties> {
     let is_held_here = |id: &&GroupId| {
         let grant = record.grants.get(*id);
         grant.is_some_and(|it| it.owner == view.env.id && it.state == GrantState::Held)
     };
-    let mut ties: BTreeMap<GroupId, Ties> = BTreeMap::new();
+    let mut ties: SortedMap<GroupId, Ties> = SortedMap::new();
     for group in &cluster.groups {
         for base in group.starts_after.iter().filter(is_held_here) {
             if is_held_here(&&group.id) {

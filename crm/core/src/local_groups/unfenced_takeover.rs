@@ -18,7 +18,7 @@ use crate::placement::removed_resources::Leftovers;
 use crate::types::hashing::hash_by;
 use crate::types::id::{GroupId, NodeId};
 use crate::types::time::{Span, Time};
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 use std::hash::Hash;
 
 /// After a stall, the node reads queued heartbeats for this long before it acts on a claim in them.
@@ -27,9 +27,9 @@ const CATCHES_UP: Span = Span::millis(20);
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Silence {
     /// Groups taken here while their owner was silent.
-    taken: BTreeMap<GroupId, Taken>,
+    taken: SortedMap<GroupId, Taken>,
     /// Groups dropped here because another node says that it took them.
-    yielded: BTreeMap<GroupId, NodeId>,
+    yielded: SortedMap<GroupId, NodeId>,
     /// After this node has stalled, groups that others may have taken are neither started nor
     /// stopped. The doubt ends when a peer that has received a newer heartbeat reports whether
     /// they were taken.
@@ -39,7 +39,7 @@ pub(crate) struct Silence {
     /// When the tie-break address was pinged during this silence, and whether it answered.
     pinged: Option<(Time, bool)>,
     /// The groups that could not run here during this silence, and since when they can again.
-    hindered: BTreeMap<GroupId, Option<Time>>,
+    hindered: SortedMap<GroupId, Option<Time>>,
 }
 
 #[derive(Clone, Debug, Hash)]

@@ -1,21 +1,21 @@
 //! Decides whether each group is to run, stop or stay as it is, and tells the executor.
 
-use super::data_facts::data_words;
+use super::data_facts::data_facts;
+use super::orders::{Permission, group_want};
 use super::repair_without_quorum::is_banned;
-use super::replicas::stands_before_promotion;
 use super::shutdown::shutdown_wants_stop;
 use super::ties::ties;
 use super::{Effect, LocalGroups};
 use crate::consensus::View;
 use crate::data::record::{Failures, GrantState, Record};
 use crate::env::Env;
-use crate::execution::Want;
+use crate::execution::{OperatorOrders, Orders, Want};
 use crate::model::Group;
 use crate::outbox::Outbox;
 use crate::rules::Rule;
 use crate::types::id::{GroupId, NodeId};
 use crate::watchdog::Watchdog;
-use std::collections::{BTreeMap, BTreeSet};
+use crm_collections::{SortedMap, SortedSet};
 
 impl LocalGroups {
     pub(super) fn update_executor(
@@ -36,9 +36,9 @@ impl LocalGroups {
             self.hold_for_standby_hooks(&mut wants, out);
             let ending = shutdown_wants_stop(view);
             let known = view.last_known_state().map(|(record, it)| ties(view, record, it, ending));
-            self.executor.ties(known.unwrap_or_default());
-            self.executor.words(now, data_words(view));
-            self.executor.want(now, &wants);
+            let ties = known.unwrap_or_default();
+            self.executor
+                .apply(now, Orders { wants, ties, data: data_facts(view), operators: None });
             self.report_again();
             return;
         };
@@ -55,30 +55,23 @@ impl LocalGroups {
         // Otherwise no node can take a running group without powering this machine off first.
         let lapsed = watchdog.lease_protects(view) && !view.lease_holds();
         let ending = shutdown_wants_stop(view);
-        let mut wants: BTreeMap<GroupId, Want> = BTreeMap::new();
+        let mut wants: SortedMap<GroupId, Want> = SortedMap::new();
         for group in &applied.cluster.groups {
-            let want = match record.grants.get(&group.id) {
-                _ if stands_before_promotion(view.env, group, record) => Want::Stop,
-                Some(grant) if grant.owner == view.env.id && grant.state == GrantState::Held => {
-                    let cleared = may_start
-                        && !is_banned(view, group, record)
-                        && !self.waits_for_other_copy(&group.id);
-                    if cleared {
-                        self.established.entry(group.id.clone()).or_insert(grant.since);
-                    }
-                    if (cleared && self.holds_followed_role(group))
-                        || self.repairs_alone(view, group)
-                    {
-                        let waits = record.awaited_handover(&group.id).is_some();
-                        if waits { Want::Hold } else { Want::Run }
-                    } else if lapsed {
-                        Want::Stop
-                    } else {
-                        Want::Hold
-                    }
+            let want = group_want(record, group, &view.env.id, |grant| {
+                let cleared = may_start
+                    && !is_banned(view, group, record)
+                    && !self.waits_for_other_copy(&group.id);
+                if cleared {
+                    self.established.entry(group.id.clone()).or_insert(grant.since);
                 }
-                _ => Want::Stop,
-            };
+                if (cleared && self.holds_followed_role(group)) || self.repairs_alone(view, group) {
+                    Permission::Start
+                } else if lapsed {
+                    Permission::Lapsed
+                } else {
+                    Permission::Keep
+                }
+            });
             let want = self.silence_wants(view, group).unwrap_or(want);
             wants.insert(group.id.clone(), want);
         }
@@ -101,19 +94,24 @@ impl LocalGroups {
 
         self.needs.amend(&mut wants);
         self.hold_for_standby_hooks(&mut wants, out);
-        self.executor.ties(ties(view, record, &applied.cluster, lapsed || ending));
-        self.executor.words(now, data_words(view));
 
-        // Begin maintenance before the new wanted states are set, and end it after them. Otherwise
-        // the executor would act on the old ones.
         let all = record.intents.maintenance.is_some()
             && view.fork().is_none()
             && !view.members.is_memory_reverted();
         let maintained = maintained_here(view, record, lapsed);
         let before = self.executor.groups_in_maintenance();
-        self.executor.maintenance(now, all, &(&before | &maintained));
-        self.executor.want(now, &wants);
-        self.executor.maintenance(now, all, &maintained);
+        let restarts = &record.intents.restarts;
+        let orders = Orders {
+            wants,
+            ties: ties(view, record, &applied.cluster, lapsed || ending),
+            data: data_facts(view),
+            operators: Some(OperatorOrders {
+                maintains_all: all,
+                maintained: &maintained,
+                restarts,
+            }),
+        };
+        self.executor.apply(now, orders);
 
         // Anything may be started by hand meanwhile, so the next start is a first one (R22).
         self.established.retain(|id, _| !(all || before.contains(id) || maintained.contains(id)));
@@ -122,7 +120,6 @@ impl LocalGroups {
             self.reconsider();
         }
 
-        self.executor.restarts(now, &record.intents.restarts);
         for group in record.intents.forget.difference(&self.forgotten) {
             self.executor.clear(now, Some(group));
         }
@@ -151,10 +148,10 @@ impl LocalGroups {
 
     /// R17: before this daemon has applied a record it leaves every group as it is, except those
     /// that it repairs alone or has taken on silence.
-    fn wants_before_joining(&self, view: View<'_>) -> BTreeMap<GroupId, Want> {
+    fn wants_before_joining(&self, view: View<'_>) -> SortedMap<GroupId, Want> {
         // All groups known here, including those that only an earlier configuration names.
         let known = self.executor.reports().into_keys();
-        let mut wants: BTreeMap<GroupId, Want> = known.map(|id| (id, Want::Hold)).collect();
+        let mut wants: SortedMap<GroupId, Want> = known.map(|id| (id, Want::Hold)).collect();
         for group in view.env.config.iter().flat_map(|cluster| &cluster.groups) {
             let repair = || self.repairs_alone(view, group).then_some(Want::Run);
             if let Some(want) = self.silence_wants(view, group).or_else(repair) {
@@ -177,7 +174,7 @@ impl LocalGroups {
     fn clear_executor(
         &mut self,
         env: &Env,
-        failures: &BTreeMap<GroupId, BTreeMap<NodeId, Failures>>,
+        failures: &SortedMap<GroupId, SortedMap<NodeId, Failures>>,
     ) {
         let now = env.now;
         let known: Vec<GroupId> = failures
@@ -196,9 +193,9 @@ impl LocalGroups {
 
 /// The groups in a maintenance of their own. The cluster goes on without a node that leaves, has
 /// lost its lease or has diverged, so such a node stops them all the same.
-fn maintained_here(view: View<'_>, record: &Record, lapsed: bool) -> BTreeSet<GroupId> {
+fn maintained_here(view: View<'_>, record: &Record, lapsed: bool) -> SortedSet<GroupId> {
     if lapsed || view.members.is_leaving() || view.members.is_refused() || view.fork().is_some() {
-        return BTreeSet::new();
+        return SortedSet::new();
     }
     let name = |id| record.earlier_definition(id, &view.env.id).map_or(id, |it| &it.id).clone();
     record.intents.maintained.keys().map(name).collect()

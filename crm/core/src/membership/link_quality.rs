@@ -151,7 +151,9 @@ impl Link {
     }
 }
 
-hash_by!(Link: heard last_sent down_reported one_way);
+hash_by!(Link: heard last_sent down_reported one_way;
+    without last_beat next_beat received missed window_received window_missed round_trips
+    longest_gap settled answered);
 
 #[cfg(test)]
 mod tests {

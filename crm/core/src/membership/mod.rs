@@ -22,10 +22,10 @@ use crate::env::Env;
 use crate::model::{NodeSpec, WITNESS};
 use crate::types::id::{NodeId, StoreId};
 use crate::types::time::Time;
+use crm_collections::SortedMap;
 use duplicate_nodes::OwnInstance;
 use peer::{Peer, Peers};
 use rollback::Rollback;
-use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};
 use unknown_nodes::UnknownNodes;
 
@@ -36,7 +36,7 @@ pub(crate) struct Membership {
     rollback: Rollback,
     unknown_nodes: UnknownNodes,
     /// The highest protocol version that each other node has shown.
-    versions: BTreeMap<NodeId, u8>,
+    versions: SortedMap<NodeId, u8>,
     /// The lowest protocol version that understands the newest record.
     minor_lowest: u8,
     /// This node sends to its contact, because it has no record yet.
@@ -76,7 +76,7 @@ impl Membership {
             own_instance: OwnInstance::default(),
             rollback: Rollback::default(),
             unknown_nodes: UnknownNodes::default(),
-            versions: BTreeMap::new(),
+            versions: SortedMap::new(),
             minor_lowest: MINOR_LOWEST,
             joining,
             is_leaving: false,
@@ -101,7 +101,7 @@ impl Membership {
         self.peers.keys().cloned().collect()
     }
 
-    pub(crate) fn versions(&self) -> &BTreeMap<NodeId, u8> {
+    pub(crate) fn versions(&self) -> &SortedMap<NodeId, u8> {
         &self.versions
     }
 
@@ -152,7 +152,7 @@ impl Membership {
 
         // Between a node and the witness all paths count as one link: every packet takes each.
         let links = |node: &NodeSpec| if env.is_witness() { 1 } else { node.links.len() };
-        let mut wanted: BTreeMap<NodeId, usize> =
+        let mut wanted: SortedMap<NodeId, usize> =
             cluster.nodes.iter().map(|node| (node.id.clone(), links(node))).collect();
         if cluster.has_witness() {
             wanted.insert(NodeId::new(WITNESS), 1);
@@ -215,7 +215,7 @@ impl Membership {
         true
     }
 
-    pub(crate) fn restore_versions(&mut self, shown: BTreeMap<NodeId, u8>) {
+    pub(crate) fn restore_versions(&mut self, shown: SortedMap<NodeId, u8>) {
         for (node, minor) in shown {
             self.versions.entry(node).or_insert(minor);
         }

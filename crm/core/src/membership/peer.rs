@@ -165,7 +165,7 @@ impl Peer {
     }
 }
 
-hash_by!(Proof: incarnation by);
+hash_by!(Proof: incarnation by; without mark);
 
 /// Omits the times that only serve as starting points: whether those matter depends on the
 /// configuration ([`crate::node::state_hash`]).
@@ -179,4 +179,4 @@ impl std::hash::Hash for Peer {
 }
 
 /// Names of peers and their state, in a fixed order.
-pub(crate) type Peers = std::collections::BTreeMap<NodeId, Peer>;
+pub(crate) type Peers = crm_collections::SortedMap<NodeId, Peer>;

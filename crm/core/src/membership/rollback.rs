@@ -14,7 +14,7 @@ use crate::model::WITNESS;
 use crate::outbox::Outbox;
 use crate::types::id::{NodeId, StoreId};
 use crate::types::time::{Span, Time};
-use std::collections::BTreeSet;
+use crm_collections::SortedSet;
 
 /// The counters are written at most this often.
 const WRITE_INTERVAL: Span = Span::secs(1);
@@ -33,7 +33,7 @@ pub(super) struct Rollback {
     remembered: u64,
     next_write: Time,
     /// The peers that have confirmed the counter of this daemon instance while it was in service.
-    confirmed_by: BTreeSet<NodeId>,
+    confirmed_by: SortedSet<NodeId>,
     /// When this daemon instance found that its own memory is from a snapshot.
     memory_reverted: Option<Time>,
     history: DataHistory,

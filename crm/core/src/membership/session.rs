@@ -136,7 +136,7 @@ impl Session {
 }
 
 // The numbers of packets only tell old ones from new ones.
-hash_by!(Run: incarnation);
+hash_by!(Run: incarnation; without window by_link);
 
 impl std::hash::Hash for Session {
     fn hash<H: std::hash::Hasher>(&self, state: &mut H) {

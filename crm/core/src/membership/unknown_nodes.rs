@@ -28,7 +28,7 @@ use crate::env::Env;
 use crate::outbox::Outbox;
 use crate::types::id::{Incarnation, NodeId, Stamp};
 use crate::types::time::{Span, Time};
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 use std::hash::Hash;
 
 /// The most unknown nodes that are remembered at one time.
@@ -38,7 +38,7 @@ const TELL_AGAIN: Span = Span::secs(2);
 
 /// The unknown nodes that have sent packets recently, and the answers that they got.
 #[derive(Clone, Debug, Default, Hash)]
-pub(crate) struct UnknownNodes(BTreeMap<NodeId, UnknownNode>);
+pub(crate) struct UnknownNodes(SortedMap<NodeId, UnknownNode>);
 
 #[derive(Clone, Debug, Hash)]
 struct UnknownNode {

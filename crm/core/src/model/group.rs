@@ -92,6 +92,32 @@ pub struct Follow {
 }
 
 impl Group {
+    /// A group without preferences or constraints, for tests and benches.
+    #[must_use]
+    pub fn new(id: GroupId, resources: Vec<Resource>) -> Group {
+        Group {
+            id,
+            resources,
+            prefer: Vec::new(),
+            only_preferred: false,
+            failback: Failback::Manual,
+            on_disk_error: OnDiskError::Move,
+            runs_with: Vec::new(),
+            avoids: Vec::new(),
+            starts_after: Vec::new(),
+            requires: Vec::new(),
+            follow: None,
+            priority: 0,
+            restart: RestartPolicy { count: 3, window: Span::secs(600) },
+            failure_expiry: Span::secs(3600),
+            unsafe_failover: false,
+            needs: Vec::new(),
+            stops_on_need_failure: false,
+            failback_delay: Span::ZERO,
+            standby_hooks: None,
+        }
+    }
+
     /// Whether `only_preferred` allows the group on that node.
     #[must_use]
     pub fn may_run_on(&self, node: &NodeId) -> bool {
@@ -156,7 +182,10 @@ impl Group {
     }
 }
 
-hash_by!(Group: id);
+hash_by!(Group: id;
+    without prefer only_preferred failback on_disk_error resources runs_with avoids starts_after
+    requires follow priority restart failure_expiry unsafe_failover needs stops_on_need_failure
+    failback_delay standby_hooks);
 
 #[cfg(test)]
 mod tests {
@@ -180,27 +209,7 @@ mod tests {
             stateless: false,
             observe_everywhere: false,
         };
-        Group {
-            id: "g".into(),
-            prefer: vec![],
-            only_preferred: false,
-            failback: Failback::Manual,
-            on_disk_error: OnDiskError::Move,
-            resources: words.split_whitespace().map(resource).collect(),
-            runs_with: vec![],
-            avoids: vec![],
-            starts_after: vec![],
-            follow: None,
-            priority: 0,
-            restart: RestartPolicy { count: 3, window: Span::secs(600) },
-            failure_expiry: Span::secs(3600),
-            needs: Vec::new(),
-            stops_on_need_failure: false,
-            requires: Vec::new(),
-            standby_hooks: None,
-            failback_delay: Span::ZERO,
-            unsafe_failover: false,
-        }
+        Group::new("g".into(), words.split_whitespace().map(resource).collect())
     }
 
     #[test]

@@ -37,8 +37,8 @@ pub use witness_store::{EtcdStore, S3Store, WitnessStore};
 
 use crate::types::id::{CheckId, Digest, GroupId, NodeId, ServiceId};
 use crate::types::time::Span;
+use crm_collections::SortedMap;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
 
 /// Turns a configuration text into a model; given to the core by its shell, so that the core
 /// needs no YAML. Must be deterministic. The error is one line for the operator.
@@ -81,7 +81,7 @@ pub struct Cluster {
     /// The groups that set `reset_connections`. It is no part of [`Group`], which nodes store and
     /// exchange.
     #[serde(default)]
-    pub reset_connections: BTreeMap<GroupId, ResetConnections>,
+    pub reset_connections: SortedMap<GroupId, ResetConnections>,
     /// The parts of the text that the first release does not know.
     #[serde(default)]
     pub newer: Option<Newer>,
@@ -138,7 +138,7 @@ pub enum Fencing {
     None,
     Devices {
         /// The devices of each node, ordered by level.
-        devices: BTreeMap<NodeId, Vec<FenceDevice>>,
+        devices: SortedMap<NodeId, Vec<FenceDevice>>,
         /// How long the side with fewer groups waits in a tie: as configured, or longer than the
         /// devices' worst case.
         delay: Span,
@@ -193,7 +193,7 @@ impl Fencing {
             Fencing::Devices { devices, .. } => Some(devices),
             Fencing::None => None,
         };
-        devices.into_iter().flat_map(BTreeMap::values).flatten()
+        devices.into_iter().flat_map(SortedMap::values).flatten()
     }
 
     /// Whether a time that the nodes report of the devices is a measurement. For a device that
@@ -211,7 +211,7 @@ pub struct FenceDevice {
     pub level: u32,
     /// `command`, or the name of a fence agent such as `fence_ipmilan`.
     pub agent: String,
-    pub params: BTreeMap<String, String>,
+    pub params: SortedMap<String, String>,
     /// After this long without an answer the request has failed.
     pub timeout: Span,
     /// It is known to switch the machine itself, as a BMC or a hypervisor does, and not an outlet.
@@ -287,7 +287,7 @@ impl Cluster {
     }
     /// The nodes of a service, each with the address of its first link.
     #[must_use]
-    pub fn peers_of(&self, service: &Service) -> BTreeMap<NodeId, String> {
+    pub fn peers_of(&self, service: &Service) -> SortedMap<NodeId, String> {
         let link = |id: &NodeId| Some((id.clone(), self.node(id)?.links.first()?.clone()));
         service.nodes.iter().filter_map(link).collect()
     }

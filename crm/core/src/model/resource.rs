@@ -4,9 +4,9 @@ use super::Check;
 use crate::types::hashing::hash_by;
 use crate::types::id::ResourceId;
 use crate::types::time::Span;
+use crm_collections::SortedMap;
 use crm_metadata::Claim;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
@@ -18,7 +18,7 @@ const VALIDATOR: &str = "validate-command";
 pub struct Resource {
     pub id: ResourceId,
     pub agent: AgentRef,
-    pub params: BTreeMap<String, String>,
+    pub params: SortedMap<String, String>,
     /// Positional arguments, for `heartbeat:` and `lsb:` only.
     pub args: Vec<String>,
     pub timeouts: Timeouts,
@@ -189,4 +189,6 @@ impl Resource {
     }
 }
 
-hash_by!(Resource: id);
+hash_by!(Resource: id;
+    without agent params args timeouts interval may_rest check options on_fail stateless
+    observe_everywhere described_claims);

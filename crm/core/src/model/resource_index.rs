@@ -3,22 +3,22 @@
 
 use super::{AgentRef, Group, Resource};
 use crate::types::id::GroupId;
+use crm_collections::{SortedMap, SortedSet};
 use crm_metadata::ClaimKind;
-use std::collections::{BTreeMap, BTreeSet};
 
 /// Two resources have one of these in common exactly if [`Resource::clashes_with`] holds.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Key {
-    Definition(BTreeMap<String, String>, AgentRef, Vec<String>),
+    Definition(SortedMap<String, String>, AgentRef, Vec<String>),
     Claim(Option<ClaimKind>, String),
 }
 
 #[derive(Debug)]
-pub(crate) struct ResourceIndex(BTreeMap<Key, Vec<GroupId>>);
+pub(crate) struct ResourceIndex(SortedMap<Key, Vec<GroupId>>);
 
 impl ResourceIndex {
     pub(crate) fn new<'a>(all: impl Iterator<Item = (&'a GroupId, &'a Resource)>) -> ResourceIndex {
-        let mut groups: BTreeMap<Key, Vec<GroupId>> = BTreeMap::new();
+        let mut groups: SortedMap<Key, Vec<GroupId>> = SortedMap::new();
         for (group, resource) in all {
             keys(resource).for_each(|key| groups.entry(key).or_default().push(group.clone()));
         }
@@ -40,8 +40,8 @@ impl ResourceIndex {
         &self,
         before: &ResourceIndex,
         resource: &Resource,
-    ) -> BTreeSet<&GroupId> {
-        let mut groups: BTreeSet<&GroupId> = self.of(resource).collect();
+    ) -> SortedSet<&GroupId> {
+        let mut groups: SortedSet<&GroupId> = self.of(resource).collect();
         if !groups.is_empty() {
             before.of(resource).for_each(|group| _ = groups.remove(group));
         }

@@ -3,8 +3,8 @@
 use super::{AgentClass, AgentRef, Check, OnFail, Resource, RolePolicy, ServerSettings, Timeouts};
 use crate::types::id::{GroupId, NodeId, ServiceId};
 use crate::types::time::Span;
+use crm_collections::SortedMap;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// The name of the one resource in the group of a managed service.
@@ -18,7 +18,7 @@ const MAX_LAG_AGE: Span = Span::secs(30);
 pub struct Service {
     pub id: ServiceId,
     pub agent: AgentRef,
-    pub params: BTreeMap<String, String>,
+    pub params: SortedMap<String, String>,
     /// Where it may run; all nodes if empty. A managed service always lists them.
     pub nodes: Vec<NodeId>,
     pub kind: ServiceKind,
@@ -31,7 +31,7 @@ pub struct Service {
     /// ... and in time.
     pub max_lag_age: Option<Span>,
     /// Maps the agent's answers and exit codes to roles, where the answer is not the role's name.
-    pub roles: BTreeMap<String, String>,
+    pub roles: SortedMap<String, String>,
     /// Consecutive checks that must report a new role before it counts.
     pub rise: u32,
     /// Consecutive checks that must not report the role before it is lost.

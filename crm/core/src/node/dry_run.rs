@@ -16,7 +16,7 @@ use crate::planning::rollout::TRIAL;
 use crate::preview::IdealCluster;
 use crate::rules::Rule;
 use crate::types::id::{GroupId, NodeId, RequestId};
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 
 /// The most records of one dry run.
 const ROUNDS_MAX: usize = 2000;
@@ -58,7 +58,7 @@ impl Node {
             }
         }
 
-        let (mut stop_reasons, mut has_waited) = (BTreeMap::new(), false);
+        let (mut stop_reasons, mut has_waited) = (SortedMap::new(), false);
         for _ in 0..ROUNDS_MAX {
             self.assume_committed(&record);
             cluster = self.base.env.config.clone().unwrap_or(cluster);
@@ -129,7 +129,7 @@ impl Node {
     }
 
     /// Discards the outputs, and keeps the first reason for taking each group from its node.
-    fn note_stop_reasons(&mut self, reasons: &mut BTreeMap<GroupId, String>) {
+    fn note_stop_reasons(&mut self, reasons: &mut SortedMap<GroupId, String>) {
         for output in self.outputs.drain(..) {
             if let Output::Event(event) = output
                 && let EventData::Decided {

@@ -11,7 +11,7 @@ use crate::maintenance::MaintenanceSeen;
 use crate::status::Snapshot;
 use crate::types::id::{GroupId, Incarnation, LockId, NodeId, Stamp, StoreId};
 use crate::types::time::Time;
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 
 impl Node {
     /// This node's own view; complete if it coordinates.
@@ -59,13 +59,13 @@ impl Node {
     /// The highest version that each other node has shown. A shell keeps it over restarts, for
     /// nodes that are down then.
     #[must_use]
-    pub fn versions(&self) -> &BTreeMap<NodeId, u8> {
+    pub fn versions(&self) -> &SortedMap<NodeId, u8> {
         self.base.members.versions()
     }
 
     /// Restores the versions that an earlier daemon instance saw. Versions seen by this one replace
     /// them.
-    pub fn recall_versions(&mut self, shown: BTreeMap<NodeId, u8>) {
+    pub fn recall_versions(&mut self, shown: SortedMap<NodeId, u8>) {
         self.base.members.restore_versions(shown);
     }
 

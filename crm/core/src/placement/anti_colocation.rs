@@ -2,6 +2,7 @@
 //! ways.
 
 use super::colocation::Unit;
+use super::index::{GroupIndex, NodeIndex, PerGroup, PerNode, PerUnit, UnitIndex};
 use super::indexed_input::{Facts, GroupFacts, Hold};
 use super::optional_moves::is_settled;
 use super::preference::{best, rank};
@@ -11,24 +12,23 @@ use std::cmp::Reverse;
 /// Where every group is, while the units are placed one by one.
 pub(super) struct Occupancy {
     /// Node of each group: its present one, until its unit has been placed.
-    pub(super) at: Vec<Option<usize>>,
+    pub(super) at: PerGroup<Option<NodeIndex>>,
     /// How many groups each node hosts.
-    pub(super) hosts: Vec<usize>,
+    pub(super) hosts: PerNode<usize>,
     /// The unit of each group; `None` for groups that are not placed with one.
-    pub(super) unit_of: Vec<Option<usize>>,
+    pub(super) unit_of: PerGroup<Option<UnitIndex>>,
     /// Groups of other units that a unit avoids, or that avoid it.
-    avoided: Vec<Vec<usize>>,
+    avoided: PerUnit<Vec<GroupIndex>>,
     /// An undecided unit shares its node with a group that it avoids. All conflicts are resolved
     /// together, so that the order of the nodes' answers does not decide who goes where.
     pub(super) has_undecided_conflict: bool,
 }
 
 impl Occupancy {
-    pub(super) fn new(facts: &Facts<'_>, units: &[Unit]) -> Occupancy {
-        let at: Vec<Option<usize>> = facts
+    pub(super) fn new(facts: &Facts<'_>, units: &PerUnit<Unit>) -> Occupancy {
+        let at: PerGroup<Option<NodeIndex>> = facts
             .groups
-            .iter()
-            .enumerate()
+            .indexed()
             .map(|(position, group)| match group.hold {
                 _ if facts.is_stopped(position) && group.phase.is_stopped() => None,
                 Hold::Owned(_) if facts.is_stopped(position) => None,
@@ -36,13 +36,13 @@ impl Occupancy {
                 _ => group.owner(),
             })
             .collect();
-        let mut hosts = vec![0; facts.nodes.len()];
+        let mut hosts = facts.nodes.each(0);
         for node in at.iter().flatten() {
             hosts[*node] += 1;
         }
-        let mut unit_of = vec![None; facts.groups.len()];
-        let mut home = vec![0; facts.groups.len()];
-        for (position, unit) in units.iter().enumerate() {
+        let mut unit_of = facts.groups.each(None);
+        let mut home = facts.groups.each(UnitIndex::default());
+        for (position, unit) in units.indexed() {
             for group in &unit.core {
                 unit_of[*group] = Some(position);
                 home[*group] = position;
@@ -51,8 +51,8 @@ impl Occupancy {
                 home[*group] = position;
             }
         }
-        let mut avoided = vec![Vec::new(); units.len()];
-        for (one, group) in facts.groups.iter().enumerate() {
+        let mut avoided = units.each(Vec::new());
+        for (one, group) in facts.groups.indexed() {
             for other in group.spec.avoids.iter().filter_map(|other| facts.group(other)) {
                 // Groups that must run together cannot avoid one another.
                 if home[one] != home[other] {
@@ -74,12 +74,12 @@ impl Occupancy {
     }
 
     /// Whether the unit could take the node that a group in an undecided conflict will need.
-    pub(super) fn awaits_conflict(&self, unit: usize) -> bool {
+    pub(super) fn awaits_conflict(&self, unit: UnitIndex) -> bool {
         self.has_undecided_conflict && !self.avoided[unit].is_empty()
     }
 
     /// Puts a group on a node, or on none.
-    pub(super) fn put(&mut self, group: usize, node: Option<usize>) {
+    pub(super) fn put(&mut self, group: GroupIndex, node: Option<NodeIndex>) {
         if let Some(before) = self.at[group] {
             self.hosts[before] -= 1;
         }
@@ -90,12 +90,12 @@ impl Occupancy {
     }
 
     /// A group on this node which the unit avoids.
-    pub(super) fn avoided_on(&self, unit: usize, node: usize) -> Option<usize> {
+    pub(super) fn avoided_on(&self, unit: UnitIndex, node: NodeIndex) -> Option<GroupIndex> {
         self.avoided[unit].iter().copied().find(|group| self.at[*group] == Some(node))
     }
 
     /// Nodes that the unit could have without meeting a group that it avoids.
-    pub(super) fn free(&self, units: &[Unit], unit: usize) -> Vec<bool> {
+    pub(super) fn free(&self, units: &PerUnit<Unit>, unit: UnitIndex) -> PerNode<bool> {
         let mut free = units[unit].possible.clone();
         for node in self.avoided[unit].iter().filter_map(|group| self.at[*group]) {
             free[node] = false;
@@ -107,11 +107,11 @@ impl Occupancy {
     pub(super) fn must_give_way(
         &self,
         facts: &Facts<'_>,
-        units: &[Unit],
-        pinned: &[Option<usize>],
-        unit: usize,
-        node: usize,
-    ) -> Option<usize> {
+        units: &PerUnit<Unit>,
+        pinned: &PerUnit<Option<NodeIndex>>,
+        unit: UnitIndex,
+        node: NodeIndex,
+    ) -> Option<GroupIndex> {
         let is_settled = is_settled(facts, &units[unit]) && !units[unit].is_to_move;
         let is_doubtful = |other: &Unit| {
             other.is_undecided || other.core.iter().any(|group| facts.is_retried(*group))
@@ -125,7 +125,7 @@ impl Occupancy {
                 // It cannot be moved for now.
                 None => !is_settled,
                 Some(other) if is_settled && is_doubtful(&units[other]) => false,
-                Some(other) if !self.free(units, other).contains(&true) => true,
+                Some(other) if !self.free(units, other).any() => true,
                 Some(other) => {
                     self.claim(facts, units, unit, node) < self.claim(facts, units, other, node)
                 }
@@ -139,10 +139,10 @@ impl Occupancy {
     fn claim(
         &self,
         facts: &Facts<'_>,
-        units: &[Unit],
-        number: usize,
-        node: usize,
-    ) -> (bool, i32, bool, Reverse<(bool, Stamp)>, Reverse<usize>) {
+        units: &PerUnit<Unit>,
+        number: UnitIndex,
+        node: NodeIndex,
+    ) -> (bool, i32, bool, Reverse<(bool, Stamp)>, Reverse<UnitIndex>) {
         let unit = &units[number];
         let groups = || unit.core.iter().map(|group| &facts.groups[*group]);
         let priority = groups().map(|group| group.spec.priority).max().unwrap_or_default();

@@ -3,6 +3,7 @@
 use super::Hindered;
 use super::anti_colocation::Occupancy;
 use super::colocation::{Apart, Unit, units};
+use super::index::{GroupIndex, NodeIndex, PerGroup, PerNode, PerUnit, UnitIndex};
 use super::indexed_input::{Facts, GroupFacts, Hold, Stuck};
 use super::migration_pin::pins;
 use super::needs::fit_for_failback;
@@ -15,12 +16,13 @@ use super::start_conditions::{WaitsFor, awaited, waits_for};
 use super::stop_order::stops_after;
 use crate::data::packet::GroupPhase;
 use crate::model::{Failback, OnDiskError};
+use crate::rules::invariant;
 use crate::types::id::NodeId;
 
 /// Every decision, by position of the group.
 pub(super) struct Settlement<'a> {
-    pub(super) decisions: Vec<Decision<'a>>,
-    pub(super) units: Vec<Unit>,
+    pub(super) decisions: PerGroup<Decision<'a>>,
+    pub(super) units: PerUnit<Unit>,
     pub(super) board: Occupancy,
 }
 
@@ -28,17 +30,17 @@ pub(super) struct Decision<'a> {
     pub(super) node: Option<&'a NodeId>,
     pub(super) why: Why,
     /// A group that it avoids but shares the node with anyway.
-    pub(super) shares: Option<usize>,
+    pub(super) shares: Option<GroupIndex>,
     pub(super) waits_for: Option<WaitsFor<'a>>,
     /// Nothing may be granted, whatever `waits_for` says.
     pub(super) wait: bool,
     /// It is to stop where it is, once this group has stopped.
-    pub(super) stops_after: Option<usize>,
+    pub(super) stops_after: Option<GroupIndex>,
     /// It requires this group, directly or not, and stops because that one does.
-    pub(super) stops_for: Option<usize>,
+    pub(super) stops_for: Option<GroupIndex>,
     pub(super) pin_finished: Option<String>,
     /// Position of the unit it was placed with, or stands apart from.
-    pub(super) unit: usize,
+    pub(super) unit: UnitIndex,
 }
 
 /// Which rule decided.
@@ -49,16 +51,16 @@ pub(super) enum Why {
     /// Nothing can be taken from the owner.
     Stuck(Stuck),
     /// It must run with that group, which is stuck.
-    MateStuck(usize),
+    MateStuck(GroupIndex),
     /// It must run with that group, which is down.
-    MateDown(usize),
+    MateDown(GroupIndex),
     NoCommonNode,
     /// H36: it may move on silence, but no other node can run it.
     NobodyTakesOver,
     /// No node is possible.
     Blocked,
     /// `initdead`.
-    Awaits(usize),
+    Awaits(NodeIndex),
     Pinned,
     /// It runs there already.
     Stays,
@@ -66,18 +68,24 @@ pub(super) enum Why {
     Best,
     Failback,
     /// Its copy of the data on that node has gone bad, and the chosen node has a good one.
-    BetterCopy(usize),
+    BetterCopy(NodeIndex),
     /// An external fault keeps it from working on that node, but not on the chosen one.
-    WorksHere(usize),
+    WorksHere(NodeIndex),
     /// It makes room for that group.
-    GivesWay(usize),
+    GivesWay(GroupIndex),
 }
 
 pub(super) fn settle<'a>(facts: &Facts<'a>) -> Settlement<'a> {
     let units = units(facts);
+    invariant!(
+        units.iter().map(|it| it.core.len() + it.apart.len()).sum::<usize>() == facts.groups.len(),
+        "a group is in no unit, or in two"
+    );
     let mut board = Occupancy::new(facts, &units);
     let maintenance = facts.situation.intents.maintenance.is_some();
-    let mut decisions: Vec<Decision<'a>> = (0..facts.groups.len())
+    let mut decisions: PerGroup<Decision<'a>> = facts
+        .groups
+        .indices()
         .map(|group| Decision {
             node: facts.situation.grants.get(facts.group_id(group)).map(|grant| &grant.owner),
             why: Why::Maintenance,
@@ -89,10 +97,10 @@ pub(super) fn settle<'a>(facts: &Facts<'a>) -> Settlement<'a> {
             stops_after: None,
             stops_for: None,
             pin_finished: None,
-            unit: 0,
+            unit: UnitIndex::default(),
         })
         .collect();
-    for (number, unit) in units.iter().enumerate() {
+    for (number, unit) in units.indexed() {
         for group in unit.core.iter().chain(unit.apart.iter().map(|(group, _)| group)) {
             decisions[*group].unit = number;
         }
@@ -100,7 +108,7 @@ pub(super) fn settle<'a>(facts: &Facts<'a>) -> Settlement<'a> {
     if maintenance {
         return Settlement { decisions, units, board };
     }
-    for unit in &units {
+    for unit in units.iter() {
         for (group, apart) in &unit.apart {
             let (node, why) = apart_from_unit(facts, *group, *apart);
             decisions[*group].why = why;
@@ -112,10 +120,10 @@ pub(super) fn settle<'a>(facts: &Facts<'a>) -> Settlement<'a> {
             }
         }
     }
-    let pins: Vec<_> = (0..units.len()).map(|unit| pins(facts, &units, unit, &board)).collect();
-    let pinned: Vec<Option<usize>> = pins.iter().map(|pins| pins.target).collect();
+    let pins: PerUnit<_> = units.indices().map(|unit| pins(facts, &units, unit, &board)).collect();
+    let pinned: PerUnit<Option<NodeIndex>> = pins.iter().map(|pins| pins.target).collect();
     let (present, whys) = place_units(facts, &units, &mut board, &pinned);
-    for (number, unit) in units.iter().enumerate() {
+    for (number, unit) in units.indexed() {
         for group in &unit.core {
             let decision = &mut decisions[*group];
             let here = &facts.groups[*group];
@@ -135,7 +143,7 @@ pub(super) fn settle<'a>(facts: &Facts<'a>) -> Settlement<'a> {
     }
 
     stop_dependents(facts, &mut decisions);
-    for group in 0..decisions.len() {
+    for group in decisions.indices() {
         if decisions[group].node.is_some()
             && leaves(facts, &decisions, group)
             && decisions[group].why != Why::NobodyTakesOver
@@ -156,20 +164,21 @@ pub(super) fn settle<'a>(facts: &Facts<'a>) -> Settlement<'a> {
 /// The node of each unit, and the rule that chose it.
 fn place_units(
     facts: &Facts<'_>,
-    units: &[Unit],
+    units: &PerUnit<Unit>,
     board: &mut Occupancy,
-    pinned: &[Option<usize>],
-) -> (Vec<Option<usize>>, Vec<Option<Why>>) {
+    pinned: &PerUnit<Option<NodeIndex>>,
+) -> (PerUnit<Option<NodeIndex>>, PerUnit<Option<Why>>) {
     // A unit counts where it will be, however far its groups have got with their stops and starts.
-    let stood: Vec<Option<usize>> = units.iter().map(|unit| present_place(facts, unit)).collect();
-    for (number, unit) in units.iter().enumerate() {
+    let stood: PerUnit<Option<NodeIndex>> =
+        units.iter().map(|unit| present_place(facts, unit)).collect();
+    for (number, unit) in units.indexed() {
         let place = stood[number].filter(|_| is_settled(facts, unit)).or(unit.destination);
         for group in &unit.core {
             board.put(*group, pinned[number].or(place).or(stood[number]));
         }
     }
 
-    board.has_undecided_conflict = units.iter().enumerate().any(|(number, unit)| {
+    board.has_undecided_conflict = units.indexed().any(|(number, unit)| {
         unit.is_undecided && stood[number].is_some_and(|at| board.avoided_on(number, at).is_some())
     });
 
@@ -177,24 +186,28 @@ fn place_units(
     // creates none, so this converges, usually in two or three rounds.
     let rounds = if board.anything_avoided() { units.len() + 1 } else { 1 };
     let mut chosen = stood.clone();
-    let mut has_reconsidered = vec![false; units.len()];
-    let mut whys: Vec<Option<Why>> = vec![None; units.len()];
+    let mut has_reconsidered = units.each(false);
+    let mut whys: PerUnit<Option<Why>> = units.each(None);
     for _ in 0..rounds {
         let mut changed = false;
-        for (number, unit) in units.iter().enumerate() {
+        for (number, unit) in units.indexed() {
             // A group that it avoided has left a better node since. It may choose again, once.
             let is_displaced = matches!(whys[number], Some(Why::GivesWay(_) | Why::Best));
             if let Some(node) = chosen[number].filter(|_| is_displaced && !has_reconsidered[number])
             {
                 let is_better = |at| Some(at) == stood[number] || rank(unit, at) < rank(unit, node);
                 let free = board.free(units, number);
-                if (0..free.len()).any(|at| free[at] && is_better(at)) {
+                if free.indices().any(|at| free[at] && is_better(at)) {
                     (chosen[number], whys[number]) = (stood[number], None);
                     (has_reconsidered[number], changed) = (true, true);
                 }
             }
 
             let (node, why) = place_unit(facts, units, number, board, chosen[number], pinned);
+            invariant!(
+                node.is_none_or(|node| unit.possible[node]),
+                "a unit is placed on a node that cannot run it"
+            );
             if node != chosen[number] || whys[number].is_none() {
                 whys[number] = Some(why);
             }
@@ -212,7 +225,11 @@ fn place_units(
 }
 
 /// Whether a group will change: it has no grant, its grant is ending, or it is to move or stop.
-pub(super) fn leaves(facts: &Facts<'_>, decisions: &[Decision<'_>], group: usize) -> bool {
+pub(super) fn leaves(
+    facts: &Facts<'_>,
+    decisions: &PerGroup<Decision<'_>>,
+    group: GroupIndex,
+) -> bool {
     let owner = facts.situation.grants.get(facts.group_id(group)).map(|grant| &grant.owner);
     !facts.groups[group].held
         || decisions[group].node != owner
@@ -220,7 +237,11 @@ pub(super) fn leaves(facts: &Facts<'_>, decisions: &[Decision<'_>], group: usize
 }
 
 /// A group that is not placed with its unit: where it stays, if anywhere.
-fn apart_from_unit<'a>(facts: &Facts<'a>, group: usize, apart: Apart) -> (Option<&'a NodeId>, Why) {
+fn apart_from_unit<'a>(
+    facts: &Facts<'a>,
+    group: GroupIndex,
+    apart: Apart,
+) -> (Option<&'a NodeId>, Why) {
     let here = &facts.groups[group];
     match apart {
         Apart::Stopped => (None, Why::Stopped),
@@ -247,7 +268,7 @@ fn apart_from_unit<'a>(facts: &Facts<'a>, group: usize, apart: Apart) -> (Option
 
 /// Where a unit is now: on the leading group's node, or on any group's that all could share. Once a
 /// part of it has arrived at the leading group's destination, the rest follows.
-fn present_place(facts: &Facts<'_>, unit: &Unit) -> Option<usize> {
+fn present_place(facts: &Facts<'_>, unit: &Unit) -> Option<NodeIndex> {
     let groups = || unit.core.iter().map(|group| &facts.groups[*group]);
     let held = || groups().filter(|group| group.held).filter_map(GroupFacts::owned_by);
     let reached = groups().next()?.destination.filter(|node| held().any(|at| at == *node));
@@ -266,8 +287,8 @@ pub(super) fn goes_home(facts: &Facts<'_>, unit: &Unit) -> bool {
 pub(super) fn lost_its_copy<'a>(
     facts: &Facts<'a>,
     unit: &Unit,
-    node: usize,
-) -> Option<(usize, &'a str)> {
+    node: NodeIndex,
+) -> Option<(GroupIndex, &'a str)> {
     unit.core.iter().find_map(|at| {
         let group = &facts.groups[*at];
         let moves = group.spec.on_disk_error == OnDiskError::Move
@@ -279,32 +300,37 @@ pub(super) fn lost_its_copy<'a>(
 
 /// The nodes that are better for a unit than its present one, once an external fault has kept one
 /// of its groups from working for long enough.
-fn where_it_works(facts: &Facts<'_>, unit: &Unit, present: usize, free: &[bool]) -> Vec<bool> {
-    let waits = |group: &&usize| facts.groups[**group].owned_by() == Some(present);
-    let waiting: Vec<(usize, Hindered)> = unit
+fn where_it_works(
+    facts: &Facts<'_>,
+    unit: &Unit,
+    present: NodeIndex,
+    free: &PerNode<bool>,
+) -> PerNode<bool> {
+    let waits = |group: &&GroupIndex| facts.groups[**group].owned_by() == Some(present);
+    let waiting: Vec<(GroupIndex, Hindered)> = unit
         .core
         .iter()
         .filter(waits)
         .filter_map(|group| Some((*group, facts.groups[*group].hindered?)))
         .collect();
-    let works = |node: usize| {
+    let works = |node: NodeIndex| {
         waiting.iter().all(|(group, how_long)| {
             let says = facts.word(*group, node).and_then(|word| word.eligible);
             says == Some(true) || *how_long == Hindered::Long
         })
     };
-    let nodes = free.iter().enumerate();
+    let nodes = free.indexed();
     nodes.map(|(at, free)| *free && at != present && !waiting.is_empty() && works(at)).collect()
 }
 
 fn place_unit(
     facts: &Facts<'_>,
-    units: &[Unit],
-    number: usize,
+    units: &PerUnit<Unit>,
+    number: UnitIndex,
     board: &Occupancy,
-    present: Option<usize>,
-    pinned: &[Option<usize>],
-) -> (Option<usize>, Why) {
+    present: Option<NodeIndex>,
+    pinned: &PerUnit<Option<NodeIndex>>,
+) -> (Option<NodeIndex>, Why) {
     let unit = &units[number];
     if unit.core.is_empty() {
         return (None, Why::Blocked);
@@ -324,7 +350,7 @@ fn place_unit(
             return (Some(present), Why::Stays);
         }
         let is_settled = is_settled(facts, unit);
-        let may_go = |node: usize| {
+        let may_go = |node: NodeIndex| {
             !is_settled
                 || (!unit.is_undecided && unit.readiness[node] == ReadinessRank::NoObjection)
         };
@@ -334,8 +360,8 @@ fn place_unit(
             return (Some(other), Why::GivesWay(group));
         }
         if lost_its_copy(facts, unit, present).is_some() {
-            let elsewhere: Vec<bool> =
-                free.iter().enumerate().map(|(node, free)| *free && node != present).collect();
+            let elsewhere: PerNode<bool> =
+                free.indexed().map(|(node, free)| *free && node != present).collect();
             if let Some(other) = best(unit, &elsewhere, &hosts) {
                 return (Some(other), Why::BetterCopy(present));
             }

@@ -1,6 +1,7 @@
 //! `runs_with`: groups that must be on one node are placed as one unit.
 
 use super::followers::{can_follow_to, out_of_reach};
+use super::index::{GroupIndex, NodeIndex, PerGroup, PerNode, PerUnit};
 use super::indexed_input::Facts;
 use super::indexed_input::{Hold, Stuck};
 use super::needs::narrow;
@@ -12,29 +13,29 @@ use super::optional_moves::{
 use super::preference::{self, ReadinessRank};
 use super::retries::{Retries, retries};
 use crate::data::status::Obstacle;
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 
 /// Groups tied together by `runs_with`, and where they could be.
 pub(super) struct Unit {
     /// Those that are placed together, the leading one first.
-    pub(super) core: Vec<usize>,
+    pub(super) core: Vec<GroupIndex>,
     /// Those that are not placed with the others now.
-    pub(super) apart: Vec<(usize, Apart)>,
+    pub(super) apart: Vec<(GroupIndex, Apart)>,
     /// Nodes possible for every group of `core`.
-    pub(super) possible: Vec<bool>,
+    pub(super) possible: PerNode<bool>,
     /// The nodes that are not possible only because other nodes suit this group better: it has
     /// needs, or it follows the unit's primary.
-    pub(super) lacking: BTreeMap<usize, (usize, Obstacle)>,
+    pub(super) lacking: SortedMap<NodeIndex, (GroupIndex, Obstacle)>,
     /// The preference of the leading group that has one.
-    pub(super) prefer: Vec<usize>,
+    pub(super) prefer: Vec<NodeIndex>,
     /// For each node, what is known of its readiness for all groups of `core`.
-    pub(super) readiness: Vec<ReadinessRank>,
+    pub(super) readiness: PerNode<ReadinessRank>,
     /// For each node, whether it reports a second copy of a group of `core`.
-    pub(super) has_copy: Vec<bool>,
+    pub(super) has_copy: PerNode<bool>,
     /// Why it makes no optional move.
     pub(super) restraint: Option<Restraint>,
     /// The possible node to which it is on its way.
-    pub(super) destination: Option<usize>,
+    pub(super) destination: Option<NodeIndex>,
     /// Its move is decided, and a group still waits for its turn to stop.
     pub(super) is_to_move: bool,
     /// No move is decided, and a node has yet to find out whether it can run the unit.
@@ -50,9 +51,9 @@ pub(super) enum Apart {
     /// Its owner keeps it: nothing can be taken.
     Stuck(Stuck),
     /// It must run with this group, which is stuck: it stays as it is.
-    MateStuck(usize),
+    MateStuck(GroupIndex),
     /// It must run with this group, which is down.
-    MateDown(usize),
+    MateDown(GroupIndex),
     /// No node can run it together with those it must run with; they go on without it.
     NoCommonNode,
     /// It takes part in a retry. It gets the unit's node if it can run there, but has no say in it.
@@ -60,26 +61,27 @@ pub(super) enum Apart {
 }
 
 /// All units, in the order of their placement: higher priority first, then file order.
-pub(super) fn units(facts: &Facts<'_>) -> Vec<Unit> {
-    let mut root: Vec<usize> = (0..facts.groups.len()).collect();
-    fn find(root: &mut [usize], mut at: usize) -> usize {
+pub(super) fn units(facts: &Facts<'_>) -> PerUnit<Unit> {
+    let mut root: PerGroup<GroupIndex> = facts.groups.indices().collect();
+    fn find(root: &mut PerGroup<GroupIndex>, mut at: GroupIndex) -> GroupIndex {
         while root[at] != at {
             root[at] = root[root[at]];
             at = root[at];
         }
         at
     }
-    for group in 0..facts.groups.len() {
+    for group in facts.groups.indices() {
         for mate in mates(facts, group) {
             let (one, other) = (find(&mut root, group), find(&mut root, mate));
             root[one.max(other)] = one.min(other);
         }
     }
-    let mut members: Vec<Vec<usize>> = vec![Vec::new(); facts.groups.len()];
-    for group in 0..facts.groups.len() {
+    let mut members: PerGroup<Vec<GroupIndex>> = facts.groups.each(Vec::new());
+    for group in facts.groups.indices() {
         members[find(&mut root, group)].push(group);
     }
-    members.retain(|members| !members.is_empty());
+
+    let mut members = Vec::from_iter(members.into_iter().filter(|it| !it.is_empty()));
     for members in &mut members {
         // A group comes before the groups that name it in `runs_with`.
         members.sort_by_key(|group| {
@@ -99,16 +101,19 @@ pub(super) fn units(facts: &Facts<'_>) -> Vec<Unit> {
         let groups = unit.core.iter().chain(unit.apart.iter().map(|(group, _)| group));
         std::cmp::Reverse(groups.map(|group| facts.groups[*group].spec.priority).max())
     });
-    units
+    units.into_iter().collect()
 }
 
-pub(super) fn mates<'f>(facts: &'f Facts<'_>, group: usize) -> impl Iterator<Item = usize> + 'f {
+pub(super) fn mates<'f>(
+    facts: &'f Facts<'_>,
+    group: GroupIndex,
+) -> impl Iterator<Item = GroupIndex> + 'f {
     facts.groups[group].spec.runs_with.iter().filter_map(|mate| facts.group(mate))
 }
 
 /// One unit, or several where a dependent that is down was all that tied them.
-fn units_of(facts: &Facts<'_>, mut core: Vec<usize>) -> Vec<Unit> {
-    let mut apart: Vec<(usize, Apart)> = Vec::new();
+fn units_of(facts: &Facts<'_>, mut core: Vec<GroupIndex>) -> Vec<Unit> {
+    let mut apart: Vec<(GroupIndex, Apart)> = Vec::new();
     let members = core.clone();
     core.retain(|group| {
         let why = if facts.situation.intents.maintained.contains_key(facts.group_id(*group)) {
@@ -139,14 +144,14 @@ fn units_of(facts: &Facts<'_>, mut core: Vec<usize>) -> Vec<Unit> {
 
     let mut possible = possible_for(facts, &core);
     // A group that can run nowhere does not stop the groups that it depends on.
-    while core.len() > 1 && !possible.contains(&true) {
+    while core.len() > 1 && !possible.any() {
         if let Some(part) = loose_part(facts, &core) {
             core.retain(|group| !part.contains(group));
             others.extend(units_of(facts, part));
             possible = possible_for(facts, &core);
             continue;
         }
-        let is_leaf = |group: &usize| {
+        let is_leaf = |group: &GroupIndex| {
             let leans = mates(facts, *group).any(|mate| core.contains(&mate) && mate != *group);
             let carries = core
                 .iter()
@@ -174,11 +179,11 @@ fn units_of(facts: &Facts<'_>, mut core: Vec<usize>) -> Vec<Unit> {
         set_dependents_apart(facts, &mut core, &mut apart);
         possible = possible_for(facts, &core);
     }
-    let works = |group: &usize| works_on(facts, *group).is_some_and(|node| possible[node]);
-    let working: Vec<usize> = core.iter().copied().filter(works).collect();
+    let works = |group: &GroupIndex| works_on(facts, *group).is_some_and(|node| possible[node]);
+    let working: Vec<GroupIndex> = core.iter().copied().filter(works).collect();
     // A group that restarts in place does not wait for its bases, but one that moves does.
-    let stays = |group: &usize| stays_on(facts, *group).is_some_and(|node| possible[node]);
-    let staying: Vec<usize> = core.iter().copied().filter(stays).collect();
+    let stays = |group: &GroupIndex| stays_on(facts, *group).is_some_and(|node| possible[node]);
+    let staying: Vec<GroupIndex> = core.iter().copied().filter(stays).collect();
     let restraint = maintained
         .filter(|_| !staying.is_empty())
         .or_else(|| missing_base(facts, &core, staying).map(Restraint::Base));
@@ -196,14 +201,16 @@ fn units_of(facts: &Facts<'_>, mut core: Vec<usize>) -> Vec<Unit> {
     let is_better = |node| {
         possible[node] && !unreachable.contains_key(&node) && can_follow_to(facts, &core, node)
     };
-    if !unreachable.is_empty() && (0..possible.len()).any(is_better) {
+    if !unreachable.is_empty() && possible.indices().any(is_better) {
         unreachable.keys().for_each(|node| possible[*node] = false);
         lacking.extend(unreachable);
     }
 
     let readiness =
-        (0..facts.nodes.len()).map(|node| ReadinessRank::of(facts, &core, node)).collect();
-    let has_copy = (0..facts.nodes.len())
+        facts.nodes.indices().map(|node| ReadinessRank::of(facts, &core, node)).collect();
+    let has_copy = facts
+        .nodes
+        .indices()
         .map(|node| core.iter().any(|group| preference::has_copy(facts, *group, node)))
         .collect();
     let mut destinations = core.iter().filter_map(|group| facts.groups[*group].destination);
@@ -212,7 +219,7 @@ fn units_of(facts: &Facts<'_>, mut core: Vec<usize>) -> Vec<Unit> {
     let is_to_move = states.any(|group| group.held && group.destination.is_some());
     let is_undecided = !is_to_move
         && (awaits_rolling_restart(facts, &core)
-            || (0..facts.nodes.len()).any(|node| is_undecided(facts, &core, node)));
+            || facts.nodes.indices().any(|node| is_undecided(facts, &core, node)));
     let unit = Unit {
         core,
         apart,
@@ -231,7 +238,11 @@ fn units_of(facts: &Facts<'_>, mut core: Vec<usize>) -> Vec<Unit> {
 }
 
 /// A group that must run with a group that is apart is apart as well.
-fn set_dependents_apart(facts: &Facts<'_>, core: &mut Vec<usize>, apart: &mut Vec<(usize, Apart)>) {
+fn set_dependents_apart(
+    facts: &Facts<'_>,
+    core: &mut Vec<GroupIndex>,
+    apart: &mut Vec<(GroupIndex, Apart)>,
+) {
     while let Some((group, why)) = core.iter().find_map(|group| {
         mates(facts, *group).find_map(|mate| {
             let stuck = match apart.iter().find(|(other, _)| *other == mate)?.1 {
@@ -247,7 +258,7 @@ fn set_dependents_apart(facts: &Facts<'_>, core: &mut Vec<usize>, apart: &mut Ve
 }
 
 /// Whether no node can run this group with its bases, whatever becomes of the other dependents.
-fn is_hopeless(facts: &Facts<'_>, group: usize) -> bool {
+fn is_hopeless(facts: &Facts<'_>, group: GroupIndex) -> bool {
     let (mut needed, mut open) = (Vec::new(), vec![group]);
     while let Some(group) = open.pop() {
         if !needed.contains(&group) {
@@ -255,13 +266,13 @@ fn is_hopeless(facts: &Facts<'_>, group: usize) -> bool {
             open.extend(mates(facts, group));
         }
     }
-    !possible_for(facts, &needed).contains(&true)
+    !possible_for(facts, &needed).any()
 }
 
 /// Groups of `core` that nothing ties to its rest. The rest is a part that can run nowhere, if
 /// there is one: the dependents that are down name it as their reason.
-fn loose_part(facts: &Facts<'_>, core: &[usize]) -> Option<Vec<usize>> {
-    let names = |one: usize, other: usize| mates(facts, one).any(|mate| mate == other);
+fn loose_part(facts: &Facts<'_>, core: &[GroupIndex]) -> Option<Vec<GroupIndex>> {
+    let names = |one: GroupIndex, other: GroupIndex| mates(facts, one).any(|mate| mate == other);
     let (first, rest) = core.split_first()?;
     let (mut tied, mut rest) = (vec![*first], rest.to_vec());
     let mut at = 0;
@@ -272,15 +283,17 @@ fn loose_part(facts: &Facts<'_>, core: &[usize]) -> Option<Vec<usize>> {
     if rest.is_empty() {
         return None;
     }
-    let can_run = |part: &[usize]| possible_for(facts, part).contains(&true);
+    let can_run = |part: &[GroupIndex]| possible_for(facts, part).any();
     if can_run(&tied) && !can_run(&rest) {
         return Some(core.iter().copied().filter(|group| tied.contains(group)).collect());
     }
     Some(rest)
 }
 
-fn possible_for(facts: &Facts<'_>, core: &[usize]) -> Vec<bool> {
-    (0..facts.nodes.len())
+fn possible_for(facts: &Facts<'_>, core: &[GroupIndex]) -> PerNode<bool> {
+    facts
+        .nodes
+        .indices()
         .map(|node| core.iter().all(|group| obstacle(facts, *group, node).is_none()))
         .collect()
 }

@@ -3,6 +3,7 @@
 use super::Choice;
 use super::choose::{Decision, Settlement, Why, goes_home, lost_its_copy};
 use super::colocation::Unit;
+use super::index::{GroupIndex, NodeIndex};
 use super::indexed_input::{Facts, Hold, Stuck};
 use super::needs::{failback_wait, first_unmet};
 use super::node_reasons::{unit_obstacle, verdicts};
@@ -13,7 +14,7 @@ use crate::data::status::{Exclusion, NeedState, Obstacle, Reason, Reasons};
 use crate::types::id::NodeId;
 
 /// The choice of one group, with its reasons.
-pub(super) fn choice(facts: &Facts<'_>, settlement: &Settlement<'_>, group: usize) -> Choice {
+pub(super) fn choice(facts: &Facts<'_>, settlement: &Settlement<'_>, group: GroupIndex) -> Choice {
     let decision = &settlement.decisions[group];
     let name = |group| facts.group_id(group).clone();
     let mut reasons = match (decision.stops_for, &decision.waits_for) {
@@ -34,10 +35,10 @@ pub(super) fn choice(facts: &Facts<'_>, settlement: &Settlement<'_>, group: usiz
     let cannot_move = restraint.and_then(|it| it.lasting(facts));
     reasons.extend(cannot_move.clone().map(|text| Reason::Other { text }));
     let excluded_by = facts.groups[group].owned_by().and_then(|owner| unit.lacking.get(&owner));
-    let returns_to = decision.stops_for.or(facts.groups[group].returns_to);
+    let returns = decision.stops_for.is_some() || facts.groups[group].returns_to.is_some();
     Choice {
         awaits_base: restraint.is_some() && cannot_move.is_none(),
-        is_undecided: (0..facts.nodes.len()).any(|node| is_undecided(facts, &[group], node)),
+        is_undecided: facts.nodes.indices().any(|node| is_undecided(facts, &[group], node)),
         leaves_for_followers: excluded_by.is_some_and(|(other, _)| !unit.core.contains(other)),
         cannot_move,
         node: decision.node.cloned(),
@@ -47,15 +48,20 @@ pub(super) fn choice(facts: &Facts<'_>, settlement: &Settlement<'_>, group: usiz
         wait: decision.wait || decision.waits_for.is_some(),
         stops_after: decision.stops_after.map(name),
         stops_for: decision.stops_for.map(name),
-        returns_to: returns_to.and(decision.node).cloned(),
+        returns_to: decision.node.filter(|_| returns).cloned(),
     }
 }
 
-fn reasons(facts: &Facts<'_>, unit: &Unit, group: usize, decision: &Decision<'_>) -> Vec<Reason> {
+fn reasons(
+    facts: &Facts<'_>,
+    unit: &Unit,
+    group: GroupIndex,
+    decision: &Decision<'_>,
+) -> Vec<Reason> {
     let node = decision.node.cloned().unwrap_or_default();
     let chosen = decision.node.and_then(|node| facts.node(node));
     let name = |group| facts.group_id(group).clone();
-    let node_name = |node: usize| facts.nodes[node].id.clone();
+    let node_name = |node: NodeIndex| facts.nodes[node].id.clone();
     let reason = match decision.why {
         Why::Maintenance => Reason::Maintenance,
         Why::Stopped => return stopped(facts, group),
@@ -137,7 +143,7 @@ fn without_need(facts: &Facts<'_>, unit: &Unit, decision: &Decision<'_>) -> Opti
         .then(|| Reason::NoBetterNode { node: node.clone(), unmet: unmet.clone() })
 }
 
-fn stopped(facts: &Facts<'_>, group: usize) -> Vec<Reason> {
+fn stopped(facts: &Facts<'_>, group: GroupIndex) -> Vec<Reason> {
     let all = facts.situation.intents.cluster_stopped;
     let stopped = if all { Reason::ClusterStopped } else { Reason::Stopped };
     let (owner, state) = match facts.groups[group].hold {
@@ -152,7 +158,7 @@ fn stopped(facts: &Facts<'_>, group: usize) -> Vec<Reason> {
 }
 
 /// A group that goes to the best available node: why it leaves its owner, and why it goes there.
-fn best(facts: &Facts<'_>, unit: &Unit, group: usize, to: usize) -> Vec<Reason> {
+fn best(facts: &Facts<'_>, unit: &Unit, group: GroupIndex, to: NodeIndex) -> Vec<Reason> {
     let here = &facts.groups[group];
     let left = match here.hold {
         Hold::Silence(from) => Some(Reason::MovesUnfenced { node: facts.nodes[from].id.clone() }),
@@ -179,11 +185,11 @@ fn best(facts: &Facts<'_>, unit: &Unit, group: usize, to: usize) -> Vec<Reason> 
 /// Each node's obstacle to these groups or to their unit, and the commands that help.
 fn nowhere(
     facts: &Facts<'_>,
-    groups: &[usize],
+    groups: &[GroupIndex],
     unit: &Unit,
     reason: impl FnOnce(Vec<Exclusion>) -> Reason,
 ) -> Vec<Reason> {
-    let excluded = (0..facts.nodes.len()).filter_map(|node| {
+    let excluded = facts.nodes.indices().filter_map(|node| {
         let mut all = groups.iter().chain(&unit.core);
         let found = all.find_map(|group| Some((*group, obstacle(facts, *group, node)?)))?;
         Some(exclusion(facts, *groups.first()?, node, found))

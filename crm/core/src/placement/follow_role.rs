@@ -1,12 +1,13 @@
 //! `follow: SERVICE ROLE`: a group goes where a role is held. Unknown is never a role.
 
 use super::NodeSituation;
+use super::index::{GroupIndex, NodeIndex};
 use super::indexed_input::Facts;
 use super::obstacle;
 use crate::data::packet::GroupPhase;
 use crate::data::status::Obstacle;
 use crate::types::id::{NodeId, ServiceId};
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 
 /// Which role a group follows now.
 pub(super) struct Followed<'a> {
@@ -15,7 +16,7 @@ pub(super) struct Followed<'a> {
     pub(super) role: &'a str,
     /// Two nodes claim an exclusive role, so neither gets a new grant of the group.
     pub(super) claimed_twice: bool,
-    roles: Option<&'a BTreeMap<NodeId, String>>,
+    roles: Option<&'a SortedMap<NodeId, String>>,
 }
 
 /// A role that at most one node may hold at a time.
@@ -25,20 +26,22 @@ pub fn is_exclusive(role: &str) -> bool {
 }
 
 /// The role that group number `group` follows, if anything.
-pub(super) fn followed<'a>(facts: &Facts<'a>, group: usize) -> Option<Followed<'a>> {
+pub(super) fn followed<'a>(facts: &Facts<'a>, group: GroupIndex) -> Option<Followed<'a>> {
     let follow = facts.groups[group].spec.follow.as_ref()?;
     let roles = facts.situation.roles.get(&follow.service);
     // A silent node's last report does not count. A reachable node's claim counts, whether it is
     // ready or not.
     let holders = |role: &str| {
-        (0..facts.nodes.len())
+        facts
+            .nodes
+            .indices()
             .filter(|node| {
                 let node = &facts.nodes[*node];
                 let heard =
                     matches!(node.situation, NodeSituation::Online | NodeSituation::Joining);
                 heard && roles.and_then(|roles| roles.get(node.id)).is_some_and(|r| r == role)
             })
-            .collect::<Vec<usize>>()
+            .collect::<Vec<NodeIndex>>()
     };
     let mut role = follow.role.as_str();
     let mut holding = holders(role);
@@ -58,8 +61,8 @@ impl<'a> Followed<'a> {
     pub(super) fn obstacle(
         &self,
         facts: &Facts<'a>,
-        group: usize,
-        node: usize,
+        group: GroupIndex,
+        node: NodeIndex,
     ) -> Option<Obstacle> {
         let id = facts.nodes[node].id;
         let group = &facts.groups[group];

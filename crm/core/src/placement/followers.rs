@@ -1,15 +1,16 @@
 //! The primary of a managed service belongs where the groups that follow it can run.
 
 use super::follow_role::is_exclusive;
+use super::index::{GroupIndex, NodeIndex, PerNode};
 use super::indexed_input::Facts;
 use super::needs::unmet;
 use super::obstacle::beside_role;
 use super::preference::ReadinessRank;
 use crate::data::status::{NeedState, Obstacle};
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 
 /// The wanted groups that follow a primary among `core`.
-fn followers(facts: &Facts<'_>, core: &[usize]) -> Vec<usize> {
+fn followers(facts: &Facts<'_>, core: &[GroupIndex]) -> Vec<GroupIndex> {
     let Facts { situation, .. } = facts;
     let services = core.iter().filter_map(|it| situation.cluster.managed_by(facts.group_id(*it)));
     let groups = services.flat_map(|service| situation.cluster.followers(service.id.as_str()));
@@ -22,7 +23,7 @@ fn followers(facts: &Facts<'_>, core: &[usize]) -> Vec<usize> {
 }
 
 /// Why clients of this follower would get no service on the node. What is only unknown does not count.
-fn known_obstacle(facts: &Facts<'_>, follower: usize, node: usize) -> Option<Obstacle> {
+fn known_obstacle(facts: &Facts<'_>, follower: GroupIndex, node: NodeIndex) -> Option<Obstacle> {
     let state = &facts.groups[follower];
     let has_waited = state.hindered.is_some() && state.owned_by() == Some(node);
     if let Some(fault) = facts.waits_at_owner(follower).filter(|_| has_waited) {
@@ -39,11 +40,11 @@ fn known_obstacle(facts: &Facts<'_>, follower: usize, node: usize) -> Option<Obs
 /// The possible nodes on which a follower cannot run, each with that follower.
 pub(super) fn out_of_reach(
     facts: &Facts<'_>,
-    core: &[usize],
-    possible: &[bool],
-) -> BTreeMap<usize, (usize, Obstacle)> {
+    core: &[GroupIndex],
+    possible: &PerNode<bool>,
+) -> SortedMap<NodeIndex, (GroupIndex, Obstacle)> {
     let followers = followers(facts, core);
-    let found = (0..possible.len()).filter(|node| possible[*node]).filter_map(|node| {
+    let found = possible.indices().filter(|node| possible[*node]).filter_map(|node| {
         let mut all = followers.iter().copied();
         Some((node, all.find_map(|it| Some((it, known_obstacle(facts, it, node)?)))?))
     });
@@ -51,9 +52,9 @@ pub(super) fn out_of_reach(
 }
 
 /// Whether nothing speaks against the followers on this node, so that a switchover is worth it.
-pub(super) fn can_follow_to(facts: &Facts<'_>, core: &[usize], node: usize) -> bool {
+pub(super) fn can_follow_to(facts: &Facts<'_>, core: &[GroupIndex], node: NodeIndex) -> bool {
     let followers = followers(facts, core);
-    let is_clear = |follower: &usize| {
+    let is_clear = |follower: &GroupIndex| {
         beside_role(facts, *follower, node).is_none() && unmet(facts, *follower, node).is_empty()
     };
     followers.iter().all(is_clear)

@@ -1,20 +1,21 @@
 //! The situation, indexed by position, so that each rule reads it cheaply.
 
 use super::follow_role::{Followed, followed};
+use super::index::{GroupIndex, NodeIndex, PerGroup, PerNode};
 use super::{Hindered, NodeSituation, Situation};
 use crate::data::packet::{Eligibility, GroupPhase};
 use crate::data::record::{Failures, GrantState};
 use crate::model::{Fencing, Group, Resource};
 use crate::types::id::{GroupId, NodeId, Stamp};
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 
 /// Everything placement knows. Nodes and groups are meant by their position in the file.
 pub(super) struct Facts<'a> {
     pub(super) situation: &'a Situation<'a>,
-    pub(super) nodes: Vec<NodeFacts<'a>>,
-    pub(super) groups: Vec<GroupFacts<'a>>,
-    node_positions: BTreeMap<&'a NodeId, usize>,
-    group_positions: BTreeMap<&'a GroupId, usize>,
+    pub(super) nodes: PerNode<NodeFacts<'a>>,
+    pub(super) groups: PerGroup<GroupFacts<'a>>,
+    node_positions: SortedMap<&'a NodeId, NodeIndex>,
+    group_positions: SortedMap<&'a GroupId, GroupIndex>,
 }
 
 pub(super) struct NodeFacts<'a> {
@@ -34,21 +35,21 @@ pub(super) struct GroupFacts<'a> {
     /// Phase on the owner; unknown where nothing was reported.
     pub(super) phase: GroupPhase,
     /// Nodes of `prefer`, best first.
-    pub(super) prefer: Vec<usize>,
-    pub(super) failures: Option<&'a BTreeMap<NodeId, Failures>>,
-    pub(super) bans: Option<&'a BTreeMap<NodeId, String>>,
-    pub(super) eligible: Option<&'a BTreeMap<NodeId, Eligibility>>,
+    pub(super) prefer: Vec<NodeIndex>,
+    pub(super) failures: Option<&'a SortedMap<NodeId, Failures>>,
+    pub(super) bans: Option<&'a SortedMap<NodeId, String>>,
+    pub(super) eligible: Option<&'a SortedMap<NodeId, Eligibility>>,
     /// Nodes have copies of its data. A node that does not report a good copy counts as having
     /// none.
     pub(super) observed: bool,
     pub(super) hindered: Option<Hindered>,
     pub(super) followed: Option<Followed<'a>>,
     /// Where the last placement sent it, if it has not been granted there yet.
-    pub(super) destination: Option<usize>,
+    pub(super) destination: Option<NodeIndex>,
     /// Where it ran before it lost its grant for a group that it requires.
-    pub(super) returns_to: Option<usize>,
+    pub(super) returns_to: Option<NodeIndex>,
     /// The groups that name it in `requires`.
-    pub(super) required_by: Vec<usize>,
+    pub(super) required_by: Vec<GroupIndex>,
 }
 
 /// The owner of a group, and whether it can be taken from there.
@@ -57,15 +58,15 @@ pub(super) enum Hold<'a> {
     /// It has no grant.
     Nobody,
     /// Its owner is proved dead, or left: it is free.
-    Gone(usize),
+    Gone(NodeIndex),
     /// Its owner is online.
-    Owned(usize),
+    Owned(NodeIndex),
     /// Its owner is silent, and the configuration lets this group move on silence (H36).
-    Silence(usize),
+    Silence(NodeIndex),
     /// Its owner is reachable but no longer configured, so the group is stopped there normally.
     Removed,
     /// Nothing can be taken from its owner now.
-    Stuck { owner: &'a NodeId, node: Option<usize>, why: Stuck },
+    Stuck { owner: &'a NodeId, node: Option<NodeIndex>, why: Stuck },
 }
 
 /// Why nothing can be taken from an owner.
@@ -84,7 +85,7 @@ pub(super) enum Stuck {
 impl<'a> Facts<'a> {
     pub(super) fn new(situation: &'a Situation<'a>) -> Facts<'a> {
         let cluster = situation.cluster;
-        let nodes: Vec<NodeFacts<'a>> = cluster
+        let nodes: PerNode<NodeFacts<'a>> = cluster
             .nodes
             .iter()
             .map(|node| NodeFacts {
@@ -94,16 +95,22 @@ impl<'a> Facts<'a> {
                 leaving: situation.intents.leaving.contains(&node.id),
             })
             .collect();
-        let node_positions =
-            nodes.iter().enumerate().map(|(position, node)| (node.id, position)).collect();
-        let group_positions =
-            cluster.groups.iter().enumerate().map(|(at, group)| (&group.id, at)).collect();
-        let mut facts =
-            Facts { situation, nodes, groups: Vec::new(), node_positions, group_positions };
+        let node_positions = nodes.indexed().map(|(position, node)| (node.id, position)).collect();
+        let group_positions = PerGroup::from_iter(&cluster.groups)
+            .indexed()
+            .map(|(at, group)| (&group.id, at))
+            .collect();
+        let mut facts = Facts {
+            situation,
+            nodes,
+            groups: PerGroup::from_iter([]),
+            node_positions,
+            group_positions,
+        };
         facts.groups = cluster.groups.iter().map(|group| facts.group_facts(group)).collect();
-        for group in 0..facts.groups.len() {
+        for group in facts.groups.indices() {
             facts.groups[group].followed = followed(&facts, group);
-            for base in &cluster.groups[group].requires {
+            for base in &facts.groups[group].spec.requires {
                 if let Some(base) = facts.group(base) {
                     facts.groups[base].required_by.push(group);
                 }
@@ -112,30 +119,30 @@ impl<'a> Facts<'a> {
         facts
     }
 
-    pub(super) fn node(&self, id: &NodeId) -> Option<usize> {
+    pub(super) fn node(&self, id: &NodeId) -> Option<NodeIndex> {
         self.node_positions.get(id).copied()
     }
 
-    pub(super) fn group(&self, id: &GroupId) -> Option<usize> {
+    pub(super) fn group(&self, id: &GroupId) -> Option<GroupIndex> {
         self.group_positions.get(id).copied()
     }
 
-    pub(super) fn group_id(&self, group: usize) -> &'a GroupId {
+    pub(super) fn group_id(&self, group: GroupIndex) -> &'a GroupId {
         &self.groups[group].spec.id
     }
 
     /// Stopped by an operator, alone or with the whole cluster (R15).
-    pub(super) fn is_stopped(&self, group: usize) -> bool {
+    pub(super) fn is_stopped(&self, group: GroupIndex) -> bool {
         self.situation.intents.stops(self.group_id(group))
     }
 
-    pub(super) fn is_retried(&self, group: usize) -> bool {
+    pub(super) fn is_retried(&self, group: GroupIndex) -> bool {
         self.situation.retried.contains(self.group_id(group))
     }
 
     /// The node on which a group in maintenance stays. It is stopped on a node that shuts down, and
     /// taken from a dead one.
-    pub(super) fn maintained_on(&self, group: usize) -> Option<&'a NodeId> {
+    pub(super) fn maintained_on(&self, group: GroupIndex) -> Option<&'a NodeId> {
         match self.groups[group].hold {
             Hold::Owned(node) if self.nodes[node].leaving => None,
             Hold::Owned(node) | Hold::Silence(node) => Some(self.nodes[node].id),
@@ -145,24 +152,24 @@ impl<'a> Facts<'a> {
     }
 
     /// Whether the group is known to run: granted, held and reported running.
-    pub(super) fn is_running(&self, group: usize) -> bool {
+    pub(super) fn is_running(&self, group: GroupIndex) -> bool {
         let facts = &self.groups[group];
         facts.held && facts.phase == GroupPhase::Running
     }
 
     /// A node's report on whether it could run a group.
-    pub(super) fn word(&self, group: usize, node: usize) -> Option<&'a Eligibility> {
+    pub(super) fn word(&self, group: GroupIndex, node: NodeIndex) -> Option<&'a Eligibility> {
         self.groups[group].eligible?.get(self.nodes[node].id)
     }
 
     /// Why a node says that it could not serve the data of a group, if it says so.
-    pub(super) fn unsuitable_nodes(&self, group: usize, node: usize) -> Option<&'a str> {
+    pub(super) fn unsuitable_nodes(&self, group: GroupIndex, node: NodeIndex) -> Option<&'a str> {
         let word = self.word(group, node).filter(|_| self.groups[group].observed)?;
         (word.eligible == Some(false)).then_some(word.reason.as_str())
     }
 
     /// Why the owner of a group cannot run it now, though nothing failed there.
-    pub(super) fn waits_at_owner(&self, group: usize) -> Option<&'a str> {
+    pub(super) fn waits_at_owner(&self, group: GroupIndex) -> Option<&'a str> {
         let word = self.word(group, self.groups[group].owned_by()?)?;
         let waits = self.groups[group].phase == GroupPhase::Starting;
         (waits && word.eligible == Some(false)).then_some(word.reason.as_str())
@@ -232,7 +239,7 @@ impl GroupFacts<'_> {
     }
 
     /// The node that owns it and is online.
-    pub(super) fn owned_by(&self) -> Option<usize> {
+    pub(super) fn owned_by(&self) -> Option<NodeIndex> {
         match self.hold {
             Hold::Owned(node) => Some(node),
             _ => None,
@@ -240,7 +247,7 @@ impl GroupFacts<'_> {
     }
 
     /// The node it is granted to, whatever that node's state.
-    pub(super) fn owner(&self) -> Option<usize> {
+    pub(super) fn owner(&self) -> Option<NodeIndex> {
         match self.hold {
             Hold::Nobody | Hold::Removed => None,
             Hold::Gone(node) | Hold::Owned(node) | Hold::Silence(node) => Some(node),

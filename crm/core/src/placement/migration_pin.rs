@@ -5,18 +5,24 @@
 use super::anti_colocation::Occupancy;
 use super::choose::goes_home;
 use super::colocation::{Apart, Unit};
+use super::index::{GroupIndex, NodeIndex, PerUnit, UnitIndex};
 use super::indexed_input::{Facts, Stuck};
 use super::node_reasons::unit_obstacle;
 
 /// Where the pins of a unit lead, and which of them are over.
 #[derive(Default)]
 pub(super) struct Pins {
-    pub(super) target: Option<usize>,
-    pub(super) finished: Vec<(usize, String)>,
+    pub(super) target: Option<NodeIndex>,
+    pub(super) finished: Vec<(GroupIndex, String)>,
 }
 
 /// Judges the pins of a unit's groups; the leading group's pin counts first.
-pub(super) fn pins(facts: &Facts<'_>, units: &[Unit], number: usize, board: &Occupancy) -> Pins {
+pub(super) fn pins(
+    facts: &Facts<'_>,
+    units: &PerUnit<Unit>,
+    number: UnitIndex,
+    board: &Occupancy,
+) -> Pins {
     let mut pins = Pins::default();
     if facts.situation.intents.pins.is_empty() {
         return pins;
@@ -83,7 +89,7 @@ pub(super) fn pins(facts: &Facts<'_>, units: &[Unit], number: usize, board: &Occ
             Some(cannot(&text))
         } else if let Some(other) = board.avoided_on(number, node)
             && facts.groups[*group].owned_by() != Some(node)
-            && board.free(units, number).contains(&true)
+            && board.free(units, number).any()
         {
             Some(cannot(&format!("{}, which it avoids, is there", facts.group_id(other))))
         } else {

@@ -10,6 +10,7 @@ mod colocation;
 mod explain;
 mod follow_role;
 mod followers;
+mod index;
 mod indexed_input;
 mod migration_pin;
 mod needs;
@@ -33,34 +34,34 @@ use crate::data::record::{Failures, Grant, Intents};
 use crate::data::status::{Reasons, Verdict};
 use crate::model::{Cluster, Group};
 use crate::types::id::{GroupId, NodeId, ServiceId};
+use crm_collections::{SortedMap, SortedSet};
 use indexed_input::Facts;
-use std::collections::{BTreeMap, BTreeSet};
 
 /// The input of the placement.
 #[derive(Clone, Debug)]
 pub struct Situation<'a> {
     pub cluster: &'a Cluster,
-    pub nodes: &'a BTreeMap<NodeId, NodeSituation>,
+    pub nodes: &'a SortedMap<NodeId, NodeSituation>,
     pub intents: &'a Intents,
-    pub failures: &'a BTreeMap<GroupId, BTreeMap<NodeId, Failures>>,
-    pub bans: &'a BTreeMap<GroupId, BTreeMap<NodeId, String>>,
-    pub grants: &'a BTreeMap<GroupId, Grant>,
+    pub failures: &'a SortedMap<GroupId, SortedMap<NodeId, Failures>>,
+    pub bans: &'a SortedMap<GroupId, SortedMap<NodeId, String>>,
+    pub grants: &'a SortedMap<GroupId, Grant>,
     /// The resources that a group's owner may still run of earlier definitions.
-    pub retired: &'a BTreeMap<GroupId, std::sync::Arc<Group>>,
+    pub retired: &'a SortedMap<GroupId, std::sync::Arc<Group>>,
     /// Phase of a group on its owner, as last reported.
-    pub phases: &'a BTreeMap<GroupId, GroupPhase>,
+    pub phases: &'a SortedMap<GroupId, GroupPhase>,
     /// The nodes' reports on whether they could run a group. For replicated data, no report means
     /// no.
-    pub eligible: &'a BTreeMap<GroupId, BTreeMap<NodeId, Eligibility>>,
+    pub eligible: &'a SortedMap<GroupId, SortedMap<NodeId, Eligibility>>,
     /// Groups that have waited long enough on their owner for an external fault to end.
-    pub hindered: &'a BTreeMap<GroupId, Hindered>,
+    pub hindered: &'a SortedMap<GroupId, Hindered>,
     /// Groups that have failed wherever they could run, and have not worked for long since.
-    pub retried: &'a BTreeSet<GroupId>,
+    pub retried: &'a SortedSet<GroupId>,
     pub needs: &'a NeedsSituation,
     /// The nodes that are not known to be ready for a group (I11).
-    pub unready: &'a BTreeMap<GroupId, BTreeMap<NodeId, Readiness>>,
+    pub unready: &'a SortedMap<GroupId, SortedMap<NodeId, Readiness>>,
     /// Role of each service on each node, as last reported; missing is unknown.
-    pub roles: &'a BTreeMap<ServiceId, BTreeMap<NodeId, String>>,
+    pub roles: &'a SortedMap<ServiceId, SortedMap<NodeId, String>>,
     /// The last answer. A group that is on its way keeps its destination unless another node is
     /// better, so that the order in which stops and starts end decides nothing.
     pub previous: &'a Placement,
@@ -93,7 +94,7 @@ pub enum Hindered {
 /// The answer: every configured group, and where it should be.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Placement {
-    pub groups: BTreeMap<GroupId, Choice>,
+    pub groups: SortedMap<GroupId, Choice>,
 }
 
 /// Where one group should be, and why.
@@ -134,7 +135,9 @@ pub struct Choice {
 pub fn place(situation: &Situation<'_>) -> Placement {
     let facts = Facts::new(situation);
     let settlement = choose::settle(&facts);
-    let groups = (0..facts.groups.len())
+    let groups = facts
+        .groups
+        .indices()
         .map(|group| {
             (facts.groups[group].spec.id.clone(), explain::choice(&facts, &settlement, group))
         })

@@ -6,22 +6,23 @@
 
 use super::colocation::Unit;
 use super::followers::can_follow_to;
+use super::index::{GroupIndex, NodeIndex, PerNode};
 use super::indexed_input::{Facts, Hold};
 use crate::data::status::{NeedState, Obstacle, UnmetNeed};
 use crate::model::Group;
 use crate::types::id::{GroupId, NodeId};
 use crate::types::time::Span;
-use std::collections::{BTreeMap, BTreeSet};
+use crm_collections::{SortedMap, SortedSet};
 
 /// What the caller knows about needs, and about the time that nodes have been fit.
 #[derive(Clone, Debug, Default)]
 pub struct NeedsSituation {
     /// What each online node lacks for each group.
-    pub unmet: BTreeMap<GroupId, BTreeMap<NodeId, Vec<UnmetNeed>>>,
+    pub unmet: SortedMap<GroupId, SortedMap<NodeId, Vec<UnmetNeed>>>,
     /// The nodes that have been fit for a group for its `failback_delay`.
-    pub failback_due: BTreeSet<(GroupId, NodeId)>,
+    pub failback_due: SortedSet<(GroupId, NodeId)>,
     /// Replaces `failback_delay` for a node to which the group has failed back before.
-    pub longer_delays: BTreeMap<(GroupId, NodeId), Span>,
+    pub longer_delays: SortedMap<(GroupId, NodeId), Span>,
 }
 
 impl NeedsSituation {
@@ -31,7 +32,7 @@ impl NeedsSituation {
     }
 }
 
-pub(super) fn unmet<'a>(facts: &Facts<'a>, group: usize, node: usize) -> &'a [UnmetNeed] {
+pub(super) fn unmet<'a>(facts: &Facts<'a>, group: GroupIndex, node: NodeIndex) -> &'a [UnmetNeed] {
     let nodes = facts.situation.needs.unmet.get(facts.group_id(group));
     nodes.and_then(|nodes| nodes.get(facts.nodes[node].id)).map_or(&[], Vec::as_slice)
 }
@@ -39,7 +40,7 @@ pub(super) fn unmet<'a>(facts: &Facts<'a>, group: usize, node: usize) -> &'a [Un
 /// Only a failure takes groups from their node, so a daemon that has just restarted keeps them.
 /// Groups without a node, or on their way, may go to one whose first result is still to come, and
 /// wait there. So the order in which services come up does not overrule `prefer`.
-fn counts(facts: &Facts<'_>, groups: &[usize], node: usize, unmet: &UnmetNeed) -> bool {
+fn counts(facts: &Facts<'_>, groups: &[GroupIndex], node: NodeIndex, unmet: &UnmetNeed) -> bool {
     let all = || groups.iter().map(|group| &facts.groups[*group]);
     let is_there = || all().any(|group| group.owned_by() == Some(node));
     match unmet.state {
@@ -54,7 +55,11 @@ fn counts(facts: &Facts<'_>, groups: &[usize], node: usize, unmet: &UnmetNeed) -
 }
 
 /// The need that keeps a group with `on_need_failure: stop` off a node.
-pub(super) fn binding_need(facts: &Facts<'_>, group: usize, node: usize) -> Option<Obstacle> {
+pub(super) fn binding_need(
+    facts: &Facts<'_>,
+    group: GroupIndex,
+    node: NodeIndex,
+) -> Option<Obstacle> {
     if !facts.groups[group].spec.stops_on_need_failure {
         return None;
     }
@@ -66,14 +71,14 @@ pub(super) fn binding_need(facts: &Facts<'_>, group: usize, node: usize) -> Opti
 /// each with the group that has the need.
 pub(super) fn narrow(
     facts: &Facts<'_>,
-    core: &[usize],
-    possible: &mut [bool],
-) -> BTreeMap<usize, (usize, Obstacle)> {
-    let candidates = || (0..possible.len()).filter(|node| possible[*node]);
-    let mut excluded = BTreeMap::new();
+    core: &[GroupIndex],
+    possible: &mut PerNode<bool>,
+) -> SortedMap<NodeIndex, (GroupIndex, Obstacle)> {
+    let candidates = || possible.indices().filter(|node| possible[*node]);
+    let mut excluded = SortedMap::new();
     for group in core.iter().copied() {
         for need in &facts.groups[group].spec.needs {
-            let lacking: Vec<(usize, &UnmetNeed)> = candidates()
+            let lacking: Vec<(NodeIndex, &UnmetNeed)> = candidates()
                 .filter_map(|node| {
                     let unmet = unmet(facts, group, node).iter().find(|it| it.need == *need)?;
                     counts(facts, core, node, unmet).then_some((node, unmet))
@@ -89,7 +94,7 @@ pub(super) fn narrow(
         }
     }
     if excluded.len() == candidates().count() {
-        return BTreeMap::new();
+        return SortedMap::new();
     }
     excluded.keys().for_each(|node| possible[*node] = false);
     excluded
@@ -99,13 +104,13 @@ pub(super) fn narrow(
 pub(super) fn first_unmet<'a>(
     facts: &Facts<'a>,
     unit: &Unit,
-    node: usize,
+    node: NodeIndex,
 ) -> Option<&'a UnmetNeed> {
     unit.core.iter().find_map(|group| unmet(facts, *group, node).first())
 }
 
 /// The `failback_delay` of the unit's leading group, if the node has not been fit for so long.
-pub(super) fn failback_wait(facts: &Facts<'_>, unit: &Unit, node: usize) -> Option<Span> {
+pub(super) fn failback_wait(facts: &Facts<'_>, unit: &Unit, node: NodeIndex) -> Option<Span> {
     let leader = facts.groups[*unit.core.first()?].spec;
     let key = || (leader.id.clone(), facts.nodes[node].id.clone());
     Some(facts.situation.needs.failback_delay(leader, facts.nodes[node].id))
@@ -113,11 +118,15 @@ pub(super) fn failback_wait(facts: &Facts<'_>, unit: &Unit, node: usize) -> Opti
 }
 
 /// The free nodes to which `failback: auto` may lead now.
-pub(super) fn fit_for_failback(facts: &Facts<'_>, unit: &Unit, free: &[bool]) -> Vec<bool> {
+pub(super) fn fit_for_failback(
+    facts: &Facts<'_>,
+    unit: &Unit,
+    free: &PerNode<bool>,
+) -> PerNode<bool> {
     let is_fit = |node| {
         first_unmet(facts, unit, node).is_none()
             && failback_wait(facts, unit, node).is_none()
             && can_follow_to(facts, &unit.core, node)
     };
-    free.iter().enumerate().map(|(node, free)| *free && is_fit(node)).collect()
+    free.indexed().map(|(node, free)| *free && is_fit(node)).collect()
 }

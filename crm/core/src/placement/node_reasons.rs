@@ -2,6 +2,7 @@
 
 use super::choose::Settlement;
 use super::colocation::{Apart, Unit};
+use super::index::{GroupIndex, NodeIndex};
 use super::indexed_input::Facts;
 use super::obstacle::{exclusion, obstacle};
 use super::preference::{has_copy, rank, readiness};
@@ -13,7 +14,7 @@ use std::fmt::Write;
 pub(super) fn verdicts(
     facts: &Facts<'_>,
     settlement: &Settlement<'_>,
-    group: usize,
+    group: GroupIndex,
 ) -> Vec<Verdict> {
     let decision = &settlement.decisions[group];
     let unit = &settlement.units[decision.unit];
@@ -23,7 +24,9 @@ pub(super) fn verdicts(
     let tied = unit.apart.iter().any(|(other, why)| {
         *other == group && matches!(why, Apart::MateStuck(_) | Apart::MateDown(_))
     });
-    let mut lines: Vec<_> = (0..facts.nodes.len())
+    let mut lines: Vec<_> = facts
+        .nodes
+        .indices()
         .map(|node| {
             let found = if together && unit.possible[node] {
                 None
@@ -56,7 +59,12 @@ pub(super) fn verdicts(
 }
 
 /// The merits of a node that could run the group.
-fn merits(facts: &Facts<'_>, settlement: &Settlement<'_>, group: usize, node: usize) -> String {
+fn merits(
+    facts: &Facts<'_>,
+    settlement: &Settlement<'_>,
+    group: GroupIndex,
+    node: NodeIndex,
+) -> String {
     let number = settlement.decisions[group].unit;
     let unit = &settlement.units[number];
     let mut text = String::from(if facts.groups[group].owner() == Some(node) {
@@ -93,8 +101,8 @@ fn merits(facts: &Facts<'_>, settlement: &Settlement<'_>, group: usize, node: us
 pub(super) fn unit_obstacle(
     facts: &Facts<'_>,
     unit: &Unit,
-    node: usize,
-) -> Option<(usize, Obstacle)> {
-    let of = |group: &usize| obstacle(facts, *group, node).map(|found| (*group, found));
+    node: NodeIndex,
+) -> Option<(GroupIndex, Obstacle)> {
+    let of = |group: &GroupIndex| obstacle(facts, *group, node).map(|found| (*group, found));
     unit.core.iter().find_map(of).or_else(|| unit.lacking.get(&node).cloned())
 }

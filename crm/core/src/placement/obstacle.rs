@@ -1,6 +1,7 @@
 //! The obstacles that keep a group off a node, regardless of where other groups are placed.
 
 use super::NodeSituation;
+use super::index::{GroupIndex, NodeIndex};
 use super::indexed_input::Facts;
 use super::needs::binding_need;
 use crate::data::compat::status::ban_reason;
@@ -18,9 +19,9 @@ impl Obstacle {
 /// Why `group` cannot be on `node`, given an obstacle to the group `of`: itself or a colocated one.
 pub(super) fn exclusion(
     facts: &Facts<'_>,
-    group: usize,
-    node: usize,
-    (of, obstacle): (usize, Obstacle),
+    group: GroupIndex,
+    node: NodeIndex,
+    (of, obstacle): (GroupIndex, Obstacle),
 ) -> Exclusion {
     use Obstacle::{Awaited, Dead, Failed, Joining, Leaving, Left, Silent, Standby};
     // These concern the whole node, or name their group themselves.
@@ -33,7 +34,7 @@ pub(super) fn exclusion(
 }
 
 /// The most serious obstacle. `None` if this group may be on this node.
-pub(super) fn obstacle(facts: &Facts<'_>, group: usize, node: usize) -> Option<Obstacle> {
+pub(super) fn obstacle(facts: &Facts<'_>, group: GroupIndex, node: NodeIndex) -> Option<Obstacle> {
     beside_role(facts, group, node).or_else(|| {
         facts.groups[group]
             .followed
@@ -43,7 +44,11 @@ pub(super) fn obstacle(facts: &Facts<'_>, group: usize, node: usize) -> Option<O
 }
 
 /// The same, leaving out the role that the group follows.
-pub(super) fn beside_role(facts: &Facts<'_>, group: usize, node: usize) -> Option<Obstacle> {
+pub(super) fn beside_role(
+    facts: &Facts<'_>,
+    group: GroupIndex,
+    node: NodeIndex,
+) -> Option<Obstacle> {
     let here = &facts.nodes[node];
     match here.situation {
         NodeSituation::Lost if here.leaving => Some(Obstacle::Left),
@@ -59,7 +64,7 @@ pub(super) fn beside_role(facts: &Facts<'_>, group: usize, node: usize) -> Optio
 }
 
 /// The obstacles that stay when a silent node comes back.
-pub(super) fn lasting(facts: &Facts<'_>, group: usize, node: usize) -> Option<Obstacle> {
+pub(super) fn lasting(facts: &Facts<'_>, group: GroupIndex, node: NodeIndex) -> Option<Obstacle> {
     let here = &facts.nodes[node];
     let refusal = || facts.unsuitable_nodes(group, node);
     let group = &facts.groups[group];
@@ -87,7 +92,7 @@ pub(super) fn lasting(facts: &Facts<'_>, group: usize, node: usize) -> Option<Ob
 }
 
 /// AS6: a group gets no new owner on top of a mount of its disk, or beside a writable one.
-fn mounted_disk(facts: &Facts<'_>, group: usize, node: usize) -> Option<Obstacle> {
+fn mounted_disk(facts: &Facts<'_>, group: GroupIndex, node: NodeIndex) -> Option<Obstacle> {
     if facts.groups[group].owned_by() == Some(node) {
         return None;
     }
@@ -100,7 +105,7 @@ fn mounted_disk(facts: &Facts<'_>, group: usize, node: usize) -> Option<Obstacle
     })
 }
 
-fn eligibility(facts: &Facts<'_>, group: usize, node: usize) -> Option<Obstacle> {
+fn eligibility(facts: &Facts<'_>, group: GroupIndex, node: NodeIndex) -> Option<Obstacle> {
     let word = facts.word(group, node);
     let group = &facts.groups[group];
     // An owner is judged only by its own report, and only while it is proved not to run the group.

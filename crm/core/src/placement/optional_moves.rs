@@ -2,6 +2,7 @@
 
 use super::NodeSituation;
 use super::colocation::{Apart, Unit};
+use super::index::{GroupIndex, NodeIndex, PerNode};
 use super::indexed_input::{Facts, GroupFacts, Hold};
 use super::needs::unmet;
 use super::obstacle::obstacle;
@@ -12,9 +13,9 @@ use crate::data::status::{NeedState, Obstacle};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Restraint {
     /// It could not start again without this group.
-    Base(usize),
+    Base(GroupIndex),
     /// This group runs with it, and is in maintenance.
-    Maintenance(usize),
+    Maintenance(GroupIndex),
 }
 
 impl Restraint {
@@ -34,12 +35,12 @@ impl Restraint {
 }
 
 /// The node on which the group runs and may stay.
-pub(super) fn works_on(facts: &Facts<'_>, group: usize) -> Option<usize> {
+pub(super) fn works_on(facts: &Facts<'_>, group: GroupIndex) -> Option<NodeIndex> {
     stays_on(facts, group).filter(|_| facts.is_running(group))
 }
 
 /// The same for a group that may also be starting or restarting there.
-pub(super) fn stays_on(facts: &Facts<'_>, group: usize) -> Option<usize> {
+pub(super) fn stays_on(facts: &Facts<'_>, group: GroupIndex) -> Option<NodeIndex> {
     let state = &facts.groups[group];
     let is_wanted = state.held && !facts.is_stopped(group);
     state.owned_by().filter(|node| is_wanted && obstacle(facts, group, *node).is_none())
@@ -49,9 +50,9 @@ pub(super) fn stays_on(facts: &Facts<'_>, group: usize) -> Option<usize> {
 /// working groups that require them would have to start again too.
 pub(super) fn missing_base(
     facts: &Facts<'_>,
-    core: &[usize],
-    mut moving: Vec<usize>,
-) -> Option<usize> {
+    core: &[GroupIndex],
+    mut moving: Vec<GroupIndex>,
+) -> Option<GroupIndex> {
     let mut at = 0;
     while let Some(group) = moving.get(at).copied() {
         for base in facts.groups[group].spec.starts_after.iter().filter_map(|id| facts.group(id)) {
@@ -84,7 +85,7 @@ pub(super) fn is_settled(facts: &Facts<'_>, unit: &Unit) -> bool {
 
 /// Whether an online node will soon know if it can run these groups. An optional move waits for
 /// that, or the first answer would choose the target and a later one would cause another move.
-pub(super) fn is_undecided(facts: &Facts<'_>, groups: &[usize], node: usize) -> bool {
+pub(super) fn is_undecided(facts: &Facts<'_>, groups: &[GroupIndex], node: NodeIndex) -> bool {
     let obstacles = || groups.iter().filter_map(|group| obstacle(facts, *group, node));
     let mut needs = groups.iter().flat_map(|group| unmet(facts, *group, node));
     facts.nodes[node].situation == NodeSituation::Online
@@ -96,24 +97,27 @@ pub(super) fn is_undecided(facts: &Facts<'_>, groups: &[usize], node: usize) -> 
 
 /// Whether a service that these groups need is being restarted node by node. Optional moves wait for
 /// the end of that, because it moves them anyway.
-pub(super) fn awaits_rolling_restart(facts: &Facts<'_>, groups: &[usize]) -> bool {
+pub(super) fn awaits_rolling_restart(facts: &Facts<'_>, groups: &[GroupIndex]) -> bool {
     let mut needs = groups.iter().flat_map(|group| &facts.groups[*group].spec.needs);
     needs.any(|need| facts.situation.intents.rolling.keys().any(|id| id.as_str() == need))
 }
 
 /// Whether a node is undecided about these groups, or about one that may not share their node.
-fn awaits_answers(facts: &Facts<'_>, core: &[usize]) -> bool {
-    let avoids = |one: usize, other| facts.groups[one].spec.avoids.contains(facts.group_id(other));
-    let mut avoided = (0..facts.groups.len())
+fn awaits_answers(facts: &Facts<'_>, core: &[GroupIndex]) -> bool {
+    let avoids =
+        |one: GroupIndex, other| facts.groups[one].spec.avoids.contains(facts.group_id(other));
+    let mut avoided = facts
+        .groups
+        .indices()
         .filter(|other| core.iter().any(|own| avoids(*own, *other) || avoids(*other, *own)));
     let is_open =
-        |groups: &[usize]| (0..facts.nodes.len()).any(|at| is_undecided(facts, groups, at));
+        |groups: &[GroupIndex]| facts.nodes.indices().any(|at| is_undecided(facts, groups, at));
     is_open(core) || avoided.any(|other| is_open(&[other]))
 }
 
 /// Two groups of a unit that an edit has left on different nodes. All its groups stay as they are
 /// until it is known where they will meet.
-pub(super) fn waits_to_meet(facts: &Facts<'_>, core: &[usize]) -> Option<[usize; 2]> {
+pub(super) fn waits_to_meet(facts: &Facts<'_>, core: &[GroupIndex]) -> Option<[GroupIndex; 2]> {
     let mut places = Vec::new();
     for (group, state) in core.iter().map(|group| (*group, &facts.groups[*group])) {
         if state.hold == Hold::Nobody {
@@ -135,10 +139,10 @@ pub(super) fn waits_to_meet(facts: &Facts<'_>, core: &[usize]) -> Option<[usize;
 /// the `possible` nodes. While that may still change, a dependent that runs elsewhere keeps running.
 pub(super) fn dependent_left_behind(
     facts: &Facts<'_>,
-    core: &[usize],
-    possible: &[bool],
+    core: &[GroupIndex],
+    possible: &PerNode<bool>,
     is_tied_down: bool,
-) -> Option<(usize, Apart)> {
+) -> Option<(GroupIndex, Apart)> {
     let mut bases = core.iter().filter(|group| facts.groups[**group].spec.runs_with.is_empty());
     let leader = *bases.next()?;
     let home = works_on(facts, leader)?;
@@ -147,8 +151,8 @@ pub(super) fn dependent_left_behind(
     }
 
     let is_ready = |node| ReadinessRank::of(facts, core, node) == ReadinessRank::NoObjection;
-    let has_target = (0..possible.len()).any(|node| possible[node] && is_ready(node));
-    let awaits_target = (0..possible.len()).any(|node| is_undecided(facts, core, node));
+    let has_target = possible.indices().any(|node| possible[node] && is_ready(node));
+    let awaits_target = possible.indices().any(|node| is_undecided(facts, core, node));
     let running = core.iter().copied().filter(|group| facts.is_running(*group));
     core.iter().copied().find_map(|group| {
         let found = obstacle(facts, group, home)?;

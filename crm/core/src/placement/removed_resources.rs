@@ -9,8 +9,8 @@
 use crate::data::record::Record;
 use crate::model::{Cluster, Group, Resource, ResourceIndex};
 use crate::types::id::{GroupId, NodeId};
+use crm_collections::SortedMap;
 use std::cell::OnceCell;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Keeps the definitions that granted groups had before this change of the configuration.
@@ -40,7 +40,7 @@ fn reorders(old: &Group, new: &Group) -> bool {
 
 /// Every granted group with all the resources that its owner may run, under `cluster` or earlier
 /// definitions.
-pub(crate) fn may_run(record: &Record, cluster: &Cluster) -> BTreeMap<GroupId, Group> {
+pub(crate) fn may_run(record: &Record, cluster: &Cluster) -> SortedMap<GroupId, Group> {
     let definition =
         |id: &GroupId| match (record.retired.get(id).map(Arc::as_ref), cluster.group(id)) {
             (Some(old), Some(new)) => Some(old.followed_by(new)),

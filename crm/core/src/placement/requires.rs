@@ -3,12 +3,13 @@
 //! A node that has both groups restarts them in order by itself (`execution/order.rs`).
 
 use super::choose::{Decision, Why, leaves};
+use super::index::PerGroup;
 use super::indexed_input::Facts;
 use crate::data::packet::GroupPhase;
 
 /// Sets `stops_for` of every granted group that loses a base, directly or through other groups.
-pub(super) fn stop_dependents(facts: &Facts<'_>, decisions: &mut [Decision<'_>]) {
-    let mut bases = Vec::from_iter(0..decisions.len());
+pub(super) fn stop_dependents(facts: &Facts<'_>, decisions: &mut PerGroup<Decision<'_>>) {
+    let mut bases = Vec::from_iter(decisions.indices());
     while let Some(base) = bases.pop() {
         let is_left_alone = |it: &Decision<'_>| it.why == Why::Maintenance && it.node.is_some();
         if is_left_alone(&decisions[base]) {

@@ -2,6 +2,7 @@
 //! runs again.
 
 use super::colocation::{Apart, Unit, mates};
+use super::index::{GroupIndex, NodeIndex};
 use super::indexed_input::{Facts, Hold};
 use super::obstacle::obstacle;
 
@@ -9,19 +10,20 @@ use super::obstacle::obstacle;
 #[derive(Default)]
 pub(super) struct Retries {
     /// Those that are tried on the node of the other groups.
-    pub(super) guests: Vec<usize>,
+    pub(super) guests: Vec<GroupIndex>,
     /// Those that cannot run there, and that depend on none of the other groups.
-    pub(super) elsewhere: Vec<usize>,
+    pub(super) elsewhere: Vec<GroupIndex>,
 }
 
 /// Empty unless one of the other groups has a node to lose.
-pub(super) fn retries(facts: &Facts<'_>, core: &[usize]) -> Retries {
-    let is_sound = |group: &usize| !facts.is_retried(*group) || facts.is_running(*group);
+pub(super) fn retries(facts: &Facts<'_>, core: &[GroupIndex]) -> Retries {
+    let is_sound = |group: &GroupIndex| !facts.is_retried(*group) || facts.is_running(*group);
     let sound = with_their_bases(facts, core.iter().copied().filter(is_sound).collect(), &[]);
-    let mut guests: Vec<usize> = core.iter().copied().filter(|it| !sound.contains(it)).collect();
+    let mut guests: Vec<GroupIndex> =
+        core.iter().copied().filter(|it| !sound.contains(it)).collect();
 
     // An operator may move the whole unit for them, and so may a silent owner.
-    let has_a_say = |group: &usize| {
+    let has_a_say = |group: &GroupIndex| {
         facts.situation.intents.pins.contains_key(facts.group_id(*group))
             || matches!(facts.groups[*group].hold, Hold::Silence(_))
     };
@@ -39,14 +41,18 @@ pub(super) fn retries(facts: &Facts<'_>, core: &[usize]) -> Retries {
 }
 
 /// The unit's guests that can run on the node that it has got.
-pub(super) fn guests_on(facts: &Facts<'_>, unit: &Unit, node: usize) -> Vec<usize> {
+pub(super) fn guests_on(facts: &Facts<'_>, unit: &Unit, node: NodeIndex) -> Vec<GroupIndex> {
     let guests = unit.apart.iter().filter(|(_, why)| *why == Apart::Guest).map(|(group, _)| *group);
     let able = guests.filter(|group| obstacle(facts, *group, node).is_none());
     with_their_bases(facts, able.collect(), &unit.core)
 }
 
 /// Leaves out each group that must run with one that is neither in `groups` nor `present`.
-fn with_their_bases(facts: &Facts<'_>, mut groups: Vec<usize>, present: &[usize]) -> Vec<usize> {
+fn with_their_bases(
+    facts: &Facts<'_>,
+    mut groups: Vec<GroupIndex>,
+    present: &[GroupIndex],
+) -> Vec<GroupIndex> {
     while let Some(at) = groups.iter().position(|group| {
         mates(facts, *group).any(|base| !groups.contains(&base) && !present.contains(&base))
     }) {

@@ -4,6 +4,7 @@
 use super::NodeSituation;
 use super::choose::{Decision, leaves};
 use super::colocation::Unit;
+use super::index::{GroupIndex, NodeIndex, PerGroup};
 use super::indexed_input::{Facts, Hold};
 use super::obstacle::lasting;
 use super::preference::rank;
@@ -20,8 +21,8 @@ pub(super) struct WaitsFor<'a> {
 /// The first group that must run before this one may start.
 pub(super) fn waits_for<'a>(
     facts: &Facts<'a>,
-    decisions: &[Decision<'_>],
-    group: usize,
+    decisions: &PerGroup<Decision<'_>>,
+    group: GroupIndex,
 ) -> Option<WaitsFor<'a>> {
     facts.groups[group].spec.starts_after.iter().find_map(|name| {
         let because = match facts.group(name) {
@@ -41,7 +42,7 @@ pub(super) fn waits_for<'a>(
 
 /// The absent node that a unit without any grant so far waits for: one that it prefers over the
 /// best available node. A group that has run is never kept down for this.
-pub(super) fn awaited(facts: &Facts<'_>, unit: &Unit, best: usize) -> Option<usize> {
+pub(super) fn awaited(facts: &Facts<'_>, unit: &Unit, best: NodeIndex) -> Option<NodeIndex> {
     let ran = unit.core.iter().any(|group| {
         let group = &facts.groups[*group];
         group.hold != Hold::Nobody || group.failures.is_some() || group.spec.follow.is_some()

@@ -2,18 +2,20 @@
 //! before it.
 
 use super::choose::{Decision, Why, leaves};
+use super::index::{GroupIndex, PerGroup};
 use super::indexed_input::{Facts, Hold, Stuck};
 use crate::model::Cluster;
 use crate::types::id::GroupId;
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 
 /// All groups, dependents first. Groups in a cycle, which no valid configuration has, stop in
 /// reverse file order.
 #[must_use]
 pub fn stop_order(cluster: &Cluster) -> Vec<GroupId> {
-    let positions: BTreeMap<&GroupId, usize> =
-        cluster.groups.iter().enumerate().map(|(at, group)| (&group.id, at)).collect();
-    let needs: Vec<Vec<usize>> = cluster
+    let groups = PerGroup::from_iter(&cluster.groups);
+    let positions: SortedMap<&GroupId, GroupIndex> =
+        groups.indexed().map(|(at, group)| (&group.id, at)).collect();
+    let needs: PerGroup<Vec<GroupIndex>> = cluster
         .groups
         .iter()
         .map(|group| {
@@ -21,15 +23,15 @@ pub fn stop_order(cluster: &Cluster) -> Vec<GroupId> {
         })
         .collect();
     let starts = start_order(&needs);
-    starts.iter().rev().map(|group| cluster.groups[*group].id.clone()).collect()
+    starts.iter().rev().map(|group| groups[*group].id.clone()).collect()
 }
 
 /// Orders each group after its dependencies. Depth first without recursion: a chain may be as long
 /// as the configuration.
-fn start_order(needs: &[Vec<usize>]) -> Vec<usize> {
-    let mut seen = vec![false; needs.len()];
-    let mut starts: Vec<usize> = Vec::with_capacity(needs.len());
-    for first in 0..needs.len() {
+fn start_order(needs: &PerGroup<Vec<GroupIndex>>) -> Vec<GroupIndex> {
+    let mut seen = needs.each(false);
+    let mut starts: Vec<GroupIndex> = Vec::with_capacity(needs.len());
+    for first in needs.indices() {
         if std::mem::replace(&mut seen[first], true) {
             continue;
         }
@@ -56,8 +58,11 @@ fn start_order(needs: &[Vec<usize>]) -> Vec<usize> {
 ///
 /// No group waits for a silent owner or a failed stop. A group that stays where it is delays no
 /// other, because `starts_after` only orders starts.
-pub(super) fn stops_after(facts: &Facts<'_>, decisions: &[Decision<'_>]) -> Vec<(usize, usize)> {
-    let stops = |group: usize| {
+pub(super) fn stops_after(
+    facts: &Facts<'_>,
+    decisions: &PerGroup<Decision<'_>>,
+) -> Vec<(GroupIndex, GroupIndex)> {
+    let stops = |group: GroupIndex| {
         let in_order = matches!(
             facts.groups[group].hold,
             Hold::Owned(_) | Hold::Removed | Hold::Stuck { why: Stuck::Joining, .. }
@@ -69,22 +74,24 @@ pub(super) fn stops_after(facts: &Facts<'_>, decisions: &[Decision<'_>]) -> Vec<
             && !facts.groups[group].phase.is_stopped()
             && leaves(facts, decisions, group)
     };
-    let dependents: Vec<usize> = (0..facts.groups.len())
+    let dependents: Vec<GroupIndex> = facts
+        .groups
+        .indices()
         .filter(|group| !facts.groups[*group].spec.starts_after.is_empty() && stops(*group))
         .collect();
     if dependents.is_empty() {
         return Vec::new();
     }
-    let needs: Vec<Vec<usize>> = facts
+    let needs: PerGroup<Vec<GroupIndex>> = facts
         .groups
         .iter()
         .map(|group| group.spec.starts_after.iter().filter_map(|id| facts.group(id)).collect())
         .collect();
-    let mut place = vec![0; needs.len()];
+    let mut place = needs.each(0);
     for (at, group) in start_order(&needs).into_iter().enumerate() {
         place[group] = at;
     }
-    let mut found = BTreeMap::new();
+    let mut found = SortedMap::new();
     for dependent in dependents {
         for base in &needs[dependent] {
             // In a cycle, one group has to be first.

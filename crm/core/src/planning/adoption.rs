@@ -11,7 +11,7 @@ use crate::local_groups::LocalGroups;
 use crate::model::Cluster;
 use crate::placement::{Choice, NodeSituation};
 use crate::types::id::{GroupId, NodeId};
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 
 /// The only node that runs any of the group, if the group may be placed there.
 ///
@@ -23,7 +23,7 @@ pub(super) fn adopting_node(
     next: &Record,
     cluster: &Cluster,
     (group, choice): (&GroupId, &Choice),
-    nodes: &BTreeMap<NodeId, NodeSituation>,
+    nodes: &SortedMap<NodeId, NodeSituation>,
     may_run: &MayRun,
 ) -> Option<NodeId> {
     // The primary of a managed service is chosen by its ledger.

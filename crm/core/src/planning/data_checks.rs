@@ -5,7 +5,7 @@
 
 use crate::data::data_report::{CheckRequest, DataReport};
 use crate::types::id::{Epoch, GroupId, NodeId};
-use std::collections::{BTreeMap, BTreeSet};
+use crm_collections::{SortedMap, SortedSet};
 
 /// What the answer is needed for. Each new purpose needs a new check.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -30,12 +30,12 @@ pub(super) struct Question {
 #[derive(Clone, Debug, Hash)]
 pub(crate) struct DataChecks {
     last: CheckRequest,
-    open: BTreeMap<Question, CheckRequest>,
+    open: SortedMap<Question, CheckRequest>,
 }
 
 impl DataChecks {
     pub(crate) fn new(epoch: Epoch) -> DataChecks {
-        DataChecks { last: CheckRequest { epoch, number: 0 }, open: BTreeMap::new() }
+        DataChecks { last: CheckRequest { epoch, number: 0 }, open: SortedMap::new() }
     }
 
     /// Whether the report comes from checks that began after the question was asked.
@@ -47,9 +47,9 @@ impl DataChecks {
     }
 
     /// Keeps exactly these questions open. Returns the nodes that have a new one.
-    pub(super) fn ask(&mut self, questions: Vec<Question>) -> BTreeSet<NodeId> {
+    pub(super) fn ask(&mut self, questions: Vec<Question>) -> SortedSet<NodeId> {
         let before = std::mem::take(&mut self.open);
-        let mut nodes = BTreeSet::new();
+        let mut nodes = SortedSet::new();
         for question in questions {
             let request = before.get(&question).copied().unwrap_or_else(|| {
                 nodes.insert(question.asked.clone());
@@ -62,7 +62,7 @@ impl DataChecks {
     }
 
     /// The newest request for each group. Its answer also settles the earlier ones.
-    pub(crate) fn addressed_to(&self, node: &NodeId) -> BTreeMap<GroupId, CheckRequest> {
+    pub(crate) fn addressed_to(&self, node: &NodeId) -> SortedMap<GroupId, CheckRequest> {
         let mut requests: Vec<_> = self.open.iter().filter(|it| it.0.asked == *node).collect();
         requests.sort_by_key(|(_, request)| request.number);
         requests.into_iter().map(|(question, request)| (question.group.clone(), *request)).collect()

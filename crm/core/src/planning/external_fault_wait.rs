@@ -12,7 +12,7 @@ use crate::local_groups::LocalGroups;
 use crate::placement::Hindered;
 use crate::types::id::{GroupId, NodeId};
 use crate::types::time::{Span, Time};
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 use std::hash::Hash;
 
 /// After this long, a node is tried even if it does not report whether it could run the group.
@@ -34,7 +34,7 @@ impl Planner {
         view: View<'_>,
         local: &LocalGroups,
         next: &Record,
-    ) -> BTreeMap<GroupId, Hindered> {
+    ) -> SortedMap<GroupId, Hindered> {
         let (now, awhile) = (view.env.now, view.env.timing.deadtime);
         let reports = local.reports(view);
         let word =
@@ -45,7 +45,7 @@ impl Planner {
 
         let before = std::mem::take(&mut self.waiting);
         let mut look_again: Option<Time> = None;
-        let mut long_enough = BTreeMap::new();
+        let mut long_enough = SortedMap::new();
         for (group, grant) in next.grants.iter().filter(|(_, it)| it.state == GrantState::Held) {
             let report = reports.get(&grant.owner).and_then(|report| report.groups.get(group));
             if report.is_none_or(|it| it.phase != GroupPhase::Starting) {

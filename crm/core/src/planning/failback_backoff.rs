@@ -13,7 +13,7 @@ use crate::model::Cluster;
 use crate::placement::Placement;
 use crate::types::id::{GroupId, NodeId};
 use crate::types::time::Span;
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 
 /// The protocol version that knows the ledger's fields for a failback.
 const KNOWS_FAILBACKS: u8 = 4;
@@ -23,8 +23,11 @@ const SHORTEST: Span = Span::secs(5);
 const LONGEST: Span = Span::secs(3600);
 
 /// The delays that replace `failback_delay` for the nodes that have had a failback.
-pub(super) fn longer_delays(next: &Record, cluster: &Cluster) -> BTreeMap<(GroupId, NodeId), Span> {
-    let mut delays = BTreeMap::new();
+pub(super) fn longer_delays(
+    next: &Record,
+    cluster: &Cluster,
+) -> SortedMap<(GroupId, NodeId), Span> {
+    let mut delays = SortedMap::new();
     for service in cluster.managed() {
         let first = service.policy.failback_delay.max(SHORTEST);
         for (node, count) in next.ledgers.get(&service.id).iter().flat_map(|it| &it.failbacks) {

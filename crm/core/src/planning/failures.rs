@@ -13,7 +13,7 @@ use crate::model::Cluster;
 use crate::outbox::Outbox;
 use crate::types::id::{GroupId, NodeId, Stamp};
 use crate::types::time::Time;
-use std::collections::{BTreeMap, BTreeSet};
+use crm_collections::{SortedMap, SortedSet};
 
 /// The highest failure count for one group on one node.
 const FAILURES_MAX: u32 = 1_000_000;
@@ -46,7 +46,7 @@ impl Planner {
 
         let stopped = settled_stops(view, local, next);
         let mut look_again: Option<Time> = None;
-        let present: BTreeSet<(GroupId, NodeId)> = next
+        let present: SortedSet<(GroupId, NodeId)> = next
             .failures
             .iter()
             .flat_map(|(group, nodes)| nodes.keys().map(|node| (group.clone(), node.clone())))
@@ -111,7 +111,7 @@ pub(super) fn count_failures(
     local: &LocalGroups,
     next: &mut Record,
     cluster: &Cluster,
-    redefined: &BTreeMap<GroupId, Stamp>,
+    redefined: &SortedMap<GroupId, Stamp>,
     out: &mut Outbox<Effect>,
 ) {
     let mut lines = Vec::new();
@@ -161,7 +161,7 @@ fn settled_stops(
     view: View<'_>,
     local: &LocalGroups,
     next: &Record,
-) -> BTreeSet<(GroupId, NodeId)> {
+) -> SortedSet<(GroupId, NodeId)> {
     let reports = local.reports(view);
     let failed = next.failures.iter().flat_map(|(group, nodes)| {
         let failed = nodes.iter().filter(|(_, failures)| failures.stop_failed);

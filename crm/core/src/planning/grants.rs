@@ -17,7 +17,7 @@ use crate::outbox::Outbox;
 use crate::placement::{Choice, NodeSituation, Placement, removed_resources};
 use crate::rules::Rule;
 use crate::types::id::{GroupId, Incarnation, NodeId};
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 
 impl Planner {
     pub(crate) fn change_grants(
@@ -68,7 +68,7 @@ fn grant_as_placed(
     next: &mut Record,
     cluster: &Cluster,
     placement: &Placement,
-    nodes: &BTreeMap<NodeId, NodeSituation>,
+    nodes: &SortedMap<NodeId, NodeSituation>,
     may_run: &MayRun,
 ) -> (Vec<(GroupId, GrantChange)>, bool) {
     let stamp = next.stamp;
@@ -159,7 +159,7 @@ fn end_dropped_groups(
     local: &LocalGroups,
     next: &mut Record,
     cluster: &Cluster,
-    nodes: &BTreeMap<NodeId, NodeSituation>,
+    nodes: &SortedMap<NodeId, NodeSituation>,
     may_run: &MayRun,
 ) {
     let hands_off = next.intents.maintenance.is_some();
@@ -190,7 +190,7 @@ fn stops_later(
     next: &Record,
     cluster: &Cluster,
     group: &GroupId,
-    nodes: &BTreeMap<NodeId, NodeSituation>,
+    nodes: &SortedMap<NodeId, NodeSituation>,
 ) -> bool {
     let reports = local.reports(view);
     let dropped = next.retired.iter().filter(|(other, _)| cluster.group(other).is_none());
@@ -212,7 +212,7 @@ fn stops_later(
 
 /// The daemon instances that a device or the operator has proved dead. Silence and T_out do not
 /// count, because the machine may only be paused (H25).
-fn deaths(view: View<'_>) -> BTreeMap<NodeId, Incarnation> {
+fn deaths(view: View<'_>) -> SortedMap<NodeId, Incarnation> {
     let proofs = view.peers().iter().filter_map(|(name, peer)| {
         let run = peer.proof.as_ref()?.incarnation?;
         (peer.session.live() == Some(run)).then(|| (name.clone(), run))
@@ -230,7 +230,7 @@ fn change_grant(
     grant: &Grant,
     wanted: Option<NodeId>,
     wait: bool,
-    nodes: &BTreeMap<NodeId, NodeSituation>,
+    nodes: &SortedMap<NodeId, NodeSituation>,
     may_run: &MayRun,
 ) -> Option<GrantChange> {
     let (owner, from) = (&grant.owner, grant.owner.clone());

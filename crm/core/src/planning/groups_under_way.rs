@@ -12,7 +12,7 @@ use crate::model::Cluster;
 use crate::placement::{Choice, NodeSituation, Placement};
 use crate::types::id::{GroupId, NodeId};
 use crate::types::time::Span;
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 
 /// A group may be waiting for the very restart that waits for it.
 const WAIT_MAX: Span = Span::secs(10);
@@ -25,7 +25,7 @@ impl Planner {
         local: &LocalGroups,
         next: &Record,
         cluster: &Cluster,
-        nodes: &BTreeMap<NodeId, NodeSituation>,
+        nodes: &SortedMap<NodeId, NodeSituation>,
         placement: &Placement,
     ) -> bool {
         let is_under_way = |(id, grant): (&GroupId, &Grant)| {

@@ -7,7 +7,7 @@ use crate::data::record::Record;
 use crate::model::{Cluster, Resource};
 use crate::placement::removed_resources::left;
 use crate::types::id::GroupId;
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 
 #[derive(Clone, Copy, Default)]
 struct Balance {
@@ -17,7 +17,7 @@ struct Balance {
 
 /// Call it once `next.retired` is up to date.
 pub(super) fn begin_handovers(next: &mut Record, before: &Cluster, after: &Cluster) {
-    let mut balances: BTreeMap<String, BTreeMap<&GroupId, Balance>> = BTreeMap::new();
+    let mut balances: SortedMap<String, SortedMap<&GroupId, Balance>> = SortedMap::new();
     let counts = |resource: &&Resource| !resource.stateless;
     for (id, old) in &next.retired {
         for resource in left(old, after.group(id)).filter(counts) {

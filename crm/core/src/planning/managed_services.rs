@@ -14,7 +14,7 @@ use crate::replication::primary_candidates::{Candidates, Election};
 use crate::replication::sync_standby::{Evidence, note_interruptions, self_reported, settle};
 use crate::rules::Rule;
 use crate::types::id::{GroupId, NodeId, ServiceId};
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 
 /// The protocol version that knows the names of standbys and the progress of the log.
 const KNOWS_PROGRESS: u8 = 4;
@@ -23,9 +23,9 @@ const KNOWS_PUBLISHED: u8 = 5;
 /// The protocol version that knows [`Ledger::interrupted`] and [`Ledger::final_position`].
 const KNOWS_INTERRUPTIONS: u8 = 6;
 
-type Situations = BTreeMap<NodeId, NodeSituation>;
+type Situations = SortedMap<NodeId, NodeSituation>;
 /// The online nodes of a service, each with its last report.
-type Copies<'a> = BTreeMap<&'a NodeId, Option<&'a CopyReport>>;
+type Copies<'a> = SortedMap<&'a NodeId, Option<&'a CopyReport>>;
 
 /// Brings the ledgers up to date, and says for the group of each service which nodes may get it.
 pub(super) fn elect_primaries(
@@ -35,7 +35,7 @@ pub(super) fn elect_primaries(
     cluster: &Cluster,
     nodes: &Situations,
     out: &mut Outbox<Effect>,
-) -> BTreeMap<GroupId, Election> {
+) -> SortedMap<GroupId, Election> {
     forget_dropped_ledgers(view, local, next, cluster);
     drop_refused_restarts(view, local, next);
     if !Rule::PromotionAwaitsProof.holds() {
@@ -49,7 +49,7 @@ pub(super) fn elect_primaries(
     }
     note_grants(next, cluster);
 
-    let (mut elections, mut events) = (BTreeMap::new(), Vec::new());
+    let (mut elections, mut events) = (SortedMap::new(), Vec::new());
     for service in cluster.managed() {
         let reports = local.reports(view);
         let online = |node: &&NodeId| nodes.get(*node) == Some(&NodeSituation::Online);

@@ -38,11 +38,13 @@ use crate::local_groups::LocalGroups;
 use crate::model::Cluster;
 use crate::outbox::Outbox;
 use crate::placement::{Choice, Placement};
+use crate::rules::invariant;
 use crate::types::backoff::Backoff;
 use crate::types::hashing::hash_by;
 use crate::types::id::{Epoch, GroupId, NodeId, ResourceId, Stamp};
 use crate::types::time::Time;
 use crate::witness_store::client::StoreClient;
+use crm_collections::SortedMap;
 use data_checks::DataChecks;
 use external_fault_wait::ExternalFaultTimers;
 use failures::{answer_cleared, count_failures};
@@ -51,7 +53,7 @@ use needs::NeedTimers;
 use rolled_back_copies::mark_rolled_back_copies;
 use rollout::RolloutWait;
 use stale_copies::mark_stale_copies;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 use tie_wait::measure_tie_wait;
 
@@ -65,37 +67,39 @@ pub(crate) struct Planner {
     dirty: bool,
     placement: Placement,
     /// When each failure was first seen by this coordinator, for its expiry.
-    failing_since: BTreeMap<(GroupId, NodeId), Time>,
+    failing_since: SortedMap<(GroupId, NodeId), Time>,
     /// Groups that wait on their owner for an external fault to end.
-    waiting: BTreeMap<GroupId, ExternalFaultTimers>,
+    waiting: SortedMap<GroupId, ExternalFaultTimers>,
     needs: NeedTimers,
     data_checks: DataChecks,
     /// Groups that have failed, now or recently, on every node where they could run.
-    retries: BTreeMap<GroupId, Backoff>,
+    retries: SortedMap<GroupId, Backoff>,
     /// Groups that have failed on some node and are left running with this resource's check failing.
-    tolerated: BTreeMap<GroupId, ResourceId>,
-    rollouts: BTreeMap<GroupId, RolloutWait>,
+    tolerated: SortedMap<GroupId, ResourceId>,
+    rollouts: SortedMap<GroupId, RolloutWait>,
     /// When the restarts of services stop waiting for the groups that are under way.
     awaits_groups_until: Option<Time>,
     /// The record in which each group last got other resources.
-    redefined: BTreeMap<GroupId, Stamp>,
+    redefined: SortedMap<GroupId, Stamp>,
     /// The last record that changed what the nodes have to check or to run besides their groups.
     instructed: Stamp,
-    decisions: BTreeMap<GroupId, VecDeque<Decision>>,
+    decisions: SortedMap<GroupId, VecDeque<Decision>>,
     /// Next moment at which time alone may change the plan.
     plan_at: Option<Time>,
 }
 
 // The placement is derived from the other fields, and the decisions are only displayed.
-hash_by!(Planner: dirty plan_at failing_since waiting needs data_checks retries tolerated rollouts awaits_groups_until redefined instructed);
+hash_by!(Planner: dirty plan_at failing_since waiting needs data_checks retries tolerated rollouts
+    awaits_groups_until redefined instructed;
+    without placement decisions);
 
 /// The effects of planning on the other components.
 #[derive(Debug)]
 pub(crate) enum Effect {
     /// All nodes are to probe these named checks now.
-    Reprobe(BTreeMap<String, Time>),
+    Reprobe(SortedMap<String, Time>),
     /// This node is to check these groups' replicated data.
-    CheckData(BTreeMap<GroupId, CheckRequest>),
+    CheckData(SortedMap<GroupId, CheckRequest>),
     /// That node has a new request, which does not wait for the next heartbeat.
     SendHeartbeat(NodeId),
 }
@@ -105,17 +109,17 @@ impl Planner {
         Planner {
             dirty: true,
             placement: Placement::default(),
-            failing_since: BTreeMap::new(),
-            waiting: BTreeMap::new(),
+            failing_since: SortedMap::new(),
+            waiting: SortedMap::new(),
             needs: NeedTimers::default(),
             data_checks: DataChecks::new(epoch),
-            retries: BTreeMap::new(),
-            tolerated: BTreeMap::new(),
-            rollouts: BTreeMap::new(),
+            retries: SortedMap::new(),
+            tolerated: SortedMap::new(),
+            rollouts: SortedMap::new(),
             awaits_groups_until: None,
-            redefined: BTreeMap::new(),
+            redefined: SortedMap::new(),
             instructed: Stamp::default(),
-            decisions: BTreeMap::new(),
+            decisions: SortedMap::new(),
             plan_at: None,
         }
     }
@@ -230,6 +234,12 @@ pub(crate) fn finish_plan(view: View<'_>, next: &mut Record) -> bool {
     retired.retain(|group, _| grants.contains_key(group));
     handovers::end_handovers(next);
     rollout::end_rollouts(next);
+
+    invariant!(!next.voters.is_empty(), "the next record has no voter");
+    invariant!(
+        next.grants.values().all(|grant| grant.since <= next.stamp),
+        "a grant is newer than its record"
+    );
     view.record()
         .is_some_and(|current| differs(current, next) || current.old_voters != current.voters)
 }
@@ -259,17 +269,42 @@ fn forget_what_ended(
 
 /// Whether two records differ in more than their stamps and history.
 fn differs(current: &Record, next: &Record) -> bool {
-    current.voters != next.voters
-        || current.config.digest != next.config.digest
-        || current.intents != next.intents
-        || current.failures != next.failures
-        || current.failures_counted != next.failures_counted
-        || current.bans != next.bans
-        || current.grants != next.grants
-        || current.roles != next.roles
+    let Record {
+        voters,
+        config,
+        intents,
+        failures,
+        failures_counted,
+        bans,
+        grants,
+        roles,
+        armed,
+        retired,
+        tie_wait,
+        rollouts,
+        handovers,
+        // Compared below, without the parts that need no new record.
+        ledgers: _,
+        // These follow from the other fields and from the previous record.
+        stamp: _,
+        old_voters: _,
+        history: _,
+        needs: _,
+        seal: _,
+    } = next;
+
+    current.config.digest != config.digest
+        || current.voters != *voters
+        || current.intents != *intents
+        || current.failures != *failures
+        || current.failures_counted != *failures_counted
+        || current.bans != *bans
+        || current.grants != *grants
+        || current.roles != *roles
+        || current.armed != *armed
+        || current.retired != *retired
+        || current.tie_wait != *tie_wait
+        || current.rollouts != *rollouts
+        || current.handovers != *handovers
         || managed_services::ledgers_differ(current, next)
-        || current.armed != next.armed
-        || current.retired != next.retired
-        || current.rollouts != next.rollouts
-        || current.tie_wait != next.tie_wait
 }

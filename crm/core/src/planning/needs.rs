@@ -19,14 +19,14 @@ use crate::placement::{NeedsSituation, NodeSituation, Placement};
 use crate::rules::Rule;
 use crate::types::id::{CheckId, GroupId, NodeId, Stamp};
 use crate::types::time::{Span, Time};
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 use std::hash::Hash;
 
 /// Covers the way of a report, and the jitter of the nodes' timers.
 const MARGIN: Span = Span::millis(100);
 
 /// The reports of the online nodes on one need.
-type Reports<'a> = BTreeMap<&'a NodeId, NeedReport>;
+type Reports<'a> = SortedMap<&'a NodeId, NeedReport>;
 
 /// How much later than the owner another node may notice a common failure, and how much earlier its
 /// end.
@@ -57,13 +57,13 @@ fn skew(cluster: &Cluster, need: &str, has_reprobed: bool) -> Skew {
 #[derive(Clone, Debug, Default, Hash)]
 pub(super) struct NeedTimers {
     /// The state of each need on each online node, and since when.
-    pub(super) since: BTreeMap<(String, NodeId), (NeedState, Time)>,
+    pub(super) since: SortedMap<(String, NodeId), (NeedState, Time)>,
     /// The present requests for probes: see [`crate::data::packet::Leading::reprobe`].
-    pub(super) reprobe: BTreeMap<String, Time>,
+    pub(super) reprobe: SortedMap<String, Time>,
     /// The failed needs of each group on its owner.
-    pub(super) failed_on_owner: BTreeMap<GroupId, Vec<UnmetNeed>>,
+    pub(super) failed_on_owner: SortedMap<GroupId, Vec<UnmetNeed>>,
     /// Since when a node has been fit for a group with a `failback_delay`.
-    pub(super) fit_since: BTreeMap<(GroupId, NodeId), Time>,
+    pub(super) fit_since: SortedMap<(GroupId, NodeId), Time>,
 }
 
 impl Planner {
@@ -73,18 +73,18 @@ impl Planner {
         local: &LocalGroups,
         next: &Record,
         cluster: &Cluster,
-        nodes: &BTreeMap<NodeId, NodeSituation>,
+        nodes: &SortedMap<NodeId, NodeSituation>,
         out: &mut Outbox<Effect>,
     ) -> NeedsSituation {
         let (now, instructed) = (view.env.now, self.instructed);
-        let mut reports: BTreeMap<&str, Reports<'_>> = BTreeMap::new();
+        let mut reports: SortedMap<&str, Reports<'_>> = SortedMap::new();
         for need in cluster.groups.iter().flat_map(|group| &group.needs) {
             reports
                 .entry(need)
                 .or_insert_with(|| reports_on(view, local, need, next, nodes, instructed));
         }
         let node_reports = local.reports(view).into_iter();
-        let reprobed: BTreeMap<NodeId, BTreeMap<String, Time>> =
+        let reprobed: SortedMap<NodeId, SortedMap<String, Time>> =
             node_reports.map(|(node, report)| (node.clone(), report.reprobed.clone())).collect();
 
         let mut situation = NeedsSituation {
@@ -94,12 +94,12 @@ impl Planner {
         let timers = &mut self.needs;
         timers.note_states(&reports, now);
         let failed_before = std::mem::take(&mut timers.failed_on_owner);
-        let (mut wake_ups, mut requests) = (Vec::new(), BTreeMap::new());
+        let (mut wake_ups, mut requests) = (Vec::new(), SortedMap::new());
 
         for group in cluster.groups.iter().filter(|group| !group.needs.is_empty()) {
             let grant = next.grants.get(&group.id);
             let held = grant.filter(|grant| grant.state == GrantState::Held);
-            let mut unmet: BTreeMap<NodeId, Vec<UnmetNeed>> = BTreeMap::new();
+            let mut unmet: SortedMap<NodeId, Vec<UnmetNeed>> = SortedMap::new();
             for need in &group.needs {
                 let Some(reports) = reports.get(need.as_str()) else { continue };
                 let fails = reports.values().any(|report| report.state == NeedState::Failed);
@@ -158,7 +158,7 @@ impl Planner {
     }
 
     /// A new request does not wait for the next heartbeat.
-    fn request_probes(&mut self, requests: BTreeMap<String, Time>, out: &mut Outbox<Effect>) {
+    fn request_probes(&mut self, requests: SortedMap<String, Time>, out: &mut Outbox<Effect>) {
         let before = std::mem::replace(&mut self.needs.reprobe, requests.clone());
         if requests.iter().any(|(need, request)| before.get(need) != Some(request)) {
             out.push(Effect::Reprobe(requests));
@@ -203,7 +203,7 @@ fn reports_on<'a>(
     local: &LocalGroups,
     need: &str,
     next: &Record,
-    nodes: &'a BTreeMap<NodeId, NodeSituation>,
+    nodes: &'a SortedMap<NodeId, NodeSituation>,
     instructed: Stamp,
 ) -> Reports<'a> {
     let (reports, id) = (local.reports(view), GroupId::new(need));
@@ -236,7 +236,7 @@ fn reports_on<'a>(
 }
 
 impl NeedTimers {
-    fn note_states(&mut self, reports: &BTreeMap<&str, Reports<'_>>, now: Time) {
+    fn note_states(&mut self, reports: &SortedMap<&str, Reports<'_>>, now: Time) {
         let before = std::mem::take(&mut self.since);
         for (need, reports) in reports {
             for (node, report) in reports {

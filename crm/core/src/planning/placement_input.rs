@@ -18,16 +18,16 @@ use crate::readiness::schedule::ReadinessChecks;
 use crate::replication::primary_candidates::Election;
 use crate::rules::Rule;
 use crate::types::id::{GroupId, NodeId, Stamp};
-use std::collections::{BTreeMap, BTreeSet};
+use crm_collections::{SortedMap, SortedSet};
 
 /// What the coordinator knows at the beginning of one plan.
 pub(crate) struct Survey {
-    pub(super) nodes: BTreeMap<NodeId, NodeSituation>,
+    pub(super) nodes: SortedMap<NodeId, NodeSituation>,
     pub(super) may_run: MayRun,
-    elections: BTreeMap<GroupId, Election>,
-    hindered: BTreeMap<GroupId, Hindered>,
+    elections: SortedMap<GroupId, Election>,
+    hindered: SortedMap<GroupId, Hindered>,
     needs: NeedsSituation,
-    retried: BTreeSet<GroupId>,
+    retried: SortedSet<GroupId>,
     questions: Vec<Question>,
 }
 
@@ -85,8 +85,8 @@ pub(super) fn situations(
     view: View<'_>,
     next: &Record,
     cluster: &Cluster,
-) -> BTreeMap<NodeId, NodeSituation> {
-    let mut nodes: BTreeMap<NodeId, NodeSituation> = BTreeMap::new();
+) -> SortedMap<NodeId, NodeSituation> {
+    let mut nodes: SortedMap<NodeId, NodeSituation> = SortedMap::new();
     for node in &cluster.nodes {
         let situation = if node.id == view.env.id {
             NodeSituation::Online
@@ -156,8 +156,8 @@ fn placement(
     let Survey { nodes, elections, hindered, needs, retried, .. } = survey;
     let (reports, phases) = (local.reports(view), phases(view, local, next, cluster));
 
-    let mut eligible: BTreeMap<GroupId, BTreeMap<NodeId, Eligibility>> = BTreeMap::new();
-    let mut roles: BTreeMap<_, BTreeMap<NodeId, String>> = BTreeMap::new();
+    let mut eligible: SortedMap<GroupId, SortedMap<NodeId, Eligibility>> = SortedMap::new();
+    let mut roles: SortedMap<_, SortedMap<NodeId, String>> = SortedMap::new();
     for (name, report) in &reports {
         for (group, word) in &report.eligible {
             eligible.entry(group.clone()).or_default().insert((*name).clone(), word.clone());
@@ -182,7 +182,7 @@ fn placement(
         }
     }
 
-    let empty = BTreeMap::new();
+    let empty = SortedMap::new();
     let mut placement = place(&Situation {
         cluster,
         nodes,
@@ -213,9 +213,9 @@ fn phases(
     local: &LocalGroups,
     next: &Record,
     cluster: &Cluster,
-) -> BTreeMap<GroupId, GroupPhase> {
+) -> SortedMap<GroupId, GroupPhase> {
     let reports = local.reports(view);
-    let mut phases = BTreeMap::new();
+    let mut phases = SortedMap::new();
     for (group, grant) in &next.grants {
         let report = reports.get(&grant.owner);
         let phase = report.and_then(|report| report.groups.get(group)).map(|r| r.phase);

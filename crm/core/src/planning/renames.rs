@@ -3,8 +3,8 @@
 use crate::data::record::Record;
 use crate::model::{Cluster, Failback, Group};
 use crate::types::id::GroupId;
+use crm_collections::SortedMap;
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
 
 /// Pairs removed with added definitions: first those with the same resources, and then the `similar`
 /// ones that have most parameters in common.
@@ -83,7 +83,7 @@ pub(super) fn carry_grant(next: &mut Record, old: &Group, new: &Group) -> bool {
     false
 }
 
-fn rekey<T>(map: &mut BTreeMap<GroupId, T>, old: &GroupId, new: &GroupId) {
+fn rekey<T>(map: &mut SortedMap<GroupId, T>, old: &GroupId, new: &GroupId) {
     if let Some(value) = map.remove(old) {
         map.insert(new.clone(), value);
     }

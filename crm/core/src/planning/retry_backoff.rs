@@ -15,7 +15,7 @@ use crate::placement::is_exclusive;
 use crate::rules::Rule;
 use crate::types::id::GroupId;
 use crate::types::time::Time;
-use std::collections::BTreeSet;
+use crm_collections::SortedSet;
 
 impl Planner {
     /// Forgets the failures of groups whose pause is over.
@@ -73,7 +73,7 @@ impl Planner {
     }
 
     /// The groups that have failed wherever they could run, and have not worked for long since.
-    pub(super) fn retried(&self, now: Time) -> BTreeSet<GroupId> {
+    pub(super) fn retried(&self, now: Time) -> SortedSet<GroupId> {
         let retried =
             self.retries.iter().filter(|(_, it)| it.trusted_at().is_none_or(|at| now < at));
         retried.filter(|_| Rule::RetryMovesNothing.holds()).map(|(id, _)| id.clone()).collect()

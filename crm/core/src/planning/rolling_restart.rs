@@ -17,7 +17,7 @@ use crate::model::{Cluster, Group};
 use crate::outbox::Outbox;
 use crate::placement::{NodeSituation, Placement};
 use crate::types::id::{NodeId, ServiceId};
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 
 /// What follows the present step on a node.
 enum Next {
@@ -56,7 +56,7 @@ pub(super) fn advance_restarts(
     local: &LocalGroups,
     next: &mut Record,
     cluster: &Cluster,
-    nodes: &BTreeMap<NodeId, NodeSituation>,
+    nodes: &SortedMap<NodeId, NodeSituation>,
     placement: &Placement,
     awaits_groups: bool,
     out: &mut Outbox<Effect>,

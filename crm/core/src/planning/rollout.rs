@@ -17,7 +17,7 @@ use crate::model::{Cluster, Group, Service};
 use crate::placement::NodeSituation;
 use crate::types::id::{GroupId, NodeId, ServiceId};
 use crate::types::time::{Span, Time};
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 use std::sync::Arc;
 
 /// How long the new definition must have worked before the next node gets it. A program with a wrong
@@ -30,7 +30,7 @@ const TRIAL_AFTER_A_CRASH: Span = Span::secs(60);
 #[derive(Clone, Debug, Hash)]
 pub(super) enum RolloutWait {
     Node(NodeId),
-    Trial { ends: Time, crashes: BTreeMap<NodeId, u32> },
+    Trial { ends: Time, crashes: SortedMap<NodeId, u32> },
 }
 
 /// The state of a service on one online node, in the order in which nodes are restarted.
@@ -218,7 +218,7 @@ impl Planner {
         local: &LocalGroups,
         next: &mut Record,
         cluster: &Cluster,
-        nodes: &BTreeMap<NodeId, NodeSituation>,
+        nodes: &SortedMap<NodeId, NodeSituation>,
         awaits_groups: bool,
     ) {
         let waits = std::mem::take(&mut self.rollouts);
@@ -240,7 +240,7 @@ impl Planner {
                 };
                 Some((node.clone(), state))
             };
-            let states: BTreeMap<NodeId, CopyState> = nodes.iter().filter_map(state_on).collect();
+            let states: SortedMap<NodeId, CopyState> = nodes.iter().filter_map(state_on).collect();
 
             let refuses = |node: &NodeId| {
                 local.report_of(view, node).is_some_and(|it| it.refused_restart(&id).is_some())
@@ -296,8 +296,8 @@ fn crashes(
     local: &LocalGroups,
     next: &Record,
     id: &GroupId,
-    states: &BTreeMap<NodeId, CopyState>,
-) -> BTreeMap<NodeId, u32> {
+    states: &SortedMap<NodeId, CopyState>,
+) -> SortedMap<NodeId, u32> {
     let updated = states.keys().filter(|node| next.earlier_definition(id, node).is_none());
     let counts = updated.filter_map(|node| {
         Some((node.clone(), local.report_of(view, node)?.needs.get(id.as_str())?.restarts))
@@ -322,7 +322,7 @@ fn next_node(
     next: &mut Record,
     cluster: &Cluster,
     id: &GroupId,
-    states: &BTreeMap<NodeId, CopyState>,
+    states: &SortedMap<NodeId, CopyState>,
 ) -> Result<Option<NodeId>, NodeId> {
     let wanted = cluster.nodes.iter().map(|node| &node.id).filter(|node| {
         cluster.has_service_on(id, node)

@@ -17,7 +17,7 @@ use crate::model::{Cluster, Group};
 use crate::outbox::Outbox;
 use crate::placement::{Choice, NodeSituation, Placement};
 use crate::types::id::{GroupId, NodeId};
-use std::collections::{BTreeMap, BTreeSet};
+use crm_collections::{SortedMap, SortedSet};
 
 impl Planner {
     /// Removes the marks of the copies that a new check has found current. The owner makes that
@@ -30,7 +30,7 @@ impl Planner {
         cluster: &Cluster,
         out: &mut Outbox<Effect>,
     ) -> Vec<Question> {
-        let (mut questions, mut current) = (Vec::new(), BTreeSet::new());
+        let (mut questions, mut current) = (Vec::new(), SortedSet::new());
         for (group, marks) in &next.bans {
             let may_confirm = |node: &&NodeId| {
                 !marks.contains_key(*node)
@@ -68,7 +68,7 @@ impl Planner {
         local: &LocalGroups,
         next: &Record,
         cluster: &Cluster,
-        nodes: &BTreeMap<NodeId, NodeSituation>,
+        nodes: &SortedMap<NodeId, NodeSituation>,
         placement: &mut Placement,
     ) -> Vec<Question> {
         let (mut questions, mut delayed) = (Vec::new(), Vec::new());
@@ -99,7 +99,7 @@ impl Planner {
             }
         }
 
-        let mut kept = BTreeSet::new();
+        let mut kept = SortedSet::new();
         for (group, owner, to) in delayed {
             let text = format!(
                 "it stays on {owner} until the copy of {group} on {to} is confirmed to be up to \
@@ -201,11 +201,11 @@ fn lacks_only_data<'a>(choice: &'a Choice, data: &DataReport) -> Option<&'a Node
 }
 
 /// The group, and all that `runs_with` and `starts_after` connect with it.
-fn tied_to<'a>(cluster: &'a Cluster, group: &GroupId) -> BTreeSet<&'a GroupId> {
+fn tied_to<'a>(cluster: &'a Cluster, group: &GroupId) -> SortedSet<&'a GroupId> {
     let needs = |one: &Group, other: &Group| {
         one.runs_with.contains(&other.id) || one.starts_after.contains(&other.id)
     };
-    let (mut found, mut open) = (BTreeSet::new(), Vec::from_iter(cluster.group(group)));
+    let (mut found, mut open) = (SortedSet::new(), Vec::from_iter(cluster.group(group)));
     while let Some(one) = open.pop() {
         if found.insert(&one.id) {
             open.extend(cluster.groups.iter().filter(|it| needs(one, it) || needs(it, one)));

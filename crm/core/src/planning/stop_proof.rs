@@ -10,7 +10,7 @@ use crate::model::{Cluster, Fencing};
 use crate::placement::NodeSituation;
 use crate::rules::Rule;
 use crate::types::id::{GroupId, NodeId};
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 
 /// Whether the owner is known not to run the group, and how that is known.
 pub(super) fn owner_is_proved_off(
@@ -72,7 +72,7 @@ pub(super) fn owner_is_proved_off(
 pub(super) fn may_run(
     view: View<'_>,
     local: &LocalGroups,
-    nodes: &BTreeMap<NodeId, NodeSituation>,
+    nodes: &SortedMap<NodeId, NodeSituation>,
     cluster: &Cluster,
 ) -> MayRun {
     let mut may_run = MayRun::default();
@@ -92,7 +92,7 @@ pub(super) fn may_run(
 
 /// The nodes on which each group may be running, by their reports.
 #[derive(Debug, Default)]
-pub(super) struct MayRun(BTreeMap<GroupId, Vec<NodeId>>);
+pub(super) struct MayRun(SortedMap<GroupId, Vec<NodeId>>);
 
 impl MayRun {
     /// The node that may run the group, if there is exactly one.

@@ -13,7 +13,7 @@ use crate::rules::Rule;
 use crate::types::id::{NodeId, StoreId};
 use crate::types::time::Time;
 use crate::witness_store::client::StoreClient;
-use std::collections::BTreeSet;
+use crm_collections::SortedSet;
 
 impl Planner {
     /// R19: a voter is removed if it was fenced in a tie, or has left a pair cleanly. R18: a node
@@ -31,12 +31,12 @@ impl Planner {
         // A node that is proved dead is off, even if its last heartbeat is recent enough to count
         // as alive.
         let heard = view.peers().iter().filter(|(_, peer)| peer.alive && !peer.is_proved_dead());
-        let mut present: BTreeSet<NodeId> = heard.map(|(name, _)| name.clone()).collect();
+        let mut present: SortedSet<NodeId> = heard.map(|(name, _)| name.clone()).collect();
         present.insert(view.env.id.clone());
         present.extend(view.confirming_store());
 
         let tied = |record: &Record| {
-            matches!(weigh(record, &present, &BTreeSet::new(), false), Weight::Tie(_))
+            matches!(weigh(record, &present, &SortedSet::new(), false), Weight::Tie(_))
         };
         let dead: Vec<NodeId> =
             next.voters.keys().filter(|voter| proved.contains(*voter)).cloned().collect();
@@ -131,7 +131,7 @@ fn voter_to_drop(
     witness_store: &StoreClient,
     next: &Record,
     cluster: &Cluster,
-    present: &BTreeSet<NodeId>,
+    present: &SortedSet<NodeId>,
     drops_witness: bool,
 ) -> Option<(NodeId, VoteLoss)> {
     if next.voters != next.old_voters {
@@ -170,7 +170,7 @@ fn voter_to_drop(
     // Otherwise its old store no longer acknowledges anything, or cannot be trusted (H20).
     let still_counts = why == VoteLoss::NotConfigured
         || (why == VoteLoss::OlderDisk && !view.members.may_vote_twice(view.env, Some(next), name));
-    let decide: BTreeSet<NodeId> =
+    let decide: SortedSet<NodeId> =
         present.iter().filter(|node| *node != name || still_counts).cloned().collect();
     let weight = weigh(&without, &decide, &view.proved(), view.tie_authority());
     (weight == Weight::Decisive).then(|| (name.clone(), why))
@@ -184,7 +184,7 @@ fn has_left(
     local: &LocalGroups,
     record: &Record,
     node: &NodeId,
-    present: &BTreeSet<NodeId>,
+    present: &SortedSet<NodeId>,
 ) -> bool {
     record.intents.leaving.contains(node)
         && !record.grants.values().any(|grant| grant.owner == *node)

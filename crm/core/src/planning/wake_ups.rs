@@ -9,7 +9,7 @@ use crate::consensus::View;
 use crate::data::record::Record;
 use crate::placement::{Choice, NodeSituation, Placement};
 use crate::types::id::NodeId;
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 
 impl Planner {
     /// The waits for nodes that this daemon instance has not reached yet.
@@ -17,7 +17,7 @@ impl Planner {
         &mut self,
         view: View<'_>,
         next: &Record,
-        nodes: &BTreeMap<NodeId, NodeSituation>,
+        nodes: &SortedMap<NodeId, NodeSituation>,
     ) {
         let (env, timing) = (view.env, view.env.timing);
         if nodes.values().any(|situation| *situation == NodeSituation::Awaited) {

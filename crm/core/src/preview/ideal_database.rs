@@ -9,7 +9,7 @@ use crate::data::replication::{
 };
 use crate::model::{Cluster, Service};
 use crate::types::id::{GroupId, NodeId, ServiceId};
-use std::collections::{BTreeMap, BTreeSet};
+use crm_collections::{SortedMap, SortedSet};
 
 /// Beyond all that has been acknowledged.
 const CAUGHT_UP: Option<Position> = Some(Position(u64::MAX / 2));
@@ -22,7 +22,7 @@ pub(super) fn broken_servers(
     report: &Report,
     record: &Record,
     cluster: &Cluster,
-) -> BTreeSet<ServiceId> {
+) -> SortedSet<ServiceId> {
     let is_broken = |service: &&Service| {
         let follows = |it: &Ledger| it.primary != *node && it.is_served();
         record.ledgers.get(&service.id).is_some_and(follows)
@@ -42,7 +42,7 @@ fn wants_standby(record: &Record, service: &Service, node: &NodeId) -> bool {
 }
 
 pub(super) fn follow(
-    nodes: &mut BTreeMap<NodeId, IdealNode>,
+    nodes: &mut SortedMap<NodeId, IdealNode>,
     record: &Record,
     cluster: &Cluster,
     log: &mut Log,
@@ -56,9 +56,9 @@ pub(super) fn follow(
     }
 
     for service in cluster.managed().filter(|it| !record.intents.in_maintenance(&it.group_id())) {
-        let mut streams = BTreeMap::new();
+        let mut streams = SortedMap::new();
         for (node, ideal) in nodes.iter_mut() {
-            let no_role = RoleReport { role: None, attributes: BTreeMap::new() };
+            let no_role = RoleReport { role: None, attributes: SortedMap::new() };
             ideal.report.services.entry(service.id.clone()).or_insert(no_role);
             if let Some(ledger) = record.ledgers.get(&service.id) {
                 let stream = follow_on(node, ideal, record, service, ledger, log);

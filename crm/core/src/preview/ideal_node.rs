@@ -1,26 +1,29 @@
 //! A node on which every start and stop succeeds at once. What is broken stays so until the record
 //! has it tried again.
 
+use super::ideal_agents::{Calls, carry_out};
 use super::{Log, Step};
 use crate::data::data_report::CheckRequest;
 use crate::data::packet::{Eligibility, GroupPhase, Report};
 use crate::data::record::{GrantState, Record};
 use crate::data::status::{NeedReport, NeedState};
+use crate::execution::{GroupOrders, Present, Want};
 use crate::local_groups::known_groups::groups_of;
+use crate::local_groups::orders::{Permission, ServiceFacts, group_want, service_want};
 use crate::model::{Cluster, Group, Resource};
 use crate::types::id::{GroupId, NodeId, ServiceId};
-use std::collections::{BTreeMap, BTreeSet};
+use crm_collections::{SortedMap, SortedSet};
 use std::sync::Arc;
 
 pub(super) struct IdealNode {
     id: NodeId,
     pub(super) report: Report,
     /// The definition by which each group and service runs here, or would start.
-    definitions: BTreeMap<GroupId, Group>,
+    definitions: SortedMap<GroupId, Group>,
     /// The groups of which a part was stopped by hand during their maintenance.
-    partly_stopped: BTreeSet<GroupId>,
+    partly_stopped: SortedSet<GroupId>,
     /// The managed services whose server is broken here.
-    pub(super) broken_servers: BTreeSet<ServiceId>,
+    pub(super) broken_servers: SortedSet<ServiceId>,
 }
 
 impl IdealNode {
@@ -97,7 +100,7 @@ impl IdealNode {
         cluster: &'a Cluster,
         log: &mut Log,
     ) {
-        let mut restarted = BTreeSet::new();
+        let mut restarted = SortedSet::new();
         while let Some((base, has_begun)) = bases.pop() {
             for id in cluster.requiring(base).map(|it| &it.id) {
                 let grant = record.grants.get(id).filter(|it| it.state == GrantState::Held);
@@ -124,7 +127,7 @@ impl IdealNode {
     }
 
     fn rename_or_forget(&mut self, known: &Cluster, log: &mut Log) {
-        let names: BTreeSet<&GroupId> = known.all_groups().map(|group| &group.id).collect();
+        let names: SortedSet<&GroupId> = known.all_groups().map(|group| &group.id).collect();
         let gone = Vec::from_iter(self.definitions.extract_if(.., |id, _| !names.contains(id)));
         for (id, old) in gone {
             let (group, need) =
@@ -144,37 +147,43 @@ impl IdealNode {
         }
     }
 
-    /// Whether the new definition stops resources of the present one, and whether it adds some.
-    fn difference(&self, new: &Group) -> (bool, bool) {
+    /// The number of resources in the present definition, and how many of them the new one keeps.
+    fn compare(&self, new: &Group) -> (usize, usize) {
         let old = self.definitions.get(&new.id).map_or(&[][..], |old| &old.resources);
-        let kept = new.keeps(old.iter());
-        (kept < old.len(), kept < new.resources.len())
+        (old.len(), new.keeps(old.iter()))
     }
 
     /// Returns whether the group restarts in place.
     fn follow_group(&mut self, group: &Group, record: &Record, log: &mut Log) -> bool {
         let id = &group.id;
-        let (runs, (replaces, adds)) = (self.runs(id), self.difference(group));
+        let runs = self.runs(id);
+        let (length, kept) = self.compare(group);
+        let (replaces, adds) = (kept < length, kept < group.resources.len());
         let mut state = self.report.groups.remove(id).unwrap_or_default();
-        let is_wanted = record
-            .grants
-            .get(id)
-            .is_some_and(|grant| grant.owner == self.id && grant.state == GrantState::Held);
+
+        let restarts = record.intents.restarts.get(id).copied().unwrap_or(0);
+        let orders = GroupOrders {
+            want: group_want(record, group, &self.id, |_| Permission::Start),
+            in_maintenance: record.intents.in_maintenance(id),
+            restarts: restarts > state.restarts_done,
+            edited_from: (replaces || adds).then_some(kept),
+        };
         let has_failed = record.failures.get(id).is_some_and(|nodes| nodes.contains_key(&self.id));
-        let is_left_alone = record.intents.in_maintenance(id)
-            || (state.phase == GroupPhase::StopFailed && has_failed)
-            || (is_wanted && record.awaited_handover(id).is_some());
+        let present = Present {
+            first_down: (!runs || self.partly_stopped.contains(id)).then_some(0),
+            stopped_from: if runs { length.max(1) } else { 0 },
+            is_stuck: state.phase == GroupPhase::StopFailed && has_failed,
+            is_blocked: false,
+        };
+        let calls = carry_out(orders, present, group.resources.len());
+        let is_left_alone = calls.is_none();
+        let is_wanted = orders.want == Want::Run;
 
         if !runs {
             state.phase = GroupPhase::Stopped;
         }
-        let mut restarts_in_place = false;
-        if !is_left_alone {
-            let restarts = record.intents.restarts.get(id).copied().unwrap_or(0);
+        if let Some(Calls { stops, starts }) = calls {
             let is_repaired = self.partly_stopped.remove(id);
-            let stops =
-                runs && (!is_wanted || replaces || is_repaired || restarts > state.restarts_done);
-            restarts_in_place = stops && is_wanted;
             let repair = is_repaired.then(|| "a part of it is stopped".to_owned());
             let reason = repair.or_else(|| self.partial_stop(group));
             log.restart_reasons.extend(reason.map(|reason| (id.clone(), reason)));
@@ -184,7 +193,7 @@ impl IdealNode {
                     && record.owner(base) == Some(&self.id)
                     && self.phase(base) != Some(GroupPhase::Running)
             });
-            let starts = is_wanted && (!runs || stops || adds) && !lacks_base;
+            let starts = starts && !lacks_base;
             log.groups.extend(stops.then(|| self.step(id, true)));
             log.groups.extend(starts.then(|| self.step(id, false)));
 
@@ -218,7 +227,7 @@ impl IdealNode {
             readiness.groups.entry(id.clone()).or_default();
         }
         self.report.groups.insert(id.clone(), state);
-        restarts_in_place
+        is_wanted && calls.is_some_and(|it| it.stops)
     }
 
     /// Names the resources that the new definition stops, if the others keep running.
@@ -269,32 +278,43 @@ impl IdealNode {
             record.earlier_definition(id, &self.id).is_some_and(|it| it.id == service.id)
         };
         let id = record.rollouts.keys().find(has_this_name).unwrap_or(&service.id);
-        let (intents, (replaces, is_new)) = (&record.intents, self.difference(service));
+        let intents = &record.intents;
+        let is_new = self.compare(service).1 == 0;
         let mut state = self.report.needs.remove(service.id.as_str()).unwrap_or_default();
         let phase = *state.phase.get_or_insert(GroupPhase::Stopped);
 
         let users = Vec::from_iter(cluster.dependents(id.as_str()).filter(|it| self.runs(&it.id)));
-        let must_stop = intents.stopped.contains(id)
-            || intents.rolling.get(id).is_some_and(|restart| restart.stops(&self.id));
-        let is_unwanted = intents.cluster_stopped
-            || intents.empties(&self.id)
-            || !cluster.has_service_on(id, &self.id);
-        let awaits_users = is_unwanted && !must_stop && !users.is_empty();
+        let facts = ServiceFacts {
+            is_uninformed: false,
+            node_leaves: intents.leaving.contains(&self.id),
+            is_removed: !cluster.has_service_on(id, &self.id),
+            stops_for_restart: intents.rolling.get(id).is_some_and(|it| it.stops(&self.id)),
+            is_in_use: !users.is_empty(),
+        };
+        let orders = GroupOrders {
+            want: service_want(record, id, &self.id, facts),
+            in_maintenance: intents.in_maintenance(id),
+            restarts: false,
+            edited_from: is_new.then_some(0),
+        };
+        let present = Present {
+            first_down: phase.is_stopped().then_some(0),
+            stopped_from: usize::from(!phase.is_stopped()),
+            is_stuck: false,
+            is_blocked: phase == GroupPhase::Failed && !intents.forget.contains(id),
+        };
 
-        if record.awaits_former_service(id, &self.id) && !must_stop && !is_unwanted {
+        if orders.want == Want::Hold && record.awaits_former_service(id, &self.id) {
             state.state = NeedState::Pending;
-        } else if !intents.in_maintenance(id) && !awaits_users {
-            let is_wanted = !must_stop && !is_unwanted;
-            if !phase.is_stopped() && (!is_wanted || replaces) {
+        } else if let Some(Calls { stops, starts }) = carry_out(orders, present, 1) {
+            if stops {
                 log.services.push(self.step(id, true));
                 let risk = format!("{id}, which it needs, is stopped on {}", self.id);
                 log.risks.extend(users.iter().map(|group| (group.id.clone(), risk.clone())));
             }
 
-            let is_cleared = phase == GroupPhase::Failed && intents.forget.contains(id);
-            let starts = is_wanted && (phase == GroupPhase::Stopped || is_new || is_cleared);
             log.services.extend(starts.then(|| self.step(id, false)));
-            if !is_wanted {
+            if orders.want == Want::Stop {
                 (state.state, state.phase) = (NeedState::Failed, Some(GroupPhase::Stopped));
                 "it is stopped".clone_into(&mut state.reason);
             } else if starts || state.state == NeedState::Pending {

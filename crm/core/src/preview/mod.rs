@@ -3,6 +3,7 @@
 //! A copy of the coordinator makes the decisions. Only the nodes are models, which carry out each
 //! record at once and without a failure.
 
+mod ideal_agents;
 mod ideal_database;
 mod ideal_node;
 mod summary;
@@ -12,19 +13,19 @@ use crate::data::record::Record;
 use crate::model::Cluster;
 use crate::planning::Planner;
 use crate::types::id::{GroupId, NodeId};
+use crm_collections::{SortedMap, SortedSet};
 use ideal_node::IdealNode;
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// The reachable nodes, and what they have done since the dry run began.
 pub(crate) struct IdealCluster {
-    nodes: BTreeMap<NodeId, IdealNode>,
+    nodes: SortedMap<NodeId, IdealNode>,
     first_config: Arc<Cluster>,
     first_record: Record,
     /// The groups that were waiting to move or restart before the dry run.
-    first_deferred: BTreeSet<GroupId>,
+    first_deferred: SortedSet<GroupId>,
     /// Where each group ran at the beginning.
-    first_places: BTreeMap<GroupId, NodeId>,
+    first_places: SortedMap<GroupId, NodeId>,
     log: Log,
 }
 
@@ -32,9 +33,9 @@ pub(crate) struct IdealCluster {
 struct Log {
     groups: Vec<Step>,
     services: Vec<Step>,
-    risks: BTreeMap<GroupId, String>,
+    risks: SortedMap<GroupId, String>,
     /// Why a group restarts where it is, if the command does not make that obvious.
-    restart_reasons: BTreeMap<GroupId, String>,
+    restart_reasons: SortedMap<GroupId, String>,
 }
 
 struct Step {
@@ -48,7 +49,7 @@ impl IdealCluster {
         record: &Record,
         cluster: &Arc<Cluster>,
         planner: &Planner,
-        reports: BTreeMap<&NodeId, &Report>,
+        reports: SortedMap<&NodeId, &Report>,
     ) -> IdealCluster {
         let nodes = reports.into_iter().map(|(id, report)| {
             (id.clone(), IdealNode::new(id.clone(), report.clone(), record, cluster))
@@ -57,8 +58,8 @@ impl IdealCluster {
             nodes: nodes.collect(),
             first_config: cluster.clone(),
             first_record: record.clone(),
-            first_deferred: BTreeSet::new(),
-            first_places: BTreeMap::new(),
+            first_deferred: SortedSet::new(),
+            first_places: SortedMap::new(),
             log: Log::default(),
         };
         ideal.first_places = ideal.places(record);
@@ -94,7 +95,7 @@ impl IdealCluster {
         &mut self,
         record: &Record,
         cluster: &Arc<Cluster>,
-    ) -> BTreeMap<NodeId, Report> {
+    ) -> SortedMap<NodeId, Report> {
         for node in self.nodes.values_mut() {
             node.follow(record, cluster, &mut self.log);
         }
@@ -102,13 +103,13 @@ impl IdealCluster {
         self.nodes.iter().map(|(id, node)| (id.clone(), node.report.clone())).collect()
     }
 
-    fn places(&self, record: &Record) -> BTreeMap<GroupId, NodeId> {
+    fn places(&self, record: &Record) -> SortedMap<GroupId, NodeId> {
         let running = record
             .grants
             .iter()
             .filter(|(id, grant)| self.nodes.get(&grant.owner).is_some_and(|node| node.runs(id)));
         let mut places =
-            BTreeMap::from_iter(running.map(|(id, it)| (id.clone(), it.owner.clone())));
+            SortedMap::from_iter(running.map(|(id, it)| (id.clone(), it.owner.clone())));
 
         // A group that was started by hand in a maintenance may have no owner. Its node then reports
         // it as stopping, but leaves it alone.

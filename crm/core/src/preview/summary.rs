@@ -8,7 +8,7 @@ use crate::model::Cluster;
 use crate::planning::Planner;
 use crate::planning::renames::pair_up;
 use crate::types::id::{GroupId, NodeId};
-use std::collections::{BTreeMap, BTreeSet};
+use crm_collections::{SortedMap, SortedSet};
 
 impl IdealCluster {
     /// `stop_reasons` are the coordinator's reasons for taking groups from their nodes.
@@ -17,7 +17,7 @@ impl IdealCluster {
         record: &Record,
         cluster: &Cluster,
         planner: &Planner,
-        stop_reasons: &BTreeMap<GroupId, String>,
+        stop_reasons: &SortedMap<GroupId, String>,
     ) -> Preview {
         let places = self.places(record);
         let former = self.former_names(cluster);
@@ -26,7 +26,7 @@ impl IdealCluster {
                 || !self.first_deferred.contains(id)
         };
 
-        let mut listed: BTreeSet<&GroupId> = former.values().copied().collect();
+        let mut listed: SortedSet<&GroupId> = former.values().copied().collect();
         let touched = self.log.groups.iter().map(|step| &step.name);
         let names = touched.chain(cluster.groups.iter().map(|it| &it.id)).chain(places.keys());
         let groups = names.filter(|id| listed.insert(id)).filter_map(|id| {
@@ -77,7 +77,7 @@ impl IdealCluster {
     }
 
     /// The names that renamed groups had in the first configuration, or under which they still ran.
-    fn former_names<'a>(&'a self, cluster: &'a Cluster) -> BTreeMap<&'a GroupId, &'a GroupId> {
+    fn former_names<'a>(&'a self, cluster: &'a Cluster) -> SortedMap<&'a GroupId, &'a GroupId> {
         let Record { retired, grants, .. } = &self.first_record;
         let dropped = retired.values().filter(|it| self.first_config.group(&it.id).is_none());
         let old = dropped.map(AsRef::as_ref).chain(&self.first_config.groups);

@@ -11,7 +11,7 @@ use crate::env::Env;
 use crate::local_groups::LocalGroups;
 use crate::model::{Cluster, Group};
 use crate::types::id::{GroupId, NodeId};
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 
 impl ReadinessChecks {
     /// The readiness of each reachable node that may run the group and does not own it.
@@ -21,9 +21,9 @@ impl ReadinessChecks {
         local: &LocalGroups,
         group: &Group,
         owner: Option<&NodeId>,
-    ) -> BTreeMap<NodeId, Readiness> {
+    ) -> SortedMap<NodeId, Readiness> {
         if self.report.is_none() {
-            return BTreeMap::new();
+            return SortedMap::new();
         }
         let nodes = view.env.config.iter().flat_map(|cluster| &cluster.nodes).map(|node| &node.id);
         let nodes =
@@ -48,7 +48,7 @@ impl ReadinessChecks {
         local: &LocalGroups,
         cluster: &Cluster,
         record: &Record,
-    ) -> BTreeMap<GroupId, BTreeMap<NodeId, Readiness>> {
+    ) -> SortedMap<GroupId, SortedMap<NodeId, Readiness>> {
         let groups = cluster.groups.iter().filter_map(|group| {
             let mut nodes = self.readiness_for(view, local, group, record.owner(&group.id));
             nodes.retain(|_, readiness| !readiness.is_ready());
@@ -73,7 +73,10 @@ impl ReadinessChecks {
 }
 
 /// The findings of each reachable node about itself and its links.
-pub(crate) fn node_findings(view: View<'_>, local: &LocalGroups) -> BTreeMap<NodeId, NodeFindings> {
+pub(crate) fn node_findings(
+    view: View<'_>,
+    local: &LocalGroups,
+) -> SortedMap<NodeId, NodeFindings> {
     let nodes = view
         .peers()
         .keys()

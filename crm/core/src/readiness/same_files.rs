@@ -11,7 +11,7 @@ use crate::model::{Cluster, Group};
 use crate::outbox::Outbox;
 use crate::types::id::{GroupId, NodeId};
 use crate::types::time::Time;
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 
 /// The first protocol version with [`Message::FileDigests`].
 const SINCE: u8 = 4;
@@ -19,9 +19,9 @@ const SINCE: u8 = 4;
 /// What this node knows of the others' files.
 #[derive(Clone, Debug, Default)]
 pub(super) struct OtherFiles {
-    received: BTreeMap<NodeId, (Time, FileDigests)>,
+    received: SortedMap<NodeId, (Time, FileDigests)>,
     /// The owner of each group with `same_files`. While it has none, the last one.
-    owners: BTreeMap<GroupId, NodeId>,
+    owners: SortedMap<GroupId, NodeId>,
 }
 
 impl ReadinessChecks {

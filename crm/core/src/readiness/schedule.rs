@@ -16,7 +16,7 @@ use crate::model::{Cluster, Group};
 use crate::outbox::Outbox;
 use crate::types::id::ResourceId;
 use crate::types::time::{Span, Time};
-use std::collections::{BTreeMap, BTreeSet};
+use crm_collections::{SortedMap, SortedSet};
 use std::sync::Arc;
 
 /// The first check of a group waits this long, to leave the processors to a start or a move.
@@ -40,8 +40,8 @@ pub(crate) struct ReadinessChecks {
     pub(super) report: Option<ReadinessReport>,
     /// The configuration that the checks belong to.
     cluster: Option<Arc<Cluster>>,
-    checks: BTreeMap<Subject, Check>,
-    links: BTreeSet<LinkFinding>,
+    checks: SortedMap<Subject, Check>,
+    links: SortedSet<LinkFinding>,
     watchdog_error: Option<String>,
     pub(super) other_files: OtherFiles,
     review_at: Time,
@@ -54,13 +54,13 @@ struct Check {
     expires: Time,
     last: Option<Findings>,
     /// Those with which the last result was found.
-    data_owners: BTreeMap<ResourceId, String>,
+    data_owners: SortedMap<ResourceId, String>,
 }
 
 impl Check {
     fn new(now: Time, subject: &Subject) -> Check {
         let wait = if matches!(subject, Subject::Group(_)) { SETTLE } else { Span::ZERO };
-        Check { due: now + wait, expires: now, last: None, data_owners: BTreeMap::new() }
+        Check { due: now + wait, expires: now, last: None, data_owners: SortedMap::new() }
     }
 
     /// The last result, if it is recent. A fault counts until a check has passed.
@@ -145,7 +145,7 @@ impl ReadinessChecks {
         self.review_at = self.review_at.min(view.env.now + REVIEW_SOON);
     }
 
-    fn on_link_findings(&mut self, links: BTreeSet<LinkFinding>, out: &mut Outbox<Effect>) {
+    fn on_link_findings(&mut self, links: SortedSet<LinkFinding>, out: &mut Outbox<Effect>) {
         let before = std::mem::replace(&mut self.links, links.clone());
         for finding in links.difference(&before).cloned() {
             if let LinkFinding::LargeDatagramsLost { from, to, link } = finding {

@@ -13,7 +13,7 @@ use crate::data::replication::{Ledger, SyncState};
 use crate::model::{Service, SyncMode};
 use crate::rules::Rule;
 use crate::types::id::{NodeId, Stamp};
-use std::collections::{BTreeMap, BTreeSet};
+use crm_collections::{SortedMap, SortedSet};
 
 /// The coordinator's view of a service.
 #[derive(Clone, Debug)]
@@ -23,9 +23,9 @@ pub(crate) struct Candidates<'a> {
     /// The primary holds its grant, and is not told to stop.
     pub(crate) held: bool,
     /// The nodes that are online, each with its last look.
-    pub(crate) copies: BTreeMap<&'a NodeId, Option<&'a CopyReport>>,
+    pub(crate) copies: SortedMap<&'a NodeId, Option<&'a CopyReport>>,
     /// Those of them that neither an operator nor a failure keeps from the role.
-    pub(crate) usable: BTreeSet<&'a NodeId>,
+    pub(crate) usable: SortedSet<&'a NodeId>,
     /// The primary's node is about to come online.
     pub(crate) primary_expected: bool,
     /// An operator or a failback moves the role to another node.
@@ -34,7 +34,7 @@ pub(crate) struct Candidates<'a> {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Election {
-    pub(crate) eligible: BTreeMap<NodeId, Eligibility>,
+    pub(crate) eligible: SortedMap<NodeId, Eligibility>,
     /// The role may be granted now.
     pub(crate) is_final: bool,
 }

@@ -6,7 +6,8 @@ use crate::data::replication::{Position, Stream};
 use crate::model::Service;
 use crate::types::id::NodeId;
 use crate::types::time::{Span, Time};
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use crm_collections::{SortedMap, SortedSet};
+use std::collections::VecDeque;
 
 /// A standby that has not streamed for this long is missing. It needs a moment to connect to a
 /// primary that has just started.
@@ -27,12 +28,12 @@ pub(super) struct StandbyTracker {
     /// Past positions of the primary, oldest first.
     marks: VecDeque<(Time, Position)>,
     /// When each standby last streamed, and how far it had come.
-    last: BTreeMap<NodeId, (Time, Option<Position>)>,
-    streams: BTreeMap<NodeId, Stream>,
+    last: SortedMap<NodeId, (Time, Option<Position>)>,
+    streams: SortedMap<NodeId, Stream>,
 }
 
 impl StandbyTracker {
-    pub(super) fn streams(&self) -> &BTreeMap<NodeId, Stream> {
+    pub(super) fn streams(&self) -> &SortedMap<NodeId, Stream> {
         &self.streams
     }
 
@@ -52,7 +53,7 @@ impl StandbyTracker {
         now: Time,
         service: &Service,
         own: &NodeId,
-        holders: &BTreeSet<&NodeId>,
+        holders: &SortedSet<&NodeId>,
         result: &OpResult,
     ) {
         let said = |name: &str| result.attributes.get(name).map_or("", String::as_str);

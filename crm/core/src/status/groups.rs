@@ -12,7 +12,7 @@ use crate::model::{Fencing, Group};
 use crate::placement::removed_resources::Leftovers;
 use crate::types::id::{GroupId, NodeId, ResourceId};
 use crate::types::time::Time;
-use std::collections::{BTreeMap, BTreeSet};
+use crm_collections::{SortedMap, SortedSet};
 
 /// A group is not called stopped while a reachable node reports a copy of it.
 pub(super) fn doubt_stopped_groups(status: &mut Status) {
@@ -179,8 +179,8 @@ impl Snapshot<'_> {
         &self,
         id: &GroupId,
         grant: Option<&Grant>,
-    ) -> BTreeMap<NodeId, GroupPhase> {
-        let mut elsewhere = BTreeMap::new();
+    ) -> SortedMap<NodeId, GroupPhase> {
+        let mut elsewhere = SortedMap::new();
         for node in self.view.peers().keys().chain([&self.view.env.id]) {
             if grant.is_some_and(|it| it.owner == *node) || self.was_proved_off(node, grant) {
                 continue;
@@ -204,8 +204,8 @@ impl Snapshot<'_> {
     }
 
     /// The services whose `validate` commands are part of the group's readiness checks.
-    fn validated_services(&self, group: &Group) -> BTreeSet<ResourceId> {
-        let Some(cluster) = &self.view.env.config else { return BTreeSet::new() };
+    fn validated_services(&self, group: &Group) -> SortedSet<ResourceId> {
+        let Some(cluster) = &self.view.env.config else { return SortedSet::new() };
         let nodes = cluster.nodes.iter();
         nodes.flat_map(|it| service_commands(cluster, group, &it.id)).map(|it| it.id).collect()
     }

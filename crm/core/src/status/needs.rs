@@ -4,7 +4,7 @@ use super::Snapshot;
 use crate::data::status::{NeedReport, NeedState, NeedStatus, Reason, RolloutStatus, UnmetNeed};
 use crate::model::Group;
 use crate::types::id::{GroupId, NodeId};
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 
 impl Snapshot<'_> {
     pub(super) fn check_statuses(&self) -> Vec<NeedStatus> {
@@ -17,7 +17,7 @@ impl Snapshot<'_> {
         services.filter_map(|service| self.need_status(service.id.as_str())).collect()
     }
 
-    pub(super) fn rollout_statuses(&self) -> BTreeMap<GroupId, RolloutStatus> {
+    pub(super) fn rollout_statuses(&self) -> SortedMap<GroupId, RolloutStatus> {
         let services = self.view.record().into_iter().flat_map(|record| {
             let cluster = self.view.env.config.iter();
             let configured = cluster.flat_map(|it| it.service_groups()).map(|it| &it.id);
@@ -53,7 +53,7 @@ impl Snapshot<'_> {
     }
 
     /// A node's current report. Only the coordinator receives those of other nodes.
-    fn needs_of(&self, node: &NodeId) -> Option<&BTreeMap<String, NeedReport>> {
+    fn needs_of(&self, node: &NodeId) -> Option<&SortedMap<String, NeedReport>> {
         if *node == self.view.env.id {
             return Some(&self.local.report().needs);
         }

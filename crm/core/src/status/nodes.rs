@@ -6,7 +6,7 @@ use crate::data::status::{NodeState, NodeStatus};
 use crate::model::{NodeSpec, WITNESS};
 use crate::types::id::NodeId;
 use crate::types::time::Time;
-use std::collections::BTreeSet;
+use crm_collections::SortedSet;
 
 impl Snapshot<'_> {
     pub(super) fn node_statuses(&self, now: Time) -> Vec<NodeStatus> {
@@ -15,7 +15,7 @@ impl Snapshot<'_> {
         let mut nodes: Vec<NodeStatus> = Vec::new();
         // An owner that is no longer configured is still shown.
         let owners = record.iter().flat_map(|record| record.grants.values());
-        let removed: BTreeSet<&NodeId> = owners
+        let removed: SortedSet<&NodeId> = owners
             .map(|grant| &grant.owner)
             .filter(|owner| cluster.node(owner).is_none())
             .collect();

@@ -4,11 +4,11 @@ use super::Snapshot;
 use crate::data::data_report::{DataFinding, DataReport, FindingLevel};
 use crate::model::Group;
 use crate::types::id::NodeId;
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 
 impl Snapshot<'_> {
     /// The settings are replaced by a finding for those that differ from the first node's.
-    pub(super) fn data_status(&self, group: &Group) -> BTreeMap<NodeId, DataReport> {
+    pub(super) fn data_status(&self, group: &Group) -> SortedMap<NodeId, DataReport> {
         let nodes =
             self.view.env.config.iter().flat_map(|cluster| &cluster.nodes).map(|node| &node.id);
         let reports: Vec<(&NodeId, &DataReport)> = nodes
@@ -21,7 +21,7 @@ impl Snapshot<'_> {
 
         let shown = reports.iter().map(|(node, report)| {
             let mut shown =
-                DataReport { settings: BTreeMap::new(), answers: None, ..(*report).clone() };
+                DataReport { settings: SortedMap::new(), answers: None, ..(*report).clone() };
             shown.findings.extend(first.into_iter().flat_map(|first| differences(report, *first)));
             ((*node).clone(), shown)
         });

@@ -14,14 +14,14 @@ use crate::outbox::Outbox;
 use crate::placement::is_exclusive;
 use crate::types::id::{GroupId, NodeId, ServiceId};
 use crate::types::time::Time;
-use std::collections::{BTreeMap, BTreeSet};
+use crm_collections::{SortedMap, SortedSet};
 
 /// When each node's answer last changed.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RoleChanges {
-    since: BTreeMap<(ServiceId, NodeId), (RoleReport, Time)>,
+    since: SortedMap<(ServiceId, NodeId), (RoleReport, Time)>,
     /// Services in which two nodes claim an exclusive role. Each is logged once.
-    disputed: BTreeSet<ServiceId>,
+    disputed: SortedSet<ServiceId>,
 }
 
 impl RoleChanges {
@@ -30,7 +30,7 @@ impl RoleChanges {
         &mut self,
         view: View<'_>,
         node: &NodeId,
-        roles: &BTreeMap<ServiceId, RoleReport>,
+        roles: &SortedMap<ServiceId, RoleReport>,
         out: &mut Outbox,
     ) {
         let now = view.env.now;
@@ -57,7 +57,7 @@ impl RoleChanges {
             .services
             .iter()
             .filter_map(|service| Some((service.id.clone(), self.dispute(view, service)?)));
-        let disputes: BTreeMap<ServiceId, Warning> = disputes.collect();
+        let disputes: SortedMap<ServiceId, Warning> = disputes.collect();
         for (service, warning) in &disputes {
             if !self.disputed.contains(service) {
                 out.event(EventData::RoleDisputed {
@@ -89,7 +89,7 @@ impl RoleChanges {
 
     /// Two nodes claim a role that only one may have.
     fn dispute(&self, view: View<'_>, service: &Service) -> Option<Warning> {
-        let mut claims: BTreeMap<&str, Vec<NodeId>> = BTreeMap::new();
+        let mut claims: SortedMap<&str, Vec<NodeId>> = SortedMap::new();
         for (node, report, _) in self.answers(view, &service.id) {
             if let Some(role) = report.role.as_deref().filter(|role| is_exclusive(role)) {
                 claims.entry(role).or_default().push(node.clone());
@@ -105,8 +105,8 @@ impl RoleChanges {
     }
 
     /// The observed services whose role some nodes still find by an earlier definition.
-    pub(super) fn rollouts(&self, view: View<'_>) -> BTreeMap<GroupId, RolloutStatus> {
-        let mut rollouts: BTreeMap<GroupId, RolloutStatus> = BTreeMap::new();
+    pub(super) fn rollouts(&self, view: View<'_>) -> SortedMap<GroupId, RolloutStatus> {
+        let mut rollouts: SortedMap<GroupId, RolloutStatus> = SortedMap::new();
         for service in view.env.config.iter().flat_map(|cluster| &cluster.services) {
             for (node, report, _) in self.answers(view, &service.id) {
                 let Some(failure) = report.attributes.get(OUTDATED_ATTRIBUTE) else { continue };
@@ -139,7 +139,7 @@ impl RoleChanges {
         now: Time,
     ) -> ServiceStatus {
         let attribute = |report: &RoleReport, name: &str| report.attributes.get(name).cloned();
-        let answers: BTreeMap<NodeId, RoleAnswer> = self
+        let answers: SortedMap<NodeId, RoleAnswer> = self
             .answers(view, &service.id)
             .map(|(node, report, since)| {
                 let answer = RoleAnswer {

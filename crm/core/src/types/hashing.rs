@@ -7,12 +7,14 @@ pub const EPOCHS: i128 = 1 << 64;
 /// Marks the version of a stamp.
 pub const VERSIONS: i128 = 2 << 64;
 
-/// Implements `Hash` by these fields alone.
+/// Implements `Hash` by the first list of fields. All others must follow `without`, so that a new
+/// field forces a decision.
 macro_rules! hash_by {
-    ($type:ty: $($field:ident)+) => {
+    ($type:ty: $($field:ident)+ $(; without $($omitted:ident)+)?) => {
         impl std::hash::Hash for $type {
             fn hash<H: std::hash::Hasher>(&self, state: &mut H) {
-                $(std::hash::Hash::hash(&self.$field, state);)+
+                let Self { $($field,)+ $($($omitted: _,)+)? } = self;
+                $(std::hash::Hash::hash($field, state);)+
             }
         }
     };

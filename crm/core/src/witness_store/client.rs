@@ -106,7 +106,7 @@ impl OpenRequest {
     }
 }
 
-hash_by!(OpenRequest: kind sent is_probe);
+hash_by!(OpenRequest: kind sent is_probe; without until);
 
 #[derive(Clone, Debug, Hash)]
 pub(super) enum RequestKind {

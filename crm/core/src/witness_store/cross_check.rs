@@ -14,7 +14,7 @@ use crate::outbox::Outbox;
 use crate::types::digest::digest;
 use crate::types::id::{Digest, NodeId};
 use crate::types::time::Time;
-use std::collections::{BTreeMap, BTreeSet};
+use crm_collections::{SortedMap, SortedSet};
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct CrossCheck {
@@ -22,11 +22,11 @@ pub(super) struct CrossCheck {
     pub(super) written: Option<StoreWrite>,
     pub(super) write_at: Time,
     /// The last write of each peer that was looked for.
-    pub(super) checked: BTreeMap<NodeId, (StoreWrite, Finding)>,
-    pub(super) answered_since_leave: BTreeSet<NodeId>,
+    pub(super) checked: SortedMap<NodeId, (StoreWrite, Finding)>,
+    pub(super) answered_since_leave: SortedSet<NodeId>,
     /// The unchecked writes and the leaving nodes that were known when the last request was sent.
     expected: Vec<(NodeId, StoreWrite)>,
-    leaving: BTreeSet<NodeId>,
+    leaving: SortedSet<NodeId>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -137,6 +137,6 @@ fn reports<'a>(view: View<'a>) -> impl Iterator<Item = (&'a NodeId, &'a StoreRep
         .filter_map(|(node, peer)| Some((node, peer.heartbeat.as_ref()?.witness_store.as_deref()?)))
 }
 
-fn leaving_nodes(view: View<'_>) -> BTreeSet<NodeId> {
+fn leaving_nodes(view: View<'_>) -> SortedSet<NodeId> {
     view.record().iter().flat_map(|record| &record.intents.leaving).cloned().collect()
 }

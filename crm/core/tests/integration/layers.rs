@@ -2,12 +2,12 @@
 
 #![allow(clippy::disallowed_methods, reason = "this test reads the core's source")]
 
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 use std::path::{Path, PathBuf};
 
 /// The layer of each name at the crate's root. A layer is a paragraph of `lib.rs`.
-fn layers(lib: &str) -> BTreeMap<&str, usize> {
-    let mut layers = BTreeMap::new();
+fn layers(lib: &str) -> SortedMap<&str, usize> {
+    let mut layers = SortedMap::new();
     for (layer, paragraph) in lib.split("\n\n").enumerate() {
         for line in paragraph.lines() {
             match words(line.trim_start_matches("pub ")).as_slice() {

@@ -6,6 +6,7 @@
     reason = "the corpus is files; only the core itself reads none"
 )]
 
+use crm_collections::{SortedMap, SortedSet};
 use crm_core::data::packet::{Eligibility, GroupPhase};
 use crm_core::data::readiness::{Readiness, ReadinessFault};
 use crm_core::data::record::{Failures, Grant, GrantState, Intents, Maintenance};
@@ -15,7 +16,6 @@ use crm_core::placement::{Hindered, NeedsSituation, NodeSituation, Placement, Si
 use crm_core::types::id::{Epoch, GroupId, NodeId, ServiceId, Stamp};
 use crm_core::types::time::Span;
 use crm_test_support::assert_file;
-use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 use std::path::PathBuf;
 
@@ -25,19 +25,19 @@ const CASES_LEAST: usize = 120;
 #[derive(Default)]
 struct World {
     nodes: Vec<NodeSpec>,
-    situations: BTreeMap<NodeId, NodeSituation>,
+    situations: SortedMap<NodeId, NodeSituation>,
     groups: Vec<Group>,
     intents: Intents,
-    failures: BTreeMap<GroupId, BTreeMap<NodeId, Failures>>,
-    bans: BTreeMap<GroupId, BTreeMap<NodeId, String>>,
-    grants: BTreeMap<GroupId, Grant>,
-    phases: BTreeMap<GroupId, GroupPhase>,
-    eligible: BTreeMap<GroupId, BTreeMap<NodeId, Eligibility>>,
-    hindered: BTreeMap<GroupId, Hindered>,
-    unready: BTreeMap<GroupId, BTreeMap<NodeId, Readiness>>,
-    retried: BTreeSet<GroupId>,
+    failures: SortedMap<GroupId, SortedMap<NodeId, Failures>>,
+    bans: SortedMap<GroupId, SortedMap<NodeId, String>>,
+    grants: SortedMap<GroupId, Grant>,
+    phases: SortedMap<GroupId, GroupPhase>,
+    eligible: SortedMap<GroupId, SortedMap<NodeId, Eligibility>>,
+    hindered: SortedMap<GroupId, Hindered>,
+    unready: SortedMap<GroupId, SortedMap<NodeId, Readiness>>,
+    retried: SortedSet<GroupId>,
     needs: NeedsSituation,
-    roles: BTreeMap<ServiceId, BTreeMap<NodeId, String>>,
+    roles: SortedMap<ServiceId, SortedMap<NodeId, String>>,
     previous: Placement,
     /// The case says `fencing none`.
     unfenced: bool,
@@ -131,27 +131,7 @@ impl World {
     }
 
     fn group(&mut self, name: &str, options: &[&str]) {
-        let mut group = Group {
-            id: name.into(),
-            prefer: vec![],
-            only_preferred: false,
-            failback: Failback::Manual,
-            on_disk_error: OnDiskError::Move,
-            resources: vec![],
-            runs_with: vec![],
-            avoids: vec![],
-            starts_after: vec![],
-            follow: None,
-            priority: 0,
-            restart: RestartPolicy { count: 3, window: Span::secs(600) },
-            failure_expiry: Span::secs(3600),
-            needs: Vec::new(),
-            stops_on_need_failure: false,
-            requires: Vec::new(),
-            standby_hooks: None,
-            failback_delay: Span::ZERO,
-            unsafe_failover: false,
-        };
+        let mut group = Group::new(name.into(), vec![]);
         for option in options {
             let (key, value) = option.split_once('=').unwrap_or((option, ""));
             let groups = || value.split(',').map(GroupId::new).collect();
@@ -225,7 +205,7 @@ impl World {
                 Fencing::None
             } else {
                 Fencing::Devices {
-                    devices: BTreeMap::new(),
+                    devices: SortedMap::new(),
                     delay: Span::ZERO,
                     fixed: true,
                     longest_turn: Span::ZERO,
@@ -253,7 +233,7 @@ impl World {
             failures: &self.failures,
             bans: &self.bans,
             grants: &self.grants,
-            retired: &BTreeMap::new(),
+            retired: &SortedMap::new(),
             phases: &self.phases,
             eligible: &self.eligible,
             hindered: &self.hindered,
@@ -300,7 +280,7 @@ fn resource(observe_everywhere: bool, stateless: bool) -> Resource {
     Resource {
         id: "one".into(),
         agent: AgentRef { class: AgentClass::Own, name: "any".into() },
-        params: BTreeMap::new(),
+        params: SortedMap::new(),
         args: vec![],
         timeouts: Timeouts::default(),
         interval: Span::secs(10),

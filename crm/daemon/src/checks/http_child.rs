@@ -5,12 +5,12 @@
 use crate::executor::{AGENT_NAME, printable};
 use crate::system::realtime;
 use crm_agents::health_checks::http::{Answer, Outcome, Request, SUBCOMMAND, Target};
+use crm_collections::SortedMap;
 use crm_core::data::checks::{CheckFailure, Health};
 use crm_core::model::HttpProbe;
 use crm_core::types::time::Span;
 use crm_linux::spawn::{Child, Spawn};
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
 use std::ffi::CString;
 use std::fs::OpenOptions;
 use std::io;
@@ -111,7 +111,7 @@ async fn converse(
 ) {
     let (reader, mut writer) = stream.split();
     let mut lines = BufReader::new(reader).lines();
-    let (mut open, mut unsent, mut number) = (BTreeMap::new(), Vec::new(), 0);
+    let (mut open, mut unsent, mut number) = (SortedMap::new(), Vec::new(), 0);
     loop {
         tokio::select! {
             question = questions.recv() => {

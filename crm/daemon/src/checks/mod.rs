@@ -7,11 +7,11 @@ mod network;
 
 use self::http_child::HttpChild;
 use crate::executor::{CallContext, CheckCommand, cancellation};
+use crm_collections::SortedMap;
 use crm_core::Input;
 use crm_core::data::checks::{CheckOrder, CheckRun, Health, RiseAndFall};
 use crm_core::model::Probe;
 use crm_core::types::time::Time;
-use std::collections::BTreeMap;
 use std::rc::{Rc, Weak};
 use std::time::Duration;
 use tokio::sync::{oneshot, watch};
@@ -24,7 +24,7 @@ const STARTING_PAUSE: Duration = Duration::from_millis(20);
 #[derive(Debug)]
 pub(crate) struct Checks {
     context: Rc<CallContext>,
-    running: BTreeMap<CheckRun, TaskHandle>,
+    running: SortedMap<CheckRun, TaskHandle>,
     /// The HTTP checks own it, so it ends with the last of them.
     http: Weak<HttpChild>,
 }
@@ -38,7 +38,7 @@ struct TaskHandle {
 
 impl Checks {
     pub(crate) fn new(context: Rc<CallContext>) -> Checks {
-        Checks { context, running: BTreeMap::new(), http: Weak::new() }
+        Checks { context, running: SortedMap::new(), http: Weak::new() }
     }
 
     pub(crate) fn start(&mut self, order: CheckOrder) {

@@ -10,11 +10,11 @@ use crate::history::{History, HistoryWriter, Reading, keep_renewing};
 use crate::keys::KeyFile;
 use crate::masking;
 use crate::store::peer_versions;
+use crm_collections::SortedMap;
 use crm_core::Input;
 use crm_core::data::packet::KeyChange;
 use crm_core::data::status::event::{Event, EventData};
 use crm_core::types::id::NodeId;
-use std::collections::BTreeMap;
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -34,7 +34,7 @@ enum FileJob {
     /// A record with another configuration has been applied.
     Revisions(Revisions),
     /// The protocol versions of the other nodes.
-    Versions(BTreeMap<NodeId, u8>),
+    Versions(SortedMap<NodeId, u8>),
     /// A key rotation step requested by that node.
     Keys(NodeId, KeyChange),
     /// An event of this node, for the history.
@@ -118,7 +118,7 @@ impl FileThread {
         let _ = self.0.send(FileJob::History(from, payload));
     }
 
-    pub(crate) fn versions(&self, shown: &BTreeMap<NodeId, u8>) {
+    pub(crate) fn versions(&self, shown: &SortedMap<NodeId, u8>) {
         let _ = self.0.send(FileJob::Versions(shown.clone()));
     }
 }

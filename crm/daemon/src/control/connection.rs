@@ -9,8 +9,8 @@ use crm_api::{
     ApiError, LINE_BYTES_MAX, Problem, REPLY_BYTES_MAX, Refusal, Reply, ReplyLine, Request,
     RequestLine, Right, StampedEvent, decode, encode,
 };
+use crm_collections::SortedMap;
 use crm_core::types::id::NodeId;
-use std::collections::BTreeMap;
 use std::io;
 use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
@@ -165,7 +165,7 @@ async fn events(
         writer.reply(Reply::Event(event)).await?;
     }
     if follow {
-        return follow_on(listener, &BTreeMap::new(), reader, writer).await;
+        return follow_on(listener, &SortedMap::new(), reader, writer).await;
     }
     writer.reply(Reply::End).await
 }
@@ -200,7 +200,7 @@ async fn history(
         }
     });
     // An entry written meanwhile arrives both from the files and from the listener.
-    let mut sent: BTreeMap<Option<NodeId>, u64> = BTreeMap::new();
+    let mut sent: SortedMap<Option<NodeId>, u64> = SortedMap::new();
     while let Some(entry) = entries.recv().await {
         sent.insert(entry.on.clone(), entry.number);
         writer.reply(Reply::Event(entry)).await?;
@@ -233,7 +233,7 @@ impl Drop for Follower<'_> {
 
 async fn follow_on(
     mut listener: broadcast::Receiver<StampedEvent>,
-    sent: &BTreeMap<Option<NodeId>, u64>,
+    sent: &SortedMap<Option<NodeId>, u64>,
     reader: &mut BufReader<OwnedReadHalf>,
     writer: &mut ReplyWriter,
 ) -> io::Result<()> {

@@ -1,11 +1,11 @@
 //! Computes previews on a copy of the core, outside the event loop.
 
 use crate::event_loop::loop_event::LoopSender;
+use crm_collections::SortedMap;
 use crm_core::data::command::Outcome;
 use crm_core::data::preview::{Preview, Scenario};
 use crm_core::types::id::{NodeId, RequestId};
 use crm_core::{Input, Node};
-use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 use std::time::Instant;
@@ -17,7 +17,7 @@ const OPEN_MAX: usize = 8;
 pub(crate) struct DryRuns {
     /// A thread holds this lock while it computes.
     turn: Arc<Mutex<()>>,
-    threads: BTreeMap<(NodeId, RequestId), JoinHandle<()>>,
+    threads: SortedMap<(NodeId, RequestId), JoinHandle<()>>,
 }
 
 impl DryRuns {

@@ -43,6 +43,7 @@ use crate::system::systemd_notify::{self, ServiceWatchdog};
 use crate::watches::Watches;
 use crate::watches::resync_check::ResyncCheck;
 use crate::witness_store::WitnessStoreRequests;
+use crm_collections::{SortedMap, SortedSet};
 use crm_core::data::data_report::DATA_REPORT_MINOR;
 use crm_core::data::operation::{Action, OpOutcome, WATCHED};
 use crm_core::data::readiness::ReadinessInput;
@@ -52,7 +53,6 @@ use crm_core::types::time::{Span, Time};
 use crm_core::{Input, Node, Shutdown};
 use crm_wire::KeyId;
 use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -121,13 +121,13 @@ pub(crate) struct Daemon {
     /// Why the last ping of the tie-break address could not be sent.
     pub(crate) ping_problem: Rc<RefCell<Option<String>>>,
     /// Keys that this instance has generated but not yet read back from its key file.
-    pub(crate) pending_keys: BTreeSet<KeyId>,
+    pub(crate) pending_keys: SortedSet<KeyId>,
     /// Why the key file is unusable, until it is fixed.
     pub(crate) keys_refused: Option<String>,
     own_faults: RefCell<crate::links::OwnFaults>,
     silence_probes: RefCell<silence_probes::SilenceProbes>,
     /// The other nodes' protocol versions, as last saved.
-    versions: BTreeMap<NodeId, u8>,
+    versions: SortedMap<NodeId, u8>,
     configured_nodes: Vec<NodeId>,
     service_watchdog: ServiceWatchdog,
     pub(crate) longest_turn: Span,
@@ -163,7 +163,7 @@ impl Daemon {
             joins_as: None,
             renamed: false,
             ping_problem: Rc::default(),
-            pending_keys: BTreeSet::new(),
+            pending_keys: SortedSet::new(),
             keys_refused: None,
             own_faults: Default::default(),
             silence_probes: Default::default(),

@@ -8,6 +8,7 @@ use crate::keys::rotation::KeyScope;
 use crate::support_report::{Part, Place};
 use crate::system::clock;
 use crm_api::{ConfigReport, Problem, Refusal, Reply, Request, VersionReport};
+use crm_collections::SortedMap;
 use crm_core::data::command::Outcome;
 use crm_core::data::compat::events::parse_alert_note;
 use crm_core::data::preview::{Preview, Scenario};
@@ -15,7 +16,6 @@ use crm_core::data::status::event::{EventData, OperatorAction};
 use crm_core::types::id::RequestId;
 use crm_core::types::time::{Span, Time};
 use crm_core::{Input, Node, Shutdown};
-use std::collections::BTreeMap;
 use tokio::sync::oneshot;
 
 /// After this time a status request is answered from this node's own view.
@@ -37,7 +37,7 @@ enum Awaited {
 /// Requests that the core has not answered yet. The connection limit bounds their number.
 #[derive(Debug, Default)]
 pub(crate) struct PendingRequests {
-    open: BTreeMap<RequestId, PendingRequest>,
+    open: SortedMap<RequestId, PendingRequest>,
     last: u64,
 }
 

@@ -8,11 +8,11 @@ use crate::links::parse_address;
 use crate::system::icmp::{self, PingError};
 use crate::system::packet_tap::PacketTap;
 use crm_api::LinkCounters;
+use crm_collections::SortedMap;
 use crm_core::data::status::event::{EventData, SilenceFinding};
 use crm_core::model::Cluster;
 use crm_core::types::id::NodeId;
 use crm_core::types::time::Span;
-use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::task::{spawn_blocking, spawn_local};
@@ -26,9 +26,9 @@ const PAUSE: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Default)]
 pub(crate) struct SilenceProbes {
-    paths: BTreeMap<NodeId, Vec<Path>>,
+    paths: SortedMap<NodeId, Vec<Path>>,
     window: Duration,
-    silent: BTreeMap<NodeId, Silence>,
+    silent: SortedMap<NodeId, Silence>,
     /// Numbers the silences, so that a round of an earlier one is ignored.
     count: u64,
 }

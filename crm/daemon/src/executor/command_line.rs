@@ -5,9 +5,9 @@ use super::environment;
 use super::exit_status::Convention;
 use crm_agents::init_script::InitScript;
 use crm_agents::is_executable;
+use crm_collections::SortedMap;
 use crm_core::data::operation::{Action, Operation};
 use crm_core::model::{AgentClass, Resource};
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 /// Where agents and their files are on this node.
@@ -34,7 +34,7 @@ pub(crate) struct Call {
     /// The `argv[0]` to use, if it decides what the program does.
     pub(crate) own_name: Option<&'static str>,
     pub(crate) arguments: Vec<String>,
-    pub(crate) environment: BTreeMap<String, String>,
+    pub(crate) environment: SortedMap<String, String>,
     pub(crate) convention: Convention,
 }
 

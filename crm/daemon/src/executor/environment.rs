@@ -1,11 +1,11 @@
 //! The environment of an agent. It is built from scratch, so nothing leaks from the daemon's.
 
 use super::command_line::AgentPaths;
+use crm_collections::SortedMap;
 use crm_core::data::operation::{Action, Operation, RoleOrder};
 use crm_core::data::rollback::DataHistory;
 use crm_core::model::AgentClass;
 use crm_core::types::id::NodeId;
-use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 /// Marks every process of one call, so that a restarted daemon can find what is left (H15).
@@ -21,7 +21,7 @@ const PEERS_DEAD: &str = "CRM_PEERS_DEAD";
 const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
 /// The variables that every child of the daemon gets.
-pub(crate) fn clean(token: &str) -> BTreeMap<String, String> {
+pub(crate) fn clean(token: &str) -> SortedMap<String, String> {
     [("PATH", PATH), ("LC_ALL", "C"), (TOKEN, token)]
         .into_iter()
         .map(|(name, value)| (name.to_owned(), value.to_owned()))
@@ -33,9 +33,9 @@ pub(crate) fn environment(
     paths: &AgentPaths,
     operation: &Operation,
     token: &str,
-) -> BTreeMap<String, String> {
+) -> SortedMap<String, String> {
     let spec = &operation.spec;
-    let mut all = BTreeMap::new();
+    let mut all = SortedMap::new();
     for (name, value) in &spec.params {
         all.insert(format!("OCF_RESKEY_{name}"), value.clone());
         let plain: String = name

@@ -1,7 +1,7 @@
 //! Parses the lines that an agent writes to descriptor 3, with limits on their size and number.
 
 use crate::watches::Watch;
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 
 /// Longest line, in bytes; the rest of a longer one is dropped.
 const LINE_BYTES_MAX: usize = 2048;
@@ -14,7 +14,7 @@ const WATCHES_MAX: usize = 64;
 #[derive(Default)]
 pub(crate) struct Fd3Reader {
     pub(crate) reason: Option<String>,
-    pub(crate) attributes: BTreeMap<String, String>,
+    pub(crate) attributes: SortedMap<String, String>,
     pub(crate) watches: Vec<Watch>,
     /// Lines that were dropped: too many, or not understood.
     pub(crate) dropped: u64,

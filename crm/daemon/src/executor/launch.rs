@@ -3,11 +3,11 @@
 use super::fd3_reader::Fd3Reader;
 use super::output_tail::OutputTail;
 use super::process_tree::ProcessTree;
+use crm_collections::{SortedMap, SortedSet};
 use crm_linux::cgroup::Cgroup;
 use crm_linux::spawn::{Child, Spawn};
 use nix::fcntl::OFlag;
 use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::CString;
 use std::fs::File;
 use std::io;
@@ -29,7 +29,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 const DRAIN_BYTES_MAX: usize = 1024 * 1024;
 
 /// The children that a task is waiting for. All others are reaped as orphans.
-pub(crate) type AwaitedChildren = Rc<RefCell<BTreeSet<i32>>>;
+pub(crate) type AwaitedChildren = Rc<RefCell<SortedSet<i32>>>;
 
 /// What to start.
 #[derive(Clone, Debug)]
@@ -37,7 +37,7 @@ pub(crate) struct Launch {
     pub(crate) program: PathBuf,
     pub(crate) own_name: Option<&'static str>,
     pub(crate) arguments: Vec<String>,
-    pub(crate) environment: BTreeMap<String, String>,
+    pub(crate) environment: SortedMap<String, String>,
     /// Standard input. Secrets are passed this way, never by argument or environment.
     pub(crate) input: Option<Vec<u8>>,
     pub(crate) token: String,

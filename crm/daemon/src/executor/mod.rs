@@ -62,12 +62,12 @@ use crate::event_loop::loop_event::{LoopEvent, LoopSender};
 use crate::log;
 use crate::log::timing::mark;
 use crate::watches::Watch;
+use crm_collections::SortedMap;
 use crm_core::data::operation::{Action, OpOutcome, OpResult, Operation, SHORTAGE};
 use crm_core::data::readiness::ReadinessOrder;
 use crm_core::types::id::{GroupId, OpId};
 use exit_status::Explanation;
 use std::cell::RefCell;
-use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
@@ -100,10 +100,10 @@ pub(crate) struct CallContext {
 #[derive(Debug)]
 pub(crate) struct AgentCalls {
     context: Rc<CallContext>,
-    open: Rc<RefCell<BTreeMap<OpId, oneshot::Sender<()>>>>,
+    open: Rc<RefCell<SortedMap<OpId, oneshot::Sender<()>>>>,
     degraded: progress_events::Degraded,
     /// The readiness checks in progress, each with the sender that cancels it.
-    readiness: BTreeMap<GroupId, (oneshot::Sender<()>, tokio::task::JoinHandle<()>)>,
+    readiness: SortedMap<GroupId, (oneshot::Sender<()>, tokio::task::JoinHandle<()>)>,
 }
 
 impl AgentCalls {
@@ -111,7 +111,7 @@ impl AgentCalls {
         AgentCalls {
             context,
             open: Rc::default(),
-            readiness: BTreeMap::new(),
+            readiness: SortedMap::new(),
             degraded: progress_events::Degraded::default(),
         }
     }

@@ -3,12 +3,12 @@
 use crate::log;
 use crm_agents::agents::systemd::shutdown_order;
 use crm_agents::metadata::ClaimKind;
+use crm_collections::SortedSet;
 use crm_core::data::operation::{Action, OpOutcome, Operation};
-use std::collections::BTreeSet;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// The mount points that have their order, or are about to get it.
-static ORDERED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+static ORDERED: Mutex<SortedSet<String>> = Mutex::new(SortedSet::new());
 
 /// It works on a thread of its own, so that a slow systemd delays no failover.
 pub(super) fn after_call(operation: &Operation, outcome: OpOutcome) {
@@ -35,6 +35,6 @@ pub(super) fn after_call(operation: &Operation, outcome: OpOutcome) {
     }
 }
 
-fn ordered() -> MutexGuard<'static, BTreeSet<String>> {
+fn ordered() -> MutexGuard<'static, SortedSet<String>> {
     ORDERED.lock().unwrap_or_else(PoisonError::into_inner)
 }

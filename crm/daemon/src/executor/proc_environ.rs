@@ -3,8 +3,8 @@
 //! The kernel locks the memory of the process for that. A process that hangs on a dead disk or server may hold the lock,
 //! and then the reader hangs too. That must not be the thread that calls agents.
 
+use crm_collections::SortedMap;
 use crm_linux::procfs::{Stat, nonblocking as procfs};
-use std::collections::BTreeMap;
 use std::io;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -22,7 +22,7 @@ const STACK_BYTES: usize = 64 * 1024;
 
 /// When each running read began, by pid and start time. A process that hangs ties up only one thread, however often it
 /// is checked.
-static READERS: Mutex<BTreeMap<(i32, u64), Instant>> = Mutex::new(BTreeMap::new());
+static READERS: Mutex<SortedMap<(i32, u64), Instant>> = Mutex::new(SortedMap::new());
 
 /// What a process was started with.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -98,7 +98,7 @@ fn blocking_read_since(who: (i32, u64)) -> Option<Instant> {
     readers.get(&who).copied().or_else(|| readers.values().max().copied().filter(|_| full))
 }
 
-fn readers() -> MutexGuard<'static, BTreeMap<(i32, u64), Instant>> {
+fn readers() -> MutexGuard<'static, SortedMap<(i32, u64), Instant>> {
     READERS.lock().unwrap_or_else(PoisonError::into_inner)
 }
 

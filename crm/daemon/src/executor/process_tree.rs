@@ -7,10 +7,10 @@
 use super::environment::TOKEN;
 use super::kill_pace::Attempt;
 use super::proc_environ::{self, Environ};
+use crm_collections::{SortedMap, SortedSet};
 use crm_linux::cgroup::Cgroup;
 use crm_linux::procfs::{Process, Stat, nonblocking as procfs};
 use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::rc::Rc;
 use std::time::Duration;
@@ -36,9 +36,9 @@ pub(crate) struct ProcessTree {
 
 thread_local! {
     /// The leaders of all calls, by pid and start time. A leader never belongs to another call.
-    static LEADERS: RefCell<BTreeSet<(i32, u64)>> = const { RefCell::new(BTreeSet::new()) };
+    static LEADERS: RefCell<SortedSet<(i32, u64)>> = const { RefCell::new(SortedSet::new()) };
     /// The start times of this daemon's other children, cached until they are reaped.
-    static ADOPTED: RefCell<BTreeMap<i32, u64>> = const { RefCell::new(BTreeMap::new()) };
+    static ADOPTED: RefCell<SortedMap<i32, u64>> = const { RefCell::new(SortedMap::new()) };
 }
 
 /// Call this when a child was reaped, because its pid may now be reused.
@@ -76,7 +76,7 @@ struct ScanResult {
     /// Why the scan was incomplete.
     unseen: Option<io::Error>,
     /// The daemon's children that were seen: pid, start time, and whether each was a zombie.
-    listed: BTreeSet<(i32, u64, bool)>,
+    listed: SortedSet<(i32, u64, bool)>,
     /// One of them exited before it was identified, and may have forked first.
     vanished: bool,
 }
@@ -127,7 +127,7 @@ impl ProcessTree {
     /// # Errors
     /// `/proc` cannot be read, so there may be more processes than were found.
     async fn scan(&self, found: &mut ScanResult) -> io::Result<()> {
-        let mut seen = BTreeSet::new();
+        let mut seen = SortedSet::new();
         let mut queue: Vec<i32> = vec![self.leader];
         for stat in self.orphans()? {
             found.listed.insert((stat.pid, stat.started, stat.is_dead()));

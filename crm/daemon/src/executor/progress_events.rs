@@ -3,11 +3,11 @@
 
 use super::redact::Redactor;
 use crate::event_loop::loop_event::LoopSender;
+use crm_collections::SortedMap;
 use crm_core::data::operation::{Action, OpOutcome, OpResult, Operation};
 use crm_core::data::status::event::EventData;
 use crm_core::types::id::{GroupId, ResourceId};
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -71,7 +71,7 @@ impl Drop for Reporter {
 
 /// This node's resources that were reported as degraded, each with its reason.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Degraded(Rc<RefCell<BTreeMap<(GroupId, ResourceId), String>>>);
+pub(super) struct Degraded(Rc<RefCell<SortedMap<(GroupId, ResourceId), String>>>);
 
 impl Degraded {
     /// Raises an event if this result changes whether or why the resource is degraded.

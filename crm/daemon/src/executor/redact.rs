@@ -3,9 +3,9 @@
 
 use super::fd3_reader::Fd3Reader;
 use crate::masking;
+use crm_collections::SortedMap;
 use crm_config::{secrets_in, secrets_of};
 use crm_core::model::Resource;
-use std::collections::BTreeMap;
 
 /// The attributes that hold sentences, without a number such as that of `risk_0`.
 const MESSAGES: &str = "busy degraded frozen in_use misnamed needs_restart note outside problem query repair risk \
@@ -17,7 +17,7 @@ pub(crate) struct Redactor(crm_config::Redactor);
 
 impl Redactor {
     /// For a program with these parameters. They may come from a password file or an earlier configuration.
-    pub(crate) fn of(params: &BTreeMap<String, String>) -> Redactor {
+    pub(crate) fn of(params: &SortedMap<String, String>) -> Redactor {
         Redactor::new(secrets_in(params))
     }
 

@@ -1,8 +1,8 @@
 //! `agent: command`: fencing by the operator's own program. Exit code 0 proves the target off.
 
 use super::device::{DeviceRequest, Program};
+use crm_collections::SortedMap;
 use crm_core::model::FenceDevice;
-use std::collections::BTreeMap;
 
 /// Passes the target in `CRM_FENCE_TARGET`, the action (`off`) in `CRM_FENCE_ACTION` and the
 /// device's other parameters in `CRM_FENCE_<NAME>`.
@@ -42,13 +42,13 @@ pub(super) async fn check(
     }
 }
 
-fn shell(command: &str, variables: BTreeMap<String, String>) -> Program {
+fn shell(command: &str, variables: SortedMap<String, String>) -> Program {
     let arguments = vec!["-c".to_owned(), command.to_owned()];
     Program { file: "/bin/sh".into(), arguments, variables, input: None }
 }
 
-fn variables(target: &str, device: &FenceDevice, action: &str) -> BTreeMap<String, String> {
-    let mut all = BTreeMap::new();
+fn variables(target: &str, device: &FenceDevice, action: &str) -> SortedMap<String, String> {
+    let mut all = SortedMap::new();
     let own = |name: &str| name == "command" || name == "check";
     for (name, value) in device.params.iter().filter(|(name, _)| !own(name)) {
         let name: String = name

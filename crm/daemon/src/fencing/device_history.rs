@@ -2,9 +2,9 @@
 //! wait in a tie (R6), and whether they are miswired (R26).
 
 use crate::store::replace_file;
+use crm_collections::SortedMap;
 use crm_core::model::FenceDevice;
 use crm_core::types::id::{Incarnation, NodeId};
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
@@ -83,7 +83,7 @@ impl DeviceHistory {
 }
 
 /// Loads the file, skipping unreadable lines. A missing file is empty.
-pub(super) fn load(file: &Path) -> BTreeMap<DeviceKey, DeviceHistory> {
+pub(super) fn load(file: &Path) -> SortedMap<DeviceKey, DeviceHistory> {
     let text = std::fs::read_to_string(file).unwrap_or_default();
     let line = |line: &str| {
         let mut words = line.split_whitespace();
@@ -102,9 +102,9 @@ pub(super) fn load(file: &Path) -> BTreeMap<DeviceKey, DeviceHistory> {
 
 /// Saves in the background. If the file is lost, a tie takes longer until the devices are measured
 /// again, and a miswired device is trusted until its next check.
-pub(super) fn save(file: &Path, times: &BTreeMap<DeviceKey, DeviceHistory>) {
+pub(super) fn save(file: &Path, times: &SortedMap<DeviceKey, DeviceHistory>) {
     static NEXT: AtomicU64 = AtomicU64::new(0);
-    static WRITTEN: Mutex<BTreeMap<PathBuf, u64>> = Mutex::new(BTreeMap::new());
+    static WRITTEN: Mutex<SortedMap<PathBuf, u64>> = Mutex::new(SortedMap::new());
     let ms = |time: Option<Duration>| time.map_or(0, |time| time.as_millis().max(1));
     let line = |((node, level, device), times): (&DeviceKey, &DeviceHistory)| {
         let DeviceHistory { status, silenced, off, reported_on, miswired, instance } = times;
@@ -171,7 +171,7 @@ mod tests {
         assert!(load(&file).is_empty());
         let status = Some(Duration::from_millis(300));
         let times = DeviceHistory { status, reported_on: true, ..DeviceHistory::default() };
-        let all: BTreeMap<DeviceKey, DeviceHistory> =
+        let all: SortedMap<DeviceKey, DeviceHistory> =
             [((NodeId::new("beta"), 1, "x".to_owned()), times)].into();
         save(&file, &all);
         while !file.exists() {

@@ -3,12 +3,12 @@
 //! on the agent's [`FenceClass`].
 
 use super::device::{DeviceRequest, Program, ProgramResult};
+use crm_collections::SortedMap;
 use crm_config::{DeviceKind, FenceClass, FenceTraits, weakening_flags};
 use crm_core::model::FenceDevice;
 use crm_core::types::time::Span;
 use std::borrow::Cow;
 use std::cell::RefCell;
-use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::Read;
 use std::os::unix::fs::PermissionsExt;
@@ -23,12 +23,12 @@ const PASSWORD_BYTES_MAX: u64 = 4096;
 struct FenceAgent {
     file: PathBuf,
     traits: FenceTraits,
-    parameters: BTreeMap<String, String>,
+    parameters: SortedMap<String, String>,
 }
 
 thread_local! {
     /// Caches for each program whether its meta-data shows that it cuts the power.
-    static CUTS_POWER: RefCell<BTreeMap<PathBuf, bool>> = RefCell::default();
+    static CUTS_POWER: RefCell<SortedMap<PathBuf, bool>> = RefCell::default();
 }
 
 impl FenceAgent {
@@ -90,7 +90,7 @@ impl FenceAgent {
         Program {
             file: self.file.clone(),
             arguments: Vec::new(),
-            variables: BTreeMap::new(),
+            variables: SortedMap::new(),
             input: Some(input(&self.parameters, action)),
         }
     }
@@ -241,9 +241,9 @@ fn find(directories: &[PathBuf], agent: &str) -> Result<PathBuf, String> {
 
 /// The parameters to pass to the agent. `password_file` is replaced by the password in it.
 fn parameters(
-    given: &BTreeMap<String, String>,
+    given: &SortedMap<String, String>,
     target: &str,
-) -> Result<BTreeMap<String, String>, String> {
+) -> Result<SortedMap<String, String>, String> {
     let mut all = given.clone();
     if let Some(path) = all.remove("password_file") {
         let secret = password(Path::new(&path))?;
@@ -287,7 +287,7 @@ fn password(path: &Path) -> Result<String, String> {
     Ok(password.to_owned())
 }
 
-fn input(parameters: &BTreeMap<String, String>, action: &str) -> Vec<u8> {
+fn input(parameters: &SortedMap<String, String>, action: &str) -> Vec<u8> {
     let mut text = format!("action={action}\n");
     for (name, value) in parameters {
         text.push_str(&format!("{name}={}\n", quoted(value)));
@@ -310,13 +310,13 @@ fn quoted(value: &str) -> Cow<'_, str> {
 
 #[cfg(fuzzing)]
 pub(crate) mod fuzzing {
-    use std::collections::BTreeMap;
+    use crm_collections::SortedMap;
 
     /// The text that a fence agent reads on standard input.
     ///
     /// # Errors
     /// A parameter cannot be passed.
-    pub fn fence_input(given: &BTreeMap<String, String>, target: &str) -> Result<Vec<u8>, String> {
+    pub fn fence_input(given: &SortedMap<String, String>, target: &str) -> Result<Vec<u8>, String> {
         Ok(super::input(&super::parameters(given, target)?, "off"))
     }
 }
@@ -335,7 +335,7 @@ mod tests {
         let file = dir.path().join("secret");
         fs::write(&file, "hunter2\n").expect("write");
         fs::set_permissions(&file, fs::Permissions::from_mode(0o600)).expect("chmod");
-        let given: BTreeMap<String, String> = [
+        let given: SortedMap<String, String> = [
             ("ip".to_owned(), "192.0.2.1".to_owned()),
             ("password_file".to_owned(), file.display().to_string()),
         ]
@@ -363,10 +363,10 @@ mod tests {
     #[test]
     fn a_parameter_cannot_smuggle_in_another_line() {
         for smuggled in ["x\naction=on", "x\raction=on"] {
-            let given: BTreeMap<String, String> = [("ip".to_owned(), smuggled.to_owned())].into();
+            let given: SortedMap<String, String> = [("ip".to_owned(), smuggled.to_owned())].into();
             assert!(parameters(&given, "beta").is_err(), "{smuggled:?}");
         }
-        let given: BTreeMap<String, String> = [("action".to_owned(), "on".to_owned())].into();
+        let given: SortedMap<String, String> = [("action".to_owned(), "on".to_owned())].into();
         let all = parameters(&given, "beta").expect("good");
         assert_eq!(input(&all, "off").iter().filter(|b| **b == b'\n').count(), 2);
     }

@@ -18,13 +18,13 @@ mod tests;
 use crate::event_loop::loop_event::LoopSender;
 use crate::executor::CallContext;
 use crm_api::DevicesReport;
+use crm_collections::SortedMap;
 use crm_core::model::{Cluster, FenceDevice, SBD_AGENT};
 use crm_core::types::id::{Digest, FenceId, Incarnation, NodeId};
 use crm_core::types::time::Span;
 use crm_core::{FenceResult, Input, Order};
 use routine_checks::{CheckIntervals, RoutineChecks};
 use std::cell::RefCell;
-use std::collections::BTreeMap;
 use std::rc::Rc;
 use tokio::sync::oneshot;
 
@@ -33,7 +33,7 @@ use tokio::sync::oneshot;
 pub(crate) struct Fencing {
     context: Rc<CallContext>,
     to_loop: LoopSender,
-    open: Rc<RefCell<BTreeMap<FenceId, oneshot::Sender<()>>>>,
+    open: Rc<RefCell<SortedMap<FenceId, oneshot::Sender<()>>>>,
     checks: RoutineChecks,
 }
 

@@ -7,13 +7,13 @@ use super::device_history::{self, DeviceHistory, DeviceKey};
 use crate::executor::CallContext;
 use crate::system::clock;
 use crm_api::{DeviceCheck, DevicesReport};
+use crm_collections::SortedMap;
 use crm_core::Input;
 use crm_core::data::status::event::EventData;
 use crm_core::model::{Cluster, FenceDevice, Fencing, SBD_AGENT};
 use crm_core::types::id::{Digest, Incarnation, NodeId};
 use crm_core::types::time::{Span, Time};
 use std::cell::RefCell;
-use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::sync::{Notify, oneshot};
@@ -63,7 +63,7 @@ pub(super) struct RoutineChecks {
 pub(super) struct DeviceTimings {
     context: Rc<CallContext>,
     known: Rc<RefCell<Vec<DeviceState>>>,
-    times: Rc<RefCell<BTreeMap<DeviceKey, DeviceHistory>>>,
+    times: Rc<RefCell<SortedMap<DeviceKey, DeviceHistory>>>,
     reported: Rc<std::cell::Cell<Duration>>,
 }
 

@@ -7,9 +7,9 @@
 
 use crate::links::SideProtocol;
 use crm_api::StampedEvent;
+use crm_collections::{SortedMap, SortedSet};
 use crm_core::types::id::NodeId;
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, BTreeSet};
 
 /// Bytes of entries per message. Kept small, so that they do not delay heartbeats.
 pub(super) const CHUNK_BYTES: usize = 12 * 1024;
@@ -21,7 +21,7 @@ pub(super) struct Message {
     pub(super) number: u64,
     pub(super) kind: Kind,
     /// For each node, the timestamp of the newest entry that the sender has.
-    pub(super) have: BTreeMap<NodeId, u64>,
+    pub(super) have: SortedMap<NodeId, u64>,
     #[serde(default)]
     pub(super) parts: Vec<Part>,
     /// The sender's history clock; 0 from an earlier release.
@@ -32,7 +32,7 @@ pub(super) struct Message {
     pub(super) lacks_alert_service: bool,
     /// The nodes from which the sender waits for a message, to log that they are back.
     #[serde(default)]
-    pub(super) lost: BTreeSet<NodeId>,
+    pub(super) lost: SortedSet<NodeId>,
     /// What to mask in `parts`. The receiver may never have had the configuration with these values.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) masked: Vec<String>,
@@ -63,7 +63,7 @@ pub(super) fn masked_values(parts: &[Part]) -> Vec<String> {
     let texts = parts.iter().flat_map(|part| &part.entries).map(|entry| &entry.event.text);
     let values =
         texts.flat_map(|text| masks.broad.find(text).into_iter().map(|place| &text[place]));
-    BTreeSet::from_iter(values).into_iter().map(str::to_owned).collect()
+    SortedSet::from_iter(values).into_iter().map(str::to_owned).collect()
 }
 
 pub(super) fn read(payload: &[u8]) -> Option<Message> {

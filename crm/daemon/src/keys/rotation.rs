@@ -9,6 +9,7 @@ use crate::event_loop::Daemon;
 use crate::system::clock;
 use crate::system::random;
 use crm_api::RotationReport;
+use crm_collections::{SortedMap, SortedSet};
 use crm_core::Input;
 use crm_core::data::command::Outcome;
 use crm_core::data::packet::{KeyChange, KeyStep, KeysHeld};
@@ -17,13 +18,12 @@ use crm_core::data::status::event::EventData;
 use crm_core::model::WITNESS;
 use crm_core::types::id::NodeId;
 use crm_wire::{AuthKey, AuthKeys, KeyId, MAX_KEYS, Secret};
-use std::collections::{BTreeMap, BTreeSet};
 
 /// The protocol minor version from which a witness stores the seal of the cluster state.
 const SEALED_SINCE: u8 = 3;
 
 /// The keys that each node holds, including this one.
-type KeysByNode = BTreeMap<NodeId, KeysHeld>;
+type KeysByNode = SortedMap<NodeId, KeysHeld>;
 
 /// Which keys are rotated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -194,7 +194,7 @@ fn new_key(
     held: &KeysByNode,
     scope: KeyScope,
     own: &AuthKeys,
-    pending: &BTreeSet<KeyId>,
+    pending: &SortedSet<KeyId>,
 ) -> Result<AuthKey, Outcome> {
     if let Some((node, _)) = held.iter().find(|(_, keys)| keys.accepts.len() >= MAX_KEYS) {
         return Err(refused(
@@ -202,7 +202,7 @@ fn new_key(
             "remove unused keys there with `crm keygen --drop N`",
         ));
     }
-    let mut taken: BTreeSet<KeyId> = own.keys().iter().map(AuthKey::id).collect();
+    let mut taken: SortedSet<KeyId> = own.keys().iter().map(AuthKey::id).collect();
     taken.extend(held.values().flat_map(|keys| keys.accepts.keys().copied().map(KeyId)));
     taken.extend(pending);
     let number = match scope {
@@ -239,7 +239,7 @@ mod tests {
         let held = KeysByNode::from([(NodeId::new("alpha"), holds(&[1], 1))]);
         for (scope, first, second) in [(KeyScope::Nodes, 2, 3), (KeyScope::Witness, 255, 254)] {
             let next = |pending| new_key(&held, scope, &own, &pending).expect("a key").id();
-            assert_eq!(next(BTreeSet::new()), KeyId(first));
+            assert_eq!(next(SortedSet::new()), KeyId(first));
             assert_eq!(next([KeyId(first)].into()), KeyId(second));
         }
     }

@@ -1,8 +1,8 @@
 //! The addresses of the other nodes: configured, or else learned from their packets.
 
+use crm_collections::SortedMap;
 use crm_core::model::{Cluster, WITNESS};
 use crm_core::types::id::{LinkId, NodeId};
-use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 
 /// The most unconfigured senders that are remembered.
@@ -10,11 +10,11 @@ const LEARNED_MAX: usize = 64;
 
 #[derive(Debug, Default)]
 pub(crate) struct Addresses {
-    configured: BTreeMap<NodeId, Vec<Option<SocketAddr>>>,
+    configured: SortedMap<NodeId, Vec<Option<SocketAddr>>>,
     /// For each unconfigured node: the source of its last packet, and whether that was accepted.
-    learned: BTreeMap<NodeId, (LinkId, SocketAddr, bool)>,
+    learned: SortedMap<NodeId, (LinkId, SocketAddr, bool)>,
     /// The witness's last source address on each link: it may have an address in that network too.
-    witness_seen: BTreeMap<LinkId, SocketAddr>,
+    witness_seen: SortedMap<LinkId, SocketAddr>,
 }
 
 impl Addresses {

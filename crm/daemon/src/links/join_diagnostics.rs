@@ -5,11 +5,11 @@
 //! attributed only to an address, and only configured or contact addresses are logged.
 
 use super::Links;
+use crm_collections::{SortedMap, SortedSet};
 use crm_core::model::WITNESS;
 use crm_core::types::id::NodeId;
 use crm_core::types::time::{Span, Time};
 use crm_wire::Reject;
-use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 
 /// How many addresses are tracked, and how many unknown ones among them are reported.
@@ -57,12 +57,12 @@ impl Observation {
 
 #[derive(Debug, Default)]
 pub(super) struct JoinDiagnostics {
-    seen: BTreeMap<IpAddr, Observation>,
+    seen: SortedMap<IpAddr, Observation>,
     /// Why the last packet to a contact was not sent.
-    unsent: BTreeMap<SocketAddr, String>,
+    unsent: SortedMap<SocketAddr, String>,
     /// When the first join request was sent.
     asked: Option<Time>,
-    logged: BTreeSet<String>,
+    logged: SortedSet<String>,
     next_check: Time,
 }
 
@@ -145,7 +145,7 @@ impl Links {
     }
 
     /// The configured nodes whose packets keep arriving and cannot be opened.
-    pub(crate) fn rejected_nodes(&self, now: Time) -> BTreeSet<NodeId> {
+    pub(crate) fn rejected_nodes(&self, now: Time) -> SortedSet<NodeId> {
         use Reject::{Authentication, Cluster, UnknownKey, Version};
         let rejected = self.diagnostics.recent(now).filter(|(_, seen)| {
             let Symptom::Refused(reject) = &seen.symptom else { return false };
@@ -180,7 +180,7 @@ impl Links {
 
     fn all_problems(&self, now: Time) -> Vec<Diagnosis> {
         let mut problems = Vec::new();
-        let mut explained = BTreeSet::new();
+        let mut explained = SortedSet::new();
         let (mut unknown, mut reported) = (0, Vec::new());
         for (from, seen) in self.diagnostics.recent(now) {
             let node = self.addresses.node_at(*from);

@@ -5,9 +5,9 @@
 
 use crate::event_loop::loop_event::LoopSender;
 use crm_api::LinkCounters;
+use crm_collections::SortedMap;
 use crm_core::data::status::event::{EventCode, EventData, LinkFault};
 use nix::net::if_::InterfaceFlags;
-use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::time::Duration;
@@ -46,7 +46,7 @@ impl OwnFaults {
 }
 
 async fn report_changes(mut links: watch::Receiver<Vec<LinkCounters>>, to_loop: LoopSender) {
-    let mut known: BTreeMap<u8, LinkFault> = BTreeMap::new();
+    let mut known: SortedMap<u8, LinkFault> = SortedMap::new();
     loop {
         tokio::select! {
             changed = links.changed() => if changed.is_err() { return },
@@ -76,7 +76,7 @@ fn interfaces() -> Option<Vec<Interface>> {
     Some(all.collect())
 }
 
-fn faults(links: &[LinkCounters], interfaces: &[Interface]) -> BTreeMap<u8, LinkFault> {
+fn faults(links: &[LinkCounters], interfaces: &[Interface]) -> SortedMap<u8, LinkFault> {
     let is_connected = |it: &Interface| {
         it.flags.contains(InterfaceFlags::IFF_RUNNING)
             && !it.flags.contains(InterfaceFlags::IFF_LOOPBACK)

@@ -2,18 +2,18 @@
 //! a half-finished key change would make two healthy nodes lose contact.
 
 use super::Origin;
+use crm_collections::SortedMap;
 use crm_core::data::packet::KeysHeld;
 use crm_core::model::WITNESS;
 use crm_core::types::id::NodeId;
 use crm_wire::{AuthKeys, KeyId};
 use std::cell::Cell;
-use std::collections::BTreeMap;
 
 /// This node's keys and what it knows about those of the others.
 #[derive(Debug, Default)]
 pub(crate) struct Keyring {
     own: KeysHeld,
-    others: BTreeMap<NodeId, PeerKeys>,
+    others: SortedMap<NodeId, PeerKeys>,
     /// The key that this node shares only with the witness.
     for_witness: Option<KeyId>,
     /// Packets sent to the witness since its last reply.

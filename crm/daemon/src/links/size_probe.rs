@@ -10,11 +10,11 @@
 
 use super::{Links, SideProtocol};
 use crate::system::clock;
+use crm_collections::{SortedMap, SortedSet};
 use crm_core::data::readiness::LinkFinding;
 use crm_core::model::WITNESS;
 use crm_core::types::id::{LinkId, NodeId};
 use crm_core::types::time::{Span, Time};
-use std::collections::{BTreeMap, BTreeSet};
 
 /// The protocol minor version that introduced these probes.
 const SINCE: u8 = 4;
@@ -100,10 +100,10 @@ struct Path {
 
 #[derive(Debug, Default)]
 pub(super) struct SizeProbes {
-    paths: BTreeMap<(NodeId, LinkId), Path>,
+    paths: SortedMap<(NodeId, LinkId), Path>,
     /// By how many seconds each peer's clock is ahead, where that is notable.
-    skews: BTreeMap<NodeId, i64>,
-    reported: BTreeSet<LinkFinding>,
+    skews: SortedMap<NodeId, i64>,
+    reported: SortedSet<LinkFinding>,
     interval: Span,
 }
 
@@ -186,7 +186,7 @@ impl SizeProbes {
         }
     }
 
-    fn findings(&self, me: &NodeId) -> BTreeSet<LinkFinding> {
+    fn findings(&self, me: &NodeId) -> SortedSet<LinkFinding> {
         let losing = self.paths.iter().filter(|(_, path)| path.small_answers >= CONFIRMATIONS);
         let losses = losing.map(|((peer, link), path)| {
             let (from, to) = if path.outbound_works { (peer, me) } else { (me, peer) };
@@ -206,8 +206,8 @@ impl Links {
     pub(crate) fn probe(
         &mut self,
         now: Time,
-        versions: &BTreeMap<NodeId, u8>,
-    ) -> Option<BTreeSet<LinkFinding>> {
+        versions: &SortedMap<NodeId, u8>,
+    ) -> Option<SortedSet<LinkFinding>> {
         let mut paths = Vec::new();
         for (node, minor) in versions {
             if *minor >= SINCE && *node != self.me && self.addresses.is_node(node) {

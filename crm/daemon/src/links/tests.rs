@@ -143,8 +143,9 @@ async fn another_key_is_refused_and_counted_by_reason() {
     );
     arrival(&member).await;
     assert!(member.receive(Time(1)).is_empty());
-    let report = member.report(&Default::default());
-    assert_eq!(report.rejected.values().sum::<u64>(), 1, "{report:?}");
+    let mut rejected = member.report(&Default::default()).rejected;
+    rejected.retain(|_, count| *count > 0);
+    assert_eq!(rejected, [("unknown_key".to_owned(), 1)].into());
 }
 
 #[tokio::test(flavor = "current_thread")]

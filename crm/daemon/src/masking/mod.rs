@@ -6,8 +6,8 @@
 pub(crate) mod json;
 
 use crate::store::replace_file;
+use crm_collections::SortedSet;
 use crm_config::{AlertSpec, Redactor};
-use std::collections::BTreeSet;
 use std::io;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -64,7 +64,7 @@ impl State {
         values.retain(|value| known.find(value).is_empty());
 
         values.extend(self.remembered.iter().cloned());
-        let (mut seen, mut bytes) = (BTreeSet::new(), 0);
+        let (mut seen, mut bytes) = (SortedSet::new(), 0);
         values.retain(|value| seen.insert(value.clone()));
         values.retain(|value| {
             bytes += value.len();

@@ -9,10 +9,10 @@ mod mounted_disk;
 use crate::event_loop::Daemon;
 use crate::event_loop::outputs::Flow;
 use crate::system::clock;
+use crm_collections::SortedSet;
 use crm_core::Input;
 use crm_core::data::readiness::{Findings, ReadinessInput, ReadinessOrder, Subject};
 use crm_core::types::time::{Span, Time};
-use std::collections::BTreeSet;
 
 /// The most groups that are checked at once. The checks of the machine do not count, so hanging
 /// agents cannot hold them up.
@@ -23,7 +23,7 @@ const POLL: Span = Span::millis(250);
 /// The checks that are under way.
 #[derive(Debug, Default)]
 pub(crate) struct OpenChecks {
-    subjects: BTreeSet<Subject>,
+    subjects: SortedSet<Subject>,
     next_poll: Time,
 }
 

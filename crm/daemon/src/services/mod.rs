@@ -17,11 +17,11 @@ mod working_definition;
 
 use self::observer::Observer;
 use crate::executor::CallContext;
+use crm_collections::SortedMap;
 use crm_core::Input;
 use crm_core::data::packet::RoleReport;
 use crm_core::model::{Cluster, Service};
 use crm_core::types::id::{NodeId, ServiceId};
-use std::collections::BTreeMap;
 use std::rc::Rc;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
@@ -30,7 +30,7 @@ use tokio::task::JoinHandle;
 #[derive(Debug)]
 pub(crate) struct Services {
     context: Rc<CallContext>,
-    observed: BTreeMap<ServiceId, Task>,
+    observed: SortedMap<ServiceId, Task>,
 }
 
 #[derive(Debug)]
@@ -43,7 +43,7 @@ struct Task {
 
 impl Services {
     pub(crate) fn new(context: Rc<CallContext>) -> Services {
-        Services { context, observed: BTreeMap::new() }
+        Services { context, observed: SortedMap::new() }
     }
 
     /// Sets the observed services. One whose configuration changes keeps its known role.
@@ -58,7 +58,7 @@ impl Services {
         for id in gone {
             self.observed.remove(&id);
             working_definition::forget(&self.context, &id);
-            let report = RoleReport { role: None, attributes: BTreeMap::new() };
+            let report = RoleReport { role: None, attributes: SortedMap::new() };
             self.context.to_loop.input(Input::RoleSeen { service: id, report });
         }
         for service in cluster.services.iter().filter(|service| wanted(service)) {

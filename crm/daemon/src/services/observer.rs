@@ -3,6 +3,7 @@
 use super::debounce::{Debouncer, RoleAnswer};
 use super::{role_answer, working_definition};
 use crate::executor::{Attribute, CallContext, Redactor, call_agent, listen};
+use crm_collections::SortedMap;
 use crm_core::Input;
 use crm_core::data::config_change::OUTDATED_ATTRIBUTE;
 use crm_core::data::operation::{Action, Operation};
@@ -12,7 +13,6 @@ use crm_core::model::{OnFail, Resource, Service};
 use crm_core::types::id::{GroupId, OpId, ResourceId};
 use crm_core::types::time::Span;
 use std::cell::Cell;
-use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -224,7 +224,7 @@ impl Observer {
         if changed {
             context.to_loop.event(self.event(service, before.as_deref()));
         }
-        let mut attributes = BTreeMap::new();
+        let mut attributes = SortedMap::new();
         // Where neither definition finds a role, nothing depends on the earlier one.
         let outdated = self.outdated.clone().filter(|_| self.debouncer.role().is_some());
         let facts =

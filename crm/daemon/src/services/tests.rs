@@ -3,6 +3,7 @@
 use super::Services;
 use crate::event_loop::loop_event::LoopEvent;
 use crate::executor::testing::{call_context, script};
+use crm_collections::SortedMap;
 use crm_core::Input;
 use crm_core::model::{
     AgentClass, AgentRef, Cluster, Fencing, Service, ServiceKind, Timeouts, Timing,
@@ -10,7 +11,6 @@ use crm_core::model::{
 use crm_core::types::id::{NodeId, ServiceId};
 use crm_core::types::time::Span;
 use crm_test_support::TempDir;
-use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 use std::time::Duration;
@@ -20,7 +20,7 @@ pub(super) fn service() -> Service {
     Service {
         id: ServiceId::new("db"),
         agent: AgentRef { class: AgentClass::Own, name: "observe".to_owned() },
-        params: BTreeMap::new(),
+        params: SortedMap::new(),
         nodes: Vec::new(),
         kind: ServiceKind::Observed,
         sync: Default::default(),
@@ -33,7 +33,7 @@ pub(super) fn service() -> Service {
         interval: Span::millis(50),
         max_lag_bytes: None,
         max_lag_age: None,
-        roles: BTreeMap::new(),
+        roles: SortedMap::new(),
         rise: 2,
         fall: 2,
         on_stale: None,

@@ -3,8 +3,8 @@
 //! that node again.
 
 use super::replace_file;
+use crm_collections::SortedMap;
 use crm_core::types::id::NodeId;
-use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -13,7 +13,7 @@ fn file(state: &Path) -> PathBuf {
 }
 
 /// Loads the file, skipping unreadable lines. A missing file is empty.
-pub(crate) fn load(state: &Path) -> BTreeMap<NodeId, u8> {
+pub(crate) fn load(state: &Path) -> SortedMap<NodeId, u8> {
     let text = std::fs::read_to_string(file(state)).unwrap_or_default();
     let line = |line: &str| {
         let (name, minor) = line.split_once(' ')?;
@@ -24,7 +24,7 @@ pub(crate) fn load(state: &Path) -> BTreeMap<NodeId, u8> {
 
 /// # Errors
 /// The file cannot be written.
-pub(crate) fn save(state: &Path, versions: &BTreeMap<NodeId, u8>) -> io::Result<()> {
+pub(crate) fn save(state: &Path, versions: &SortedMap<NodeId, u8>) -> io::Result<()> {
     let text: String = versions.iter().map(|(name, minor)| format!("{name} {minor}\n")).collect();
     replace_file(&file(state), text.as_bytes(), 0o600)
 }
@@ -37,7 +37,7 @@ mod tests {
     #[test]
     fn the_readable_lines_of_saved_versions_are_loaded() {
         let dir = TempDir::new();
-        assert_eq!(load(dir.path()), BTreeMap::new());
+        assert_eq!(load(dir.path()), SortedMap::new());
         let versions = [(NodeId::new("beta"), 3), (NodeId::new("witness"), 2)].into();
         save(dir.path(), &versions).expect("written");
         assert_eq!(load(dir.path()), versions);

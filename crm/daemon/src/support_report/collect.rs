@@ -3,9 +3,9 @@
 use crate::masking;
 use crate::startup::init_cluster::{read_limited, stored_config};
 use crm_api::{Client, Reply, Request, Snapshot};
+use crm_collections::SortedMap;
 use crm_config::Redactor;
 use serde_json::to_string_pretty;
-use std::collections::BTreeMap;
 use std::io::Read;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
@@ -19,7 +19,7 @@ const JOURNAL: &str = "--signal=KILL 5 journalctl --quiet --no-pager --utc --out
 const DAEMON_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// File contents by their names.
-pub type ReportFiles = BTreeMap<String, String>;
+pub type ReportFiles = SortedMap<String, String>;
 
 /// Where a node's part of a report is read from.
 #[derive(Clone, Debug)]

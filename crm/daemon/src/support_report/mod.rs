@@ -14,10 +14,10 @@ use crate::event_loop::Daemon;
 use crate::event_loop::loop_event::LoopSender;
 use crate::links::SideProtocol;
 use crm_api::{Problem, Refusal, Reply, ReportChunk};
+use crm_collections::SortedMap;
 use crm_core::data::config_change::CHANGES_MINOR;
 use crm_core::types::id::NodeId;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::sync::oneshot;
 use worker::Worker;
@@ -83,7 +83,7 @@ impl Message {
 /// The open questions of this node's clients, and the thread that answers those of any node.
 #[derive(Debug)]
 pub(crate) struct SupportReports {
-    waiting: BTreeMap<(NodeId, Place), oneshot::Sender<ReportChunk>>,
+    waiting: SortedMap<(NodeId, Place), oneshot::Sender<ReportChunk>>,
     sent: u64,
     last_received: Option<(NodeId, u64, u64)>,
     worker: Worker,
@@ -94,7 +94,7 @@ impl SupportReports {
         let (config_dir, state) = (options.config_dir.clone(), options.state.clone());
         let source = ReportSource { socket: options.socket(), config_dir, state };
         let worker = Worker::new(source, to_loop);
-        SupportReports { waiting: BTreeMap::new(), sent: 0, last_received: None, worker }
+        SupportReports { waiting: SortedMap::new(), sent: 0, last_received: None, worker }
     }
 }
 

@@ -5,6 +5,7 @@
 
 use super::{Owner, changed};
 use crate::event_loop::loop_event::LoopSender;
+use crm_collections::{SortedMap, SortedSet};
 use futures_util::StreamExt;
 use rtnetlink::packet_core::NetlinkPayload;
 use rtnetlink::packet_route::RouteNetlinkMessage;
@@ -14,7 +15,6 @@ use rtnetlink::packet_route::address::{
 use rtnetlink::packet_route::link::{LinkAttribute, LinkFlags, LinkMessage};
 use rtnetlink::{MulticastGroup, new_multicast_connection};
 use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::rc::Rc;
 use std::time::Duration;
@@ -33,13 +33,13 @@ pub(super) struct NetworkWatches {
 
 #[derive(Debug, Default)]
 struct WatchedNetwork {
-    addresses: BTreeMap<IpAddr, BTreeSet<Owner>>,
-    carriers: BTreeMap<String, BTreeSet<Owner>>,
+    addresses: SortedMap<IpAddr, SortedSet<Owner>>,
+    carriers: SortedMap<String, SortedSet<Owner>>,
     /// The last known carrier state of each watched interface.
-    up: BTreeMap<String, bool>,
+    up: SortedMap<String, bool>,
     /// Addresses whose arrival was already reported, by interface. The kernel repeats
     /// that message whenever a lifetime is renewed.
-    arrived: BTreeSet<(u32, IpAddr)>,
+    arrived: SortedSet<(u32, IpAddr)>,
 }
 
 impl NetworkWatches {
@@ -102,7 +102,7 @@ impl NetworkWatches {
     }
 }
 
-fn remove<K, Q>(map: &mut BTreeMap<K, BTreeSet<Owner>>, owner: &Owner, key: &Q)
+fn remove<K, Q>(map: &mut SortedMap<K, SortedSet<Owner>>, owner: &Owner, key: &Q)
 where
     K: Ord + std::borrow::Borrow<Q>,
     Q: Ord + ?Sized,
@@ -203,7 +203,7 @@ impl WatchedNetwork {
     }
 
     fn notify_all(&self, to_loop: &LoopSender, why: &str) {
-        let owners: BTreeSet<&Owner> =
+        let owners: SortedSet<&Owner> =
             self.addresses.values().chain(self.carriers.values()).flatten().collect();
         owners.into_iter().for_each(|owner| changed(to_loop, owner, why.to_owned()));
     }
@@ -214,7 +214,7 @@ fn is_up(link: &LinkMessage) -> bool {
 }
 
 fn addresses(message: &AddressMessage) -> impl Iterator<Item = IpAddr> {
-    let all: BTreeSet<IpAddr> = message
+    let all: SortedSet<IpAddr> = message
         .attributes
         .iter()
         .filter_map(|attribute| match attribute {

@@ -5,11 +5,11 @@
 
 use super::{Owner, changed};
 use crate::event_loop::loop_event::LoopSender;
+use crm_collections::{SortedMap, SortedSet};
 use crm_drbd::tracker::{Change, Tracker, What};
 use crm_linux::spawn::{Child, Spawn};
 use nix::fcntl::OFlag;
 use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::CString;
 use std::fs::File;
 use std::io;
@@ -39,7 +39,7 @@ pub(super) struct DrbdWatches {
 }
 
 /// The watchers of each resource.
-type WatchedResources = BTreeMap<String, BTreeSet<Owner>>;
+type WatchedResources = SortedMap<String, SortedSet<Owner>>;
 
 impl DrbdWatches {
     pub(super) fn new(to_loop: LoopSender) -> DrbdWatches {
@@ -167,7 +167,7 @@ fn blocking(pipe: &OwnedFd) -> io::Result<()> {
 
 /// Triggers one check per changed resource. Progress counters trigger none.
 fn notify_owners(to_loop: &LoopSender, watched: &WatchedResources, changes: &[Change]) {
-    let mut notified = BTreeSet::new();
+    let mut notified = SortedSet::new();
     for change in changes.iter().filter(|change| change.what != What::Progress) {
         if notified.insert(&change.resource) {
             for owner in watched.get(&change.resource).into_iter().flatten() {

@@ -12,10 +12,10 @@ mod units;
 
 use crate::event_loop::loop_event::{LoopEvent, LoopSender};
 use addresses::NetworkWatches;
+use crm_collections::SortedMap;
 use crm_core::types::id::{GroupId, ResourceId};
 use drbd::DrbdWatches;
 use mounts::MountWatches;
-use std::collections::BTreeMap;
 use std::net::IpAddr;
 use units::UnitWatches;
 
@@ -65,8 +65,8 @@ pub(crate) type Owner = (GroupId, ResourceId);
 #[derive(Debug)]
 pub(crate) struct Watches {
     to_loop: LoopSender,
-    by_owner: BTreeMap<Owner, Vec<Watch>>,
-    processes: BTreeMap<(Owner, i32), process::ProcessWatch>,
+    by_owner: SortedMap<Owner, Vec<Watch>>,
+    processes: SortedMap<(Owner, i32), process::ProcessWatch>,
     network: NetworkWatches,
     mounts: MountWatches,
     drbd: DrbdWatches,
@@ -81,8 +81,8 @@ impl Watches {
             drbd: DrbdWatches::new(to_loop.clone()),
             units: UnitWatches::new(to_loop.clone()),
             to_loop,
-            by_owner: BTreeMap::new(),
-            processes: BTreeMap::new(),
+            by_owner: SortedMap::new(),
+            processes: SortedMap::new(),
         }
     }
 

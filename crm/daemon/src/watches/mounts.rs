@@ -3,10 +3,10 @@
 
 use super::{Owner, changed};
 use crate::event_loop::loop_event::LoopSender;
+use crm_collections::{SortedMap, SortedSet};
 use crm_linux::mountinfo::{Mount, Table};
 use crm_linux::procfs::nonblocking::read_bytes;
 use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::{self, Read, Seek};
 use std::path::Path;
@@ -28,7 +28,7 @@ pub(super) struct MountWatches {
 }
 
 /// The watchers of each path, and what was mounted there at the last read.
-type WatchedPaths = BTreeMap<String, (BTreeSet<Owner>, Vec<Mount>)>;
+type WatchedPaths = SortedMap<String, (SortedSet<Owner>, Vec<Mount>)>;
 
 impl MountWatches {
     pub(super) fn new(to_loop: LoopSender) -> MountWatches {
@@ -38,7 +38,7 @@ impl MountWatches {
     pub(super) fn add(&mut self, owner: &Owner, path: &str) {
         let now = mounted(&Table::parse(&read_bytes(Table::OWN).unwrap_or_default()), path);
         let mut watched = self.watched.borrow_mut();
-        let entry = watched.entry(path.to_owned()).or_insert_with(|| (BTreeSet::new(), now));
+        let entry = watched.entry(path.to_owned()).or_insert_with(|| (SortedSet::new(), now));
         entry.0.insert(owner.clone());
         drop(watched);
         self.listening.get_or_insert_with(|| {

@@ -8,8 +8,8 @@ use crm_agents::agents::systemd::dbus_message::{self, Message};
 use crm_agents::agents::systemd::{
     GREETING_MAX, SOCKETS, full_name, greeting, object_path, opening,
 };
+use crm_collections::{SortedMap, SortedSet};
 use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
@@ -34,7 +34,7 @@ pub(super) struct UnitWatches {
 }
 
 /// The name and the watchers of each unit, by its D-Bus object path.
-type WatchedUnits = BTreeMap<String, (String, BTreeSet<Owner>)>;
+type WatchedUnits = SortedMap<String, (String, SortedSet<Owner>)>;
 
 impl UnitWatches {
     pub(super) fn new(to_loop: LoopSender) -> UnitWatches {
@@ -51,7 +51,7 @@ impl UnitWatches {
     pub(super) fn add(&mut self, owner: &Owner, unit: &str) {
         let mut watched = self.watched.borrow_mut();
         let entry = watched.entry(object_path(unit));
-        entry.or_insert_with(|| (full_name(unit), BTreeSet::new())).1.insert(owner.clone());
+        entry.or_insert_with(|| (full_name(unit), SortedSet::new())).1.insert(owner.clone());
         drop(watched);
         if self.listening.is_none() {
             let (to_loop, watched) = (self.to_loop.clone(), self.watched.clone());

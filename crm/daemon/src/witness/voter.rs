@@ -9,6 +9,7 @@ use crate::startup::state_lock;
 use crate::store::{StateFile, StoreWriter};
 use crate::system::random;
 use crm_api::Hinted;
+use crm_collections::SortedMap;
 use crm_core::data::encoding;
 use crm_core::data::packet::Packet;
 use crm_core::data::record::Stored;
@@ -20,7 +21,6 @@ use crm_core::types::time::{Span, Time};
 use crm_core::{Destination, Input, Node, Output, Start};
 use crm_wire::{AuthKeys, ClusterId, Endpoint};
 use nix::fcntl::Flock;
-use std::collections::BTreeMap;
 use std::fs::File;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -50,7 +50,7 @@ pub(super) struct Voter {
     port: u16,
     not_understood: u64,
     /// For each node, its last full-size probe.
-    large_probes: BTreeMap<NodeId, Time>,
+    large_probes: SortedMap<NodeId, Time>,
     /// Problems that were already reported.
     reported: Reported,
 }
@@ -167,7 +167,7 @@ impl Voter {
             inbox,
             port: place.port,
             not_understood: 0,
-            large_probes: BTreeMap::new(),
+            large_probes: SortedMap::new(),
             reported: Reported::default(),
         };
         Ok((voter, events))
@@ -191,7 +191,7 @@ impl Voter {
     }
 
     /// Counts of rejected datagrams and packets, by reason.
-    pub(super) fn rejected(&self) -> BTreeMap<String, u64> {
+    pub(super) fn rejected(&self) -> SortedMap<String, u64> {
         let by_wire = self.endpoint.rejects().iter().map(|(reject, n)| (reject.name(), n));
         let refused = self.node.refused();
         let own = [("not_understood", self.not_understood)];

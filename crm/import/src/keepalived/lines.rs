@@ -4,7 +4,7 @@ use super::Disk;
 use crate::finding::{Finding, Origin};
 use crate::limits::FILE_BYTES_MAX;
 use crate::{File, ImportError};
-use std::collections::{BTreeMap, BTreeSet};
+use crm_collections::{SortedMap, SortedSet};
 use std::sync::Arc;
 
 /// The machine for which `@HOST` conditions are evaluated.
@@ -23,7 +23,7 @@ pub(super) struct Text {
     pub(super) name: String,
     pub(super) lines: Vec<(String, Origin)>,
     /// The names in conditions.
-    pub(super) hosts: BTreeSet<String>,
+    pub(super) hosts: SortedSet<String>,
     /// The lines for other machines.
     pub(super) skipped: Vec<Origin>,
     /// Some lines are missing, so a name that is not defined here may be defined there.
@@ -41,7 +41,7 @@ struct Expander<'a> {
     input: usize,
     host: &'a Host,
     disk: Option<&'a dyn Disk>,
-    definitions: BTreeMap<String, Definition>,
+    definitions: SortedMap<String, Definition>,
     /// The bytes that includes and definitions may still add.
     room: usize,
     words: &'a mut usize,

@@ -4,7 +4,8 @@ use super::crmsh::REFERENCE;
 use super::pairs::{Index, Pair, Pairs};
 use super::tree::Element;
 use crate::finding::Origin;
-use std::collections::{BTreeSet, HashMap};
+use crm_collections::SortedSet;
+use std::collections::HashMap;
 
 pub(super) struct Cib<'a> {
     pub(super) root: &'a Element,
@@ -123,7 +124,7 @@ impl<'a> Cib<'a> {
     }
 
     /// The nodes that location constraints name, for a fragment that lists none.
-    pub(super) fn named_nodes(&self) -> BTreeSet<&'a str> {
+    pub(super) fn named_nodes(&self) -> SortedSet<&'a str> {
         let elements = self.constraints("rsc_location").into_iter().flat_map(Element::descendants);
         let name = |element: &'a Element| match element.peek("attribute") {
             Some("#uname") => element.peek("value"),

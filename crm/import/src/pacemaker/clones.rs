@@ -10,9 +10,9 @@ use crate::agents::external;
 use crate::draft::{Named, Resource};
 use crate::finding::Finding;
 use crate::names::Names;
+use crm_collections::SortedSet;
 use crm_config::ocf_agents::INSTANCE;
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
 
 /// The options that every clone has.
 pub(super) const OPTIONS: [&str; 7] = [
@@ -54,8 +54,8 @@ pub(super) fn unsupported(item: &Item<'_>) -> Option<Finding> {
 }
 
 /// The plain clones that must run beside something that is on one node, so that only one copy of them runs.
-pub(super) fn confined(cib: &Cib<'_>) -> Result<BTreeSet<usize>, TooMany> {
-    let (mut confined, budget) = (BTreeSet::new(), &mut Budget::default());
+pub(super) fn confined(cib: &Cib<'_>) -> Result<SortedSet<usize>, TooMany> {
+    let (mut confined, budget) = (SortedSet::new(), &mut Budget::default());
     let item = |it: &Member<'_>| cib.targets.get(it.id).map(|it| (it.item, &cib.items[it.item]));
     for constraint in cib.constraints("rsc_colocation") {
         let of_set = || constraint.named("resource_set").find_map(|set| set.peek("score"));

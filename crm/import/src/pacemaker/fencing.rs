@@ -9,8 +9,9 @@ use super::unused;
 use crate::devices::device;
 use crate::draft::{Device, Draft};
 use crate::finding::Finding;
+use crm_collections::SortedMap;
 use crm_config::{AgentCatalog, DeviceKind};
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 
 /// Devices that must all succeed, by their positions.
 struct Level {
@@ -130,7 +131,7 @@ fn topology(cib: &Cib<'_>, devices: &[Stonith<'_>], notes: &mut Vec<Finding>) ->
     }
     let levels_of = |node: usize| {
         let closest = elements.iter().filter_map(|(_, nodes)| nodes[node]).min();
-        let mut levels: BTreeMap<u32, Level> = BTreeMap::new();
+        let mut levels: SortedMap<u32, Level> = SortedMap::new();
         for (element, nodes) in elements.iter().filter(|(_, nodes)| nodes[node].is_some()) {
             let (index, ids) = (
                 element.read("index", |it| it.parse().ok()),

@@ -6,7 +6,7 @@ use super::placement;
 use super::units::Unit;
 use crate::draft::{Group, Setting};
 use crate::finding::{Finding, Origin};
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 
 /// `homes` has for each unit the one that it was merged into.
 pub(super) fn of(
@@ -21,7 +21,7 @@ pub(super) fn of(
     let is_drbd: Vec<bool> = units.iter().map(|unit| unit.is_drbd).collect();
     let has_drbd = |unit: &Unit| unit.resources.iter().any(|it| it.agent == "drbd");
     let has_drbd: Vec<bool> = units.iter().map(has_drbd).collect();
-    let mut avoided = vec![BTreeMap::new(); units.len()];
+    let mut avoided = vec![SortedMap::new(); units.len()];
     for Apart { one, other, at } in apart {
         avoided[homes[*one]].entry(homes[*other]).or_insert_with(|| at.clone());
     }

@@ -8,7 +8,8 @@ use super::sensors::Sensor;
 use super::sets::{self, Budget, Member, TooMany};
 use super::tree::Element;
 use crate::finding::{Finding, Origin};
-use std::collections::{BTreeMap, HashMap, HashSet};
+use crm_collections::SortedMap;
+use std::collections::{HashMap, HashSet};
 use std::rc::Rc;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -61,7 +62,7 @@ pub(super) struct Scores {
     /// The first constraint with scores for nodes.
     pub(super) at: Option<Origin>,
     /// For each sensor, a score for each of its states.
-    pub(super) sensed: BTreeMap<usize, (Vec<i64>, Origin)>,
+    pub(super) sensed: SortedMap<usize, (Vec<i64>, Origin)>,
     /// A constraint with a finite negative score.
     pub(super) dislike: Option<Origin>,
     /// A member of a group has scores of its own.
@@ -134,7 +135,7 @@ impl<'a> Locations<'a> {
             nodes: vec![0; self.nodes],
             allowed: vec![true; self.nodes],
             at: None,
-            sensed: BTreeMap::new(),
+            sensed: SortedMap::new(),
             dislike: None,
             of_member: false,
             through_group: false,

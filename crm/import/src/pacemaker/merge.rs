@@ -3,12 +3,12 @@
 use super::pairs::sum;
 use super::units::Unit;
 use crate::finding::{Finding, Origin};
-use std::collections::BTreeSet;
+use crm_collections::SortedSet;
 
 /// Returns for each unit the one that holds its resources now.
 pub(super) fn merge(units: &mut [Unit]) -> Vec<usize> {
     // For each unit, those that are colocated with it or start after it.
-    let mut users = vec![BTreeSet::new(); units.len()];
+    let mut users = vec![SortedSet::new(); units.len()];
     for (index, unit) in units.iter().enumerate() {
         unit.together
             .keys()
@@ -16,7 +16,7 @@ pub(super) fn merge(units: &mut [Unit]) -> Vec<usize> {
             .for_each(|base| _ = users[*base].insert(index));
     }
     let mut homes: Vec<usize> = (0..units.len()).collect();
-    let mut open: BTreeSet<usize> = homes.iter().copied().collect();
+    let mut open: SortedSet<usize> = homes.iter().copied().collect();
     while let Some(dependent) = open.pop_first() {
         // The last DRBD comes first, because each base is put in front.
         let mut bases = units[dependent].together.keys().rev().copied();
@@ -60,7 +60,7 @@ pub(super) fn merge(units: &mut [Unit]) -> Vec<usize> {
     (0..units.len()).map(last).collect()
 }
 
-fn fits(units: &[Unit], users: &[BTreeSet<usize>], dependent: usize, base: usize) -> bool {
+fn fits(units: &[Unit], users: &[SortedSet<usize>], dependent: usize, base: usize) -> bool {
     let (unit, first) = (&units[dependent], &units[base]);
     let Some((stops, _)) = unit.after.get(&base) else { return false };
     let is_circular =
@@ -136,7 +136,7 @@ pub(super) fn join(unit: &mut Unit, first: &mut Unit) {
     if let Some(follow) = first.follow.take() {
         unit.follow(follow);
     }
-    unit.together.append(&mut first.together);
+    unit.together.extend(std::mem::take(&mut first.together));
     for (other, (stops, at)) in std::mem::take(&mut first.after) {
         unit.after.entry(other).or_insert((stops, at)).0 |= stops;
     }

@@ -4,7 +4,7 @@
 
 use super::merge::{join, restarts_with_more};
 use super::units::Unit;
-use std::collections::{BTreeMap, BTreeSet};
+use crm_collections::{SortedMap, SortedSet};
 
 /// Sets `homes` for each unit that gives its resources to another.
 pub(super) fn merge(units: &mut [Unit], homes: &mut [usize]) {
@@ -31,11 +31,11 @@ pub(super) fn merge(units: &mut [Unit], homes: &mut [usize]) {
 }
 
 /// The sets of colocated units that mandatory orders connect.
-fn stacks(units: &[Unit]) -> Vec<BTreeSet<usize>> {
+fn stacks(units: &[Unit]) -> Vec<SortedSet<usize>> {
     let intact: Vec<bool> = units.iter().map(Unit::is_intact).collect();
     let all = || units.iter().enumerate().filter(|(index, _)| intact[*index]);
 
-    let (mut teams, mut primaries) = (Vec::from_iter(0..units.len()), BTreeMap::new());
+    let (mut teams, mut primaries) = (Vec::from_iter(0..units.len()), SortedMap::new());
     for (index, unit) in all() {
         let follow = unit.follow.as_ref().filter(|follow| follow.role == "primary");
         let fellow = follow.map(|follow| *primaries.entry(&follow.service).or_insert(index));
@@ -54,7 +54,7 @@ fn stacks(units: &[Unit]) -> Vec<BTreeSet<usize>> {
             }
         }
     }
-    let mut stacks: BTreeMap<usize, BTreeSet<usize>> = BTreeMap::new();
+    let mut stacks: SortedMap<usize, SortedSet<usize>> = SortedMap::new();
     all().for_each(|(index, _)| _ = stacks.entry(labels[index]).or_default().insert(index));
     stacks.into_values().filter(|stack| stack.len() > 1).collect()
 }
@@ -68,15 +68,15 @@ fn unite(labels: &mut [usize], one: usize, other: usize) {
 }
 
 /// A unit that could fail over must still be able to, and a group follows only one role.
-fn can_share_nodes(units: &[Unit], stack: &BTreeSet<usize>) -> bool {
+fn can_share_nodes(units: &[Unit], stack: &SortedSet<usize>) -> bool {
     let all = || stack.iter().map(|unit| &units[*unit]);
     let nodes = |unit: &Unit| {
         (0..unit.scores.allowed.len()).filter(|it| unit.scores.allowed[*it]).collect()
     };
     let shared =
-        all().map(nodes).reduce(|one: BTreeSet<usize>, other| &one & &other).unwrap_or_default();
+        all().map(nodes).reduce(|one: SortedSet<usize>, other| &one & &other).unwrap_or_default();
     let is_confined = |unit: &&Unit| unit.together.keys().any(|base| stack.contains(base));
-    let roles: BTreeSet<_> =
+    let roles: SortedSet<_> =
         all().flat_map(|unit| &unit.follow).map(|it| (&it.service, it.role)).collect();
     roles.len() <= 1
         && (shared.len() > 1
@@ -84,11 +84,11 @@ fn can_share_nodes(units: &[Unit], stack: &BTreeSet<usize>) -> bool {
 }
 
 /// Whether a unit outside of the stack would both depend on the group and be its base.
-fn encloses_another(units: &[Unit], stack: &BTreeSet<usize>) -> bool {
+fn encloses_another(units: &[Unit], stack: &SortedSet<usize>) -> bool {
     let bases = |unit: &usize| units[*unit].together.keys().chain(units[*unit].after.keys());
     let mut open: Vec<&usize> =
         stack.iter().flat_map(bases).filter(|it| !stack.contains(it)).collect();
-    let mut seen = BTreeSet::new();
+    let mut seen = SortedSet::new();
     while let Some(unit) = open.pop() {
         if seen.insert(*unit) {
             open.extend(bases(unit));
@@ -98,7 +98,7 @@ fn encloses_another(units: &[Unit], stack: &BTreeSet<usize>) -> bool {
 }
 
 /// `None` if the orders contradict each other. Addresses come as late as possible, so that their failure unmounts nothing.
-fn start_order(units: &[Unit], stack: &BTreeSet<usize>) -> Option<Vec<usize>> {
+fn start_order(units: &[Unit], stack: &SortedSet<usize>) -> Option<Vec<usize>> {
     let mut waiting = Vec::from_iter(stack.iter().copied());
     waiting.sort_by_cached_key(|unit| (units[*unit].has_only_addresses(), !units[*unit].is_drbd));
     let (mut left, mut order) = (stack.clone(), Vec::new());
@@ -112,7 +112,7 @@ fn start_order(units: &[Unit], stack: &BTreeSet<usize>) -> Option<Vec<usize>> {
 }
 
 /// Drops the ties within the stack, and points those from outside at `home`.
-fn redirect_ties(units: &mut [Unit], stack: &BTreeSet<usize>, home: usize) {
+fn redirect_ties(units: &mut [Unit], stack: &SortedSet<usize>, home: usize) {
     for index in 0..units.len() {
         let unit = &mut units[index];
         let stops_with_all = unit.after.get(&home).is_some_and(|(stops, _)| *stops);

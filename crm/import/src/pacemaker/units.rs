@@ -9,7 +9,7 @@ use super::{clones, postgresql, promotable, resources, unused};
 use crate::draft::{Draft, Resource};
 use crate::finding::{Finding, Origin};
 use crate::names::{Names, valid_name};
-use std::collections::{BTreeMap, BTreeSet};
+use crm_collections::{SortedMap, SortedSet};
 
 /// What has become of a top-level resource.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,14 +50,14 @@ pub(super) struct Unit {
     pub(super) thresholds: Vec<Option<(i64, Origin)>>,
     pub(super) expiries: Vec<Option<(Time, Origin)>>,
     /// Checks and services, each with whether the group must stop without it.
-    pub(super) needs: BTreeMap<String, (bool, Origin)>,
+    pub(super) needs: SortedMap<String, (bool, Origin)>,
     /// The clones whose attribute its rules read, by their position in the CIB's items.
     pub(super) sensed: Vec<usize>,
     pub(super) follow: Option<Follow>,
     /// The units on whose node it must run.
-    pub(super) together: BTreeMap<usize, Origin>,
+    pub(super) together: SortedMap<usize, Origin>,
     /// The units after which it starts, each with whether it must also stop when that one stops.
-    pub(super) after: BTreeMap<usize, (bool, Origin)>,
+    pub(super) after: SortedMap<usize, (bool, Origin)>,
 }
 
 #[derive(Clone)]
@@ -73,7 +73,7 @@ pub(super) fn of<'a>(
     cib: &Cib<'a>,
     locations: &Locations<'_>,
     sensors: &[Sensor],
-    confined: &BTreeSet<usize>,
+    confined: &SortedSet<usize>,
     names: &mut Names,
     draft: &mut Draft,
 ) -> Units {
@@ -149,11 +149,11 @@ fn unit<'a>(
         priority: None,
         thresholds: Vec::new(),
         expiries: Vec::new(),
-        needs: BTreeMap::new(),
+        needs: SortedMap::new(),
         sensed: sensed.keys().map(|sensor| sensors[*sensor].item).collect(),
         follow: None,
-        together: BTreeMap::new(),
-        after: BTreeMap::new(),
+        together: SortedMap::new(),
+        after: SortedMap::new(),
     };
     for (sensor, (scores, at)) in sensed {
         sensors[sensor].apply(&scores, &at, &mut unit);

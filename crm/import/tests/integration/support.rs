@@ -1,11 +1,11 @@
 //! Reads the examples in `tests/TOOL/`, whose format `examples.rs` describes.
 
+use crm_collections::SortedMap;
 use crm_config::NoCatalog;
 use crm_import::{
     File, HeartbeatFiles, ImportError, Imported, KeepalivedDisk, Known, heartbeat, keepalived,
     pacemaker,
 };
-use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -47,7 +47,7 @@ pub(crate) fn parts(text: &str) -> (Vec<File>, Known) {
 
 /// `beta/ha.cf` is of the node beta.
 fn nodes(files: Vec<File>) -> Vec<HeartbeatFiles> {
-    let mut nodes: BTreeMap<String, HeartbeatFiles> = BTreeMap::new();
+    let mut nodes: SortedMap<String, HeartbeatFiles> = SortedMap::new();
     for file in files {
         let (node, name) = file.name.split_once('/').unwrap_or(("", &file.name));
         let own = nodes.entry(node.to_owned()).or_default();

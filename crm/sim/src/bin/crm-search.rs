@@ -1,13 +1,13 @@
 //! `crm-search`: tries every placement of a few faults in small clusters, and reports what broke.
 
 use clap::Parser;
+use crm_collections::SortedSet;
 use crm_core::rules;
 use crm_sim::assumptions::Assumption;
 use crm_sim::broken_rules::Broken;
 use crm_sim::search::layouts::{self, SEARCHED};
 use crm_sim::search::{Bounds, Cost, Found, Menu, Path, WORKLOADS, Workload, explore, replay};
 use crm_sim::trace::Trace;
-use std::collections::BTreeSet;
 use std::io::Write;
 use std::process::ExitCode;
 use std::sync::Mutex;
@@ -235,13 +235,13 @@ fn jobs(arguments: &Arguments) -> Result<Vec<Job>, String> {
 /// The searches that were finished, one a line.
 struct Done {
     file: Option<Mutex<std::fs::File>>,
-    names: BTreeSet<String>,
+    names: SortedSet<String>,
 }
 
 impl Done {
     fn read(arguments: &Arguments) -> Result<Done, String> {
         let Some(path) = &arguments.done else {
-            return Ok(Done { file: None, names: BTreeSet::new() });
+            return Ok(Done { file: None, names: SortedSet::new() });
         };
         let wrong = |error: std::io::Error| format!("{}: {error}", path.display());
         let mut options = std::fs::OpenOptions::new();

@@ -12,12 +12,12 @@ use crate::agents::{Key, State};
 use crate::clock::{MILLI, Micros};
 use crate::queue::{Happening, Seat};
 use crate::world::World;
+use crm_collections::SortedMap;
 use crm_core::Input;
 use crm_core::data::command::{Command, ServiceStep};
 use crm_core::data::replication::Data;
 use crm_core::model::{SERVER, Service};
 use crm_core::types::id::{RequestId, Stamp};
-use std::collections::BTreeMap;
 
 /// The clients commit this many bytes each turn.
 const TURN: Micros = 100 * MILLI;
@@ -33,10 +33,10 @@ const FIRST_REQUEST: u64 = 1 << 60;
 pub(crate) struct Database {
     service: Service,
     key: Key,
-    copies: BTreeMap<Seat, Replica>,
+    copies: SortedMap<Seat, Replica>,
     lines: Line,
     /// How far the clients were told on each timeline that their commits are safe.
-    acknowledged: BTreeMap<Line, u64>,
+    acknowledged: SortedMap<Line, u64>,
     clone: Option<ClonedStandby>,
 }
 
@@ -138,7 +138,7 @@ impl World {
                 key: (service.group_id(), SERVER.into()),
                 copies: copies.into_iter().collect(),
                 lines: 1,
-                acknowledged: BTreeMap::new(),
+                acknowledged: SortedMap::new(),
                 clone: None,
             });
         }

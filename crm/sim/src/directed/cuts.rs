@@ -12,7 +12,7 @@ use crate::queue::Seat;
 use crate::random::Random;
 use crate::trace::Trace;
 use crate::world::World;
-use std::collections::{BTreeMap, BTreeSet};
+use crm_collections::{SortedMap, SortedSet};
 use std::fmt;
 
 /// What devices were measured to take: a switch in software, a board that presses the power button.
@@ -39,7 +39,7 @@ pub struct Tally {
     /// Neither was switched off in time, or what ran does not run again.
     pub undecided: u64,
     /// Promises that broke.
-    pub broken: BTreeMap<&'static str, u64>,
+    pub broken: SortedMap<&'static str, u64>,
     /// Beginning and number of the first that went wrong.
     pub named: Vec<String>,
     /// Until everything ran again, for each cut.
@@ -197,7 +197,7 @@ fn strikes(driver: &mut Driver) -> Option<()> {
 }
 
 /// Machines that were on when a device switched them off.
-fn ended(world: &World) -> BTreeSet<Seat> {
+fn ended(world: &World) -> SortedSet<Seat> {
     let requests = world.devices.requests.values();
     requests.filter(|request| request.ended).map(|request| request.target).collect()
 }

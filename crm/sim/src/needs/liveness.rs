@@ -8,8 +8,8 @@ use crate::clock::{Micros, SECOND};
 use crate::faults::Wish;
 use crate::queue::Seat;
 use crate::world::World;
+use crm_collections::SortedMap;
 use crm_core::types::id::GroupId;
-use std::collections::BTreeMap;
 
 const MOVES: &str = "a_group_runs_where_its_needs_are_healthy_within_bounds";
 const STAYS: &str = "a_need_that_fails_everywhere_moves_nothing";
@@ -29,7 +29,7 @@ pub(crate) struct NeedTrial {
     step: Step,
     since: Micros,
     /// The counts of starts when the event began.
-    starts: BTreeMap<GroupId, u64>,
+    starts: SortedMap<GroupId, u64>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -63,7 +63,7 @@ impl World {
             2 => (TrialEvent::ServiceDiesOnOwner, service.id.to_string()),
             _ => (TrialEvent::ServiceIsRestarted, service.id.to_string()),
         };
-        let (step, since, starts) = (Step::Rest, self.now, BTreeMap::new());
+        let (step, since, starts) = (Step::Rest, self.now, SortedMap::new());
         self.health.trial = Some(NeedTrial { event, need, step, since, starts });
         // A call that hung before the healing may have left a failure, which would exclude a node.
         self.wish(0, Wish::Clear);
@@ -119,7 +119,7 @@ impl World {
     }
 
     fn starts_during(&self, trial: &NeedTrial, group: &GroupId) -> u64 {
-        let count = |starts: &BTreeMap<GroupId, u64>| starts.get(group).copied().unwrap_or(0);
+        let count = |starts: &SortedMap<GroupId, u64>| starts.get(group).copied().unwrap_or(0);
         count(&self.health.starts) - count(&trial.starts)
     }
 

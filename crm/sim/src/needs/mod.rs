@@ -13,6 +13,7 @@ use crate::layouts;
 use crate::queue::{Happening, Seat};
 use crate::random::Random;
 use crate::world::World;
+use crm_collections::{SortedMap, SortedSet};
 use crm_core::Input;
 use crm_core::data::checks::{
     CheckFailure, CheckOrder, CheckRun, CheckSubject, Health, RiseAndFall,
@@ -21,25 +22,24 @@ use crm_core::data::operation::{Action, Operation};
 use crm_core::model::Group;
 use crm_core::types::id::GroupId;
 use crm_core::types::time::Time;
-use std::collections::{BTreeMap, BTreeSet};
 
 pub(crate) const PAIR: &str = include_str!("pair.yaml");
 pub(crate) const TRIO: &str = include_str!("trio.yaml");
 
 /// The checks that one daemon runs.
-pub(crate) type Probes = BTreeMap<CheckRun, (CheckOrder, RiseAndFall)>;
+pub(crate) type Probes = SortedMap<CheckRun, (CheckOrder, RiseAndFall)>;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct NodeHealth {
     /// The named checks that fail, by machine and position in the configuration.
-    failing: BTreeSet<(Seat, usize)>,
+    failing: SortedSet<(Seat, usize)>,
     /// Resources that run and fail their checks until they are started again.
-    hung: BTreeSet<(Seat, Key)>,
+    hung: SortedSet<(Seat, Key)>,
     /// Machines that fail their readiness checks, and every start of a group.
-    unready: BTreeSet<Seat>,
+    unready: SortedSet<Seat>,
     /// The daemons make readiness checks. Elsewhere they are off, because their reports would change the runs of known seeds.
     checks_readiness: bool,
-    starts: BTreeMap<GroupId, u64>,
+    starts: SortedMap<GroupId, u64>,
     pub(crate) changes: u64,
     pub(crate) trial: Option<NeedTrial>,
 }

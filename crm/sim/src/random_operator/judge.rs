@@ -2,11 +2,11 @@
 
 use super::draft::{Draft, Tie, Unit};
 use super::{Call, Instance};
+use crm_collections::SortedSet;
 use crm_core::data::command::Command;
 use crm_core::data::preview::{GroupChange, Impact, Preview};
 use crm_core::data::status::Status;
 use crm_core::types::id::{GroupId, NodeId};
-use std::collections::BTreeSet;
 
 const PREVIEW: &str = "the_preview_equals_what_happens";
 const NO_HARM: &str = "a_healthy_group_is_left_alone";
@@ -152,7 +152,7 @@ impl Step<'_> {
 
     /// The unit, and all that constraints connect it with.
     fn relatives(&self, unit: &Unit) -> Vec<&Unit> {
-        let mut ids = BTreeSet::from([unit.id]);
+        let mut ids = SortedSet::from([unit.id]);
         let ties = || self.units().flat_map(|it| it.ties.iter().map(|(_, other)| [it.id, *other]));
         while let Some(pair) = ties().find(|[one, other]| ids.contains(one) != ids.contains(other))
         {

@@ -8,13 +8,13 @@ use crate::network::Path;
 use crate::queue::Seat;
 use crate::random::Random;
 use crate::world::World;
+use crm_collections::SortedMap;
 use crm_core::Input;
 use crm_core::data::command::{Command, Outcome};
 use crm_core::data::operation::{Action, Operation};
 use crm_core::data::preview::{Preview, Scenario};
 use crm_core::data::status::Status;
 use crm_core::types::id::RequestId;
-use std::collections::BTreeMap;
 
 const STEPS: usize = 100;
 /// Longer than any of the coordinator's short waits.
@@ -23,7 +23,7 @@ const QUIET: Micros = 2500 * MILLI;
 /// What the agents would write into their logs.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct AgentLog {
-    instances: BTreeMap<(Seat, Key), Instance>,
+    instances: SortedMap<(Seat, Key), Instance>,
     calls: Vec<Call>,
 }
 

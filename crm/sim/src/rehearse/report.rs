@@ -3,10 +3,10 @@
 use super::cluster_under_test::start_time;
 use super::{Assumption, Case, End, Fault, GroupOutcome, Subject, Token, Trial, assumed};
 use crate::clock::Micros;
+use crm_collections::SortedMap;
 use crm_config::{budget_by, unavoidable_wait, uncovered_power_loss};
 use crm_core::model::{Service, SyncMode};
 use serde::Serialize;
-use std::collections::BTreeMap;
 
 /// Everything that [`super::verify`] found out.
 #[derive(Clone, Debug, Serialize)]
@@ -125,7 +125,7 @@ pub struct Worst {
 /// Collects trials and builds the report.
 pub(super) struct ReportBuilder<'a> {
     subject: &'a Subject,
-    singles: BTreeMap<usize, Vec<(GroupOutcomes, Token)>>,
+    singles: SortedMap<usize, Vec<(GroupOutcomes, Token)>>,
     tallies: Vec<Tally>,
     worst: Vec<Worst>,
     never_up: Vec<bool>,
@@ -145,7 +145,7 @@ impl<'a> ReportBuilder<'a> {
         };
         ReportBuilder {
             subject,
-            singles: BTreeMap::new(),
+            singles: SortedMap::new(),
             tallies: groups.iter().map(tally).collect(),
             worst: Vec::new(),
             never_up: vec![false; groups.len()],
@@ -227,7 +227,7 @@ impl<'a> ReportBuilder<'a> {
     /// Keeps the few worst runs of each kind.
     fn prune(&mut self) {
         self.worst.sort_by(|a, b| a.rank.cmp(&b.rank).then_with(|| a.token.cmp(&b.token)));
-        let mut kept: BTreeMap<(bool, u8, bool), usize> = BTreeMap::new();
+        let mut kept: SortedMap<(bool, u8, bool), usize> = SortedMap::new();
         self.worst.retain(|worst| {
             let sort = (worst.failed, worst.rank.1, worst.breaks.is_some());
             let count = kept.entry(sort).or_default();
@@ -340,7 +340,7 @@ fn row(
     if outcomes().all(|(outcome, _)| outcome.end == End::Untouched && outcome.both == 0) {
         return None;
     }
-    let mut counts: BTreeMap<End, u64> = BTreeMap::new();
+    let mut counts: SortedMap<End, u64> = SortedMap::new();
     outcomes().for_each(|(outcome, _)| *counts.entry(outcome.end).or_default() += 1);
     let mut ends: Vec<(End, u64)> = counts.into_iter().collect();
     ends.sort_by_key(|(end, count)| (std::cmp::Reverse(*count), *end));

@@ -7,7 +7,8 @@ use crate::assumptions::Assumption;
 use crate::clock::{Micros, SECOND};
 use crate::ground_truth::Violation;
 use crate::world::World;
-use std::collections::{BTreeMap, HashMap};
+use crm_collections::SortedMap;
+use std::collections::HashMap;
 use std::hash::{BuildHasherDefault, Hasher};
 use std::time::{Duration, Instant};
 
@@ -48,7 +49,7 @@ pub struct Found {
     /// Events of the workload itself.
     pub length: u64,
     /// What each kind of twist cost.
-    pub costs: BTreeMap<&'static str, Cost>,
+    pub costs: SortedMap<&'static str, Cost>,
 }
 
 /// What the runs after one kind of twist amounted to, those after a later twist left out.

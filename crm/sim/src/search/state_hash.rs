@@ -265,7 +265,7 @@ fn truth(world: &World, hasher: &mut Canonical) {
         }
     }
     let executed = world.devices.requests.values().filter(|request| request.executed.is_some());
-    let fenced: std::collections::BTreeSet<usize> = executed.map(|r| r.target).collect();
+    let fenced: crm_collections::SortedSet<usize> = executed.map(|r| r.target).collect();
     fenced.hash(hasher);
     for machine in &world.machines {
         let seat = world.seat_of(&machine.id);

@@ -36,7 +36,7 @@ fn every_promise_is_kept_on_every_layout() {
 /// Eight seeds give each of the four events of the trial, with each check.
 #[test]
 fn groups_follow_their_needs_after_failing_checks_dead_services_and_unready_nodes() {
-    let mut faults = std::collections::BTreeMap::new();
+    let mut faults = crm_collections::SortedMap::new();
     for layout in ["pair-proxy", "trio-needs"] {
         for seed in SEEDS..SEEDS + 8 {
             let plan = Plan::draw(seed, layouts::find(layout).unwrap(), None);

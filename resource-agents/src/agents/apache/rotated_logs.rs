@@ -1,7 +1,7 @@
 //! logrotate reloads the distribution's unit, which does not reach an Apache that this agent has
 //! started. So the agent reloads the server when one of its open logs has been renamed or removed.
 
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::time::Duration;
@@ -18,7 +18,7 @@ const FILE: &str = "logs";
 const REOPENS_WITHIN: Duration = Duration::from_secs(3);
 
 /// The path of each open file, by the server's pid and the file's identity.
-type OpenFiles = BTreeMap<String, String>;
+type OpenFiles = SortedMap<String, String>;
 
 pub(super) fn reopen(call: &Call) {
     let Some(record) = Record::load(&call.context).ok().flatten().filter(Record::main_is_alive)

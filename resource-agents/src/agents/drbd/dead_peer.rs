@@ -3,7 +3,7 @@
 //!
 //! The disconnect is recorded first, so the next call reconnects even if this one is killed.
 
-use std::collections::BTreeSet;
+use crm_collections::SortedSet;
 
 use crm_drbd::Resource;
 use crm_drbd::conf::{self, Address};
@@ -87,7 +87,7 @@ fn is_still_awaited(connection: &Connection) -> bool {
 #[derive(Debug, Default, PartialEq, Eq)]
 struct OtherNodes {
     /// Their host names. Empty unless all are known for certain.
-    names: BTreeSet<String>,
+    names: SortedSet<String>,
     /// The local and the remote address, if there is exactly one other node.
     ends: Option<(Address, Address)>,
 }
@@ -106,7 +106,7 @@ fn others(tools: &Tools, name: &str, me: &str) -> Result<OtherNodes, Failure> {
 
 fn others_of(resource: &conf::Resource, me: &str) -> OtherNodes {
     let known = resource.hosts.iter().all(|host| host.names.len() == 1);
-    let mut names: BTreeSet<String> =
+    let mut names: SortedSet<String> =
         resource.hosts.iter().flat_map(|host| host.names.iter().cloned()).collect();
     // The cluster may use another form of this host's name. Unless we find ourselves in the list,
     // we cannot tell which entries are the other nodes.

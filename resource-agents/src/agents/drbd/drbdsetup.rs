@@ -1,7 +1,7 @@
 //! Calls the `drbdsetup` of DRBD 8.4 directly, because each wrapper process delays a takeover.
 //! Other DRBD versions are driven through `drbdadm`.
 
-use std::collections::BTreeSet;
+use crm_collections::SortedSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -51,7 +51,7 @@ impl Direct {
     /// Whether this node is Primary of every volume. `None` if the kernel does not list them all.
     pub(super) fn is_primary(&self, resource: &Resource) -> Option<bool> {
         let found = proc_drbd::read(&fs::read_to_string(&self.state).ok()?).ok()?;
-        let mut roles = BTreeSet::new();
+        let mut roles = SortedSet::new();
         for minor in minors(resource)? {
             roles.insert(found.devices.get(&minor)?.role.clone());
         }

@@ -2,7 +2,7 @@
 //!
 //! The file is below `/run`, so each boot begins with an empty history.
 
-use std::collections::{BTreeMap, BTreeSet};
+use crm_collections::{SortedMap, SortedSet};
 use std::time::Duration;
 
 use crm_drbd::eligibility::eligibility;
@@ -33,13 +33,13 @@ pub(super) struct History {
     #[serde(skip)]
     now: Duration,
     /// For each volume with open requests: its I/O counter, and since when it has had that value.
-    io: BTreeMap<u32, (u64, Duration)>,
+    io: SortedMap<u32, (u64, Duration)>,
     peer_lost: Option<Duration>,
     resync: Progress,
     /// The copy was down or detached, and has not been compared with a peer's since.
     is_unverified: bool,
     /// The volumes that have had readable data.
-    used_volumes: BTreeSet<u32>,
+    used_volumes: SortedSet<u32>,
     in_force: Option<(SafeSettings, Duration)>,
 }
 

@@ -1,6 +1,6 @@
 //! The attribute `peers`, from which the cluster learns which copies are behind (R33).
 
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 use std::time::Duration;
 
 use crm_drbd::peer_copies::{PeerCopy, peer_copy};
@@ -20,7 +20,7 @@ const SAMPLE_PAUSE: Duration = Duration::from_millis(50);
 pub(super) fn copies(
     resource: &Resource,
     config: Option<&conf::Resource>,
-) -> BTreeMap<String, PeerCopy> {
+) -> SortedMap<String, PeerCopy> {
     let hosts = config.map(other_hosts).unwrap_or_default();
     if let ([host], 1) = (hosts.as_slice(), resource.peers.len())
         && resource.data_peers().count() == 1
@@ -80,8 +80,8 @@ struct OpenWrites {
 }
 
 /// By peer and volume, for the up-to-date copies that clients are waiting for.
-fn open_writes(resource: &Resource) -> BTreeMap<(String, u32), OpenWrites> {
-    let mut all = BTreeMap::new();
+fn open_writes(resource: &Resource) -> SortedMap<(String, u32), OpenWrites> {
+    let mut all = SortedMap::new();
     for (name, peer) in resource.data_peers().filter(|_| resource.role == Role::Primary) {
         for (number, copy) in peer.volumes.iter().filter(|(_, it)| it.disk == Disk::UpToDate) {
             let clients_wait = resource
@@ -103,7 +103,7 @@ fn open_writes(resource: &Resource) -> BTreeMap<(String, u32), OpenWrites> {
 pub(super) fn report(
     call: &Call,
     resource: &Resource,
-    copies: &BTreeMap<String, PeerCopy>,
+    copies: &SortedMap<String, PeerCopy>,
     is_in_grace: bool,
 ) {
     let words = copies.iter().map(|(host, copy)| {

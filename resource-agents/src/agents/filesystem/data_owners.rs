@@ -3,7 +3,7 @@
 //!
 //! The volume is read only at the start. During a status check its I/O may be suspended.
 
-use std::collections::BTreeSet;
+use crm_collections::SortedSet;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
@@ -35,8 +35,8 @@ pub(super) fn record(call: &Call, spec: &MountSpec) {
     }
 }
 
-fn uids(root: &Path) -> BTreeSet<u32> {
-    let (mut paths, mut uids) = (vec![root.to_owned()], BTreeSet::new());
+fn uids(root: &Path) -> SortedSet<u32> {
+    let (mut paths, mut uids) = (vec![root.to_owned()], SortedSet::new());
     for next in 0..ENTRIES_MAX {
         let Some(path) = paths.get(next) else { break };
         let Ok(about) = path.symlink_metadata() else { continue };

@@ -1,7 +1,7 @@
 //! Finds what still uses a disk after the resource's own mount is gone: other mounts in this or
 //! another mount namespace, and processes that use a lazily unmounted filesystem.
 
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 use std::os::fd::AsFd;
 use std::path::{Path, PathBuf};
 
@@ -90,7 +90,7 @@ impl Disks {
     fn elsewhere(&self) -> Result<Vec<(i32, Vec<Mount>)>, Failure> {
         let namespace = |pid: i32| procfs::link(format!("/proc/{pid}/ns/mnt")).ok();
         let own = procfs::link("/proc/self/ns/mnt").ok();
-        let mut found: BTreeMap<PathBuf, (i32, Vec<Mount>)> = BTreeMap::new();
+        let mut found: SortedMap<PathBuf, (i32, Vec<Mount>)> = SortedMap::new();
         for pid in procfs::pids()? {
             let Some(theirs) = namespace(pid).filter(|theirs| Some(theirs) != own.as_ref()) else {
                 continue;

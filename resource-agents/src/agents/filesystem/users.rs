@@ -3,7 +3,7 @@
 //! Every open file refers to the mount through which it was opened. Mount ids therefore tell a bind
 //! mount from the underlying filesystem, which device numbers and paths cannot.
 
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 use std::path::{Path, PathBuf};
 
 use super::block_devices::Number;
@@ -18,7 +18,7 @@ use crate::shared::syscall::{self, Location};
 /// mount in their own namespace, because they also keep it busy.
 pub(super) fn find(mounts: &[&Mount]) -> Result<Vec<i32>, Failure> {
     let own = namespace("self");
-    let mut copies: BTreeMap<PathBuf, Vec<Mount>> = BTreeMap::new();
+    let mut copies: SortedMap<PathBuf, Vec<Mount>> = SortedMap::new();
     all(|pid| match namespace(&pid.to_string()).filter(|theirs| Some(theirs) != own.as_ref()) {
         None => uses(pid, mounts),
         Some(theirs) => {

@@ -245,12 +245,12 @@ const THREADS: std::ops::RangeInclusive<u32> = 1..=1024;
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::collections::BTreeMap;
+    use crm_collections::SortedMap;
 
     fn server(given: &[(&str, &str)]) -> Result<Server, Failure> {
         let usual =
             [("directories", "/data/a /data/b"), ("clients", "10.0.0.0/24"), ("mount", "/data")];
-        let given: BTreeMap<String, String> = usual
+        let given: SortedMap<String, String> = usual
             .iter()
             .chain(given)
             .map(|(name, value)| ((*name).to_owned(), (*value).to_owned()))

@@ -1,6 +1,6 @@
 //! Measures directories, and checks that each filesystem has room for what is about to be written to it.
 
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -9,7 +9,7 @@ use super::files;
 
 /// The bytes that some work adds to each filesystem, by its device.
 #[derive(Default)]
-pub(super) struct Demand(BTreeMap<u64, Share>);
+pub(super) struct Demand(SortedMap<u64, Share>);
 
 struct Share {
     directory: PathBuf,

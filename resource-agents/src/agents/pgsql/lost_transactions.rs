@@ -1,7 +1,7 @@
 //! Transactions that only this node has: committed here after the new primary's timeline had begun. They are listed before
 //! anything is overwritten, from the log alone, so that the old data need not be opened.
 
-use std::collections::BTreeSet;
+use crm_collections::SortedSet;
 use std::fs::File;
 use std::os::unix::fs::FileExt;
 
@@ -27,7 +27,7 @@ pub(super) fn list(
     let commits = dump(instance, timeline, fork, &["--rmgr=Transaction"], deadline)?;
     let messages = dump(instance, timeline, fork, &["--rmgr=LogicalMessage"], deadline)?;
     let segments = ControlFile::read(instance, deadline)?.segments;
-    let mut probes = BTreeSet::new();
+    let mut probes = SortedSet::new();
     let read = settings::as_owner(instance, || {
         let is_probe = |line: &&str| {
             let record = segments.and_then(|segments| record(instance, segments, timeline, line));
@@ -93,7 +93,7 @@ fn dump(
 }
 
 /// `probes` are the test commits of `status`, which contain no user data.
-fn commits_in(transactions: &str, probes: &BTreeSet<&str>) -> Vec<String> {
+fn commits_in(transactions: &str, probes: &SortedSet<&str>) -> Vec<String> {
     let commits = transactions.lines().filter(|line| line.contains("COMMIT"));
     commits
         .filter(|line| number(line).is_some_and(|number| !probes.contains(number)))

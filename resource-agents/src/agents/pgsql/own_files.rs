@@ -1,7 +1,7 @@
 //! What belongs to this node although it lies in the data directory: configuration files, certificates and logs.
 //! A rewind or a new copy would replace them with the primary's.
 
-use std::collections::BTreeSet;
+use crm_collections::SortedSet;
 use std::ffi::OsString;
 use std::fs;
 use std::path::{Component, Path};
@@ -97,7 +97,7 @@ fn with_own_address(call: &Call, instance: &Instance, list: &str) -> String {
     words.collect::<Vec<_>>().join(",")
 }
 
-fn with_endings(directory: &Path, endings: &[&str]) -> BTreeSet<OsString> {
+fn with_endings(directory: &Path, endings: &[&str]) -> SortedSet<OsString> {
     let fits = |name: &OsString| {
         Path::new(name).extension().is_some_and(|found| endings.iter().any(|it| found == *it))
             && !fs::symlink_metadata(directory.join(name)).is_ok_and(|it| it.is_dir())

@@ -1,7 +1,7 @@
 //! Finds out in one call which of many `process` resources are absent from this node. The daemon
 //! uses this when their initial probes queue up, and calls `status` only for the others.
 
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 
 use crate::agents::Agent;
 use crate::contract::{Action, Call, Context, Outcome};
@@ -19,7 +19,7 @@ pub const NOT_STARTED: &str = crate::supervised::status::NOT_STARTED;
 
 /// Whether this probe can cover a resource. With a `pid_file`, a process that we did not start
 /// counts too.
-pub fn covers(agent: &str, parameters: &BTreeMap<String, String>) -> bool {
+pub fn covers(agent: &str, parameters: &SortedMap<String, String>) -> bool {
     agent == "process" && !parameters.contains_key("pid_file")
 }
 

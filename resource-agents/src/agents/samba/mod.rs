@@ -322,10 +322,10 @@ const DIRECTORIES: [(&str, &str); 4] = [
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::collections::BTreeMap;
+    use crm_collections::SortedMap;
 
     fn server(given: &[(&str, &str)]) -> Result<Server, Failure> {
-        let given: BTreeMap<String, String> =
+        let given: SortedMap<String, String> =
             given.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
         Server::new(&Parameters::checked(&Samba::meta_data(), given)?)
     }

@@ -5,8 +5,8 @@ use crate::setup::{self, ADDRESS, PORT, SLOW, TWO};
 use crate::table::Table;
 use crate::timeline::{self, Timeline};
 use crate::udp_client::Echo;
+use crm_collections::SortedMap;
 use crm_tests::namespaces::{Laboratory, Options};
-use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::{Duration, Instant};
 
@@ -40,7 +40,7 @@ fn moves(
     let _servers: Vec<setup::Server> = nodes.iter().map(|node| setup::serve(&lab, node)).collect();
     let ip: Ipv4Addr = ADDRESS.parse().expect("an address");
     let echo = Echo::start(lab.client_process(), SocketAddr::from((ip, PORT)));
-    let watches: BTreeMap<String, Watch> =
+    let watches: SortedMap<String, Watch> =
         nodes.iter().map(|node| (node.clone(), Watch::address(lab.process_of(node), ip))).collect();
     let mut owner = setup::wait_until_well(&lab, "address");
     let first = owner.clone();
@@ -62,7 +62,7 @@ fn moves(
         let last = last.map_or(asked, |answer| answer.at);
         gaps.push(answered - last);
         unheld.push(there.saturating_duration_since(gone));
-        let mut writes = BTreeMap::new();
+        let mut writes = SortedMap::new();
         let lines = timeline::lines(&lab, asked);
         let mut moments: Vec<(String, Duration)> = lines
             .iter()
@@ -86,7 +86,7 @@ fn moves(
     table.times(&format!("planned move, no answer for, {about}"), &gaps, goal);
     table.times(&format!("planned move, nobody has the address, {about}"), &unheld, None);
     table.times(&format!("`crm migrate` from call to return, {about}"), &commands, None);
-    let changes: BTreeMap<&str, Vec<Change>> =
+    let changes: SortedMap<&str, Vec<Change>> =
         watches.iter().map(|(node, watch)| (node.as_str(), watch.changes())).collect();
     let twice = both(&changes, &first, begun);
     table.times(
@@ -98,14 +98,14 @@ fn moves(
 }
 
 /// How long two nodes had it, all in all.
-fn both(changes: &BTreeMap<&str, Vec<Change>>, first: &str, begun: Instant) -> Duration {
+fn both(changes: &SortedMap<&str, Vec<Change>>, first: &str, begun: Instant) -> Duration {
     let mut all: Vec<(Instant, &str, bool)> = vec![(begun, first, true)];
     for (node, changes) in changes {
         let later = changes.iter().filter(|(at, _)| *at > begun);
         all.extend(later.map(|(at, there)| (*at, *node, *there)));
     }
     all.sort();
-    let mut holders: std::collections::BTreeSet<&str> = Default::default();
+    let mut holders: crm_collections::SortedSet<&str> = Default::default();
     let (mut twice, mut since) = (Duration::ZERO, begun);
     for (at, node, there) in all {
         if holders.len() > 1 {

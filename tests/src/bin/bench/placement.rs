@@ -2,15 +2,13 @@
 //! tenth group avoids the next, every seventh runs with the one before, every fourth starts after it.
 
 use crate::table::Table;
+use crm_collections::SortedMap;
 use crm_core::data::packet::GroupPhase;
 use crm_core::data::record::{Grant, Intents};
-use crm_core::model::{
-    Cluster, Failback, Fencing, Group, NodeSpec, OnDiskError, RestartPolicy, Timing,
-};
+use crm_core::model::{Cluster, Failback, Fencing, Group, NodeSpec, Timing};
 use crm_core::placement::{NodeSituation, Situation, place};
 use crm_core::types::id::{GroupId, NodeId, Stamp};
 use crm_core::types::time::Span;
-use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 const GROUPS: usize = 1_000;
@@ -26,25 +24,13 @@ pub(crate) fn measure(_rounds: usize, table: &mut Table) {
         .collect();
     let groups = (0..GROUPS)
         .map(|at| Group {
-            id: group(at),
             prefer: if at % 3 == 0 { vec![] } else { vec![node(at), node(at * 7 + 1)] },
-            only_preferred: false,
             failback: if at % 5 == 0 { Failback::Auto } else { Failback::Manual },
-            on_disk_error: OnDiskError::Move,
-            resources: vec![],
             runs_with: if at % 7 == 6 { vec![group(at - 1)] } else { vec![] },
             avoids: if at % 10 == 0 { vec![group(at + 1)] } else { vec![] },
             starts_after: if at % 4 == 3 { vec![group(at - 1)] } else { vec![] },
-            follow: None,
             priority: (at % 3) as i32,
-            restart: RestartPolicy { count: 3, window: Span::secs(600) },
-            failure_expiry: Span::secs(3600),
-            needs: Vec::new(),
-            stops_on_need_failure: false,
-            requires: Vec::new(),
-            standby_hooks: None,
-            failback_delay: Span::ZERO,
-            unsafe_failover: false,
+            ..Group::new(group(at), vec![])
         })
         .collect();
     let cluster = Cluster {
@@ -54,7 +40,7 @@ pub(crate) fn measure(_rounds: usize, table: &mut Table) {
         witness_store: None,
         timing: Timing::default(),
         fencing: Fencing::Devices {
-            devices: BTreeMap::new(),
+            devices: SortedMap::new(),
             delay: Span::ZERO,
             fixed: true,
             longest_turn: Span::ZERO,
@@ -86,15 +72,15 @@ pub(crate) fn measure(_rounds: usize, table: &mut Table) {
         cluster: &cluster,
         nodes: &situations,
         intents: &Intents::default(),
-        failures: &BTreeMap::new(),
-        bans: &BTreeMap::new(),
+        failures: &SortedMap::new(),
+        bans: &SortedMap::new(),
         grants: &grants,
-        retired: &BTreeMap::new(),
+        retired: &SortedMap::new(),
         phases: &phases,
-        hindered: &BTreeMap::new(),
-        unready: &BTreeMap::new(),
-        eligible: &BTreeMap::new(),
-        roles: &BTreeMap::new(),
+        hindered: &SortedMap::new(),
+        unready: &SortedMap::new(),
+        eligible: &SortedMap::new(),
+        roles: &SortedMap::new(),
     };
     let took: Vec<Duration> = (0..ROUNDS)
         .map(|_| {

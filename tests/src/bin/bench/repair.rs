@@ -5,8 +5,8 @@ use crate::setup::{self, ADDRESS, SERVICE_PORT, SLOW};
 use crate::table::Table;
 use crate::timeline::{self, Timeline};
 use crate::udp_client::Echo;
+use crm_collections::SortedMap;
 use crm_tests::namespaces::Laboratory;
-use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::{Duration, Instant};
 
@@ -91,7 +91,7 @@ fn settle(lab: &Laboratory, group: &str) {
 }
 
 fn trace(lab: &Laboratory, gone: Instant, back: Instant, timeline: &mut Timeline) {
-    let mut writes = BTreeMap::new();
+    let mut writes = SortedMap::new();
     let lines = timeline::lines(lab, gone);
     let mut moments: Vec<(String, Duration)> = lines
         .iter()

@@ -4,7 +4,7 @@ use crate::setup::{self, Beat, FAST, PORT, SERVICE_PORT, SLOW, asked};
 use crate::table::Table;
 use crate::timeline::{self, Timeline};
 use crate::udp_client::Echo;
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 use std::time::{Duration, Instant};
 
 /// What the goal grants beyond the deadtime.
@@ -45,7 +45,7 @@ fn death(
     // More than the device's own limit, as `crm check` asks for.
     let config = setup::configuration(&lab, beat, "300ms", &groups);
     lab.found(&config);
-    let mut servers: BTreeMap<String, setup::Server> =
+    let mut servers: SortedMap<String, setup::Server> =
         nodes.iter().map(|node| ((*node).to_owned(), setup::serve(&lab, node))).collect();
     let address = Echo::start(lab.client_process(), asked(PORT));
     let service = Echo::start(lab.client_process(), asked(SERVICE_PORT));
@@ -79,7 +79,7 @@ fn death(
                 - configured_wait.as_secs_f64() * 1e3,
         );
         std::thread::sleep(Duration::from_millis(50));
-        let mut writes = BTreeMap::new();
+        let mut writes = SortedMap::new();
         let new_owner = address.wait("the address", |answer| answer.from != owner).from;
         let lines = timeline::lines(&lab, killed);
         let moments = lines

@@ -1,7 +1,7 @@
 //! Where the time goes: the moments of each round, by name, and the median of each as one table.
 
+use crm_collections::SortedMap;
 use crm_tests::namespaces::Laboratory;
-use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
@@ -50,14 +50,14 @@ fn time_of_day(stamp: &str) -> Option<Duration> {
 /// The moments of many rounds.
 #[derive(Debug, Default)]
 pub(crate) struct Timeline {
-    moments: BTreeMap<String, Vec<Duration>>,
+    moments: SortedMap<String, Vec<Duration>>,
     rounds: usize,
 }
 
 impl Timeline {
     /// One round: each name once, its first occurrence counts.
     pub(crate) fn round(&mut self, moments: impl IntoIterator<Item = (String, Duration)>) {
-        let mut seen = BTreeMap::new();
+        let mut seen = SortedMap::new();
         for (name, at) in moments {
             seen.entry(name).or_insert(at);
         }
@@ -90,7 +90,7 @@ impl Timeline {
 }
 
 /// A name for a line that is a moment of interest; writes are counted per node.
-pub(crate) fn moment(line: &Line, writes: &mut BTreeMap<String, u32>) -> Option<String> {
+pub(crate) fn moment(line: &Line, writes: &mut SortedMap<String, u32>) -> Option<String> {
     const EVENTS: [&str; 12] = [
         "peer-lost",
         "tie-waits",

@@ -2,11 +2,11 @@
 //! replies to one request mean two holders, whatever their processes report.
 
 use crate::netlink;
+use crm_collections::SortedSet;
 use nix::ifaddrs::getifaddrs;
 use nix::sys::socket::{
     AddressFamily, LinkAddr, MsgFlags, SockFlag, SockProtocol, SockType, recv, sendto, socket,
 };
-use std::collections::BTreeSet;
 use std::io;
 use std::net::Ipv4Addr;
 use std::os::fd::{AsRawFd, OwnedFd};
@@ -110,8 +110,8 @@ impl Line {
     }
 
     /// Hardware addresses in what has come since: of answers to this client's questions only.
-    fn answers(&self, address: Ipv4Addr) -> BTreeSet<String> {
-        let mut found = BTreeSet::new();
+    fn answers(&self, address: Ipv4Addr) -> SortedSet<String> {
+        let mut found = SortedSet::new();
         let mut frame = [0; 2048];
         while let Ok(length) = recv(self.socket.as_raw_fd(), &mut frame, MsgFlags::MSG_DONTWAIT) {
             let is = |from: usize, bytes: &[u8]| frame.get(from..from + bytes.len()) == Some(bytes);

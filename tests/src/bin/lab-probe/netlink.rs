@@ -1,11 +1,11 @@
 //! Reads a network namespace's addresses, and their changes, from the kernel.
 
+use crm_collections::SortedSet;
 use nix::sched::{CloneFlags, setns};
 use nix::sys::socket::{
     AddressFamily, MsgFlags, NetlinkAddr, SockFlag, SockProtocol, SockType, bind, recv, send,
     socket,
 };
-use std::collections::BTreeSet;
 use std::fs::File;
 use std::io;
 use std::net::Ipv4Addr;
@@ -53,7 +53,7 @@ pub(crate) fn open_events() -> io::Result<OwnedFd> {
 }
 
 /// All IPv4 addresses of the socket's network, now.
-pub(crate) fn addresses(socket: &OwnedFd) -> io::Result<BTreeSet<Ipv4Addr>> {
+pub(crate) fn addresses(socket: &OwnedFd) -> io::Result<SortedSet<Ipv4Addr>> {
     let mut request = Vec::with_capacity(HEADER + ADDRESS_HEADER);
     request.extend(24_u32.to_ne_bytes());
     request.extend(GET_ADDRESSES.to_ne_bytes());
@@ -61,7 +61,7 @@ pub(crate) fn addresses(socket: &OwnedFd) -> io::Result<BTreeSet<Ipv4Addr>> {
     request.extend([0; 8]);
     request.extend([u8::try_from(nix::libc::AF_INET).unwrap_or_default(), 0, 0, 0, 0, 0, 0, 0]);
     send(socket.as_raw_fd(), &request, MsgFlags::empty())?;
-    let mut found = BTreeSet::new();
+    let mut found = SortedSet::new();
     let mut buffer = vec![0; 32 * 1024];
     loop {
         let length = recv(socket.as_raw_fd(), &mut buffer, MsgFlags::empty())?;

@@ -2,8 +2,8 @@
 
 use crate::netlink;
 use crate::verdict::Service;
+use crm_collections::{SortedMap, SortedSet};
 use nix::sys::socket::{MsgFlags, recv};
-use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
 use std::path::PathBuf;
@@ -22,7 +22,7 @@ pub(crate) struct Node {
 /// What a node holds.
 #[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize)]
 pub(crate) struct Holding {
-    pub(crate) parts: BTreeSet<(String, Part)>,
+    pub(crate) parts: SortedSet<(String, Part)>,
     /// The node is being ended: its first process has given up its mounts, and others may still run.
     pub(crate) ending: bool,
 }
@@ -66,10 +66,10 @@ impl Node {
     }
 
     /// Addresses first, then mounts: between the two looks an address can only have been let go in order.
-    fn holds(&self, services: &[Service], servers: &BTreeSet<(PathBuf, String)>) -> Holding {
+    fn holds(&self, services: &[Service], servers: &SortedSet<(PathBuf, String)>) -> Holding {
         let addresses = netlink::addresses(&self.queries).unwrap_or_default();
         let mounts = std::fs::read_to_string(format!("/proc/{}/mountinfo", self.pid)).ok();
-        let mut parts = BTreeSet::new();
+        let mut parts = SortedSet::new();
         for service in services {
             let mut hold = |is: bool, part| is.then(|| parts.insert((service.name.clone(), part)));
             hold(addresses.contains(&service.address), Part::Address);
@@ -89,13 +89,13 @@ impl Node {
 }
 
 /// What every node holds, one after the other.
-pub(crate) fn all(nodes: &[Node], services: &[Service]) -> BTreeMap<String, Holding> {
+pub(crate) fn all(nodes: &[Node], services: &[Service]) -> SortedMap<String, Holding> {
     let servers = servers();
     nodes.iter().map(|node| (node.name.clone(), node.holds(services, &servers))).collect()
 }
 
 /// Running servers: the namespace they are in, and the address that they serve.
-fn servers() -> BTreeSet<(PathBuf, String)> {
+fn servers() -> SortedSet<(PathBuf, String)> {
     let all = std::fs::read_dir("/proc").into_iter().flatten().flatten();
     let numbered = all.filter(|entry| {
         entry.file_name().as_encoded_bytes().first().is_some_and(u8::is_ascii_digit)

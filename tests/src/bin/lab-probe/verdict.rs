@@ -1,8 +1,9 @@
 //! What must never be seen: a service on two nodes (I1), an address where its role is not (I7).
 
 use crate::node_holdings::{self, Holding, Node, Part};
+use crm_collections::{SortedMap, SortedSet};
 use serde_json::{Value, json};
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::net::Ipv4Addr;
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -18,7 +19,7 @@ pub(crate) struct Service {
     pub(crate) follows: Option<String>,
 }
 
-type Held = BTreeMap<String, Holding>;
+type Held = SortedMap<String, Holding>;
 
 /// Changes told with a violation.
 const REMEMBERED: usize = 60;
@@ -64,7 +65,7 @@ impl Verdict {
 
     fn remember(&mut self, held: &Held) {
         let none = Holding::default();
-        let names: BTreeSet<&String> = held.keys().chain(self.last.keys()).collect();
+        let names: SortedSet<&String> = held.keys().chain(self.last.keys()).collect();
         for name in names {
             let (before, after) =
                 (self.last.get(name).unwrap_or(&none), held.get(name).unwrap_or(&none));
@@ -87,8 +88,8 @@ impl Verdict {
 
 type Suspicion = (&'static str, String, Vec<String>);
 
-fn forbidden(held: &Held, services: &[Service]) -> BTreeSet<Suspicion> {
-    let mut found = BTreeSet::new();
+fn forbidden(held: &Held, services: &[Service]) -> SortedSet<Suspicion> {
+    let mut found = SortedSet::new();
     for service in services {
         // Any part of it counts: a mount here and an address there are two holders too.
         let holders: Vec<String> = held
@@ -152,12 +153,12 @@ mod tests {
         let whole: &[_] = &[("web", Part::Address), ("web", Part::Mount), ("web", Part::Process)];
         assert_eq!(
             forbidden(&held(&[("alpha", whole), ("beta", &[])]), &services),
-            BTreeSet::new()
+            SortedSet::new()
         );
         for part in [Part::Mount, Part::Process] {
             let two = held(&[("alpha", whole), ("beta", &[("web", part)])]);
             let on = vec!["alpha".to_owned(), "beta".to_owned()];
-            assert_eq!(forbidden(&two, &services), BTreeSet::from([("I1", "web".to_owned(), on)]));
+            assert_eq!(forbidden(&two, &services), SortedSet::from([("I1", "web".to_owned(), on)]));
         }
     }
 
@@ -165,17 +166,17 @@ mod tests {
     fn i7_an_address_without_its_role_is_forbidden_also_where_it_follows_another() {
         let services = [service("web", None), service("front", Some("web"))];
         let well = held(&[("alpha", &[("web", Part::Mount), ("front", Part::Address)])]);
-        assert_eq!(forbidden(&well, &services), BTreeSet::new());
+        assert_eq!(forbidden(&well, &services), SortedSet::new());
         let apart =
             held(&[("alpha", &[("web", Part::Mount)]), ("beta", &[("front", Part::Address)])]);
         let on = vec!["beta".to_owned()];
-        assert_eq!(forbidden(&apart, &services), BTreeSet::from([("I7", "front".to_owned(), on)]));
+        assert_eq!(forbidden(&apart, &services), SortedSet::from([("I7", "front".to_owned(), on)]));
         let restarting = held(&[("alpha", &[("front", Part::Address)]), ("beta", &[])]);
-        assert_eq!(forbidden(&restarting, &services), BTreeSet::new());
+        assert_eq!(forbidden(&restarting, &services), SortedSet::new());
         let mut own = service("web", None);
         own.mount = Some("/srv/web".to_owned());
         let bare = held(&[("alpha", &[("web", Part::Address)])]);
         let on = vec!["alpha".to_owned()];
-        assert_eq!(forbidden(&bare, &[own]), BTreeSet::from([("I7", "web".to_owned(), on)]));
+        assert_eq!(forbidden(&bare, &[own]), SortedSet::from([("I7", "web".to_owned(), on)]));
     }
 }

@@ -3,8 +3,8 @@
 
 use crate::cluster_config::GROUPS;
 use crm_api::{Client, Gravity, ProblemKind, Snapshot};
+use crm_collections::SortedMap;
 use crm_tests::namespaces::{Laboratory, Page, Pager, Probe};
-use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
@@ -106,7 +106,7 @@ impl AlertJudge {
             }
         }
         let pages = Pager::pages(lab);
-        let last: BTreeMap<&str, &Page> =
+        let last: SortedMap<&str, &Page> =
             pages.iter().map(|page| (page.key.as_str(), page)).collect();
         let mut open = last.into_values();
         let open = open.find(|page| page.state == "firing" || now() - page.at < SETTLED);

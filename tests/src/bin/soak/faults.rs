@@ -2,10 +2,10 @@
 
 use crate::cluster_config::{LINKS, NODES};
 use crate::host::{self, Process};
+use crm_collections::SortedMap;
 use crm_tests::namespaces::{FenceMode, Laboratory, Part, Rule, switch_restarts};
 use crm_tests::random::{Draw, Rng};
 use nix::sys::signal::Signal;
-use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
@@ -23,7 +23,7 @@ enum Fault {
 #[derive(Default)]
 pub(crate) struct Faults {
     active: Vec<(Instant, Fault)>,
-    pub(crate) counts: BTreeMap<&'static str, u64>,
+    pub(crate) counts: SortedMap<&'static str, u64>,
     /// When the clients' switch gave a node its carrier back and did not forward yet. No node can see that outage.
     pub(crate) switch_blind: Vec<Range<Instant>>,
     carrier_back: Option<Instant>,

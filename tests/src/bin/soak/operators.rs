@@ -1,9 +1,9 @@
 //! Operators: random commands on random nodes, some at the same time.
 
 use crate::cluster_config::{GROUPS, NODES};
+use crm_collections::SortedMap;
 use crm_tests::namespaces::Laboratory;
 use crm_tests::random::{Draw, Rng};
-use std::collections::BTreeMap;
 use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
 
@@ -16,7 +16,7 @@ const PANICKED: i32 = 101;
 pub(crate) struct Operators {
     running: Vec<(Instant, String, Child)>,
     /// How each command ended, how often.
-    pub(crate) ends: BTreeMap<String, u64>,
+    pub(crate) ends: SortedMap<String, u64>,
     /// Commands that broke, which no fault excuses.
     pub(crate) broken: Vec<String>,
 }

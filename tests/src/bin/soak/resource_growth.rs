@@ -2,7 +2,7 @@
 
 use crate::cluster_config::UNCACHED;
 use crate::host::{Process, Size};
-use std::collections::{BTreeMap, BTreeSet};
+use crm_collections::{SortedMap, SortedSet};
 use std::time::{Duration, Instant};
 
 /// The first of its time, in which it fills what it keeps.
@@ -39,8 +39,8 @@ pub(crate) struct Figures {
     used_slope_kb_per_hour: Option<f64>,
     own_slope_kb_per_hour: Option<f64>,
     /// Least and most, by the groups that it ran.
-    descriptors: BTreeMap<String, (u64, u64)>,
-    threads: BTreeSet<u64>,
+    descriptors: SortedMap<String, (u64, u64)>,
+    threads: SortedSet<u64>,
 }
 
 impl Life {
@@ -63,7 +63,7 @@ impl Life {
             let of = |sample: Option<&(Duration, String, Size)>| sample.map_or(0, |s| what(&s.2));
             (of(self.samples.first()), of(self.samples.last()))
         };
-        let mut descriptors: BTreeMap<String, (u64, u64)> = BTreeMap::new();
+        let mut descriptors: SortedMap<String, (u64, u64)> = SortedMap::new();
         for (_, groups, size) in &self.samples {
             let now = size.descriptors;
             let bounds = descriptors.entry(groups.clone()).or_insert((now, now));

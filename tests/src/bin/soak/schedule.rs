@@ -11,9 +11,9 @@ use crate::resource_growth::Life;
 use crate::roles::{self, WRITER};
 use crate::summary::{Summary, say};
 use crate::{Plan, interrupted};
+use crm_collections::SortedMap;
 use crm_tests::namespaces::{FenceMode, Laboratory};
 use crm_tests::random::{Draw, Rng};
-use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::process::Stdio;
 use std::time::{Duration, Instant};
@@ -42,7 +42,7 @@ pub(crate) struct Soak<'a> {
     pub(crate) faults: Faults,
     pub(crate) operators: Operators,
     /// When a node that is down, or whose daemon is, starts again.
-    pub(crate) starts: BTreeMap<&'static str, Instant>,
+    pub(crate) starts: SortedMap<&'static str, Instant>,
     pub(crate) lives: Vec<Life>,
     pub(crate) summary: Summary,
     pub(crate) said: Instant,
@@ -106,7 +106,7 @@ impl Soak<'_> {
             rng: Rng::with_seed(plan.seed),
             faults: Faults::default(),
             operators: Operators::default(),
-            starts: BTreeMap::new(),
+            starts: SortedMap::new(),
             lives: Vec::new(),
             summary,
             said,

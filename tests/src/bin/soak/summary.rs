@@ -1,8 +1,8 @@
 //! The figures of a run, kept as JSON and as one line a minute.
 
 use crate::resource_growth::Figures;
+use crm_collections::SortedMap;
 use serde_json::Value;
-use std::collections::BTreeMap;
 use std::io::Write;
 use std::path::Path;
 
@@ -12,8 +12,8 @@ pub(crate) struct Summary {
     pub(crate) seconds: f64,
     /// Storms that were followed by a healing and a quiet time.
     pub(crate) cycles: u64,
-    pub(crate) faults: BTreeMap<String, u64>,
-    pub(crate) operators: BTreeMap<String, u64>,
+    pub(crate) faults: SortedMap<String, u64>,
+    pub(crate) operators: SortedMap<String, u64>,
     pub(crate) boots: u64,
     pub(crate) daemon_starts: u64,
     pub(crate) fenced: usize,

@@ -6,7 +6,7 @@
 
 mod frames;
 
-use std::collections::BTreeSet;
+use crm_collections::SortedSet;
 use std::net::Ipv4Addr;
 use std::os::unix::net::UnixDatagram;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -128,7 +128,7 @@ impl RecordClient {
     pub fn missing(&self, machine: &mut Machine, file: &str) -> Result<Vec<Acknowledgement>> {
         let mut missing = self.acknowledgements();
         let text = machine.ok(&format!("cat {file}"))?;
-        let stored: BTreeSet<usize> =
+        let stored: SortedSet<usize> =
             text.lines().filter_map(|line| line.split_once(';')?.0.parse().ok()).collect();
         missing.retain(|ack| !stored.contains(&ack.number));
         Ok(missing)

@@ -9,7 +9,7 @@ mod judge;
 mod plan;
 mod repair;
 
-use std::collections::{BTreeMap, BTreeSet};
+use crm_collections::{SortedMap, SortedSet};
 use std::time::Instant;
 
 use crm_tests::machines::records::Acknowledgement;
@@ -44,9 +44,9 @@ struct Trial {
     round: Round,
     faults: u64,
     /// How often each fault was injected and each check was made.
-    counts: BTreeMap<String, u32>,
+    counts: SortedMap<String, u32>,
     /// The records that were lost inside the window.
-    excused: BTreeSet<usize>,
+    excused: SortedSet<usize>,
 }
 
 /// What has happened since the last repair.
@@ -61,7 +61,7 @@ struct Round {
     maintenance: bool,
     standby: [bool; 2],
     /// The nodes that lost their power without a shutdown.
-    crashed: BTreeSet<String>,
+    crashed: SortedSet<String>,
     /// The cluster has had a reason to stop or suspend the service.
     disrupted: bool,
     /// The time of the last fault that the cluster has to detect by itself.
@@ -80,8 +80,8 @@ fn run(file: ResourceFile) {
         started: Instant::now(),
         round: Round::default(),
         faults: 0,
-        counts: BTreeMap::new(),
-        excused: BTreeSet::new(),
+        counts: SortedMap::new(),
+        excused: SortedSet::new(),
     };
     trial.repair();
     trial.check_warnings();

@@ -1,10 +1,10 @@
 //! Two nodes that run a scenario, under keepalived or under `crmd`.
 
 use super::scenario::{Fault, NODES, Scenario, Step};
+use crm_collections::SortedMap;
 use crm_tests::namespaces::{Laboratory, Options};
 use nix::sys::signal::{Signal, kill, killpg};
 use nix::unistd::Pid;
-use std::collections::BTreeMap;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::process::CommandExt;
@@ -28,7 +28,7 @@ pub(super) struct Observation {
     /// The nodes that have each address on a working link.
     holders: Vec<Vec<&'static str>>,
     /// The arguments of this step's calls, for each node and script.
-    calls: BTreeMap<String, Vec<String>>,
+    calls: SortedMap<String, Vec<String>>,
 }
 
 struct Keepalived(Child);
@@ -50,25 +50,25 @@ impl Drop for Keepalived {
 
 pub(super) struct Pair {
     /// `None` under `crmd`.
-    keepalived: Option<BTreeMap<&'static str, Keepalived>>,
+    keepalived: Option<SortedMap<&'static str, Keepalived>>,
     lab: Laboratory,
     scenario: Scenario,
     place: PathBuf,
     /// keepalived sees the processes of all laboratories, so their names differ.
     number: u32,
     /// The tracked process of each node, as the node numbers it.
-    processes: BTreeMap<&'static str, String>,
+    processes: SortedMap<&'static str, String>,
     unplugged: Vec<&'static str>,
     /// How many calls belong to earlier steps.
     calls_before: usize,
     /// How many calls there were when each node last booted.
-    boots: BTreeMap<&'static str, usize>,
+    boots: SortedMap<&'static str, usize>,
 }
 
 impl Pair {
     pub(super) fn of_keepalived(scenario: &Scenario) -> Pair {
         assert!(fs::exists("/usr/sbin/keepalived").unwrap_or(false), "keepalived is not installed");
-        let pair = Pair { keepalived: Some(BTreeMap::new()), ..Pair::new(scenario) };
+        let pair = Pair { keepalived: Some(SortedMap::new()), ..Pair::new(scenario) };
         NODES.iter().for_each(|node| pair.lab.power_off(node));
         pair
     }
@@ -96,10 +96,10 @@ impl Pair {
             lab,
             scenario: scenario.clone(),
             number: NUMBER.fetch_add(1, Ordering::Relaxed),
-            processes: BTreeMap::new(),
+            processes: SortedMap::new(),
             unplugged: Vec::new(),
             calls_before: 0,
-            boots: BTreeMap::new(),
+            boots: SortedMap::new(),
         };
         fs::create_dir(&pair.place).expect("a directory");
         for (name, text) in [("health", HEALTH), ("notify", NOTIFY)] {
@@ -244,8 +244,8 @@ impl Pair {
                 .filter(|node| self.lab.node(node).has_address(address))
                 .collect()
         };
-        let mut last: BTreeMap<String, String> = BTreeMap::new();
-        let mut calls: BTreeMap<String, Vec<String>> = BTreeMap::new();
+        let mut last: SortedMap<String, String> = SortedMap::new();
+        let mut calls: SortedMap<String, Vec<String>> = SortedMap::new();
         for (number, call) in self.calls().iter().enumerate() {
             let words: Vec<&str> = call.split('|').collect();
             if self.boots.get(words[0]).is_none_or(|boot| number < *boot) {

@@ -1,10 +1,10 @@
 //! Where commits can be lost, the operator is warned, and the data are kept.
 
+use crm_collections::SortedSet;
 use crm_tests::postgresql::{LIMIT, Load, Pair, WRITERS, ask};
-use std::collections::BTreeSet;
 
 /// The numbers in the rows that `crm service lost` exports.
-fn exported(pair: &Pair, name: &str) -> BTreeSet<u64> {
+fn exported(pair: &Pair, name: &str) -> SortedSet<u64> {
     let rows = pair.lab.node(name).crm(&["service", "lost", "pg", name, "--export"]);
     let number = |line| serde_json::from_str::<serde_json::Value>(line).ok()?["row"]["n"].as_u64();
     rows.lines().map(|line| number(line).unwrap_or_else(|| panic!("no row: {line}"))).collect()
@@ -14,7 +14,7 @@ fn exported(pair: &Pair, name: &str) -> BTreeSet<u64> {
 fn without_sync_the_missing_rows_are_those_that_the_old_primary_exports() {
     let mut pair = Pair::new(&["sync: off", "max_lag_age: 10m"]);
     let load = Load::start(&pair.lab, &[WRITERS]);
-    let mut named = BTreeSet::new();
+    let mut named = SortedSet::new();
     for (primary, standby) in [("alpha", "beta"), ("beta", "alpha")] {
         load.wait_for(&pair.lab, 700);
         let sender = pair.sql(primary, "SELECT pid FROM pg_stat_replication");

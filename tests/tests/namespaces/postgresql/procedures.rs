@@ -2,9 +2,9 @@
 
 use super::debian::Debian;
 use crate::support::{TWO, say};
+use crm_collections::SortedSet;
 use crm_tests::namespaces::Options;
 use crm_tests::postgresql::{LIMIT, Load, PASSWORD, WRITERS, Written, ask};
-use std::collections::BTreeSet;
 use std::fs;
 use std::time::Instant;
 
@@ -15,7 +15,7 @@ const MIGRATE: &str = include_str!("../../../../docs/how-to/migrate-from-patroni
 /// The acknowledged rows that this node's server lacks.
 fn missing(debian: &Debian, name: &str, written: &Written) -> Written {
     let rows = debian.sql(name, "SELECT n FROM t");
-    let rows: BTreeSet<u64> = rows.lines().map(|row| row.parse().expect("a number")).collect();
+    let rows: SortedSet<u64> = rows.lines().map(|row| row.parse().expect("a number")).collect();
     written.iter().filter(|(n, _)| !rows.contains(n)).map(|(n, at)| (*n, *at)).collect()
 }
 

@@ -1,11 +1,11 @@
 //! The cluster reports what clients get. A client that commits through the address is the judge.
 
 use crate::support::{TWO, say, setting, wait_possible};
+use crm_collections::SortedMap;
 use crm_sim::random::Random;
 use crm_tests::namespaces::{Disk, FenceMode, Options};
 use crm_tests::postgresql::{LIMIT, Load, Pair, WRITERS};
 use serde_json::Value;
-use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 /// How far the reported length of an outage may be from the client's.
@@ -41,7 +41,7 @@ const FAULTS: [Fault; 10] = [
 /// A pair that replicates over a network of its own.
 struct Site {
     pair: Pair,
-    disks: BTreeMap<&'static str, Disk>,
+    disks: SortedMap<&'static str, Disk>,
 }
 
 impl Site {

@@ -1,8 +1,8 @@
 //! The agents of the random operator's resources, and the log that they and the fencing device write.
 
+use crm_collections::SortedMap;
 use crm_sim::random_operator::{Call, Instance};
 use crm_tests::namespaces::{Laboratory, Node};
-use std::collections::BTreeMap;
 use std::fs;
 use std::io::Write;
 use std::os::unix::fs::PermissionsExt;
@@ -80,7 +80,7 @@ impl Agents {
     /// All calls so far, and what runs after them.
     pub(super) fn replay(&self) -> (Vec<Call>, Vec<Instance>) {
         let (log, mut calls) = (self.log(), Vec::new());
-        let mut running: BTreeMap<(&str, &str), Instance> = BTreeMap::new();
+        let mut running: SortedMap<(&str, &str), Instance> = SortedMap::new();
         for line in log.lines().filter(|line| !line.starts_with('#')) {
             let words: Vec<&str> = line.split(' ').collect();
             let &[node, action, name, resource, version] = words.as_slice() else {

@@ -10,11 +10,11 @@ mod servers;
 mod writer;
 
 use super::support::{TWO, WEB, holds, pids, say, setting, wait_whole};
+use crm_collections::SortedSet;
 use crm_core::data::status::ManagedStatus;
 use crm_tests::namespaces::Laboratory;
 use crm_tests::random::{Draw, Rng};
 use servers::{Break, Kind};
-use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 use writer::Writer;
 
@@ -67,14 +67,14 @@ struct Trial {
     lab: Laboratory,
     kind: Kind,
     /// The rows whose loss the judge has accepted.
-    lost: BTreeSet<u64>,
+    lost: SortedSet<u64>,
 }
 
 impl Trial {
     fn new(kind: Kind) -> Trial {
         let lab = kind.install();
         lab.node("alpha").crm(&["service", "init", "db"]);
-        Trial { writer: Writer::start(&lab, kind), lab, kind, lost: BTreeSet::new() }
+        Trial { writer: Writer::start(&lab, kind), lab, kind, lost: SortedSet::new() }
     }
 
     /// Polls slowly, because most conditions start a program.
@@ -114,12 +114,12 @@ impl Trial {
         holder.map(|at| (TWO[at], TWO[1 - at])).expect("a primary")
     }
 
-    fn expected(&self) -> BTreeSet<u64> {
+    fn expected(&self) -> SortedSet<u64> {
         &self.writer.acknowledged() - &self.lost
     }
 
     /// Waits until the replica counts and receives new rows. Returns the rows that it has shown.
-    fn wait_replica(&self, replica: &str, limit: Duration) -> BTreeSet<u64> {
+    fn wait_replica(&self, replica: &str, limit: Duration) -> SortedSet<u64> {
         let expected = self.expected();
         self.wait("the replica counts and has every row", limit, |lab| {
             self.counts(replica) == Some(true)

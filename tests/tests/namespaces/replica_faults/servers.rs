@@ -2,8 +2,8 @@
 
 use crate::mariadb::{self, shell};
 use crate::support::{HEARTBEAT, TWO, WEB, patient};
+use crm_collections::SortedSet;
 use crm_tests::namespaces::{Laboratory, Options};
-use std::collections::BTreeSet;
 
 /// Each node mounts its own disk here.
 const REDIS_AT: &str = "/run/lock/redis-data";
@@ -83,7 +83,7 @@ impl Kind {
         (done.code == 0 && done.stderr.is_empty()).then_some(done.stdout)
     }
 
-    pub(super) fn rows(self, lab: &Laboratory, node: &str) -> Option<BTreeSet<u64>> {
+    pub(super) fn rows(self, lab: &Laboratory, node: &str) -> Option<SortedSet<u64>> {
         let rows =
             self.ask(lab, node, self.either("SELECT * FROM shop.orders", "SMEMBERS orders"))?;
         rows.split_whitespace().map(|row| row.parse().ok()).collect()

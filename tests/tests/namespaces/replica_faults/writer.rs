@@ -3,8 +3,8 @@
 
 use super::servers::Kind;
 use crate::support::WEB;
+use crm_collections::SortedSet;
 use crm_tests::namespaces::{Laboratory, in_network_of};
-use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::sync::{Arc, Mutex};
@@ -14,7 +14,7 @@ const PAUSE: Duration = Duration::from_millis(25);
 const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Writes until it is dropped.
-pub(super) struct Writer(Arc<Mutex<BTreeSet<u64>>>);
+pub(super) struct Writer(Arc<Mutex<SortedSet<u64>>>);
 
 impl Writer {
     pub(super) fn start(lab: &Laboratory, kind: Kind) -> Writer {
@@ -35,7 +35,7 @@ impl Writer {
         writer
     }
 
-    pub(super) fn acknowledged(&self) -> BTreeSet<u64> {
+    pub(super) fn acknowledged(&self) -> SortedSet<u64> {
         self.0.lock().expect("the rows").clone()
     }
 

@@ -5,13 +5,13 @@ use crate::drbd_handler::promoted_by;
 use crate::output::{Failure, Output, Tone, counted};
 use crm_agents::agents::drbd::{Files, judgement, main_file, this_machine};
 use crm_api::Exit;
+use crm_collections::SortedSet;
 use crm_core::model::{AgentClass, Cluster};
 use crm_daemon::OwnName;
 use crm_drbd::conf::{
     Configuration, Context, Era, Finding, Harm, Place, Severity, SyntaxError, check, read,
 };
 use crm_text::called;
-use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 
@@ -154,7 +154,7 @@ fn compared(
     mut findings: Vec<Finding>,
     judgement: Result<String, String>,
 ) -> Vec<Finding> {
-    let names = |all: &Configuration| -> BTreeSet<String> {
+    let names = |all: &Configuration| -> SortedSet<String> {
         all.resources.iter().map(|resource| resource.name.clone()).collect()
     };
     let ours = names(configuration);
@@ -171,7 +171,7 @@ fn compared(
                 }
                 return findings;
             }
-            let list = |names: BTreeSet<String>| match names.is_empty() {
+            let list = |names: SortedSet<String>| match names.is_empty() {
                 true => "no resource".to_owned(),
                 false => names.into_iter().collect::<Vec<_>>().join(", "),
             };

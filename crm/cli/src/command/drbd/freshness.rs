@@ -3,11 +3,11 @@
 use crate::args::NodePaths;
 use crate::daemon_client::Session;
 use crate::drbd_handler::promoted_by;
+use crm_collections::SortedMap;
 use crm_core::data::compat::status::ban_reason;
 use crm_drbd::eligibility::eligibility;
 use crm_drbd::state::{Connection, Disk, Role};
 use crm_drbd::{Eligibility, RecordWord, Resource};
-use std::collections::BTreeMap;
 
 /// What the cluster has recorded about this node's copy of a resource.
 pub(super) enum Recorded {
@@ -21,13 +21,13 @@ pub(super) enum Recorded {
 }
 
 /// By DRBD resource. `None` if the daemon cannot be asked.
-pub(super) fn recorded(place: &NodePaths) -> Option<BTreeMap<String, Recorded>> {
+pub(super) fn recorded(place: &NodePaths) -> Option<SortedMap<String, Recorded>> {
     let mut session = Session::open(place).ok()?;
     let status = session.status().ok()?;
     let cluster = crm_config::parse(&session.config().ok()??).ok()?;
     let own = status.node.as_ref()?;
 
-    let mut all = BTreeMap::new();
+    let mut all = SortedMap::new();
     for group in &status.groups {
         let Some(spec) = cluster.group(&group.id) else { continue };
         let nodes = cluster.nodes.iter().map(|node| &node.id);

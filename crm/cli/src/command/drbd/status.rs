@@ -106,7 +106,7 @@ impl ResourceReport<'_> {
             "reason": answer.reason(),
             "generations": self.generations.iter()
                 .map(|(volume, one)| (volume.to_string(), one.to_string()))
-                .collect::<std::collections::BTreeMap<_, _>>(),
+                .collect::<crm_collections::SortedMap<_, _>>(),
             "compared_with_other": self.relation.map(|relation| relation.to_string()),
             "split_brain": match &self.verdict {
                 Verdict::None => "none",

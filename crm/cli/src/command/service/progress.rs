@@ -5,9 +5,9 @@ use crate::output::{Failure, Output, say};
 use crm_api::Exit;
 use crm_api::formatting::lasting;
 use crm_api::replication::{bytes, is_ready, state, stream};
+use crm_collections::SortedMap;
 use crm_core::data::replication::{Server, Stream};
 use crm_core::types::id::NodeId;
-use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -30,7 +30,7 @@ pub(super) fn until_ready(
     output: &mut Output,
 ) -> Result<(), Failure> {
     let hint = format!("the nodes keep trying; see `crm service status {}`", subject.service.id);
-    let mut watched: BTreeMap<&NodeId, Watched> = BTreeMap::new();
+    let mut watched: SortedMap<&NodeId, Watched> = SortedMap::new();
     let mut deadline = Instant::now() + STANDSTILL;
     while Instant::now() < deadline {
         let seen = subject.managed()?;

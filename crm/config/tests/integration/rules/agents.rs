@@ -1,12 +1,12 @@
 //! A configuration held against what the installed agents say of themselves.
 
 use crate::rules::NODES;
+use crm_collections::SortedMap;
 use crm_config::{
     AgentCatalog, FenceAgent, FenceParameter, Lookup, Objection, Severity, check, parse,
 };
 use crm_core::model::AgentRef;
 use crm_metadata::MetaData;
-use std::collections::BTreeMap;
 
 /// A machine that has `vip`, one own agent, and one OCF agent.
 struct Machine;
@@ -22,7 +22,7 @@ impl AgentCatalog for Machine {
         let json = format!(r#"{{"name": "{}", "parameters": [{parameters}]}}"#, agent.name);
         Lookup::Described(MetaData::parse(&json).unwrap())
     }
-    fn objections(&self, agent: &AgentRef, _: &BTreeMap<String, String>) -> Vec<Objection> {
+    fn objections(&self, agent: &AgentRef, _: &SortedMap<String, String>) -> Vec<Objection> {
         let refuses = match agent.name.as_str() {
             "umbrella" => true,
             "second" => false,
@@ -31,7 +31,7 @@ impl AgentCatalog for Machine {
         let what = format!("{} is not what runs", agent.name);
         vec![Objection { refuses, what, instead: "write `systemd:first`".to_owned() }]
     }
-    fn parameter_fault(&self, _: &AgentRef, params: &BTreeMap<String, String>) -> Option<String> {
+    fn parameter_fault(&self, _: &AgentRef, params: &SortedMap<String, String>) -> Option<String> {
         params.values().any(|value| value == "/dev/untyped").then(|| "no type".to_owned())
     }
     fn fence_agent(&self, name: &str) -> FenceAgent {

@@ -11,7 +11,7 @@ use crate::model::{Cluster, WITNESS};
 use crate::outbox::Outbox;
 use crate::types::id::{Epoch, NodeId};
 use crate::types::time::{Span, Time};
-use std::collections::BTreeSet;
+use crm_collections::SortedSet;
 use std::sync::Arc;
 
 /// How long a `crm confirm-dead` stays valid. If half of four or more nodes are dead, each needs
@@ -48,7 +48,7 @@ impl Consensus {
     /// Uses the confirmations up.
     pub(super) fn prove_by_confirmation(
         &mut self,
-        nodes: &BTreeSet<NodeId>,
+        nodes: &SortedSet<NodeId>,
         out: &mut Outbox<Effect>,
     ) {
         self.forget_confirmation(None);
@@ -65,7 +65,7 @@ impl Consensus {
         members: &Membership,
         epoch: Epoch,
         best: Record,
-        dead: &BTreeSet<NodeId>,
+        dead: &SortedSet<NodeId>,
         asked: Time,
         out: &mut Outbox<Effect>,
     ) {
@@ -80,7 +80,7 @@ impl Consensus {
 
 impl View<'_> {
     /// R20: the operator's confirmations cover every missing voter, and none of them is reachable.
-    pub(super) fn operator_confirmed_dead(self, missing: &BTreeSet<NodeId>) -> bool {
+    pub(super) fn operator_confirmed_dead(self, missing: &SortedSet<NodeId>) -> bool {
         let confirmations = &self.consensus.confirmations;
         !missing.is_empty()
             && missing.iter().all(|node| {
@@ -137,13 +137,13 @@ impl View<'_> {
     }
 
     /// The missing voters of a tie that this node cannot decide by a fencing device.
-    fn tied_without_proof(self, record: &Record) -> Option<BTreeSet<NodeId>> {
+    fn tied_without_proof(self, record: &Record) -> Option<SortedSet<NodeId>> {
         let cluster =
             self.env.config.as_ref().filter(|_| record.voters.contains_key(&self.env.id))?;
         let heard = self.peers().iter().filter(|(_, peer)| peer.alive).map(|(name, _)| name);
-        let here: BTreeSet<NodeId> =
+        let here: SortedSet<NodeId> =
             heard.chain([&self.env.id]).cloned().chain(self.reachable_store()).collect();
-        let Weight::Tie(missing) = weigh(record, &here, &BTreeSet::new(), false) else {
+        let Weight::Tie(missing) = weigh(record, &here, &SortedSet::new(), false) else {
             return None;
         };
         let by_device = |node| cluster.has_device(node) || self.silence_proves(node);
@@ -152,7 +152,7 @@ impl View<'_> {
 
     /// R20: the operator has confirmed the death of the only voter and of every silent possible
     /// successor, or has overridden the quorum (R37). Returns the dead nodes.
-    pub(super) fn replaced_by_confirmation(self, record: &Record) -> Option<BTreeSet<NodeId>> {
+    pub(super) fn replaced_by_confirmation(self, record: &Record) -> Option<SortedSet<NodeId>> {
         if let Some(dead) = self.overridden(record) {
             return Some(dead);
         }
@@ -166,20 +166,20 @@ impl View<'_> {
     pub(super) fn may_inherit(
         self,
         record: &Record,
-        votes: &BTreeSet<NodeId>,
-    ) -> Option<BTreeSet<NodeId>> {
+        votes: &SortedSet<NodeId>,
+    ) -> Option<SortedSet<NodeId>> {
         let dead = self.replaced_by_confirmation(record)?;
         let successors = self.other_successors(record);
         successors.iter().all(|node| dead.contains(node) || votes.contains(node)).then_some(dead)
     }
 
-    fn silent_successors_and(self, only: NodeId, record: &Record) -> BTreeSet<NodeId> {
+    fn silent_successors_and(self, only: NodeId, record: &Record) -> SortedSet<NodeId> {
         self.silent_among(self.other_nodes(record)).into_iter().chain([only]).collect()
     }
 
     /// The only voter, if that is another node. This happens in a pair after this node has left or
     /// was fenced (R14, R19).
-    fn only_other_voter(self, record: &Record) -> Option<NodeId> {
+    pub(super) fn only_other_voter(self, record: &Record) -> Option<NodeId> {
         let (only, _) = record.voters.first_key_value()?;
         let mut old = record.old_voters.keys();
         let alone =
@@ -191,15 +191,15 @@ impl View<'_> {
     /// The other configured nodes. Each may succeed the only voter of this record, or may have been
     /// made a voter by it since. The candidate asks all of them for their votes, so that there is
     /// only one successor and the newest record is found (R5).
-    pub(super) fn other_successors(self, record: &Record) -> BTreeSet<NodeId> {
+    pub(super) fn other_successors(self, record: &Record) -> SortedSet<NodeId> {
         if self.only_other_voter(record).is_none() && self.overridden(record).is_none() {
-            return BTreeSet::new();
+            return SortedSet::new();
         }
         self.other_nodes(record)
     }
 
     /// The configured nodes, the witness and the voters, without this node.
-    pub(super) fn other_nodes(self, record: &Record) -> BTreeSet<NodeId> {
+    pub(super) fn other_nodes(self, record: &Record) -> SortedSet<NodeId> {
         let cluster = self.config_of(record);
         let witness = cluster.iter().filter(|it| it.has_witness()).map(|_| NodeId::new(WITNESS));
         let nodes = cluster.iter().flat_map(|it| &it.nodes).map(|node| &node.id);
@@ -207,7 +207,7 @@ impl View<'_> {
         all.chain(witness).filter(|node| *node != self.env.id).collect()
     }
 
-    pub(super) fn silent_among(self, mut nodes: BTreeSet<NodeId>) -> BTreeSet<NodeId> {
+    pub(super) fn silent_among(self, mut nodes: SortedSet<NodeId>) -> SortedSet<NodeId> {
         let store = self.reachable_store();
         nodes.retain(|node| {
             self.peers().get(node).is_none_or(|peer| !peer.alive) && store.as_ref() != Some(node)

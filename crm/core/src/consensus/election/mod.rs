@@ -24,7 +24,7 @@ use crate::rules::{Rule, invariant};
 use crate::types::id::{Epoch, NodeId, StoreId};
 use crate::types::time::{Span, Time};
 use sole_voter::PossibleSuccessors;
-use std::collections::{BTreeMap, BTreeSet};
+use crm_collections::{SortedMap, SortedSet};
 use std::hash::Hash;
 
 /// A node's role in elections.
@@ -50,7 +50,7 @@ impl Role {
 #[derive(Clone, Debug, Hash)]
 pub(super) struct Asking {
     epoch: Epoch,
-    yes: BTreeSet<NodeId>,
+    yes: SortedSet<NodeId>,
     until: Time,
     /// In a tie: the earliest time to fence.
     fence_at: Option<Time>,
@@ -64,7 +64,7 @@ pub(super) struct Candidate {
     pub(super) epoch: Epoch,
     /// When the epoch became durable and the first requests were sent.
     asked: Option<Time>,
-    votes: BTreeMap<NodeId, (StoreId, Option<Record>)>,
+    votes: SortedMap<NodeId, (StoreId, Option<Record>)>,
     until: Time,
 }
 
@@ -88,7 +88,7 @@ impl Consensus {
         let own = self.store.newest.vote.as_ref() == Some(&env.id);
         if own && !Rule::CandidacyIsNew.holds() {
             let (epoch, until) = (self.store.newest.epoch, env.now + env.timing.election);
-            let votes = BTreeMap::new();
+            let votes = SortedMap::new();
             self.election.role =
                 Role::Candidate(Candidate { epoch, asked: Some(env.now), votes, until });
         }
@@ -98,7 +98,7 @@ impl Consensus {
         &mut self,
         env: &Env,
         members: &Membership,
-        powered_off: &BTreeSet<NodeId>,
+        powered_off: &SortedSet<NodeId>,
         out: &mut Outbox<Effect>,
     ) {
         match &self.election.role {
@@ -146,7 +146,7 @@ impl Consensus {
         &mut self,
         env: &Env,
         members: &Membership,
-        powered_off: &BTreeSet<NodeId>,
+        powered_off: &SortedSet<NodeId>,
         out: &mut Outbox<Effect>,
     ) {
         let epoch = self.next_epoch(env);
@@ -191,14 +191,14 @@ impl Consensus {
         &mut self,
         env: &Env,
         members: &Membership,
-        powered_off: &BTreeSet<NodeId>,
+        powered_off: &SortedSet<NodeId>,
         out: &mut Outbox<Effect>,
     ) {
         let Role::Asking(asking) = &self.election.role else { return };
         let (epoch, until) = (asking.epoch, asking.until);
         let Some(record) = self.record() else { return };
 
-        match weigh(record, &asking.yes, &BTreeSet::new(), false) {
+        match weigh(record, &asking.yes, &SortedSet::new(), false) {
             Weight::Decisive => match self.view(env, members).possible_successors(record) {
                 PossibleSuccessors::Clear => self.stand(env, members, epoch, out),
                 successors => {
@@ -235,7 +235,7 @@ impl Consensus {
         self.election.role = Role::Candidate(Candidate {
             epoch,
             asked: None,
-            votes: BTreeMap::new(),
+            votes: SortedMap::new(),
             until: env.now + env.timing.election,
         });
         self.persist(env, members, After::Stand { epoch }, out);
@@ -379,7 +379,7 @@ impl Consensus {
         let known = |voter: &NodeId, store: &StoreId| {
             best.voters.get(voter) == Some(store) || best.old_voters.get(voter) == Some(store)
         };
-        let mut present: BTreeSet<NodeId> = candidate
+        let mut present: SortedSet<NodeId> = candidate
             .votes
             .iter()
             .filter(|(voter, (store, _))| known(voter, store))
@@ -394,13 +394,13 @@ impl Consensus {
                 if successors != PossibleSuccessors::Clear {
                     return self.resolve_successors(env, members, successors, until, out);
                 }
-                let by_tie = weigh(best, &present, &BTreeSet::new(), true) != Weight::Decisive;
+                let by_tie = weigh(best, &present, &SortedSet::new(), true) != Weight::Decisive;
                 let best = best.clone();
                 self.forget_confirmation(None);
                 // No node that was declared dead keeps a grant, whether its vote was needed or not
                 // (R7).
                 let excluded =
-                    if by_tie || !self.authority.joined { proved } else { BTreeSet::new() };
+                    if by_tie || !self.authority.joined { proved } else { SortedSet::new() };
                 self.become_coordinator(env, members, epoch, best, &present, &excluded, asked, out);
             }
             Weight::Tie(missing) if self.view(env, members).operator_confirmed_dead(&missing) => {
@@ -471,12 +471,12 @@ impl View<'_> {
         let voters = record.voters.keys().chain(record.old_voters.keys()).cloned();
         let others =
             self.other_successors(record).into_iter().chain(self.successors_to_ask(record));
-        let all: BTreeSet<NodeId> = voters.chain(others).collect();
+        let all: SortedSet<NodeId> = voters.chain(others).collect();
         all.into_iter().filter(|voter| *voter != self.env.id).collect()
     }
 
     /// Nodes that a device or the operator proved dead in this epoch.
-    pub(crate) fn proved(self) -> BTreeSet<NodeId> {
+    pub(crate) fn proved(self) -> SortedSet<NodeId> {
         let proved = self
             .peers()
             .iter()

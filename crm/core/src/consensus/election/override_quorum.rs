@@ -14,7 +14,7 @@ use crate::outbox::Outbox;
 use crate::rules::Rule;
 use crate::types::id::{NodeId, Stamp};
 use crate::types::time::Span;
-use std::collections::BTreeSet;
+use crm_collections::SortedSet;
 
 /// How long the operator has for confirming the other silent nodes.
 pub(crate) const OVERRIDE_HOLDS: Span = Span::secs(300);
@@ -40,7 +40,7 @@ impl View<'_> {
     }
 
     /// The silent nodes, if the operator has overridden the vote of each.
-    pub(super) fn overridden(self, record: &Record) -> Option<BTreeSet<NodeId>> {
+    pub(super) fn overridden(self, record: &Record) -> Option<SortedSet<NodeId>> {
         if self.consensus.confirmations.is_empty() {
             return None;
         }

@@ -41,7 +41,7 @@ use crate::outbox::Outbox;
 use crate::rules::Rule;
 use crate::types::id::{Epoch, NodeId, Stamp};
 use crate::types::time::{Time, whole};
-use std::collections::BTreeSet;
+use crm_collections::SortedSet;
 
 /// How far the epoch jumps beyond the last known one after a `crm confirm-dead`. The step exceeds
 /// the number of elections that the dead node can have won meanwhile.
@@ -55,11 +55,11 @@ pub(super) enum PossibleSuccessors {
     /// This peer is reachable and has a newer record, or coordinates another history.
     Ahead(NodeId),
     /// These peers are reachable, and have not voted for this candidacy.
-    Unasked(BTreeSet<NodeId>),
+    Unasked(SortedSet<NodeId>),
     /// These peers have reported a newer record, and are silent now.
-    Passed(BTreeSet<NodeId>),
+    Passed(SortedSet<NodeId>),
     /// These peers are silent and not proved dead. The wait for them ends at the given time.
-    Silent(BTreeSet<NodeId>, Time),
+    Silent(SortedSet<NodeId>, Time),
 }
 
 impl Consensus {
@@ -150,7 +150,7 @@ impl Consensus {
         &mut self,
         env: &Env,
         members: &Membership,
-        powered_off: &BTreeSet<NodeId>,
+        powered_off: &SortedSet<NodeId>,
         successors: PossibleSuccessors,
         epoch: Epoch,
         until: Time,
@@ -258,7 +258,7 @@ impl View<'_> {
         }
 
         let (mut silent, mut passed, mut unasked) =
-            (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
+            (SortedSet::new(), SortedSet::new(), SortedSet::new());
         let mut from = self.env.started;
         for (name, known) in &self.stored().company {
             let Some(peer) = self.peers().get(name) else { continue };
@@ -314,21 +314,21 @@ impl View<'_> {
     }
 
     /// The peers that this node waits for although it is the only voter.
-    pub(in crate::consensus) fn missing_successors(self) -> Option<(BTreeSet<NodeId>, String)> {
+    pub(in crate::consensus) fn missing_successors(self) -> Option<(SortedSet<NodeId>, String)> {
         if matches!(self.consensus.election.role, Role::Coordinator(_)) || self.fork().is_some() {
             return None;
         }
         match self.possible_successors(self.record()?) {
             PossibleSuccessors::Clear => None,
             PossibleSuccessors::Ahead(name) => Some((
-                BTreeSet::new(),
+                SortedSet::new(),
                 format!(
                     "node {name} went on without this node, which waits for the cluster state \
                      from there"
                 ),
             )),
             PossibleSuccessors::Unasked(names) => Some((
-                BTreeSet::new(),
+                SortedSet::new(),
                 format!(
                     "this node alone votes, and {} may have continued without it after a `crm \
                      confirm-dead`: it waits for a vote from there, which is given once nothing \

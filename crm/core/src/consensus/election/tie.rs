@@ -13,15 +13,15 @@ use crate::outbox::Outbox;
 use crate::rules::Rule;
 use crate::types::id::NodeId;
 use crate::types::time::{Span, Time, whole};
-use std::collections::BTreeSet;
+use crm_collections::SortedSet;
 
 impl Consensus {
     pub(super) fn prepare_tie(
         &mut self,
         env: &Env,
         members: &Membership,
-        powered_off: &BTreeSet<NodeId>,
-        missing: &BTreeSet<NodeId>,
+        powered_off: &SortedSet<NodeId>,
+        missing: &SortedSet<NodeId>,
         out: &mut Outbox<Effect>,
     ) {
         let turn = self.view(env, members).turn(missing);
@@ -72,7 +72,7 @@ impl Consensus {
         &self,
         env: &Env,
         members: &Membership,
-        missing: &BTreeSet<NodeId>,
+        missing: &SortedSet<NodeId>,
         at: Time,
         out: &mut Outbox<Effect>,
     ) {
@@ -103,7 +103,7 @@ impl View<'_> {
 
     /// H30: this node may fence `missing` to win if it has authority, and each of them is silent
     /// and has a device. R15: a tie does not restart a cluster that the operator has stopped.
-    pub(super) fn tie_is_possible(self, missing: &BTreeSet<NodeId>) -> bool {
+    pub(super) fn tie_is_possible(self, missing: &SortedSet<NodeId>) -> bool {
         let (Some(cluster), Some(record)) = (&self.env.config, self.record()) else { return false };
         let silent = |node: &NodeId| {
             self.peers().get(node).is_some_and(|peer| {
@@ -122,7 +122,7 @@ impl View<'_> {
     /// Whether the other side has the first turn in a tie. The side with the lower total `priority`
     /// goes second; if equal, the one with fewer groups. Only the record counts, never volatile
     /// state.
-    pub(in crate::consensus) fn fences_second(self, missing: &BTreeSet<NodeId>) -> bool {
+    pub(in crate::consensus) fn fences_second(self, missing: &SortedSet<NodeId>) -> bool {
         let (Some(cluster), Some(record)) = (&self.env.config, self.record()) else { return false };
         let stake = |node: &NodeId| {
             let owned = record.grants.iter().filter(|(_, grant)| grant.owner == *node);
@@ -147,7 +147,7 @@ impl View<'_> {
         let alive = self.peers().iter().filter(|(_, peer)| peer.alive);
         let (deaf, receiving): (Vec<_>, Vec<_>) = alive
             .partition(|(_, peer)| self.members.receives_nothing(self.env, peer, self.env.now));
-        let present: BTreeSet<NodeId> =
+        let present: SortedSet<NodeId> =
             receiving.into_iter().map(|(name, _)| name).chain([&self.env.id]).cloned().collect();
         let Weight::Tie(missing) = weigh(record, &present, &self.proved(), true) else {
             return Vec::new();

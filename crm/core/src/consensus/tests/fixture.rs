@@ -10,7 +10,7 @@ use crate::membership::peer::Peer;
 use crate::outbox::{Item, Outbox};
 use crate::types::id::{Epoch, Incarnation, LinkId, NodeId, StoreId};
 use crate::types::time::{Span, Time};
-use std::collections::BTreeSet;
+use crm_collections::SortedSet;
 
 pub(crate) const TICK: Span = Span(1);
 pub(crate) const FIRST_RUN: Incarnation = Incarnation(1);
@@ -92,6 +92,6 @@ impl Voter {
     }
 }
 
-pub(super) fn nodes(names: &str) -> BTreeSet<NodeId> {
+pub(super) fn nodes(names: &str) -> SortedSet<NodeId> {
     names.split_whitespace().map(NodeId::new).collect()
 }

@@ -1,8 +1,8 @@
 //! Types that grow, as each version of a program knows them.
 
 use super::*;
+use crm_collections::SortedMap;
 use serde::de::DeserializeOwned;
-use std::collections::BTreeMap;
 
 mod three {
     use super::*;
@@ -26,7 +26,7 @@ mod three {
         pub(super) epoch: u64,
         pub(super) version: u64,
         #[serde(default)]
-        pub(super) grown: BTreeMap<u8, Grown>,
+        pub(super) grown: SortedMap<u8, Grown>,
         #[serde(default)]
         pub(super) word: Option<Word>,
     }
@@ -65,7 +65,7 @@ mod four {
         pub(super) epoch: u64,
         pub(super) version: u64,
         #[serde(default)]
-        pub(super) grown: BTreeMap<u8, Grown>,
+        pub(super) grown: SortedMap<u8, Grown>,
         #[serde(default)]
         pub(super) word: Option<Word>,
     }

@@ -11,4 +11,4 @@ pub use report::{
 };
 
 /// By path.
-pub type FileDigests = std::collections::BTreeMap<String, FileState>;
+pub type FileDigests = crm_collections::SortedMap<String, FileState>;

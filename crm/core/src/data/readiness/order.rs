@@ -1,12 +1,12 @@
 //! One readiness check, as the shell gets it, and its result.
 
 use super::{FileDigests, LinkFinding, ReadinessFault};
-use crate::data::operation::{DataWord, RoleOrder};
+use crate::data::operation::{DataFacts, RoleOrder};
 use crate::model::{AgentClass, Cluster, Group, Resource};
 use crate::types::id::{GroupId, NodeId, ResourceId};
 use crate::types::time::Time;
+use crm_collections::{SortedMap, SortedSet};
 use crm_metadata::ClaimKind;
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// What one check is about.
@@ -30,11 +30,11 @@ pub struct ReadinessOrder {
     /// For a group: its resources, in order.
     pub resources: Vec<ResourceOrder>,
     /// For the agents of that group.
-    pub word: DataWord,
+    pub word: DataFacts,
     /// The users who own the data of its volumes, as its owner reports them.
-    pub data_owners: BTreeMap<ResourceId, String>,
+    pub data_owners: SortedMap<ResourceId, String>,
     /// For `same_files`: the paths.
-    pub files: BTreeSet<String>,
+    pub files: SortedSet<String>,
 }
 
 /// The calls to make for one resource.
@@ -65,7 +65,7 @@ pub struct AbsentParts {
 pub struct Findings {
     pub faults: Vec<ReadinessFault>,
     /// The resources that could not be checked completely, each with the reason.
-    pub unverified: BTreeMap<ResourceId, String>,
+    pub unverified: SortedMap<ResourceId, String>,
     /// The resources whose `status` has said that they run.
     pub running: Vec<ResourceId>,
     pub files: FileDigests,
@@ -81,7 +81,7 @@ pub enum ReadinessInput {
         findings: Findings,
     },
     /// All present findings about this node's links.
-    Links(BTreeSet<LinkFinding>),
+    Links(SortedSet<LinkFinding>),
     /// Why this node's watchdog cannot be armed or fed. `None`: that fault has ended.
     Watchdog(Option<String>),
 }
@@ -93,9 +93,9 @@ impl ReadinessOrder {
             at,
             cluster: cluster.clone(),
             resources: Vec::new(),
-            word: DataWord::default(),
-            data_owners: BTreeMap::new(),
-            files: BTreeSet::new(),
+            word: DataFacts::default(),
+            data_owners: SortedMap::new(),
+            files: SortedSet::new(),
         }
     }
 

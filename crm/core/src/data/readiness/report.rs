@@ -5,8 +5,8 @@
 
 use crate::types::id::{Digest, GroupId, NodeId, ResourceId};
 use crate::types::time::Span;
+use crm_collections::{SortedMap, SortedSet};
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 /// Whether a node could take a group over.
@@ -15,7 +15,7 @@ use std::fmt;
 pub enum Readiness {
     /// It has passed every check within the interval. `unverified` names the resources that can be
     /// checked only where the group runs, each with what its agent has said.
-    Ready { unverified: BTreeMap<ResourceId, String> },
+    Ready { unverified: SortedMap<ResourceId, String> },
     /// It has no current result: it has just started, or the group has just changed or moved.
     Pending,
     /// It runs a release that makes no such checks.
@@ -144,7 +144,7 @@ pub enum WatchdogFault {
 #[serde(default)]
 pub struct NodeFindings {
     pub faults: Vec<ReadinessFault>,
-    pub links: BTreeSet<LinkFinding>,
+    pub links: SortedSet<LinkFinding>,
     /// It is not among the `faults`, because the node can still run groups.
     pub watchdog: Option<WatchdogFault>,
 }
@@ -154,7 +154,7 @@ pub struct NodeFindings {
 #[serde(default)]
 pub struct GroupFindings {
     pub faults: Vec<ReadinessFault>,
-    pub unverified: BTreeMap<ResourceId, String>,
+    pub unverified: SortedMap<ResourceId, String>,
 }
 
 /// A node's results. It has no times, so it changes only when a result does: the node itself takes
@@ -166,7 +166,7 @@ pub struct ReadinessReport {
     /// The checks of the node as a whole have a current result.
     pub node_checked: bool,
     /// A group that is not here has no current result.
-    pub groups: BTreeMap<GroupId, GroupFindings>,
+    pub groups: SortedMap<GroupId, GroupFindings>,
 }
 
 impl ReadinessReport {

@@ -5,8 +5,8 @@ use super::replica_report::{CopyReport, Data, Position};
 use super::sync_quorum::SyncQuorum;
 use crate::model::{Service, SyncMode};
 use crate::types::id::{NodeId, Stamp};
+use crm_collections::SortedMap;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
 
 /// How many promotions the record remembers.
 const PROMOTIONS_MAX: usize = 16;
@@ -30,18 +30,18 @@ pub struct Ledger {
     /// The primary before this one, until this one has opened.
     pub former: Option<NodeId>,
     /// The standbys that count. No other one is in sync, whatever a server says.
-    pub standbys: BTreeMap<NodeId, Standby>,
+    pub standbys: SortedMap<NodeId, Standby>,
     /// Oldest first. The first one tells how the cluster found the service.
     pub promotions: Vec<Promotion>,
     /// Nodes that are to set their data aside and take a new copy, each with the record in which
     /// an operator asked for it.
-    pub renew: BTreeMap<NodeId, Stamp>,
+    pub renew: SortedMap<NodeId, Stamp>,
     /// The service has had a standby. Before that not even `sync: required` makes commits wait, so
     /// that the first copy stops no client.
     pub paired: bool,
     /// R29: the record in which each node got the name under which its standby connects. A node
     /// without an entry uses its own name.
-    pub names: BTreeMap<NodeId, Stamp>,
+    pub names: SortedMap<NodeId, Stamp>,
     /// `None` while a node is too old to know it, and from an operator's choice until that primary
     /// has opened.
     pub progress: Option<Progress>,
@@ -50,17 +50,17 @@ pub struct Ledger {
     pub quorum: Option<SyncQuorum>,
     /// How often a failback to each node has begun since that node last stayed the primary for
     /// long.
-    pub failbacks: BTreeMap<NodeId, u32>,
+    pub failbacks: SortedMap<NodeId, u32>,
     /// The primary was told to stop for a failback, and the role has not been granted since.
     pub failing_back: bool,
     /// Standbys that are to restart, each with the record in which an operator asked for it.
-    pub restart: BTreeMap<NodeId, Stamp>,
+    pub restart: SortedMap<NodeId, Stamp>,
     /// The first text that this primary's agent has published for its standbys. A restart of the
     /// primary does not replace it: a standby that was away must still begin where the primary did.
     pub published: Option<String>,
     /// With `sync: off`: standbys that count but have stopped streaming, each with the record that
     /// noted it. The cause may be the primary's death, until the primary passes a later check.
-    pub interrupted: BTreeMap<NodeId, Stamp>,
+    pub interrupted: SortedMap<NodeId, Stamp>,
     /// With `sync: off`: where the log of a primary ends that was stopped on purpose. Its successor
     /// must have all of it, also after the primary's node has left.
     pub final_position: Option<LogPoint>,
@@ -106,7 +106,7 @@ impl Ledger {
 
     /// The standbys for which the primary's commits wait, each with the record that took it in.
     #[must_use]
-    pub fn awaited(&self) -> BTreeMap<NodeId, Stamp> {
+    pub fn awaited(&self) -> SortedMap<NodeId, Stamp> {
         let awaited = self.standbys.iter().filter(|(_, one)| one.standing != SyncState::Near);
         awaited.map(|(node, one)| (node.clone(), one.since)).collect()
     }
@@ -150,7 +150,7 @@ impl Ledger {
 
     /// The name under which each standby connects. PostgreSQL keeps only 63 bytes of it.
     #[must_use]
-    pub fn connection_names(&self) -> BTreeMap<NodeId, String> {
+    pub fn connection_names(&self) -> SortedMap<NodeId, String> {
         let name =
             |(node, since): (&NodeId, _)| (node.clone(), format!("{:.40}@{since}", node.as_str()));
         self.names.iter().map(name).collect()

@@ -7,8 +7,8 @@
 
 use super::replica_report::Position;
 use crate::types::id::{NodeId, Stamp};
+use crm_collections::SortedMap;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
 use std::fmt;
 
 /// PostgreSQL's default. Every online backup ends a segment, so the record is soon ahead of it.
@@ -60,12 +60,12 @@ pub struct Progress {
     /// The primary has had this much on its disk.
     pub written: LogPoint,
     /// What the primary has reported as acknowledged by each standby.
-    pub acknowledged: BTreeMap<NodeId, LogPoint>,
+    pub acknowledged: SortedMap<NodeId, LogPoint>,
 }
 
 impl Progress {
     pub(crate) fn new(since: Stamp, written: LogPoint) -> Progress {
-        Progress { since, written, acknowledged: BTreeMap::new() }
+        Progress { since, written, acknowledged: SortedMap::new() }
     }
 
     /// Adds another node's knowledge, unless that is about another primary.

@@ -8,8 +8,8 @@ use crate::data::operation::{OpOutcome, OpResult};
 use crate::model::Service;
 use crate::types::id::{NodeId, Stamp};
 use crate::types::time::Span;
+use crm_collections::SortedMap;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
 use std::fmt;
 
 const PUBLISHED_MAX: usize = 512;
@@ -100,7 +100,7 @@ pub struct CopyReport {
     /// The last request for a new copy that the node has carried out, as the agent was told it.
     pub renewed: Option<String>,
     /// A primary's view of each other node.
-    pub standbys: BTreeMap<NodeId, Stream>,
+    pub standbys: SortedMap<NodeId, Stream>,
     /// The end of the last complete record of a standby or a stopped server.
     pub end: Option<Position>,
     /// It lacks log that had been acknowledged in this standby's name before the check began.

@@ -9,17 +9,17 @@ use super::replica_report::{CopyReport, Server, Stream};
 use crate::model::WaitFor;
 use crate::rules::Rule;
 use crate::types::id::{NodeId, Stamp};
+use crm_collections::{SortedMap, SortedSet};
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, BTreeSet};
 
 /// The holders, each with the record in which it joined.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(default)]
 pub struct SyncQuorum {
     /// The primary is to wait for one of these. Empty while it returns to waiting for all.
-    pub members: BTreeMap<NodeId, Stamp>,
+    pub members: SortedMap<NodeId, Stamp>,
     /// Members of earlier orders, whose commits may not have reached another standby yet.
-    pub former: BTreeMap<NodeId, Stamp>,
+    pub former: SortedMap<NodeId, Stamp>,
     /// The record in which `members` last changed.
     pub since: Stamp,
 }
@@ -28,7 +28,7 @@ pub struct SyncQuorum {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct SyncOrder {
     /// Each with the record in which it joined.
-    pub(crate) awaited: BTreeMap<NodeId, Stamp>,
+    pub(crate) awaited: SortedMap<NodeId, Stamp>,
     /// One of them is enough.
     pub(crate) any: bool,
     /// See [`SyncQuorum::since`].
@@ -54,7 +54,7 @@ impl Ledger {
 
     /// The standbys that may be the only one to have an acknowledged commit.
     #[must_use]
-    pub fn holders(&self) -> BTreeSet<&NodeId> {
+    pub fn holders(&self) -> SortedSet<&NodeId> {
         self.holder_entries().map(|(node, _)| node).collect()
     }
 
@@ -71,12 +71,12 @@ impl Ledger {
     pub(crate) fn update_quorum(
         &mut self,
         wait_for: WaitFor,
-        streams: &BTreeMap<NodeId, Stream>,
+        streams: &SortedMap<NodeId, Stream>,
         next: Stamp,
     ) {
         let awaited = self.awaited();
         let is_quorum = wait_for == WaitFor::One && awaited.len() > 1;
-        let members = if is_quorum { awaited.clone() } else { BTreeMap::new() };
+        let members = if is_quorum { awaited.clone() } else { SortedMap::new() };
         let mut quorum = self.quorum.take().unwrap_or_default();
         if quorum.members != members {
             for (node, joined) in std::mem::replace(&mut quorum.members, members) {

@@ -29,8 +29,8 @@ use crate::model::{ConfigRisk, Follow, SyncMode, WaitFor};
 use crate::types::hashing::hash_by;
 use crate::types::id::{Digest, Epoch, GroupId, Incarnation, NodeId, ResourceId, ServiceId, Stamp};
 use crate::types::time::Span;
+use crm_collections::SortedMap;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Status {
@@ -65,7 +65,7 @@ pub struct Status {
     /// The newest version of the protocol that each node and the witness have shown, as far as it
     /// is known.
     #[serde(default)]
-    pub versions: BTreeMap<NodeId, u8>,
+    pub versions: SortedMap<NodeId, u8>,
     /// How long the maintenance still lasts, if it ends by itself.
     #[serde(default)]
     pub maintenance_left: Option<Span>,
@@ -97,13 +97,13 @@ pub struct Status {
     pub everywhere: Vec<NeedStatus>,
     /// What each reachable node's readiness checks have found about itself and its links.
     #[serde(default)]
-    pub readiness: BTreeMap<NodeId, NodeFindings>,
+    pub readiness: SortedMap<NodeId, NodeFindings>,
     /// The groups and services in a maintenance of their own, each with the time that is left.
     #[serde(default)]
-    pub maintained: BTreeMap<GroupId, Option<Span>>,
+    pub maintained: SortedMap<GroupId, Option<Span>>,
     /// The services whose change has not reached every node.
     #[serde(default)]
-    pub rollouts: BTreeMap<GroupId, RolloutStatus>,
+    pub rollouts: SortedMap<GroupId, RolloutStatus>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -329,10 +329,10 @@ pub struct GroupStatus {
     pub stopped_by_operator: bool,
     pub pinned_to: Option<NodeId>,
     /// `failure_details` as text.
-    pub failures: BTreeMap<NodeId, String>,
-    pub bans: BTreeMap<NodeId, String>,
+    pub failures: SortedMap<NodeId, String>,
+    pub bans: SortedMap<NodeId, String>,
     /// Phases that contradict the grant: found running elsewhere, unknown, stop failed.
-    pub elsewhere: BTreeMap<NodeId, GroupPhase>,
+    pub elsewhere: SortedMap<NodeId, GroupPhase>,
     pub resources: Vec<ResourceStatus>,
     /// `decision_details` as text.
     pub decisions: Vec<String>,
@@ -352,7 +352,7 @@ pub struct GroupStatus {
     #[serde(default)]
     pub reasons: Reasons,
     #[serde(default)]
-    pub failure_details: BTreeMap<NodeId, Failures>,
+    pub failure_details: SortedMap<NodeId, Failures>,
     /// The node on which it failed last, if the coordinator knows the order.
     #[serde(default)]
     pub failed_last: Option<NodeId>,
@@ -370,13 +370,13 @@ pub struct GroupStatus {
     pub check_fault: Option<CheckFault>,
     /// Of each reachable node that may run it, except its owner (I11).
     #[serde(default)]
-    pub readiness: BTreeMap<NodeId, Readiness>,
+    pub readiness: SortedMap<NodeId, Readiness>,
     /// Why clients get no service although every resource runs.
     #[serde(default)]
     pub frozen: Option<String>,
     /// What each reachable node reports about the group's replicated data.
     #[serde(default)]
-    pub data: BTreeMap<NodeId, DataReport>,
+    pub data: SortedMap<NodeId, DataReport>,
     /// Why the last planned restart has not begun.
     #[serde(default)]
     pub validation: Option<crate::data::packet::RestartValidation>,
@@ -451,7 +451,7 @@ pub struct ResourceStatus {
     pub phase: ResourcePhase,
     pub reason: Option<String>,
     pub restarts: u32,
-    pub attributes: BTreeMap<String, String>,
+    pub attributes: SortedMap<String, String>,
 }
 
 /// State of one resource on the node that made the view. Unknown is never stopped.
@@ -471,11 +471,11 @@ pub enum ResourcePhase {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ServiceStatus {
     pub id: ServiceId,
-    pub roles: BTreeMap<NodeId, String>,
+    pub roles: SortedMap<NodeId, String>,
     pub reason: String,
     /// The last report of each reachable node.
     #[serde(default)]
-    pub answers: BTreeMap<NodeId, RoleAnswer>,
+    pub answers: SortedMap<NodeId, RoleAnswer>,
     #[serde(default)]
     pub managed: Option<ManagedStatus>,
 }
@@ -491,14 +491,14 @@ pub struct ManagedStatus {
     /// `None` until an operator has named the first primary.
     pub ledger: Option<Ledger>,
     /// The last report of each reachable node about its copy.
-    pub copies: BTreeMap<NodeId, CopyReport>,
+    pub copies: SortedMap<NodeId, CopyReport>,
     pub wait_for: WaitFor,
     /// The standbys for which commits never wait. Empty with `sync: off`.
     pub asynchronous: Vec<NodeId>,
     pub never_promote: Vec<NodeId>,
     /// Why the `validate` command has refused the last restart on a node.
     #[serde(default)]
-    pub refused_restarts: BTreeMap<NodeId, String>,
+    pub refused_restarts: SortedMap<NodeId, String>,
 }
 
 /// A node's report about the role that a service has there.
@@ -518,7 +518,11 @@ pub struct RoleAnswer {
     pub check: Option<String>,
 }
 
-hash_by!(Status: epoch stamp);
+hash_by!(Status: epoch stamp;
+    without cluster node incarnation complete quorum coordinator obeyed config draft_differs
+    protection warnings maintenance cluster_stopped nodes witness groups services versions
+    maintenance_left fencing_times config_risks miswired duplicates one_way_links protection_kind
+    warning_details checks everywhere readiness maintained rollouts);
 
 /// How a silent node is proved dead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]

@@ -3,8 +3,8 @@
 
 use crate::data::packet::GroupPhase;
 use crate::types::id::{GroupId, NodeId};
+use crm_collections::SortedMap;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
 use std::fmt;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -61,7 +61,7 @@ pub struct NeedStatus {
     pub needed_by: Vec<GroupId>,
     /// The reachable nodes on which it is configured. Only the coordinator's view has other nodes
     /// than its own.
-    pub nodes: BTreeMap<NodeId, NeedReport>,
+    pub nodes: SortedMap<NodeId, NeedReport>,
     pub stopped_by_operator: bool,
     /// The nodes on which `crm restart` has yet to restart it, the present one first.
     pub restarting: Vec<NodeId>,

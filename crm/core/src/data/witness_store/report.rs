@@ -2,8 +2,8 @@
 
 use crate::types::hashing::hash_by;
 use crate::types::id::{Digest, NodeId, StoreId};
+use crm_collections::SortedSet;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
 
 /// The protocol version that added [`StoreReport`].
 pub(crate) const STORE_REPORT_MINOR: u8 = 5;
@@ -21,8 +21,8 @@ pub struct StoreReport {
     pub disqualified: Option<Digest>,
     /// The store has answered the sender since these nodes began to leave (R14).
     #[serde(default)]
-    pub answered_since_leave: BTreeSet<NodeId>,
+    pub answered_since_leave: SortedSet<NodeId>,
 }
 
 // The write counter only grows, so no two states with it would be equal.
-hash_by!(StoreReport: disqualified answered_since_leave);
+hash_by!(StoreReport: disqualified answered_since_leave; without written);

@@ -6,15 +6,15 @@ use crate::execution::{ExecuteInput, ExecuteOutput, Executor, Want};
 use crate::model::*;
 use crate::types::id::{GroupId, OpId};
 use crate::types::time::{Span, Time};
+use crm_collections::{SortedMap, SortedSet};
 use fastrand::Rng;
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 fn cluster(groups: &[(&str, &[&str])]) -> Arc<Cluster> {
     let resource = |name: &&str| Resource {
         id: (*name).into(),
         agent: AgentRef { class: AgentClass::Own, name: "vip".into() },
-        params: BTreeMap::new(),
+        params: SortedMap::new(),
         args: vec![],
         timeouts: Timeouts::default(),
         interval: Span::secs(10),
@@ -26,26 +26,8 @@ fn cluster(groups: &[(&str, &[&str])]) -> Arc<Cluster> {
         stateless: false,
         observe_everywhere: false,
     };
-    let group = |(name, resources): &(&str, &[&str])| Group {
-        id: (*name).into(),
-        prefer: vec![],
-        only_preferred: false,
-        failback: Failback::Manual,
-        on_disk_error: OnDiskError::Move,
-        resources: resources.iter().map(resource).collect(),
-        runs_with: vec![],
-        avoids: vec![],
-        starts_after: vec![],
-        follow: None,
-        priority: 0,
-        restart: RestartPolicy { count: 3, window: Span::secs(600) },
-        failure_expiry: Span::secs(3600),
-        needs: Vec::new(),
-        stops_on_need_failure: false,
-        requires: Vec::new(),
-        standby_hooks: None,
-        failback_delay: Span::ZERO,
-        unsafe_failover: false,
+    let group = |(name, resources): &(&str, &[&str])| {
+        Group::new((*name).into(), resources.iter().map(resource).collect())
     };
     Arc::new(Cluster {
         name: "t".into(),
@@ -72,23 +54,23 @@ fn cluster(groups: &[(&str, &[&str])]) -> Arc<Cluster> {
 struct Model {
     executor: Executor,
     now: Time,
-    running: BTreeSet<(String, String)>,
-    open: BTreeMap<OpId, Operation>,
+    running: SortedSet<(String, String)>,
+    open: SortedMap<OpId, Operation>,
     log: Vec<String>,
-    order: BTreeMap<String, Vec<String>>,
+    order: SortedMap<String, Vec<String>>,
     /// Died, and the executor may not know it yet.
-    died: BTreeSet<(String, String)>,
+    died: SortedSet<(String, String)>,
 }
 
 impl Model {
     fn new(groups: &[(&str, &[&str])]) -> Model {
         let mut model = Model {
-            executor: Executor::new(),
+            executor: Executor::new(false),
             now: Time(1_000_000),
-            running: BTreeSet::new(),
-            open: BTreeMap::new(),
+            running: SortedSet::new(),
+            open: SortedMap::new(),
             log: vec![],
-            died: BTreeSet::new(),
+            died: SortedSet::new(),
             order: groups
                 .iter()
                 .map(|(g, rs)| (g.to_string(), rs.iter().map(|r| r.to_string()).collect()))

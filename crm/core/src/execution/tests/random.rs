@@ -10,8 +10,8 @@ use crate::execution::{ExecuteInput, ExecuteOutput, Executor, Want};
 use crate::rules::Rule;
 use crate::types::id::{GroupId, OpId};
 use crate::types::time::{Span, Time};
+use crm_collections::{SortedMap, SortedSet};
 use fastrand::Rng;
-use std::collections::{BTreeMap, BTreeSet};
 
 const DEFINITIONS: [&str; 5] = [
     "g: a b c / h: x* y=ignore",
@@ -25,8 +25,8 @@ struct World {
     executor: Executor,
     now: Time,
     random: Rng,
-    open: BTreeMap<OpId, Operation>,
-    running: BTreeSet<String>,
+    open: SortedMap<OpId, Operation>,
+    running: SortedSet<String>,
     trace: Vec<String>,
 }
 
@@ -191,11 +191,11 @@ impl World {
 
 fn rehearse(seed: u64) {
     let mut world = World {
-        executor: Executor::new(),
+        executor: Executor::new(false),
         now: Time(1_000_000_000),
         random: Rng::with_seed(seed),
-        open: BTreeMap::new(),
-        running: BTreeSet::new(),
+        open: SortedMap::new(),
+        running: SortedSet::new(),
         trace: Vec::new(),
     };
     // A daemon that restarts finds something running.
@@ -222,7 +222,7 @@ fn rehearse(seed: u64) {
     let reports = world.executor.reports();
     let configured = cluster(DEFINITIONS[definition]);
     assert_eq!(reports.len(), configured.groups.len(), "what is removed is forgotten");
-    let mut expected = BTreeSet::new();
+    let mut expected = SortedSet::new();
     for group in &configured.groups {
         let phase = reports[&group.id].phase;
         let good = if want == Want::Run { GroupPhase::Running } else { GroupPhase::Stopped };

@@ -11,23 +11,23 @@ use crate::data::checks::{CheckFailure, CheckRun, Health};
 use crate::data::operation::{OpOutcome, OpResult};
 use crate::execution::{ExecuteInput, ExecuteOutput, Executor, Want};
 use crate::model::{
-    AgentClass, AgentRef, Check, Cluster, Failback, Fencing, Group, OnDiskError, OnFail, Probe,
-    Resource, RestartPolicy, Timeouts, Timing,
+    AgentClass, AgentRef, Check, Cluster, Fencing, Group, OnFail, Probe, Resource, RestartPolicy,
+    Timeouts, Timing,
 };
 use crate::types::id::{GroupId, OpId};
 use crate::types::time::{Span, Time};
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 use std::sync::Arc;
 
 pub(super) struct Bench {
     pub(super) executor: Executor,
     pub(super) now: Time,
     /// Open operations by `resource action`.
-    open: BTreeMap<String, OpId>,
+    open: SortedMap<String, OpId>,
     /// Those that were probes, in order.
     pub(super) probes: Vec<String>,
     /// How long the condition had lasted at the last event of each kind.
-    pub(super) lasted: BTreeMap<String, Option<Span>>,
+    pub(super) lasted: SortedMap<String, Option<Span>>,
 }
 
 /// Runs a script from a fresh executor; each line must give exactly what it says.
@@ -50,8 +50,8 @@ pub(super) const UP: &str = "
 
 impl Bench {
     pub(super) fn new() -> Bench {
-        let (open, probes, lasted) = (BTreeMap::new(), Vec::new(), BTreeMap::new());
-        Bench { executor: Executor::new(), now: Time(1_000_000_000), open, probes, lasted }
+        let (open, probes, lasted) = (SortedMap::new(), Vec::new(), SortedMap::new());
+        Bench { executor: Executor::new(false), now: Time(1_000_000_000), open, probes, lasted }
     }
 
     pub(super) fn check(&mut self, script: &str) {
@@ -97,9 +97,9 @@ impl Bench {
                 };
                 self.executor.want(now, &[("g".into(), want)].into());
             }
-            ["want"] => self.executor.want(now, &BTreeMap::new()),
+            ["want"] => self.executor.want(now, &SortedMap::new()),
             ["announce"] => self.executor.announce(now, [&"g".into()]),
-            ["boot"] => self.executor.is_first_since_boot(),
+            ["boot"] => self.executor = Executor::new(true),
             ["clear"] => self.executor.clear(now, None),
             ["maintenance", on] => self.executor.maintenance(now, *on == "on", &Default::default()),
             ["restart", counter] => {
@@ -245,25 +245,8 @@ pub(super) fn cluster(text: &str) -> Arc<Cluster> {
 
 fn group(name: &str, resources: &str) -> Group {
     Group {
-        id: name.into(),
-        prefer: Vec::new(),
-        only_preferred: false,
-        failback: Failback::Manual,
-        on_disk_error: OnDiskError::Move,
-        resources: resources.split_whitespace().map(resource).collect(),
-        runs_with: Vec::new(),
-        avoids: Vec::new(),
-        starts_after: Vec::new(),
-        follow: None,
-        priority: 0,
         restart: RestartPolicy { count: 2, window: Span::secs(600) },
-        failure_expiry: Span::secs(3600),
-        needs: Vec::new(),
-        stops_on_need_failure: false,
-        requires: Vec::new(),
-        standby_hooks: None,
-        failback_delay: Span::ZERO,
-        unsafe_failover: false,
+        ..Group::new(name.into(), resources.split_whitespace().map(resource).collect())
     }
 }
 

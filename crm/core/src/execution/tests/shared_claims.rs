@@ -8,8 +8,8 @@ use crate::data::packet::GroupPhase;
 use crate::execution::{ExecuteInput, ExecuteOutput, Executor, Want};
 use crate::types::id::{GroupId, OpId};
 use crate::types::time::{Span, Time};
+use crm_collections::SortedMap;
 use fastrand::Rng;
-use std::collections::BTreeMap;
 
 /// The definitions in force, one at a time.
 const SINGLE: [&str; 4] = ["g: a#1 b", "g: a#2 b", "g: c b", "g: z c b"];
@@ -22,7 +22,7 @@ struct World {
     now: Time,
     random: Rng,
     /// Each with the state that a `status` call saw when it began.
-    open: BTreeMap<OpId, (Operation, bool)>,
+    open: SortedMap<OpId, (Operation, bool)>,
     mount: bool,
     above: bool,
     other: bool,
@@ -139,10 +139,10 @@ fn hint(world: &mut World) {
 
 fn rehearse(seed: u64) {
     let mut world = World {
-        executor: Executor::new(),
+        executor: Executor::new(false),
         now: Time(1_000_000_000),
         random: Rng::with_seed(seed),
-        open: BTreeMap::new(),
+        open: SortedMap::new(),
         mount: false,
         above: false,
         other: false,

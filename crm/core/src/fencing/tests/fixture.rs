@@ -8,7 +8,7 @@ use crate::outbox::{Item, Outbox};
 use crate::types::id::{FenceId, NodeId};
 use crate::types::time::{Span, Time};
 use crate::{FenceResult, Order, Output};
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 use std::sync::Arc;
 
 pub(super) const TIMEOUT: Span = Span::secs(10);
@@ -20,13 +20,13 @@ pub(super) struct Rack {
     /// Whether `b` has been proved dead.
     pub(super) proved: bool,
     pub(super) plan_at: Option<Time>,
-    requests: BTreeMap<FenceId, (String, Order)>,
+    requests: SortedMap<FenceId, (String, Order)>,
 }
 
 /// A device named `bmc…` switches the machine itself. Any other is an outlet.
 pub(super) fn device(name: &str) -> FenceDevice {
     let (agent, switches_machine) = (name.to_owned(), name.starts_with("bmc"));
-    FenceDevice { level: 1, agent, params: BTreeMap::new(), timeout: TIMEOUT, switches_machine }
+    FenceDevice { level: 1, agent, params: SortedMap::new(), timeout: TIMEOUT, switches_machine }
 }
 
 pub(super) fn no_answer() -> FenceResult {
@@ -43,7 +43,7 @@ impl Rack {
             fences: Fences::default(),
             proved: false,
             plan_at: None,
-            requests: BTreeMap::new(),
+            requests: SortedMap::new(),
         };
         rack.configure(levels);
         rack

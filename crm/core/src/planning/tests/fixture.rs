@@ -16,7 +16,7 @@ use crate::outbox::Outbox;
 use crate::planning::Planner;
 use crate::types::id::{Epoch, Incarnation, LinkId, Stamp, StoreId};
 use crate::types::time::{Span, Time};
-use std::collections::BTreeSet;
+use crm_collections::SortedSet;
 
 pub(super) const START: Time = Time(1_000_000);
 /// The shortest time there is.
@@ -168,7 +168,7 @@ impl Scene {
 }
 
 fn elected(config: &str, cluster: &Cluster, prepare: fn(&mut Record)) -> Base {
-    let all: BTreeSet<_> = cluster.nodes.iter().map(|node| node.id.clone()).collect();
+    let all: SortedSet<_> = cluster.nodes.iter().map(|node| node.id.clone()).collect();
     let mut record = Record { stamp: EARLIER, ..Record::founding(config, &"a".into(), DISK) };
     record.voters = all.iter().map(|name| (name.clone(), DISK)).collect();
     record.old_voters = record.voters.clone();
@@ -183,7 +183,7 @@ fn elected(config: &str, cluster: &Cluster, prepare: fn(&mut Record)) -> Base {
     members.keep_configured_peers(&env, Some(&record));
 
     let (mut consensus, out) = (Consensus::new(stored, 1), &mut Outbox::new());
-    let (epoch, dead) = (COMMITTED.epoch, BTreeSet::new());
+    let (epoch, dead) = (COMMITTED.epoch, SortedSet::new());
     consensus.become_coordinator(&env, &members, epoch, record, &all, &dead, START, out);
     let coordinator = consensus.term_mut().unwrap();
     (coordinator.proposal, coordinator.committed) = (None, Some(COMMITTED));

@@ -25,7 +25,8 @@ use crate::rules::Rule;
 use crate::types::hashing::hash_by;
 use crate::types::id::{NodeId, OpId, Stamp};
 use crate::types::time::{Span, Time};
-use std::collections::{BTreeMap, VecDeque};
+use crm_collections::SortedMap;
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 /// Between two looks after a change. The pause doubles up to the service's interval.
@@ -97,7 +98,7 @@ struct Lead {
     primary: NodeId,
     served: bool,
     renew: Option<Stamp>,
-    names: BTreeMap<NodeId, Stamp>,
+    names: SortedMap<NodeId, Stamp>,
     /// For a primary: the standbys that it is to wait for.
     awaited: Option<SyncOrder>,
     /// For a primary: the record under which it has to show that it still runs.
@@ -143,7 +144,7 @@ struct OpenCall {
 pub(crate) struct ReplicaController {
     service: Arc<Service>,
     /// The first link of each node of the service.
-    peers: BTreeMap<NodeId, String>,
+    peers: SortedMap<NodeId, String>,
     addresses: Vec<String>,
     /// The definition with which the server was started.
     spec: Arc<Resource>,
@@ -157,7 +158,7 @@ pub(crate) struct ReplicaController {
     copy: Option<CopyReport>,
     /// The last look is older than something that happened.
     stale: bool,
-    look_at: Time,
+    next_check: Time,
     pause: Span,
     lead: Option<Lead>,
     feed: StandbyTracker,
@@ -172,7 +173,7 @@ pub(crate) struct ReplicaController {
     /// The first and the last of the status checks in a row that found the standby neither
     /// streaming nor advancing.
     stalled: Option<(Time, Time)>,
-    failed_looks: u32,
+    failed_checks: u32,
     /// Calls in a row that did not help, when the next one may come, and why the last one failed.
     tries: u32,
     retry_at: Time,
@@ -192,13 +193,16 @@ pub(crate) struct ReplicaController {
     outputs: VecDeque<ControllerOutput>,
 }
 
-hash_by!(ReplicaController: asked demoted open copy stale look_at feed follows catching_up role tries retry_at progress restarted rollback promotion_checks);
+hash_by!(ReplicaController: asked demoted open copy stale next_check feed follows catching_up role
+    tries retry_at progress restarted rollback promotion_checks;
+    without service peers addresses spec pause lead fresh_at stalled failed_checks failure starts
+    may_reopen start_due outputs);
 
 impl ReplicaController {
     pub(crate) fn new(now: Time, service: &Service) -> ReplicaController {
         ReplicaController {
             service: Arc::new(service.clone()),
-            peers: BTreeMap::new(),
+            peers: SortedMap::new(),
             addresses: Vec::new(),
             spec: Arc::new(service.server()),
             asked: None,
@@ -206,7 +210,7 @@ impl ReplicaController {
             open: None,
             copy: None,
             stale: true,
-            look_at: now,
+            next_check: now,
             pause: EAGER,
             lead: None,
             feed: StandbyTracker::default(),
@@ -215,7 +219,7 @@ impl ReplicaController {
             role: None,
             fresh_at: now,
             stalled: None,
-            failed_looks: 0,
+            failed_checks: 0,
             tries: 0,
             retry_at: now,
             failure: None,
@@ -279,7 +283,7 @@ impl ReplicaController {
     }
 
     pub(crate) fn deadline(&self, now: Time) -> Option<Time> {
-        [self.look_at, self.retry_at].into_iter().filter(|at| *at > now).min()
+        [self.next_check, self.retry_at].into_iter().filter(|at| *at > now).min()
     }
 
     /// Whether the controller has nothing more to stop, or has tried it in vain.

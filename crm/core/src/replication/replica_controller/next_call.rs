@@ -1,7 +1,7 @@
 //! The controller chooses the next call of the agent.
 
 use super::{ControllerOutput, EAGER, OpenCall, Orders, ROLLED_BACK, ReplicaController};
-use crate::data::operation::{Action, DataWord, OpOutcome, OpResult, Operation, RoleOrder};
+use crate::data::operation::{Action, DataFacts, OpOutcome, OpResult, Operation, RoleOrder};
 use crate::data::packet::GroupPhase;
 use crate::data::replication::SyncOrder;
 use crate::data::replication::{CopyReport, Data, Ledger, Server, SyncState};
@@ -25,7 +25,7 @@ impl ReplicaController {
             self.lead = orders.lead();
             (self.tries, self.retry_at, self.stalled) = (0, orders.now, None);
             self.starts = 0;
-            (self.pause, self.look_at) = (EAGER, self.look_at.min(orders.now + EAGER));
+            (self.pause, self.next_check) = (EAGER, self.next_check.min(orders.now + EAGER));
         }
         self.take_result(orders);
         self.may_reopen |=
@@ -144,7 +144,7 @@ impl ReplicaController {
         let Some(copy) = self.copy.as_ref().filter(|_| !self.stale) else {
             return Some(Action::Status);
         };
-        let look = (self.look_at <= orders.now).then_some(Action::Status);
+        let look = (self.next_check <= orders.now).then_some(Action::Status);
         let Some(ledger) = orders.ledger else { return look };
         if orders.needs_check_after(copy.under) {
             return Some(Action::Status);
@@ -193,7 +193,7 @@ impl ReplicaController {
             // The cluster takes over the first primary as it runs.
             _ if orders.names_own() && ledger.promotions.is_empty() => None,
             Server::Primary => Some("it runs as a primary without the grant"),
-            Server::Unknown if self.failed_looks < self.service.fall => None,
+            Server::Unknown if self.failed_checks < self.service.fall => None,
             Server::Unknown => Some("it does not answer"),
             _ if !ledger.is_served() => None,
             _ if self.is_redefined() => Some("its parameters have changed"),
@@ -282,7 +282,7 @@ impl ReplicaController {
             action,
             timeout,
             spec: self.spec.clone(),
-            word: DataWord { roles: Some(roles), ..DataWord::default() },
+            word: DataFacts { roles: Some(roles), ..DataFacts::default() },
             probe: false,
         })));
         let under = orders.obeyed.unwrap_or_default();

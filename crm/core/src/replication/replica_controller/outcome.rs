@@ -78,7 +78,7 @@ impl ReplicaController {
     /// A call of the controller's own has ended. A start counts as a try until the standby streams,
     /// and so does a stop after which the looks still fail.
     fn tried(&mut self, orders: &Orders<'_>, action: Action, why: Option<String>) {
-        if why.is_some() || action == Action::Start || self.failed_looks > self.service.fall {
+        if why.is_some() || action == Action::Start || self.failed_checks > self.service.fall {
             if orders.now > self.retry_at + RETRY_MOST {
                 self.starts = 0;
             }
@@ -147,8 +147,8 @@ impl ReplicaController {
         let streaming =
             |feed: &StandbyTracker| feed.streams().values().filter(|one| one.streams).count();
         let streamed = streaming(&self.feed);
-        self.failed_looks = match copy.server {
-            Server::Unknown => self.failed_looks.saturating_add(1),
+        self.failed_checks = match copy.server {
+            Server::Unknown => self.failed_checks.saturating_add(1),
             _ => 0,
         };
         match copy.server {
@@ -178,7 +178,7 @@ impl ReplicaController {
             == (copy.server, copy.streams, streaming(&self.feed));
         self.pause =
             if same { self.pause * 2 } else { EAGER }.min(self.service.interval).max(EAGER);
-        self.look_at = now + self.pause;
+        self.next_check = now + self.pause;
         self.copy = Some(copy);
     }
 

@@ -1,19 +1,19 @@
 //! Generates random values of any type that can be deserialised. So a test covers every kind and
 //! every field, including those that are added later.
 
+use crm_collections::SortedMap;
 use fastrand::Rng;
 use serde::de::value::{Error, U32Deserializer};
 use serde::de::{self, DeserializeOwned, DeserializeSeed, IntoDeserializer, Visitor};
-use std::collections::BTreeMap;
 
 /// A source of values, and of what it made them of.
 pub(crate) struct Any {
     random: Rng,
     depth: u32,
     /// Every type that was made, and how many fields or kinds it has.
-    pub(crate) types: BTreeMap<String, usize>,
+    pub(crate) types: SortedMap<String, usize>,
     /// Every kind of every enumeration that was made.
-    pub(crate) kinds: BTreeMap<String, u32>,
+    pub(crate) kinds: SortedMap<String, u32>,
 }
 
 impl Any {
@@ -21,8 +21,8 @@ impl Any {
         Any {
             random: Rng::with_seed(seed),
             depth: 0,
-            types: BTreeMap::new(),
-            kinds: BTreeMap::new(),
+            types: SortedMap::new(),
+            kinds: SortedMap::new(),
         }
     }
 

@@ -42,7 +42,7 @@ fn means(value: &impl Serialize, then: &str) {
 
 #[test]
 fn minor_2_is_read_and_written_byte_for_byte() {
-    let mut kinds = std::collections::BTreeMap::<&str, u32>::new();
+    let mut kinds = crm_collections::SortedMap::<&str, u32>::new();
     for line in MINOR_2.lines() {
         let mut words = line.splitn(3, ' ');
         let mut word = || words.next().expect("three words a line");

@@ -1,5 +1,6 @@
 //! Situations generated from a seed, and the safe steps that carry out a placement.
 
+use crm_collections::SortedMap;
 use crm_core::data::packet::{Eligibility, GroupPhase};
 use crm_core::data::record::{Failures, Grant, GrantState, Intents, Maintenance};
 use crm_core::model::*;
@@ -7,7 +8,6 @@ use crm_core::placement::{Choice, Hindered, NodeSituation, Placement, Situation,
 use crm_core::types::id::{Epoch, GroupId, NodeId, ServiceId, Stamp};
 use crm_core::types::time::Span;
 use fastrand::Rng;
-use std::collections::BTreeMap;
 
 /// The random choices that a situation is made of.
 struct Dice(Rng);
@@ -34,15 +34,15 @@ impl Dice {
 #[derive(Clone)]
 pub(crate) struct World {
     pub(crate) cluster: Cluster,
-    pub(crate) nodes: BTreeMap<NodeId, NodeSituation>,
+    pub(crate) nodes: SortedMap<NodeId, NodeSituation>,
     pub(crate) intents: Intents,
-    pub(crate) failures: BTreeMap<GroupId, BTreeMap<NodeId, Failures>>,
-    pub(crate) bans: BTreeMap<GroupId, BTreeMap<NodeId, String>>,
-    pub(crate) grants: BTreeMap<GroupId, Grant>,
-    pub(crate) phases: BTreeMap<GroupId, GroupPhase>,
-    pub(crate) eligible: BTreeMap<GroupId, BTreeMap<NodeId, Eligibility>>,
+    pub(crate) failures: SortedMap<GroupId, SortedMap<NodeId, Failures>>,
+    pub(crate) bans: SortedMap<GroupId, SortedMap<NodeId, String>>,
+    pub(crate) grants: SortedMap<GroupId, Grant>,
+    pub(crate) phases: SortedMap<GroupId, GroupPhase>,
+    pub(crate) eligible: SortedMap<GroupId, SortedMap<NodeId, Eligibility>>,
     patience: Hindered,
-    pub(crate) roles: BTreeMap<ServiceId, BTreeMap<NodeId, String>>,
+    pub(crate) roles: SortedMap<ServiceId, SortedMap<NodeId, String>>,
     version: u64,
 }
 
@@ -61,7 +61,7 @@ impl World {
             Fencing::None
         } else {
             Fencing::Devices {
-                devices: BTreeMap::new(),
+                devices: SortedMap::new(),
                 delay: Span::ZERO,
                 fixed: true,
                 longest_turn: Span::ZERO,
@@ -95,15 +95,15 @@ impl World {
                 risks: Vec::new(),
                 readiness: Default::default(),
             },
-            nodes: BTreeMap::new(),
+            nodes: SortedMap::new(),
             intents: Intents::default(),
-            failures: BTreeMap::new(),
-            bans: BTreeMap::new(),
-            grants: BTreeMap::new(),
-            phases: BTreeMap::new(),
-            eligible: BTreeMap::new(),
+            failures: SortedMap::new(),
+            bans: SortedMap::new(),
+            grants: SortedMap::new(),
+            phases: SortedMap::new(),
+            eligible: SortedMap::new(),
             patience: if seed.is_multiple_of(2) { Hindered::Awhile } else { Hindered::Long },
-            roles: BTreeMap::new(),
+            roles: SortedMap::new(),
             version: 100,
         };
         // A node that the configuration no longer has.
@@ -191,11 +191,11 @@ impl World {
             failures: &self.failures,
             bans: &self.bans,
             grants: &self.grants,
-            retired: &BTreeMap::new(),
+            retired: &SortedMap::new(),
             phases: &self.phases,
             eligible: &self.eligible,
             hindered: &self.hindered(),
-            unready: &BTreeMap::new(),
+            unready: &SortedMap::new(),
             roles: &self.roles,
         })
     }
@@ -217,7 +217,7 @@ impl World {
                 self.intents.pins.remove(group);
             }
         }
-        let owners = |grants: &BTreeMap<GroupId, Grant>| -> Vec<(GroupId, NodeId, GrantState)> {
+        let owners = |grants: &SortedMap<GroupId, Grant>| -> Vec<(GroupId, NodeId, GrantState)> {
             grants.iter().map(|(id, g)| (id.clone(), g.owner.clone(), g.state)).collect()
         };
         owners(&before.0) != owners(&self.grants)
@@ -271,7 +271,7 @@ impl World {
     }
 
     /// Groups that start for long already, and whose owner says that it cannot run them.
-    fn hindered(&self) -> BTreeMap<GroupId, Hindered> {
+    fn hindered(&self) -> SortedMap<GroupId, Hindered> {
         let waits = |(group, grant): &(&GroupId, &Grant)| {
             grant.state == GrantState::Held
                 && self.phases.get(*group) == Some(&GroupPhase::Starting)
@@ -283,7 +283,7 @@ impl World {
 
     /// What the hard rules have against `group` on `node`, apart from being there already.
     pub(crate) fn forbidden(&self, group: &Group, node: &NodeId) -> Option<&'static str> {
-        let at = |map: &BTreeMap<GroupId, BTreeMap<NodeId, Failures>>| {
+        let at = |map: &SortedMap<GroupId, SortedMap<NodeId, Failures>>| {
             map.get(&group.id).is_some_and(|nodes| nodes.contains_key(node))
         };
         if self.nodes.get(node) != Some(&NodeSituation::Online) {
@@ -330,7 +330,7 @@ fn group(dice: &mut Dice, id: &GroupId, at: usize, groups: &[GroupId], names: &[
     let resource = Resource {
         id: "one".into(),
         agent: AgentRef { class: AgentClass::Own, name: "any".into() },
-        params: BTreeMap::new(),
+        params: SortedMap::new(),
         args: vec![],
         timeouts: Timeouts::default(),
         interval: Span::secs(10),
@@ -352,25 +352,17 @@ fn group(dice: &mut Dice, id: &GroupId, at: usize, groups: &[GroupId], names: &[
         prefer.reverse();
     }
     Group {
-        id: id.clone(),
         only_preferred: !prefer.is_empty() && dice.one_in(6),
         prefer,
         failback: if dice.one_in(3) { Failback::Auto } else { Failback::Manual },
         on_disk_error: if dice.one_in(2) { OnDiskError::Move } else { OnDiskError::Stay },
-        resources: vec![resource],
         runs_with,
         avoids,
         starts_after,
         follow,
         priority: dice.below(3) as i32,
-        restart: RestartPolicy { count: 3, window: Span::secs(600) },
-        failure_expiry: Span::secs(3600),
-        needs: Vec::new(),
-        stops_on_need_failure: false,
-        requires: Vec::new(),
-        standby_hooks: None,
-        failback_delay: Span::ZERO,
         unsafe_failover: dice.one_in(8),
+        ..Group::new(id.clone(), vec![resource])
     }
 }
 
@@ -398,8 +390,8 @@ pub(crate) fn crowd(groups: usize, nodes: usize) -> World {
         })
         .collect();
     world.intents = Intents::default();
-    (world.failures, world.bans) = (BTreeMap::new(), BTreeMap::new());
-    (world.grants, world.phases) = (BTreeMap::new(), BTreeMap::new());
+    (world.failures, world.bans) = (SortedMap::new(), SortedMap::new());
+    (world.grants, world.phases) = (SortedMap::new(), SortedMap::new());
     world.nodes = names.iter().map(|id| (id.clone(), NodeSituation::Online)).collect();
     world.nodes.insert(names[5].clone(), NodeSituation::Gone);
     for (at, id) in ids.iter().enumerate().filter(|(at, _)| at % 5 != 4) {

@@ -5,7 +5,7 @@ use crate::protocol::cluster::Lab;
 use crate::protocol::common_steps::ask;
 use crm_core::Input;
 use crm_core::data::command::Command;
-use crm_core::data::operation::DataWord;
+use crm_core::data::operation::DataFacts;
 use crm_core::types::id::{NodeId, RequestId};
 use crm_core::types::time::Span;
 
@@ -19,7 +19,7 @@ fn after_the_death_of(config: &str, node: &str, wait: Span) -> Lab {
     lab
 }
 
-fn told(lab: &Lab, node: &str) -> DataWord {
+fn told(lab: &Lab, node: &str) -> DataFacts {
     lab.told.get(&NodeId::new(node)).cloned().unwrap_or_default()
 }
 
@@ -59,7 +59,7 @@ fn i8_node_that_is_reachable_again_is_no_longer_dead() {
 fn i8_the_end_of_a_lease_and_a_clean_move_are_no_deaths() {
     let lab = after_the_death_of("none a+ b+ c+ | db@a,b", "a", Span::secs(60));
     assert_eq!(lab.holders("db"), ["b"], "{:#?}", lab.log);
-    assert_eq!(told(&lab, "b"), DataWord::default());
+    assert_eq!(told(&lab, "b"), DataFacts::default());
 
     let mut lab = Lab::new("device a b | db@a,b");
     lab.run(Span::secs(5));
@@ -67,7 +67,7 @@ fn i8_the_end_of_a_lease_and_a_clean_move_are_no_deaths() {
     lab.handle(&"a".into(), Input::Operator { request: RequestId(1), command });
     lab.run(Span::secs(3));
     assert_eq!(lab.holders("db"), ["b"], "{:#?}", lab.log);
-    assert_eq!(told(&lab, "b"), DataWord::default());
+    assert_eq!(told(&lab, "b"), DataFacts::default());
 }
 
 #[test]

@@ -383,10 +383,10 @@ fn i2_new_resource_order_is_known_to_a_later_daemon_instance() {
     lab.run(Span::millis(500));
     lab.restart_daemon(&"a".into());
     lab.run(Span::secs(20));
-    let at = |what: &str| lab.done.iter().position(|done| done == what);
+    let at = |what: &str| lab.done.iter().position(|done| done == what).expect(what);
     assert!(at("stop y on a") < at("stop x on a"), "{:?}", lab.done);
     assert!(at("stop x on a") < at("start y on a"), "{:?}", lab.done);
-    assert!(at("start y on a") < at("start x on a") && at("start x on a").is_some());
+    assert!(at("start y on a") < at("start x on a"));
 }
 
 /// Both go: the one that started last stops first, here on another node.

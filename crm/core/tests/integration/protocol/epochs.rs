@@ -1,10 +1,10 @@
 //! Elections: the pre-vote, voting once, and following the higher epoch (R1, R2, R3).
 
 use crate::protocol::cluster::Lab;
+use crm_collections::SortedMap;
 use crm_core::data::packet::Message;
 use crm_core::types::id::{Epoch, NodeId};
 use crm_core::types::time::Span;
-use std::collections::BTreeMap;
 
 /// Nine elections: the coordinator dies and comes back, again and again.
 fn elections() -> Lab {
@@ -71,7 +71,7 @@ fn r1_pre_vote_writes_nothing_to_disk() {
 #[test]
 fn r2_a_vote_is_durable_before_it_is_given_and_given_once() {
     let lab = elections();
-    let mut given: BTreeMap<(NodeId, Epoch), NodeId> = BTreeMap::new();
+    let mut given: SortedMap<(NodeId, Epoch), NodeId> = SortedMap::new();
     for sent in &lab.sent {
         let Message::Vote { epoch, .. } = &sent.message else { continue };
         let disk = &sent.disks[&sent.from];

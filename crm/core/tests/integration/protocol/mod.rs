@@ -418,7 +418,7 @@ mod groups {
             "{:#?}",
             lab.log
         );
-        let digests: std::collections::BTreeSet<_> =
+        let digests: crm_collections::SortedSet<_> =
             ["a", "b", "c"].iter().map(|n| lab.status(n).config).collect();
         assert_eq!(digests.len(), 1);
     }

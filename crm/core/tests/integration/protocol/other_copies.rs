@@ -2,11 +2,11 @@
 
 use crate::protocol::cluster::Lab;
 use crate::protocol::common_steps::{ask, logged, once, settled, until};
+use crm_collections::SortedSet;
 use crm_core::data::command::Command;
 use crm_core::data::packet::{Message, Packet};
 use crm_core::types::time::Span;
 use crm_core::{Input, Shutdown};
-use std::collections::BTreeSet;
 
 fn set_running(lab: &mut Lab, node: &str, group: &str, runs: bool) {
     let running = &mut lab.machines.get_mut(&node.into()).expect("a machine").running;
@@ -30,7 +30,7 @@ fn boot_all_with_a_copy(lab: &mut Lab, on: &str, order: &[&str]) {
 
 #[test]
 fn r22_a_grant_from_before_the_boot_waits_for_the_stop_of_a_known_copy() {
-    let mut seen = BTreeSet::new();
+    let mut seen = SortedSet::new();
     for nodes in ["a b", "a b c"] {
         let names: Vec<&str> = nodes.split(' ').collect();
         for (owner, copy) in [("a", "b"), ("b", "a"), ("b", "c"), ("c", "b"), ("c", "a")] {

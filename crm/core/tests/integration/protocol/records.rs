@@ -2,13 +2,13 @@
 //! to R10).
 
 use crate::protocol::cluster::{Lab, Sent};
+use crm_collections::SortedMap;
 use crm_core::Input;
 use crm_core::data::command::{Command, Outcome};
 use crm_core::data::packet::Message;
 use crm_core::data::record::{GrantState, Record, Stored};
 use crm_core::types::id::{Epoch, NodeId, RequestId, Stamp};
 use crm_core::types::time::Span;
-use std::collections::BTreeMap;
 
 fn proposals(sent: &[Sent]) -> impl Iterator<Item = (&Sent, &Record)> {
     sent.iter().filter_map(|sent| match &sent.message {
@@ -18,7 +18,7 @@ fn proposals(sent: &[Sent]) -> impl Iterator<Item = (&Sent, &Record)> {
 }
 
 /// How many disks hold this record or a newer one.
-fn holding(disks: &BTreeMap<NodeId, Stored>, stamp: Stamp) -> usize {
+fn holding(disks: &SortedMap<NodeId, Stored>, stamp: Stamp) -> usize {
     let has = |disk: &&Stored| disk.record.as_ref().is_some_and(|record| record.stamp >= stamp);
     disks.values().filter(has).count()
 }
@@ -47,7 +47,7 @@ fn busy() -> Lab {
 #[test]
 fn r7_the_first_record_of_an_epoch_is_the_newest_one_stamped_anew() {
     let lab = busy();
-    let mut first: BTreeMap<Epoch, Stamp> = BTreeMap::new();
+    let mut first: SortedMap<Epoch, Stamp> = SortedMap::new();
     for (sent, record) in proposals(&lab.sent) {
         if first.contains_key(&record.stamp.epoch) {
             continue;
@@ -111,7 +111,7 @@ fn r8_record_is_committed_once_a_quorum_has_persisted_it() {
 #[test]
 fn r8_one_version_is_in_flight() {
     let lab = busy();
-    let mut last: BTreeMap<Epoch, Stamp> = BTreeMap::new();
+    let mut last: SortedMap<Epoch, Stamp> = SortedMap::new();
     for (sent, record) in proposals(&lab.sent) {
         let stamp = record.stamp;
         if let Some(before) = last.insert(stamp.epoch, stamp).filter(|before| *before < stamp) {

@@ -2,19 +2,19 @@
 
 use crate::protocol::cluster::Lab;
 use crate::protocol::common_steps::{apply, once};
+use crm_collections::SortedMap;
 use crm_core::Input;
 use crm_core::data::command::Outcome;
 use crm_core::data::packet::RoleReport;
 use crm_core::data::status::Warning;
 use crm_core::types::digest::digest;
 use crm_core::types::time::Span;
-use std::collections::BTreeMap;
 
 const ADDRESSES: &str = "writer:follow=db/primary reader:follow=db/standby";
 
 /// What the database of a node says, as its daemon believes it.
 fn tell(lab: &mut Lab, node: &str, role: Option<&str>) {
-    let report = RoleReport { role: role.map(str::to_owned), attributes: BTreeMap::new() };
+    let report = RoleReport { role: role.map(str::to_owned), attributes: SortedMap::new() };
     lab.handle(&node.into(), Input::RoleSeen { service: "db".into(), report });
 }
 

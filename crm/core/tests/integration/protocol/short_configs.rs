@@ -1,14 +1,14 @@
 //! The short configurations of these tests.
 
+use crm_collections::{SortedMap, SortedSet};
 use crm_core::model::{
     AgentClass, AgentRef, Check, Cluster, Failback, FenceDevice, Fencing, Follow, Group,
-    NamedCheck, Newer, NodeSpec, OnDiskError, OnFail, Probe, Resource, RestartPolicy, Service,
-    ServiceKind, SyncMode, Timeouts, Timing,
+    NamedCheck, Newer, NodeSpec, OnFail, Probe, Resource, Service, ServiceKind, SyncMode, Timeouts,
+    Timing,
 };
 use crm_core::types::id::{GroupId, NodeId, ServiceId};
 use crm_core::types::time::Span;
 use std::cell::Cell;
-use std::collections::{BTreeMap, BTreeSet};
 
 thread_local! {
     /// Whether the daemon that reads now is of a version that refuses a configuration that ends in `new-key`.
@@ -73,7 +73,7 @@ pub(crate) fn parse(text: &str) -> Result<Cluster, String> {
         level: 1,
         switches_machine: false,
         agent: "command".into(),
-        params: BTreeMap::new(),
+        params: SortedMap::new(),
         timeout: Span::secs(10),
     };
     let mut levels = vec![device.clone()];
@@ -101,7 +101,7 @@ pub(crate) fn parse(text: &str) -> Result<Cluster, String> {
             let mut things = vec!["r"];
             let (mut on_fail, mut priority, mut unsafe_failover) = (OnFail::Restart, 0, false);
             let (mut follow, mut sync, mut expiry) = (None, None, 3600);
-            let (mut params, mut requires) = (BTreeMap::new(), vec![]);
+            let (mut params, mut requires) = (SortedMap::new(), vec![]);
             let mut is_strict = false;
             for option in options {
                 let (key, value) = option.split_once('=').unwrap_or((option, ""));
@@ -115,7 +115,7 @@ pub(crate) fn parse(text: &str) -> Result<Cluster, String> {
                     "priority" => priority = value.parse().unwrap_or_else(|_| panic!("{value}")),
                     "expiry" => expiry = value.parse().expect("seconds"),
                     "sync" => sync = Some(value),
-                    "edited" => params = BTreeMap::from([("edited".into(), "yes".into())]),
+                    "edited" => params = SortedMap::from([("edited".into(), "yes".into())]),
                     "block" => on_fail = OnFail::Block,
                     "strict" => is_strict = true,
                     "unsafe" => unsafe_failover = true,
@@ -128,28 +128,24 @@ pub(crate) fn parse(text: &str) -> Result<Cluster, String> {
                 }
             }
             let mut group = Group {
-                id: name.into(),
                 prefer: prefer.split(',').filter(|p| !p.is_empty()).map(NodeId::new).collect(),
-                only_preferred: false,
                 failback,
-                on_disk_error: OnDiskError::Move,
-                resources: things
-                    .into_iter()
-                    .map(|thing| Resource { on_fail, ..resource(thing, protection) })
-                    .collect(),
                 runs_with: with,
-                avoids: vec![],
                 starts_after: [after, requires.clone()].concat(),
                 requires,
                 follow,
                 priority,
-                restart: RestartPolicy { count: 3, window: Span::secs(600) },
                 failure_expiry: Span::secs(expiry),
                 needs: is_strict.then(|| "link".into()).into_iter().collect(),
                 stops_on_need_failure: is_strict,
-                standby_hooks: None,
-                failback_delay: Span::ZERO,
                 unsafe_failover,
+                ..Group::new(
+                    name.into(),
+                    things
+                        .into_iter()
+                        .map(|thing| Resource { on_fail, ..resource(thing, protection) })
+                        .collect(),
+                )
             };
             if let Some(sync) = sync {
                 let service = Service { params, ..managed(&group, sync) };
@@ -159,7 +155,7 @@ pub(crate) fn parse(text: &str) -> Result<Cluster, String> {
             group
         })
         .collect();
-    let followed: BTreeSet<_> =
+    let followed: SortedSet<_> =
         groups.iter().filter_map(|group| Some(group.follow.as_ref()?.service.clone())).collect();
     Ok(Cluster {
         checks: groups.iter().any(|it| !it.needs.is_empty()).then(link_check).into_iter().collect(),
@@ -204,7 +200,7 @@ fn observed(id: ServiceId) -> Service {
     Service {
         id,
         agent: AgentRef { class: AgentClass::Own, name: "observe".into() },
-        params: BTreeMap::new(),
+        params: SortedMap::new(),
         nodes: vec![],
         kind: ServiceKind::Observed,
         sync: Default::default(),
@@ -213,7 +209,7 @@ fn observed(id: ServiceId) -> Service {
         interval: Span::secs(5),
         max_lag_bytes: None,
         max_lag_age: None,
-        roles: BTreeMap::new(),
+        roles: SortedMap::new(),
         rise: 2,
         fall: 2,
         has_events: false,

@@ -5,12 +5,12 @@ use super::journal::{CallKind, JournalEntry};
 use super::proc_environ::{self, Environ};
 use super::process_tree::EXEC_GRACE;
 use super::{CallContext, call_agent};
+use crm_collections::SortedSet;
 use crm_core::data::operation::OpOutcome;
 use crm_core::data::status::event::{Event, EventData};
 use crm_linux::cgroup::Cgroup;
 use crm_linux::procfs::{Process, Stat, nonblocking as procfs};
 use futures_util::future::join_all;
-use std::collections::BTreeSet;
 use std::io;
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -72,7 +72,7 @@ struct OrphanedCall<'a> {
     left: Leftovers,
     /// The processes found so far, by pid and start time. A killed process that hangs in the kernel
     /// has lost its memory, so its environment can no longer identify it.
-    known: BTreeSet<(i32, u64)>,
+    known: SortedSet<(i32, u64)>,
     was_empty: bool,
 }
 
@@ -126,7 +126,7 @@ impl Leftovers {
 impl OrphanedCall<'_> {
     fn of(entry: &JournalEntry) -> OrphanedCall<'_> {
         let cgroup = entry.cgroup.as_deref().map(Cgroup::at);
-        let (left, known) = (Leftovers::default(), BTreeSet::new());
+        let (left, known) = (Leftovers::default(), SortedSet::new());
         OrphanedCall { entry, cgroup, session: None, left, known, was_empty: false }
     }
 

@@ -11,12 +11,12 @@ use crate::executor::{
     clean_environment, last_line,
 };
 use crate::system::{clock, random};
+use crm_collections::SortedMap;
 use crm_config::{FenceTraits, Sbd, reads_power};
 use crm_core::Order;
 use crm_core::model::FenceDevice;
 use crm_core::types::id::{FenceId, NodeId};
 use crm_core::types::time::{Span, Time};
-use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -63,7 +63,7 @@ impl From<CheckError> for String {
 pub(super) struct Program {
     pub(super) file: PathBuf,
     pub(super) arguments: Vec<String>,
-    pub(super) variables: BTreeMap<String, String>,
+    pub(super) variables: SortedMap<String, String>,
     pub(super) input: Option<Vec<u8>>,
 }
 
@@ -79,7 +79,7 @@ pub(super) struct ProgramResult {
 
 impl ProgramResult {
     /// Removes the device's secrets from the summary, because some programs echo them.
-    pub(super) fn redact_secrets(mut self, secrets: &BTreeMap<String, String>) -> ProgramResult {
+    pub(super) fn redact_secrets(mut self, secrets: &SortedMap<String, String>) -> ProgramResult {
         self.redactor = Redactor::of(secrets);
         self
     }

@@ -9,10 +9,10 @@
 
 use super::{CheckError, DeviceRequest, Program, ProgramResult};
 use crate::system::clock;
+use crm_collections::SortedMap;
 use crm_config::{Sbd, SbdTimes, agent_delay};
 use crm_core::model::FenceDevice;
 use crm_core::types::time::Span;
-use std::collections::BTreeMap;
 
 /// How often a ping is sent if the pings of other nodes hide its answer.
 const PINGS_MAX: usize = 4;
@@ -121,7 +121,7 @@ async fn headers(
 
 /// The message that the target's slot holds on more than half of the disks.
 async fn majority(request: &mut DeviceRequest<'_>, sbd: &Sbd<'_>) -> Result<String, String> {
-    let mut counts: BTreeMap<String, usize> = BTreeMap::new();
+    let mut counts: SortedMap<String, usize> = SortedMap::new();
     for disk in &sbd.disks {
         let list = run(request, sbd, &[disk], &["list"]).await?;
         // Each line is: slot number, name, message, sender.
@@ -148,6 +148,6 @@ async fn run(
     let words = disks.iter().flat_map(|disk| ["-d", disk]).chain(command.iter().copied());
     let arguments = words.map(str::to_owned).collect();
     let program =
-        Program { file: sbd.program.into(), arguments, variables: BTreeMap::new(), input: None };
+        Program { file: sbd.program.into(), arguments, variables: SortedMap::new(), input: None };
     request.run(program).await
 }

@@ -6,11 +6,11 @@ use super::exchange::{self, CHUNK_BYTES, Kind, Message, Part};
 use super::file::{Log, is_valid_file_name};
 use super::{History, locked, read, sign_of_life};
 use crm_api::{Annotations, StampedEvent, rfc3339};
+use crm_collections::{SortedMap, SortedSet};
 use crm_core::data::compat;
 use crm_core::data::status::event::{Event, EventCode, EventData};
 use crm_core::types::id::NodeId;
 use crm_core::types::time::Span;
-use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::time::{Duration, Instant};
 
@@ -36,11 +36,11 @@ pub(crate) type HistoryPayload = (Option<NodeId>, Vec<u8>);
 pub(crate) struct HistoryWriter {
     me: NodeId,
     history: History,
-    logs: BTreeMap<NodeId, Log>,
+    logs: SortedMap<NodeId, Log>,
     /// The last sign of life of the previous daemon instance, on the history's clock.
     previous_alive: Option<u64>,
     /// Nodes that this one has reported lost, and not reachable since.
-    lost: BTreeSet<NodeId>,
+    lost: SortedSet<NodeId>,
     /// Events to log, for [`HistoryWriter::take_events`].
     events: Vec<EventData>,
     alerts_configured: bool,
@@ -51,7 +51,7 @@ pub(crate) struct HistoryWriter {
     announced: u64,
     /// Sequence numbers of the last message sent, and of the last one received from each node.
     sent: u64,
-    last_received: BTreeMap<NodeId, u64>,
+    last_received: SortedMap<NodeId, u64>,
     announced_at: Option<Instant>,
     asked: Option<Instant>,
     /// Why the last entry could not be written.
@@ -63,9 +63,9 @@ impl HistoryWriter {
     pub(crate) fn open(me: NodeId, history: History) -> HistoryWriter {
         let mut writer = HistoryWriter {
             me,
-            logs: BTreeMap::new(),
+            logs: SortedMap::new(),
             previous_alive: None,
-            lost: BTreeSet::new(),
+            lost: SortedSet::new(),
             events: Vec::new(),
             alerts_configured: false,
             reread_at: None,
@@ -73,7 +73,7 @@ impl HistoryWriter {
             announced: 0,
             // Start at a random number, so that a restart does not repeat sequence numbers.
             sent: crate::system::random::bits().unwrap_or_default() as u64 >> 1,
-            last_received: BTreeMap::new(),
+            last_received: SortedMap::new(),
             announced_at: None,
             asked: None,
             problem: None,
@@ -299,7 +299,7 @@ impl HistoryWriter {
     }
 
     /// The next chunk of entries for a node that has those in `have`.
-    fn entries_missing_from(&self, have: &BTreeMap<NodeId, u64>) -> Vec<Part> {
+    fn entries_missing_from(&self, have: &SortedMap<NodeId, u64>) -> Vec<Part> {
         let mut parts = Vec::new();
         let mut bytes = 0;
         for (node, log) in &self.logs {

@@ -9,7 +9,8 @@ use crate::pacemaker::clones;
 use crate::pacemaker::sets::{Budget, TooMany};
 use crate::pacemaker::units::Outcome;
 use crate::yaml::Value;
-use std::collections::{BTreeSet, HashMap};
+use crm_collections::SortedSet;
+use std::collections::HashMap;
 
 impl<'a> Ties<'_, 'a> {
     /// Lets `unit` run only where the service `base` is healthy.
@@ -141,7 +142,7 @@ impl<'a> Ties<'_, 'a> {
             let known = needs
                 .chain(follow)
                 .filter_map(|(name, binds, at)| Some((*by_name.get(name)?, binds, at.clone())));
-            let (mut open, mut seen) = (Vec::from_iter(known), BTreeSet::new());
+            let (mut open, mut seen) = (Vec::from_iter(known), SortedSet::new());
             while let Some((service, binds, at)) = open.pop() {
                 budget.spend(service.depends_on.len())?;
                 let nodes = self.nodes_of(service);

@@ -6,8 +6,8 @@ use super::{End, Ties};
 use crate::finding::Origin;
 use crate::pacemaker::locations::Role;
 use crate::pacemaker::units::Outcome;
+use crm_collections::SortedSet;
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
 
 /// `one` should run beside `base`, each in its role.
 pub(super) struct Wish<'a> {
@@ -62,7 +62,7 @@ impl Ties<'_, '_> {
 
     /// Whether a chain of colocations leads from `unit` to `base`.
     fn runs_with(&self, unit: usize, base: usize) -> bool {
-        let (mut open, mut seen) = (vec![unit], BTreeSet::new());
+        let (mut open, mut seen) = (vec![unit], SortedSet::new());
         while let Some(unit) = open.pop() {
             if seen.insert(unit) {
                 open.extend(self.units[unit].together.keys());

@@ -3,17 +3,17 @@
 use super::Places;
 use super::generate::Cib;
 use super::report::Report;
+use crm_collections::{SortedMap, SortedSet};
 use crm_core::types::time::Span;
 use crm_sim::rehearse::{Subject, simulate};
-use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::process::Command;
 
 /// The primitives that were stopped, each with whether it was started again.
-type Effect = BTreeMap<String, bool>;
+type Effect = SortedMap<String, bool>;
 
 /// The effects of each primitive's failure.
-pub(super) struct Failures(BTreeMap<String, [Effect; 2]>);
+pub(super) struct Failures(SortedMap<String, [Effect; 2]>);
 
 impl Failures {
     /// `folder` has Pacemaker's state with all nodes up. `running` has the primitives that run in both clusters.
@@ -45,11 +45,11 @@ impl Failures {
     pub(super) fn unexplained(&self, report: &Report) -> Vec<String> {
         let mut found = Vec::new();
         for (failed, [theirs, ours]) in &self.0 {
-            let all: BTreeSet<&String> = theirs.keys().chain(ours.keys()).collect();
+            let all: SortedSet<&String> = theirs.keys().chain(ours.keys()).collect();
             let differing = || all.iter().filter(|id| theirs.get(**id) != ours.get(**id));
             // What restarts with a named resource differs for the same reason.
             let named = differing().filter(|id| report.explains_restart(id));
-            let explained: BTreeSet<&String> =
+            let explained: SortedSet<&String> =
                 named.flat_map(|id| &self.0[*id]).flat_map(Effect::keys).collect();
             let is_explained = |id: &&&String| {
                 explained.contains(**id)
@@ -99,7 +99,7 @@ fn in_pacemaker(id: &str, nodes: &[&String], folder: &Path) -> Effect {
 fn in_crm(id: &str, subject: &Subject) -> Effect {
     // Each generated agent has the name of its primitive.
     let cluster = &subject.cluster;
-    let primitives: BTreeMap<String, &str> = (cluster.all_groups())
+    let primitives: SortedMap<String, &str> = (cluster.all_groups())
         .flat_map(|group| group.resources.iter().map(move |resource| (group, resource)))
         .map(|(group, it)| (format!("{}/{}", group.id, it.id), it.agent.name.as_str()))
         .collect();

@@ -11,6 +11,7 @@ mod failures;
 mod generate;
 mod report;
 
+use crm_collections::SortedMap;
 use crm_config::NoCatalog;
 use crm_core::data::packet::{Eligibility, GroupPhase};
 use crm_core::data::record::{Grant, Intents};
@@ -24,14 +25,13 @@ use failures::Failures;
 use fastrand::Rng;
 use generate::{Cib, Random, ping_attribute};
 use report::Report;
-use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 use std::process::Command;
 
 /// The node of each primitive that runs.
-type Places = BTreeMap<String, String>;
-type Grants = BTreeMap<GroupId, Grant>;
+type Places = SortedMap<String, String>;
+type Grants = SortedMap<GroupId, Grant>;
 
 #[derive(Clone, Copy, Debug)]
 enum Fault<'n> {
@@ -82,7 +82,7 @@ fn settle(cluster: &Cluster, grants: &mut Grants, fault: Option<Fault<'_>>) -> P
     let situation =
         |name: &str| if is_down(name) { NodeSituation::Gone } else { NodeSituation::Online };
     let nodes = ids().map(|id| (id.clone(), situation(id.as_str()))).collect();
-    let (mut eligible, mut needs) = (BTreeMap::new(), NeedsSituation::default());
+    let (mut eligible, mut needs) = (SortedMap::new(), NeedsSituation::default());
     for group in &cluster.groups {
         let yes = Eligibility { eligible: Some(true), reason: String::new() };
         eligible.insert(group.id.clone(), ids().map(|id| (id, yes.clone())).collect());
@@ -103,16 +103,16 @@ fn settle(cluster: &Cluster, grants: &mut Grants, fault: Option<Fault<'_>>) -> P
             cluster,
             nodes: &nodes,
             intents: &Intents::default(),
-            failures: &BTreeMap::new(),
-            bans: &BTreeMap::new(),
+            failures: &SortedMap::new(),
+            bans: &SortedMap::new(),
             grants,
-            retired: &BTreeMap::new(),
+            retired: &SortedMap::new(),
             phases: &grants.keys().map(|group| (group.clone(), GroupPhase::Running)).collect(),
             eligible: &eligible,
-            hindered: &BTreeMap::new(),
+            hindered: &SortedMap::new(),
             needs: &needs,
-            unready: &BTreeMap::new(),
-            roles: &BTreeMap::new(),
+            unready: &SortedMap::new(),
+            roles: &SortedMap::new(),
         });
         for (group, choice) in
             placement.groups.into_iter().filter(|(_, it)| it.stops_after.is_none())

@@ -1,8 +1,8 @@
 //! Decides whether the import's report names a difference.
 
 use super::generate::{Cib, parent};
+use crm_collections::SortedSet;
 use crm_import::{Finding, Kind};
-use std::collections::BTreeSet;
 
 pub(super) struct Report {
     /// The line of the CIB that each finding is about, followed by the finding.
@@ -33,7 +33,7 @@ impl Report {
 
     /// Whether a warning names the primitive, or a resource that constraints tie to it.
     pub(super) fn explains_place(&self, cib: &Cib, primitive: &str) -> bool {
-        let mut tied = BTreeSet::from([parent(primitive)]);
+        let mut tied = SortedSet::from([parent(primitive)]);
         while let Some(tie) =
             cib.ties.iter().find(|[one, other]| tied.contains(&**one) != tied.contains(&**other))
         {

@@ -19,14 +19,14 @@ pub(super) use backlog::{Backlog, publish, save_queue};
 pub(super) use requeue::{note_progress, requeue};
 pub(super) use worker::tend;
 
-use std::collections::BTreeSet;
+use crm_collections::SortedSet;
 use std::fs;
 use std::path::PathBuf;
 
 use super::{Instance, files};
 
 /// The names in `pg_wal/archive_status` that have this ending, without it.
-fn with_status(instance: &Instance, ending: &str) -> BTreeSet<String> {
+fn with_status(instance: &Instance, ending: &str) -> SortedSet<String> {
     let names = files::names(&instance.datadir.join("pg_wal/archive_status"));
     let name = |name: &std::ffi::OsString| {
         Some(name.to_str()?.strip_suffix(ending)?.strip_suffix('.')?.to_owned())

@@ -98,7 +98,7 @@ impl Worker<'_> {
         let others = instance.peers.iter().filter(|peer| peer.node != self.call.context.node);
         let lists: Vec<String> =
             others.flat_map(|it| published_by(&self.remote(it), &system)).collect();
-        let archived: std::collections::BTreeSet<&str> =
+        let archived: crm_collections::SortedSet<&str> =
             lists.iter().flat_map(|it| it.lines()).collect();
         let (command, mut faults) = (self.ask("SHOW archive_command")?, Vec::new());
         let mut missing = None;

@@ -20,7 +20,7 @@ mod settings_file;
 mod startup;
 mod validation;
 
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
 use crate::metadata::{SettingsCheck, SettingsFault};
@@ -32,7 +32,7 @@ pub(super) use settings_file::init_marker;
 pub(super) use startup::{start, use_proven_settings};
 
 /// Values by the lower-case name of their setting.
-type Settings = BTreeMap<String, String>;
+type Settings = SortedMap<String, String>;
 
 pub(crate) fn faults(check: &SettingsCheck<'_>) -> Vec<SettingsFault> {
     let mut all = check_settings::faults(check);

@@ -1,7 +1,7 @@
 //! The attributes of `status` about the settings: which wait for a restart, which are overridden or refused, and the values
 //! by which the cluster compares the nodes. A text value is never reported, because it may hold a password.
 
-use std::collections::BTreeMap;
+use crm_collections::SortedMap;
 use std::fs;
 use std::path::Path;
 use std::time::{Duration, SystemTime};
@@ -168,7 +168,7 @@ impl Report {
         let (entries, running) = rows.split_once('\n').unwrap_or_default();
         let unreadable = |_| Failure::generic("the server's list of them is too long or malformed");
         let entries: Vec<FileEntry> = serde_json::from_str(entries).map_err(unreadable)?;
-        let running: BTreeMap<String, Running> =
+        let running: SortedMap<String, Running> =
             serde_json::from_str(running).map_err(unreadable)?;
         let mut arguments = Config::default();
         arguments.add_arguments(&launch.arguments);

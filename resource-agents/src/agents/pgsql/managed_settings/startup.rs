@@ -1,6 +1,6 @@
 //! Starts the server with the service's settings. If it does not start with them, it starts with those of its last start.
 
-use std::collections::BTreeSet;
+use crm_collections::SortedSet;
 
 use super::hba_file::HbaFile;
 use super::history::{FailedStart, History};
@@ -141,7 +141,7 @@ fn fallbacks(
 }
 
 /// The built-in settings that need no restart.
-fn reloadable(call: &Call, instance: &Instance) -> BTreeSet<String> {
+fn reloadable(call: &Call, instance: &Instance) -> SortedSet<String> {
     let described = programs::command(instance, "postgres").ok().and_then(|mut command| {
         child::run_for_output(
             command.arg("--describe-config"),

@@ -5,10 +5,10 @@
 
 use super::{CHECK_INTERVAL, Fault, HEARTBEAT_INTERVAL, Manager, Packet};
 use crate::idle;
+use crm_collections::SortedMap;
 use crm_tests::proxy_pair::{ADDRESS, HEALTH, NODES, ProxyPair, ROUTER};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use std::collections::BTreeMap;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
@@ -27,7 +27,7 @@ pub(super) enum Tracking {
 
 pub(super) struct Keepalived {
     tracking: Tracking,
-    daemons: BTreeMap<String, Daemon>,
+    daemons: SortedMap<String, Daemon>,
 }
 
 struct Daemon(Child);
@@ -45,7 +45,7 @@ pub(super) fn is_installed() -> bool {
 
 impl Keepalived {
     pub(super) fn start(pair: &ProxyPair, tracking: Tracking) -> Keepalived {
-        let mut keepalived = Keepalived { tracking, daemons: BTreeMap::new() };
+        let mut keepalived = Keepalived { tracking, daemons: SortedMap::new() };
         NODES.into_iter().for_each(|node| keepalived.boot(pair, node));
         keepalived
     }

@@ -12,8 +12,8 @@ use crate::data::status::event::list;
 use crate::data::witness_store::StoreFault;
 use crate::types::id::{Epoch, GroupId, NodeId, ResourceId, ServiceId, Stamp};
 use crate::types::time::Span;
+use crm_collections::SortedSet;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
 use std::fmt;
 
 /// Defines [`EventData`] from entries of the form `Severity "kind" Variant { fields } => wording;`.
@@ -158,7 +158,7 @@ events! {
 
     // Elections and the cluster state
     Info "elected" Elected
-        { node: NodeId, epoch: Epoch, voters: BTreeSet<NodeId>, dead: BTreeSet<NodeId> }
+        { node: NodeId, epoch: Epoch, voters: SortedSet<NodeId>, dead: SortedSet<NodeId> }
         => "this node is the coordinator, {}",
            if dead.is_empty() { format!("elected by {}", list(voters)) }
            else { format!("after {} was proved dead", list(dead)) };
@@ -186,7 +186,7 @@ events! {
             until `crm apply` commits it";
 
     // Fencing
-    Info "tie-waits" TieWaits { nodes: BTreeSet<NodeId>, wait: Span }
+    Info "tie-waits" TieWaits { nodes: SortedSet<NodeId>, wait: Span }
         => "{} has precedence in a tie, so this node waits {wait} before it fences, unless a \
             device reports that the power is off",
            list(nodes);

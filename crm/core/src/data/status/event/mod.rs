@@ -92,7 +92,7 @@ fn known_data<'de, D: Deserializer<'de>>(deserializer: D) -> Result<EventData, D
 }
 
 /// Lists the names for a message.
-pub(crate) fn list(nodes: &std::collections::BTreeSet<NodeId>) -> String {
+pub(crate) fn list(nodes: &crm_collections::SortedSet<NodeId>) -> String {
     let names: Vec<&str> = nodes.iter().map(NodeId::as_str).collect();
     match names.as_slice() {
         [one] => format!("node {one}"),

@@ -1,9 +1,9 @@
 //! The agent of a managed service, and a database to which no client writes.
 
 use super::Lab;
+use crm_collections::SortedSet;
 use crm_core::data::operation::{Action, OpOutcome, OpResult, Operation, RoleOrder};
 use crm_core::types::id::{NodeId, Stamp};
-use std::collections::BTreeSet;
 
 /// Where every log ends, unless a test changes it.
 const POSITION: &str = "0/100";
@@ -14,7 +14,7 @@ pub(crate) struct Database {
     /// `None`: the data are those of a primary.
     follows: Option<NodeId>,
     /// The standbys for which commits wait.
-    pub(crate) awaits: BTreeSet<NodeId>,
+    pub(crate) awaits: SortedSet<NodeId>,
     /// The last request for a new copy that was carried out.
     pub(crate) renewed: Option<Stamp>,
     pub(crate) end: Option<&'static str>,

@@ -5,8 +5,9 @@ mod database;
 mod network;
 
 use crate::protocol::short_configs::parse;
+use crm_collections::{SortedMap, SortedSet};
 use crm_core::data::checks::{CheckRun, Health};
-use crm_core::data::operation::{Action, DataWord, Operation};
+use crm_core::data::operation::{Action, DataFacts, Operation};
 use crm_core::data::packet::{Message, Packet};
 use crm_core::data::record::{Record, Stored};
 use crm_core::data::rollback::DiskCounters;
@@ -14,7 +15,7 @@ use crm_core::model::{Cluster, Timing};
 use crm_core::types::id::{GroupId, Incarnation, NodeId, StoreId, WriteId};
 use crm_core::types::time::{Span, Time};
 use crm_core::{FenceResult, Input, Node, Order, Output, Start, WatchdogDuty};
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 #[derive(Clone)]
@@ -25,12 +26,12 @@ pub(crate) struct Machine {
     /// When the counters that are being written reach the disk.
     counters_write: Option<(Time, DiskCounters)>,
     /// Groups, and resources that have names of their own.
-    pub(crate) running: BTreeSet<String>,
+    pub(crate) running: SortedSet<String>,
     pub(crate) database: database::Database,
     /// What the others have shown to speak, as a daemon keeps it for its next run.
-    versions: BTreeMap<NodeId, u8>,
+    versions: SortedMap<NodeId, u8>,
     /// Which group started what, for agents that know their own only.
-    begun: BTreeSet<(GroupId, String)>,
+    begun: SortedSet<(GroupId, String)>,
     /// Until it boots: every stop here fails.
     pub(crate) stops_fail: bool,
     /// A daemon ran since the last boot.
@@ -75,7 +76,7 @@ pub(crate) struct Sent {
     pub(crate) from: NodeId,
     pub(crate) to: NodeId,
     pub(crate) message: Message,
-    pub(crate) disks: BTreeMap<NodeId, Stored>,
+    pub(crate) disks: SortedMap<NodeId, Stored>,
 }
 
 #[derive(Clone)]
@@ -86,13 +87,13 @@ pub(crate) struct Lab {
     pub(crate) beats: Vec<(NodeId, NodeId, Time)>,
     pub(crate) watching: bool,
     /// What was on every disk when a start of a group was asked for, while `watching`.
-    pub(crate) asked_to_start: Vec<(NodeId, String, BTreeMap<NodeId, Stored>)>,
+    pub(crate) asked_to_start: Vec<(NodeId, String, SortedMap<NodeId, Stored>)>,
     /// How long a stop takes.
     pub(crate) stop_takes: Span,
     /// Whose watchdog somebody else has open: so many tries to feed it fail.
-    pub(crate) busy_dogs: BTreeMap<NodeId, u32>,
+    pub(crate) busy_dogs: SortedMap<NodeId, u32>,
     /// Disks that take longer than the others.
-    pub(crate) slow_disks: BTreeMap<NodeId, Span>,
+    pub(crate) slow_disks: SortedMap<NodeId, Span>,
     /// A packet of this sender that it names is lost.
     pub(crate) loses: Option<fn(&NodeId, &Packet) -> bool>,
     /// Where a stop fails and leaves it running.
@@ -102,28 +103,28 @@ pub(crate) struct Lab {
     /// Where every agent answers with exit code 1 and does nothing.
     pub(crate) broken: Option<NodeId>,
     /// Nodes where every start fails.
-    pub(crate) refuses: BTreeSet<NodeId>,
+    pub(crate) refuses: SortedSet<NodeId>,
     /// Nodes without a carrier: nothing starts there, and what runs is not well, for a cause outside.
-    pub(crate) unplugged: BTreeSet<NodeId>,
+    pub(crate) unplugged: SortedSet<NodeId>,
     /// The latest check that each node has started. It passes until a test reports otherwise.
-    pub(crate) checks: BTreeMap<NodeId, CheckRun>,
+    pub(crate) checks: SortedMap<NodeId, CheckRun>,
     /// A start is refused where another machine runs the same, as an address that answers.
     pub(crate) asks_first: bool,
     /// Daemons that do not understand each configuration that the others do.
-    pub(crate) old_versions: BTreeSet<NodeId>,
+    pub(crate) old_versions: SortedSet<NodeId>,
     /// Nodes that run the former release, as far as others can tell: they speak its version of the protocol.
-    pub(crate) former: BTreeSet<NodeId>,
+    pub(crate) former: SortedSet<NodeId>,
     /// Nodes whose copy of the data is not good, as their agents say.
-    pub(crate) without_copy: BTreeSet<NodeId>,
+    pub(crate) without_copy: SortedSet<NodeId>,
     /// Further attributes that the agent of a replicated resource reports on each node while it runs there.
-    pub(crate) data_attributes: BTreeMap<NodeId, BTreeMap<String, String>>,
+    pub(crate) data_attributes: SortedMap<NodeId, SortedMap<String, String>>,
     /// What the last call on each node was told of the group's data.
-    pub(crate) told: BTreeMap<NodeId, DataWord>,
+    pub(crate) told: SortedMap<NodeId, DataFacts>,
     /// Groups seen on two nodes at once.
     pub(crate) twice: Vec<String>,
     pub(crate) now: Time,
-    pub(crate) machines: BTreeMap<NodeId, Machine>,
-    pub(crate) cut: BTreeSet<(NodeId, NodeId)>,
+    pub(crate) machines: SortedMap<NodeId, Machine>,
+    pub(crate) cut: SortedSet<(NodeId, NodeId)>,
     /// Whom nodes without a record ask.
     pub(crate) contact: Option<NodeId>,
     flight: VecDeque<(Time, NodeId, NodeId, Input)>,
@@ -168,25 +169,25 @@ impl Lab {
             watching: false,
             asked_to_start: vec![],
             stop_takes: Span::millis(20),
-            busy_dogs: BTreeMap::new(),
-            slow_disks: BTreeMap::new(),
+            busy_dogs: SortedMap::new(),
+            slow_disks: SortedMap::new(),
             loses: None,
             stop_fails: None,
             agents_know_their_own: false,
             broken: None,
-            refuses: BTreeSet::new(),
-            unplugged: BTreeSet::new(),
-            checks: BTreeMap::new(),
+            refuses: SortedSet::new(),
+            unplugged: SortedSet::new(),
+            checks: SortedMap::new(),
             asks_first: false,
-            old_versions: BTreeSet::new(),
-            former: BTreeSet::new(),
-            told: BTreeMap::new(),
-            without_copy: BTreeSet::new(),
-            data_attributes: BTreeMap::new(),
+            old_versions: SortedSet::new(),
+            former: SortedSet::new(),
+            told: SortedMap::new(),
+            without_copy: SortedSet::new(),
+            data_attributes: SortedMap::new(),
             twice: vec![],
             now: Time(1_000_000),
-            machines: BTreeMap::new(),
-            cut: BTreeSet::new(),
+            machines: SortedMap::new(),
+            cut: SortedSet::new(),
             contact: None,
             flight: VecDeque::new(),
             ops: VecDeque::new(),
@@ -209,10 +210,10 @@ impl Lab {
                     disk,
                     counters: DiskCounters::default(),
                     counters_write: None,
-                    running: BTreeSet::new(),
+                    running: SortedSet::new(),
                     database: Default::default(),
-                    versions: BTreeMap::new(),
-                    begun: BTreeSet::new(),
+                    versions: SortedMap::new(),
+                    begun: SortedSet::new(),
                     stops_fail: false,
                     daemon_ran: false,
                     runs: 0,
@@ -514,12 +515,12 @@ impl Lab {
         records.max_by_key(|record| record.stamp).expect("a record")
     }
 
-    fn disks(&self) -> BTreeMap<NodeId, Stored> {
+    fn disks(&self) -> SortedMap<NodeId, Stored> {
         self.machines.iter().map(|(name, machine)| (name.clone(), machine.disk.clone())).collect()
     }
 
     /// The coordinators, as the running nodes see them.
-    pub(crate) fn coordinators(&self) -> BTreeSet<String> {
+    pub(crate) fn coordinators(&self) -> SortedSet<String> {
         let nodes = self.machines.values().filter_map(|m| m.node.as_ref());
         nodes
             .map(|n| n.status(self.now))

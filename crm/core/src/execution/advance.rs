@@ -1,0 +1,140 @@
+//! Carries out the steps of one group, and opens the calls of its agents.
+
+use super::edit::Clearance;
+use super::group::GroupState;
+use super::next_step::{self, Step};
+use super::outputs::Outputs;
+use super::resource::Open;
+use super::validation::Restart;
+use super::{ExecuteOutput, Want};
+use crate::data::operation::{Action, Operation};
+use crate::data::status::ResourcePhase;
+use crate::data::status::event::EventData;
+use crate::model::Resource;
+use crate::types::id::GroupId;
+use crate::types::time::Time;
+use crm_collections::SortedMap;
+use std::sync::Arc;
+
+impl GroupState {
+    /// Takes all steps that are possible now.
+    pub(super) fn advance(
+        &mut self,
+        now: Time,
+        counters: Option<&SortedMap<GroupId, u64>>,
+        duties: &mut Outputs,
+    ) {
+        self.review_validation(now, counters);
+        self.count_restarts(counters, duties);
+        self.try_again(now, self.maintenance, duties);
+        self.update_checks(now, self.maintenance, duties);
+
+        // Each step starts, cancels or decides one thing, so the bound is never reached.
+        for _ in 0..16 + 8 * self.resources.len() {
+            let allowed = self.allowed(now, next_step::act(self));
+            let Some(step) = allowed.or_else(|| next_step::check(self, now)) else { break };
+            self.take_step(now, step, duties);
+        }
+        self.update_checks(now, self.maintenance, duties);
+
+        // Only now, so that a start or a stop of the resource goes first.
+        self.review_validation(now, counters);
+        self.call_validate_command(now, duties);
+        self.looked |= self.resources.iter().all(|it| it.phase != ResourcePhase::Unknown);
+        for event in self.overdue(now) {
+            duties.event(event);
+        }
+        if let Some(event) = self.announce(now) {
+            duties.event(event);
+        }
+    }
+
+    /// Takes up a restart that the record asks for. Where the group is not wanted there is
+    /// nothing to restart.
+    fn count_restarts(&mut self, counters: Option<&SortedMap<GroupId, u64>>, duties: &mut Outputs) {
+        let Some(counters) = counters else { return };
+        let asked = counters.get(&self.id).copied().unwrap_or(0);
+        let known = self.restarts.known();
+        if asked == known || self.want == Want::Hold {
+            return;
+        }
+        if asked < known || self.want == Want::Stop || self.retiring {
+            self.restarts.skip_to(asked);
+            return;
+        }
+        if !self.restarts.is_under_way() && !self.validation.has_passed(Restart::Counter(asked)) {
+            if self.validation.refusal.is_some() {
+                self.restarts.skip_to(asked);
+            }
+            return;
+        }
+        self.edit.decide(Clearance::Given);
+        self.restarts.begin(asked);
+        self.gave_up = None;
+        self.restarted.clear();
+        duties.event(EventData::GroupRestarting { group: self.id.clone(), by_operator: true });
+    }
+
+    fn take_step(&mut self, now: Time, step: Step, duties: &mut Outputs) {
+        match step {
+            Step::Start(i) => {
+                self.resources[i].set(ResourcePhase::Starting, None);
+                self.open(now, i, Action::Start, duties);
+            }
+            Step::Repeat(i) => {
+                self.resources[i].repeat_due = false;
+                self.open(now, i, Action::Start, duties);
+            }
+            Step::Stop(i) => {
+                self.resources[i].phase = ResourcePhase::Stopping;
+                self.open(now, i, Action::Stop, duties);
+            }
+            Step::Check(i) => self.open(now, i, Action::Status, duties),
+            Step::Cancel(i) => {
+                if let Some(open) = &mut self.resources[i].open {
+                    open.cancelled = true;
+                    duties.outputs.push_back(ExecuteOutput::Cancel { op: open.op });
+                }
+            }
+            Step::Judge(i) => self.judge(now, i, duties),
+            Step::Landed => self.land(now, duties),
+        }
+    }
+
+    fn open(&mut self, now: Time, i: usize, action: Action, duties: &mut Outputs) {
+        self.call(now, i, action, self.resources[i].spec.clone(), duties);
+    }
+
+    /// Opens an operation on a resource, for the agent and the parameters in `spec`.
+    pub(super) fn call(
+        &mut self,
+        now: Time,
+        i: usize,
+        action: Action,
+        spec: Arc<Resource>,
+        duties: &mut Outputs,
+    ) {
+        let op = duties.next_op();
+        let resource = &mut self.resources[i];
+        let timeout = resource.timeout(action);
+        let probe = resource.is_probed_by(action);
+        resource.touched |= action == Action::Start || action == Action::Promote;
+        resource.open = Some(Open {
+            op,
+            action,
+            since: now,
+            timeout,
+            repeats: action == Action::Start && resource.phase == ResourcePhase::Running,
+            cancelled: false,
+            validates: spec.is_validator(),
+            hinted: false,
+            overdue: false,
+            answers: self.data_request,
+        });
+        let group = self.id.clone();
+        let resource = spec.id.clone();
+        let word = self.word.clone();
+        let operation = Operation { op, group, resource, action, timeout, spec, word, probe };
+        duties.outputs.push_back(ExecuteOutput::Run(Box::new(operation)));
+    }
+}

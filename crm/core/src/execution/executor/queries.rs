@@ -1,0 +1,110 @@
+//! What the rest of the node may ask the executor.
+
+use super::Executor;
+use crate::data::data_report::DataReport;
+use crate::data::packet::{Eligibility, FailureReport, GroupPhase, GroupReport};
+use crate::data::rollback::DataHistory;
+use crate::data::status::{NeedReport, ResourceStatus};
+use crate::execution::group::GroupState;
+use crate::model::{Cluster, Resource};
+use crate::types::id::{GroupId, NodeId};
+use crm_collections::SortedMap;
+
+impl Executor {
+    /// The groups without the everywhere services.
+    fn placed_groups(&self) -> impl Iterator<Item = (&GroupId, &GroupState)> {
+        self.groups.iter().filter(|(id, _)| !self.services.contains(id))
+    }
+
+    /// The health of each everywhere service, given the reports before.
+    pub(crate) fn service_reports(
+        &self,
+        before: &SortedMap<String, NeedReport>,
+    ) -> SortedMap<String, NeedReport> {
+        let health = |id: &GroupId| {
+            let group = self.groups.get(id)?;
+            let health = group.health(before.get(id.as_str()), group.maintenance);
+            Some((id.to_string(), health))
+        };
+        self.services.iter().filter_map(health).collect()
+    }
+
+    pub(crate) fn knows(&self, group: &GroupId) -> bool {
+        self.groups.contains_key(group)
+    }
+
+    /// Phase of one group here; `Unknown` for one that is not configured, or no longer.
+    #[must_use]
+    pub fn phase(&self, group: &GroupId) -> GroupPhase {
+        self.groups.get(group).map_or(GroupPhase::Unknown, GroupState::phase)
+    }
+
+    /// Every group, those that are still to be stopped and forgotten included.
+    #[must_use]
+    pub fn reports(&self) -> SortedMap<GroupId, GroupReport> {
+        self.placed_groups().map(|(id, group)| (id.clone(), group.report())).collect()
+    }
+
+    /// Whether each group could run here, for the groups whose agents report that.
+    #[must_use]
+    pub fn eligibility(&self) -> SortedMap<GroupId, Eligibility> {
+        let groups = self.placed_groups();
+        groups.filter_map(|(id, group)| Some((id.clone(), group.eligibility()?))).collect()
+    }
+
+    /// Whether a group that was wanted here has failed, or cannot run because of an external fault.
+    #[must_use]
+    pub(crate) fn cannot_run(&self, group: &GroupId) -> bool {
+        let group = self.groups.get(group);
+        group.is_some_and(|group| group.gave_up.is_some() || group.hindered().is_some())
+    }
+
+    /// In the group's order.
+    #[must_use]
+    pub fn resources(&self, group: &GroupId) -> Vec<ResourceStatus> {
+        self.groups.get(group).map(GroupState::statuses).unwrap_or_default()
+    }
+
+    /// Failures that the coordinator has not counted yet, numbered from 1 in this incarnation.
+    #[must_use]
+    pub fn failures(&self) -> &[FailureReport] {
+        &self.duties.failures
+    }
+
+    /// Whether every group is proved stopped and no operation could change that (H15).
+    #[must_use]
+    pub fn everything_stopped(&self) -> bool {
+        self.placed_groups().all(|(_, group)| group.phase().is_stopped())
+    }
+
+    /// The same as [`Executor::reports`], with what node `own` knows about the groups' data.
+    pub(crate) fn reports_with_data(
+        &self,
+        cluster: &Cluster,
+        own: &NodeId,
+    ) -> SortedMap<GroupId, GroupReport> {
+        let mut reports = self.reports();
+        for spec in cluster.groups.iter().filter(|it| it.resources.iter().any(Resource::has_copies))
+        {
+            let (Some(group), Some(report)) =
+                (self.groups.get(&spec.id), reports.get_mut(&spec.id))
+            else {
+                continue;
+            };
+            let nodes: Vec<NodeId> = cluster.nodes.iter().map(|node| node.id.clone()).collect();
+            let candidates = nodes.iter().filter(|node| *node != own && spec.may_run_on(node));
+            let data = group.data_report(&nodes, candidates.cloned());
+            report.data = (data != DataReport::default()).then(|| Box::new(data));
+        }
+        reports
+    }
+
+    /// Whether the group has an address and is not known to be stopped here.
+    pub(crate) fn may_hold_address(&self, group: &GroupId) -> bool {
+        self.groups.get(group).is_some_and(|it| it.has_address() && !it.all_stopped_from(0))
+    }
+
+    pub(crate) fn data_history(&self, group: &GroupId) -> DataHistory {
+        self.groups.get(group).map(|it| it.word.history).unwrap_or_default()
+    }
+}

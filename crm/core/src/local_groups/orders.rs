@@ -1,0 +1,132 @@
+//! What the record wants of a group or a service on one node. The node and the preview both ask here.
+
+use super::replicas::stands_before_promotion;
+use crate::data::record::{Grant, GrantState, Record};
+use crate::execution::Want;
+use crate::model::Group;
+use crate::types::id::{GroupId, NodeId};
+
+/// What a node may do with a group that is granted to it.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Permission {
+    Start,
+    /// What runs may stay.
+    Keep,
+    /// Its lease has ended, and the other nodes rely on that (R13).
+    Lapsed,
+}
+
+/// The grant by which this node runs the group.
+pub(crate) fn grant_on<'a>(record: &'a Record, group: &Group, node: &NodeId) -> Option<&'a Grant> {
+    let grant = record.grants.get(&group.id)?;
+    let is_held = grant.owner == *node && grant.state == GrantState::Held;
+    (is_held && !stands_before_promotion(node, group, record)).then_some(grant)
+}
+
+/// `permission` is asked only if the group is granted to this node.
+pub(crate) fn group_want(
+    record: &Record,
+    group: &Group,
+    node: &NodeId,
+    permission: impl FnOnce(&Grant) -> Permission,
+) -> Want {
+    match grant_on(record, group, node).map(permission) {
+        None | Some(Permission::Lapsed) => Want::Stop,
+        Some(Permission::Start) if record.awaited_handover(&group.id).is_none() => Want::Run,
+        Some(Permission::Start | Permission::Keep) => Want::Hold,
+    }
+}
+
+/// What the record does not say about an everywhere service on a node.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct ServiceFacts {
+    /// The node's record may be outdated.
+    pub(crate) is_uninformed: bool,
+    pub(crate) node_leaves: bool,
+    /// The configuration no longer has the service on this node.
+    pub(crate) is_removed: bool,
+    pub(crate) stops_for_restart: bool,
+    /// A group that needs it may run on the node.
+    pub(crate) is_in_use: bool,
+}
+
+pub(crate) fn service_want(
+    record: &Record,
+    id: &GroupId,
+    node: &NodeId,
+    facts: ServiceFacts,
+) -> Want {
+    let intents = &record.intents;
+    let after_its_users = if facts.is_in_use { Want::Hold } else { Want::Stop };
+    let is_left_alone = facts.is_uninformed || (intents.in_maintenance(id) && !facts.is_removed);
+
+    if is_left_alone && !facts.node_leaves {
+        Want::Hold
+    } else if facts.is_removed {
+        after_its_users
+    } else if facts.stops_for_restart || intents.stopped.contains(id) {
+        Want::Stop
+    } else if facts.node_leaves || intents.cluster_stopped || intents.standby.contains(node) {
+        after_its_users
+    } else if record.awaits_former_service(id, node) {
+        Want::Hold
+    } else {
+        Want::Run
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_group_runs_only_with_a_held_grant_and_the_permission_to_start() {
+        let group = Group::new("web".into(), Vec::new());
+        let table = [
+            ("a", GrantState::Held, Permission::Start, Want::Run),
+            ("a", GrantState::Held, Permission::Keep, Want::Hold),
+            ("a", GrantState::Held, Permission::Lapsed, Want::Stop),
+            ("a", GrantState::Ending, Permission::Start, Want::Stop),
+            ("b", GrantState::Held, Permission::Keep, Want::Stop),
+        ];
+        for (owner, state, permission, want) in table {
+            let grant = Grant {
+                owner: owner.into(),
+                state,
+                since: Default::default(),
+                deaths: Default::default(),
+            };
+            let record = Record { grants: [(group.id.clone(), grant)].into(), ..Record::default() };
+            let found = group_want(&record, &group, &"a".into(), |_| permission);
+            assert_eq!(found, want, "{owner} {state:?} {permission:?}");
+        }
+    }
+
+    #[test]
+    fn a_service_outlasts_its_users_unless_it_is_stopped_by_name() {
+        let plain = Record::default();
+        let mut standby = plain.clone();
+        standby.intents.standby.insert("a".into());
+        let mut stopped = plain.clone();
+        stopped.intents.stopped.insert("proxy".into());
+
+        let idle = ServiceFacts::default();
+        let used = ServiceFacts { is_in_use: true, ..idle };
+        let uninformed = ServiceFacts { is_uninformed: true, ..idle };
+        let table = [
+            (&plain, idle, Want::Run),
+            (&standby, idle, Want::Stop),
+            (&standby, used, Want::Hold),
+            (&stopped, used, Want::Stop),
+            (&stopped, uninformed, Want::Hold),
+            (&plain, ServiceFacts { node_leaves: true, ..uninformed }, Want::Stop),
+            (&plain, ServiceFacts { stops_for_restart: true, ..used }, Want::Stop),
+            (&plain, ServiceFacts { is_removed: true, ..used }, Want::Hold),
+            (&plain, ServiceFacts { is_removed: true, ..idle }, Want::Stop),
+        ];
+        for (record, facts, want) in table {
+            let found = service_want(record, &"proxy".into(), &"a".into(), facts);
+            assert_eq!(found, want, "{:?} {facts:?}", record.intents);
+        }
+    }
+}
