@@ -1,6 +1,7 @@
 //! Elections: the pre-vote (R1), voting (R2), standing (R4), being elected (R5) and ties (R6).
 
 mod confirm_dead;
+mod lost_state;
 mod override_quorum;
 mod sole_voter;
 mod tie;
@@ -23,8 +24,8 @@ use crate::outbox::Outbox;
 use crate::rules::{Rule, invariant};
 use crate::types::id::{Epoch, NodeId, StoreId};
 use crate::types::time::{Span, Time};
-use sole_voter::PossibleSuccessors;
 use crm_collections::{SortedMap, SortedSet};
+use sole_voter::PossibleSuccessors;
 use std::hash::Hash;
 
 /// A node's role in elections.
@@ -372,7 +373,8 @@ impl Consensus {
             return;
         }
 
-        if self.view(env, members).has_missed_a_confirmation(best) {
+        let view = self.view(env, members);
+        if view.has_missed_a_confirmation(best) || view.would_vote_in_another_history(best) {
             return self.give_up_at(env, until, out);
         }
 
@@ -445,8 +447,8 @@ impl Consensus {
 }
 
 impl View<'_> {
-    /// R4: a node stands only if it votes in its own record, or takes over the votes of dead nodes. A
-    /// witness never stands.
+    /// R4: a node stands only if it votes in its own record, may vote in a newer one, or takes over
+    /// the votes of dead nodes. A witness never stands.
     fn can_stand(self) -> bool {
         let leaving = self.members.is_leaving() && self.peers().values().any(|peer| peer.alive);
         !leaving
@@ -460,7 +462,7 @@ impl View<'_> {
             && self.unreadable_config().is_none()
             && self.record().is_some_and(|record| {
                 record.voters.get(&self.env.id) == Some(&self.stored().store)
-                    || self.replaced_by_confirmation(record).is_some()
+                    || self.replaced_by_confirmation(record).is_some()|| self.may_vote_in_newer_record(record)
             })
     }
 

@@ -227,6 +227,32 @@ fn r16_the_only_voter_that_was_restored_takes_the_newer_record_of_its_peer() {
     assert!(lab.fenced.is_empty());
 }
 
+#[test]
+fn r4_two_nodes_whose_records_name_each_other_as_the_only_voter_elect() {
+    let (a, b) = (NodeId::new("a"), NodeId::new("b"));
+    let mut lab = a_alone("device a b | web@a mail@a");
+    let backup = lab.machines[&b].disk.clone();
+    lab.boot(&a);
+    lab.boot(&b);
+    lab.run(Span::secs(20));
+    ask(&mut lab, "a", 1, Command::Stop { group: "mail".into() });
+    lab.run(Span::secs(2));
+    lab.handle(&a, Input::Shutdown { how: Shutdown::Leave });
+    lab.run(Span::secs(5));
+
+    lab.crash(&a);
+    lab.crash(&b);
+    lab.machines.get_mut(&b).unwrap().disk = backup;
+    lab.boot(&a);
+    lab.boot(&b);
+    lab.run(Span::secs(30));
+
+    once(&lab);
+    assert_eq!(lab.holders("web").len(), 1, "{}", lab.log.join("\n"));
+    assert!(lab.holders("mail").is_empty(), "the stop that the backup lacks was lost");
+    assert!(lab.fenced.is_empty());
+}
+
 /// A node that was never up cannot have gone on: a founder waits for no peer, and fences none.
 #[test]
 fn r16_a_founder_that_reboots_before_anybody_joined_starts_at_once() {
