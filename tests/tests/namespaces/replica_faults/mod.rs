@@ -124,7 +124,7 @@ impl Trial {
         self.wait("the replica counts and has every row", limit, |lab| {
             self.counts(replica) == Some(true)
                 && self.service().copies.get(&replica.into()).is_some_and(|copy| copy.streams)
-                && self.kind.rows(lab, replica).is_some_and(|rows| rows.is_superset(&expected))
+                && self.kind.rows(lab, replica).is_some_and(|rows| expected.is_subset(&rows))
         });
         expected
     }
