@@ -18,7 +18,6 @@ impl View<'_> {
             .or_else(|| self.outdated_by())
             .or_else(|| self.config_unreadable())
             .or_else(|| Some(Warning::AwaitsSuccessors { reason: self.missing_successors()?.1 }))
-            .or_else(|| Some(Warning::AwaitsSuccessors { reason: self.voter_without_state()? }))
             .or_else(|| (!nodes.is_empty()).then_some(Warning::NodesUnreachable { nodes }))
             .unwrap_or(Warning::NoCoordinator)
     }

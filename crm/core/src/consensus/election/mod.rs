@@ -1,8 +1,8 @@
 //! Elections: the pre-vote (R1), voting (R2), standing (R4), being elected (R5) and ties (R6).
 
 mod confirm_dead;
-mod lost_state;
 mod override_quorum;
+mod restored_voter;
 mod sole_voter;
 mod tie;
 mod voter;
@@ -360,7 +360,10 @@ impl Consensus {
             self.inherit(env, members, epoch, best, &dead, asked, out);
             return;
         }
-        if self.view(env, members).replaced_by_confirmation(best).is_some() && env.now < until {
+        let view = self.view(env, members);
+        let awaits_votes =
+            view.replaced_by_confirmation(best).is_some() || view.may_vote_in_newer_record(best);
+        if awaits_votes && env.now < until {
             return;
         }
 
@@ -462,7 +465,8 @@ impl View<'_> {
             && self.unreadable_config().is_none()
             && self.record().is_some_and(|record| {
                 record.voters.get(&self.env.id) == Some(&self.stored().store)
-                    || self.replaced_by_confirmation(record).is_some()|| self.may_vote_in_newer_record(record)
+                    || self.replaced_by_confirmation(record).is_some()
+                    || self.may_vote_in_newer_record(record)
             })
     }
 

@@ -1,4 +1,4 @@
-//! The only voter has lost its state, or has an older one from a backup (R4).
+//! The only voter has an older state from a backup (R4).
 //!
 //! After a restore, each node's record may name only the other as a voter, so neither would stand.
 //! The node with the older record then asks for the other's vote, which carries the newer record.
@@ -9,12 +9,11 @@ use crate::consensus::View;
 use crate::data::packet::Heartbeat;
 use crate::data::record::Record;
 use crate::membership::peer::Peer;
-use crate::types::id::{NodeId, Stamp};
 
 impl<'a> View<'a> {
     /// The record's only voter, if it is another node, and all nodes have heard each other for so long
     /// that it would have been elected.
-    fn idle_voter(self, record: &Record) -> Option<(NodeId, &'a Heartbeat)> {
+    fn idle_voter(self, record: &Record) -> Option<&'a Heartbeat> {
         let timing = &self.env.timing;
         let wait = timing.initdead.max(timing.deadtime) + timing.election * 4;
         let is_idle = |peer: &Peer| {
@@ -27,12 +26,11 @@ impl<'a> View<'a> {
         }
 
         let voter = self.only_other_voter(record)?;
-        let beat = self.peers().get(&voter)?.heartbeat.as_ref()?;
-        Some((voter, beat))
+        self.peers().get(&voter)?.heartbeat.as_ref()
     }
 
     pub(super) fn may_vote_in_newer_record(self, record: &Record) -> bool {
-        self.idle_voter(record).is_some_and(|(_, beat)| {
+        self.idle_voter(record).is_some_and(|beat| {
             beat.stamp > record.stamp && !is_after_a_confirmation(beat.stamp, record.stamp)
         })
     }
@@ -41,17 +39,5 @@ impl<'a> View<'a> {
     pub(super) fn would_vote_in_another_history(self, newest: &Record) -> bool {
         self.record().is_some_and(|own| !own.voters.contains_key(&self.env.id))
             && self.stored().committed.is_some_and(|own| !newest.descends_from(own))
-    }
-
-    /// What to tell the operator if the only voter has come back without any record.
-    pub(in crate::consensus) fn voter_without_state(self) -> Option<String> {
-        let (voter, beat) = self.idle_voter(self.record()?)?;
-        (beat.stamp == Stamp::default()).then(|| {
-            format!(
-                "node {voter} had the only vote, and has lost its cluster state. To go on without \
-                 the changes that it made alone, power it off, run `crm confirm-dead {voter}` \
-                 here, and start it again"
-            )
-        })
     }
 }
