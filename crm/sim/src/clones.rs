@@ -57,9 +57,19 @@ impl World {
         let mut node = Node::new(Time(CLOCK_OFFSET + self.now), start);
         node.holds_lock(LockId(u64::MAX));
         let boot = machine.boot;
+        self.ghost.clones.insert(incarnation, (seat, boot));
         self.cloned = Some(ClonedNode { seat, boot, node, envelope, refused: false, wakes_at: 0 });
         *self.figures.faults.entry("clone-booted").or_default() += 1;
         self.give_clone(Input::Wake);
+    }
+
+    /// A packet that is still on its way would let the clone take its original's place after all.
+    pub(crate) fn is_from_ended_clone(&self, input: &Input) -> bool {
+        let Input::Packet { incarnation, .. } = input else { return false };
+        self.ghost.clones.get(incarnation).is_some_and(|(seat, boot)| {
+            let original = &self.machines[*seat];
+            !original.powered || original.boot != *boot
+        })
     }
 
     /// Whether every daemon is in service and has a good network to every other one.

@@ -60,6 +60,8 @@ pub struct Ghost {
     pub starts: SortedMap<GroupId, Vec<Micros>>,
     /// What operators were promised: a key such as `standby beta`, and what may be true of it.
     pub promises: SortedMap<String, Promise>,
+    /// The daemon instances of clones, each with the seat and the boot of its original.
+    pub clones: SortedMap<Incarnation, (Seat, u32)>,
     /// Machines that were off when an operator said so.
     pub confirmed: SortedSet<Seat>,
     /// Copies of a group's data that lack what its owner wrote alone (H24); only directed plans know of any.
