@@ -145,7 +145,7 @@ async fn another_key_is_refused_and_counted_by_reason() {
     assert!(member.receive(Time(1)).is_empty());
     let mut rejected = member.report(&Default::default()).rejected;
     rejected.retain(|_, count| *count > 0);
-    assert_eq!(rejected, [("unknown_key".to_owned(), 1)].into());
+    assert_eq!(rejected, [("authentication".to_owned(), 1)].into());
 }
 
 #[tokio::test(flavor = "current_thread")]
