@@ -42,10 +42,8 @@ impl Snapshot<'_> {
     /// Reachable voters that have lost their vote together with their disk (R18).
     pub(super) fn votes_lost_with_disks(&self) -> Vec<Warning> {
         let Some(record) = self.view.record() else { return Vec::new() };
-        // Only `crm confirm-dead` can replace an only voter (R20), so a device is of no use then.
-        let fencing_devices =
-            self.protection() == Some(Protection::FencingDevice) && record.voters.len() > 1;
-        let pair = record.voters.len() <= 2;
+        let fencing_devices = self.protection() == Some(Protection::FencingDevice);
+        let pair = record.voters.len() == 2;
         let lost = record.voters.iter().filter(|(name, store)| {
             let peer = self.view.peers().get(*name).filter(|peer| peer.alive);
             let beat = peer.and_then(|peer| peer.heartbeat.as_ref());
