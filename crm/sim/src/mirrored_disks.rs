@@ -48,6 +48,11 @@ impl World {
         }
         let key = (operation.group.clone(), operation.resource.clone());
         let disk = self.mirrors.disks.entry(key.1.clone()).or_default();
+        // A start that is cancelled may be stopped within one event.
+        if self.mirrors.connected_since.is_none() && self.machines[seat].agents.state(&key).holds()
+        {
+            disk.behind.get_or_insert(1 - seat);
+        }
         if !disk.keys.contains(&key) {
             disk.keys.push(key);
         }
@@ -63,8 +68,8 @@ impl World {
     pub(crate) fn mirror_call_ends(&self, seat: Seat, child: &Child, result: &mut OpResult) {
         let Some(disk) = self.mirrors.disks.get(&child.key.1) else { return };
         let is_connected = self.mirrors.connected_since.is_some();
-        let writes =
-            child.action == Action::Stop || self.machines[seat].agents.state(&child.key).holds();
+        let writes = (child.action == Action::Stop && disk.behind == Some(1 - seat))
+            || self.machines[seat].agents.state(&child.key).holds();
         let peer = match is_connected {
             true if disk.behind != Some(1 - seat) => "current",
             _ if writes => "behind",

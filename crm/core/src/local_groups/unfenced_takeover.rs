@@ -218,7 +218,7 @@ impl LocalGroups {
         let has_joined = view.applied().is_some();
         let held = record.grants.get(id).filter(|grant| grant.state == GrantState::Held);
         if has_joined && held.is_some_and(|grant| grant.owner != view.env.id) {
-            return Some(earliest);
+            return self.can_take_colocated(view, group).then_some(earliest);
         }
 
         // R24: this node has just started, or the other one fell silent in the middle of a move.
@@ -247,6 +247,24 @@ impl LocalGroups {
         let waits = !has_joined && !is_left_running;
         let after_boot = view.env.started + view.env.timing.initdead;
         Some(if waits { after_boot.max(earliest) } else { earliest })
+    }
+
+    /// Whether all that the group must run with is here, or can be taken too.
+    fn can_take_colocated(&self, view: View<'_>, group: &Group) -> bool {
+        let Some((record, cluster)) = view.last_known_state() else { return false };
+        let (mut seen, mut open) = (vec![&group.id], Vec::from_iter(&group.runs_with));
+        while let Some(id) = open.pop() {
+            let is_here = record.owner(id) == Some(&view.env.id) || self.silence.has_taken(id);
+            let Some(base) = cluster.group(id).filter(|_| !is_here && !seen.contains(&id)) else {
+                continue;
+            };
+            if !record.moves_on_silence(base) || !self.can_run(view, base, record) {
+                return false;
+            }
+            seen.push(id);
+            open.extend(&base.runs_with);
+        }
+        true
     }
 
     /// The fault that silenced its owner may also keep it from running here.

@@ -2,10 +2,12 @@
 //! ways.
 
 use super::colocation::Unit;
+use super::followers::awaits_followers;
 use super::index::{GroupIndex, NodeIndex, PerGroup, PerNode, PerUnit, UnitIndex};
 use super::indexed_input::{Facts, GroupFacts, Hold};
 use super::optional_moves::{is_settled, works_on};
 use super::preference::{best, rank};
+use crate::types::id::GroupId;
 use crate::types::id::Stamp;
 use std::cmp::Reverse;
 
@@ -126,6 +128,9 @@ impl Occupancy {
                 {
                     false
                 }
+                Some(other) if is_settled && self.may_follow_away(facts, units, other, node) => {
+                    false
+                }
                 Some(other) if pinned[other].is_some() => true,
                 // It cannot be moved for now.
                 None => !is_settled,
@@ -136,6 +141,25 @@ impl Occupancy {
                 }
             },
         )
+    }
+
+    /// Whether the unit follows a primary that is leaving the node, or may soon decide to.
+    fn may_follow_away(
+        &self,
+        facts: &Facts<'_>,
+        units: &PerUnit<Unit>,
+        unit: UnitIndex,
+        node: NodeIndex,
+    ) -> bool {
+        let follows =
+            units[unit].core.iter().filter_map(|it| facts.groups[*it].spec.follow.as_ref());
+        let primaries = follows.filter_map(|it| facts.group(&GroupId::new(it.service.as_str())));
+        primaries.filter(|it| facts.groups[*it].owned_by() == Some(node)).any(|primary| {
+            let mut others = facts.nodes.indices().filter(|other| *other != node);
+            self.at[primary] != Some(node)
+                || self.unit_of[primary].is_some_and(|it| !units[it].possible[node])
+                || others.any(|other| awaits_followers(facts, primary, other))
+        })
     }
 
     /// The strength of a unit's claim to a node that it shares with a unit that it avoids. The

@@ -270,7 +270,13 @@ fn apart_from_unit<'a>(
 /// part of it has arrived at the leading group's destination, the rest follows.
 fn present_place(facts: &Facts<'_>, unit: &Unit) -> Option<NodeIndex> {
     let groups = || unit.core.iter().map(|group| &facts.groups[*group]);
-    let held = || groups().filter(|group| group.held).filter_map(GroupFacts::owned_by);
+    // A group that only stops for a base keeps its place.
+    let pauses = |group: &GroupFacts<'_>| {
+        let previous = facts.situation.previous.groups.get(&group.spec.id);
+        group.destination.is_none() && previous.is_some_and(|it| it.stops_for.is_some())
+    };
+    let held =
+        || groups().filter(|group| group.held || pauses(group)).filter_map(GroupFacts::owned_by);
     let reached = groups().next()?.destination.filter(|node| held().any(|at| at == *node));
     let earlier = groups().filter_map(|group| group.owned_by().or(group.returns_to));
     let mut places = reached.into_iter().chain(held()).chain(earlier);

@@ -5,7 +5,7 @@ use super::index::{GroupIndex, NodeIndex, PerNode};
 use super::indexed_input::Facts;
 use super::needs::unmet;
 use super::obstacle::beside_role;
-use super::optional_moves::{can_move_with_dependents, works_on};
+use super::optional_moves::{can_move_with_dependents, stays_on};
 use super::preference::ReadinessRank;
 use crate::data::status::{NeedState, Obstacle};
 use crm_collections::SortedMap;
@@ -77,7 +77,7 @@ pub(super) fn awaits_followers(facts: &Facts<'_>, primary: GroupIndex, node: Nod
 /// Whether nothing speaks against the followers on this node, so that a switchover is worth it.
 pub(super) fn can_follow_to(facts: &Facts<'_>, core: &[GroupIndex], node: NodeIndex) -> bool {
     let followers = followers(facts, core);
-    let has_to_move = |group| works_on(facts, group).is_some_and(|present| present != node);
+    let has_to_move = |group| stays_on(facts, group).is_some_and(|present| present != node);
     let is_clear = |follower: &GroupIndex| {
         beside_role(facts, *follower, node).is_none()
             && unmet(facts, *follower, node).is_empty()

@@ -48,6 +48,8 @@ pub struct Situation<'a> {
     pub grants: &'a SortedMap<GroupId, Grant>,
     /// The resources that a group's owner may still run of earlier definitions.
     pub retired: &'a SortedMap<GroupId, std::sync::Arc<Group>>,
+    /// R34: groups that cannot start until another one has stopped a resource, after a maintenance.
+    pub held_up: &'a SortedMap<GroupId, GroupId>,
     /// Phase of a group on its owner, as last reported.
     pub phases: &'a SortedMap<GroupId, GroupPhase>,
     /// The nodes' reports on whether they could run a group. For replicated data, no report means

@@ -25,6 +25,11 @@ impl Restraint {
             Restraint::Base(base) => {
                 let is_down = facts.groups[base].hold == Hold::Nobody || facts.is_stopped(base);
                 let base = facts.group_id(base);
+                if facts.situation.held_up.values().any(|from| from == base) {
+                    return Some(format!(
+                        "it could not start again before the edit of {base} ends"
+                    ));
+                }
                 is_down.then(|| format!("it could not start again while group {base} is down"))
             }
             Restraint::Maintenance(mate) => {
@@ -55,6 +60,9 @@ pub(super) fn missing_base(
 ) -> Option<GroupIndex> {
     let mut at = 0;
     while let Some(group) = moving.get(at).copied() {
+        if let Some(from) = facts.situation.held_up.get(facts.group_id(group)) {
+            return Some(facts.group(from).unwrap_or(group));
+        }
         for base in facts.groups[group].spec.starts_after.iter().filter_map(|id| facts.group(id)) {
             // A group that is stopped for this very move will start again after it.
             let previous = facts.situation.previous.groups.get(facts.group_id(base));

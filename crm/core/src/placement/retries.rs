@@ -4,6 +4,7 @@
 use super::colocation::{Apart, Unit, mates};
 use super::index::{GroupIndex, NodeIndex};
 use super::indexed_input::{Facts, Hold};
+use super::needs::unmet;
 use super::obstacle::obstacle;
 
 /// The retried groups of a unit that do not run, and the groups that must run with them.
@@ -15,7 +16,7 @@ pub(super) struct Retries {
     pub(super) elsewhere: Vec<GroupIndex>,
 }
 
-/// Empty unless one of the other groups has a node to lose.
+/// Empty unless one of the other groups has a node to lose, or needs a certain one.
 pub(super) fn retries(facts: &Facts<'_>, core: &[GroupIndex]) -> Retries {
     let is_sound = |group: &GroupIndex| !facts.is_retried(*group) || facts.is_running(*group);
     let sound = with_their_bases(facts, core.iter().copied().filter(is_sound).collect(), &[]);
@@ -28,6 +29,7 @@ pub(super) fn retries(facts: &Facts<'_>, core: &[GroupIndex]) -> Retries {
             || matches!(facts.groups[*group].hold, Hold::Silence(_))
     };
     let home = sound.iter().find_map(|group| facts.groups[*group].owned_by());
+    let home = home.or_else(|| node_with_their_needs(facts, &sound));
     let Some(home) = home.filter(|_| !guests.iter().any(has_a_say)) else {
         return Retries::default();
     };
@@ -38,6 +40,16 @@ pub(super) fn retries(facts: &Facts<'_>, core: &[GroupIndex]) -> Retries {
     }
     guests.retain(|group| !elsewhere.contains(group));
     Retries { guests, elsewhere }
+}
+
+/// A node that has all that these groups need, if another possible node does not.
+fn node_with_their_needs(facts: &Facts<'_>, groups: &[GroupIndex]) -> Option<NodeIndex> {
+    let is_possible =
+        |node: &NodeIndex| groups.iter().all(|it| obstacle(facts, *it, *node).is_none());
+    let has_needs = |node: &NodeIndex| groups.iter().all(|it| unmet(facts, *it, *node).is_empty());
+    let (with, without): (Vec<_>, Vec<_>) =
+        facts.nodes.indices().filter(is_possible).partition(has_needs);
+    without.first().and(with.first()).copied()
 }
 
 /// The unit's guests that can run on the node that it has got.

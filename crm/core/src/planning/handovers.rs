@@ -63,6 +63,22 @@ pub(super) fn end_handovers(next: &mut Record) {
     });
 }
 
+/// The groups that cannot start before a maintenance ends, each with the group that it waits for.
+pub(super) fn held_up_by_maintenance(next: &Record) -> SortedMap<GroupId, GroupId> {
+    let mut held_up = SortedMap::new();
+    while let Some((group, from)) =
+        next.handovers.values().flat_map(|it| &it.to).find_map(|group| {
+            let is_held =
+                |id: &GroupId| next.intents.in_maintenance(id) || held_up.contains_key(id);
+            let (from, _) = next.awaited_handovers(group).find(|(from, _)| is_held(from))?;
+            (!held_up.contains_key(group)).then_some((group, from))
+        })
+    {
+        held_up.insert(group.clone(), from.clone());
+    }
+    held_up
+}
+
 /// Two groups that would wait for each other, directly or through others.
 pub(super) fn mutual_wait<'a>(next: &Record, cluster: &'a Cluster) -> Option<[&'a GroupId; 2]> {
     let waits_for = |one, other| next.awaited_handovers(one).any(|(from, _)| from == other);

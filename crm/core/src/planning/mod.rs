@@ -72,6 +72,8 @@ pub(crate) struct Planner {
     waiting: SortedMap<GroupId, ExternalFaultTimers>,
     needs: NeedTimers,
     data_checks: DataChecks,
+    /// Until then, optional moves wait for the other resyncs to end too.
+    awaits_resyncs_until: Option<Time>,
     /// Groups that have failed, now or recently, on every node where they could run.
     retries: SortedMap<GroupId, Backoff>,
     /// Groups that have failed on some node and are left running with this resource's check failing.
@@ -90,7 +92,7 @@ pub(crate) struct Planner {
 
 // The placement is derived from the other fields, and the decisions are only displayed.
 hash_by!(Planner: dirty plan_at failing_since waiting needs data_checks retries tolerated rollouts
-    awaits_groups_until redefined instructed;
+    awaits_groups_until redefined awaits_resyncs_until instructed;
     without placement decisions);
 
 /// The effects of planning on the other components.
@@ -113,6 +115,7 @@ impl Planner {
             waiting: SortedMap::new(),
             needs: NeedTimers::default(),
             data_checks: DataChecks::new(epoch),
+            awaits_resyncs_until: None,
             retries: SortedMap::new(),
             tolerated: SortedMap::new(),
             rollouts: SortedMap::new(),

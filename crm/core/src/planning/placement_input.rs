@@ -1,6 +1,7 @@
 //! The coordinator's input to placement: the state of each node, and the nodes' reports.
 
 use super::data_checks::Question;
+use super::handovers::held_up_by_maintenance;
 use super::managed_services::elect_primaries;
 use super::stale_copies::kept_in_standby;
 use super::stop_proof::{MayRun, may_run};
@@ -199,7 +200,9 @@ fn placement(
 
     // A node that has not applied the last edit or command vouches for nothing yet.
     let mut unready = readiness.unready_nodes(view, local, cluster, next);
-    for (node, _) in reports.iter().filter(|(_, report)| report.obeyed < planner.instructed) {
+    let is_pending =
+        |it: &Report| it.obeyed < planner.instructed || planner.awaits_resyncs_until.is_some();
+    for (node, _) in reports.iter().filter(|(_, report)| is_pending(report)) {
         for group in cluster.groups.iter().filter(|it| next.owner(&it.id) != Some(node)) {
             let nodes = unready.entry(group.id.clone()).or_default();
             nodes.entry((*node).clone()).or_insert(Readiness::Pending);
@@ -215,6 +218,7 @@ fn placement(
         bans: if Rule::BanIsHeeded.holds() { &next.bans } else { &empty },
         grants: &next.grants,
         retired: &next.retired,
+        held_up: &held_up_by_maintenance(next),
         phases: &phases,
         eligible: &eligible,
         hindered,

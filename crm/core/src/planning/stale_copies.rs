@@ -17,13 +17,18 @@ use crate::model::{Cluster, Group};
 use crate::outbox::Outbox;
 use crate::placement::{Choice, NodeSituation, Placement};
 use crate::types::id::{GroupId, NodeId};
+use crate::types::time::Span;
 use crm_collections::{SortedMap, SortedSet};
+
+/// After a short interruption, the resyncs of several volumes end about together. A move that the
+/// first one allows might be called off by the second.
+const RESYNCS_END_WITHIN: Span = Span::secs(2);
 
 impl Planner {
     /// Removes the marks of the copies that a new check has found current. The owner makes that
     /// check, or any node without a mark if there is no owner. Returns the checks that are needed.
     pub(super) fn unmark_current_copies(
-        &self,
+        &mut self,
         view: View<'_>,
         local: &LocalGroups,
         next: &mut Record,
@@ -56,7 +61,10 @@ impl Planner {
         for (group, node) in current {
             next.unmark(&group, &node);
             out.event(EventData::CopyCurrent { group, node });
+            self.awaits_resyncs_until = Some(view.env.now + RESYNCS_END_WITHIN);
         }
+        self.awaits_resyncs_until.take_if(|until| *until <= view.env.now || next.bans.is_empty());
+        self.plan_again_at(self.awaits_resyncs_until);
         questions
     }
 

@@ -3,7 +3,7 @@
 
 use super::ideal_agents::{Calls, carry_out};
 use super::{Log, Step};
-use crate::data::data_report::CheckRequest;
+use crate::data::data_report::{CheckRequest, PeerCopy};
 use crate::data::packet::{Eligibility, GroupPhase, Report};
 use crate::data::record::{GrantState, Record};
 use crate::data::status::{NeedReport, NeedState};
@@ -242,7 +242,16 @@ impl IdealNode {
             state.restarts_done = restarts;
             if starts && !runs {
                 log.risks.extend(self.risk_of_start(group).map(|risk| (id.clone(), risk)));
+                // From now on it writes without the copies that it cannot see.
+                let copies = state.data.iter_mut().flat_map(|data| data.peers.values_mut());
+                copies.filter(|it| **it == PeerCopy::Unknown).for_each(|it| *it = PeerCopy::Behind);
             }
+        }
+
+        let was_edited = state.redefining || state.extended_from.is_some();
+        let is_undone = was_edited && !replaces && !adds && !self.partly_stopped.contains(id);
+        if is_undone && state.phase == GroupPhase::Starting {
+            state.phase = GroupPhase::Running;
         }
 
         // What the edit removes may be the stopped part. Then nothing waits for this group.

@@ -226,6 +226,7 @@ impl World {
         place(&Situation {
             retried: &self.retried,
             kept_in_standby: &Default::default(),
+            held_up: &Default::default(),
             previous: &self.previous,
             needs: &self.needs,
             cluster: &cluster,

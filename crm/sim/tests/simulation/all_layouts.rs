@@ -236,6 +236,22 @@ fn r36_no_healthy_group_stops_for_a_move_that_is_called_off() {
     follow(Course::Operator(Setup::Requires), [481]);
 }
 
+/// The seeds end two resyncs a moment apart, join a unit of which a part stops for its base, hold
+/// a handover up, and are about to move a primary.
+#[test]
+fn r36_an_optional_move_waits_until_its_outcome_is_known() {
+    follow(Course::Operator(Setup::Replicated), [671, 5041, 5093]);
+    follow(Course::Operator(Setup::Postgresql), [154, 396, 5083, 5138]);
+}
+
+/// The seeds undo an edit in a maintenance, start a disconnected disk, lose a node with a group
+/// that cannot move, and start a retried group.
+#[test]
+fn i12_previews_hold_for_groups_that_cannot_start_freely() {
+    follow(Course::Operator(Setup::Replicated), [5095, 5147]);
+    follow(Course::Operator(Setup::Proxy), [5095, 5196]);
+}
+
 /// The seeds rename a group in a maintenance, allow a node that has missed writes, and move a disk
 /// to a group that may run on such a node.
 #[test]

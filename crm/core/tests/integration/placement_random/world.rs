@@ -184,6 +184,7 @@ impl World {
         place(&Situation {
             retried: &Default::default(),
             kept_in_standby: &Default::default(),
+            held_up: &Default::default(),
             previous: &Default::default(),
             needs: &Default::default(),
             cluster: &self.cluster,

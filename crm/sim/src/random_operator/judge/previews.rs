@@ -64,7 +64,18 @@ impl Step<'_> {
         self.failed_start(group)
             .or(has_failed_back.then_some("a failback's delay ended during the step"))
             .or(self.unknown_link(group))
+            .or(self.reordered_rollout(group))
             .or(self.race_with_a_service(group))
+    }
+
+    /// A rollout begins on the node where the fewest groups need the service.
+    fn reordered_rollout(&self, group: &Unit) -> Excuse {
+        let has_failing_user = |service: &Unit| {
+            let mut users = self.units().filter(|it| it.ties.contains(&(Tie::Needs, service.id)));
+            users.any(|it| self.failed_start(it).is_some())
+        };
+        let mut restarted = self.influences(group).into_iter().filter(|it| self.was_stopped(it));
+        restarted.any(has_failing_user).then_some("a failed start changed the order of a rollout")
     }
 
     /// The preview does not know how long a service takes to start. That can decide which of two
