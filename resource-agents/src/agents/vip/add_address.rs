@@ -4,8 +4,9 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use super::announce::Announcement;
+use super::duplicates::Prober;
 use super::netlink::{AssignedAddress, Netlink, Snapshot};
-use super::raw_socket::{Mac, PacketSocket};
+use super::raw_socket::PacketSocket;
 use super::{interface_choice, sysctl};
 use crate::contract::{Failure, Outcome};
 
@@ -27,17 +28,29 @@ impl AddressRequest<'_> {
     pub(super) async fn take(&self, wait: Duration) -> Outcome {
         let (index, ip) = (self.announcement.index, self.ip);
         interface_choice::check_host_address(ip, self.prefix)?;
-        if let Some(wire) = self.wire {
-            self.announcement.ask(wire)?;
+        let add = || self.netlink.add(index, ip, self.prefix, self.yields);
+        let Some(wire) = self.wire else { return add().await };
+
+        let prober = Prober::new(self.announcement, wire, self.now);
+        let holder = match prober.ask(None, wait)? {
+            Some(holder) => holder,
+            None => {
+                add().await?;
+                // After a late reply, backing out is harmless: nothing has been announced yet.
+                let Some(holder) = prober.listen(Duration::ZERO)? else { return Ok(()) };
+                self.netlink.remove(&AssignedAddress::new(index, ip, self.prefix)).await?;
+                holder
+            }
+        };
+        if !prober.is_real(holder, wait)? {
+            return add().await;
         }
-        self.check_no_duplicate(wait)?;
-        self.netlink.add(index, ip, self.prefix, self.yields).await?;
-        // Check for a late reply. Backing out is harmless, because nothing has been announced yet.
-        let unanswered = self.check_no_duplicate(Duration::ZERO);
-        if unanswered.is_err() {
-            self.netlink.remove(&AssignedAddress::new(index, ip, self.prefix)).await?;
-        }
-        unanswered
+
+        Err(Failure::generic(format!(
+            "{ip} is in use: {holder} answers for it on {}; free it there, or set another address",
+            self.announcement.name
+        ))
+        .outside())
     }
 
     /// Re-adds an address so that it ranks behind the machine's own. An IPv4 address disappears for
@@ -50,16 +63,5 @@ impl AddressRequest<'_> {
             self.netlink.remove(held).await?;
         }
         self.netlink.add(held.index, self.ip, self.prefix, self.yields).await
-    }
-
-    fn check_no_duplicate(&self, wait: Duration) -> Outcome {
-        let Some(wire) = self.wire else { return Ok(()) };
-        let own: Vec<Mac> = self.now.links.iter().filter_map(|link| link.mac).collect();
-        let Some(answer) = self.announcement.listen(wire, wait, &own)? else { return Ok(()) };
-        Err(Failure::generic(format!(
-            "{} is in use: {answer} answers for it on {}; free it there, or set another address",
-            self.ip, self.announcement.name
-        ))
-        .outside())
     }
 }

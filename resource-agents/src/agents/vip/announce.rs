@@ -24,7 +24,7 @@ use crate::shared::{state_files, syscall};
 pub(crate) struct Announcement {
     pub(crate) index: u32,
     pub(crate) name: String,
-    ip: IpAddr,
+    pub(crate) ip: IpAddr,
     /// `None` on interfaces without neighbours (loopback, tunnels).
     mac: Option<Mac>,
 }
@@ -53,14 +53,17 @@ impl Announcement {
             .map_err(|error| refused(&format!("cannot open {}", self.name), &error, "CAP_NET_RAW"))
     }
 
-    /// Sends a duplicate address probe.
-    pub(crate) fn ask(&self, wire: &PacketSocket) -> Result<(), Failure> {
+    /// Sends a duplicate address probe, to one machine or to all.
+    pub(crate) fn ask(&self, wire: &PacketSocket, to: Option<Mac>) -> Result<(), Failure> {
         let Some(mac) = self.mac else { return Ok(()) };
-        let asked = wire.send(&match self.ip {
+        let mut probe = match self.ip {
             IpAddr::V4(ip) => arp::probe(mac, ip),
             IpAddr::V6(ip) => ndp::solicitation(mac, ip),
-        });
-        asked.map_err(|error| {
+        };
+        if let Some(to) = to {
+            probe.splice(..to.len(), to);
+        }
+        wire.send(&probe).map_err(|error| {
             let what = format!(
                 "cannot probe on {} for a duplicate of {} (`dad: false` skips this)",
                 self.name, self.ip

@@ -6,6 +6,7 @@
 mod add_address;
 mod announce;
 mod arp;
+mod duplicates;
 mod interface_choice;
 mod ndp;
 mod netlink;
@@ -247,6 +248,12 @@ fn start(call: &Call, spec: &AddressSpec, repeat: u32) -> Outcome {
             call.channel
                 .progress(format!("cannot announce {} on {}: {error}", spec.ip, announcement.name));
         }
+        if let Some(wire) =
+            wire.as_ref().filter(|_| running.is_some() && call.parameters.boolean("dad"))
+        {
+            duplicates::Prober::new(&announcement, wire, &now).report(call);
+        }
+
         // If the address has already disappeared, the next status check reports it.
         let added = netlink.find_address(link.index, spec.ip).await;
         let added = added.unwrap_or_else(|| AssignedAddress::new(link.index, spec.ip, prefix));
@@ -311,6 +318,7 @@ fn stop(call: &Call, spec: &AddressSpec) -> Outcome {
         }
     })?;
     StartRecord::forget(&call.context);
+    duplicates::forget(call);
     Ok(())
 }
 
@@ -342,6 +350,12 @@ fn status(call: &Call, spec: &AddressSpec) -> Outcome {
             Some((held, link)) if found.is_ok() => {
                 call.channel.all_is_watched();
                 ask_for_repair(call, &note, held, link, &now);
+                let announcement = Announcement::new(spec.ip, link);
+                if duplicates::was_found(call)
+                    && let Ok(Some(wire)) = announcement.wire()
+                {
+                    duplicates::Prober::new(&announcement, &wire, &now).report(call);
+                }
             }
             Some((_, link)) if !link.works() => {
                 call.channel.all_is_watched();
