@@ -81,6 +81,26 @@ pub fn io_counters(resource: &Resource) -> impl Iterator<Item = (u32, u64)> {
     })
 }
 
+/// The volumes of a Primary whose clients wait for the local disk alone, because a peer with a good
+/// copy has acknowledged everything. Each comes with a number that changes when that disk works.
+pub fn local_waits(resource: &Resource) -> impl Iterator<Item = (u32, u64)> {
+    let waiting = resource.volumes.iter().filter(|(number, volume)| {
+        let is_done = |peer: &Peer| {
+            let copy = peer.volumes.get(*number);
+            is_in_sync(resource, peer) && copy.is_some_and(|it| it.statistics.pending == Some(0))
+        };
+        is_writable(resource)
+            && volume.disk == Disk::UpToDate
+            && volume.statistics.upper_pending > Some(0)
+            && volume.statistics.lower_pending > Some(0)
+            && resource.data_peers().any(|(_, peer)| is_done(peer))
+    });
+    waiting.map(|(number, volume)| {
+        let done = [volume.statistics.read_kib, volume.statistics.written_kib];
+        (*number, done.into_iter().flatten().fold(0, u64::wrapping_add))
+    })
+}
+
 impl Effect {
     /// A condition with this effect.
     pub fn because(self, text: impl Into<String>) -> Condition {

@@ -14,6 +14,8 @@ use nix::time::{ClockId, clock_gettime};
 use serde::{Deserialize, Serialize};
 
 use super::config_findings::SafeSettings;
+use super::hung_disk::HungDisks;
+use super::lost_address::Listening;
 use crate::contract::Call;
 use crate::shared::state_files;
 
@@ -41,6 +43,10 @@ pub(super) struct History {
     /// The volumes that have had readable data.
     used_volumes: SortedSet<u32>,
     in_force: Option<(SafeSettings, Duration)>,
+    pub(super) hung_disks: HungDisks,
+    pub(super) listening: Listening,
+    /// The role at the last check that could read it.
+    pub(super) was_primary: bool,
 }
 
 pub(super) fn since_boot() -> Duration {

@@ -12,6 +12,8 @@ mod dead_peer;
 mod device_holders;
 mod drbdsetup;
 mod history;
+mod hung_disk;
+mod lost_address;
 mod peers;
 mod rollback;
 mod start;
@@ -44,7 +46,7 @@ impl Agent for Drbd {
             long_description:
                 "Start makes this node Primary, and stop makes it Secondary. Status runs on every \
                  node that may run the group and reports whether its copy is the newest. Only such a \
-                 node is chosen. A promotion is never forced. The agent only forces a disconnect from \
+                 node is chosen. A promotion is never forced. The agent forces a disconnect from \
                  a peer that is proved dead, so that DRBD does not wait for it, and of a copy that \
                  went back in time."
                     .to_owned(),
@@ -61,6 +63,13 @@ impl Agent for Drbd {
                 )
                 .values(&["boot", "never"])
                 .default("boot"),
+                Parameter::new(
+                    hung_disk::DISK_TIMEOUT,
+                    Kind::Duration,
+                    "Detach the Primary's disk by force if it completes nothing for this long, \
+                     while the peer has every write. `0s`: never",
+                )
+                .default("30s"),
             ],
             observe: Observe::Everywhere,
             never_stateless: true,

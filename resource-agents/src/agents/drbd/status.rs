@@ -1,4 +1,5 @@
-//! Status: whether this node serves the resource, whether it could be promoted, and what is at risk.
+//! Status: whether this node serves the resource, whether it could be promoted, and what is at
+//! risk.
 
 use std::time::Duration;
 
@@ -47,7 +48,12 @@ fn check(call: &Call, tools: &Tools, name: &str, history: &mut History) -> Outco
     dead_peer::reconnect(call, tools, name);
     let mut found = tools.resource(name).inspect_err(|failure| {
         channel.attribute("eligible", Eligibility::Unknown(failure.reason.clone()));
+        // That says nothing against the resource, and a stop could not be verified either.
+        if history.was_primary {
+            channel.attribute("shortage", "yes");
+        }
     })?;
+    history.was_primary = found.as_ref().is_some_and(|it| it.role == Role::Primary);
     channel.watch(Watch::Drbd(name.to_owned()));
 
     let new_volumes = found.as_mut().map(|it| history.take_new_volumes(it)).unwrap_or_default();
@@ -77,6 +83,9 @@ fn check(call: &Call, tools: &Tools, name: &str, history: &mut History) -> Outco
     report_state(call, &resource);
 
     let (config, of_config) = config_findings::check(tools, name);
+    history.hung_disks.detach_if_due(call, tools, &resource);
+    let awaits_address =
+        history.listening.reconnect_if_due(call, tools, &resource, config.as_ref());
     let mut copies = peers::copies(&resource, config.as_ref());
     let is_silent = peers::is_one_silent(tools, &resource);
     for copy in copies.values_mut().filter(|it| is_silent && **it == PeerCopy::Current) {
@@ -92,6 +101,7 @@ fn check(call: &Call, tools: &Tools, name: &str, history: &mut History) -> Outco
         call,
         [
             next_attempt,
+            awaits_address,
             is_in_grace.then_some(POLL_LOST_PEER),
             is_silent.then_some(POLL_SILENT_PEER),
             resync.map(|_| POLL_RESYNC),

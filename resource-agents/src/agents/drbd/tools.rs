@@ -39,10 +39,27 @@ impl Tools {
         Tools { deadline, direct: Direct::find() }
     }
 
-    /// The current state of all resources.
+    /// The current state of all resources. DRBD does not list it atomically, so a listing that
+    /// contradicts itself is read again.
     pub(super) fn picture(&self) -> Result<DrbdState, StateError> {
+        let mut state = read_listing(&self.listing()?);
+        for _ in 0..REREADS {
+            if state.is_err() && !self.deadline.passed() {
+                std::thread::sleep(REREAD_PAUSE);
+                state = read_listing(&self.listing()?);
+            }
+        }
+
+        let mut whole = state.map_err(StateError::Failed)?;
+        if let Some(direct) = &self.direct {
+            direct.add_resync_progress(&mut whole);
+        }
+        Ok(whole)
+    }
+
+    fn listing(&self) -> Result<String, StateError> {
         let dump = self.setup(&["events2", "--now", "--statistics"]);
-        let text = dump.map_err(|refused| match refused {
+        dump.map_err(|refused| match refused {
             ToolError::Refused(refusal) if refusal.kind == Kind::NoModule && !is_loaded() => {
                 StateError::NotLoaded
             }
@@ -50,22 +67,7 @@ impl Tools {
                 StateError::NotLoaded
             }
             other => StateError::Failed(other.into_failure("cannot query DRBD's state")),
-        })?;
-        let mut tracker = Tracker::new();
-        for line in text.lines() {
-            if let Err(lost) = tracker.line(line) {
-                return Err(StateError::Failed(Failure::generic(lost.to_string())));
-            }
-        }
-        let whole = tracker.picture().map_err(|_| {
-            let reason = "the output of `drbdsetup events2 --now` is incomplete";
-            StateError::Failed(Failure::generic(reason))
-        })?;
-        let mut whole = whole.clone();
-        if let Some(direct) = &self.direct {
-            direct.add_resync_progress(&mut whole);
-        }
-        Ok(whole)
+        })
     }
 
     /// One resource; `None` if it is not up here.
@@ -77,7 +79,7 @@ impl Tools {
         }
     }
 
-    /// Forces a disconnect, the only thing that this agent ever forces. Before a promotion, the
+    /// Forces a disconnect. Before a promotion, the
     /// peer must be proved dead: a live Primary would cause a split brain. `ends` holds the local
     /// and the remote address, if known.
     pub(super) fn force_disconnect(
@@ -197,6 +199,15 @@ impl ToolError {
     }
 }
 
+fn read_listing(text: &str) -> Result<DrbdState, Failure> {
+    let mut tracker = Tracker::new();
+    for line in text.lines() {
+        tracker.line(line).map_err(|lost| Failure::generic(lost.to_string()))?;
+    }
+    let incomplete = "the output of `drbdsetup events2 --now` is incomplete";
+    tracker.picture().cloned().map_err(|_| Failure::generic(incomplete))
+}
+
 fn find(tool: &str) -> Result<std::path::PathBuf, Failure> {
     child::find_tool(tool).ok_or_else(|| {
         Failure::installed(format!("the program {tool} was not found; install drbd-utils"))
@@ -208,6 +219,8 @@ fn is_loaded() -> bool {
     ["/proc/drbd", "/sys/module/drbd"].iter().any(|path| Path::new(path).exists())
 }
 
+const REREADS: u32 = 3;
+const REREAD_PAUSE: std::time::Duration = std::time::Duration::from_millis(50);
 const MAX_OUTPUT: u64 = 4 * 1024 * 1024;
 
 #[cfg(test)]
