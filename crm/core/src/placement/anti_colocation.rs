@@ -5,8 +5,10 @@ use super::colocation::Unit;
 use super::followers::awaits_followers;
 use super::index::{GroupIndex, NodeIndex, PerGroup, PerNode, PerUnit, UnitIndex};
 use super::indexed_input::{Facts, GroupFacts, Hold};
+use super::obstacle::obstacle;
 use super::optional_moves::{is_settled, works_on};
 use super::preference::{best, rank};
+use crate::data::status::Obstacle;
 use crate::types::id::GroupId;
 use crate::types::id::Stamp;
 use std::cmp::Reverse;
@@ -78,6 +80,19 @@ impl Occupancy {
     /// Whether the unit could take the node that a group in an undecided conflict will need.
     pub(super) fn awaits_conflict(&self, unit: UnitIndex) -> bool {
         self.has_undecided_conflict && !self.avoided[unit].is_empty()
+    }
+
+    /// Whether a group that the unit avoids will go to the node as soon as that has its role.
+    pub(super) fn is_reserved(&self, facts: &Facts<'_>, unit: UnitIndex, node: NodeIndex) -> bool {
+        self.avoided[unit].iter().any(|group| {
+            let Some(Obstacle::NoRole { service, .. }) = obstacle(facts, *group, node) else {
+                return false;
+            };
+            let service = facts.situation.cluster.service(&service);
+            stands_in(facts, *group)
+                && self.at[*group].is_some()
+                && service.is_some_and(|it| it.nodes.contains(facts.nodes[node].id))
+        })
     }
 
     /// Puts a group on a node, or on none.

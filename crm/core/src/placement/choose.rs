@@ -378,6 +378,7 @@ fn place_unit(
         let free = fit_for_failback(facts, unit, &free);
         let better = better_than(facts, unit, present, &free);
         let fails_back = goes_home(facts, unit) && !(is_settled && board.awaits_conflict(number));
+        let better = better.filter(|node| !(is_settled && board.is_reserved(facts, number, *node)));
         return match better.filter(|node| fails_back && may_go(*node)) {
             Some(better) => (Some(better), Why::Failback),
             None => (Some(present), Why::Stays),

@@ -23,7 +23,9 @@ pub(super) fn maintained_follower(facts: &Facts<'_>, core: &[GroupIndex]) -> Opt
 fn followers(facts: &Facts<'_>, core: &[GroupIndex]) -> Vec<GroupIndex> {
     let mut groups = all_followers(facts, core);
     groups.retain(|it| {
-        !facts.is_stopped(*it) && !facts.situation.intents.in_maintenance(facts.group_id(*it))
+        let id = facts.group_id(*it);
+        let cannot_start = !facts.groups[*it].held && facts.situation.held_up.contains_key(id);
+        !facts.is_stopped(*it) && !facts.situation.intents.in_maintenance(id) && !cannot_start
     });
     groups
 }

@@ -96,7 +96,9 @@ pub(super) fn can_move_with_dependents(
     let mut core = vec![group];
     while let Some(mate) = facts.groups.indices().find(|other| {
         let is_tied = core.iter().any(|own| names(*own, *other) || names(*other, *own));
-        is_tied && !core.contains(other) && facts.is_running(*other)
+        is_tied
+            && !core.contains(other)
+            && (facts.is_running(*other) || stays_on(facts, *other).is_some())
     }) {
         core.push(mate);
     }
@@ -201,7 +203,10 @@ pub(super) fn dependent_left_behind(
         if is_tied_down || lacks_base || !(has_target || awaits_target) {
             Some((group, Apart::NoCommonNode))
         } else if may_pass || !has_target || base.is_some() {
-            let runs = works_on(facts, group).is_some();
+            // What must run with it may already work on the node that they will all go to.
+            let is_there =
+                |it: &GroupIndex| works_on(facts, *it).is_some_and(|node| possible[node]);
+            let runs = works_on(facts, group).is_some() || core.iter().any(is_there);
             Some((group, if runs { Apart::MateStuck(leader) } else { Apart::NoCommonNode }))
         } else {
             None

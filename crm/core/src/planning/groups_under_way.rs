@@ -4,6 +4,7 @@
 //! of the nodes does not depend on how long a start takes, so a preview can tell it.
 
 use super::Planner;
+use super::handovers::held_up_by_maintenance;
 use crate::consensus::View;
 use crate::data::packet::GroupPhase;
 use crate::data::record::{Grant, GrantState, Record};
@@ -49,7 +50,8 @@ impl Planner {
         let is_about_to_start = |(id, choice): (&GroupId, &Choice)| {
             let is_held_up = (choice.wait && !choice.move_is_delayed)
                 || next.intents.in_maintenance(id)
-                || next.awaited_handover(id).is_some();
+                || next.awaited_handover(id).is_some()
+                || held_up_by_maintenance(next, cluster).contains_key(id);
             !is_held_up && choice.node.is_some() && !next.grants.contains_key(id)
         };
         let is_busy = || {

@@ -5,7 +5,7 @@
 
 use crate::data::record::Record;
 use crate::model::{Cluster, Resource};
-use crate::placement::removed_resources::left;
+use crate::placement::removed_resources::{Leftovers, left};
 use crate::types::id::GroupId;
 use crm_collections::SortedMap;
 
@@ -64,16 +64,18 @@ pub(super) fn end_handovers(next: &mut Record) {
 }
 
 /// The groups that cannot start before a maintenance ends, each with the group that it waits for.
-pub(super) fn held_up_by_maintenance(next: &Record) -> SortedMap<GroupId, GroupId> {
-    let mut held_up = SortedMap::new();
-    while let Some((group, from)) =
-        next.handovers.values().flat_map(|it| &it.to).find_map(|group| {
-            let is_held =
-                |id: &GroupId| next.intents.in_maintenance(id) || held_up.contains_key(id);
-            let (from, _) = next.awaited_handovers(group).find(|(from, _)| is_held(from))?;
-            (!held_up.contains_key(group)).then_some((group, from))
-        })
-    {
+pub(super) fn held_up_by_maintenance(
+    next: &Record,
+    cluster: &Cluster,
+) -> SortedMap<GroupId, GroupId> {
+    let (mut held_up, leftovers) = (SortedMap::new(), Leftovers::default());
+    while let Some((group, from)) = cluster.groups.iter().find_map(|group| {
+        let is_held = |id: &GroupId| next.intents.in_maintenance(id) || held_up.contains_key(id);
+        let first = leftovers.waits_for(cluster, group, next)?;
+        let (from, _) =
+            next.awaited_handovers(&group.id).chain([first]).find(|it| is_held(it.0))?;
+        (!held_up.contains_key(&group.id)).then_some((&group.id, from))
+    }) {
         held_up.insert(group.clone(), from.clone());
     }
     held_up

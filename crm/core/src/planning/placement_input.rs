@@ -218,7 +218,7 @@ fn placement(
         bans: if Rule::BanIsHeeded.holds() { &next.bans } else { &empty },
         grants: &next.grants,
         retired: &next.retired,
-        held_up: &held_up_by_maintenance(next),
+        held_up: &held_up_by_maintenance(next, cluster),
         phases: &phases,
         eligible: &eligible,
         hindered,

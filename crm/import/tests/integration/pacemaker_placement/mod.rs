@@ -104,6 +104,7 @@ fn settle(cluster: &Cluster, grants: &mut Grants, fault: Option<Fault<'_>>) -> P
         let placement = place(&Situation {
             retried: &Default::default(),
             kept_in_standby: &Default::default(),
+            held_up: &Default::default(),
             previous: &Default::default(),
             cluster,
             nodes: &nodes,

@@ -65,7 +65,36 @@ impl Step<'_> {
             .or(has_failed_back.then_some("a failback's delay ended during the step"))
             .or(self.unknown_link(group))
             .or(self.reordered_rollout(group))
+            .or(self.unseen_copy(group))
+            .or(self.ended_probation(group))
             .or(self.race_with_a_service(group))
+    }
+
+    /// A node that was removed in a maintenance keeps its services, and reports to nobody.
+    fn unseen_copy(&self, group: &Unit) -> Excuse {
+        let (before, after) = (self.before.draft.nodes(), self.after.draft.nodes());
+        let is_added = |node: &str| after.contains(&node) && !before.contains(&node);
+        let mut unseen = self.before.running.iter().filter(|it| is_added(&it.node));
+        unseen
+            .any(|copy| self.influences(group).iter().any(|it| it.has(copy)))
+            .then_some("a node that was added still ran a service")
+    }
+
+    /// A group that has failed everywhere displaces others only once it has worked for a while.
+    fn ended_probation(&self, group: &Unit) -> Excuse {
+        let influences = self.influences(group);
+        let has_given_way = |one: &Unit, other: &Unit| {
+            let avoids = |a: &Unit, b: &Unit| a.ties.contains(&(Tie::Avoids, b.id));
+            let place = self.before.place(other).filter(|_| other.is_broken());
+            (avoids(one, other) || avoids(other, one))
+                && place.is_some()
+                && self.before.place(one) == place
+                && self.after.place(one) != self.after.place(other)
+        };
+        influences
+            .iter()
+            .any(|one| influences.iter().any(|other| has_given_way(one, other)))
+            .then_some("a group that had failed may have regained its claim to a node")
     }
 
     /// A rollout begins on the node where the fewest groups need the service.

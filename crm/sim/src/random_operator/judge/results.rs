@@ -110,11 +110,16 @@ impl Step<'_> {
             let excuse = self.maintenance(group);
             let excuse = excuse.or(self.deferred_edit(group)).or(self.deferred_edit(base));
 
+            let mut given_away = Vec::new();
             let mut running = Vec::from_iter(self.before.running.iter().filter(|it| group.has(it)));
             for Call { starts, instance, .. } in self.calls.iter().filter(|it| !it.is_incomplete) {
                 running.retain(|it| *it != instance);
                 running.extend((*starts && group.has(instance)).then_some(instance));
-                if !starts && base.has(instance) {
+                // A resource that the edit gives to another group is the base's until that starts
+                // it.
+                let is_kept = self.after.draft.unit(base.id).is_some_and(|it| it.has(instance));
+                given_away.extend((*starts && !is_kept).then_some(instance.resource));
+                if !starts && base.has(instance) && !given_away.contains(&instance.resource) {
                     let detail =
                         format_args!("{} stopped {instance:?} under {running:?}", base.name);
                     self.ensure(REQUIRES, running.is_empty(), excuse, detail)?;
