@@ -10,6 +10,7 @@ fencing:
 groups:
   shop:
     prefer: [alpha, beta]
+    needs: [uplink]
     resources:
       - drbd: r0
       - filesystem: {device: /dev/drbd0, at: /data1, type: ext4}
@@ -17,3 +18,5 @@ groups:
           timeouts: {start: 3m, stop: 3m}
           check: {http: "http://127.0.0.1/health", expect: ok}
       - vip: 192.168.123.170/24
+checks:
+  uplink: {ping: 192.168.123.254, timeout: 1s}   # the clients' router

@@ -13,6 +13,7 @@ groups:
     prefer: [alpha, beta]
     failback: auto
     reset_connections: always
+    needs: [uplink]
     resources:
       - drbd: drbd0
       - filesystem: {device: /dev/drbd0, at: /data1, type: ext4}
@@ -22,8 +23,11 @@ groups:
     prefer: [beta, alpha]
     failback: manual
     reset_connections: always
+    needs: [uplink]
     resources:
       - drbd: drbd1
       - filesystem: {device: /dev/drbd1, at: /data2, type: ext4}
       - mysql: {datadir: /data2/mysql, mount: /data2, config: /data2/my.cnf, port: 3307}
       - vip: 192.168.123.171/24
+checks:
+  uplink: {ping: 192.168.123.254, timeout: 1s}   # the clients' router

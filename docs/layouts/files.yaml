@@ -10,6 +10,7 @@ fencing:
 groups:
   files:
     prefer: [alpha, beta]
+    needs: [uplink]
     resources:
       - drbd: r0
       - filesystem: {device: /dev/drbd0, at: /data1, type: ext4}
@@ -17,3 +18,5 @@ groups:
       - vip: 192.168.123.170/24
       - samba: {config: /data1/samba/smb.conf, address: 192.168.123.170, mount: /data1}
       - apache: {config: /data1/apache/httpd.conf, url: "http://192.168.123.170/"}
+checks:
+  uplink: {ping: 192.168.123.254, timeout: 1s}   # the clients' router

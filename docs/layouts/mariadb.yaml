@@ -16,4 +16,6 @@ services:
     replication_passwd: CHANGE-ME
     timeouts: {start: 10m}
 groups:
-  writers: {follow: db primary, reset_connections: always, resources: [vip: 192.0.2.100/24]}
+  writers: {follow: db primary, reset_connections: always, needs: [uplink], resources: [vip: 192.0.2.100/24]}
+checks:
+  uplink: {ping: 192.0.2.254, timeout: 1s}   # the clients' router

@@ -12,6 +12,7 @@ groups:
   test01:
     prefer: [alpha, beta]
     reset_connections: always
+    needs: [uplink]
     resources:
       - drbd: drbd0
       - filesystem: {device: /dev/drbd0, at: /data1, type: ext4}
@@ -20,8 +21,11 @@ groups:
   test02:
     prefer: [beta, alpha]
     reset_connections: always
+    needs: [uplink]
     resources:
       - drbd: drbd1
       - filesystem: {device: /dev/drbd1, at: /data2, type: ext4}
       - oracle: {sid: TEST02, mount: /data2, timeouts: {start: 5m, stop: 5m}}
       - vip: 192.168.123.171/24
+checks:
+  uplink: {ping: 192.168.123.254, timeout: 1s}   # the clients' router

@@ -14,5 +14,7 @@ services:
     passfile: /var/lib/postgresql/.pgpass
     sync: on
 groups:
-  writers: {follow: pg primary, reset_connections: always, resources: [vip: 192.0.2.100/24]}
-  readers: {follow: pg standby, otherwise: primary, reset_connections: always, resources: [vip: 192.0.2.101/24]}
+  writers: {follow: pg primary, reset_connections: always, needs: [uplink], resources: [vip: 192.0.2.100/24]}
+  readers: {follow: pg standby, otherwise: primary, reset_connections: always, needs: [uplink], resources: [vip: 192.0.2.101/24]}
+checks:
+  uplink: {ping: 192.0.2.254, timeout: 1s}   # the clients' router

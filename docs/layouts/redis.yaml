@@ -9,4 +9,6 @@ fencing:
 services:
   kv: {agent: "ocf:heartbeat:redis", sync: off}
 groups:
-  writers: {follow: kv primary, reset_connections: always, resources: [vip: 192.0.2.100/24]}
+  writers: {follow: kv primary, reset_connections: always, needs: [uplink], resources: [vip: 192.0.2.100/24]}
+checks:
+  uplink: {ping: 192.0.2.254, timeout: 1s}   # the clients' router

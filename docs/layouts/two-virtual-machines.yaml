@@ -15,8 +15,11 @@ groups:
   db:
     prefer: [alpha, beta]
     reset_connections: always
+    needs: [uplink]
     resources:
       - drbd: r0
       - filesystem: {device: /dev/drbd0, at: /data1, type: ext4}
       - mysql: {datadir: /data1/mysql, mount: /data1, config: /data1/my.cnf, port: 3306}
       - vip: 192.168.123.170/24
+checks:
+  uplink: {ping: 192.168.123.254, timeout: 1s}   # the clients' router

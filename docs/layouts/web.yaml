@@ -10,6 +10,7 @@ fencing:
 groups:
   web:
     prefer: [alpha, beta]
+    needs: [uplink]
     resources:
       - drbd: r0
       - filesystem: {device: /dev/drbd0, at: /data1, type: ext4}
@@ -17,3 +18,5 @@ groups:
       - vip: 192.168.123.170/24
       - apache: {config: /data1/apache/httpd.conf, url: "http://192.168.123.170/"}
       - tomcat: {base: /data1/tomcat, mount: /data1, url: "http://127.0.0.1:8080/"}
+checks:
+  uplink: {ping: 192.168.123.254, timeout: 1s}   # the clients' router

@@ -1,6 +1,7 @@
 //! Laboratories that test the product from outside.
 
 pub mod data_guard;
+pub mod layouts;
 pub mod machines;
 #[cfg(test)]
 mod manual;

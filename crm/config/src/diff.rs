@@ -486,6 +486,7 @@ mod tests {
                 "node c: added, at 10.0.0.2",
                 "node b: removed",
                 "deadtime: 1s -> 2s",
+                "tolerated_pause: 3s -> 0s",
                 "lease: 3s -> 3.375s",
                 "group web: added, with vip",
                 "group db: removed, with drbd, filesystem, vip",

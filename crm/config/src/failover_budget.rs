@@ -1,4 +1,5 @@
-//! The failover budget: how long a group may be down after its node died, and what proves the node dead.
+//! The failover budget: how long a group may be down after its node died, and what proves the node
+//! dead.
 
 use crate::fence_agent_waits::{unavoidable_wait, untried_acting};
 use crate::fence_classes::reads_power;
@@ -27,10 +28,11 @@ pub enum Protection {
 pub struct GroupBudget {
     pub group: GroupId,
     pub protection: Protection,
-    /// Time from the node's death until the group begins to start elsewhere; the resources' start time is extra. `None` if it needs an operator or
-    /// cannot move.
+    /// Time from the node's death until the group begins to start elsewhere; the resources' start
+    /// time is extra. `None` if it needs an operator or cannot move.
     pub failover: Option<Span>,
-    /// How long the node with fewer groups waits before it fences (`fencing_delay`). Zero if a third vote decides.
+    /// How long the node with fewer groups waits before it fences (`fencing_delay`). Zero if a
+    /// third vote decides.
     pub pause: Span,
     /// The parts of the failover time when the device takes its usual time.
     pub usual: Option<Usual>,
@@ -42,21 +44,25 @@ pub struct GroupBudget {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Usual {
     pub deadtime: Span,
+    /// `tolerated_pause`.
+    pub tolerated: Span,
     /// The wait in a tie, during which the node with more groups may fence first.
     pub wait: Span,
     pub device: Span,
-    /// How long a status check takes, if a device can report that the power is off. Such a report ends the wait.
+    /// How long a status check takes, if a device can report that the power is off. Such a report
+    /// ends the wait.
     pub status: Option<Span>,
 }
 
 impl Usual {
     #[must_use]
     pub fn sum(self) -> Span {
-        self.deadtime + self.wait + self.device
+        self.deadtime + self.tolerated + self.wait + self.device
     }
 }
 
-/// The usual time for a BMC to prove a machine off, and the power-off time assumed for a device that was never measured.
+/// The usual time for a BMC to prove a machine off, and the power-off time assumed for a device
+/// that was never measured.
 const DEVICE: Span = Span::secs(2);
 const UNTRIED: Span = Span::millis(1_250);
 
@@ -73,7 +79,8 @@ pub fn budget_by(cluster: &Cluster, acting: Option<Span>) -> Vec<GroupBudget> {
     cluster.groups.iter().map(|group| group_budget(cluster, group, acting)).collect()
 }
 
-/// The power-off time that the nodes assume for the slowest device before any drill. A device without a status check counts with its timeout.
+/// The power-off time that the nodes assume for the slowest device before any drill. A device
+/// without a status check counts with its timeout.
 #[must_use]
 pub fn assumed_acting(cluster: &Cluster) -> Span {
     let acts = |device: &FenceDevice| {
@@ -158,7 +165,9 @@ fn node_budget(cluster: &Cluster, group: &Group, node: &NodeId, acting: Span) ->
     let timing = &cluster.timing;
     let protection = protection_on(cluster, group, node);
     let failover = match protection {
-        Protection::Device => Some(timing.deadtime + device_time(cluster, node)),
+        Protection::Device => {
+            Some(timing.deadtime + timing.tolerated_pause + device_time(cluster, node))
+        }
         Protection::Watchdog => Some(timing.deadtime + timing.reset_bound()),
         Protection::Silence => Some(timing.deadtime),
         Protection::Operator | Protection::NoOtherNode => None,
@@ -175,6 +184,7 @@ fn node_budget(cluster: &Cluster, group: &Group, node: &NodeId, acting: Span) ->
     };
     let usual = (protection == Protection::Device).then(|| Usual {
         deadtime: timing.deadtime,
+        tolerated: timing.tolerated_pause,
         wait: match &cluster.fencing {
             Fencing::Devices { fixed: false, .. } => timing.tie_wait(acting).min(pause),
             _ => pause,
@@ -182,7 +192,8 @@ fn node_budget(cluster: &Cluster, group: &Group, node: &NodeId, acting: Span) ->
         device: usual_device_time(cluster, node, acting),
         status: devices(cluster, node).any(reads_power).then(|| status_time(cluster, node, acting)),
     });
-    // An election through a store takes two requests, each of which may take a quarter of the lease.
+    // An election through a store takes two requests, each of which may take a quarter of the
+    // lease.
     let store = Span(if cluster.witness_store.is_some() { timing.lease.0 / 2 } else { 0 });
     let extra = timing.keepalive + timing.election.max(store) + pause;
     GroupBudget {
@@ -195,7 +206,8 @@ fn node_budget(cluster: &Cluster, group: &Group, node: &NodeId, acting: Span) ->
     }
 }
 
-/// The time of a status check alone: half of a power-off plus check. The agent's waits only apply to the power-off.
+/// The time of a status check alone: half of a power-off plus check. The agent's waits only apply
+/// to the power-off.
 fn status_time(cluster: &Cluster, node: &NodeId, acting: Span) -> Span {
     let waits = |device| unavoidable_wait(device) > Span::ZERO || untried_acting(device).is_some();
     let both = match devices(cluster, node).any(waits) {
@@ -235,7 +247,8 @@ fn devices<'a>(cluster: &'a Cluster, node: &NodeId) -> impl Iterator<Item = &'a 
 }
 
 impl fmt::Display for GroupBudget {
-    /// `db1: down for about 3s when its node dies (dead time 1s, fencing 2s), 21.700s at worst (fencing 20s)`.
+    /// `db1: down for about 3s when its node dies (dead time 1s, fencing 2s), 21.700s at worst
+    /// (fencing 20s)`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}: ", self.group)?;
         let how = match self.protection {
@@ -258,12 +271,15 @@ impl fmt::Display for GroupBudget {
 impl GroupBudget {
     fn by_device(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Some(usual) = self.usual else { return Ok(()) };
-        let Usual { deadtime, wait, device, status } = usual;
+        let Usual { deadtime, tolerated, wait, device, status } = usual;
         let about = |time: Span| time.0.div_ceil(1_000_000);
-        let spares_wait = status.filter(|_| wait > Span::ZERO);
+        let spares_wait = status.filter(|_| wait + tolerated > Span::ZERO);
         let fault = if spares_wait.is_some() { "hangs" } else { "dies" };
         write!(f, "down for about {}s when its node {fault} ", about(usual.sum()))?;
         write!(f, "(dead time {deadtime}, ")?;
+        if tolerated > Span::ZERO {
+            write!(f, "tolerated pause {tolerated}, ")?;
+        }
         if wait > Span::ZERO {
             write!(f, "wait in a tie {wait}, ")?;
         }
@@ -272,7 +288,7 @@ impl GroupBudget {
             let off = about(deadtime + status);
             write!(f, ", about {off}s when its device reports that the power is off")?;
         }
-        let slowest = self.failover.unwrap_or_default().saturating_sub(deadtime);
+        let slowest = self.failover.unwrap_or_default().saturating_sub(deadtime + tolerated);
         write!(f, ", {} at worst (fencing {slowest}", self.at_worst.unwrap_or_default())?;
         if self.pause > Span::ZERO {
             write!(f, ", wait in a tie {}", self.pause)?;

@@ -1,16 +1,19 @@
-//! What a fence agent proves (AS3). The classes are data: `fence_agents.txt` has a line for each known agent.
+//! What a fence agent proves (AS3). The classes are data: `fence_agents.txt` has a line for each
+//! known agent.
 
 use crm_collections::SortedMap;
 use crm_core::model::FenceDevice;
 
 const TABLE: &str = include_str!("fence_agents.txt");
 
-/// Which of an agent's results prove that a machine is off. Ordered from the weakest to the strongest.
+/// Which of an agent's results prove that a machine is off. Ordered from the weakest to the
+/// strongest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum FenceClass {
     /// The machine may go on running whatever the agent reports, so the agent is refused.
     ProvesNothing,
-    /// Only a power-off that the agent carried out and completed. Its `status` and its "Already OFF" prove nothing.
+    /// Only a power-off that the agent carried out and completed. Its `status` and its "Already
+    /// OFF" prove nothing.
     CompletedOrder,
     /// Its `status` reads the machine's power.
     ReadsPower,
@@ -131,10 +134,17 @@ impl FenceTraits {
     }
 }
 
-/// Whether the device's status can be trusted. If not, neither "off" nor "on" says anything about the power.
+/// Whether the device's status can be trusted. If not, neither "off" nor "on" says anything about
+/// the power.
 #[must_use]
 pub fn reads_power(device: &FenceDevice) -> bool {
     FenceTraits::of(device).class == FenceClass::ReadsPower
+}
+
+/// Whether the device's "off" may also mean a machine that is paused or being migrated.
+#[must_use]
+pub fn reports_paused_as_off(device: &FenceDevice) -> bool {
+    ["fence_ibmz", "fence_lpar", "fence_nutanix_ahv"].contains(&device.agent.as_str())
 }
 
 /// The flags that would lower the class of this agent.

@@ -1,7 +1,8 @@
 //! `crm-config`: parses and validates `cluster.yaml` into the core's model.
 //!
-//! A text means the same on every node and at every time, because nothing here depends on the machine. Every error is reported with its position, what
-//! was expected, what was found and what to do.
+//! A text means the same on every node and at every time, because nothing here depends on the
+//! machine. Every error is reported with its position, what was expected, what was found and what
+//! to do.
 
 // No panic on any input.
 #![cfg_attr(not(test), warn(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
@@ -18,6 +19,7 @@ mod invisible_characters;
 mod keys;
 pub mod ocf_agents;
 mod outage_limits;
+mod pauses;
 mod positions;
 mod power_loss;
 mod read;
@@ -26,6 +28,7 @@ mod rules;
 mod sbd;
 mod templates;
 mod unfinished;
+mod uplinks;
 mod witness;
 mod yaml_mistakes;
 mod yaml_parser;
@@ -38,10 +41,12 @@ pub use duration::parse_duration;
 pub use failover_budget::{GroupBudget, Protection, Usual, assumed_acting, budget, budget_by};
 pub use fence_agent_waits::{agent_delay, unavoidable_wait, untried_acting};
 pub use fence_classes::{
-    DeviceKind, FenceClass, FenceTraits, WeakeningFlag, reads_power, weakening_flags,
+    DeviceKind, FenceClass, FenceTraits, WeakeningFlag, reads_power, reports_paused_as_off,
+    weakening_flags,
 };
 pub use keys::KEYS;
 pub use outage_limits::outage_limits;
+pub use pauses::{AfterPause, PauseLimit, pause_limits};
 pub use power_loss::{loses_power_with, uncovered_power_loss};
 pub use read::{AlertKind, AlertSpec, AlertTo, Hook, HookFormat, HookHeaders, alerts};
 pub use redact::{
@@ -51,6 +56,7 @@ pub use rules::{BootEntry, Here, MeasuredGap, StartedAtBoot, UnfitWatchdog};
 pub use sbd::{Sbd, SbdTimes};
 pub use templates::{DraftError, DraftProtection, add_node, draft};
 pub use unfinished::TO_FILL_IN;
+pub use uplinks::uncovered_uplinks;
 pub use witness::{CLUSTERS_MAX, CheckedWitness, WitnessConfig, WitnessedCluster, check_witness};
 pub use yaml_parser::{DEPTH_MAX, NODES_MAX, SCALAR_BYTES_MAX, TEXT_BYTES_MAX};
 
@@ -80,8 +86,9 @@ pub struct Checked {
     pub outage_limits: SortedMap<GroupId, Span>,
 }
 
-/// Turns a configuration that may be in force into the model, every default filled in. Whatever an earlier version of this
-/// program has accepted is accepted here; a new text is for [`check`]. The text may carry its agents' meta-data.
+/// Turns a configuration that may be in force into the model, every default filled in. Whatever an
+/// earlier version of this program has accepted is accepted here; a new text is for [`check`]. The
+/// text may carry its agents' meta-data.
 ///
 /// # Errors
 /// All errors, together with the warnings.
@@ -96,7 +103,8 @@ pub fn check_in_force(committed: &str) -> Checked {
     read_in_force(committed, committed, &NoCatalog)
 }
 
-/// Adds to `text` the meta-data that `crm apply` would commit with it in place of the configuration `in_force`.
+/// Adds to `text` the meta-data that `crm apply` would commit with it in place of the configuration
+/// `in_force`.
 #[must_use]
 pub fn with_meta_data(text: &str, in_force: &str, agents: &dyn AgentCatalog) -> String {
     read_in_force(text, in_force, agents).committed
@@ -108,14 +116,15 @@ fn read_in_force(committed: &str, in_force: &str, agents: &dyn AgentCatalog) -> 
     read_and_validate(text, Findings::in_force(FILE_NAME, text), agents, &here)
 }
 
-/// Checks a new configuration and returns all diagnostics. `agents` describes the installed agents; `file_name` is used in messages.
+/// Checks a new configuration and returns all diagnostics. `agents` describes the installed agents;
+/// `file_name` is used in messages.
 #[must_use]
 pub fn check(file_name: &str, text: &str, agents: &dyn AgentCatalog) -> Checked {
     check_here(file_name, text, agents, &Here::default())
 }
 
-/// [`check`] for a text that is to replace `in_force`. A fault that only newer versions refuse, and that `in_force` has
-/// already, is a warning.
+/// [`check`] for a text that is to replace `in_force`. A fault that only newer versions refuse, and
+/// that `in_force` has already, is a warning.
 #[must_use]
 pub fn check_replacement(
     file_name: &str,
@@ -135,7 +144,8 @@ pub fn check_replacement(
     };
     let as_running = check_in_force(in_force);
     let described = read_in_force(in_force, in_force, agents);
-    // If this machine's meta-data give the text other parameters, the faults of that reading are not in force.
+    // If this machine's meta-data give the text other parameters, the faults of that reading are
+    // not in force.
     let old =
         if parameters(&described) == parameters(&as_running) { described } else { as_running };
     let risks = old.diagnostics.iter().filter_map(Diagnostic::risk_identity).collect();

@@ -1,5 +1,6 @@
-//! Configuration texts for `crm init` and `crm join`: a commented first file, and a node added to a hand-written file. Comments are preserved, and
-//! nothing is written that [`crate::parse`] would refuse.
+//! Configuration texts for `crm init` and `crm join`: a commented first file, and a node added to a
+//! hand-written file. Comments are preserved, and nothing is written that [`crate::parse`] would
+//! refuse.
 
 use crate::diagnostic::Diagnostics;
 use crate::yaml_parser;
@@ -104,10 +105,15 @@ pub fn draft(
          \n\
          {fencing}\
          \n\
+         # Groups that need this check leave a node that cannot reach the clients' router:\n\
+         # checks:\n\
+         #   uplink: {{ping: 192.0.2.254, timeout: 1s}}\n\
+         \n\
          # A group's resources run on one node; they start in this order and stop in reverse:\n\
          # groups:\n\
          #   web:\n\
          #     prefer: [{node}]\n\
+         #     needs: [uplink]\n\
          #     resources:\n\
          #       - filesystem: {{device: /dev/drbd0, at: /srv/web, type: ext4}}\n\
          #       - vip: 192.0.2.10/24\n\
@@ -166,7 +172,8 @@ fn insert(text: &str, nodes: &Entry, line: &str) -> Option<String> {
     if !indent.bytes().all(|b| b == b' ') {
         return None;
     }
-    // Insert after the last node's key line and the lines indented below it. Trailing blank lines and comments are not part of that node.
+    // Insert after the last node's key line and the lines indented below it. Trailing blank lines
+    // and comments are not part of that node.
     let mut end = line_start;
     let mut seen = line_start;
     for (index, content) in text.get(line_start..)?.split_inclusive('\n').enumerate() {
@@ -186,7 +193,8 @@ fn insert(text: &str, nodes: &Entry, line: &str) -> Option<String> {
     Some(format!("{head}{newline}{indent}{line}\n{tail}"))
 }
 
-/// The position of the brace that closes the map; `text` starts inside the map. Braces in quotes and comments are ignored.
+/// The position of the brace that closes the map; `text` starts inside the map. Braces in quotes
+/// and comments are ignored.
 fn closing_brace(text: &str) -> Option<usize> {
     let mut depth = 0usize;
     let mut quote: Option<char> = None;
@@ -239,7 +247,8 @@ fn ip(text: &str) -> Result<String, DraftError> {
         .map_err(|_| DraftError::Invalid(format!("`{text}` is not an IP address")))
 }
 
-/// In quotes where YAML would see something else: an IPv6 address such as `::1`, a name such as `no`.
+/// In quotes where YAML would see something else: an IPv6 address such as `::1`, a name such as
+/// `no`.
 fn quoted(text: &str) -> String {
     let plain = text.parse::<std::net::Ipv4Addr>().is_ok();
     let word = text.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'-' || b == b'_')

@@ -327,6 +327,9 @@ impl World {
             (true, true) => FenceResult::AlreadyOff,
             (true, false) => match self.reports_on(target, &device) {
                 Some(true) => FenceResult::On,
+                Some(false) if self.devices.need_checks && !crm_config::reads_power(&device) => {
+                    FenceResult::SeemsOff
+                }
                 Some(false) => FenceResult::Off,
                 None => silent,
             },
@@ -343,6 +346,7 @@ impl World {
             let answer = match &result {
                 FenceResult::Off => "off",
                 FenceResult::AlreadyOff => "already off",
+                FenceResult::SeemsOff => "seems off",
                 FenceResult::On => "on",
                 FenceResult::Failed { reason } => &format!("failed: {reason}"),
             };

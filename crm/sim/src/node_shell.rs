@@ -89,7 +89,11 @@ impl World {
                 } else if let Some(request) = self.devices.requests.get_mut(&order) {
                     request.executes = None;
                 }
-                let tells = cuts || !self.devices.need_checks || reads_power(&device);
+                let tells = cuts
+                    || !self.devices.need_checks
+                    || (device.can_be_asked()
+                        && device.agent != crm_core::model::SBD_AGENT
+                        && !crm_config::reports_paused_as_off(&device));
                 let off = course.off && tells;
                 let waits = if cuts && off { unavoidable_wait(&device).as_micros() } else { 0 };
                 let reports = course.reports.max(self.now + waits);
@@ -105,6 +109,11 @@ impl World {
             Output::CancelFence { request } => {
                 let run = self.machines[seat].run;
                 self.devices.cancel(&mut self.random.fence, seat, run, request);
+            }
+            Output::PowerOn { target } => {
+                if let Some(seat) = self.seat_of(&target) {
+                    self.queue.push(self.now + SECOND, Happening::PowerOn { seat });
+                }
             }
             Output::Ping { .. } => {
                 let run = self.machines[seat].run;

@@ -247,7 +247,9 @@ pub(crate) fn call(world: &mut World, seat: Seat, operation: &Operation) {
         _ => return,
     }
 
-    if operation.action == Action::Start {
+    let only_announces = operation.spec.is_like_an_address()
+        && world.machines[seat].agents.state(&key) == crate::agents::State::Running;
+    if operation.action == Action::Start && !only_announces {
         world.ghost.starts.entry(key.0.clone()).or_default().push(world.now);
     }
     world.ghost.beliefs.insert(world.identity(seat, &key), Belief::Doubtful);

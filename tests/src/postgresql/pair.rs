@@ -20,7 +20,8 @@ pub struct Pair {
 }
 
 impl Pair {
-    /// A pair with fencing devices that is set up. `keys` are those of the service, in place of `sync: on`.
+    /// A pair with fencing devices that is set up. `keys` are those of the service, in place of
+    /// `sync: on`.
     #[must_use]
     pub fn new(keys: &[&str]) -> Pair {
         let mut pair = Pair::machines(Options::new(&NODES, 1));
@@ -38,7 +39,8 @@ impl Pair {
         Pair { lab, servers }
     }
 
-    /// A server runs on alpha, made with these options of `initdb`. Every other node has an empty directory.
+    /// A server runs on alpha, made with these options of `initdb`. Every other node has an empty
+    /// directory.
     pub fn install(&self, options: &str) {
         servers_of(&self.lab).for_each(|node| self.servers.install(node));
         self.servers.initdb(self.lab.node("alpha"), options);
@@ -61,7 +63,7 @@ impl Pair {
     #[must_use]
     pub fn configuration(&self, protection: &str, keys: &[&str]) -> String {
         let (_, manual) = MANUAL.split_once("services:").expect("the manual's service");
-        let manual = manual
+        let manual = crate::layouts::without_uplink(manual)
             .replace("/15/main", "/main")
             .replace("/var/lib/postgresql", &self.servers.home)
             .replace("192.0.2.", "10.77.0.")
@@ -86,7 +88,8 @@ impl Pair {
         self.lab.view_of(&awake.map(str::to_owned).collect::<Vec<_>>())
     }
 
-    /// Waits until a standby can take over and each address answers in its role. Returns the primary and the standby.
+    /// Waits until a standby can take over and each address answers in its role. Returns the
+    /// primary and the standby.
     pub fn wait_whole(&self) -> (&'static str, &'static str) {
         let mut found = None;
         self.lab.wait("the pair is whole", LIMIT, |lab| {

@@ -1,4 +1,5 @@
-//! The layouts of the documentation (docs/layouts), as these machines run them: what differs is named here.
+//! The layouts of the documentation (docs/layouts), as these machines run them: what differs is
+//! named here.
 
 use crate::resource_files::for_guests;
 
@@ -14,7 +15,9 @@ const TWO: [&str; 2] = [
 ];
 
 /// Addresses and disks, there and here.
-const HERE: [(&str, &str); 9] = [
+const HERE: [(&str, &str); 10] = [
+    // The laboratory has no router.
+    ("192.168.123.254, timeout: 1s", "127.0.0.1"),
     ("192.168.123.165", "10.9.0.1"),
     ("192.168.123.166", "10.9.0.2"),
     ("192.168.123.170", "10.9.0.100"),
@@ -59,7 +62,8 @@ pub(crate) fn volumes(count: u16) -> Vec<(&'static str, String)> {
     assert_eq!(texts.len(), usize::from(count), "the layouts have one volume or two");
     let file = |text: &&'static str| {
         let name = text.strip_prefix("resource ").and_then(|rest| rest.split(' ').next());
-        // Without a limit that is meant for links that others use too, a resync takes a second or two.
+        // Without a limit that is meant for links that others use too, a resync takes a second or
+        // two.
         let quick = "  disk {\n    c-plan-ahead 0;\n    resync-rate 100M;\n";
         (
             name.expect("the name of a resource"),

@@ -1,4 +1,5 @@
-//! The pair of docs/layouts/postgresql.md on Debian's own clusters, booted by systemd, with real loss of power.
+//! The pair of docs/layouts/postgresql.md on Debian's own clusters, booted by systemd, with real
+//! loss of power.
 
 use std::time::{Duration, Instant};
 
@@ -12,7 +13,8 @@ use crate::pair::CLUSTER;
 const LONG: Duration = Duration::from_secs(600);
 const MANUAL: &str = include_str!("../../../docs/layouts/postgresql.yaml");
 
-/// What the manual has an administrator type on both nodes. An emulated standby can need more than the usual 5 s to answer.
+/// What the manual has an administrator type on both nodes. An emulated standby can need more than
+/// the usual 5 s to answer.
 const PREPARE: &str = "pg_conftool 15 main set listen_addresses '*' && cd /etc/postgresql/15/main && \
     pg_conftool 15 main set wal_receiver_timeout 30s && \
     echo 'host all,replication replicator 10.9.0.0/24 scram-sha-256' >>pg_hba.conf && \
@@ -74,7 +76,9 @@ fn set_up(alpha: &mut Machine, beta: &mut Machine) {
     alpha.until(&format!("echo \"{role}\" | su - postgres -c psql"), LONG).unwrap();
     let (_, service) = MANUAL.split_once("services:").unwrap();
     let slow = "interval: 10s\n    timeouts: {status: 2m}";
-    let service = service.replace("192.0.2.", "10.9.0.").replace("sync: on", slow);
+    let service = crm_tests::layouts::without_uplink(service)
+        .replace("192.0.2.", "10.9.0.")
+        .replace("sync: on", slow);
     let write = format!("printf '%s' '{CLUSTER}services:{service}' >/etc/crm/cluster.yaml");
     alpha.ok(&format!("{write} && crm init && systemctl start crmd")).unwrap();
     let keys = alpha.ok("cat /etc/crm/authkeys").unwrap();

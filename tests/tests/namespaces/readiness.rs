@@ -229,7 +229,7 @@ fn i11_standbys_of_the_documented_layouts_raise_no_alarm_for_what_is_on_the_volu
         let path = format!("{}/../docs/layouts/{layout}.yaml", env!("CARGO_MANIFEST_DIR"));
         let text = std::fs::read_to_string(path).expect("the layout");
         let groups = text.split_once("\ngroups:\n").expect("its groups").1;
-        let groups = groups
+        let groups = crm_tests::layouts::without_uplink(groups)
             .replace("192.168.123.", "10.77.0.")
             .replace("- oracle: {", &oracle)
             .replace("- tomcat: {", &tomcat)

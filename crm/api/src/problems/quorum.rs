@@ -61,6 +61,12 @@ pub(super) fn problem(seen: ProblemInput<'_>) -> Option<ClusterProblem> {
         let next = "repair the one-way connection, as its line below says";
         return Some(problem.why("heartbeats pass in one direction only").next(next));
     }
+    if let Some(wait) = warnings.iter().find(|it| matches!(it, Warning::AwaitsSuccessors { .. }))
+        && missing.is_empty()
+    {
+        let next = "bring the other nodes up; the cluster then forms by itself";
+        return Some(problem.why(wait.to_string()).next(next));
+    }
     if missing.is_empty() {
         let blocker = warnings.iter().find(|it| matches!(it, Warning::VoteLostWithDisk { .. }));
         let problem = problem.why(blocker.unwrap_or(&Warning::NoCoordinator).to_string());

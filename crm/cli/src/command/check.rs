@@ -41,14 +41,19 @@ pub(crate) fn run(place: &NodePaths, args: Check, output: &mut Output) -> Result
     let drbd = checked.cluster.as_ref().map(super::drbd::warnings).unwrap_or_default();
     // This node reports its own file to the cluster too.
     not_ready.retain(|line| !drbd.iter().any(|finding| line.ends_with(finding)));
-    let warnings = count(Severity::Warning) + not_ready.len() + drbd.len();
+    let pauses = checked.cluster.as_ref().map(crm_config::pause_limits).unwrap_or_default();
+    let short_pauses = Vec::from_iter(pauses.iter().filter_map(|it| {
+        it.warning(checked.cluster.as_ref()?, here.node.as_ref() == Some(&it.node) && is_virtual())
+    }));
+    let warnings = count(Severity::Warning) + not_ready.len() + drbd.len() + short_pauses.len();
     let picture =
         checked.cluster.as_ref().and_then(|cluster| fence_timings::picture(place, cluster));
     let acting = picture.as_ref().and_then(fence_timings::devices_act);
     let budgets = checked.cluster.as_ref().map(|cluster| crm_config::budget_by(cluster, acting));
     let budgets = budgets.unwrap_or_default();
-    let uncovered =
+    let mut uncovered =
         checked.cluster.as_ref().map(crm_config::uncovered_power_loss).unwrap_or_default();
+    uncovered.extend(checked.cluster.as_ref().and_then(crm_config::uncovered_uplinks));
     if args.json {
         let lines: Vec<String> = checked.diagnostics.iter().map(|d| d.one_line()).collect();
         let budgets: Vec<String> = budgets.iter().map(ToString::to_string).collect();
@@ -59,6 +64,8 @@ pub(crate) fn run(place: &NodePaths, args: Check, output: &mut Output) -> Result
             "warnings": warnings,
             "diagnostics": lines,
             "failover_budgets": budgets,
+            "longest_pauses": Vec::from_iter(pauses.iter().map(ToString::to_string)),
+            "short_pauses": short_pauses,
             "not_covered": uncovered,
             "not_ready": not_ready,
             "drbd": drbd,
@@ -69,7 +76,7 @@ pub(crate) fn run(place: &NodePaths, args: Check, output: &mut Output) -> Result
         for diagnostic in &checked.diagnostics {
             output.line(diagnostic.render(colours))?;
         }
-        for line in drbd.iter().chain(&not_ready) {
+        for line in drbd.iter().chain(&not_ready).chain(&short_pauses) {
             output.line(format!("warning: {line}"))?;
         }
         if let Some(store) = &store {
@@ -89,6 +96,12 @@ pub(crate) fn run(place: &NodePaths, args: Check, output: &mut Output) -> Result
         for line in advice {
             output.line(format!("  {line}"))?;
         }
+        if !pauses.is_empty() {
+            output.line("longest pause that each node survives:")?;
+        }
+        for pause in &pauses {
+            output.line(format!("  {pause}"))?;
+        }
         for line in uncovered {
             output.line(format!("not covered: {line}"))?;
         }
@@ -96,6 +109,12 @@ pub(crate) fn run(place: &NodePaths, args: Check, output: &mut Output) -> Result
         output.line(format!("{}: {errors}, {warnings}", path.display()))?;
     }
     Ok(if is_accepted { Exit::Done } else { Exit::Failed })
+}
+
+/// Only x86 has this flag. Elsewhere the fencing device has to show it.
+fn is_virtual() -> bool {
+    let processors = std::fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
+    processors.split_whitespace().any(|flag| flag == "hypervisor")
 }
 
 /// What the readiness checks of the running cluster have found, if the file describes that cluster.

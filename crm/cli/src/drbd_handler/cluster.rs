@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 /// First and longest delay between retries; the delay doubles each time.
 const RETRY_FIRST: Duration = Duration::from_millis(200);
-const RETRY_MAX: Duration = Duration::from_secs(5);
+const RETRY_MAX: Duration = Duration::from_secs(1);
 
 /// Why nothing was committed.
 #[derive(Debug)]
@@ -49,7 +49,8 @@ impl ClusterView {
         })
     }
 
-    /// The resource with its peers keyed by node name. A peer that is not a node keeps its host name.
+    /// The resource with its peers keyed by node name. A peer that is not a node keeps its host
+    /// name.
     pub(super) fn by_node(&self, resource: &crm_drbd::Resource) -> crm_drbd::Resource {
         let mut resource = resource.clone();
         let peers = std::mem::take(&mut resource.peers).into_iter();
@@ -81,7 +82,8 @@ pub(super) fn retry<T>(
     }
 }
 
-/// Connects to the daemon and reads the state of `group`, or else of the group that promotes this call's resource.
+/// Connects to the daemon and reads the state of `group`, or else of the group that promotes this
+/// call's resource.
 pub(super) fn connect(
     call: &Call,
     group: Option<GroupId>,

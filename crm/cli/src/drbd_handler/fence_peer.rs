@@ -1,9 +1,12 @@
-//! `crm-fence-peer`: called by DRBD when the peer is unreachable and this node is, or wants to become, Primary.
+//! `crm-fence-peer`: called by DRBD when the peer is unreachable and this node is, or wants to
+//! become, Primary.
 //!
-//! Exit codes: 4 if the peer's copy is recorded as stale; 7 if the peer is also proved dead; 1 to refuse. DRBD also knows 5 and 6, but they are never
-//! used: either would allow a promotion without a record of which copy is stale.
+//! Exit codes: 4 if the peer's copy is recorded as stale; 7 if the peer is also proved dead; 1 to
+//! refuse. DRBD also knows 5 and 6, but they are never used: either would allow a promotion without
+//! a record of which copy is stale.
 //!
-//! DRBD 9 also calls the handler for a lost tiebreaker. That has no copy, so the handler exits with 4 without asking the cluster.
+//! DRBD 9 also calls the handler for a lost tiebreaker. That has no copy, so the handler exits with
+//! 4 without asking the cluster.
 
 use super::cluster::{ClusterView, HandlerError, commit, connect, retry};
 use super::{Call, log};
@@ -20,10 +23,13 @@ const DEAD: u8 = 7;
 
 /// Timeout during a promotion. The caller of the promotion would not wait longer.
 const PROMOTION_TIMEOUT: Duration = Duration::from_secs(45);
-/// Timeout on a Primary. Its writes are suspended while the handler runs, and after a refusal they stay suspended until the peer returns or an
-/// operator resumes them. So keep retrying: the peer may have to be fenced first, the daemon may be restarting, or an operator may confirm the death
+/// Timeout on a Primary. Its writes are suspended while the handler runs, and after a refusal they
+/// stay suspended until the peer returns or an operator resumes them. So keep retrying: the peer
+/// may have to be fenced first, the daemon may be restarting, or an operator may confirm the death
 /// much later.
 const PRIMARY_TIMEOUT: Duration = Duration::from_secs(24 * 3600);
+/// The same fault may have cut off the clients, and the coordinator must hear of that first (R41).
+const REPORT_TIME: Duration = Duration::from_millis(300);
 /// Timeout for each DRBD tool.
 const TOOL_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -45,7 +51,8 @@ pub(super) fn run(call: &Call) -> u8 {
     }
 }
 
-/// The lost peer's name, if DRBD reports it as intentionally diskless. In case of doubt, the peer is assumed to have data.
+/// The lost peer's name, if DRBD reports it as intentionally diskless. In case of doubt, the peer
+/// is assumed to have data.
 fn lost_tiebreaker(call: &Call) -> Option<String> {
     // 8.4 has no tiebreakers, and its tools may wait for the promotion that called this handler.
     let loaded = std::fs::read_to_string("/proc/drbd").unwrap_or_default();
@@ -70,7 +77,8 @@ fn patience(call: &Call) -> Duration {
     }
 }
 
-/// Whether this node is Primary already. Prefers /proc/drbd, which needs no lock that a running promotion may hold. DRBD 9 lists no devices there.
+/// Whether this node is Primary already. Prefers /proc/drbd, which needs no lock that a running
+/// promotion may hold. DRBD 9 lists no devices there.
 fn is_primary(call: &Call) -> bool {
     let file = std::fs::read_to_string("/proc/drbd").unwrap_or_default();
     serves(&file, &call.minors).unwrap_or_else(|| {
@@ -81,7 +89,8 @@ fn is_primary(call: &Call) -> bool {
     })
 }
 
-/// Whether /proc/drbd shows the resource as Primary; `None` if it lists none of these devices. All volumes of a resource have the same role.
+/// Whether /proc/drbd shows the resource as Primary; `None` if it lists none of these devices. All
+/// volumes of a resource have the same role.
 fn serves(file: &str, minors: &[u32]) -> Option<bool> {
     let devices = crm_drbd::proc_drbd::read(file).ok()?.devices;
     let device = minors.iter().find_map(|minor| devices.get(minor))?;
@@ -98,6 +107,9 @@ fn record(call: &Call) -> Result<(NodeId, u8), HandlerError> {
     let (mut client, view) = connect(call, None)?;
     let peer = view.node(host)?;
     check_may_ban(&view)?;
+    if view.status.nodes.iter().any(|it| it.id == peer && it.state == NodeState::Online) {
+        std::thread::sleep(REPORT_TIME);
+    }
     let ban = Command::Ban {
         group: view.group.clone(),
         node: peer.clone(),
@@ -109,7 +121,8 @@ fn record(call: &Call) -> Result<(NodeId, u8), HandlerError> {
     Ok((peer, code))
 }
 
-/// Checks what the coordinator will check again, in order to fail sooner and with a clearer message.
+/// Checks what the coordinator will check again, in order to fail sooner and with a clearer
+/// message.
 fn check_may_ban(view: &ClusterView) -> Result<(), HandlerError> {
     let group = view
         .group()

@@ -222,7 +222,7 @@ mod tests {
         let death = Death::of(&"alpha".into(), &status, &cluster);
         let drawn = draw_loss(&web_moves(), &status, &death.node, Some(&death), &Pace::default());
         assert!(
-            drawn.contains("away for about 4 s") && drawn.contains("that is for a hang"),
+            drawn.contains("away for about 7 s") && drawn.contains("that is for a hang"),
             "{drawn}"
         );
         assert!(

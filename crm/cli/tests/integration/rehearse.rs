@@ -87,7 +87,7 @@ fn a_device_time_shortens_the_wait_and_one_beyond_the_timeout_is_refused() {
         crm(&[&["simulate", &file(name), "--device-time", time], &events[..]].concat())
     };
     let (timeline, errors) = said(&simulate("pair-device.yaml", "300ms"));
-    assert!(timeline.contains("so this node waits 1."), "{timeline}{errors}");
+    assert!(timeline.contains("so this node waits 4."), "{timeline}{errors}");
     for (name, time) in [("pair-device", "20s"), ("pair-device", "1us"), ("pair-none", "1s")] {
         let output = simulate(&format!("{name}.yaml"), time);
         assert_eq!(output.status.code(), Some(2), "{name} {time}");

@@ -19,9 +19,9 @@ fn standby_on_terminal(machine: &Machine, answer: &str) -> std::process::Output 
 fn standby_of_the_last_node_prompts_on_a_terminal_and_warns_a_script() {
     let (alpha, mut beta) = Machine::pair(WEB, true);
     alpha.wait_for("web", "running  alpha");
-    assert!(alpha.crm(&["standby", "beta"]).status.success());
     beta.kill();
     alpha.wait("beta is off", |alpha| said(&alpha.crm(&["status"])).contains("node beta is off"));
+    assert!(alpha.crm(&["standby", "beta"]).status.success());
     let online = alpha.crm(&["online", "beta"]);
     assert!(online.status.success() && said(&online).contains("not back yet"), "{}", said(&online));
 

@@ -45,6 +45,9 @@ keys! {
         FENCING "fencing";
         /// How long one half waits in a tie before it fences the other. Measured by default.
         FENCING_DELAY "fencing_delay";
+        /// Whether a fenced machine is switched on again after the takeover.
+        POWER_ON_AFTER_FENCING "power_on_after_fencing": bool = boolean(), default false,
+            since 6, preview Behaviour(power_on_after_fencing, plain);
         /// A test that a node must pass before it fences in a tie.
         TIEBREAK "tiebreak";
         /// Users who may run every command.
@@ -83,6 +86,10 @@ keys! {
         /// A node that is silent for this long is lost.
         DEADTIME "deadtime": Span = duration(), default Timing::default().deadtime,
             preview Behaviour(deadtime, plain);
+        /// How long a lost node may stay silent before it is switched off. `pauses.rs` has the
+        /// default.
+        TOLERATED_PAUSE "tolerated_pause": Span = duration(), default Span::ZERO,
+            since 6, preview Behaviour(tolerated_pause, plain);
         /// How long a booting cluster waits for a group's preferred node.
         INITDEAD "initdead": Span = duration(), default Timing::default().initdead,
             preview Behaviour(initdead, plain);
@@ -406,6 +413,7 @@ keys! {
 /// distinguishes from a parameter.
 pub(crate) const AGENT_VERSIONS: &[(&[&str], &[(&str, u8)])] = &[
     (&["groups/*/resources/*"], &[("pgsql", 3), ("promotable", 3)]),
+    (&["groups/*/resources/*/drbd", "groups/*/resources/*/drbd/params"], &[("disk_timeout", 6)]),
     (&["groups/*/resources/*/oracle", "groups/*/resources/*/oracle/params"], &[("end_backup", 4)]),
     (
         &["services/*", "services/*/params"],

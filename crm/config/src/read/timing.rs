@@ -8,8 +8,8 @@ use crate::yaml_tree::Entry;
 use crm_core::model::{Newer, Timing};
 use crm_core::types::time::Span;
 
-/// The default lease with a witness in a store. After the dead time it leaves room for a request that
-/// times out, and for an election through a slow store (R31).
+/// The default lease with a witness in a store. After the dead time it leaves room for a request
+/// that times out, and for an election through a slow store (R31).
 pub(super) fn lease_with_a_store(timing: &Timing) -> Span {
     timing.lease.max(Span::secs(5)).max((timing.deadtime + timing.keepalive) * 3)
 }
@@ -28,6 +28,7 @@ impl Reader<'_> {
             keepalive: self.value(&section, heartbeat::KEEPALIVE),
             warntime: self.value(&section, heartbeat::WARNTIME),
             deadtime: self.value(&section, heartbeat::DEADTIME),
+            tolerated_pause: self.value(&section, heartbeat::TOLERATED_PAUSE),
             initdead: self.value(&section, heartbeat::INITDEAD),
             lease: self.value(&section, heartbeat::LEASE),
             stop_margin: self.value(&section, heartbeat::STOP_MARGIN),
@@ -41,7 +42,8 @@ impl Reader<'_> {
         timing
     }
 
-    /// Derives the omitted times from the given ones, so that Heartbeat's `keepalive: 2` and `deadtime: 5` get a matching warntime and lease.
+    /// Derives the omitted times from the given ones, so that Heartbeat's `keepalive: 2` and
+    /// `deadtime: 5` get a matching warntime and lease.
     fn derive(&mut self, section: &Section<'_>, timing: &mut Timing) {
         let free = |key: Key<Span>| section.entry(key.name).is_none();
 
@@ -57,7 +59,8 @@ impl Reader<'_> {
         if free(heartbeat::KEEPALIVE) {
             let warned = Some(timing.warntime).filter(|_| !free(heartbeat::WARNTIME));
             refused |= warned.unwrap_or(timing.deadtime).min(timing.deadtime) <= timing.keepalive;
-            // Only where earlier releases refused the text or warned, so that other texts keep their meaning.
+            // Only where earlier releases refused the text or warned, so that other texts keep
+            // their meaning.
             if timing.deadtime < timing.keepalive * 3
                 || warned.is_some_and(|span| span <= timing.keepalive)
             {

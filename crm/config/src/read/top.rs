@@ -44,6 +44,7 @@ pub(crate) fn read_cluster(
         witness_store,
         timing,
         fencing: reader.fencing(&top).unwrap_or(Fencing::None),
+        power_on_after_fencing: reader.value(&top, top::POWER_ON_AFTER_FENCING),
         tiebreak_ping: reader.tiebreak(&top),
         groups: reader.groups(&top),
         services: reader.services(&top),
@@ -61,6 +62,9 @@ pub(crate) fn read_cluster(
         risks: Vec::new(),
         readiness: Default::default(),
     };
+    if !reader.places.has("heartbeat/tolerated_pause") {
+        cluster.timing.tolerated_pause = crate::pauses::default_pause(&cluster);
+    }
     super::managed::require_ocf_support(&mut cluster);
     cluster.readiness = reader.readiness(&top, &cluster.groups);
     Some((cluster, reader.places))

@@ -1,4 +1,5 @@
-//! Checks a configuration against the local machine and the running cluster's measurements (`crm check` on a node).
+//! Checks a configuration against the local machine and the running cluster's measurements (`crm
+//! check` on a node).
 
 use super::Rulebook;
 use crm_core::types::id::{GroupId, NodeId};
@@ -7,7 +8,8 @@ use crm_core::types::time::Span;
 /// Facts about the local machine and its links.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Here {
-    /// The configuration in force. Its meta-data count for agents that are not installed on this machine.
+    /// The configuration in force. Its meta-data count for agents that are not installed on this
+    /// machine.
     pub in_force: String,
     /// The node that this machine is; `None`: not known.
     pub node: Option<NodeId>,
@@ -17,7 +19,8 @@ pub struct Here {
     pub missing_watchdogs: Vec<String>,
     /// Watchdog devices that exist but are unsuitable.
     pub unfit_watchdogs: Vec<UnfitWatchdog>,
-    /// Nodes that are online, and whose watchdog is not armed although the configuration in force names one.
+    /// Nodes that are online, and whose watchdog is not armed although the configuration in force
+    /// names one.
     pub unarmed: Vec<NodeId>,
     /// The witness has no separate key, so it uses the nodes' keys.
     pub witness_has_our_keys: bool,
@@ -74,7 +77,20 @@ pub struct MeasuredGap {
 }
 
 impl Rulebook<'_> {
-    /// Warns about a deadtime that a live peer has exceeded, resources started at boot, and unusable watchdogs.
+    fn measured_pause(&mut self, gap: &MeasuredGap) {
+        let (MeasuredGap { peer, longest_gap, supports, .. }, timing) = (gap, self.cluster.timing);
+        if *supports > timing.deadtime + timing.tolerated_pause {
+            let what = "`tolerated_pause` leaves little room for the measured silences";
+            let advised = supports.saturating_sub(timing.deadtime);
+            self.findings
+                .warning(self.near("tolerated_pause", "deadtime"), what)
+                .label(format!("node `{peer}` was once silent for {longest_gap}, and came back"))
+                .help(format!("if that can happen again, use at least {advised}"));
+        }
+    }
+
+    /// Warns about a deadtime that a live peer has exceeded, resources started at boot, and
+    /// unusable watchdogs.
     pub(super) fn here(&mut self, here: &Here) {
         let deadtime = self.cluster.timing.deadtime;
         // A peer is unreachable only when all links are down, so each peer's best link counts.
@@ -87,7 +103,12 @@ impl Rulebook<'_> {
             }
         }
         let worst = best.into_iter().max_by_key(|gap| gap.supports);
-        if let Some(gap) = worst.filter(|gap| gap.supports > deadtime) {
+        let pause = self.cluster.timing.tolerated_pause;
+        if let Some(gap) =
+            worst.filter(|it| self.cluster.has_device(&it.peer) && pause > Span::ZERO)
+        {
+            self.measured_pause(gap);
+        } else if let Some(gap) = worst.filter(|gap| gap.supports > deadtime) {
             let MeasuredGap { peer, link, longest_gap, supports } = gap;
             self.findings
                 .warning(

@@ -48,6 +48,7 @@ impl Rulebook<'_> {
         self.witness_reachable();
         self.witness_store();
         self.tiebreak();
+        self.power_on();
     }
 
     fn witness_store(&mut self) {
@@ -71,7 +72,8 @@ impl Rulebook<'_> {
         }
     }
 
-    /// Nodes reach the witness from their link addresses, so one link must have the witness's IP version.
+    /// Nodes reach the witness from their link addresses, so one link must have the witness's IP
+    /// version.
     fn witness_reachable(&mut self) {
         let (Some(witness), Some(node)) = (&self.cluster.witness, self.cluster.nodes.first())
         else {
@@ -141,6 +143,20 @@ impl Rulebook<'_> {
         }
     }
 
+    fn power_on(&mut self) {
+        let can_switch_on = |agent: &str| !["command", crm_core::model::SBD_AGENT].contains(&agent);
+        let stays_off = self.cluster.nodes.iter().map(|node| &node.id).find(|node| {
+            !self.cluster.fencing.devices_of(node).iter().any(|it| can_switch_on(&it.agent))
+        });
+        if let Some(node) = stays_off.filter(|_| self.cluster.power_on_after_fencing) {
+            let what = format!("no device can switch node `{node}` on");
+            self.findings
+                .warning(self.places.find("power_on_after_fencing"), what)
+                .label("a `command` and SBD can only switch off")
+                .help("use a fence agent for the node's BMC, outlet or hypervisor");
+        }
+    }
+
     fn tiebreak(&mut self) {
         let Some(address) = &self.cluster.tiebreak_ping else { return };
         let Some(node) = self.cluster.nodes.iter().find(|node| node.links.contains(address)) else {
@@ -158,7 +174,8 @@ impl Rulebook<'_> {
             .help("name a router or another machine outside the cluster");
     }
 
-    /// Whether two voters fence each other in a tie, and nothing tells them which one still has its network.
+    /// Whether two voters fence each other in a tie, and nothing tells them which one still has its
+    /// network.
     fn lacks_a_tiebreak(&self) -> bool {
         let cluster = &self.cluster;
         matches!(cluster.fencing, Fencing::Devices { .. })

@@ -20,6 +20,7 @@ impl Rulebook<'_> {
             ("keepalive", timing.keepalive),
             ("warntime", timing.warntime),
             ("deadtime", timing.deadtime),
+            ("tolerated_pause", timing.tolerated_pause),
             ("initdead", timing.initdead),
             ("lease", timing.lease),
             ("stop_margin", timing.stop_margin),
@@ -28,7 +29,7 @@ impl Rulebook<'_> {
             ("rejoin_after", timing.rejoin_after),
         ];
         for (key, span) in all {
-            let may_be_zero = matches!(key, "stop_margin" | "rejoin_after");
+            let may_be_zero = matches!(key, "stop_margin" | "rejoin_after" | "tolerated_pause");
             if span > SPAN_MAX || (span == Span::ZERO && !may_be_zero) {
                 let expected =
                     if span == Span::ZERO { "greater than zero" } else { "of at most 24h" };

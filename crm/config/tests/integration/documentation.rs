@@ -19,7 +19,7 @@ fn example_has_no_diagnostics() {
     assert_eq!(cluster.groups.len(), 3);
     for line in crm_config::budget(&cluster) {
         assert_eq!(line.protection, crm_config::Protection::Device);
-        assert_eq!(line.failover, Some(Span::secs(26)), "deadtime and two methods: {line}");
+        assert_eq!(line.failover, Some(Span::secs(36)), "deadtime, pause and two methods: {line}");
     }
 }
 

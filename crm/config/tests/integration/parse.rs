@@ -46,7 +46,7 @@ fn full_example_parses_into_the_model() {
     assert!(cluster.nodes.iter().all(|node| node.voter));
     assert_eq!(cluster.nodes[1].watchdog.as_deref(), Some("/dev/watchdog"));
     assert_eq!(cluster.witness.as_ref().map(|w| w.address.as_str()), Some("192.168.123.9"));
-    assert_eq!(cluster.timing, Timing::default());
+    assert_eq!(cluster.timing, Timing { tolerated_pause: Span::secs(10), ..Timing::default() });
     assert_eq!(cluster.tiebreak_ping.as_deref(), Some("192.168.123.1"));
     assert_eq!(cluster.operators, ["kim", "lee"]);
     assert_eq!(cluster.operate_only, ["pat"]);

@@ -4,6 +4,7 @@
 mod apply;
 mod banned_data;
 mod clear;
+mod cut_off_owner;
 mod everywhere;
 pub(crate) mod execute;
 mod promote_stale;
@@ -46,6 +47,8 @@ pub(crate) struct Commands {
     answered: VecDeque<(NodeId, Incarnation, u64, Option<Outcome>)>,
     /// On the coordinator: the commands that wait for the next record.
     queue: VecDeque<(Origin, Command)>,
+    /// The first and the last time that a stale mark of each group had to wait (R41).
+    withheld: SortedMap<GroupId, (Time, Time)>,
 }
 
 #[derive(Clone, Debug, Hash)]
@@ -76,6 +79,8 @@ pub(crate) enum Effect {
     Fence(NodeId, Origin),
     /// This coordinator is to be fenced, so another node has to lead.
     GiveWay,
+    /// This owner can neither serve nor stop (R41).
+    FenceOwner(NodeId),
     ResetRetries(Option<GroupId>),
     /// Answer this request with the node's own status.
     OwnStatus(RequestId),
@@ -84,6 +89,11 @@ pub(crate) enum Effect {
 impl Commands {
     pub(crate) fn is_waiting(&self, request: RequestId) -> bool {
         self.waiting.contains_key(&request)
+    }
+
+    /// The commands that were given on this node, and have no answer yet.
+    pub(crate) fn waiting(&self) -> impl Iterator<Item = &Command> {
+        self.waiting.values().map(|waiting| &waiting.command)
     }
 
     pub(crate) fn has_queued(&self) -> bool {
@@ -281,6 +291,9 @@ impl Commands {
         if view.coordinating().is_none() {
             let reason = view.why_no_coordinator().to_string();
             return self.answer(view, &origin, Outcome::NoQuorum { reason }, out);
+        }
+        if let Some(outcome) = self.withhold_mark(view, local, &command, out) {
+            return self.answer(view, &origin, outcome, out);
         }
         if self.queue.len() >= QUEUE_MAX {
             let outcome =

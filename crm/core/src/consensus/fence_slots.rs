@@ -25,6 +25,8 @@ pub(crate) enum Turn {
     Mine { until: Option<Time> },
     /// Not before `at`.
     Later { at: Time },
+    /// Not as long as things stay as they are.
+    Never,
 }
 
 /// The sequence of turns for one length of the first turn.
@@ -36,6 +38,10 @@ struct FenceSlots {
 }
 
 impl FenceSlots {
+    fn first_turn_ends(self, second: bool) -> Span {
+        if second { self.first + (self.first * 2).min(self.longest) } else { self.first }
+    }
+
     /// Whether a side may begin an order `at` that time after the tie began. `Ok` holds the time by
     /// which the order must end, `Err` the time at which the next one may begin.
     fn at(self, second: bool, at: Span) -> Result<Span, Span> {
@@ -87,6 +93,10 @@ impl View<'_> {
             return Turn::Mine { until: None };
         }
 
+        if self.abstains_in_tie(missing) {
+            return Turn::Never;
+        }
+
         let known = self.record().map(|record| record.tie_wait).unwrap_or_default();
         let (now, before) = match known {
             TieWait { now, before } if !fixed && now > Span::ZERO => (now, before),
@@ -98,9 +108,23 @@ impl View<'_> {
             slack: slack(self.env.timing.keepalive),
         };
         let began = self.tie_began(missing, now >= slack(self.env.timing.keepalive));
+        let pause = self.pause_in_tie(missing);
+        let began = began + pause;
+        if self.has_no_rival(missing) && self.env.now >= began {
+            return Turn::Mine { until: None };
+        }
         let second = self.fences_second(missing);
 
-        match by_both(turns(now), turns(before), second, self.env.now.since(began)) {
+        let passed = match self.passes_first_turn() {
+            true => turns(now.max(before)).first_turn_ends(second),
+            false => Span::ZERO,
+        };
+        let earliest = began + passed;
+        let waits = pause + passed > Span::ZERO && self.env.now < earliest;
+
+        match by_both(turns(now), turns(before), second, self.env.now.max(earliest).since(began)) {
+            Ok(_) if waits => Turn::Later { at: earliest },
+
             // A configured delay may be shorter than a device takes, so the order is not cut short.
             Ok(_) if *fixed => Turn::Mine { until: None },
             Ok(until) => Turn::Mine { until: Some(began + until) },

@@ -11,6 +11,7 @@ mod dry_run;
 mod election;
 mod election_state;
 pub(crate) mod fence_slots;
+pub(crate) mod fence_waits;
 mod follower;
 mod heartbeats;
 mod lease;
@@ -57,6 +58,7 @@ pub(crate) struct Consensus {
     /// Each confirmation holds for one candidacy, and not beyond this time. Several count
     /// together.
     confirmations: SortedMap<NodeId, Confirmation>,
+    waits: fence_waits::FenceWaits,
     /// The state of the generator that spreads the election timers.
     random: u64,
 }
@@ -118,6 +120,7 @@ impl Consensus {
             election: ElectionState::new(highest_epoch),
             authority: Authority::default(),
             confirmations: SortedMap::new(),
+            waits: Default::default(),
             random: seed | 1,
         }
     }
@@ -211,8 +214,8 @@ impl Consensus {
 
 impl Hash for Consensus {
     fn hash<H: Hasher>(&self, state: &mut H) {
-        let Consensus { store, election, authority, confirmations, .. } = self;
-        (store, confirmations).hash(state);
+        let Consensus { store, election, authority, confirmations, waits, .. } = self;
+        (store, confirmations, waits).hash(state);
 
         (&election.role, election.highest_epoch(), election.stand_at).hash(state);
         election.leader.as_ref().map(|it| (&it.node, it.epoch, it.heard)).hash(state);

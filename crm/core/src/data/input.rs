@@ -41,8 +41,8 @@ pub enum Input {
     /// A routine check or a drill, begun at `asked`, has read the power from the device with this
     /// id.
     PowerRead { target: NodeId, device: Digest, on: bool, asked: Time },
-    /// The same for a ping of the target's `sbd` daemon. If it has not answered, `overdue_at` is the
-    /// time by which a working one would have answered or reset its machine.
+    /// The same for a ping of the target's `sbd` daemon. If it has not answered, `overdue_at` is
+    /// the time by which a working one would have answered or reset its machine.
     SbdPinged { target: NodeId, device: Digest, overdue_at: Option<Time> },
     /// The shell has stored this verdict from an [`crate::Output::Miswired`].
     MiswiredRecalled { target: NodeId, device: Digest },
@@ -92,6 +92,9 @@ pub enum FenceResult {
     AlreadyOff,
     /// The device was only asked, and reports that the power is on.
     On,
+    /// The device was only asked. Its "off" is no proof, but it would not say so of a machine that
+    /// is merely paused.
+    SeemsOff,
     /// Nothing is known about the power.
     Failed { reason: String },
 }

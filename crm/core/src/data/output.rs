@@ -72,6 +72,10 @@ pub enum Output {
     CancelFence {
         request: FenceId,
     },
+    /// Switch this fenced machine on again. No answer is expected.
+    PowerOn {
+        target: NodeId,
+    },
     /// Ask the tie-break address for an answer.
     Ping {
         address: String,

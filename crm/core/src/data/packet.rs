@@ -352,6 +352,9 @@ pub struct GroupReport {
     /// How many resources run undisturbed, while those that an edit has appended do not run yet.
     #[serde(default)]
     pub extended_from: Option<u32>,
+    /// One of its addresses cannot work on this node, for example for lack of a carrier.
+    #[serde(default)]
+    pub address_unusable: bool,
 }
 
 /// Why the last planned restart has not begun.

@@ -79,6 +79,13 @@ impl ResourceState {
         self.outside.fault.as_ref().map(|fault| fault.why.as_str())
     }
 
+    /// Whether it is an address whose agent says that it cannot work on this node.
+    pub(super) fn is_unusable_address(&self) -> bool {
+        let is_refused = self.eligible.as_ref().is_some_and(|it| it.eligible == Some(false));
+        let has_fault = self.outside.fault.as_ref().is_some_and(|fault| fault.seen);
+        self.spec.is_like_an_address() && (is_refused || has_fault)
+    }
+
     /// Counts one more report of an external fault. Returns when to check or to retry.
     pub(super) fn pause(&mut self, now: Time) -> Time {
         let outside = &mut self.outside;

@@ -80,6 +80,7 @@ impl GroupState {
             validation: self.validation.report(),
             data_owners: self.resources.iter().filter_map(ResourceState::data_owners).collect(),
             extended_from: extended_from.and_then(|count| count.try_into().ok()),
+            address_unusable: self.resources.iter().any(ResourceState::is_unusable_address),
         }
     }
 

@@ -216,6 +216,7 @@ impl Fences {
                 return Ok(());
             }
             FenceResult::On => "the power is on".to_owned(),
+            FenceResult::SeemsOff => "its status proves nothing".to_owned(),
             FenceResult::Failed { reason } => reason,
         };
         readings.note_failed_order(device.id(), env.now.since(attempt.issued));

@@ -3,12 +3,14 @@
 mod attempt;
 mod miswired_devices;
 mod power_checks;
+mod power_on;
 mod power_readings;
 mod targets;
 #[cfg(test)]
 mod tests;
 
 pub(crate) use miswired_devices::compare_verdicts;
+pub(crate) use targets::report_wait;
 
 use crate::consensus::View;
 use crate::data::command::{Origin, Outcome};
@@ -16,6 +18,7 @@ use crate::data::output::Order;
 use crate::data::status::FencingResult;
 use crate::data::status::event::{EventData, FenceCause};
 use crate::env::Env;
+use crate::membership::peer::ReportedOff;
 use crate::outbox::Outbox;
 use crate::rules::Rule;
 use crate::types::hashing::hash_by;
@@ -46,6 +49,8 @@ pub(crate) enum Why {
     Lost,
     /// A stop failed there (R21).
     StopFailed,
+    /// Its writes are suspended, and it has lost its clients (R41).
+    CannotServe,
     Operator(Origin),
 }
 
@@ -80,9 +85,10 @@ pub(crate) struct Fences {
     next_level: SortedMap<NodeId, u32>,
     /// When this coordinator last pinged the `tiebreak` address, and whether it has answered.
     pinged: Option<(Time, bool)>,
+    power_on: power_on::PowerOn,
 }
 
-hash_by!(Fences: open waiting gave_way looks readings wiring next_level pinged;
+hash_by!(Fences: open waiting gave_way looks readings wiring next_level pinged power_on;
     without next last logged);
 
 /// The effects of fencing on the other components.
@@ -93,6 +99,8 @@ pub(crate) enum Effect {
     Answer(Origin, Outcome),
     /// A device has proved that instance dead.
     Proved(NodeId, Option<Incarnation>),
+    /// A device reports "off" for that silent node, or no longer does.
+    PowerReported(NodeId, Option<ReportedOff>),
     /// This candidate must repeat its pre-vote before it fences.
     RestartElection,
 }
@@ -134,7 +142,10 @@ impl Fences {
     ) -> Option<Span> {
         view.env.config.as_ref().filter(|cluster| cluster.has_device(target))?;
         let again = self.waiting.get(target).map(|(at, _)| *at);
-        let at = again.or(view.may_fence_at()).filter(|at| *at > now)?;
+        let at = again
+            .or(view.may_fence_at())
+            .or(targets::due_at(view, target))
+            .filter(|at| *at > now)?;
         (!self.open.contains_key(target)).then(|| at.since(now))
     }
 
@@ -181,7 +192,12 @@ impl Fences {
                 Some(order) => order,
                 None => return,
             },
-            _ => (self.first_level(view, target), Order::Cut { until: None }),
+            _ => {
+                // It may be switched on at any moment, and must then stay on.
+                let is_awaited = view.may_be_booting(target) && !matches!(why, Why::Operator(_));
+                let cut = (self.first_level(view, target), Order::Cut { until: None });
+                self.confirmation(target).filter(|_| is_awaited).unwrap_or(cut)
+            }
         };
         self.begin_attempt(view, target, why, level, order, out);
     }
@@ -214,6 +230,7 @@ impl Fences {
             Why::PossibleSuccessors => FenceCause::PossibleSuccessor,
             Why::Lost => FenceCause::Lost,
             Why::StopFailed => FenceCause::StopFailed,
+            Why::CannotServe => FenceCause::CannotServe,
             Why::Operator(_) => FenceCause::Operator,
         };
         let agents = attempt.level().iter().map(|device| device.agent.clone()).collect();
@@ -239,6 +256,7 @@ impl Fences {
         }
 
         record_fencing_time(view, target, &attempt, out);
+        self.power_on.note(view.env, target, &attempt);
         self.waiting.remove(target);
         self.next_level.remove(target);
         self.readings.remove(target);
@@ -282,7 +300,7 @@ impl Fences {
     ) {
         self.last.insert(target.clone(), FencingResult::Failed { reason: reason.to_owned() });
         // Maintenance may have begun while this level was at work.
-        let is_suspended = matches!(request.why, Why::Lost | Why::StopFailed)
+        let is_suspended = matches!(request.why, Why::Lost | Why::StopFailed | Why::CannotServe)
             && view.record().is_some_and(|record| record.intents.maintenance.is_some());
         if let Some(next) = request.next_level().filter(|_| !is_suspended) {
             out.event(EventData::FenceLevelFailed {

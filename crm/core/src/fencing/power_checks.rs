@@ -1,6 +1,6 @@
-//! During the other side's turn in a tie, a node asks the devices of silent peers for their power
-//! state (R6). The most common failure is a machine without power whose BMC still answers. In that
-//! case the node need not wait for its turn.
+//! While a node waits to fence, it asks the devices of silent peers for their power state (R6,
+//! R40). The most common failure is a machine without power whose BMC still answers. In that case
+//! it waits neither for the end of a pause nor for its turn in a tie.
 
 use super::attempt::Attempt;
 use super::{Effect, Fences};
@@ -9,8 +9,10 @@ use crate::consensus::fence_slots::Turn;
 use crate::consensus::quorum::{Weight, weigh};
 use crate::data::input::FenceResult;
 use crate::data::output::{Order, Output};
+use crate::data::record::Record;
 use crate::env::Env;
-use crate::model::FenceDevice;
+use crate::membership::peer::ReportedOff;
+use crate::model::{FenceDevice, WITNESS};
 use crate::outbox::Outbox;
 use crate::rules::Rule;
 use crate::types::hashing::hash_by;
@@ -20,6 +22,8 @@ use crm_collections::{SortedMap, SortedSet};
 
 /// Time between the end of one power check and the next.
 const AGAIN: Span = Span::secs(1);
+/// After this, the devices are asked less often.
+const LONG_SILENCE: Span = Span::secs(60);
 
 /// The power state of one silent node, as its devices report it.
 #[derive(Clone, Debug)]
@@ -60,9 +64,11 @@ impl Fences {
         }
     }
 
-    /// The silent half of a tie, as long as this node's own turn is not near.
+    /// The silent nodes that this node will fence, as long as that is not near.
     fn nodes_to_check(&self, view: View<'_>) -> Vec<NodeId> {
-        let Some(record) = view.record() else { return Vec::new() };
+        let Some(record) = view.record().filter(|it| it.intents.maintenance.is_none()) else {
+            return Vec::new();
+        };
         let heard = view.peers().iter().filter(|(_, peer)| peer.alive && !peer.late);
         let here: SortedSet<NodeId> = heard
             .map(|(name, _)| name.clone())
@@ -70,18 +76,19 @@ impl Fences {
             .chain(view.reachable_store())
             .collect();
 
-        let intents = &record.intents;
-        if intents.cluster_stopped || intents.maintenance.is_some() || !view.tie_authority() {
-            return Vec::new();
-        }
-
-        let Weight::Tie(missing) = weigh(record, &here, &view.proved(), true) else {
-            return Vec::new();
+        let missing = match weigh(record, &here, &view.proved(), true) {
+            _ if view.stays_stopped(record) => return Vec::new(),
+            _ if !view.tie_authority() => {
+                view.silent_successors().into_iter().filter(|it| view.may_be_booting(it)).collect()
+            }
+            Weight::Tie(missing) => match view.turn(&missing) {
+                Turn::Later { at } if at.since(view.env.now) > view.env.timing.deadtime => missing,
+                Turn::Never => missing,
+                _ => return Vec::new(),
+            },
+            Weight::Decisive => awaited_owners(view, record, &here),
+            _ => return Vec::new(),
         };
-        let Turn::Later { at } = view.turn(&missing) else { return Vec::new() };
-        if at.since(view.env.now) <= view.env.timing.deadtime {
-            return Vec::new();
-        }
 
         let due = |node: &NodeId| {
             let look = self.looks.get(node);
@@ -106,13 +113,28 @@ impl Fences {
         };
         let Some(position) = look.open.remove(&id) else { return };
         if look.open.is_empty() {
-            look.again = now + AGAIN;
+            let heard = view.peers().get(node).and_then(|peer| peer.heard);
+            let is_long = now.since(heard.unwrap_or(view.env.started)) > LONG_SILENCE;
+            look.again = now + if is_long { AGAIN * 10 } else { AGAIN };
         }
         let (node, asked) = (node.clone(), look.asked);
         let Some(cluster) = view.env.config.clone() else { return };
         let Some(device) = cluster.fencing.devices_of(&node).get(position) else { return };
         self.note_answer(view, &node, device, result, asked);
         let off = self.level_that_is_off(view, &node);
+
+        let seems_off = *result == FenceResult::SeemsOff
+            && device.part_among(cluster.fencing.devices_of(&node)).is_none()
+            && !self.is_miswired(view, &node, device)
+            && self.readings.get(&node).is_none_or(|readings| !readings.is_any_on());
+        let is_silent = view.peers().get(&node).is_some_and(|peer| peer.late || !peer.alive);
+        if is_silent && (off.is_some() || seems_off) {
+            let report = ReportedOff { since: now, is_provable: off.is_some() };
+            out.push(Effect::PowerReported(node.clone(), Some(report)));
+        } else if *result == FenceResult::On && view.may_be_booting(&node) {
+            out.push(Effect::PowerReported(node.clone(), None));
+        }
+
         if let Some(look) = self.looks.get_mut(&node).filter(|look| look.off != off) {
             look.off = off;
             out.push(Effect::Replan);
@@ -130,7 +152,7 @@ impl Fences {
     ) {
         let readings = self.readings.entry(node.clone()).or_default();
         readings.note(device.id(), result, asked, view.env.now);
-        if !matches!(result, FenceResult::Failed { .. }) {
+        if !matches!(result, FenceResult::SeemsOff | FenceResult::Failed { .. }) {
             self.on_power_read(view, node, device.id(), *result == FenceResult::On, asked);
         }
     }
@@ -156,16 +178,21 @@ impl Fences {
         self.looks.get(node).is_some_and(|look| look.off.is_some())
     }
 
+    /// The order that turns a reported "off" into a proof.
+    pub(super) fn confirmation(&self, target: &NodeId) -> Option<(u32, Order)> {
+        Some((self.looks.get(target)?.off?, Order::Confirm))
+    }
+
     /// The level of `target` to use now in a tie, and the order that it may be given.
     pub(super) fn order_in_tie(&self, view: View<'_>, target: &NodeId) -> Option<(u32, Order)> {
-        if let Some(level) = self.looks.get(target).and_then(|look| look.off) {
-            return Some((level, Order::Confirm));
+        if let Some(order) = self.confirmation(target) {
+            return Some(order);
         }
         let next =
             self.next_level.get(target).copied().unwrap_or_else(|| self.first_level(view, target));
         match view.turn(&view.silent_voters()) {
             Turn::Mine { until } => Some((next, Order::Cut { until })),
-            Turn::Later { .. } => None,
+            Turn::Later { .. } | Turn::Never => None,
         }
     }
 
@@ -173,7 +200,7 @@ impl Fences {
     /// turn.
     pub(crate) fn waits_for_its_turn(&self, view: View<'_>, missing: &SortedSet<NodeId>) -> bool {
         let idle = |node: &NodeId| !self.open.contains_key(node) && !self.reports_off(node);
-        missing.iter().all(idle) && matches!(view.turn(missing), Turn::Later { .. })
+        missing.iter().all(idle) && !matches!(view.turn(missing), Turn::Mine { .. })
     }
 
     /// The device no longer reports "off": the machine is starting, or the reading was wrong. A
@@ -186,6 +213,9 @@ impl Fences {
     ) {
         if let Some(look) = self.looks.get_mut(target) {
             (look.off, look.again) = (None, view.env.now + AGAIN);
+        }
+        if view.may_be_booting(target) {
+            out.push(Effect::PowerReported(target.clone(), None));
         }
         if view.is_candidate() {
             out.push(Effect::RestartElection);
@@ -225,6 +255,25 @@ impl Fences {
     pub(crate) fn powered_off(&self) -> SortedSet<NodeId> {
         self.looks.keys().filter(|node| self.reports_off(node)).cloned().collect()
     }
+}
+
+/// The silent owners that a majority still waits for. A BMC may serve one session at a time, so
+/// only the coordinator asks, or the voter that will stand first.
+fn awaited_owners(view: View<'_>, record: &Record, here: &SortedSet<NodeId>) -> SortedSet<NodeId> {
+    let first = record.voters.keys().find(|it| here.contains(*it) && it.as_str() != WITNESS);
+    let coordinator = view.coordinator().filter(|it| here.contains(it));
+    if coordinator.as_ref().or(first) != Some(&view.env.id) {
+        return SortedSet::new();
+    }
+
+    let is_awaited = |node: &&NodeId| {
+        let Some(peer) = view.peers().get(*node).filter(|it| !it.is_proved_dead()) else {
+            return false;
+        };
+        let is_paused = peer.silent_for(view.env.now).is_some_and(|it| it < view.pause_of(node));
+        !here.contains(*node) && (is_paused || view.may_be_booting(node))
+    };
+    record.grants.values().map(|grant| &grant.owner).filter(is_awaited).cloned().collect()
 }
 
 /// Measures a power-off as the time from the order to the target's last heartbeat. If the

@@ -39,7 +39,7 @@ impl Readings {
                 self.off.entry(device).or_insert(now);
                 self.conflicts.retain(|(on, _)| *on != device);
             }
-            FenceResult::Failed { .. } => {
+            FenceResult::SeemsOff | FenceResult::Failed { .. } => {
                 self.on.remove(&device);
                 self.off.remove(&device);
             }

@@ -6,6 +6,7 @@ use crate::consensus::fence_slots::Turn;
 use crate::consensus::quorum::{Weight, weigh};
 use crate::data::output::Output;
 use crate::data::packet::{GroupPhase, Report};
+use crate::data::status::event::EventData;
 use crate::env::Env;
 use crate::model::Fencing;
 use crate::outbox::Outbox;
@@ -60,14 +61,10 @@ impl Fences {
         // In a tie, recent heartbeats from half of the voters are enough.
         let half = matches!(successors, Weight::Tie(_)) || surrounded;
         let tied = match weigh(record, &present, &view.proved(), view.tie_authority()) {
-            Weight::Tie(missing) if view.tie_authority() && !record.intents.cluster_stopped => {
-                missing
-            }
+            Weight::Tie(missing) if view.tie_authority() && !view.stays_stopped(record) => missing,
             _ => SortedSet::new(),
         };
 
-        let unseen_for =
-            view.coordinating().map(|c| view.env.now.since(c.elected)).unwrap_or_default();
         let turn = view.turn(&tied);
         let mut wanted: Vec<(NodeId, Why)> = Vec::new();
         // A coordinator that stepped down in vain has to plan again in order to repeat that.
@@ -107,17 +104,11 @@ impl Fences {
             {
                 continue;
             }
-            // A peer that this instance has never reached gets `initdead` to come up.
-            let lost_at = match peer.heard {
-                Some(heard) => heard + view.env.timing.deadtime,
-                None => {
-                    view.env.now - unseen_for
-                        + view.env.timing.initdead.max(view.env.timing.deadtime)
-                }
-            };
             let at = match turn {
-                Turn::Later { at } if tied.contains(name) && !self.reports_off(name) => at,
-                _ => lost_at,
+                _ if !tied.contains(name) => lost_at(view, name) + view.pause_of(name),
+                Turn::Later { at } if !self.reports_off(name) => at,
+                Turn::Never => continue,
+                _ => lost_at(view, name),
             };
             let decides = surrounded || (half && tied.contains(name));
             if !decides {
@@ -195,6 +186,38 @@ impl Fences {
             *known = true;
             out.push(Effect::Replan);
         }
+    }
+}
+
+/// A peer that this instance has never reached gets time to come up.
+fn lost_at(view: View<'_>, name: &NodeId) -> Time {
+    match view.peers().get(name).and_then(|peer| peer.heard) {
+        Some(heard) => heard + view.env.timing.deadtime,
+        None => view.coordinating().map_or(view.env.now, |it| it.elected) + view.boot_wait(name),
+    }
+}
+
+/// When a coordinator with a quorum will fence this silent node. `None` if it need not.
+pub(super) fn due_at(view: View<'_>, name: &NodeId) -> Option<Time> {
+    let record = view.record().filter(|it| view.leads() && it.intents.maintenance.is_none())?;
+    (view.reaches_a_quorum(record) && record.groups_run_by(name) > 0)
+        .then(|| lost_at(view, name) + view.pause_of(name))
+}
+
+/// Tells the operator why a node that has just been lost is not fenced at once.
+pub(crate) fn report_wait(view: View<'_>, name: &NodeId, out: &mut Outbox<Effect>) {
+    let Some((record, cluster)) = view.last_known_state() else { return };
+    let is_needed = record.groups_run_by(name) > 0 || !view.reaches_a_quorum(record);
+    let is_proved = view.proved().contains(name);
+    if !is_needed || is_proved || !cluster.has_device(name) || view.env.is_witness() {
+        return;
+    }
+
+    let (node, wait) = (name.clone(), view.pause_of(name));
+    if view.abstains_in_tie(&[node.clone()].into()) {
+        out.event(EventData::StandbyLeftOn { node });
+    } else if wait > Span::ZERO {
+        out.event(EventData::PauseTolerated { node, wait });
     }
 }
 

@@ -8,6 +8,7 @@ mod needs;
 pub(crate) mod node_checks;
 pub(crate) mod orders;
 pub(crate) mod other_copies;
+mod own_state;
 mod reannounce;
 mod repair_without_quorum;
 pub(crate) mod replicas;
@@ -185,6 +186,7 @@ impl LocalGroups {
     ) {
         self.update_repairs_alone(view, watchdog);
         self.announce_after_split(view);
+        self.refresh_announcements(view);
         self.update_needs(view);
         self.work_on_groups(view, watchdog, out);
         // A controller answers some operations at once, and the executor then takes its next step.

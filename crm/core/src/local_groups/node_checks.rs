@@ -57,6 +57,14 @@ impl NodeChecks {
         })
     }
 
+    /// Whether the check passes, and has answered the last request for a probe. A check that was
+    /// failing is not asked, and passes only by later probes.
+    pub(super) fn passes_anew(&self, id: &CheckId) -> bool {
+        let running = self.running.get(&CheckSubject::Named(id.clone()));
+        running
+            .is_some_and(|it| it.health.is_passing() && !it.wavering && it.reprobed == it.requested)
+    }
+
     /// See [`crate::data::packet::Report::reprobed`].
     pub(crate) fn reprobed(&self) -> SortedMap<String, Time> {
         let answered = self.running.iter().filter_map(|(subject, running)| match subject {

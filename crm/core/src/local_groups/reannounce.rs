@@ -1,3 +1,6 @@
+//! Announces running addresses again. An announcement may be lost, as while a switch blocks a port,
+//! so it is repeated once a minute and whenever a link is heard again.
+//!
 //! With `fencing: none` two nodes may hold one address during a split, and each side's neighbours
 //! learn their own holder. So the node that keeps the address announces it again when the nodes
 //! meet, and after the other one has removed it.
@@ -8,7 +11,7 @@
 
 use super::LocalGroups;
 use crate::consensus::View;
-use crate::data::packet::Heartbeat;
+use crate::data::packet::{GroupPhase, Heartbeat};
 use crate::env::Env;
 use crate::model::{Cluster, Fencing, Group};
 use crate::types::id::{GroupId, NodeId};
@@ -17,17 +20,21 @@ use crm_collections::SortedMap;
 
 /// The shortest time between two announcements.
 const PAUSE: Span = Span::secs(1);
+const REFRESH: Span = Span::secs(60);
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Reannounce {
     /// One entry for each reachable node.
     contacts: SortedMap<NodeId, Contact>,
     last_pass: Time,
+    /// How many links to peers worked at the last pass.
+    links_up: usize,
+    next_refresh: Option<Time>,
 }
 
 #[derive(Clone, Debug)]
 struct Contact {
-    /// It had taken groups on silence, by its last heartbeat.
+    /// It may have taken groups on silence, by its last heartbeat.
     took: bool,
     /// Groups whose addresses it may still hold, and until when.
     groups: SortedMap<GroupId, Time>,
@@ -37,6 +44,28 @@ struct Contact {
 }
 
 impl LocalGroups {
+    pub(super) fn refresh_announcements(&mut self, view: View<'_>) {
+        let (now, state) = (view.env.now, &mut self.reannounce);
+        let links = view.peers().values().flat_map(|peer| &peer.links);
+        let links_up = links.filter(|link| link.is_up(now, view.env.timing.deadtime)).count();
+        let is_link_back = std::mem::replace(&mut state.links_up, links_up) < links_up;
+
+        let Some(cluster) = &view.env.config else { return };
+        let groups = || cluster.groups.iter().map(|group| &group.id);
+        let due = state.next_refresh.get_or_insert(now + REFRESH);
+        if is_link_back && groups().any(|id| self.executor.phase(id) == GroupPhase::Running) {
+            // By then a node that has to give an address up knows it.
+            *due = (now + PAUSE).min(*due);
+        }
+
+        if state.next_refresh.take_if(|due| *due <= now).is_some() {
+            let held = Vec::from_iter(groups().filter(|id| self.executor.may_hold_address(id)));
+            if !held.is_empty() {
+                self.executor.announce(now, held);
+            }
+        }
+    }
+
     pub(super) fn announce_after_split(&mut self, view: View<'_>) {
         let gap =
             view.env.now.since(std::mem::replace(&mut self.reannounce.last_pass, view.env.now));
@@ -54,7 +83,7 @@ impl LocalGroups {
                 self.reannounce.contacts.remove(&node.id);
                 continue;
             };
-            let (took, report) = (!beat.taken.is_empty(), beat.report);
+            let (took, report) = (may_have_taken(view.env, beat), beat.report);
             if self.reannounce.contacts.get(&node.id).is_none_or(|known| took && !known.took) {
                 let contact = self.new_contact(view.env, &cluster, beat);
                 self.reannounce.contacts.insert(node.id.clone(), contact);
@@ -71,7 +100,7 @@ impl LocalGroups {
         let groups = cluster.groups.iter();
         let groups = groups.filter(|group| self.executor.may_hold_address(&group.id));
         Contact {
-            took: !beat.taken.is_empty(),
+            took: may_have_taken(env, beat),
             groups: groups.map(|group| (group.id.clone(), until(group))).collect(),
             announced: None,
             // By then this node knows whether it is the one that gives the group up.
@@ -99,4 +128,9 @@ impl LocalGroups {
             contact.groups.retain(|group, _| !is_gone(group));
         }
     }
+}
+
+/// A takeover is not announced during its trial.
+fn may_have_taken(env: &Env, beat: &Heartbeat) -> bool {
+    !beat.taken.is_empty() || !beat.hears.contains(&env.id)
 }

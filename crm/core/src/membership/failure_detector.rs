@@ -1,5 +1,6 @@
 //! Heartbeats and failure detection.
 
+use super::peer::ReportedOff;
 use super::{Effect, Membership};
 use crate::data::output::Destination;
 use crate::data::packet::{Heartbeat, Message};
@@ -113,6 +114,10 @@ impl Membership {
         let went_back = self.went_back(env, from);
         let Some(peer) = self.peers.get_mut(from) else { return HeartbeatNews::default() };
 
+        let silence = now.since(peer.heartbeat_at);
+        if settled && peer.heartbeat.is_some() && silence >= deadtime {
+            peer.links.iter_mut().for_each(|link| link.note_silence(silence));
+        }
         if let Some(seen_on) = peer.links.get_mut(usize::from(link.0)) {
             seen_on.beat(now, (heartbeat.beat, heartbeat.sent), deadtime, settled);
             if let Some((sent, held)) = heartbeat.heard {
@@ -168,6 +173,15 @@ impl Membership {
             peer.heard = Some(now);
         }
         Some(now.since(self.next_heartbeat))
+    }
+
+    /// The first of several such reports in a row keeps its time.
+    pub(crate) fn note_power(&mut self, name: &NodeId, off: Option<ReportedOff>) {
+        if let Some(peer) = self.peers.get_mut(name) {
+            let first = peer.reported_off;
+            peer.reported_off =
+                off.map(|it| ReportedOff { since: first.unwrap_or(it).since, ..it });
+        }
     }
 
     /// When the next heartbeat is due, or a silent peer becomes late or lost.

@@ -83,7 +83,7 @@ impl Link {
         let was_settled = std::mem::replace(&mut self.settled, settled);
         if let Some((_, before)) = self.last_sent.filter(|_| settled && was_settled) {
             let gap = now.since(before);
-            // A longer silence was an outage, not a gap that the timings should allow for.
+            // A longer one counts only if the peer's other links were silent too.
             if gap < deadtime && gap > self.longest_gap {
                 self.longest_gap = gap;
             }
@@ -108,6 +108,13 @@ impl Link {
         if self.window_received + self.window_missed >= LOSS_WINDOW {
             self.window_received /= 2;
             self.window_missed /= 2;
+        }
+    }
+
+    /// The same daemon is back after a silence on all links.
+    pub(crate) fn note_silence(&mut self, lasted: Span) {
+        if self.settled {
+            self.longest_gap = self.longest_gap.max(lasted);
         }
     }
 

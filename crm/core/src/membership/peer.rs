@@ -23,6 +23,8 @@ pub(crate) struct Peer {
     /// The failure detector's verdict: a packet has arrived within the deadtime.
     pub(crate) alive: bool,
     pub(crate) late: bool,
+    /// What its fencing device has said during the present silence. This only ends waits (R40).
+    pub(crate) reported_off: Option<ReportedOff>,
     /// Since when it has been alive without a break.
     pub(crate) alive_since: Time,
     /// Since when its current daemon instance is live.
@@ -56,6 +58,13 @@ pub(crate) struct Peer {
     pub(crate) beat_sent: Option<Time>,
 }
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct ReportedOff {
+    pub(crate) since: Time,
+    /// The device can prove it without switching anything.
+    pub(crate) is_provable: bool,
+}
+
 /// A proof that an incarnation of a peer is dead, good for one epoch (R12).
 #[derive(Clone, Debug)]
 pub(crate) struct Proof {
@@ -82,6 +91,7 @@ impl Peer {
             acknowledged: None,
             alive: false,
             late: false,
+            reported_off: None,
             alive_since: now,
             run_since: now,
             heartbeat: None,
@@ -108,6 +118,7 @@ impl Peer {
         }
         self.heard = Some(now);
         self.late = false;
+        self.reported_off = None;
         let silent = !self.alive;
         if silent {
             self.alive = true;
@@ -174,7 +185,7 @@ impl std::hash::Hash for Peer {
         (&self.session, &self.links, self.heard, self.alive).hash(state);
         (&self.heartbeat, &self.report, &self.proof, self.heartbeat_at).hash(state);
         (self.authority_to, self.forked, self.rolled_back).hash(state);
-        (&self.instances, self.cut_off).hash(state);
+        (&self.instances, self.cut_off, self.reported_off).hash(state);
     }
 }
 

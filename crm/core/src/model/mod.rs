@@ -60,6 +60,9 @@ pub struct Cluster {
     pub witness_store: Option<WitnessStore>,
     pub timing: Timing,
     pub fencing: Fencing,
+    /// A machine that was fenced automatically is switched on again after the takeover.
+    #[serde(default)]
+    pub power_on_after_fencing: bool,
     /// An address that must answer pings before this node may fence in a tie.
     pub tiebreak_ping: Option<String>,
     /// In the order of the file.
@@ -275,6 +278,19 @@ impl Cluster {
     #[must_use]
     pub fn check(&self, id: &CheckId) -> Option<&NamedCheck> {
         self.checks.iter().find(|check| &check.id == id)
+    }
+    /// The `ping` checks that the group needs. They show whether a node has the clients' network.
+    pub fn uplinks_of<'a>(&'a self, group: &'a Group) -> impl Iterator<Item = &'a NamedCheck> {
+        let pings = self.checks.iter().filter(|it| matches!(it.check.probe, Probe::Ping { .. }));
+        pings.filter(|it| group.needs.iter().any(|need| need == it.id.as_str()))
+    }
+    /// For how long the group stays on an owner without a network. A move of data costs clients
+    /// more than a short outage does.
+    #[must_use]
+    pub fn tolerated_outage(&self, group: &Group) -> Span {
+        let service = group.follow.as_ref().and_then(|it| self.service(&it.service));
+        let moves_data = !group.is_stateless() || service.is_some_and(Service::is_managed);
+        if moves_data { self.timing.tolerated_pause } else { Span::ZERO }
     }
     /// The services whose primary the cluster chooses.
     pub fn managed(&self) -> impl Iterator<Item = &Service> {

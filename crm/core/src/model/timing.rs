@@ -12,6 +12,10 @@ pub struct Timing {
     pub warntime: Span,
     /// Silence after which a peer counts as lost.
     pub deadtime: Span,
+    /// How long a lost peer may stay silent before it is switched off (R40). The configuration
+    /// derives its default from the fencing devices.
+    #[serde(default)]
+    pub tolerated_pause: Span,
     /// How long a fresh quorum waits for absent preferred nodes.
     pub initdead: Span,
     /// L: how long a lease holds, from the holder's own send time (R13).
@@ -62,6 +66,7 @@ impl Default for Timing {
             keepalive: Span::millis(200),
             warntime: Span::millis(500),
             deadtime: Span::secs(1),
+            tolerated_pause: Span::ZERO,
             initdead: Span::secs(30),
             lease: Span::secs(3),
             stop_margin: Span::secs(2),

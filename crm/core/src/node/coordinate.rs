@@ -1,6 +1,7 @@
 //! The order in which a coordinator commits, fences, carries out commands and plans.
 
 use super::Node;
+use crate::data::packet::GroupPhase;
 use crate::data::record::Record;
 use crate::model::Cluster;
 use crate::planning::finish_plan;
@@ -90,6 +91,16 @@ impl Node {
         if finish_plan(self.base.view(), &mut next) || !replies.is_empty() {
             self.run(|node, out| {
                 node.base.consensus.propose(&node.base.env, &node.base.members, next, replies, out)
+            });
+        } else {
+            self.run(|node, out| {
+                let view = node.base.view();
+                let runs = |owner: &NodeId, group: &_| {
+                    let state =
+                        node.local.report_of(view, owner).and_then(|it| it.groups.get(group));
+                    state.is_some_and(|it| it.phase == GroupPhase::Running)
+                };
+                node.fences.power_on_after_takeover(view, runs, out)
             });
         }
     }

@@ -65,6 +65,7 @@ impl Route<membership::Effect> for Node {
             Effect::ReviewGroups => self.local.reconsider(),
             Effect::Replan => self.planner.replan(),
             Effect::Lost(name) => {
+                self.run(|node, out| fencing::report_wait(node.base.view(), &name, out));
                 self.local.reconsider();
                 self.planner.replan();
                 self.base.consensus.on_lost(&self.base.env, &self.base.members, &name);
@@ -208,6 +209,10 @@ impl Route<fencing::Effect> for Node {
             Effect::Proved(name, instance) => {
                 self.run(|node, out| node.base.members.prove(&name, instance, ProofBy::Device, out))
             }
+            Effect::PowerReported(name, off) => {
+                self.base.members.note_power(&name, off);
+                self.planner.replan();
+            }
             Effect::RestartElection => {
                 self.run(|node, out| node.base.consensus.ask_anew(&node.base.env, out))
             }
@@ -274,6 +279,10 @@ impl Route<commands::Effect> for Node {
             Effect::GiveWay => {
                 self.give_way("an operator wants to fence it", self.base.env.timing.deadtime * 3)
             }
+            Effect::FenceOwner(name) if name == self.base.env.id => {
+                self.give_way("it has lost its network", self.base.env.timing.deadtime * 3)
+            }
+            Effect::FenceOwner(name) => self.fence(&name, Why::CannotServe),
             Effect::ResetRetries(group) => self.planner.reset_retries(group.as_ref()),
             Effect::OwnStatus(request) => {
                 let status = Box::new(self.snapshot().status(self.base.env.now));

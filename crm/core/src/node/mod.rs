@@ -11,7 +11,9 @@ mod queries;
 mod state_hash;
 
 use crate::commands::Commands;
+use crate::consensus::fence_waits::OwnState;
 use crate::consensus::{Consensus, View};
+use crate::data::command::Command;
 use crate::data::input::Input;
 use crate::data::output::Output;
 use crate::data::record::Stored;
@@ -22,6 +24,7 @@ use crate::leaving::Leaving;
 use crate::local_groups::LocalGroups;
 use crate::maintenance::{MaintenanceSeen, MaintenanceTimer};
 use crate::membership::Membership;
+use crate::membership::peer::Peer;
 use crate::model::ParseConfig;
 use crate::planning::Planner;
 use crate::readiness::schedule::ReadinessChecks;
@@ -205,6 +208,7 @@ impl Node {
         });
         let has_applied = self.base.view().applied().is_some();
         self.run(|node, out| node.base.members.review_history(&node.base.env, has_applied, out));
+        self.note_own_state();
         for target in self.fences.targets() {
             self.run(|node, out| node.fences.advance_attempt(node.base.view(), &target, out));
         }
@@ -248,6 +252,21 @@ impl Node {
             self.run(|node, out| {
                 node.witness_store.request_if_due(node.base.view(), &node.watchdog, out)
             });
+        }
+    }
+
+    /// Collects what decides whether this node waits before it fences (R40).
+    fn note_own_state(&mut self) {
+        let view = self.base.view();
+        let is_silent = |(name, peer): (_, &Peer)| !peer.alive && !view.env.is_witness_store(name);
+        let own = view.peers().iter().any(is_silent).then(|| OwnState {
+            lacks_network: self.local.lacks_network(view),
+            needs_decision: self.local.needs_decision(view),
+            has_command: self.commands.waiting().any(|it| !matches!(it, Command::Leave { .. })),
+            starts_cluster: self.commands.waiting().any(|it| *it == Command::StartCluster),
+        });
+        if self.base.consensus.note_own_state(&self.base.env, &self.base.members, own) {
+            self.planner.replan();
         }
     }
 

@@ -64,12 +64,15 @@ impl Planner {
                 since: known.map_or(now, |known| known.since),
                 could: could.then(|| known.and_then(|known| known.could).unwrap_or(now)),
             };
+            let cluster = view.env.config.as_ref();
+            let pause = cluster.and_then(|it| Some(it.tolerated_outage(it.group(group)?)));
+            let earliest = waits.since + awhile + pause.unwrap_or_default();
             let steps = [
                 (waits.could.map(|since| since + awhile), Hindered::Awhile),
                 (Some(waits.since + ANY_NODE_AFTER), Hindered::Long),
             ];
             for (at, word) in steps {
-                let Some(at) = at else { continue };
+                let Some(at) = at.map(|at| at.max(earliest)) else { continue };
                 if at <= now {
                     long_enough.insert(group.clone(), word);
                 } else {

@@ -76,7 +76,8 @@ pub(crate) struct Planner {
     awaits_resyncs_until: Option<Time>,
     /// Groups that have failed, now or recently, on every node where they could run.
     retries: SortedMap<GroupId, Backoff>,
-    /// Groups that have failed on some node and are left running with this resource's check failing.
+    /// Groups that have failed on some node and are left running with this resource's check
+    /// failing.
     tolerated: SortedMap<GroupId, ResourceId>,
     rollouts: SortedMap<GroupId, RolloutWait>,
     /// When the restarts of services stop waiting for the groups that are under way.

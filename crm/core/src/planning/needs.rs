@@ -53,6 +53,13 @@ fn skew(cluster: &Cluster, need: &str, has_reprobed: bool) -> Skew {
     Skew { failure, recovery: round + check.timeout + MARGIN }
 }
 
+/// For how long an uplink check may still fail after an outage that the group tolerates (R40).
+fn patience(cluster: &Cluster, group: &Group, need: &str) -> Span {
+    let outage = cluster.tolerated_outage(group);
+    let uplink = cluster.uplinks_of(group).find(|it| it.id.as_str() == need && outage > Span::ZERO);
+    uplink.map_or(Span::ZERO, |it| outage + it.check.interval * u64::from(it.check.rise))
+}
+
 /// What the coordinator remembers about needs from one plan to the next.
 #[derive(Clone, Debug, Default, Hash)]
 pub(super) struct NeedTimers {
@@ -105,13 +112,17 @@ impl Planner {
                 let fails = reports.values().any(|report| report.state == NeedState::Failed);
                 let is_planned = next.intents.rolling.contains_key(&GroupId::new(need));
                 let request = timers.last_failure(need, reports);
+                let on_owner =
+                    held.and_then(|it| timers.since.get(&(need.clone(), it.owner.clone())));
+                let stays_until =
+                    on_owner.map_or(now, |(_, at)| *at + patience(cluster, group, need));
                 for (node, report) in reports {
                     let answered = reprobed.get(*node).and_then(|all| all.get(need)).copied();
                     let skew = skew(cluster, need, request.is_some() && answered == request);
                     let counts_at = held
                         .filter(|_| !is_planned)
                         .and_then(|grant| timers.counts_at(need, node, &grant.owner, skew));
-                    let waits = counts_at.filter(|at| *at > now);
+                    let waits = counts_at.map(|at| at.max(stays_until)).filter(|at| *at > now);
                     wake_ups.extend(waits);
                     if waits.is_some() && skew.failure > Span::ZERO {
                         requests.extend(request.map(|request| (need.clone(), request)));

@@ -212,6 +212,7 @@ impl World {
                 }
             },
             tiebreak_ping: None,
+            power_on_after_fencing: false,
             checks: Vec::new(),
             groups: self.groups.clone(),
             services: vec![],

@@ -83,6 +83,10 @@ impl Daemon {
                 Output::WitnessStore(request) => {
                     self.parts.witness_store.start(*request, self.parts.links.keys());
                 }
+                // A failure shows in the state of the device.
+                Output::PowerOn { target } => {
+                    self.parts.processes.drill(target, true, tokio::sync::oneshot::channel().0)
+                }
                 Output::Ping { address } => self.ping(address),
                 Output::Reply { request, outcome } => {
                     self.requests.answer(request, Reply::Outcome(outcome));

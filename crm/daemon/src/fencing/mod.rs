@@ -109,6 +109,8 @@ impl Fencing {
             }
             let result = match fenced {
                 Ok(device::PowerProof::StillOn) => FenceResult::On,
+                Ok(device::PowerProof::SeemsOff) => FenceResult::SeemsOff,
+                Ok(_) if !is_believed && order == Order::ReadPower => FenceResult::SeemsOff,
                 Ok(_) if !is_believed => FenceResult::Failed {
                     reason:
                         "it has never reported that machine as on, so it may control another one"

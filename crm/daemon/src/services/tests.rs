@@ -49,6 +49,7 @@ fn cluster(services: Vec<Service>) -> Cluster {
         timing: Timing::default(),
         fencing: Fencing::None,
         tiebreak_ping: None,
+        power_on_after_fencing: false,
         checks: Vec::new(),
         groups: Vec::new(),
         services,

@@ -315,6 +315,7 @@ impl Voter {
                 | Output::StopCheck { .. }
                 | Output::Reprobe { .. }
                 | Output::Fence { .. }
+                | Output::PowerOn { .. }
                 | Output::Acted { .. }
                 | Output::CheckDevices { .. }
                 | Output::Miswired { .. }

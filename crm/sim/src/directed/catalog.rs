@@ -6,7 +6,7 @@ use super::{
     watchdog_feeding,
 };
 use super::{last_survivors, optional_moves, other_copies, survivor, two_sides, witness_store};
-use super::{promotions, restarts};
+use super::{platform, promotions, restarts};
 use crate::random_operator::{Setup, simulated};
 
 /// A directed plan.
@@ -59,6 +59,10 @@ pub enum Course {
     OneEpochEach,
     /// R6: nothing passes between two nodes any more, and each has a device for the other.
     Cut,
+    /// R40: a day of pauses and short outages, on the layout that the seed chooses.
+    Noise,
+    /// R40: a planned power-down of the site, likewise.
+    PowerDown,
     /// R27: a clone of the node that runs a group boots.
     CloneBoots,
     /// R28: the standby of a pair receives nothing.
@@ -119,6 +123,8 @@ pub const COURSES: &[(&str, Course, &str)] = &[
     ("beside-a-restart", Course::BesideARestart, "pair"),
     ("one-epoch-each", Course::OneEpochEach, "pair"),
     ("cut", Course::Cut, "pair-measured"),
+    ("noise", Course::Noise, "pair"),
+    ("power-down", Course::PowerDown, "pair"),
     ("clone-boots", Course::CloneBoots, "pair"),
     ("deaf-standby", Course::DeafStandby, "pair-measured"),
     ("only-holder-dies", Course::OnlyHolderDies, "pg-quorum"),
@@ -218,6 +224,8 @@ impl Course {
             Course::SweepLeave(_) => restarts::sweep_leave(driver),
             Course::SweepCalls(_) => restarts::sweep_calls(driver),
             Course::Cut => cuts::cut(driver),
+            Course::Noise => platform::noise(driver),
+            Course::PowerDown => platform::power_down(driver),
             Course::BackTooSoon => authority::back_too_soon(driver),
         }
     }

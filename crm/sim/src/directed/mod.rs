@@ -19,6 +19,7 @@ mod layouts;
 mod lease_chain;
 mod optional_moves;
 mod other_copies;
+mod platform;
 mod promotions;
 mod proofs;
 mod reports;
@@ -61,7 +62,10 @@ impl Course {
     pub fn run(self, seed: u64, keep: Keep) -> Result<(Plan, Verdict), String> {
         let plan = Plan {
             seed,
-            layout: self.layout()?,
+            layout: match self {
+                Course::Noise | Course::PowerDown => platform::layout(seed),
+                _ => self.layout()?,
+            },
             profile: Profile::Mixed,
             faults: Vec::new(),
             acts: Vec::new(),

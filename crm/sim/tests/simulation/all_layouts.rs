@@ -241,7 +241,8 @@ fn r36_no_healthy_group_stops_for_a_move_that_is_called_off() {
 #[test]
 fn r36_an_optional_move_waits_until_its_outcome_is_known() {
     follow(Course::Operator(Setup::Replicated), [671, 5041, 5093]);
-    follow(Course::Operator(Setup::Postgresql), [154, 396, 5083, 5138]);
+    follow(Course::Operator(Setup::Postgresql), [154, 396, 5083, 5138, 6042, 6058, 6092]);
+    follow(Course::Operator(Setup::Plain), [6149]);
 }
 
 /// The seeds undo an edit in a maintenance, start a disconnected disk, lose a node with a group
@@ -269,4 +270,11 @@ fn i7_edits_of_addresses_neither_block_a_standby_nor_expose_it() {
 fn i2_several_edits_in_one_maintenance_keep_the_order_of_the_stops() {
     follow(Course::Operator(Setup::Proxy), [47]);
     follow(Course::Operator(Setup::Postgresql), [258]);
+}
+
+#[test]
+fn r40_no_layout_loses_a_machine_to_pauses_or_to_a_planned_power_down() {
+    let layouts = crm_sim::layouts::LAYOUTS.len() as u64;
+    follow(Course::Noise, 0..layouts);
+    follow(Course::PowerDown, 0..2 * layouts);
 }

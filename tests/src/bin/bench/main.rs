@@ -1,13 +1,15 @@
-//! Measures what a user waits for, on real daemons in namespaces, and prints tables. Needs root and a quiet machine.
+//! Measures what a user waits for, on real daemons in namespaces, and prints tables. Needs root and
+//! a quiet machine.
 //!
 //! ```text
 //! cargo run --release -p crm-tests --bin bench [-- [--rounds N] [SECTION...]]
 //! ```
 //!
-//! Sections: takeover, defaults, migration, repair, observed-roles, idle, scale, placement, simulation, waiting-clients; when named also proxy,
-//! proxy-idle, pair, postgresql, postgresql-busy, postgresql-release, postgresql-large, silent-node, redis, drbd (in virtual machines) and hour.
-//! Nothing it starts outlives it: every
-//! namespace ends with the process that keeps it, and that one ends with this one.
+//! Sections: takeover, defaults, migration, repair, observed-roles, idle, scale, placement,
+//! simulation, waiting-clients; when named also proxy, proxy-idle, pair, pauses, postgresql,
+//! postgresql-busy, postgresql-release, postgresql-large, silent-node, redis, drbd (in virtual
+//! machines) and hour. Nothing it starts outlives it: every namespace ends with the process that
+//! keeps it, and that one ends with this one.
 
 mod defaults;
 mod drbd;
@@ -37,7 +39,7 @@ mod waiting_clients;
 use table::Table;
 
 const ROUNDS: usize = 11;
-const SECTIONS: [(&str, fn(usize, &mut Table)); 21] = [
+const SECTIONS: [(&str, fn(usize, &mut Table)); 22] = [
     ("takeover", takeover::measure),
     ("defaults", defaults::measure),
     ("migration", migration::measure),
@@ -51,6 +53,7 @@ const SECTIONS: [(&str, fn(usize, &mut Table)); 21] = [
     ("proxy", proxy::measure),
     ("proxy-idle", proxy::measure_idle),
     ("pair", pair::measure),
+    ("pauses", pair::measure_patient),
     ("postgresql", postgresql::measure),
     ("postgresql-busy", postgresql::measure_busy),
     ("postgresql-release", postgresql::measure_against_release),
@@ -61,7 +64,8 @@ const SECTIONS: [(&str, fn(usize, &mut Table)); 21] = [
     ("hour", short_deadtime_hour::measure),
 ];
 /// Most need the peers, and one takes an hour.
-const ONLY_WHEN_NAMED: [&str; 11] = [
+const ONLY_WHEN_NAMED: [&str; 12] = [
+    "pauses",
     "proxy",
     "proxy-idle",
     "pair",

@@ -14,6 +14,8 @@ pub(crate) struct Settings {
     pub(crate) priority_fencing_delay: u32,
     /// How long `fence_ipmilan` sleeps after its order.
     pub(crate) power_wait: u32,
+    /// Corosync's dead time.
+    pub(crate) token: u32,
 }
 
 pub(crate) fn is_installed() -> bool {
@@ -23,7 +25,7 @@ pub(crate) fn is_installed() -> bool {
 
 pub(crate) fn found(lab: &Laboratory, boards: &IpmiBoards, settings: Settings) {
     for node in TWO {
-        boot(lab, node);
+        boot_with(lab, node, 1, settings.token);
     }
     wait(lab, "Pacemaker has both nodes", |seen| seen.contains("Online: [ alpha beta ]"));
     let text = configuration(boards, settings);
@@ -37,8 +39,12 @@ pub(crate) fn boot(lab: &Laboratory, node: &str) {
 }
 
 pub(crate) fn boot_on_links(lab: &Laboratory, node: &str, links: u8) {
+    boot_with(lab, node, links, 1);
+}
+
+pub(crate) fn boot_with(lab: &Laboratory, node: &str, links: u8, token: u32) {
     let disk = &lab.node(node).disk;
-    std::fs::write(disk.join("corosync.conf"), corosync(lab, links)).expect("corosync.conf");
+    std::fs::write(disk.join("corosync.conf"), corosync(lab, links, token)).expect("corosync.conf");
     let words = ["-c", include_str!("pacemaker.sh"), &disk.to_string_lossy()];
     let done = lab.node(node).run("sh", &words);
     assert_eq!(done.code, 0, "{}{}", done.stderr, lab.node(node).log());
@@ -67,7 +73,7 @@ pub(crate) fn wait(lab: &Laboratory, what: &str, met: impl Fn(&str) -> bool) {
 }
 
 /// `token` is its dead time.
-fn corosync(lab: &Laboratory, links: u8) -> String {
+fn corosync(lab: &Laboratory, links: u8, token: u32) -> String {
     let node = |(name, number): (&&str, u8)| {
         let ring = |link| format!("ring{link}_addr: {}\n", lab.address(name, link));
         let rings: String = (0..links).map(ring).collect();
@@ -75,7 +81,7 @@ fn corosync(lab: &Laboratory, links: u8) -> String {
     };
     let nodes: String = TWO.iter().zip(1..).map(node).collect();
     format!(
-        "totem {{\nversion: 2\ncluster_name: bench\ntoken: 1000\n}}\n\
+        "totem {{\nversion: 2\ncluster_name: bench\ntoken: {token}000\n}}\n\
          system {{\nmove_to_root_cgroup: no\nallow_knet_handle_fallback: yes\n}}\n\
          logging {{\nto_syslog: no\nto_stderr: yes\n}}\n\
          quorum {{\nprovider: corosync_votequorum\ntwo_node: 1\n}}\n\

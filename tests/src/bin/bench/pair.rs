@@ -1,5 +1,6 @@
-//! The ordinary pair, under crm and under Pacemaker: one address, a dead time of 1 s, `fence_ipmilan` and an `ipmi_sim` for each
-//! node. All pairs run at the same time, so each meets the same load.
+//! The ordinary pair, under crm and under Pacemaker: one address, a dead time of 1 s,
+//! `fence_ipmilan` and an `ipmi_sim` for each node. All pairs run at the same time, so each meets
+//! the same load.
 
 use crate::pacemaker::{self, Settings};
 use crate::setup::{self, ADDRESS, PORT, TWO};
@@ -11,6 +12,7 @@ use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 const DEADTIME: Duration = Duration::from_secs(1);
+const NO_PAUSE: &str = "heartbeat: {tolerated_pause: 0s}\n";
 
 #[derive(Clone, Copy, Debug)]
 enum Manager {
@@ -20,12 +22,13 @@ enum Manager {
 }
 
 const fn pacemaker(priority_fencing_delay: u32, power_wait: u32) -> Manager {
-    Manager::Pacemaker(Settings { priority_fencing_delay, power_wait })
+    Manager::Pacemaker(Settings { priority_fencing_delay, power_wait, token: 1 })
 }
 
-/// Each Pacemaker is compared with the crm before it. `power_wait=0` is what crm tells the agent; 2 is the agent's default.
+/// Each Pacemaker is compared with the crm before it. `power_wait=0` is what crm tells the agent; 2
+/// is the agent's default.
 const MANAGERS: [(&str, Manager); 5] = [
-    ("crm", Manager::Crm("")),
+    ("crm, tolerated_pause: 0s", Manager::Crm(NO_PAUSE)),
     ("Pacemaker, no delay", pacemaker(0, 2)),
     ("Pacemaker, delay 2 s, power_wait=0", pacemaker(2, 0)),
     ("crm, fencing_delay: 0s", Manager::Crm("fencing_delay: 0s\n")),
@@ -54,9 +57,10 @@ pub(crate) fn measure(rounds: usize, table: &mut Table) {
     let pairs = MANAGERS.map(|(_, manager)| std::thread::spawn(move || outages(manager, rounds)));
     let (status, off) = agent_alone(rounds);
     let pairs = pairs.map(|pair| pair.join().expect("a pair that comes through"));
-    // A new pair each time, because a fault measures the board. Founding them would disturb the other pairs.
+    // A new pair each time, because a fault measures the board. Founding them would disturb the
+    // other pairs.
     let untried: Vec<Duration> =
-        (0..rounds).map(|_| Pair::found(Manager::Crm("")).outage(Fault::Hangs)).collect();
+        (0..rounds).map(|_| Pair::found(Manager::Crm(NO_PAUSE)).outage(Fault::Hangs)).collect();
     table.times("fence_ipmilan alone: status", &status, None);
     table.times("fence_ipmilan alone: off, power_wait=0", &off, None);
     let goal = |fault| match fault {
@@ -78,6 +82,33 @@ pub(crate) fn measure(rounds: usize, table: &mut Table) {
         }
     }
     table.times("hangs: crm, boards never drilled", &untried, Some(goal(Fault::Hangs)));
+}
+
+/// Both are set to survive a pause of 10 s. Corosync also waits for `consensus`, which is 1.2 times
+/// its token, so the shorter token is the least that Pacemaker needs.
+pub(crate) fn measure_patient(rounds: usize, table: &mut Table) {
+    assert!(pacemaker::is_installed(), "expected pacemaker, pacemaker-cli-utils and corosync");
+    let token =
+        |token| Manager::Pacemaker(Settings { priority_fencing_delay: 2, power_wait: 0, token });
+    let managers = [
+        ("crm, tolerated_pause: 10s", Manager::Crm("heartbeat: {tolerated_pause: 10s}\n")),
+        ("Pacemaker, token 11 s", token(11)),
+        ("Pacemaker, token 5 s", token(5)),
+        ("crm, the default for BMCs", Manager::Crm("")),
+    ];
+    let pairs = managers.map(|(_, manager)| std::thread::spawn(move || outages(manager, rounds)));
+    let pairs = pairs.map(|pair| pair.join().expect("a pair that comes through"));
+
+    for (at, (what, fault)) in FAULTS.into_iter().enumerate() {
+        for ((name, manager), times) in managers.iter().zip(&pairs) {
+            table.times(&format!("{what}: {name}"), &times[at], None);
+            if let Manager::Pacemaker(_) = manager {
+                let ratio = median(&pairs[0][at]).div_duration_f64(median(&times[at]));
+                let goal = if let Fault::PowerLost = fault { 0.1 } else { 1.0 };
+                table.values("  crm / Pacemaker", &[ratio], "", Some(goal));
+            }
+        }
+    }
 }
 
 /// For each fault.
@@ -201,7 +232,7 @@ impl Pair {
         self.lab.power_on(node);
         match self.manager {
             Manager::Crm(_) => self.lab.node_mut(node).start_daemon(&[]),
-            Manager::Pacemaker(_) => pacemaker::boot(&self.lab, node),
+            Manager::Pacemaker(it) => pacemaker::boot_with(&self.lab, node, 1, it.token),
         }
         self.servers.push(setup::serve(&self.lab, node));
     }

@@ -1,7 +1,9 @@
-//! Everyday work on a DRBD volume while a client writes: the how-to pages, and what the status reports meanwhile.
+//! Everyday work on a DRBD volume while a client writes: the how-to pages, and what the status
+//! reports meanwhile.
 
 mod how_to;
 mod incidents;
+mod platform;
 mod snapshots;
 
 use std::time::{Duration, Instant};
@@ -32,7 +34,8 @@ fn i8_the_drbd_how_to_pages_and_small_incidents_lose_no_record() {
     assert_eq!(pair.lab.power().requests(), [], "no node may be fenced");
 }
 
-/// After each stage the status must become clean, and the owner must have every acknowledged record.
+/// After each stage the status must become clean, and the owner must have every acknowledged
+/// record.
 fn stage(pair: &mut RecordedPair, name: &str, work: fn(&mut RecordedPair)) {
     let started = Instant::now();
     work(pair);

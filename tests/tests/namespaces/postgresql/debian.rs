@@ -1,4 +1,5 @@
-//! The pair with Debian's paths and tools, on which the commands of the manual's pages run as they are written.
+//! The pair with Debian's paths and tools, on which the commands of the manual's pages run as they
+//! are written.
 
 use crate::support::TWO;
 use crm_tests::namespaces::Options;
@@ -50,7 +51,10 @@ impl Debian {
 
     pub(super) fn configuration(&self, with_service: bool) -> String {
         let (_, service) = LAYOUT.split_once("services:").expect("the manual's service");
-        let service = format!("services:{}", service.replace("192.0.2.", "10.77.0."));
+        let service = format!(
+            "services:{}",
+            crm_tests::layouts::without_uplink(service).replace("192.0.2.", "10.77.0.")
+        );
         let (nodes, devices) = (self.pair.lab.nodes_yaml(), self.pair.devices());
         format!("cluster: lab\n{nodes}{devices}{}", if with_service { &service } else { "" })
     }
@@ -125,7 +129,8 @@ impl Debian {
         assert!(count > 0, "no command in {heading}");
     }
 
-    /// Fills in the laboratory's values, and answers questions. The nodes have neither systemd nor ssh.
+    /// Fills in the laboratory's values, and answers questions. The nodes have neither systemd nor
+    /// ssh.
     fn type_in(&self, name: &str, command: &str) {
         let lab = &self.pair.lab;
         let theirs = format!("cp -a {}/etc-postgresql", lab.node("alpha").disk.display());

@@ -9,9 +9,10 @@ use crm_collections::SortedSet;
 use crm_core::model::{AgentClass, Cluster};
 use crm_daemon::OwnName;
 use crm_drbd::conf::{
-    Configuration, Context, Era, Finding, Harm, Place, Severity, SyntaxError, check, read,
+    self, Configuration, Context, Era, Finding, Harm, Place, Severity, SyntaxError, check, read,
 };
 use crm_text::called;
+use std::net::IpAddr;
 use std::path::Path;
 use std::time::Duration;
 
@@ -61,8 +62,8 @@ pub(super) fn run(
     Ok(if errors == 0 { Exit::Done } else { Exit::Failed })
 }
 
-/// The findings about the DRBD resources that the cluster promotes, for `crm check`, `crm apply` and
-/// `crm import`. They refuse nothing, because a volume at risk serves better than none.
+/// The findings about the DRBD resources that the cluster promotes, for `crm check`, `crm apply`
+/// and `crm import`. They refuse nothing, because a volume at risk serves better than none.
 pub(crate) fn warnings(cluster: &Cluster) -> Vec<String> {
     let promoted: Vec<String> = cluster.groups.iter().flat_map(names).collect();
     let file = main_file();
@@ -83,7 +84,11 @@ pub(crate) fn warnings(cluster: &Cluster) -> Vec<String> {
             || promoted.contains(&it.resource)
             || configuration.faults.contains(it)
     });
-    relevant.map(|it| format!("{}: {}; {}", it.place, it.what, it.hint)).chain(missing).collect()
+    relevant
+        .map(|it| format!("{}: {}; {}", it.place, it.what, it.hint))
+        .chain(missing)
+        .chain(shared_networks(cluster, &configuration))
+        .collect()
 }
 
 struct Review {
@@ -122,7 +127,8 @@ fn unreadable(error: SyntaxError) -> Finding {
     }
 }
 
-/// The finding for an empty file, such as a failed export leaves, or for an `include` that matches nothing.
+/// The finding for an empty file, such as a failed export leaves, or for an `include` that matches
+/// nothing.
 fn no_resources(file: &Path) -> Finding {
     Finding {
         severity: Severity::Warning,
@@ -134,8 +140,8 @@ fn no_resources(file: &Path) -> Finding {
     }
 }
 
-/// Compares our findings with those of `drbdadm`, if it is installed. It has the last word on syntax: a newer version may know more keywords than we
-/// do, and it may reject what we overlook.
+/// Compares our findings with those of `drbdadm`, if it is installed. It has the last word on
+/// syntax: a newer version may know more keywords than we do, and it may reject what we overlook.
 fn cross_check_with_drbdadm(
     file: &Path,
     configuration: &Configuration,
@@ -187,7 +193,8 @@ fn compared(
             format!("drbdadm refuses the file: {}", said.join(" "))
         }
     };
-    // Report drbdadm's error only if we found none: ours are clearer, and drbdadm stops at the first.
+    // Report drbdadm's error only if we found none: ours are clearer, and drbdadm stops at the
+    // first.
     if findings.iter().all(|finding| finding.severity == Severity::Warning)
         && let Some(resource) = configuration.resources.first()
     {
@@ -274,4 +281,45 @@ fn missing(configuration: &Configuration, cluster: Option<&Cluster>) -> Vec<Stri
             )
         })
         .collect()
+}
+
+/// The resources that replicate over their clients' network without DRBD's handler.
+fn shared_networks(cluster: &Cluster, configuration: &Configuration) -> Vec<String> {
+    let mut lines = Vec::new();
+    for group in &cluster.groups {
+        let promoted = Vec::from_iter(names(group));
+        let addresses = group.resources.iter().filter(|it| it.is_like_an_address());
+        let addresses = Vec::from_iter(addresses.filter_map(|it| it.params.get("address")));
+
+        for resource in configuration.resources.iter().filter(|it| promoted.contains(&it.name)) {
+            let mut policies =
+                resource.between_copies().map(|it| conf::fencing_policy(resource, it));
+            let suspends = policies.all(|it| it.is_some_and(|it| it.value == conf::SAFE_POLICY));
+            let mut own = resource.hosts.iter().filter_map(|host| Some(host.address.as_ref()?.ip));
+            let shared = own.find(|ip| addresses.iter().any(|it| contains(it, *ip) == Some(true)));
+            lines.extend(shared.filter(|_| !suspends).map(|ip| {
+                format!(
+                    "{}: {} replicates over the clients' network ({ip}), so one pulled cable \
+                     leaves no node that can serve; set `fencing {}` with crm's handler, or \
+                     replicate over another network",
+                    resource.place,
+                    resource.name,
+                    conf::SAFE_POLICY
+                )
+            }));
+        }
+    }
+    lines
+}
+
+/// `network` is an address. Without a prefix length, the usual one is assumed.
+fn contains(network: &str, ip: IpAddr) -> Option<bool> {
+    let usual = if ip.is_ipv4() { "24" } else { "64" };
+    let (address, prefix) = network.split_once('/').unwrap_or((network, usual));
+    let common = match (address.parse().ok()?, ip) {
+        (IpAddr::V4(one), IpAddr::V4(other)) => (one.to_bits() ^ other.to_bits()).leading_zeros(),
+        (IpAddr::V6(one), IpAddr::V6(other)) => (one.to_bits() ^ other.to_bits()).leading_zeros(),
+        _ => return None,
+    };
+    Some(common >= prefix.parse().ok()?)
 }

@@ -32,7 +32,7 @@ fn budgets_follow_the_protection() {
         (
             "fencing: {a: {agent: fence_x}, b: {agent: fence_x, timeout: 9s}}\n",
             Protection::Device,
-            Some(21_000),
+            Some(31_000),
         ),
         ("fencing: {a: {agent: fence_x}}\n", Protection::Operator, None),
         ("fencing: none\nwitness: 10.0.0.9\n", Protection::Watchdog, Some(26_450)),
@@ -47,13 +47,14 @@ fn budgets_follow_the_protection() {
     // A tie: the side that hosts less waits before it shoots.
     let devices = "fencing: {a: {agent: fence_ilo, ip: a}, b: {agent: fence_ilo, ip: b}}\n";
     let cluster = parse(&format!("cluster: x\n{NODES}{devices}{group}")).unwrap();
-    assert_eq!(budget(&cluster)[0].at_worst, Some(Span::millis(46_700)));
+    assert_eq!(budget(&cluster)[0].at_worst, Some(Span::millis(49_700)));
     let said = budget(&cluster)[0].to_string();
     assert_eq!(
         said,
-        "data: down for about 8s when its node hangs (dead time 1s, wait in a tie 5s, fencing 2s), \
+        "data: down for about 11s when its node hangs (dead time 1s, tolerated pause 3s, \
+         wait in a tie 5s, fencing 2s), \
          about 2s when its device reports that the power is off, \
-         46.700s at worst (fencing 20s, wait in a tie 25s)"
+         49.700s at worst (fencing 20s, wait in a tie 25s)"
     );
     let unknown = format!("cluster: x\n{NODES}{}{group}", devices.replace("fence_ilo", "fence_x"));
     let said = budget(&parse(&unknown).unwrap())[0].to_string();
@@ -61,7 +62,7 @@ fn budgets_follow_the_protection() {
     // Measured devices shorten the wait; what the administrator wrote stands.
     let quick = budget_by(&cluster, Some(Span::millis(500)));
     assert_eq!(quick[0].usual.map(|usual| usual.wait), Some(Span::millis(2_500)));
-    assert!(quick[0].to_string().contains("about 5s"), "{}", quick[0]);
+    assert!(quick[0].to_string().contains("about 8s"), "{}", quick[0]);
     // A device that cannot be asked counts with its timeout, here as in the cluster.
     let blind = "fencing: {a: {agent: fence_x}, b: {agent: command, command: off, timeout: 4s}}\n";
     let blind = budget(&parse(&format!("cluster: x\n{NODES}{blind}{group}")).unwrap());

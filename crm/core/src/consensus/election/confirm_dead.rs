@@ -147,7 +147,8 @@ impl View<'_> {
             return None;
         };
         let by_device = |node| cluster.has_device(node) || self.silence_proves(node);
-        (!self.tie_authority() || !missing.iter().all(by_device)).then_some(missing)
+        (!self.tie_authority() || !missing.iter().all(by_device) || self.abstains_in_tie(&missing))
+            .then_some(missing)
     }
 
     /// R20: the operator has confirmed the death of the only voter and of every silent possible

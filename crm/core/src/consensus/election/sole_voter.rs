@@ -15,7 +15,8 @@
 //! - A reachable peer that has applied a record outside this record's past has a diverged history
 //!   (H35). While that peer coordinates, this node does not stand. Otherwise it needs the peer's
 //!   vote, as described below.
-//! - A peer that stays silent for `initdead` is fenced first, if it has a fencing device.
+//! - A peer that stays silent for `initdead` is fenced first, if it has a fencing device. After a
+//!   planned power-down it gets longer (`fence_waits.rs`).
 //! - For a peer without a device, this node waits for `initdead` and no longer. Nothing could prove
 //!   that peer dead, and this node's record is committed.
 //! - A reachable peer that has applied no record yet may have just restarted its daemon. All its
@@ -287,7 +288,7 @@ impl View<'_> {
                 passed.insert(name.clone());
             }
             let heard = peer.heard.map(|heard| heard + self.env.timing.deadtime);
-            let patience = self.env.timing.initdead.max(self.env.timing.deadtime);
+            let patience = self.boot_wait(name);
             from = from.max(heard.unwrap_or(self.env.started + patience));
             silent.insert(name.clone());
         }
@@ -305,10 +306,18 @@ impl View<'_> {
         }
     }
 
+    /// The silent peers that this node, the only voter, would have to fence.
+    pub(crate) fn silent_successors(self) -> SortedSet<NodeId> {
+        match self.record().map(|record| self.possible_successors(record)) {
+            Some(PossibleSuccessors::Silent(names, _)) => names,
+            _ => SortedSet::new(),
+        }
+    }
+
     /// H30: whether a candidate may fence them now.
     fn may_fence_successors(self, from: Time) -> bool {
         let hands_off = self.record().is_none_or(|record| {
-            record.intents.cluster_stopped || record.intents.maintenance.is_some()
+            self.stays_stopped(record) || record.intents.maintenance.is_some()
         });
         self.env.now >= from && !hands_off
     }
@@ -353,7 +362,13 @@ impl View<'_> {
                 ))
             }
             PossibleSuccessors::Silent(names, from) => {
-                let until = if self.env.now < from {
+                let is_stopped = self.record().is_some_and(|record| self.stays_stopped(record));
+                let start = "`crm start --all` here switches it off and continues without it";
+                let until = if is_stopped {
+                    format!("the cluster is stopped; {start}")
+                } else if self.env.now < from && names.iter().any(|it| self.may_be_booting(it)) {
+                    format!("it gets another {} to boot; {start}", whole(from.since(self.env.now)))
+                } else if self.env.now < from {
                     format!("it waits for another {} (initdead)", whole(from.since(self.env.now)))
                 } else if self.may_fence_successors(from) {
                     "it has them fenced first".to_owned()

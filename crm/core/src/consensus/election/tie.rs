@@ -37,6 +37,11 @@ impl Consensus {
             return;
         }
 
+        if turn == Turn::Never {
+            let until = asking.until;
+            asking.fence_at = None;
+            return self.give_up_at(env, until, out);
+        }
         if let Turn::Later { at } = turn {
             let first = asking.fence_at.is_none();
             (asking.fence_at, asking.pinged) = (Some(at), None);
@@ -77,8 +82,12 @@ impl Consensus {
         out: &mut Outbox<Effect>,
     ) {
         let wait = whole(at.since(env.now));
-        out.event(match self.view(env, members).fences_second(missing) {
+        let view = self.view(env, members);
+        out.event(match view.fences_second(missing) {
+            _ if view.passes_first_turn() => EventData::TieWaitsWithoutNetwork { wait },
             true => EventData::TieWaits { nodes: missing.clone(), wait },
+            // The wait for a pause has its own event.
+            false if at.since(env.now) <= view.pause_in_tie(missing) => return,
             false => EventData::TieWaitsForTurn { wait },
         });
     }
@@ -112,7 +121,7 @@ impl View<'_> {
         };
         !missing.is_empty()
             && self.tie_authority()
-            && !record.intents.cluster_stopped
+            && !self.stays_stopped(record)
             && record.intents.maintenance.is_none()
             && missing
                 .iter()

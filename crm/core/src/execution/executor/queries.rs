@@ -11,6 +11,13 @@ use crate::types::id::{GroupId, NodeId};
 use crm_collections::SortedMap;
 
 impl Executor {
+    /// Whether there are addresses, and each one's agent says that it cannot work on this node.
+    pub(crate) fn can_use_no_address(&self) -> bool {
+        let resources = self.groups.values().flat_map(|group| &group.resources);
+        let addresses = resources.filter(|it| it.spec.is_like_an_address());
+        addresses.map(|it| it.is_unusable_address()).min() == Some(true)
+    }
+
     /// The groups without the everywhere services.
     fn placed_groups(&self) -> impl Iterator<Item = (&GroupId, &GroupState)> {
         self.groups.iter().filter(|(id, _)| !self.services.contains(id))

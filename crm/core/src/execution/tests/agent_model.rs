@@ -37,6 +37,7 @@ fn cluster(groups: &[(&str, &[&str])]) -> Arc<Cluster> {
         timing: Timing::default(),
         fencing: Fencing::None,
         tiebreak_ping: None,
+        power_on_after_fencing: false,
         checks: Vec::new(),
         groups: groups.iter().map(group).collect(),
         services: vec![],

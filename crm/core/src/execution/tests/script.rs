@@ -230,6 +230,7 @@ pub(super) fn cluster(text: &str) -> Arc<Cluster> {
         timing: Timing::default(),
         fencing: Fencing::None,
         tiebreak_ping: None,
+        power_on_after_fencing: false,
         checks: Vec::new(),
         groups,
         services: Vec::new(),

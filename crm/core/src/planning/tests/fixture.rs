@@ -126,6 +126,7 @@ impl Scene {
             validation: None,
             data_owners: Default::default(),
             extended_from: None,
+            address_unusable: false,
         };
         self.report(name).groups.insert(group.into(), state);
     }

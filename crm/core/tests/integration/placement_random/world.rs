@@ -84,6 +84,7 @@ impl World {
                 timing: Timing::default(),
                 fencing,
                 tiebreak_ping: None,
+                power_on_after_fencing: false,
                 checks: Vec::new(),
                 groups: specs,
                 services: vec![],

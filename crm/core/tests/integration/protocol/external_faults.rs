@@ -58,7 +58,9 @@ fn a_switch_that_restarts_moves_nothing_and_counts_nothing() {
             lab.run(Span::secs(1));
             assert_eq!((on(&lab).as_str(), phase(&lab, "a")), ("a", GroupPhase::Running));
         }
-        assert!(failures(&lab).is_empty() && lab.done.is_empty(), "{:#?}", lab.done);
+        // An address is announced again after a minute.
+        assert_eq!(lab.done, Vec::from_iter((config == WEB).then_some("start port on a")));
+        assert!(failures(&lab).is_empty());
     }
 }
 

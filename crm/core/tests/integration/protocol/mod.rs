@@ -27,6 +27,7 @@ mod managed_services;
 mod old_status;
 mod one_way;
 mod other_copies;
+mod pauses;
 mod placement;
 mod proofs;
 mod random_faults;

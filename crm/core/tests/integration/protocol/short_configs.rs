@@ -11,7 +11,8 @@ use crm_core::types::time::Span;
 use std::cell::Cell;
 
 thread_local! {
-    /// Whether the daemon that reads now is of a version that refuses a configuration that ends in `new-key`.
+    /// Whether the daemon that reads now is of a version that refuses a configuration that ends in
+    /// `new-key`.
     pub(crate) static IS_OLD: Cell<bool> = const { Cell::new(false) };
 }
 
@@ -39,6 +40,7 @@ pub(crate) fn parse(text: &str) -> Result<Cluster, String> {
     // no vote.
     let mut timing = Timing { initdead: Span::secs(2), ..Timing::default() };
     let mut tiebreak_ping = None;
+    let mut power_on_after_fencing = false;
     let mut witness = None;
     let mut nodes: Vec<NodeSpec> = Vec::new();
     for word in words.by_ref() {
@@ -46,12 +48,15 @@ pub(crate) fn parse(text: &str) -> Result<Cluster, String> {
             let span = Span::secs(value.parse().map_err(|_| "number")?);
             match key {
                 "L" => timing.lease = span,
+                "P" => timing.tolerated_pause = span,
                 "port" => timing.port = value.parse().map_err(|_| "port")?,
                 "S" => timing.stop_margin = span,
                 _ => timing.watchdog = span,
             }
         } else if word == "witness" {
             witness = Some(crm_core::model::WitnessSpec { address: "10.0.0.9".into() });
+        } else if word == "power-on" {
+            power_on_after_fencing = true;
         } else if word == "ping" {
             tiebreak_ping = Some("10.0.0.254".to_owned());
         } else {
@@ -166,6 +171,7 @@ pub(crate) fn parse(text: &str) -> Result<Cluster, String> {
         timing,
         fencing,
         tiebreak_ping,
+        power_on_after_fencing,
         groups,
         services: followed.into_iter().map(observed).chain(services).collect(),
         operators: vec![],
@@ -251,7 +257,8 @@ fn resource(word: &str, protection: &str) -> Resource {
         check: None,
         described_claims: Vec::new(),
         on_fail: OnFail::Restart,
-        stateless: protection == "stateless" && !name.starts_with("data"),
+        stateless: name == "port-address"
+            || (protection == "stateless" && !name.starts_with("data")),
         observe_everywhere: name.starts_with("copy") || name.starts_with("port"),
     }
 }

@@ -122,6 +122,8 @@ pub(super) enum PowerProof {
     ByStatus,
     /// Only the status was read, and it is "on".
     StillOn,
+    /// Only the status was read. It is "off", which proves nothing with this agent.
+    SeemsOff,
 }
 
 /// Proves that `target` is off, first powering it off if `order` says so. `is_broken`: the status
@@ -149,6 +151,10 @@ pub(super) async fn prove(
         // would only answer after waiting in vain for a dead node.
         if sbd.is_none() && check(&mut request, target, device).await? {
             return Ok(PowerProof::StillOn);
+        }
+        if sbd.is_none() && order == Order::ReadPower && !crm_config::reports_paused_as_off(device)
+        {
+            return Ok(PowerProof::SeemsOff);
         }
         let reason = FenceTraits::of(device).reason;
         return Err(format!("{} {reason}, so its status proves nothing", device.agent));
@@ -387,8 +393,8 @@ impl DeviceRequest<'_> {
                     });
                 }
             };
-        // The failover waits for this program, so it must not wait for the services or their agents.
-        // Real-time priority would let a program that spins stall the machine.
+        // The failover waits for this program, so it must not wait for the services or their
+        // agents. Real-time priority would let a program that spins stall the machine.
         let _ = crm_linux::syscall::highest_ordinary_priority(running.tree.leader);
         let ended = running.wait(left, cancellation(cancelled));
         let ended = ended.await.map_err(|error| RunError::Failed(format!("{name}: {error}")));

@@ -59,8 +59,18 @@ impl Machine {
 async fn as3_the_status_of_an_order_only_agent_is_never_a_proof() {
     for order in [Order::ReadPower, Order::Confirm] {
         assert!(Machine::new("fence_redfish", "off").prove(order).await.is_ok());
-        for agent in ["fence_virsh", "fence_homemade", "fence_hpblade, missing_as_off: 1"] {
-            let reason = Machine::new(agent, "off").prove(order).await.expect_err(agent);
+        for (agent, rules_out_a_pause) in [
+            ("fence_virsh", true),
+            ("fence_homemade", true),
+            ("fence_hpblade, missing_as_off: 1", true),
+            ("fence_nutanix_ahv", false),
+        ] {
+            let answer = Machine::new(agent, "off").prove(order).await;
+            if rules_out_a_pause && order == Order::ReadPower {
+                assert_eq!(answer, Ok(PowerProof::SeemsOff));
+                continue;
+            }
+            let reason = answer.expect_err(agent);
             assert!(reason.contains("its status proves nothing"), "{reason}");
         }
     }

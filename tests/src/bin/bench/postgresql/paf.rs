@@ -39,7 +39,11 @@ fn found(pair: &mut Pair, boards: &IpmiBoards) {
     follow_the_address(pair, "alpha");
     copy(pair, "beta");
     pair.shell("alpha", "pg_ctl stop");
-    pacemaker::found(&pair.lab, boards, Settings { priority_fencing_delay: 0, power_wait: 0 });
+    pacemaker::found(
+        &pair.lab,
+        boards,
+        Settings { priority_fencing_delay: 0, power_wait: 0, token: 1 },
+    );
     let Servers { home, programs } = &pair.servers;
     let parameters = [
         ("bindir", programs.clone()),

@@ -192,6 +192,17 @@ events! {
            list(nodes);
     Info "tie-waits" TieWaitsForTurn { wait: Span }
         => "it is the other side's turn to fence: this node waits {wait}";
+    Info "tie-waits" TieWaitsWithoutNetwork { wait: Span }
+        => "this node cannot reach its clients, so it lets the other side fence first, and waits \
+            {wait}";
+    Info "fence-waits" PauseTolerated { node: NodeId, wait: Span }
+        => "node {node} may only be paused, so it is not switched off for {wait} \
+            (tolerated_pause), unless its device reports that it is off";
+    Info "fence-waits" StandbyLeftOn { node: NodeId }
+        => "node {node} is not switched off, because one of the two nodes is in standby and runs \
+            nothing";
+    Info "powering-on" PoweringOn { node: NodeId }
+        => "the takeover is complete, so node {node} is switched on again";
     Warning "fencing" Fencing { node: NodeId, agents: Vec<String>, cause: FenceCause }
         => "asking {} to fence node {node}: {cause}", agents.join(" and ");
     /// `was_off`: the device found it without power, and switched nothing.
@@ -225,6 +236,8 @@ events! {
             there (fencing: none)";
     Info "given-back" GivenBack { group: GroupId, to: NodeId }
         => "group {group} could not run here while node {to} was silent, and is left to that node";
+    Info "given-back" GivenBackEarly { group: GroupId, to: NodeId }
+        => "group {group} is left to node {to}, which may have served it throughout the silence";
     Warning "yielded" Yielded { group: GroupId, to: NodeId }
         => "group {group} is stopped here: node {to} took it while this node was silent";
     Warning "ping-failed" PingFailed { message: String } => "{message}";

@@ -20,6 +20,8 @@ pub enum FenceCause {
     StopFailed,
     #[error("an operator asked for it")]
     Operator,
+    #[error("it reaches neither its clients nor the other copy, and cannot stop without writing")]
+    CannotServe,
 }
 
 /// Why one of a node's own links cannot work.

@@ -98,13 +98,15 @@ pub(crate) struct Lab {
     pub(crate) loses: Option<fn(&NodeId, &Packet) -> bool>,
     /// Where a stop fails and leaves it running.
     pub(crate) stop_fails: Option<NodeId>,
-    /// Agents know only what was started by the same name, as those do that keep a file with a process's number.
+    /// Agents know only what was started by the same name, as those do that keep a file with a
+    /// process's number.
     pub(crate) agents_know_their_own: bool,
     /// Where every agent answers with exit code 1 and does nothing.
     pub(crate) broken: Option<NodeId>,
     /// Nodes where every start fails.
     pub(crate) refuses: SortedSet<NodeId>,
-    /// Nodes without a carrier: nothing starts there, and what runs is not well, for a cause outside.
+    /// Nodes without a carrier: nothing starts there, and what runs is not well, for a cause
+    /// outside.
     pub(crate) unplugged: SortedSet<NodeId>,
     /// The latest check that each node has started. It passes until a test reports otherwise.
     pub(crate) checks: SortedMap<NodeId, CheckRun>,
@@ -112,11 +114,13 @@ pub(crate) struct Lab {
     pub(crate) asks_first: bool,
     /// Daemons that do not understand each configuration that the others do.
     pub(crate) old_versions: SortedSet<NodeId>,
-    /// Nodes that run the former release, as far as others can tell: they speak its version of the protocol.
+    /// Nodes that run the former release, as far as others can tell: they speak its version of the
+    /// protocol.
     pub(crate) former: SortedSet<NodeId>,
     /// Nodes whose copy of the data is not good, as their agents say.
     pub(crate) without_copy: SortedSet<NodeId>,
-    /// Further attributes that the agent of a replicated resource reports on each node while it runs there.
+    /// Further attributes that the agent of a replicated resource reports on each node while it
+    /// runs there.
     pub(crate) data_attributes: SortedMap<NodeId, SortedMap<String, String>>,
     /// What the last call on each node was told of the group's data.
     pub(crate) told: SortedMap<NodeId, DataFacts>,
@@ -135,6 +139,8 @@ pub(crate) struct Lab {
     pub(crate) fence_lies: bool,
     /// The device answers that it failed, and does nothing.
     pub(crate) fence_fails: bool,
+    /// What the devices say about a machine that is off. `None`: they answer no query.
+    pub(crate) off_reads_as: Option<FenceResult>,
     pub(crate) log: Vec<String>,
     pub(crate) replies: Vec<(NodeId, u64, crm_core::data::command::Outcome)>,
     pub(crate) fenced: Vec<NodeId>,
@@ -195,6 +201,7 @@ impl Lab {
             fence_takes: Span::millis(30),
             fence_lies: false,
             fence_fails: false,
+            off_reads_as: None,
             log: vec![],
             replies: vec![],
             fenced: vec![],
@@ -383,6 +390,17 @@ impl Lab {
                 Output::Fence { request, target, order: Order::Cut { .. }, .. } => {
                     self.fences.push_back((now + self.fence_takes, name.clone(), target, request));
                 }
+                Output::Fence { request, target, .. } => {
+                    if let Some(off) = self.off_reads_as.clone() {
+                        let result = if self.machines[&target].node.is_some() {
+                            FenceResult::On
+                        } else {
+                            off
+                        };
+                        self.handle(name, Input::Fenced { request, result });
+                    }
+                }
+                Output::PowerOn { target } => self.boot(&target),
                 Output::StartCheck(order) => {
                     let (run, health) = (order.run, Health::Passing);
                     self.checks.insert(name.clone(), run);

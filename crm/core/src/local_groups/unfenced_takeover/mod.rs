@@ -3,6 +3,8 @@
 //! reconcile these grants when they meet again. After a boot the node waits for `initdead` first
 //! (R24).
 
+mod trial;
+
 use super::repair_without_quorum::{is_banned, operator_forbids};
 use super::{Effect, LocalGroups};
 use crate::consensus::View;
@@ -16,7 +18,7 @@ use crate::model::{Cluster, Fencing, Group};
 use crate::outbox::Outbox;
 use crate::placement::removed_resources::Leftovers;
 use crate::types::hashing::hash_by;
-use crate::types::id::{GroupId, NodeId};
+use crate::types::id::{GroupId, Incarnation, NodeId};
 use crate::types::time::{Span, Time};
 use crm_collections::SortedMap;
 use std::hash::Hash;
@@ -51,6 +53,9 @@ struct Taken {
     failed: bool,
     /// Since when a coordinator could have granted it, if it was taken from no other node.
     coordinated_since: Option<Time>,
+    /// While it is open which of the two nodes is cut off: when the group was taken, and from which
+    /// daemon instance. That instance gets it back.
+    on_trial: Option<(Time, Incarnation)>,
 }
 
 #[derive(Clone, Copy, Debug, Hash)]
@@ -69,7 +74,10 @@ impl Silence {
 
     /// The groups that this node announces as taken. The other nodes stop them.
     pub(crate) fn taken_groups(&self) -> Vec<GroupId> {
-        let runs = self.taken.iter().filter(|(_, taken)| taken.from.is_some() && !taken.failed);
+        let runs = self
+            .taken
+            .iter()
+            .filter(|(_, taken)| taken.from.is_some() && !taken.failed && taken.on_trial.is_none());
         runs.map(|(group, _)| group.clone()).collect()
     }
 
@@ -137,6 +145,7 @@ impl LocalGroups {
             // The other side would stop its copy of a group that is announced as taken.
             self.silence.taken.clear();
         }
+        self.end_trials(view, out);
         self.judge_taken(view, out);
         let Some((record, cluster)) = view.last_known_state().filter(|_| self.may_take_any(view))
         else {
@@ -172,9 +181,9 @@ impl LocalGroups {
         }
 
         for (group, from) in takes {
-            self.silence
-                .taken
-                .insert(group.clone(), Taken { from, failed: false, coordinated_since: None });
+            let on_trial = from.as_ref().and_then(|it| self.begin_trial(view, &group, it, out));
+            let taken = Taken { from, failed: false, coordinated_since: None, on_trial };
+            self.silence.taken.insert(group.clone(), taken);
             self.silence.yielded.remove(&group);
             self.reconsider();
             out.event(EventData::TakenUnfenced { group, from: silent.clone() });

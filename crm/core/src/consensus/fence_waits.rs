@@ -1,0 +1,176 @@
+//! Why a silent node is not switched off yet: it may be paused, be booting after a planned
+//! power-down, or hold nothing up (R40). These rules only delay a fencing. They prove nothing.
+
+use super::{Consensus, View};
+use crate::data::record::Record;
+use crate::env::Env;
+use crate::membership::Membership;
+use crate::types::id::{NodeId, Stamp};
+use crate::types::time::{Span, Time};
+use crm_collections::SortedSet;
+
+/// The first protocol version whose nodes wait in a tie by these rules.
+const WAITS_MINOR: u8 = 6;
+/// How much later than this one a server may be up when a site is powered on.
+const SLOWEST_BOOT: Span = Span::secs(600);
+/// A command may time out before this node's turn comes. Its repetition should succeed.
+const COMMAND_COUNTS: Span = Span::secs(60);
+
+/// What the higher components know about this node while a peer is silent.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub(crate) struct OwnState {
+    /// It knows that it cannot reach its clients.
+    pub(crate) lacks_network: bool,
+    /// One of its groups needs a change of the record.
+    pub(crate) needs_decision: bool,
+    pub(crate) has_command: bool,
+    /// That command is `crm start --all`.
+    pub(crate) starts_cluster: bool,
+}
+
+#[derive(Clone, Debug, Default, Hash)]
+pub(super) struct FenceWaits {
+    own: OwnState,
+    last_command: Option<Time>,
+    last_cluster_start: Option<Time>,
+    follows_power_down: bool,
+}
+
+impl Consensus {
+    /// `None`: no peer is silent. Returns whether the state has changed.
+    pub(crate) fn note_own_state(
+        &mut self,
+        env: &Env,
+        members: &Membership,
+        own: Option<OwnState>,
+    ) -> bool {
+        let Some(own) = own else {
+            self.waits = FenceWaits::default();
+            return false;
+        };
+
+        let shows_power_down = self.view(env, members).shows_power_down();
+        let waits = &mut self.waits;
+        waits.follows_power_down |= shows_power_down;
+        waits.last_command = own.has_command.then_some(env.now).or(waits.last_command);
+        waits.last_cluster_start =
+            own.starts_cluster.then_some(env.now).or(waits.last_cluster_start);
+        std::mem::replace(&mut waits.own, own) != own
+    }
+}
+
+impl View<'_> {
+    /// Whether most nodes have left in order. The last ones may have had no quorum to record that,
+    /// so one is enough if all reachable voters have just started.
+    fn shows_power_down(self) -> bool {
+        let left = self.record().map_or(0, |record| record.intents.leaving.len());
+        let nodes = self.env.config.as_ref().map_or(0, |cluster| cluster.nodes.len());
+        let beats = self.peers().values().filter_map(|peer| peer.heartbeat.as_ref());
+        let all_are_new = self.applied().is_none()
+            && self.coordinator().is_some()
+            && beats.map(|beat| beat.obeyed).max() == Some(Stamp::default());
+        (left >= 2 && left * 2 >= nodes) || (left >= 1 && all_are_new)
+    }
+
+    /// How long after the dead time this node may be switched off.
+    pub(crate) fn pause_of(self, node: &NodeId) -> Span {
+        let timing = self.env.timing;
+        let peer = self.peers().get(node);
+        match (peer.and_then(|it| it.heard), peer.and_then(|it| it.reported_off)) {
+            (None, _) => Span::ZERO,
+            (Some(_), None) => timing.tolerated_pause,
+            (Some(heard), Some(off)) => {
+                off.since.since(heard + timing.deadtime).min(timing.tolerated_pause)
+            }
+        }
+    }
+
+    /// By how much all turns of a tie are postponed. A node of an earlier release would not wait.
+    pub(super) fn pause_in_tie(self, missing: &SortedSet<NodeId>) -> Span {
+        let pauses = missing.iter().map(|node| self.pause_of(node));
+        pauses.max().filter(|_| self.all_wait_alike()).unwrap_or_default()
+    }
+
+    fn all_wait_alike(self) -> bool {
+        self.versions_of_members().values().all(|minor| *minor >= WAITS_MINOR)
+    }
+
+    /// How long a node that this daemon has never heard gets to come up.
+    pub(crate) fn boot_wait(self, node: &NodeId) -> Span {
+        let timing = self.env.timing;
+        let usual = timing.initdead.max(timing.deadtime);
+        if !self.may_be_booting(node) {
+            return usual;
+        }
+        match self.peers().get(node).and_then(|peer| peer.reported_off) {
+            Some(off) if off.is_provable => timing.deadtime,
+            None if !self.is_cluster_started() => usual.max(SLOWEST_BOOT),
+            _ => usual,
+        }
+    }
+
+    /// Whether the site was powered down in order, and fencing could catch this node in its boot.
+    pub(crate) fn may_be_booting(self, node: &NodeId) -> bool {
+        self.consensus.waits.follows_power_down
+            && self.peers().get(node).is_some_and(|peer| peer.heard.is_none())
+            && self.env.config.as_ref().is_some_and(|cluster| cluster.has_device(node))
+    }
+
+    /// R15: a stopped cluster fences no node for a quorum, until an operator starts it here.
+    pub(crate) fn stays_stopped(self, record: &Record) -> bool {
+        record.intents.cluster_stopped && !self.is_cluster_started()
+    }
+
+    fn is_cluster_started(self) -> bool {
+        self.is_recent(self.consensus.waits.last_cluster_start)
+    }
+
+    fn is_recent(self, command: Option<Time>) -> bool {
+        command.is_some_and(|at| self.env.now.since(at) < COMMAND_COUNTS)
+    }
+
+    /// A node without a network lets its first turn pass, so that the other side wins.
+    pub(super) fn passes_first_turn(self) -> bool {
+        self.consensus.waits.own.lacks_network && self.tie_authority()
+    }
+
+    /// Whether it is a node of a pair that is in standby and runs nothing.
+    fn is_idle(self, node: &NodeId) -> bool {
+        let (Some(record), Some(applied)) = (self.record(), self.applied()) else { return false };
+        record.intents.standby.contains(node)
+            && record.grants.values().all(|grant| grant.owner != *node)
+            && record.voters.len() <= 2
+            && applied.cluster.nodes.len() == 2
+            && self.all_wait_alike()
+    }
+
+    fn has_applied_newest(self) -> bool {
+        self.applied().is_some_and(|applied| applied.record.stamp == self.stamp())
+    }
+
+    /// An idle node does not switch its working peer off. It is itself left on as long as nothing
+    /// waits for a decision.
+    pub(crate) fn abstains_in_tie(self, missing: &SortedSet<NodeId>) -> bool {
+        let is_off = |node| self.peers().get(node).is_some_and(|it| it.reported_off.is_some());
+        let Some(record) = self.record().filter(|_| !missing.iter().all(is_off)) else {
+            return false;
+        };
+        if !missing.iter().all(|node| self.is_idle(node)) {
+            return self.is_idle(&self.env.id);
+        }
+
+        let waits = &self.consensus.waits;
+        let is_awaited = |node| record.ledgers.values().any(|it| it.standbys.contains_key(node));
+        !waits.own.needs_decision
+            && !self.is_recent(waits.last_command)
+            && self.has_applied_newest()
+            && !missing.iter().any(is_awaited)
+    }
+
+    /// Whether the other side is known to abstain, so that every turn is this node's.
+    pub(super) fn has_no_rival(self, missing: &SortedSet<NodeId>) -> bool {
+        missing.first().is_some_and(|node| self.is_idle(node))
+            && !self.is_idle(&self.env.id)
+            && self.has_applied_newest()
+    }
+}
