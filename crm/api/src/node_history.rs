@@ -13,6 +13,8 @@ pub struct NodeHistory {
     /// Why its fencing device was asked to power it off.
     pub fence_cause: Option<FenceCause>,
     pub fenced: Option<Fenced>,
+    /// The cluster has asked its device to switch it on again since.
+    pub powered_on: bool,
     /// The last thing that it reported which would explain its silence.
     pub last_report: Option<LastReport>,
     /// The faults of its own interfaces, by link.
@@ -122,6 +124,7 @@ pub(crate) fn update(
     let node = match data {
         EventData::Fencing { node, .. }
         | EventData::Fenced { node, .. }
+        | EventData::PoweringOn { node }
         | EventData::PeerJoined { node } => node,
         _ => on,
     };
@@ -148,7 +151,8 @@ pub(crate) fn update(
         EventData::DaemonEnding { leaves: true, .. }
         | EventData::DaemonEnded { .. }
         | EventData::Renamed { .. } => it.started = None,
-        EventData::Fencing { cause, .. } => it.fence_cause = Some(*cause),
+        EventData::Fencing { cause, .. } => (it.fence_cause, it.powered_on) = (Some(*cause), false),
+        EventData::PoweringOn { .. } => it.powered_on = true,
         // Several nodes may ask the device. The later ones find the power off.
         EventData::Fenced { was_off, .. } if it.fenced.is_none() => {
             it.fenced = Some(Fenced { at, was_off: *was_off });

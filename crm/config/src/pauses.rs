@@ -69,13 +69,16 @@ pub fn pause_limits(cluster: &Cluster) -> Vec<PauseLimit> {
 
 impl PauseLimit {
     /// A warning if the node is virtual, and an ordinary pause of its platform would harm it.
-    /// Its fencing device may show that it is virtual, or the caller may know.
+    /// `is_virtual` counts where its fencing devices do not tell.
     #[must_use]
     pub fn warning(&self, cluster: &Cluster, is_virtual: bool) -> Option<String> {
         let devices = cluster.fencing.devices_of(&self.node);
-        let mut kinds = devices.iter().map(|device| FenceTraits::of(device).kind);
-        let is_virtual =
-            is_virtual || kinds.any(|it| matches!(it, DeviceKind::Hypervisor | DeviceKind::Cloud));
+        let by_device = devices.iter().filter_map(|device| match FenceTraits::of(device).kind {
+            DeviceKind::Hypervisor | DeviceKind::Cloud => Some(true),
+            DeviceKind::Bmc | DeviceKind::Chassis => Some(false),
+            _ => None,
+        });
+        let is_virtual = by_device.max().unwrap_or(is_virtual);
         let (usual, advised) = match devices.iter().any(|device| device.agent == AZURE) {
             true => (Span::secs(30), Span::secs(35)),
             false => (Span::secs(4), Span::secs(10)),
@@ -142,8 +145,9 @@ mod tests {
     #[test]
     fn only_a_virtual_machine_with_a_short_limit_is_warned_of() {
         for (agent, rest, is_virtual, warns) in [
-            ("fence_ipmilan", "", false, false),
-            ("fence_ipmilan", "", true, true),
+            ("fence_ipmilan", "", true, false),
+            ("fence_unheard_of", "fencing_delay: 5s", false, false),
+            ("fence_unheard_of", "fencing_delay: 5s", true, true),
             ("fence_pve", "", true, false),
             ("fence_pve", "fencing_delay: 5s", false, true),
             (AZURE, "heartbeat: {tolerated_pause: 10s}", false, true),

@@ -7,7 +7,8 @@ use super::support::{
 use crm_tests::namespaces::{FenceMode, Holding, Laboratory, Options, Probe};
 use std::time::{Duration, Instant};
 
-/// The dead time. A thawed node must stop answering once it hears its peers, without waiting for that timeout.
+/// The dead time. A thawed node must stop answering once it hears its peers, without waiting for
+/// that timeout.
 const LIMIT: Duration = Duration::from_secs(1);
 
 /// Freezes who serves until another does, thaws it, and measures. Gives who serves now.
@@ -15,8 +16,8 @@ fn freeze_and_thaw(lab: &Laboratory, owner: &str) -> String {
     let server = format!("{WEB}:80");
     let others: Vec<&String> = lab.nodes.keys().filter(|name| *name != owner).collect();
     let outside = lab.probe(&server, Duration::from_millis(5));
-    // The client's neighbour table follows the announcements, so it cannot tell what the frozen node
-    // would answer: that is asked inside its network too.
+    // The client's neighbour table follows the announcements, so it cannot tell what the frozen
+    // node would answer: that is asked inside its network too.
     let inside = lab.probe_inside(owner, &server, Duration::from_millis(2));
     inside.wait_for(owner, Instant::now(), Duration::from_secs(5));
     let holding = Holding::start(lab.process_of(owner), WEB.parse().expect("an address"));
@@ -82,7 +83,7 @@ fn first(probe: &Probe, name: &str, since: Instant) -> Option<Instant> {
 fn a_thawed_node_stops_answering(names: &[&str]) {
     let mut lab = Laboratory::new(Options::new(names, 1));
     let config = without_device(&lab, &stateless_group("web", &names.join(", "), WEB));
-    lab.found(&config);
+    lab.found(&crate::support::without_pause(&config));
     wait_whole(&lab);
     lab.wait_running("web", "alpha");
     let mut owner = "alpha".to_owned();
@@ -129,7 +130,8 @@ fn nobody_has_what_a_frozen_nodes_kernel_answers_for(names: &[&str]) {
     lab.freeze("alpha", false);
     wait_whole(&lab);
     if names.len() > 2 {
-        // Those with a quorum may have given the group to another node. It has the address as soon as alpha lets it go.
+        // Those with a quorum may have given the group to another node. It has the address as soon
+        // as alpha lets it go.
         lab.wait("one of them serves", Duration::from_secs(10), |lab| {
             let holds = |name: &&&str| lab.node(name).has_address(WEB);
             lab.place("web").is_some_and(|(_, running)| running)

@@ -50,8 +50,8 @@ pub(crate) fn without_device(lab: &Laboratory, groups: &str) -> String {
     format!("cluster: lab\n{}{HEARTBEAT}fencing: none\ngroups:\n{groups}", lab.nodes_yaml())
 }
 
-/// An address and a server that holds no data. A frozen node's kernel still answers for its address, so
-/// the one that takes it over must not ask whether anybody does (`dad: false`).
+/// An address and a server that holds no data. A frozen node's kernel still answers for its
+/// address, so the one that takes it over must not ask whether anybody does (`dad: false`).
 pub(crate) fn stateless_group(name: &str, prefer: &str, address: &str) -> String {
     let web = env!("CARGO_BIN_EXE_lab-web");
     format!(
@@ -86,7 +86,8 @@ pub(crate) fn wait_whole(lab: &Laboratory) {
     });
 }
 
-/// Waits until `crm migrate` would accept this node. A node obeys before it has looked at its resources.
+/// Waits until `crm migrate` would accept this node. A node obeys before it has looked at its
+/// resources.
 pub(crate) fn wait_possible(lab: &Laboratory, group: &str, node: &str) {
     lab.wait(&format!("{node} can run {group}"), Duration::from_secs(60), |lab| {
         let groups = lab.view().map(|status| status.groups).unwrap_or_default();
@@ -97,14 +98,16 @@ pub(crate) fn wait_possible(lab: &Laboratory, group: &str, node: &str) {
     });
 }
 
-/// Has a group run on the node that it prefers. It starts elsewhere if that node joins later than `initdead`.
+/// Has a group run on the node that it prefers. It starts elsewhere if that node joins later than
+/// `initdead`.
 pub(crate) fn bring_home(lab: &Laboratory, group: &str, home: &str) {
     wait_possible(lab, group, home);
     lab.node(home).crm(&["migrate", group, home]);
     lab.wait_running(group, home);
 }
 
-/// Waits for words in a node's log. A thread of its own writes the log, so the status can be ahead of it.
+/// Waits for words in a node's log. A thread of its own writes the log, so the status can be ahead
+/// of it.
 pub(crate) fn wait_logged(lab: &Laboratory, node: &str, words: &str) {
     lab.wait(&format!("{node} logs {words:?}"), Duration::from_secs(30), |lab| {
         lab.node(node).log().contains(words)
@@ -117,13 +120,14 @@ pub(crate) fn holds(node: &Node, address: &str) -> bool {
     seen.is_some_and(|seen| seen.stdout.contains(&format!(" {address}/")))
 }
 
-/// A configuration for a test that restarts daemons within the deadtime: on a busy machine a start takes a while.
+/// A configuration for a test that restarts daemons within the deadtime: on a busy machine a start
+/// takes a while.
 pub(crate) fn patient(config: &str) -> String {
     config.replace("deadtime: 1s", "deadtime: 4s").replace("initdead: 5s", "initdead: 12s")
 }
 
-/// Waits until no record is on its way any more: one that is asked for now is committed behind all of them. What is
-/// kept of `decisions` afterwards changes by what happens then.
+/// Waits until no record is on its way any more: one that is asked for now is committed behind all
+/// of them. What is kept of `decisions` afterwards changes by what happens then.
 pub(crate) fn rest(lab: &Laboratory) {
     lab.node("alpha").crm(&["clear"]);
     lab.beats("alpha", 3);
@@ -148,4 +152,9 @@ pub(crate) fn pids(lab: &Laboratory, node: &str, program: &str) -> Vec<String> {
 /// A number from the environment, for the length or the seed of a soak.
 pub(crate) fn setting(name: &str, default: u64) -> u64 {
     std::env::var(name).map_or(default, |text| text.parse().expect("a number"))
+}
+
+/// A takeover without fencing is final at once, however soon the owner returns.
+pub(crate) fn without_pause(config: &str) -> String {
+    config.replace("deadtime: 1s", "deadtime: 1s, tolerated_pause: 0s")
 }

@@ -88,7 +88,8 @@ impl GroupLog {
         at.number < self.newest
     }
 
-    /// An event about a node affects the groups that it served. Returns whether it concerns this one.
+    /// An event about a node affects the groups that it served. Returns whether it concerns this
+    /// one.
     pub(super) fn tell_of_node(
         &mut self,
         group: &GroupId,
@@ -284,6 +285,12 @@ impl GroupLog {
                 if matches!(change, GrantChange::Assigned { .. }) {
                     self.note(&event.text);
                 }
+            }
+            // Its owner has had it all the time, so the stop of the other copy begins no outage.
+            EventData::GivenBackEarly { to, .. } => {
+                self.open.take_if(|open| open.from.as_ref() == Some(to));
+                self.forget_silence();
+                self.end(to, at, keep);
             }
             EventData::ResourceFailed { reason, .. } => {
                 self.failure = Some((at.before(event.lasted), reason.clone()));

@@ -499,8 +499,8 @@ fn ignored_failures(seen: ProblemInput<'_>) -> impl Iterator<Item = ClusterProbl
     })
 }
 
-/// The resources of a group that run with a fault, why, and since when. The status has only those of the node that made
-/// it; the history has those of the owner.
+/// The resources of a group that run with a fault, why, and since when. The status has only those
+/// of the node that made it; the history has those of the owner.
 #[must_use]
 pub fn degradations<'a>(
     group: &'a GroupStatus,
@@ -530,6 +530,9 @@ fn degraded(seen: ProblemInput<'_>) -> Vec<ClusterProblem> {
     for group in seen.status.groups.iter().filter(known) {
         let (id, on) = (&group.id, group.owner.as_ref().map_or("its node", NodeId::as_str));
         for (resource, reason, since) in degradations(group, seen.background) {
+            // An address with a duplicate would start on no node.
+            let is_address =
+                group.resources.iter().any(|it| it.id == *resource && it.agent == "vip");
             let (node, resource) = (NodeId::new(on), resource.clone());
             let reason = reason.to_owned();
             let kind = ProblemKind::GroupDegraded { group: id.clone(), node, resource, reason };
@@ -540,6 +543,7 @@ fn degraded(seen: ProblemInput<'_>) -> Vec<ClusterProblem> {
                 .find(|other| other.node.as_str() != on && is_safe_target(group, &other.node));
             let next = match other {
                 _ if !resyncs(group).is_empty() => "wait for the resync".to_owned(),
+                _ if is_address => "remove the duplicate before the group has to move".to_owned(),
                 Some(Verdict { node, .. }) => format!(
                     "`crm migrate {id} {node}` if the repair needs {on} free; then {repair}"
                 ),

@@ -52,6 +52,9 @@ fn problem(node: &NodeStatus, seen: ProblemInput<'_>) -> Option<ClusterProblem> 
         NodeState::Dead if is_deaf => new(ProblemKind::NodeOff)
             .why("it was switched off because it receives no heartbeats, and such a node would fence this side")
             .next("switch it on if it is still off, and correct its firewall; it rejoins by itself"),
+        NodeState::Lost if is_left_on(node, seen) => new(ProblemKind::NodeSilent)
+            .why("it is in standby, so it is left on until this node needs a decision")
+            .next("finish the work there first; any command that changes the cluster fences it"),
         NodeState::Lost => {
             let mut lost = silent_node(new(ProblemKind::NodeSilent), node, seen);
             let failed = node.fencing_failure().is_some();
@@ -68,6 +71,15 @@ fn problem(node: &NodeStatus, seen: ProblemInput<'_>) -> Option<ClusterProblem> 
                 .next(format!("switch it on unless the drill did; `crm online {id}` when it is back"))
         }
         NodeState::Dead => off(new(ProblemKind::NodeOff), node, since, seen),
+        NodeState::Unseen | NodeState::Left if node.switched_off_in.is_some() => {
+            let mut absent = new(ProblemKind::NodeUnseen)
+                .why("it had groups and may be booting, so they are not started elsewhere yet")
+                .next(format!("wait, or run `crm fence {id}` to continue without it"));
+            absent.awaits = node
+                .switched_off_in
+                .map(|span| format!("it is fenced in {}", left(span.as_micros())));
+            absent
+        }
         NodeState::Unseen => new(ProblemKind::NodeUnseen)
             .why(format!(
                 "no heartbeat has arrived from it since this node's `crmd` started{}",
@@ -100,6 +112,15 @@ fn problem(node: &NodeStatus, seen: ProblemInput<'_>) -> Option<ClusterProblem> 
         NodeState::Online => return None,
     };
     Some(found.node(id).since(since, seen.now))
+}
+
+/// R40: the idle node of a pair is not fenced for its silence.
+fn is_left_on(node: &NodeStatus, seen: ProblemInput<'_>) -> bool {
+    let status = seen.status;
+    let is_pair = status.nodes.len() == 2 && status.witness.is_none();
+    let owns = status.groups.iter().any(|group| group.owner.as_ref() == Some(&node.id));
+    let is_due = node.switched_off_in.is_some() || node.fencing_failure().is_some();
+    is_pair && node.standby && node.voter && status.fencing_times.is_some() && !owns && !is_due
 }
 
 fn standby(node: &NodeStatus, seen: ProblemInput<'_>) -> ClusterProblem {
@@ -242,6 +263,9 @@ fn off(
     let is_on_again = by_device && powers.peek().is_some() && powers.all(|on| on == Some(true));
     let start = match is_on_again {
         true => "its power is on again, so wait for its boot or run `systemctl start crmd` there",
+        false if history.powered_on => {
+            "the cluster has asked its device to switch it on, so wait for its boot"
+        }
         false => "switch it on (the cluster does not)",
     };
     let then = if then.is_empty() { String::new() } else { format!(", and {then}") };

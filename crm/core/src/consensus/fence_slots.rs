@@ -119,7 +119,9 @@ impl View<'_> {
             true => turns(now.max(before)).first_turn_ends(second),
             false => Span::ZERO,
         };
-        let earliest = began + passed;
+        let listens =
+            missing.iter().filter_map(|it| self.listens_until(it).filter(|_| pause > Span::ZERO));
+        let earliest = listens.chain(self.last_pause_ends(missing)).fold(began + passed, Time::max);
         let waits = pause + passed > Span::ZERO && self.env.now < earliest;
 
         match by_both(turns(now), turns(before), second, self.env.now.max(earliest).since(began)) {

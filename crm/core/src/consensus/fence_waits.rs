@@ -13,6 +13,8 @@ use crm_collections::SortedSet;
 const WAITS_MINOR: u8 = 6;
 /// How much later than this one a server may be up when a site is powered on.
 const SLOWEST_BOOT: Span = Span::secs(600);
+/// How long a machine may take to power itself off after its daemon has left.
+const SLOWEST_SHUTDOWN: Span = Span::secs(180);
 /// A command may time out before this node's turn comes. Its repetition should succeed.
 const COMMAND_COUNTS: Span = Span::secs(60);
 
@@ -34,6 +36,23 @@ pub(super) struct FenceWaits {
     last_command: Option<Time>,
     last_cluster_start: Option<Time>,
     follows_power_down: bool,
+    tiebreak_fails: bool,
+    /// While this node was paused or had no network, it could hear nobody. So its peers get their
+    /// pause from the end of that.
+    listens_until: Option<Time>,
+}
+
+impl FenceWaits {
+    pub(super) fn listen_from(&mut self, env: &Env, from: Time) {
+        let pause = env.timing.tolerated_pause;
+        self.listens_until = (pause > Span::ZERO).then(|| from + pause);
+    }
+
+    pub(super) fn on_pinged(&mut self, env: &Env, answered: bool) {
+        if std::mem::replace(&mut self.tiebreak_fails, !answered) && answered {
+            self.listen_from(env, env.now);
+        }
+    }
 }
 
 impl Consensus {
@@ -45,7 +64,8 @@ impl Consensus {
         own: Option<OwnState>,
     ) -> bool {
         let Some(own) = own else {
-            self.waits = FenceWaits::default();
+            let listens_until = self.waits.listens_until.filter(|until| *until > env.now);
+            self.waits = FenceWaits { listens_until, ..FenceWaits::default() };
             return false;
         };
 
@@ -55,6 +75,9 @@ impl Consensus {
         waits.last_command = own.has_command.then_some(env.now).or(waits.last_command);
         waits.last_cluster_start =
             own.starts_cluster.then_some(env.now).or(waits.last_cluster_start);
+        if waits.own.lacks_network && !own.lacks_network {
+            waits.listen_from(env, env.now);
+        }
         std::mem::replace(&mut waits.own, own) != own
     }
 }
@@ -85,10 +108,37 @@ impl View<'_> {
         }
     }
 
+    /// The end of a pause that counts from when this node could hear others again. The ports of a
+    /// switch come back one after the other.
+    pub(crate) fn listens_until(self, node: &NodeId) -> Option<Time> {
+        let peer = self.peers().get(node).filter(|it| it.reported_off.is_none())?;
+        let pause =
+            peer.heard.map(|_| self.env.timing.tolerated_pause).filter(|it| *it > Span::ZERO)?;
+        let reachable = self.peers().values().filter(|it| it.alive);
+        let in_company = reachable.map(|it| it.alive_since).min();
+        self.consensus.waits.listens_until.max(in_company.map(|since| since + pause))
+    }
+
     /// By how much all turns of a tie are postponed. A node of an earlier release would not wait.
     pub(super) fn pause_in_tie(self, missing: &SortedSet<NodeId>) -> Span {
         let pauses = missing.iter().map(|node| self.pause_of(node));
         pauses.max().filter(|_| self.all_wait_alike()).unwrap_or_default()
+    }
+
+    /// The turns count from the first node that fell silent. In a larger cluster the last one gets
+    /// its pause too, or the time to shut down if all have left in order.
+    pub(super) fn last_pause_ends(self, missing: &SortedSet<NodeId>) -> Option<Time> {
+        let is_patient = missing.len() > 1 && self.pause_in_tie(missing) > Span::ZERO;
+        let record = self.record().filter(|_| is_patient)?;
+        let has_left =
+            |node| record.intents.leaving.contains(node) && record.groups_run_by(node) == 0;
+        let all_have_left = missing.iter().all(has_left);
+
+        let ends = missing.iter().filter_map(|node| {
+            let peer = self.peers().get(node).filter(|it| it.reported_off.is_none())?;
+            Some(peer.heard? + if all_have_left { SLOWEST_SHUTDOWN } else { self.pause_of(node) })
+        });
+        ends.max().map(|at| at + self.env.timing.keepalive * 2)
     }
 
     fn all_wait_alike(self) -> bool {

@@ -192,6 +192,9 @@ impl Consensus {
             *stand = (*stand).max(now + env.timing.deadtime);
         }
         self.store.after_stall(now, gap);
+        if gap >= env.timing.deadtime {
+            self.waits.listen_from(env, now + env.timing.keepalive * 2);
+        }
         out.push(Effect::ReviewGroups);
         out.event(EventData::Stalled { gap: whole(gap) });
     }

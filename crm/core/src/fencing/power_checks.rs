@@ -270,7 +270,9 @@ fn awaited_owners(view: View<'_>, record: &Record, here: &SortedSet<NodeId>) -> 
         let Some(peer) = view.peers().get(*node).filter(|it| !it.is_proved_dead()) else {
             return false;
         };
-        let is_paused = peer.silent_for(view.env.now).is_some_and(|it| it < view.pause_of(node));
+        let is_paused = peer.heard.is_some()
+            && super::targets::pause_ends(view, node).since(view.env.now)
+                > view.env.timing.deadtime;
         !here.contains(*node) && (is_paused || view.may_be_booting(node))
     };
     record.grants.values().map(|grant| &grant.owner).filter(is_awaited).cloned().collect()

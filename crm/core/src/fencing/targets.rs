@@ -105,7 +105,7 @@ impl Fences {
                 continue;
             }
             let at = match turn {
-                _ if !tied.contains(name) => lost_at(view, name) + view.pause_of(name),
+                _ if !tied.contains(name) => pause_ends(view, name),
                 Turn::Later { at } if !self.reports_off(name) => at,
                 Turn::Never => continue,
                 _ => lost_at(view, name),
@@ -197,11 +197,16 @@ fn lost_at(view: View<'_>, name: &NodeId) -> Time {
     }
 }
 
+pub(super) fn pause_ends(view: View<'_>, name: &NodeId) -> Time {
+    let usual = lost_at(view, name) + view.pause_of(name);
+    view.listens_until(name).map_or(usual, |until| until.max(usual))
+}
+
 /// When a coordinator with a quorum will fence this silent node. `None` if it need not.
 pub(super) fn due_at(view: View<'_>, name: &NodeId) -> Option<Time> {
     let record = view.record().filter(|it| view.leads() && it.intents.maintenance.is_none())?;
     (view.reaches_a_quorum(record) && record.groups_run_by(name) > 0)
-        .then(|| lost_at(view, name) + view.pause_of(name))
+        .then(|| pause_ends(view, name))
 }
 
 /// Tells the operator why a node that has just been lost is not fenced at once.

@@ -288,8 +288,15 @@ impl Cluster {
     /// more than a short outage does.
     #[must_use]
     pub fn tolerated_outage(&self, group: &Group) -> Span {
-        let service = group.follow.as_ref().and_then(|it| self.service(&it.service));
-        let moves_data = !group.is_stateless() || service.is_some_and(Service::is_managed);
+        let has_data = |it: &Group| {
+            let service = it.follow.as_ref().and_then(|it| self.service(&it.service));
+            !it.is_stateless() || service.is_some_and(Service::is_managed)
+        };
+        let names = |one: &Group, other: &Group| {
+            [&one.runs_with, &one.avoids, &one.requires].iter().any(|it| it.contains(&other.id))
+        };
+        let mut tied = self.groups.iter().filter(|it| names(group, it) || names(it, group));
+        let moves_data = has_data(group) || tied.any(has_data);
         if moves_data { self.timing.tolerated_pause } else { Span::ZERO }
     }
     /// The services whose primary the cluster chooses.

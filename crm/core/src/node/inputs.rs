@@ -46,7 +46,7 @@ impl Node {
             Input::Pinged { answered } => {
                 self.local.on_silence_pinged(answered);
                 self.run(|node, out| node.fences.on_coordinator_pinged(answered, out));
-                self.base.consensus.on_pinged(answered);
+                self.base.consensus.on_pinged(&self.base.env, answered);
             }
 
             Input::Operator { request, command } => self.run(|node, out| {

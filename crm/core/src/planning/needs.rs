@@ -55,9 +55,13 @@ fn skew(cluster: &Cluster, need: &str, has_reprobed: bool) -> Skew {
 
 /// For how long an uplink check may still fail after an outage that the group tolerates (R40).
 fn patience(cluster: &Cluster, group: &Group, need: &str) -> Span {
-    let outage = cluster.tolerated_outage(group);
-    let uplink = cluster.uplinks_of(group).find(|it| it.id.as_str() == need && outage > Span::ZERO);
-    uplink.map_or(Span::ZERO, |it| outage + it.check.interval * u64::from(it.check.rise))
+    let Some(uplink) = cluster.uplinks_of(group).find(|it| it.id.as_str() == need) else {
+        return Span::ZERO;
+    };
+    match cluster.tolerated_outage(group) {
+        Span::ZERO => Span::ZERO,
+        outage => outage + uplink.check.interval * u64::from(uplink.check.rise),
+    }
 }
 
 /// What the coordinator remembers about needs from one plan to the next.

@@ -369,6 +369,9 @@ impl IdealNode {
             if is_new {
                 self.definitions.insert(service.id.clone(), service.clone());
             }
+        } else if is_new && phase == GroupPhase::Failed && !orders.in_maintenance {
+            // The failure was that of the old definition.
+            state.phase = Some(GroupPhase::Stopped);
         } else if phase == GroupPhase::Stopped && state.state == NeedState::Pending {
             state.state = NeedState::Failed;
             "it is stopped".clone_into(&mut state.reason);

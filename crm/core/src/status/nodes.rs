@@ -120,6 +120,11 @@ impl Snapshot<'_> {
             links,
             switched_off_in: match state {
                 NodeState::Lost => self.fences.switches_off_in(self.view, &spec.id, now),
+                NodeState::Unseen | NodeState::Left
+                    if self.view.leads() && self.view.may_be_booting(&spec.id) =>
+                {
+                    self.fences.switches_off_in(self.view, &spec.id, now)
+                }
                 _ => None,
             },
         }

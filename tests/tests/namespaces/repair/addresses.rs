@@ -1,4 +1,5 @@
-//! What follows when an address returns or stays: announcements, hooks, the source address, and no needless stop.
+//! What follows when an address returns or stays: announcements, hooks, the source address, and no
+//! needless stop.
 
 use crate::support::{
     A_WHILE, TWO, WEB, bring_home, pids, wait_whole, with_device, without_device,
@@ -21,7 +22,8 @@ fn on_client(lab: &Laboratory, words: &str) -> String {
     String::from_utf8_lossy(&done.stdout).into_owned()
 }
 
-/// The node that gives the address up takes longer for it than the repeats of one announcement last.
+/// The node that gives the address up takes longer for it than the repeats of one announcement
+/// last.
 fn the_remaining_owner_announces_after_a_split(owner: &str, remaining: &str) {
     let mut lab = Laboratory::new(Options::new(TWO, 1));
     let slow = lab.directory.join("slow");
@@ -30,7 +32,7 @@ fn the_remaining_owner_announces_after_a_split(owner: &str, remaining: &str) {
          before_stop: \"! test -e {} || sleep 8\"\n",
         slow.display()
     );
-    lab.found(&without_device(&lab, &group));
+    lab.found(&crate::support::without_pause(&without_device(&lab, &group)));
     bring_home(&lab, "web", owner);
     std::fs::write(slow, "").expect("a file");
     let mac = |node| {

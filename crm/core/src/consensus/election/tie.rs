@@ -92,7 +92,8 @@ impl Consensus {
         });
     }
 
-    pub(crate) fn on_pinged(&mut self, answered: bool) {
+    pub(crate) fn on_pinged(&mut self, env: &Env, answered: bool) {
+        self.waits.on_pinged(env, answered);
         if let Role::Asking(asking) = &mut self.election.role
             && asking.pinged == Some(false)
             && answered

@@ -73,7 +73,7 @@ fn r6_a_node_stands_in_a_tie_only_if_the_tiebreak_address_answers_within_the_dea
         a.consensus.ask_anew(&a.env, &mut Outbox::new());
         wait(&mut a, Span::secs(1));
         wait(&mut a, after);
-        a.consensus.on_pinged(answered);
+        a.consensus.on_pinged(&a.env, answered);
         wait(&mut a, TICK);
         assert_eq!(a.view().is_candidate(), stands, "{answered} after {after}");
     }

@@ -227,7 +227,8 @@ impl LocalGroups {
         let has_joined = view.applied().is_some();
         let held = record.grants.get(id).filter(|grant| grant.state == GrantState::Held);
         if has_joined && held.is_some_and(|grant| grant.owner != view.env.id) {
-            return self.can_take_colocated(view, group).then_some(earliest);
+            let lacks_base = group.starts_after.iter().any(|base| record.intents.stops(base));
+            return (!lacks_base && self.can_take_colocated(view, group)).then_some(earliest);
         }
 
         // R24: this node has just started, or the other one fell silent in the middle of a move.

@@ -3,6 +3,7 @@
 //! when this node has reached its uplinks since, or else after the tolerated pause.
 
 use crate::consensus::View;
+use crate::data::packet::GroupPhase;
 use crate::data::status::event::EventData;
 use crate::local_groups::{Effect, LocalGroups};
 use crate::outbox::Outbox;
@@ -47,7 +48,8 @@ impl LocalGroups {
         let Some((_, cluster)) = view.last_known_state() else { return true };
         let uplinks = cluster.group(id).into_iter().flat_map(|it| cluster.uplinks_of(it));
         match uplinks.map(|it| self.checks.passes_anew(&it.id)).min() {
-            Some(has_passed) => has_passed,
+            // An address does not start while its owner answers for it.
+            Some(has_passed) => has_passed && self.executor.phase(id) == GroupPhase::Running,
             None => view.env.now.since(since) >= cluster.timing.tolerated_pause,
         }
     }

@@ -46,6 +46,32 @@ fn r40_a_silence_within_the_pause_is_only_counted() {
 }
 
 #[test]
+fn r40_the_port_that_returns_last_gets_its_pause_too() {
+    let mut lab = settled("device P=3 a b c | db@a");
+    for (cuts, seconds) in [(3, 20), (2, 2), (0, 10)] {
+        lab.cut.clear();
+        [("a", "b"), ("a", "c"), ("b", "c")][..cuts].iter().for_each(|(x, y)| lab.cut(x, y));
+        lab.run(Span::secs(seconds));
+    }
+    assert_eq!(lab.fenced, []);
+}
+
+#[test]
+fn r40_a_node_does_not_count_its_own_pause_against_its_peer() {
+    let mut lab = settled("device P=10 a b | db@a");
+    lab.cut("a", "b");
+    lab.freeze("a");
+    lab.run(Span::secs(7));
+    lab.freeze("b");
+    lab.thaw("a");
+    lab.run(Span::secs(9));
+    lab.cut.clear();
+    lab.thaw("b");
+    lab.run(Span::secs(10));
+    assert_eq!(lab.fenced, []);
+}
+
+#[test]
 fn r40_an_idle_standby_stays_on_until_the_owner_needs_a_decision() {
     for (owner, standby) in ORDERS {
         let mut lab = settled(&format!("device a b | db@{owner}"));

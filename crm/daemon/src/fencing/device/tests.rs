@@ -5,7 +5,8 @@ use crate::executor::testing::{call_context, script};
 use crm_test_support::TempDir;
 use std::fs;
 
-/// The file `power` holds `on`, `off` or `asleep`; only a running machine is reported as on. Orders are appended to `orders`.
+/// The file `power` holds `on`, `off` or `asleep`; only a running machine is reported as on. Orders
+/// are appended to `orders`.
 const AGENT: &str = r#"D=$(dirname $0); read -r order; cat > $D/parameters; power=$(cat $D/power)
 case $order.$power in
 action=status.on) echo 'Status: ON';;

@@ -81,7 +81,8 @@ fn copy(pair: &Pair, node: &str) {
     pair.shell(node, "pg_ctl start -l log; pg_ctl stop");
 }
 
-/// A standby streams from the primary's address, and never from itself. It gives up a connection whose address has moved.
+/// A standby streams from the primary's address, and never from itself. It gives up a connection
+/// whose address has moved.
 fn follow_the_address(pair: &Pair, node: &str) {
     let (home, own) = (&pair.servers.home, pair.lab.address(node, 0));
     pair.shell(node, &format!(
