@@ -274,7 +274,7 @@ fn i2_several_edits_in_one_maintenance_keep_the_order_of_the_stops() {
 
 #[test]
 fn r40_no_layout_loses_a_machine_to_pauses_or_to_a_planned_power_down() {
-    let layouts = crm_sim::layouts::LAYOUTS.len() as u64;
+    let layouts = LAYOUTS.len() as u64;
     follow(Course::Noise, 0..layouts);
     follow(Course::PowerDown, 0..2 * layouts);
 }
