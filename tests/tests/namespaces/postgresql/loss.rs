@@ -81,7 +81,7 @@ fn a_copy_that_lacks_commits_is_promoted_only_by_the_operator() {
     pair.lab.power_off("alpha");
     // A node in standby switches nothing off, and this device cannot be asked.
     pair.wait_told("beta", &["status"], "crm confirm-dead alpha");
-    pair.lab.node("beta").crm(&["confirm-dead", "alpha", "--yes"]);
+    pair.lab.node("beta").crm(&["confirm-dead", "alpha", "--i-am-certain", "alpha"]);
     pair.wait_told("beta", &["status"], "service pg has no primary");
     pair.lab.node("beta").crm(&["online", "beta", "--no-wait"]);
     pair.wait_told("beta", &["why", "pg"], "may lack acknowledged commits");
