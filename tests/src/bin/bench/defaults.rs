@@ -27,7 +27,8 @@ fn measure_program(rounds: usize, table: &mut Table, program: Option<PathBuf>) {
     table.times(
         &format!("{pair}, a device without `check`, used once before"),
         &times,
-        goal(2_000),
+        // Such a device cannot tell a pause from a death, so the tolerated 10 s pass first.
+        goal(10_000 + 2_000),
     );
     let times = restarts(with_device(lab(), SLOW, true), rounds);
     table.times(&format!("{pair}, the follower's daemon restarts"), &times, None);
