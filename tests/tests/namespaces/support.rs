@@ -86,8 +86,8 @@ pub(crate) fn wait_whole(lab: &Laboratory) {
     });
 }
 
-/// Waits until `crm migrate` would accept this node. A node obeys before it has looked at its
-/// resources.
+/// Waits until `crm migrate` would accept this node. A node applies the cluster state before it
+/// has probed its resources.
 pub(crate) fn wait_possible(lab: &Laboratory, group: &str, node: &str) {
     lab.wait(&format!("{node} can run {group}"), Duration::from_secs(60), |lab| {
         let groups = lab.view().map(|status| status.groups).unwrap_or_default();

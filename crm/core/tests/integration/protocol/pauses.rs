@@ -153,15 +153,15 @@ fn a_fenced_machine_is_switched_on_once_after_the_takeover() {
 
 #[test]
 fn r24_the_owner_keeps_a_stateless_group_after_a_short_silence() {
-    for (seconds, keeper) in [(2, "a"), (6, "b")] {
+    for (seconds, owner) in [(2, "a"), (6, "b")] {
         let mut lab = settled("stateless P=3 a b | web@a");
         lab.cut("a", "b");
         lab.run(Span::secs(seconds));
         assert_eq!(lab.holders("web"), ["a", "b"]);
         lab.cut.clear();
         lab.run(Span::secs(4));
-        assert_eq!(lab.holders("web"), [keeper]);
-        assert_eq!(logged(&lab, "yielded") > 0, keeper == "b");
+        assert_eq!(lab.holders("web"), [owner]);
+        assert_eq!(logged(&lab, "yielded") > 0, owner == "b");
     }
 }
 
