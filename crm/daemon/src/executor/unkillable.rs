@@ -6,7 +6,7 @@
 
 use super::process_tree::ProcessTree;
 use super::{CallContext, Journal, READINESS_OP};
-use crm_core::data::operation::{Action, OpOutcome, OpResult, Operation};
+use crm_core::data::operation::{Action, OpOutcome, OpResult, Operation, SHORTAGE};
 use crm_core::data::status::event::EventData;
 use crm_core::types::id::{GroupId, ResourceId};
 use std::cell::RefCell;
@@ -133,7 +133,15 @@ impl Unkillable {
                     Action::Start | Action::Promote | Action::Sync => true,
                 }
         };
-        self.failure(journal, is_meant).await
+        let mut refusal = self.failure(journal, is_meant).await?;
+
+        // If the resource runs, such a start only announced its address again. That is no evidence
+        // against it, and a restart would end in a failed stop and a fencing.
+        let is_start = |left: &Leftover| left.is_of(operation) && left.action == Action::Start;
+        if operation.action == Action::Status && self.0.borrow().iter().any(is_start) {
+            refusal.attributes.insert(SHORTAGE.to_owned(), "yes".to_owned());
+        }
+        Some(refusal)
     }
 
     #[cfg(test)]
@@ -221,7 +229,8 @@ mod tests {
                 unkillable.keep(&present, &operation("agent", kept), &tree, "its processes hang");
                 let result = unkillable.override_stopped(journal, &stop, stopped.clone()).await;
                 assert_eq!(result.outcome == OpOutcome::Done, kept == Action::Status, "{kept:?}");
-                assert!(unkillable.refuse_call(journal, &status).await.is_some(), "{kept:?}");
+                let refused = unkillable.refuse_call(journal, &status).await.expect("refused");
+                assert_eq!(refused.attributes.contains_key(SHORTAGE), kept == Action::Start);
                 // Wait until the background task has just made an attempt and is pausing.
                 while fs::remove_file(dir.path().join("cgroup.kill")).is_ok() {
                     tokio::time::sleep(KILL_ATTEMPT * 2).await;
