@@ -19,6 +19,8 @@ use crate::types::time::Span;
 
 /// Requests that are further apart belong to different outages.
 const REPEATED_WITHIN: Span = Span::secs(10);
+/// A check that has neither failed nor recovered by then sees a lossy network, not a lost one.
+const DOUBT_MAX: Span = Span::secs(10);
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Network {
@@ -46,6 +48,9 @@ impl Commands {
         }
 
         let since = earlier.map_or(now, |(since, _)| since);
+        if network == Network::Doubtful && now.since(since) >= DOUBT_MAX {
+            return None;
+        }
         self.withheld.insert(group.id.clone(), (since, now));
         let is_due = match *by == view.env.id {
             // The next coordinator does the waiting.
