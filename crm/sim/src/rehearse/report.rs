@@ -314,7 +314,7 @@ impl Tally {
     fn take(&mut self, outcome: &GroupOutcome) {
         self.runs += 1;
         let count = match outcome.end {
-            End::Untouched | End::Restarted | End::MovedBack | End::Moved { .. } => {
+            End::Untouched | End::Resumed | End::Restarted | End::MovedBack | End::Moved { .. } => {
                 &mut self.served
             }
             End::Waited | End::NeverUp => &mut self.waited,
@@ -352,6 +352,7 @@ fn row(
     });
     let words = |end: &End| match end {
         End::Untouched => "stays".to_owned(),
+        End::Resumed => "continues in place".to_owned(),
         End::Restarted => "starts again in place".to_owned(),
         End::MovedBack => "moves, and fails back".to_owned(),
         End::Moved { to } => {

@@ -17,6 +17,8 @@ use crm_core::model::Failback;
 pub enum End {
     /// It served all the time, where it was.
     Untouched,
+    /// Its node paused, and nothing was started again.
+    Resumed,
     /// It was down for a while, and serves where it was.
     Restarted,
     /// It served on another node, until `failback: auto` brought it back.
@@ -107,6 +109,7 @@ pub fn try_once(subject: &Subject, case: &Case, traced: bool) -> Result<Trial, S
                 (Some(seat), _, _) if seat != home => End::Moved { to: seat },
                 (Some(_), _, _) if down == 0 => End::Untouched,
                 (Some(_), _, _) if fails_back && then.has_moved => End::MovedBack,
+                (Some(_), _, _) if then.starting_at.is_none() => End::Resumed,
                 (Some(_), _, _) => End::Restarted,
                 (None, Some(_), _) => End::Waited,
                 (None, None, Some(_)) => End::Operator,
@@ -118,8 +121,10 @@ pub fn try_once(subject: &Subject, case: &Case, traced: bool) -> Result<Trial, S
                 (_, None, Some(_)) => End::Operator,
                 (_, None, None) => End::Lost,
             };
-            let served =
-                matches!(end, End::Untouched | End::Restarted | End::MovedBack | End::Moved { .. });
+            let served = matches!(
+                end,
+                End::Untouched | End::Resumed | End::Restarted | End::MovedBack | End::Moved { .. }
+            );
             let until_start = then.starting_at.map(|at| at.saturating_sub(first));
             GroupOutcome {
                 end,
