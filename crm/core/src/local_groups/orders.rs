@@ -70,7 +70,7 @@ pub(crate) fn service_want(
 ) -> Want {
     let intents = &record.intents;
     let after_its_users = if facts.is_in_use { Want::Hold } else { Want::Stop };
-    let is_left_alone = facts.is_uninformed || (intents.in_maintenance(id) && !facts.is_removed);
+    let is_left_alone = facts.is_uninformed || intents.in_maintenance(id);
 
     if is_left_alone && !facts.node_leaves {
         Want::Hold

@@ -11,7 +11,7 @@ use super::preference::{best, rank};
 use crate::data::status::Obstacle;
 use crate::types::id::GroupId;
 use crate::types::id::Stamp;
-use std::cmp::Reverse;
+use std::cmp::{Ordering, Reverse};
 
 /// Where every group is, while the units are placed one by one.
 pub(super) struct Occupancy {
@@ -178,21 +178,21 @@ impl Occupancy {
     }
 
     /// The strength of a unit's claim to a node that it shares with a unit that it avoids. The
-    /// winner is not already leaving; then has the higher priority; then does not prefer another
-    /// node; then was there first; then comes first in the file.
+    /// winner is not already leaving; then has the higher priority; then prefers this node the
+    /// most; then was there first; then comes first in the file.
     fn claim(
         &self,
         facts: &Facts<'_>,
         units: &PerUnit<Unit>,
         number: UnitIndex,
         node: NodeIndex,
-    ) -> ([bool; 2], i32, bool, Reverse<(bool, Stamp)>, Reverse<UnitIndex>) {
+    ) -> ([bool; 2], i32, Ordering, Reverse<(bool, Stamp)>, Reverse<UnitIndex>) {
         let unit = &units[number];
         let groups = || unit.core.iter().map(|group| &facts.groups[*group]);
         let priority = groups().map(|group| group.spec.priority).max().unwrap_or_default();
         let free = self.free(units, number);
-        let content = best(unit, &free, &self.hosts)
-            .is_none_or(|other| rank(unit, node) <= rank(unit, other));
+        let liking = best(unit, &free, &self.hosts)
+            .map_or(Ordering::Greater, |other| rank(unit, other).cmp(&rank(unit, node)));
         let arrived = groups().filter_map(|group| group.since).min();
         // A grant that ends or is given back gets a newer stamp. Judged by age alone, the decision
         // would reverse each time it is carried out.
@@ -201,7 +201,7 @@ impl Occupancy {
         let is_sent_away = unit.is_to_move && unit.destination.is_some_and(|to| to != node);
         let leaves = groups().any(|group| group.ends() && group.owner() == Some(node));
         let arrived = (ends || arrived.is_none(), arrived.unwrap_or_default());
-        ([!is_sent_away, !leaves], priority, content, Reverse(arrived), Reverse(number))
+        ([!is_sent_away, !leaves], priority, liking, Reverse(arrived), Reverse(number))
     }
 }
 

@@ -255,7 +255,7 @@ impl IdealNode {
         }
 
         // What the edit removes may be the stopped part. Then nothing waits for this group.
-        let may_be_done = self.partly_stopped.contains(id) && !adds;
+        let may_be_done = self.partly_stopped.contains(id) && !adds && !state.redefining;
         state.redefining = is_left_alone && runs && replaces && !may_be_done;
         state.extended_from = None;
         if (state.redefining || (is_left_alone && adds)) && state.phase == GroupPhase::Running {

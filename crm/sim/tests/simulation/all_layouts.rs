@@ -253,6 +253,13 @@ fn i12_previews_hold_for_groups_that_cannot_start_freely() {
     follow(Course::Operator(Setup::Proxy), [5095, 5196]);
 }
 
+/// The seeds separate two groups that arrived together, and edit a service and a group twice in
+/// their maintenance.
+#[test]
+fn i12_previews_depend_neither_on_timing_nor_on_earlier_edits() {
+    follow(Course::Operator(Setup::Proxy), [7003, 7011, 7112]);
+}
+
 /// The seeds rename a group in a maintenance, allow a node that has missed writes, and move a disk
 /// to a group that may run on such a node.
 #[test]
