@@ -9,6 +9,7 @@ use super::obstacle::obstacle;
 use super::optional_moves::{is_settled, works_on};
 use super::preference::{best, rank};
 use crate::data::status::Obstacle;
+use crate::model::Failback;
 use crate::types::id::GroupId;
 use crate::types::id::Stamp;
 use std::cmp::{Ordering, Reverse};
@@ -179,20 +180,22 @@ impl Occupancy {
 
     /// The strength of a unit's claim to a node that it shares with a unit that it avoids. The
     /// winner is not already leaving; then has the higher priority; then prefers this node the
-    /// most; then was there first; then comes first in the file.
+    /// most; then would not fail back anyway; then was there first; then comes first in the file.
     fn claim(
         &self,
         facts: &Facts<'_>,
         units: &PerUnit<Unit>,
         number: UnitIndex,
         node: NodeIndex,
-    ) -> ([bool; 2], i32, Ordering, Reverse<(bool, Stamp)>, Reverse<UnitIndex>) {
+    ) -> ([bool; 2], i32, (Ordering, bool), Reverse<(bool, Stamp)>, Reverse<UnitIndex>) {
         let unit = &units[number];
         let groups = || unit.core.iter().map(|group| &facts.groups[*group]);
         let priority = groups().map(|group| group.spec.priority).max().unwrap_or_default();
         let free = self.free(units, number);
         let liking = best(unit, &free, &self.hosts)
             .map_or(Ordering::Greater, |other| rank(unit, other).cmp(&rank(unit, node)));
+        let fails_back =
+            liking.is_lt() && groups().next().is_some_and(|it| it.spec.failback == Failback::Auto);
         let arrived = groups().filter_map(|group| group.since).min();
         // A grant that ends or is given back gets a newer stamp. Judged by age alone, the decision
         // would reverse each time it is carried out.
@@ -201,7 +204,13 @@ impl Occupancy {
         let is_sent_away = unit.is_to_move && unit.destination.is_some_and(|to| to != node);
         let leaves = groups().any(|group| group.ends() && group.owner() == Some(node));
         let arrived = (ends || arrived.is_none(), arrived.unwrap_or_default());
-        ([!is_sent_away, !leaves], priority, liking, Reverse(arrived), Reverse(number))
+        (
+            [!is_sent_away, !leaves],
+            priority,
+            (liking, !fails_back),
+            Reverse(arrived),
+            Reverse(number),
+        )
     }
 }
 

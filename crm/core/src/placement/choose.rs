@@ -358,7 +358,9 @@ fn place_unit(
         let is_settled = is_settled(facts, unit);
         let may_go = |node: NodeIndex| {
             !is_settled
-                || (!unit.is_undecided && unit.readiness[node] == ReadinessRank::NoObjection)
+                || (!unit.is_undecided
+                    && unit.readiness[node] == ReadinessRank::NoObjection
+                    && !board.is_reserved(facts, number, node))
         };
         if let Some(other) = roomy.filter(|other| !free[present] && may_go(*other))
             && let Some(group) = board.must_give_way(facts, units, pinned, number, present)
@@ -378,7 +380,6 @@ fn place_unit(
         let free = fit_for_failback(facts, unit, &free);
         let better = better_than(facts, unit, present, &free);
         let fails_back = goes_home(facts, unit) && !(is_settled && board.awaits_conflict(number));
-        let better = better.filter(|node| !(is_settled && board.is_reserved(facts, number, *node)));
         return match better.filter(|node| fails_back && may_go(*node)) {
             Some(better) => (Some(better), Why::Failback),
             None => (Some(present), Why::Stays),

@@ -48,7 +48,11 @@ fn known_obstacle(facts: &Facts<'_>, follower: GroupIndex, node: NodeIndex) -> O
     if let Some(fault) = facts.waits_at_owner(follower).filter(|_| has_waited) {
         return Some(Obstacle::ExternalFault { fault: fault.to_owned() });
     }
-    let failed = unmet(facts, follower, node).iter().find(|it| it.state == NeedState::Failed);
+    // A switchover would interrupt the clients for longer than the restart of a service does.
+    let restarts =
+        |need: &str| facts.situation.intents.rolling.keys().any(|id| id.as_str() == need);
+    let mut unmet = unmet(facts, follower, node).iter();
+    let failed = unmet.find(|it| it.state == NeedState::Failed && !restarts(&it.need));
     let is_known = |it: &Obstacle| {
         !it.may_pass_at_once() && !matches!(it, Obstacle::EligibilityUnknown { .. })
     };

@@ -21,6 +21,7 @@ use crm_core::data::command::Command;
 use crm_core::data::packet::GroupPhase;
 use crm_core::data::preview::Preview;
 use crm_core::data::status::{NodeState, Status};
+use crm_core::types::id::GroupId;
 use draft::Draft;
 use edits::Editor;
 use judge::Step;
@@ -168,6 +169,20 @@ impl<C: Operated> Operator<'_, C> {
         }
 
         let mut after = observe(self.cluster, &[&before.draft, draft])?.following(before);
+        // After an interrupted start, a rollout tries the new definition for a minute.
+        for _ in 0..2 {
+            let mut sound = after.draft.services.iter().filter(|it| !it.is_broken());
+            let is_on_trial = sound.any(|service| {
+                let rollout = after.status.rollouts.get(&GroupId::new(&service.name));
+                let node = rollout.and_then(|it| it.waits_for.as_ref());
+                node.is_some_and(|node| after.places(service).contains(&node.as_str()))
+            });
+            if has_fault && is_on_trial {
+                self.cluster.idle();
+                after = observe(self.cluster, &[&before.draft, draft])?.following(before);
+            }
+        }
+
         if let Command::Migrate { group, .. } | Command::Restart { group } = command {
             let named = draft.placed().find(|it| is_accepted && it.name == group.as_str());
             after.requested.extend(named.map(|it| it.id));

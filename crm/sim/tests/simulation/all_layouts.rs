@@ -260,6 +260,14 @@ fn i12_previews_depend_neither_on_timing_nor_on_earlier_edits() {
     follow(Course::Operator(Setup::Proxy), [7003, 7011, 7112]);
 }
 
+/// The seeds free a node that a standby's address will take, roll out what a primary's follower
+/// needs, and separate two groups of which one fails back.
+#[test]
+fn r36_no_group_moves_for_a_state_that_is_about_to_end() {
+    follow(Course::Operator(Setup::Postgresql), [8024, 8078]);
+    follow(Course::Operator(Setup::Replicated), [8102]);
+}
+
 /// The seeds rename a group in a maintenance, allow a node that has missed writes, and move a disk
 /// to a group that may run on such a node.
 #[test]

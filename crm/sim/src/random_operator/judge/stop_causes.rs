@@ -104,8 +104,14 @@ impl Step<'_> {
             was_interrupted || !service.may_run_on(node) || !after.places(service).contains(&node)
         });
 
+        let is_pinned_elsewhere = self.before.status.groups.iter().any(|it| {
+            let pin = it.pinned_to.as_ref().filter(|pin| pin.as_str() != node);
+            it.id.as_str() == group.name && it.owner.is_none() && pin.is_some()
+        });
+
         let causes = [
             (after.requested.contains(&group.id), "an operator moved or restarted it"),
+            (is_pinned_elsewhere, "it was down, and an earlier move of an operator still held"),
             (!after.allowed(group).contains(&node), "it was stopped, or barred from its node"),
             (group.fails_on(node), "a new resource fails on its node"),
             (is_stale, "one of its disks was stale on its node"),
