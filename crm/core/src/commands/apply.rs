@@ -45,7 +45,7 @@ pub(super) fn apply(
         ));
     }
     if let Some(newer) = &parsed.newer
-        && let Some((node, shown)) = view.too_old_for(newer.minor)
+        && let Some((node, shown)) = view.too_old_for_edit(&parsed)
     {
         return Err(too_new(newer, &node, shown));
     }

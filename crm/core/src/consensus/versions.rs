@@ -8,7 +8,7 @@
 
 use super::View;
 use crate::data::packet::MINOR_HIGHEST;
-use crate::model::WITNESS;
+use crate::model::{Cluster, WITNESS};
 use crate::types::id::NodeId;
 use crm_collections::{SortedMap, SortedSet};
 
@@ -31,10 +31,31 @@ impl View<'_> {
 
     /// See [`crate::Node::too_old_for`].
     pub(crate) fn too_old_for(self, minor: u8) -> Option<(NodeId, Option<u8>)> {
+        self.first_too_old(minor, self.concerned())
+    }
+
+    /// The same for a new configuration. What is in force blocks nothing, and neither does a node
+    /// that never joined and is being removed.
+    pub(crate) fn too_old_for_edit(self, new: &Cluster) -> Option<(NodeId, Option<u8>)> {
+        let minor_of = |cluster: &Cluster| cluster.newer.as_ref().map(|it| it.minor);
+        let in_force = self.env.config.as_deref().and_then(minor_of);
+        let minor = minor_of(new).filter(|minor| Some(*minor) > in_force)?;
+
+        let mut nodes = self.concerned();
+        nodes.retain(|node| {
+            new.node(node).is_some()
+                || (node.as_str() == WITNESS && new.witness.is_some())
+                || self.members.versions().contains_key(node)
+                || self.record().is_some_and(|record| record.voters.contains_key(node))
+        });
+        self.first_too_old(minor, nodes)
+    }
+
+    fn first_too_old(self, minor: u8, nodes: SortedSet<NodeId>) -> Option<(NodeId, Option<u8>)> {
         if self.record().is_some_and(|record| record.needs >= minor) {
             return None;
         }
-        let mut shown = self.concerned().into_iter().map(|node| {
+        let mut shown = nodes.into_iter().map(|node| {
             // A node knows its own version, unless its shell has overridden it.
             let own = (node == self.env.id).then_some(MINOR_HIGHEST);
             let shown = self.members.versions().get(&node).copied().or(own);
