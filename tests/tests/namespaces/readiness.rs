@@ -336,4 +336,13 @@ readiness: {{interval: 5s}}
     alpha.crm(&["migrate", "web", "beta"]);
     wait_why("the user nobody has uid 4321 here");
     wait_why("last ran there");
+
+    // The same on the other node, because only one of the two is the coordinator.
+    alpha.script("umount /etc/passwd");
+    wait_why("alpha: ready");
+    let beta = lab.node("beta");
+    alpha.crm(&["migrate", "web", "alpha"]);
+    beta.script("sed s/^nobody:x:[0-9]*/nobody:x:4322/ /etc/passwd >/run/lock/passwd");
+    beta.script("mount --bind /run/lock/passwd /etc/passwd");
+    wait_why("the user nobody has uid 4322 here");
 }

@@ -134,6 +134,8 @@ pub enum Message {
     /// To the coordinator, with the number of the request. The shell repeats a lost one.
     PreviewWanted(Box<(u64, Scenario)>),
     PreviewReply(Box<(u64, Preview)>),
+    /// The users who own the data of the groups that the sender runs. Since minor version 6.
+    DataOwners(crate::data::readiness::DataOwners),
 }
 
 /// One step of a key rotation on all nodes. It is idempotent.

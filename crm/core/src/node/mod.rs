@@ -228,7 +228,7 @@ impl Node {
 
         // Carry the decisions out here.
         self.run(|node, out| node.local.take_on_silence(node.base.view(), out));
-        self.run(|node, out| node.readiness.review(node.base.view(), out));
+        self.run(|node, out| node.readiness.review(node.base.view(), &node.local, out));
         self.run_groups();
         if self.watchdog.is_in_use(&self.base.env) {
             self.run(|node, out| {

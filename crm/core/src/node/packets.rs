@@ -170,6 +170,7 @@ impl Node {
             Message::FileDigests(digests) => {
                 self.readiness.on_digests(&self.base.env, from, digests)
             }
+            Message::DataOwners(owners) => self.readiness.on_data_owners(from, owners),
             Message::CopyStopped(group) => self.local.on_copy_stopped(self.base.view(), &group),
             Message::Report(report) => self.on_report(from, *report),
 

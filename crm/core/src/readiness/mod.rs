@@ -9,6 +9,7 @@
 //! A shell that never sends `ReadinessInput::Enabled` gets none of this.
 
 pub(crate) mod assess;
+mod data_owners;
 mod same_files;
 pub(crate) mod schedule;
 mod stray;

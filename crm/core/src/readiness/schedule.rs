@@ -1,6 +1,7 @@
 //! When each readiness check of this node is due, and for how long its result counts.
 
 use super::Effect;
+use super::data_owners::SharedOwners;
 use super::same_files::{OtherFiles, send_digests};
 use super::stray::{adapt_to_older_nodes, on_found_running};
 use crate::consensus::View;
@@ -44,6 +45,7 @@ pub(crate) struct ReadinessChecks {
     links: SortedSet<LinkFinding>,
     watchdog_error: Option<String>,
     pub(super) other_files: OtherFiles,
+    pub(super) shared_owners: SharedOwners,
     review_at: Time,
 }
 
@@ -98,8 +100,7 @@ impl ReadinessChecks {
 
         let data_owners = |subject: &Subject| {
             let Subject::Group(id) = subject else { return None };
-            let report = local.last_report(view, view.record()?.owner(id)?)?;
-            Some(&report.groups.get(id)?.data_owners).filter(|owners| !owners.is_empty())
+            self.shared_owners.of(view, local, id).filter(|owners| !owners.is_empty())
         };
 
         let checks = self.checks.iter().filter(|(subject, check)| {
@@ -203,7 +204,7 @@ impl ReadinessChecks {
 
     /// Follows the configuration and the grants, and reports the results that still count. It needs
     /// no deadline, because every heartbeat leads here.
-    pub(crate) fn review(&mut self, view: View<'_>, out: &mut Outbox<Effect>) {
+    pub(crate) fn review(&mut self, view: View<'_>, local: &LocalGroups, out: &mut Outbox<Effect>) {
         if self.report.is_none() {
             return;
         }
@@ -226,6 +227,7 @@ impl ReadinessChecks {
             self.checks.insert(subject, check);
         }
 
+        self.shared_owners.send_if_due(view, local, out);
         self.note_file_owners(view, &cluster);
         let report = self.summary(view.env, &cluster);
         if let Some(before) = self.report.replace(report.clone())

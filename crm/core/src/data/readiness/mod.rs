@@ -12,3 +12,7 @@ pub use report::{
 
 /// By path.
 pub type FileDigests = crm_collections::SortedMap<String, FileState>;
+
+/// For each group and volume, the users who own its data, as `NAME=UID` words.
+pub type DataOwners = crm_collections::SortedMap<crate::types::id::GroupId, VolumeOwners>;
+pub type VolumeOwners = crm_collections::SortedMap<crate::types::id::ResourceId, String>;
