@@ -90,6 +90,10 @@ fn run(args: &[String], channel: &mut Channel) -> Outcome {
         Some(_) => (agent.run)(&call),
         None => (agent.run_optional)(word, &call),
     };
+    if let (Some(Action::Status), Ok(()), Some(setting)) = (action, &outcome, agent.listen_setting)
+    {
+        crate::supervised::listener::report_if_unreachable(&call, setting);
+    }
     *channel = call.channel;
     outcome
 }

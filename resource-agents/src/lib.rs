@@ -15,6 +15,7 @@
 #![cfg_attr(not(test), warn(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 
 pub mod agents;
+pub mod confinement;
 pub mod conformance;
 pub mod contract;
 pub mod health_checks;

@@ -24,6 +24,9 @@ pub(crate) trait Agent {
     const NAME: &str;
     /// False for an agent that implements other syntax of `cluster.yaml`, such as `systemd:UNIT` or `after_start`.
     const LISTED: bool = true;
+    /// For a TCP server, the setting that selects its addresses. Its status then reports if it does
+    /// not listen where the clients expect it.
+    const LISTEN_SETTING: Option<&str> = None;
 
     fn meta_data() -> MetaData;
 
@@ -48,6 +51,7 @@ pub(crate) trait Agent {
 
 /// The functions of one [`Agent`].
 pub(crate) struct Implementation {
+    pub(crate) listen_setting: Option<&'static str>,
     pub(crate) meta_data: fn() -> MetaData,
     pub(crate) check_parameters: fn(&Parameters) -> Outcome,
     pub(crate) check_settings: fn(&SettingsCheck<'_>) -> Vec<SettingsFault>,
@@ -60,6 +64,7 @@ macro_rules! agents {
     ($($agent:ty,)+) => {
         const NAMES: &[(&str, bool)] = &[$((<$agent>::NAME, <$agent>::LISTED)),+];
         const IMPLEMENTATIONS: &[Implementation] = &[$(Implementation {
+            listen_setting: <$agent>::LISTEN_SETTING,
             meta_data: <$agent>::meta_data,
             check_parameters: <$agent>::check_parameters,
             check_settings: <$agent>::check_settings,

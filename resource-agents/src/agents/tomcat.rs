@@ -19,6 +19,7 @@ pub(crate) struct Tomcat;
 
 impl Agent for Tomcat {
     const NAME: &str = "tomcat";
+    const LISTEN_SETTING: Option<&str> = Some("the `address` of its connector");
 
     fn meta_data() -> MetaData {
         let mut parameters = vec![

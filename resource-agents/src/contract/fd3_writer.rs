@@ -1,6 +1,6 @@
 //! Writes the lines that an agent sends to the daemon on descriptor 3.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::fmt::Display;
 use std::fs::File;
 use std::io::Write;
@@ -11,11 +11,12 @@ use crate::contract::fd3_line::{Line, Watch};
 #[derive(Debug)]
 pub(crate) struct Channel {
     out: RefCell<Option<File>>,
+    watched_process: Cell<Option<i32>>,
 }
 
 impl Channel {
     pub(crate) fn new(out: Option<File>) -> Channel {
-        Channel { out: RefCell::new(out) }
+        Channel { out: RefCell::new(out), watched_process: Cell::new(None) }
     }
 
     /// A duplicate of the channel, for one part of the resource.
@@ -42,7 +43,15 @@ impl Channel {
     }
 
     pub(crate) fn watch(&self, watch: Watch) {
+        if let Watch::Process(pid) = watch {
+            self.watched_process.set(Some(pid));
+        }
         self.send(&Line::Watch(watch));
+    }
+
+    /// The main process of the resource, once the agent has found it.
+    pub(crate) fn watched_process(&self) -> Option<i32> {
+        self.watched_process.get()
     }
 
     /// Declares that the watches cover every failure that this `status` could find, so the daemon

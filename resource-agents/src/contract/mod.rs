@@ -9,6 +9,7 @@ pub(crate) use crm_linux::deadline;
 
 use crm_collections::{SortedMap, SortedSet};
 use std::fmt;
+use std::net::IpAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -204,6 +205,8 @@ pub(crate) struct Context {
     /// The cluster state marks every other copy of the group's data as stale.
     pub(crate) freshest: bool,
     pub(crate) data_history: DataHistory,
+    /// Where clients expect this server itself.
+    pub(crate) client_addresses: Vec<IpAddr>,
     /// Nodes that the cluster has proved dead.
     pub(crate) peers_dead: SortedSet<String>,
     pub(crate) roles: Roles,
@@ -254,6 +257,10 @@ impl Context {
             deadline: Deadline::from_timeout(timeout),
             state_dir: variable("CRM_STATE_DIR")
                 .map_or_else(|| PathBuf::from(DEFAULT_STATE_DIR), PathBuf::from),
+            client_addresses: variable("CRM_CLIENT_ADDRESSES")
+                .iter()
+                .flat_map(|all| all.split(' ').flat_map(str::parse))
+                .collect(),
             freshest: variable("CRM_DATA").as_deref() == Some("freshest"),
             data_history: match variable("CRM_DATA_HISTORY").as_deref() {
                 Some("unchecked") => DataHistory::Unchecked,
@@ -352,7 +359,7 @@ impl Parameters {
         self.text(name).and_then(|text| text.parse().ok())
     }
 
-    pub(crate) fn address(&self, name: &str) -> Result<(std::net::IpAddr, Option<u8>), Failure> {
+    pub(crate) fn address(&self, name: &str) -> Result<(IpAddr, Option<u8>), Failure> {
         let text = self.required(name)?;
         parse_address(text)
             .ok_or_else(|| Failure::configured(format!("`{name}` is not an IP address: {text:?}")))

@@ -9,6 +9,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs};
 use crm_linux::sock_diag;
 use nix::libc;
 
+use crate::contract::Call;
 use crate::shared::procfs;
 
 /// A listening socket.
@@ -74,6 +75,31 @@ pub(crate) fn first(text: &str) -> Option<(SocketAddr, Vec<Listener>)> {
     addresses.find_map(|address| {
         at(address).ok().filter(|found| !found.is_empty()).map(|found| (address, found))
     })
+}
+
+/// Reports a running server as frozen if it listens at none of its clients' addresses. Neither a
+/// restart nor a move would help.
+pub(crate) fn report_if_unreachable(call: &Call, setting: &str) {
+    let wanted = &call.context.client_addresses;
+    let (Some(first), Some(pid)) = (wanted.first(), call.channel.watched_process()) else { return };
+    let Ok(all) = all() else { return };
+
+    let own = all.iter().filter(|(_, listener)| listener.is_held_by(pid));
+    let own = Vec::from_iter(own.map(|(local, _)| *local));
+    // A port is also served if something else forwards it.
+    let is_served = |port: u16| {
+        let serves = |local, ip: &IpAddr| rank(local, SocketAddr::new(*ip, port)).is_some();
+        all.iter().any(|(local, _)| wanted.iter().any(|ip| serves(*local, ip)))
+    };
+    if !own.iter().any(|local| is_served(local.port())) {
+        let why = match own.iter().min() {
+            Some(local) => format!("the server listens at {local}, not at {first}; see {setting}"),
+            // Only a database answers its check without TCP. Any other process is a wrapper.
+            None if call.parameters.text("datadir").is_none() => return,
+            None => format!("the server has no TCP port, so it refuses its clients at {first}"),
+        };
+        call.channel.attribute("frozen", why);
+    }
 }
 
 /// Names the processes that hold these sockets, for messages.

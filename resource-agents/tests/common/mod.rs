@@ -94,6 +94,7 @@ impl Answer {
 }
 
 /// A resource of one of our agents, with its parameters.
+#[derive(Clone)]
 pub(crate) struct Resource {
     agent: &'static str,
     name: &'static str,

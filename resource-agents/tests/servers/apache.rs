@@ -46,6 +46,7 @@ fn apache_serves_its_own_site_and_stops_alone() {
         one.run("start").ok();
         one.run("start").ok();
         two.run("start").ok();
+        assert!(one.serves_at("127.0.0.1") && !one.serves_at("192.0.2.1"));
         one.run("status").ok();
         let log = directory.join("one/error.log");
         for rotated in ["one/error.log.1", "one/error.log.2"] {

@@ -26,3 +26,11 @@ mod pgsql_tls;
 mod renamed;
 mod samba;
 mod systemd;
+
+impl common::Resource {
+    /// Whether its status finds that clients can connect at this address.
+    fn serves_at(&self, address: &str) -> bool {
+        let status = self.clone().with("client_addresses", address).run("status").ok();
+        !status.lines.iter().any(|line| line.starts_with("attribute frozen"))
+    }
+}

@@ -119,6 +119,7 @@ fn two_instances_start_answer_recover_and_stop_apart() {
 
         let started = one.run("start").ok();
         let own = pid(&started);
+        assert!(!one.serves_at("127.0.0.1"), "it has only a Unix socket");
         assert_eq!(pid(&one.run("start").ok()), own, "a second start starts nothing");
         two.run("status").code(7);
         let other = pid(&two.run("start").ok());

@@ -71,3 +71,23 @@ fn commits_count_as_waiting_when_they_hold_every_connection() {
         clients.iter_mut().for_each(|client| drop(client.wait()));
     });
 }
+
+#[test]
+#[ignore = "needs postgresql: tests/run namespaces"]
+fn a_session_that_waits_for_the_replay_counts_too() {
+    isolated(|directory| {
+        let pair = Pair::new(directory);
+        let primary = managed(&pair, "a", "a", &[]).with("role_sync", "b");
+        primary.run("promote").ok();
+        let is_frozen = || !optional(&primary.run("status").ok(), "frozen").is_empty();
+
+        pair.sql("b", "SELECT pg_wal_replay_pause()");
+        let insert = "SET synchronous_commit = remote_apply; INSERT INTO t VALUES (-1)";
+        let mut client = client(directory, "psql", "5501", &["-c", insert]);
+        wait_for("a waiting commit", is_frozen);
+
+        pair.sql("b", "SELECT pg_wal_replay_resume()");
+        assert!(client.wait().unwrap().success());
+        wait_for("the end of the wait", || !is_frozen());
+    });
+}

@@ -40,6 +40,7 @@ fn samba_serves_its_own_share_on_its_own_address_and_leaves_no_process() {
         let elsewhere = resource().with("mount", "/nowhere");
         elsewhere.run("start").code(5).because("expected a filesystem mounted at /nowhere");
         samba.run("start").ok();
+        assert!(samba.serves_at(ADDRESS) && !samba.serves_at("192.0.2.1"));
         samba.run("start").ok();
         samba.run("status").ok();
 

@@ -59,6 +59,8 @@ pub struct DataFacts {
     pub peers_dead: SortedSet<NodeId>,
     /// Set in every call for a managed service.
     pub roles: Option<RoleOrder>,
+    /// Where clients expect this server itself. The daemon fills it in for each call.
+    pub client_addresses: Vec<String>,
 }
 
 /// The record's facts about a managed service.

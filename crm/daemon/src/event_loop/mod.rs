@@ -28,6 +28,7 @@ use crate::event_loop::process_thread::ProcessThread;
 use crate::event_loop::requests::PendingRequests;
 use crate::event_loop::stall_monitor::StallMonitor;
 use crate::event_loop::timer::Timer;
+use crate::executor::client_addresses::ClientAddresses;
 use crate::fencing::watchdog::Watchdog;
 use crate::history::recent_events::EventLog;
 use crate::links::{Links, SideProtocol, Unconfigured};
@@ -110,6 +111,7 @@ pub(crate) struct Daemon {
     pub(crate) readiness: crate::readiness::OpenChecks,
     /// The configuration text in force.
     pub(crate) config: Option<Arc<str>>,
+    client_addresses: ClientAddresses,
     pub(crate) ends_by: Option<Time>,
     pub(crate) reload: Option<PendingReload>,
     /// The most recent shutdown request.
@@ -157,6 +159,7 @@ impl Daemon {
             stale: StalePrimaries::default(),
             readiness: Default::default(),
             config: None,
+            client_addresses: ClientAddresses::default(),
             ends_by: None,
             reload: None,
             shutdown: None,

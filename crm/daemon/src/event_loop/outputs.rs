@@ -2,6 +2,7 @@
 
 use crate::control::Operators;
 use crate::event_loop::Daemon;
+use crate::executor::client_addresses::ClientAddresses;
 use crate::log::timing::mark;
 use crate::masking::{self, READER_MASKING_MINOR};
 use crate::system::clock;
@@ -51,7 +52,8 @@ impl Daemon {
                     self.parts.writer.write(write, stored);
                 }
                 Output::StoreCounters(counters) => self.parts.counters.write(counters),
-                Output::Run(operation) | Output::RunHook(operation) => {
+                Output::Run(mut operation) | Output::RunHook(mut operation) => {
+                    self.client_addresses.add_to(&mut operation);
                     if let Some(operation) = self.parts.connections.before_call(operation) {
                         self.parts.processes.run(operation);
                     }
@@ -177,6 +179,7 @@ impl Daemon {
         *self.parts.shared.users.borrow_mut() = Rc::new(Operators::of(cluster));
         self.parts.files.in_force(&text);
         self.config = Some(text);
+        self.client_addresses = ClientAddresses::of(cluster);
         systemd_notify::status(&format!("node {} of cluster {}", self.id, cluster.name));
         Ok(())
     }

@@ -91,6 +91,9 @@ pub(crate) fn environment(
         let names: Vec<&str> = operation.word.peers_dead.iter().map(NodeId::as_str).collect();
         set(PEERS_DEAD, &names.join(","));
     }
+    if !operation.word.client_addresses.is_empty() {
+        set("CRM_CLIENT_ADDRESSES", &operation.word.client_addresses.join(" "));
+    }
     all.extend(operation.word.roles.iter().flat_map(RoleOrder::variables));
     // Set these last, so that no parameter can override them.
     all.extend(clean(token));

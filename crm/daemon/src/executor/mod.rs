@@ -9,6 +9,7 @@ pub(crate) mod agent_program;
 mod batch_probe;
 mod cgroup;
 mod check_command;
+pub(crate) mod client_addresses;
 mod command_line;
 mod concurrency_limit;
 mod environment;

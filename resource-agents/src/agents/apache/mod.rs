@@ -30,6 +30,7 @@ pub(crate) struct Apache;
 
 impl Agent for Apache {
     const NAME: &str = "apache";
+    const LISTEN_SETTING: Option<&str> = Some("`Listen`");
 
     fn meta_data() -> MetaData {
         let mut parameters = vec![

@@ -6,6 +6,7 @@ use crm_drbd::health::{Condition, Effect};
 
 use super::config_files;
 use super::tools::{ToolError, Tools};
+use crate::confinement::selinux_denial;
 
 /// The resource's configuration, if this node has one, and what is wrong with it.
 pub(super) fn check(tools: &Tools, name: &str) -> (Option<conf::Resource>, Vec<Condition>) {
@@ -30,6 +31,10 @@ pub(super) fn check(tools: &Tools, name: &str) -> (Option<conf::Resource>, Vec<C
             "{}: there is no `on {host}`, so drbdadm ignores {name} here; correct the file or the host name",
             resource.place
         )));
+    }
+
+    if resource.settings.find("handlers", "fence-peer").is_some() {
+        serious.extend(selinux_denial().map(|denial| Effect::Risk.because(denial.to_owned())));
     }
 
     // Settings that may be intended share one line.

@@ -36,7 +36,7 @@ pub(super) fn check(
     if must_take_writes && mount.is_read_only() {
         return Err("has become read-only".to_owned());
     }
-    let warning = open(mount, deadline)?;
+    let warning = open(mount, deadline)?.or_else(|| lack_of_space(mount));
     if !must_take_writes {
         return Ok(warning);
     }
@@ -50,6 +50,26 @@ pub(super) fn check(
             mount.source
         ))),
     }
+}
+
+/// The text has no exact figure, because each change of it is an event.
+fn lack_of_space(mount: &Mount) -> Warning {
+    let may_hang = is_remote(&mount.kind) || mount.kind.starts_with("fuse");
+    if may_hang || mount.is_read_only() {
+        return None;
+    }
+
+    let found = statvfs(&mount.at).ok()?;
+    // As in `df`, the blocks that are reserved for root do not count.
+    let blocks = (found.blocks().saturating_sub(found.blocks_free()), found.blocks_available());
+    let inodes = (found.files().saturating_sub(found.files_free()), found.files_free());
+    let mut both = [("space", blocks), ("inodes", inodes)].into_iter();
+    let (what, (_, free)) = both.find(|(_, (used, free))| free.saturating_mul(19) < *used)?;
+    let state = match free {
+        0 => format!("is full: it has no {what} left"),
+        _ => format!("is nearly full: over 95 % of its {what} in use"),
+    };
+    Some(format!("{} {state}, and a move would not help", mount.at.display()))
 }
 
 /// Opens the mount point and calls statvfs, which a network filesystem cannot answer from its

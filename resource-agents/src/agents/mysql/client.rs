@@ -18,8 +18,8 @@ use crate::supervised::{open_handles, stale_sockets};
 /// The result of a probe.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Answer {
-    /// The server answered and uses this data directory.
-    Serves(PathBuf),
+    /// The server answered and uses this data directory. The number is its `max_connections`.
+    Serves(PathBuf, Option<usize>),
     /// The server is up but refused the login.
     LoginRefused(String),
     /// Nothing accepts connections on the socket.
@@ -67,7 +67,7 @@ pub(super) fn expect_no_answer(instance: &Instance, deadline: Deadline) -> Outco
         return Ok(());
     }
     match run_query(instance, deadline) {
-        Answer::Serves(found) if is_same(&found, &instance.datadir) => {
+        Answer::Serves(found, _) if is_same(&found, &instance.datadir) => {
             Err(Failure::generic(format!(
                 "a server answers for {} at the socket {}, but its process cannot be found; stop it by hand",
                 instance.datadir.display(),
@@ -109,9 +109,10 @@ fn run_query(instance: &Instance, deadline: Deadline) -> Answer {
             Answer::Hangs(format!("it did not answer `{QUERY}` within {given} s"))
         }
         Ok((finished, output)) if finished.succeeded() => {
-            match output.trim_end_matches(['\n', '/']) {
+            let (path, limit) = output.rsplit_once('\t').unwrap_or((&output, ""));
+            match path.trim_end_matches(['\n', '/']) {
                 "" => Answer::Failed("the client printed nothing".to_owned()),
-                path => Answer::Serves(PathBuf::from(path)),
+                path => Answer::Serves(PathBuf::from(path), limit.trim().parse().ok()),
             }
         }
         Ok((finished, _)) => classify(&finished.output, &finished.summary(), &instance.socket),
@@ -138,7 +139,7 @@ fn classify(output: &str, summary: &str, socket: &Path) -> Answer {
 }
 
 const CLIENTS: [&str; 2] = ["mariadb", "mysql"];
-const QUERY: &str = "SELECT @@datadir";
+const QUERY: &str = "SELECT @@datadir, @@max_connections";
 const MAX_OUTPUT: u64 = 4096;
 
 #[cfg(test)]

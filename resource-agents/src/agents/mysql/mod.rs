@@ -15,6 +15,7 @@ mod stop;
 use std::path::PathBuf;
 
 use crate::agents::Agent;
+use crate::confinement::apparmor_denial;
 use crate::contract::{Action, Call, Failure, Outcome, Parameters};
 use crate::metadata::{ClaimKind, Kind, Listens, MetaData, Parameter};
 use crate::shared::child;
@@ -24,6 +25,7 @@ pub(crate) struct Mysql;
 
 impl Agent for Mysql {
     const NAME: &str = "mysql";
+    const LISTEN_SETTING: Option<&str> = Some("`bind_address`");
 
     fn meta_data() -> MetaData {
         MetaData {
@@ -218,14 +220,23 @@ impl Instance {
         })
     }
 
+    fn check_confinement(&self) -> Outcome {
+        let denial = apparmor_denial(&self.program()?, &self.datadir);
+        denial.map_or(Ok(()), |denial| Err(Failure::installed(denial)))
+    }
+
     /// Checks everything that does not need the data volume, which may be mounted on another node.
     fn validate(&self, call: &Call) -> Outcome {
         if self.program.as_ref().is_none_or(|name| call.can_check_program(name)) {
             self.program()?;
+            self.check_confinement()?;
         }
         client::program()?;
         crate::supervised::user::User::find(&self.user)?;
         call.require_files(&["config", "client_options"])?;
+        if call.context.absent.is_on_standby() {
+            self.check_port_is_free()?;
+        }
         if call.can_check(&self.datadir) && call.context.absent.is_on_standby() {
             datadir::check(self)?;
         }

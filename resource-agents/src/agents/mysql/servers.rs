@@ -1,13 +1,15 @@
 //! Finds the servers that use this data directory, including those that we did not start.
 
 use std::cell::OnceCell;
+use std::net::IpAddr;
 
 use super::{Instance, SERVERS};
+use crate::contract::{Failure, Outcome};
 use crate::shared::procfs::{self, Stat};
-use crate::supervised::open_handles;
 use crate::supervised::server_identity::{
     ExclusiveData, KnownPath, arguments_of, option, program_of,
 };
+use crate::supervised::{listener, open_handles};
 
 impl Instance {
     /// A server changes into its data directory right after reading its options. One with a known
@@ -32,6 +34,30 @@ impl Instance {
             *listener.get_or_init(|| open_handles::listener_at(&self.socket).ok()) == Some(stat.pid)
                 && worked_in.is_cwd_of(stat)
         })
+    }
+
+    /// Fails if another database server has the port, as the package's own unit does by default.
+    pub(super) fn check_port_is_free(&self) -> Outcome {
+        let has_default = self.config.is_none() && self.options.is_empty();
+        let Some(port) = self.port.or(has_default.then_some(3306)) else { return Ok(()) };
+        let own = self.bind_address.as_ref().and_then(|it| it.parse::<IpAddr>().ok());
+        let own = own.filter(|ip| !ip.is_unspecified());
+        let mut listeners = listener::all().unwrap_or_default();
+        listeners.retain(|(at, _)| {
+            at.port() == port && (at.ip().is_unspecified() || own.is_none_or(|ip| ip == at.ip()))
+        });
+        if listeners.is_empty() || self.served().server()?.is_some() {
+            return Ok(());
+        }
+
+        let mut servers = procfs::living()?.into_iter().filter(|it| is_server(it, None));
+        match servers.find(|it| listeners.iter().any(|(_, socket)| socket.is_held_by(it.pid))) {
+            Some(other) => Err(Failure::configured(format!(
+                "another server has port {port}: {}; stop it, and disable its unit",
+                procfs::describe(other.pid)
+            ))),
+            None => Ok(()),
+        }
     }
 }
 

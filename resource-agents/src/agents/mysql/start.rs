@@ -27,7 +27,8 @@ pub(super) fn start(call: &Call, instance: &Instance) -> Outcome {
     if !runs {
         stale_files::remove(instance, call.context.deadline)?;
     }
-    start::start(call, &program(instance)?, &ready)?;
+    start::start(call, &program(instance)?, &ready)
+        .map_err(|failure| instance.check_confinement().err().unwrap_or(failure))?;
     if let Some(record) = Record::load(&call.context)? {
         ready_marker::mark_ready(call, record.pid);
     }
@@ -72,8 +73,8 @@ struct QueryReadiness<'a> {
 impl Readiness for QueryReadiness<'_> {
     fn check_ready(&self, asked: &ServerProcesses<'_>, deadline: Deadline) -> Result<(), String> {
         match client::ask(self.instance, asked, deadline.at_most(PROBE_TIMEOUT)) {
-            Answer::Serves(found) if is_same(&found, &self.instance.datadir) => Ok(()),
-            Answer::Serves(found) => Err(other(&found)),
+            Answer::Serves(found, _) if is_same(&found, &self.instance.datadir) => Ok(()),
+            Answer::Serves(found, _) => Err(other(&found)),
             // Recovery is complete if it handles logins, even if it refuses ours.
             Answer::LoginRefused(_) => Ok(()),
             Answer::NotListening(text) | Answer::Hangs(text) | Answer::Failed(text) => Err(text),

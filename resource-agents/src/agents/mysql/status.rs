@@ -26,14 +26,18 @@ pub(super) fn status(call: &Call, instance: &Instance) -> Outcome {
     let asked = ServerProcesses::new(pid, || Ok(Vec::new()));
     output::truncate_if_long(&call.context);
     let problem = match client::ask(instance, &asked, call.context.deadline) {
-        Answer::Serves(found) if is_same(&found, &instance.datadir) => {
+        Answer::Serves(found, limit) if is_same(&found, &instance.datadir) => {
+            if let Some(limit) = limit.filter(|limit| sockets_of(pid) > *limit) {
+                let why = format!("it is at its limit of {limit} clients; see `max_connections`");
+                call.channel.attribute("degraded", why);
+            }
             return report_running(call, pid);
         }
         Answer::LoginRefused(text) => {
             call.channel.attribute("query", format!("refused: {text}; see `client_options`"));
             return report_running(call, pid);
         }
-        Answer::Serves(found) => other(&found),
+        Answer::Serves(found, _) => other(&found),
         Answer::NotListening(text) if !was_ready(call, pid) => {
             call.channel.attribute(STATE, "starting");
             call.channel.watch(Watch::Process(pid));
@@ -46,6 +50,13 @@ pub(super) fn status(call: &Call, instance: &Instance) -> Outcome {
     call.channel.attribute(STATE, "failed");
     call.channel.watch(Watch::Process(pid));
     Err(Failure::generic(format!("process {pid} runs and does not serve: {problem}")))
+}
+
+/// One for each client, and a few that listen. The server's own count would need one of its locks.
+fn sockets_of(pid: i32) -> usize {
+    let files = std::fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten();
+    let targets = files.flat_map(|file| std::fs::read_link(file.path()));
+    targets.filter(|target| target.to_string_lossy().starts_with("socket:")).count()
 }
 
 fn report_running(call: &Call, pid: i32) -> Outcome {

@@ -19,6 +19,8 @@ use crate::shared::state_files;
 const PATIENCE: Duration = Duration::from_secs(1);
 /// The extension of the file that holds the watched write.
 const NOTE: &str = "unconfirmed";
+/// The same for the oldest waiting commit of a client.
+const CLIENT_NOTE: &str = "waiting-commit";
 
 /// The standbys for which commits wait, each with the position that it has confirmed if it streams.
 pub(super) struct Awaited {
@@ -120,6 +122,21 @@ pub(super) fn report_from_titles(call: &Call, pid: i32) -> io::Result<()> {
     let write = TestWrite::new(pid, oldest, standbys).after(load(&note)?);
     report_wait(call, &write, "commits wait for a standby");
     state_files::store(&note, &serde_json::to_string(&write)?)
+}
+
+/// A role or a session may ask for more than the test write, such as `remote_apply`. Then the same
+/// commit is still waiting at the next check.
+pub(super) fn report_clients(call: &Call, pid: i32) -> io::Result<()> {
+    let note = state_files::path(&call.context, CLIENT_NOTE)?;
+    let Some(oldest) = process_titles::oldest_waiting_commit(pid) else {
+        return state_files::remove(&note);
+    };
+
+    let commit = TestWrite::new(pid, oldest, Vec::new()).after(load(&note)?);
+    if commit.time.elapsed().is_ok_and(|waited| waited >= PATIENCE) {
+        report_wait(call, &commit, "commits wait for a standby to confirm or to replay them");
+    }
+    state_files::store(&note, &serde_json::to_string(&commit)?)
 }
 
 fn load(note: &Path) -> io::Result<Option<TestWrite>> {

@@ -85,6 +85,7 @@ pub(crate) struct Pgsql;
 
 impl Agent for Pgsql {
     const NAME: &str = "pgsql";
+    const LISTEN_SETTING: Option<&str> = Some("`bind_address`");
 
     fn meta_data() -> MetaData {
         MetaData {

@@ -33,6 +33,7 @@ pub(crate) struct Samba;
 
 impl Agent for Samba {
     const NAME: &str = "samba";
+    const LISTEN_SETTING: Option<&str> = Some("`address` and `interfaces`");
 
     fn meta_data() -> MetaData {
         MetaData {
