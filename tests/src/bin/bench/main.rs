@@ -7,9 +7,9 @@
 //!
 //! Sections: takeover, defaults, migration, repair, observed-roles, idle, scale, placement,
 //! simulation, waiting-clients; when named also proxy, proxy-idle, pair, pauses, postgresql,
-//! postgresql-busy, postgresql-release, postgresql-large, silent-node, redis, drbd (in virtual
-//! machines) and hour. Nothing it starts outlives it: every namespace ends with the process that
-//! keeps it, and that one ends with this one.
+//! postgresql-busy, postgresql-release, postgresql-large, silent-node, redis, drbd and drbd-alone
+//! (in virtual machines) and hour. Nothing it starts outlives it: every namespace ends with the
+//! process that keeps it, and that one ends with this one.
 
 mod defaults;
 mod drbd;
@@ -39,7 +39,7 @@ mod waiting_clients;
 use table::Table;
 
 const ROUNDS: usize = 11;
-const SECTIONS: [(&str, fn(usize, &mut Table)); 22] = [
+const SECTIONS: [(&str, fn(usize, &mut Table)); 23] = [
     ("takeover", takeover::measure),
     ("defaults", defaults::measure),
     ("migration", migration::measure),
@@ -61,10 +61,11 @@ const SECTIONS: [(&str, fn(usize, &mut Table)); 22] = [
     ("silent-node", postgresql::silent_node::measure),
     ("redis", redis::measure),
     ("drbd", drbd::measure),
+    ("drbd-alone", drbd::measure_alone),
     ("hour", short_deadtime_hour::measure),
 ];
 /// Most need the peers, and one takes an hour.
-const ONLY_WHEN_NAMED: [&str; 12] = [
+const ONLY_WHEN_NAMED: [&str; 13] = [
     "pauses",
     "proxy",
     "proxy-idle",
@@ -76,6 +77,7 @@ const ONLY_WHEN_NAMED: [&str; 12] = [
     "silent-node",
     "redis",
     "drbd",
+    "drbd-alone",
     "hour",
 ];
 

@@ -56,6 +56,13 @@ pub(crate) fn measure(rounds: usize, table: &mut Table) {
     table.values("DRBD, crm / the floor", &[crm / floor], "times", Some(1.5));
 }
 
+/// crm alone. To compare two releases, run it with each one's package in `CRM_PACKAGE`.
+pub(crate) fn measure_alone(rounds: usize, table: &mut Table) {
+    let (outages, lost) = takeovers(&crm::Crm, rounds).unwrap_or_else(|error| panic!("{error}"));
+    table.times("DRBD, power cut to first write: crm", &outages, None);
+    table.values("  acknowledged writes that were lost", &[lost as f64], "writes", Some(0.0));
+}
+
 /// Returns the outage of each round, and the number of acknowledged records that are missing at the end.
 fn takeovers(manager: &dyn Manager, rounds: usize) -> Result<(Vec<Duration>, usize)> {
     let mut lab = Laboratory::with_peers()?;
