@@ -33,7 +33,7 @@ scripts() {
 
 # rustfmt leaves long comments and strings alone. Lower the limit when the count has fallen.
 long_lines() {
-    local count limit=2579
+    local count limit=2576
     count=$(LC_ALL=C grep -rE --include='*.rs' --exclude-dir=.cache '^.{101,}' crm drbd resource-agents tests | wc -l)
     [ "$count" -le "$limit" ] || die "$count lines of Rust exceed 100 columns, and the limit is $limit; break the new ones"
 }
@@ -243,6 +243,7 @@ machines-long() {
     tests/machines/prepare postgresql
     tests/machines/prepare podman
     tests/machines/prepare peers
+    tests/machines/prepare fresh
     note "the tests that need DRBD 9 are left to the level drbd-9"
     prepare_machines
     machine_tests --ignored --skip drbd9::

@@ -60,6 +60,8 @@ pub enum Request {
     ReportChunk { node: NodeId, report: u64, offset: usize },
     /// The same for that node's [`PreviousConfig`](crate::PreviousConfig), or `null`, as JSON.
     PreviousConfigChunk { node: NodeId, report: u64, offset: usize },
+    /// The same for that node's answer to a step of `crm drbd create`. Only `crm` reads `order`.
+    VolumeStep { node: NodeId, report: u64, offset: usize, order: String },
     /// Which daemon this is.
     Version,
     /// What a witness serves; only a witness answers it.
@@ -93,7 +95,9 @@ impl Request {
     #[must_use]
     pub fn right(&self) -> Right {
         match self {
-            Request::RotateKeys { .. } | Request::PreviousConfigChunk { .. } => Right::Configure,
+            Request::RotateKeys { .. }
+            | Request::PreviousConfigChunk { .. }
+            | Request::VolumeStep { .. } => Right::Configure,
             Request::Command(command) if matches!(**command, Command::Apply { .. }) => {
                 Right::Configure
             }
@@ -137,6 +141,7 @@ impl Request {
             },
             Request::FenceDrill { node, .. }
             | Request::ReportChunk { node, .. }
+            | Request::VolumeStep { node, .. }
             | Request::PreviousConfigChunk { node, .. } => {
                 vec![node.as_str()]
             }

@@ -16,13 +16,16 @@ mod drbd_handler;
 mod fence_timings;
 mod group_state;
 mod local_time;
+mod machine;
 mod multicall;
+mod new_volume;
 mod node_parts;
 mod other_tools_commands;
 mod output;
 mod paths;
 mod render;
 mod resource_checks;
+mod setup_checks;
 mod started_at_boot;
 mod wait;
 
@@ -46,7 +49,7 @@ pub fn main() -> ExitCode {
             }
             let code = if error.use_stderr() { Exit::Usage } else { Exit::Done };
             // A closed pipe is no reason to complain about a help text.
-            let _ = error.print();
+            let _ = args::help::grouped().try_get_matches().err().unwrap_or(error).print();
             return code.into();
         }
     };
@@ -91,6 +94,7 @@ fn run(args: Args, output: &mut Output) -> Result<Exit, Failure> {
         Command::Config => command::config::run(&place, output),
         Command::Status(status) => command::status::run(&place, status, output),
         Command::Why(why) => command::why::run(&place, &why, output),
+        Command::Explain { word } => command::explain::run(&word, output),
         Command::Events(events) => command::events::run(&place, &events, output),
         Command::Change(change) => command::change::run(&place, change, output),
         Command::Service(service) => command::service::run(&place, service, output),

@@ -17,6 +17,9 @@ pub(crate) fn dispatch() -> Option<ExitCode> {
         let served = crate::command::demo::web::serve(address);
         return Some(if served.is_ok() { ExitCode::SUCCESS } else { ExitCode::FAILURE });
     }
+    if name == crm_daemon::VOLUME_STEP_PROGRAM {
+        return Some(crate::new_volume::remote::serve(&args));
+    }
     if let Some(code) = crate::drbd_handler::dispatch(name, &args) {
         return Some(code);
     }

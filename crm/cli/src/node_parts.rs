@@ -20,11 +20,11 @@ pub(crate) fn fetch_all<T: DeserializeOwned + Send>(
     request: ChunkRequest,
     patience: Duration,
 ) -> Vec<Result<T, String>> {
-    let report = std::hash::BuildHasher::hash_one(&std::hash::RandomState::new(), ());
+    let (report, waits) = (new_number(), move |silent| silent < patience);
     std::thread::scope(|scope| {
         let start = |node: &NodeId| {
             let node = node.clone();
-            scope.spawn(move || fetch(place, |at| request(node.clone(), report, at), patience))
+            scope.spawn(move || fetch(place, |at| request(node.clone(), report, at), waits))
         };
         let threads: Vec<_> = nodes.iter().map(start).collect();
         let failed = |_| Err("its part could not be fetched".to_owned());
@@ -32,10 +32,16 @@ pub(crate) fn fetch_all<T: DeserializeOwned + Send>(
     })
 }
 
-fn fetch<T: DeserializeOwned>(
+/// Tells one collection from all others.
+pub(crate) fn new_number() -> u64 {
+    std::hash::BuildHasher::hash_one(&std::hash::RandomState::new(), ())
+}
+
+/// One node's part. `waits` decides from the time without an answer whether to ask again.
+pub(crate) fn fetch<T: DeserializeOwned>(
     place: &NodePaths,
     chunk_at: impl Fn(usize) -> Request,
-    patience: Duration,
+    waits: impl Fn(Duration) -> bool,
 ) -> Result<T, String> {
     let mut client = Client::connect(place.socket()).map_err(|error| error.to_string())?;
     client.set_timeout(DAEMON_TIMEOUT).map_err(|error| error.to_string())?;
@@ -50,7 +56,7 @@ fn fetch<T: DeserializeOwned>(
             }
             Ok(_) => return Err("its answer is not understood".to_owned()),
             Err(ApiError::Problem(problem))
-                if problem.kind == Refusal::TimedOut && answered.elapsed() < patience => {}
+                if problem.kind == Refusal::TimedOut && waits(answered.elapsed()) => {}
             Err(error) => return Err(error.to_string()),
         }
     }

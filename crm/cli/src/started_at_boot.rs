@@ -1,11 +1,12 @@
 //! Finds resources that this machine also starts at boot, although only the cluster may start them. It reads files only, so
 //! systemd need not run.
 
+use crate::machine::entries;
 use crm_agents::metadata::{ClaimKind, committed};
 use crm_config::{BootEntry, StartedAtBoot};
 use crm_core::model::{AgentClass, AgentRef, Cluster, Resource};
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 /// The directories with links to enabled units.
 const LINKS: [&str; 2] = ["etc/systemd/system", "lib/systemd/system"];
@@ -55,7 +56,7 @@ fn unit(root: &Path, name: &str) -> Option<BootEntry> {
     if fs::read_link(masked).is_ok_and(|target| target == Path::new("/dev/null")) {
         return None;
     }
-    let mut wanted = LINKS.iter().flat_map(|links| entries(&root.join(links)));
+    let mut wanted = LINKS.iter().flat_map(|links| entries(root.join(links)));
     wanted
         .any(|directory| {
             let reached = directory.extension().is_some_and(|e| e == "wants" || e == "requires");
@@ -66,7 +67,7 @@ fn unit(root: &Path, name: &str) -> Option<BootEntry> {
 
 /// The link by which a runlevel starts the script.
 fn script(root: &Path, name: &str) -> Option<BootEntry> {
-    let mut links = RUNLEVELS.iter().flat_map(|level| entries(&root.join(level)));
+    let mut links = RUNLEVELS.iter().flat_map(|level| entries(root.join(level)));
     let link = links.find(|link| {
         let file = link.file_name().unwrap_or_default().to_string_lossy();
         file.strip_prefix('S').is_some_and(|rest| {
@@ -94,13 +95,6 @@ fn mount(root: &Path, at: &str) -> Option<BootEntry> {
         (here && by_itself && !device.starts_with('#')).then(|| BootEntry::Fstab(device.to_owned()))
     };
     text.lines().find_map(mounts)
-}
-
-fn entries(directory: &Path) -> Vec<PathBuf> {
-    let Ok(read) = fs::read_dir(directory) else { return Vec::new() };
-    let mut paths: Vec<PathBuf> = read.flatten().map(|entry| entry.path()).collect();
-    paths.sort();
-    paths
 }
 
 #[cfg(test)]

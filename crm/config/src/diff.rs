@@ -179,7 +179,7 @@ impl Preview {
                     // Parameters are not shown because they may be confidential.
                     match (old_devices.get(node), devices.get(node)) {
                         (Some(a), Some(b)) if a != b => {
-                            self.add(Effect::Behaviour, format!("fencing of {node}: changed; try it with `crm fence {node}` before you rely on it"));
+                            self.add(Effect::Behaviour, format!("fencing of {node}: changed; try it with `crm fence-drill {node}` before you rely on it"));
                         }
                         (None, Some(_)) => {
                             self.add(Effect::Behaviour, format!("fencing of {node}: added"))

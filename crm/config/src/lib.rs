@@ -52,7 +52,7 @@ pub use read::{AlertKind, AlertSpec, AlertTo, Hook, HookFormat, HookHeaders, ale
 pub use redact::{
     Redacted, Redactor, is_redacted, redact, secrets_in, secrets_of, without_secrets,
 };
-pub use rules::{BootEntry, Here, MeasuredGap, StartedAtBoot, UnfitWatchdog};
+pub use rules::{BootEntry, Here, MeasuredGap, Mismatch, StartedAtBoot, UnfitWatchdog};
 pub use sbd::{Sbd, SbdTimes};
 pub use templates::{DraftError, DraftProtection, add_node, draft};
 pub use unfinished::TO_FILL_IN;
@@ -133,7 +133,19 @@ pub fn check_replacement(
     agents: &dyn AgentCatalog,
 ) -> Checked {
     let here = Here { in_force: in_force.to_owned(), ..Here::default() };
-    let strict = check_here(file_name, text, agents, &here);
+    check_replacement_here(file_name, text, agents, &here)
+}
+
+/// [`check_replacement`], plus the checks against this machine.
+#[must_use]
+pub fn check_replacement_here(
+    file_name: &str,
+    text: &str,
+    agents: &dyn AgentCatalog,
+    here: &Here,
+) -> Checked {
+    let in_force = &here.in_force;
+    let strict = check_here(file_name, text, agents, here);
     if strict.cluster.is_some() {
         return strict;
     }
@@ -149,7 +161,7 @@ pub fn check_replacement(
     let old =
         if parameters(&described) == parameters(&as_running) { described } else { as_running };
     let risks = old.diagnostics.iter().filter_map(Diagnostic::risk_identity).collect();
-    read_and_validate(text, Findings::replacing(file_name, text, risks), agents, &here)
+    read_and_validate(text, Findings::replacing(file_name, text, risks), agents, here)
 }
 
 /// [`check`], plus the checks against what this machine has measured.

@@ -73,7 +73,7 @@ pub fn draft(
         DraftProtection::Device(device) => (
             String::new(),
             format!(
-                "# The device that powers an unreachable node off. Test it before you rely on it: crm fence {node}\nfencing:\n  {node}: {device}\n"
+                "# The device that powers an unreachable node off. Test it from another node:\n# crm fence-drill {node}\nfencing:\n  {node}: {device}\n"
             ),
         ),
         DraftProtection::Witness { address, .. } => (

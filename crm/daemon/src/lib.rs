@@ -47,7 +47,7 @@ pub use startup::join_contact::{ContactProbe, probe_contact, resolve_contact};
 pub use startup::node_name::OwnName;
 pub use startup::reload::{ReloadCheck, check_for_older_daemon};
 pub use store::replace_file;
-pub use support_report::{ReportFiles, ReportRedactor, ReportSource};
+pub use support_report::{ReportFiles, ReportRedactor, ReportSource, VOLUME_STEP_PROGRAM};
 pub use witness::{WitnessOptions, check_files as check_witness_files, serve as serve_witness};
 pub use witness_store::check_witness_store;
 

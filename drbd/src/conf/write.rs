@@ -21,6 +21,8 @@ pub struct Pair {
     pub era: Era,
     /// Where crm's handlers are.
     pub handlers: String,
+    /// Allows `drbdadm verify`. DRBD refuses to connect if only one node has this.
+    pub can_verify: bool,
 }
 
 /// One node of a pair.
@@ -84,6 +86,7 @@ fn text(pair: &Pair) -> String {
         Era::Eight => ("", fencing, "after-resync-target", ""),
         Era::Nine => (fencing, "", "unfence-peer", PROMOTED_BY_CRM),
     };
+    let verify = if pair.can_verify { "    verify-alg crc32c;\n" } else { "" };
     let mut text = format!(
         "resource {name} {{\n\
          \x20 device /dev/drbd{minor} minor {minor};\n\
@@ -97,6 +100,7 @@ fn text(pair: &Pair) -> String {
          \x20   ping-timeout 10;\n\
          \x20   connect-int 2;\n\
          {in_net}\
+         {verify}\
          \x20   after-sb-0pri disconnect;\n\
          \x20   after-sb-1pri disconnect;\n\
          \x20   after-sb-2pri disconnect;\n\

@@ -267,6 +267,7 @@ fn pair(name: &str, minor: u32, port: u16) -> Pair {
         ],
         era: Era::Eight,
         handlers: "/usr/lib/crm".to_owned(),
+        can_verify: false,
     }
 }
 

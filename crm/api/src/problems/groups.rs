@@ -128,7 +128,7 @@ fn finding(group: &GroupStatus, seen: ProblemInput<'_>) -> Option<Finding> {
             Finding::new(ProblemKind::GroupFrozen, why).next(match is_database {
                 true => "remove that cause; if a node is silent, follow the line about it",
                 false => {
-                    "remove that cause; do not stop or move GROUP, because the stop would hang too"
+                    "remove that cause; if a disk waits, do not stop or move GROUP: that would hang"
                 }
             })
         }
@@ -545,7 +545,7 @@ fn degraded(seen: ProblemInput<'_>) -> Vec<ClusterProblem> {
                 _ if !resyncs(group).is_empty() => "wait for the resync".to_owned(),
                 _ if is_address => "remove the duplicate before the group has to move".to_owned(),
                 Some(Verdict { node, .. }) => format!(
-                    "`crm migrate {id} {node}` if the repair needs {on} free; then {repair}"
+                    "{repair}; if that needs {on} free, first run `crm migrate {id} {node}`"
                 ),
                 None => repair,
             };

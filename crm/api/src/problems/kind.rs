@@ -230,6 +230,13 @@ impl ProblemKind {
         }
     }
 
+    /// The stable name, such as `node-silent`.
+    #[must_use]
+    pub fn code(&self) -> String {
+        let fields = self.code_and_details(serde_json::value::Serializer).unwrap_or_default();
+        fields.get("code").and_then(Value::as_str).unwrap_or_default().to_owned()
+    }
+
     /// Writes `code`, and the variant's named fields as `details`. An unnamed field is left out,
     /// because it repeats the problem's `groups` or `node`.
     pub(super) fn code_and_details<S: Serializer>(&self, out: S) -> Result<S::Ok, S::Error> {

@@ -1,6 +1,7 @@
 //! Arguments of `crm drbd`.
 
 use clap::{Args as ClapArgs, Subcommand};
+use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
 
 #[derive(Debug, ClapArgs)]
@@ -11,6 +12,8 @@ pub(crate) struct Drbd {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum DrbdCommand {
+    /// Make a replicated filesystem on an unused disk of this node and of one other
+    Create(CreateVolume),
     /// Show roles, disk states, resyncs, and whether this node could be promoted
     Status {
         resource: Option<String>,
@@ -63,4 +66,50 @@ pub(crate) enum DrbdCommand {
         #[arg(long, default_value = "8", value_parser = ["8", "9"])]
         module: String,
     },
+}
+
+#[derive(Debug, ClapArgs)]
+pub(crate) struct CreateVolume {
+    /// Name of the new DRBD resource, such as r0
+    pub(crate) resource: String,
+    /// The disk of both nodes; or NODE=DEVICE, once for each of the two
+    #[arg(long, required = true, value_name = "DEVICE")]
+    pub(crate) disk: Vec<String>,
+    /// Where the group will mount it
+    #[arg(long, value_name = "DIR")]
+    pub(crate) mount: String,
+    /// A shell command that puts the first data into DIR
+    #[arg(long, value_name = "COMMAND")]
+    pub(crate) init: Option<String>,
+    /// The filesystem
+    #[arg(long = "type", value_name = "TYPE", default_value = "ext4")]
+    pub(crate) kind: FilesystemKind,
+    /// The link for the replication, from 0 [default: the last one without clients]
+    #[arg(long, value_name = "N")]
+    pub(crate) link: Option<usize>,
+    /// TCP port [default: the first free one from 7788]
+    #[arg(long, value_name = "PORT")]
+    pub(crate) port: Option<u16>,
+    /// Check both nodes and show the plan, but write nothing
+    #[arg(long)]
+    pub(crate) dry_run: bool,
+    /// Do not ask for confirmation
+    #[arg(long, short)]
+    pub(crate) yes: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum FilesystemKind {
+    Ext4,
+    Xfs,
+}
+
+impl FilesystemKind {
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            FilesystemKind::Ext4 => "ext4",
+            FilesystemKind::Xfs => "xfs",
+        }
+    }
 }

@@ -5,6 +5,7 @@ mod change;
 mod configuration;
 mod drbd;
 mod duration;
+pub(crate) mod help;
 mod import;
 mod monitoring;
 mod rehearse;
@@ -15,7 +16,7 @@ mod witness;
 pub(crate) use agents::{Agents, AgentsCommand};
 pub(crate) use change::{Change, ConfirmDead, Previewing, Promote, Waiting};
 pub(crate) use configuration::{Apply, Check, ForScripts, Plan};
-pub(crate) use drbd::{Drbd, DrbdCommand};
+pub(crate) use drbd::{CreateVolume, Drbd, DrbdCommand, FilesystemKind};
 pub(crate) use import::{Import, ImportFrom};
 pub(crate) use monitoring::{Alerts, AlertsCommand, Events, Report, Status, Web, Why};
 pub(crate) use rehearse::{Replay, Simulate, Verify};
@@ -115,6 +116,12 @@ pub(crate) enum Command {
     Status(Status),
     /// Explain why a group runs where it does, or why it does not run
     Why(Why),
+    /// Print the manual's text for a problem's code or a key of cluster.yaml
+    Explain {
+        /// Such as node-silent or heartbeat.deadtime
+        #[arg(value_name = "CODE|KEY")]
+        word: String,
+    },
     /// Show what happened in the cluster, on which node and when
     Events(Events),
     /// Show a live view of problems, nodes, groups and events
@@ -132,7 +139,7 @@ pub(crate) enum Command {
     Service(ServiceCommand),
     /// List, describe and test agents
     Agents(Agents),
-    /// Show DRBD's state on this node, and check or write its configuration
+    /// Create a DRBD volume, show its state, or check its configuration
     Drbd(Drbd),
     /// Run or inspect a witness: a third vote for clusters of two nodes
     Witness(Witness),

@@ -137,7 +137,8 @@ fn preview(
         );
     }
 
-    let checked = crm_config::check_replacement(&file, &text, old, &Installed);
+    let (here, _) = super::check::this_machine(place, &text, old, None);
+    let checked = crm_config::check_replacement_here(&file, &text, &Installed, &here);
     for diagnostic in &checked.diagnostics {
         say(diagnostic.render(false));
     }

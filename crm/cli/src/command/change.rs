@@ -68,7 +68,7 @@ pub(crate) fn run(place: &NodePaths, change: Change, output: &mut Output) -> Res
             return fence(&mut session, node, waiting, output);
         }
         Change::FenceDrill { node, cycle, yes } => {
-            return super::fence_drill::run(&mut open()?, &node, cycle, yes, output);
+            return super::fence_drill::run(place, &mut open()?, &node, cycle, yes, output);
         }
         Change::ConfirmDead(args) => return confirm_dead(&mut open()?, args, output),
         Change::Leave => return leave(&mut open()?, output),

@@ -145,20 +145,36 @@ pub(crate) fn in_force(place: &NodePaths) -> String {
     Session::open(place).and_then(|mut session| session.config()).ok().flatten().unwrap_or_default()
 }
 
-/// Collects the local facts: the watchdog device, what init starts, and the daemon's measurements.
+/// What `crm init` and `crm apply` compare a file with. `name` overrides the host name.
+pub(super) fn this_machine(
+    place: &NodePaths,
+    text: &str,
+    in_force: &str,
+    name: Option<&str>,
+) -> (Here, Option<Cluster>) {
+    let mut here = Here { in_force: in_force.to_owned(), ..Here::default() };
+    let described = crm_config::with_meta_data(text, in_force, &Installed);
+    let Ok(cluster) = crm_config::parse(&described) else { return (here, None) };
+
+    let own = OwnName::new(name.or(std::env::var("CRM_NODE").ok().as_deref()));
+    here.node =
+        own.ok().and_then(|name| name.in_cluster(&cluster)).filter(|id| cluster.node(id).is_some());
+    here.mismatches = crate::setup_checks::mismatches(place, &cluster, here.node.as_ref());
+    if here.node.is_some() {
+        here.started_at_boot = started_at_boot(Path::new("/"), &cluster);
+    }
+    (here, Some(cluster))
+}
+
+/// The same, with the watchdog device and the daemon's measurements.
 fn here(place: &NodePaths, text: &str) -> Here {
-    let mut here = Here { in_force: in_force(place), ..Here::default() };
-    let described = crm_config::with_meta_data(text, &here.in_force, &Installed);
-    let Ok(cluster) = crm_config::parse(&described) else { return here };
-    let own = OwnName::new(std::env::var("CRM_NODE").ok().as_deref());
-    let own = own.ok().and_then(|name| name.in_cluster(&cluster));
-    if let Some(node) = own.and_then(|own| cluster.node(&own)) {
-        here.node = Some(node.id.clone());
+    let (mut here, cluster) = this_machine(place, text, &in_force(place), None);
+    let Some(cluster) = cluster else { return here };
+    if let Some(node) = here.node.as_ref().and_then(|own| cluster.node(own)) {
         let device = node.watchdog.iter().filter(|device| !Path::new(device).exists());
         here.missing_watchdogs.extend(device.cloned());
         let device = node.watchdog.iter().map(Path::new);
         here.unfit_watchdogs.extend(device.filter_map(crm_daemon::unfit_watchdog));
-        here.started_at_boot = started_at_boot(Path::new("/"), &cluster);
         here.witness_has_our_keys = place.authkeys().exists() && !place.witness_authkeys().exists();
     }
     let status = Session::open(place).and_then(|mut session| session.status());

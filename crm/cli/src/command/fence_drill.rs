@@ -1,9 +1,11 @@
 //! `crm fence-drill`: tests a node's fencing devices. It only queries the power state, unless `--cycle` is given.
 
 use super::change::agreed;
+use crate::args::NodePaths;
 use crate::daemon_client::Session;
 use crate::output::{Failure, Output};
 use crate::render;
+use crate::setup_checks::fence_wiring::{DrillMarker, miswiring};
 use crm_api::{DeviceCheck, Exit, Reply, Request};
 use crm_config::{DeviceKind, FenceTraits};
 use crm_core::data::command::Command;
@@ -15,6 +17,7 @@ use std::time::{Duration, Instant};
 const ELECTION: Duration = Duration::from_secs(30);
 
 pub(super) fn run(
+    place: &NodePaths,
     session: &mut Session,
     node: &str,
     cycle: bool,
@@ -49,6 +52,12 @@ pub(super) fn run(
             off.number()
         )));
     }
+    let cluster = session.config()?.and_then(|text| crm_config::parse(&text).ok());
+    if let Some((cluster, me)) = cluster.as_ref().zip(status.node.as_ref())
+        && let Some((what, help)) = miswiring(place, cluster, me, &target)
+    {
+        return Err(Failure::new(Exit::Failed, what, help));
+    }
     if !cycle {
         return Ok(Exit::Done);
     }
@@ -60,6 +69,8 @@ pub(super) fn run(
     if !yes && !agreed(&format!("power node {node} off {then}? It runs no groups."))? {
         return Err(Failure::refused("not confirmed", "pass --yes to confirm"));
     }
+
+    let marker = cluster.map(|cluster| DrillMarker::write(place, &cluster, &target));
     let said = match switch_off(session, &target, output) {
         Err(failure) if failure.exit == Exit::TimedOut => {
             output.line(format!("waiting for the devices of node {node}"))?;
@@ -67,7 +78,9 @@ pub(super) fn run(
         }
         other => other?,
     };
+    drop(marker);
     output.line(said)?;
+
     let checks = ask(session, &status, &target, true)?;
     if is_switched_on(&checks) {
         if checks.iter().any(|check| check.problem.is_some()) {

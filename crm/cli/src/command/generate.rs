@@ -99,6 +99,9 @@ mod tests {
             let typed = format!("{typed} {}", subcommand.get_name());
             let mut plain = subcommand.clone().bin_name(&typed).term_width(110);
             let help = plain.render_help().to_string();
+            // Each subcommand has a section of its own.
+            let parts = help.split("\n\n").filter(|part| !part.starts_with("Commands:"));
+            let help = Vec::from_iter(parts).join("\n\n");
             let lines = help.trim_end().lines().map(str::trim_end);
             // The head of the page names this option once.
             let lines: Vec<&str> = lines.filter(|line| !line.starts_with("  -h, --help")).collect();

@@ -1,6 +1,7 @@
 //! `crm init`: creates a cluster on this machine: the keys, a first configuration and the first record.
 
 use super::join::own_name;
+use crate::agent_catalog::Installed;
 use crate::args::{Init, NodePaths};
 use crate::daemon_client::Session;
 use crate::output::{Failure, Output, say};
@@ -34,7 +35,8 @@ pub(crate) fn run(place: &NodePaths, args: Init, output: &mut Output) -> Result<
         output.line(format!("wrote {}", file.display()))?;
     }
     let text = crate::output::read_file(&file)?;
-    let checked = super::check::check(&file, &text);
+    let (here, _) = super::check::this_machine(place, &text, "", Some(&node));
+    let checked = crm_config::check_here(&file.display().to_string(), &text, &Installed, &here);
     for diagnostic in &checked.diagnostics {
         say(diagnostic.render(false));
     }
@@ -44,6 +46,10 @@ pub(crate) fn run(place: &NodePaths, args: Init, output: &mut Output) -> Result<
             "correct it and run `crm init` again",
         ));
     };
+    for warning in super::drbd::warnings(&cluster) {
+        say(format!("warning: {warning}"));
+    }
+
     let keys = place.authkeys();
     check_no_existing_cluster(place, &cluster, &node)?;
     if !keys.exists() {

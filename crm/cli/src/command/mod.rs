@@ -15,6 +15,7 @@ pub(crate) mod demo;
 pub(crate) mod drbd;
 pub(crate) mod events;
 mod everywhere;
+pub(crate) mod explain;
 mod fence_drill;
 pub(crate) mod generate;
 pub(crate) mod import;

@@ -14,7 +14,8 @@ pub(crate) fn draw(cluster: &str, problems: &[ClusterProblem], output: &Output) 
     let shown = if problems.len() > LINES_MAX { LINES_MAX - 1 } else { problems.len() };
     let mut text = String::new();
     for problem in problems.iter().take(shown) {
-        text.push_str(&(marked_line(problem, output) + "\n"));
+        let code = output.tone(Tone::Faint, &format!("[{}]", problem.kind.code()));
+        text.push_str(&format!("{} {code}\n", marked_line(problem, output)));
     }
     if problems.len() > shown {
         let more = problems.len() - shown;

@@ -26,6 +26,16 @@ pub struct Here {
     pub witness_has_our_keys: bool,
     /// Resources that init starts at boot although only the cluster should (AS6).
     pub started_at_boot: Vec<StartedAtBoot>,
+    pub mismatches: Vec<Mismatch>,
+}
+
+/// A setting that does not fit this machine, or the volumes of its group.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Mismatch {
+    /// The setting, such as `nodes/alpha/links/0`.
+    pub path: String,
+    pub what: String,
+    pub help: String,
 }
 
 /// A watchdog device that is unreliable or has a drawback.
@@ -153,6 +163,9 @@ impl Rulebook<'_> {
                 )
                 .label("it may then run on two nodes, whatever the cluster does")
                 .help(disable);
+        }
+        for Mismatch { path, what, help } in &here.mismatches {
+            self.findings.warning(self.places.find(path), what.clone()).help(help.clone());
         }
         for node in &here.unarmed {
             if self.cluster.node(node).is_some_and(|spec| spec.watchdog.is_some()) {

@@ -21,7 +21,7 @@ mod timing;
 mod volumes;
 
 pub(crate) use agents::suggest_agent;
-pub use measured::{BootEntry, Here, MeasuredGap, StartedAtBoot, UnfitWatchdog};
+pub use measured::{BootEntry, Here, MeasuredGap, Mismatch, StartedAtBoot, UnfitWatchdog};
 pub(crate) use timing::{DAEMON_RESTART, KEEPALIVE_MIN};
 
 use crate::agents::AgentCatalog;

@@ -32,6 +32,16 @@ fn readme_cluster_has_no_diagnostics() {
     assert!(checked.cluster.is_some());
 }
 
+/// A test in virtual machines runs that page.
+#[test]
+fn the_readme_has_the_group_of_getting_started() {
+    let [readme, page] = ["README.md", "docs/getting-started.md"].map(|file| {
+        let block = yaml_blocks(&root_file(file)).into_iter().find(|it| it.contains("groups:"));
+        check(file, &completed(&block.unwrap()), &BuiltIn).cluster.unwrap().groups
+    });
+    assert_eq!(readme, page);
+}
+
 #[test]
 fn every_key_is_in_the_reference() {
     let reference = ["configuration", "checks", "alerts", "readiness", "witness"]

@@ -156,12 +156,17 @@ impl Daemon {
                 return Ok(Flow::Continue);
             }
             Request::ReportChunk { node, report, offset } => {
-                self.fetch_chunk(node, Place { part: Part::Report, report, offset }, answer);
+                self.fetch_chunk(node, Place { part: Part::Report, report, offset }, None, answer);
                 return Ok(Flow::Continue);
             }
             Request::PreviousConfigChunk { node, report, offset } => {
                 let place = Place { part: Part::PreviousConfig, report, offset };
-                self.fetch_chunk(node, place, answer);
+                self.fetch_chunk(node, place, None, answer);
+                return Ok(Flow::Continue);
+            }
+            Request::VolumeStep { node, report, offset, order } => {
+                let place = Place { part: Part::VolumeStep, report, offset };
+                self.fetch_chunk(node, place, Some(order), answer);
                 return Ok(Flow::Continue);
             }
             Request::Config => {

@@ -1,4 +1,5 @@
-//! The daemons' side of `crm report`, and of the search for the previous configuration.
+//! The daemons' side of `crm report`, `crm drbd create` and the search for the previous
+//! configuration.
 //!
 //! `crm` fetches each node's part chunk by chunk, and asks again for what is lost. Its daemon
 //! passes each question on over the links, outside the core, so no quorum is needed. One chunk per
@@ -6,9 +7,11 @@
 //! datagrams.
 
 mod collect;
+mod volume_step;
 mod worker;
 
 pub use collect::{ReportFiles, ReportRedactor, ReportSource};
+pub use volume_step::VOLUME_STEP_PROGRAM;
 
 use crate::event_loop::Daemon;
 use crate::event_loop::loop_event::LoopSender;
@@ -33,6 +36,8 @@ pub(crate) enum Part {
     Report,
     /// It has its secrets, unlike a report.
     PreviousConfig,
+    /// The answer to the order in the question.
+    VolumeStep,
 }
 
 impl Part {
@@ -41,6 +46,7 @@ impl Part {
         match self {
             Part::Report => 4,
             Part::PreviousConfig => CHANGES_MINOR,
+            Part::VolumeStep => 6,
         }
     }
 }
@@ -63,6 +69,8 @@ enum Message {
         place: Place,
         /// For dropping duplicates, since a message arrives on every link.
         number: u64,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        order: Option<String>,
     },
     Answer {
         #[serde(flatten)]
@@ -93,7 +101,7 @@ impl SupportReports {
     pub(crate) fn new(options: &crate::Options, to_loop: LoopSender) -> SupportReports {
         let (config_dir, state) = (options.config_dir.clone(), options.state.clone());
         let source = ReportSource { socket: options.socket(), config_dir, state };
-        let worker = Worker::new(source, to_loop);
+        let worker = Worker::new(source, options.agent_program, to_loop);
         SupportReports { waiting: SortedMap::new(), sent: 0, last_received: None, worker }
     }
 }
@@ -104,10 +112,10 @@ impl Daemon {
         let Some(body) = SideProtocol::SupportReport.body(payload) else { return };
         let reports = &mut self.parts.reports;
         match serde_json::from_slice(body) {
-            Ok(Message::Question { place, number }) => {
+            Ok(Message::Question { place, number, order }) => {
                 let this = Some((from.clone(), place.report, number));
                 if std::mem::replace(&mut reports.last_received, this.clone()) != this {
-                    reports.worker.ask((from, place, self.parts.revisions.previous()));
+                    reports.worker.ask((from, place, order, self.parts.revisions.previous()));
                 }
             }
             Ok(Message::Answer { place, chunk }) => {
@@ -124,6 +132,7 @@ impl Daemon {
         &mut self,
         node: NodeId,
         place: Place,
+        order: Option<String>,
         answer: oneshot::Sender<Reply>,
     ) {
         let problem = |kind, reason: &str| {
@@ -138,7 +147,7 @@ impl Daemon {
         reports.waiting.retain(|_, client| !client.is_closed());
         reports.waiting.insert((node.clone(), place), sender);
         reports.sent += 1;
-        let question = Message::Question { place, number: reports.sent };
+        let question = Message::Question { place, number: reports.sent, order };
         self.send_report_message(node, &question.payload());
         tokio::task::spawn_local(async move {
             let _ = answer.send(match tokio::time::timeout(ANSWER_TIMEOUT, chunk).await {

@@ -1,6 +1,7 @@
 //! The thread that collects this node's part of a report and hands it out in chunks. It exists only while a report is made.
 
-use super::{Message, Part, Place, ReportSource};
+use super::{Message, Part, Place, ReportSource, volume_step};
+use crate::AgentProgram;
 use crate::event_loop::loop_event::{LoopEvent, LoopSender};
 use crm_api::{PreviousConfig, REPORT_PART_BYTES_MAX, ReportChunk};
 use crm_core::types::id::NodeId;
@@ -22,19 +23,20 @@ const PAUSE: Duration = Duration::from_millis(200);
 /// Enough to parse the most deeply nested configuration that is allowed.
 const STACK_BYTES: usize = 2 * 1024 * 1024;
 
-/// Who asks for which chunk, and this node's previous configuration at that time.
-type Question = (NodeId, Place, Option<Arc<PreviousConfig>>);
+/// Who asks for which chunk, with which order, and this node's previous configuration at that time.
+type Question = (NodeId, Place, Option<String>, Option<Arc<PreviousConfig>>);
 
 #[derive(Debug)]
 pub(super) struct Worker {
     source: ReportSource,
+    program: AgentProgram,
     to_loop: LoopSender,
     questions: Option<SyncSender<Question>>,
 }
 
 impl Worker {
-    pub(super) fn new(source: ReportSource, to_loop: LoopSender) -> Worker {
-        Worker { source, to_loop, questions: None }
+    pub(super) fn new(source: ReportSource, program: AgentProgram, to_loop: LoopSender) -> Worker {
+        Worker { source, program, to_loop, questions: None }
     }
 
     /// Never blocks.
@@ -45,21 +47,27 @@ impl Worker {
         }
         let (sender, questions) = sync_channel(QUESTIONS_MAX);
         let _ = sender.try_send(question);
-        let (source, to_loop) = (self.source.clone(), self.to_loop.clone());
+        let (source, program, to_loop) = (self.source.clone(), self.program, self.to_loop.clone());
         let thread = std::thread::Builder::new().name("crmd-report".to_owned());
-        let work = move || answer(&questions, &source, &to_loop);
+        let work = move || answer(&questions, &source, program, &to_loop);
         let started = crate::system::realtime::spawn(thread.stack_size(STACK_BYTES), work);
         self.questions = started.ok().map(|_| sender);
     }
 }
 
-fn answer(questions: &Receiver<Question>, source: &ReportSource, to_loop: &LoopSender) {
+fn answer(
+    questions: &Receiver<Question>,
+    source: &ReportSource,
+    program: AgentProgram,
+    to_loop: &LoopSender,
+) {
     let mut parts: VecDeque<(Place, String)> = VecDeque::new();
-    while let Ok((from, place, previous)) = questions.recv_timeout(IDLE) {
+    while let Ok((from, place, order, previous)) = questions.recv_timeout(IDLE) {
         let start = Place { offset: 0, ..place };
         if place == start && parts.iter().all(|(known, _)| *known != start) {
             let text = match place.part {
                 Part::Report => part(source),
+                Part::VolumeStep => volume_step::run(source, program, &order.unwrap_or_default()),
                 Part::PreviousConfig => serde_json::to_string(&previous).unwrap_or_default(),
             };
             parts.truncate(PARTS_MAX - 1);

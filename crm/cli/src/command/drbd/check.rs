@@ -2,11 +2,14 @@
 
 use crate::args;
 use crate::drbd_handler::promoted_by;
+use crate::machine::networks::common_bits;
 use crate::output::{Failure, Output, Tone, counted};
+use crate::setup_checks::drbd_host;
 use crm_agents::agents::drbd::{Files, judgement, main_file, this_machine};
 use crm_api::Exit;
 use crm_collections::SortedSet;
 use crm_core::model::{AgentClass, Cluster};
+use crm_core::types::id::NodeId;
 use crm_daemon::OwnName;
 use crm_drbd::conf::{
     self, Configuration, Context, Era, Finding, Harm, Place, Severity, SyntaxError, check, read,
@@ -73,8 +76,7 @@ pub(crate) fn warnings(cluster: &Cluster) -> Vec<String> {
     let Review { configuration, findings, missing } = review(&file, &bytes, Some(cluster));
 
     // The files of an administrator's own machine say nothing about the cluster.
-    let own = OwnName::new(std::env::var("CRM_NODE").ok().as_deref());
-    let is_node = own.is_ok_and(|own| own.in_cluster(cluster).is_some());
+    let is_node = own_node(cluster).is_some();
     if !is_node && !configuration.resources.iter().any(|it| promoted.contains(&it.name)) {
         return Vec::new();
     }
@@ -107,6 +109,11 @@ fn review(file: &Path, bytes: &[u8], cluster: Option<&Cluster>) -> Review {
                     findings.push(no_resources(file));
                 }
                 findings.extend(tiebreakers_as_candidates(&configuration, cluster));
+                let is_own = file == main_file();
+                findings.splice(
+                    ..0,
+                    drbd_host::check(&configuration, |it| is_own && is_needed(cluster, it)),
+                );
                 let missing = missing(&configuration, cluster);
                 (configuration, findings, missing)
             }
@@ -114,6 +121,17 @@ fn review(file: &Path, bytes: &[u8], cluster: Option<&Cluster>) -> Review {
         };
     let findings = cross_check_with_drbdadm(file, &configuration, findings);
     Review { configuration, findings, missing }
+}
+
+/// False if the cluster uses this DRBD resource only on other machines.
+fn is_needed(cluster: Option<&Cluster>, name: &String) -> bool {
+    let Some(cluster) = cluster else { return true };
+    let group = cluster.groups.iter().find(|group| names(group).contains(name));
+    group.is_none_or(|group| own_node(cluster).is_some_and(|own| group.may_run_on(&own)))
+}
+
+fn own_node(cluster: &Cluster) -> Option<NodeId> {
+    OwnName::new(std::env::var("CRM_NODE").ok().as_deref()).ok()?.in_cluster(cluster)
 }
 
 fn unreadable(error: SyntaxError) -> Finding {
@@ -316,10 +334,5 @@ fn shared_networks(cluster: &Cluster, configuration: &Configuration) -> Vec<Stri
 fn contains(network: &str, ip: IpAddr) -> Option<bool> {
     let usual = if ip.is_ipv4() { "24" } else { "64" };
     let (address, prefix) = network.split_once('/').unwrap_or((network, usual));
-    let common = match (address.parse().ok()?, ip) {
-        (IpAddr::V4(one), IpAddr::V4(other)) => (one.to_bits() ^ other.to_bits()).leading_zeros(),
-        (IpAddr::V6(one), IpAddr::V6(other)) => (one.to_bits() ^ other.to_bits()).leading_zeros(),
-        _ => return None,
-    };
-    Some(common >= prefix.parse().ok()?)
+    Some(common_bits(address.parse().ok()?, ip)? >= prefix.parse().ok()?)
 }

@@ -5,9 +5,9 @@ use crm_api::Exit;
 use crm_drbd::conf::{Era, Pair, Side, write};
 
 /// Where the package puts the handlers.
-const HANDLERS: &str = "/usr/lib/crm";
+pub(super) const HANDLERS: &str = "/usr/lib/crm";
 /// DRBD's usual first port.
-const FIRST_PORT: u16 = 7788;
+pub(super) const FIRST_PORT: u16 = 7788;
 
 pub(super) fn run(
     resource: String,
@@ -26,7 +26,15 @@ pub(super) fn run(
     let port = port
         .or(usual)
         .ok_or_else(|| Failure::usage("this device number has no default port", "give --port"))?;
-    let pair = Pair { name: resource, minor, port, sides, era, handlers: HANDLERS.to_owned() };
+    let pair = Pair {
+        name: resource,
+        minor,
+        port,
+        sides,
+        era,
+        handlers: HANDLERS.to_owned(),
+        can_verify: false,
+    };
     let text = write(&pair).map_err(|error| Failure::usage(error.to_string(), ""))?;
     output.text(&text)?;
     Ok(Exit::Done)

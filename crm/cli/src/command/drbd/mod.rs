@@ -1,7 +1,8 @@
-//! `crm drbd`: DRBD on this node. These commands also work without the daemon.
+//! `crm drbd`: DRBD on this node. All commands but `create` also work without the daemon.
 
 mod check;
 mod config;
+mod create;
 mod freshness;
 mod resolve;
 mod status;
@@ -14,6 +15,7 @@ use crm_api::Exit;
 
 pub(crate) fn run(place: &NodePaths, args: Drbd, output: &mut Output) -> Result<Exit, Failure> {
     match args.command {
+        DrbdCommand::Create(args) => create::run(place, &args, output),
         DrbdCommand::Status { resource, other, json } => {
             status::run(place, resource.as_deref(), other.as_deref(), json, output)
         }

@@ -1,0 +1,144 @@
+//! Takes the two nodes through the steps of a plan, from wherever an earlier run ended.
+
+use crate::args::{CreateVolume, NodePaths};
+use crate::new_volume::progress::{Plan, Progress, Stage};
+use crate::new_volume::remote::RemoteNode;
+use crate::new_volume::{Inspection, Step, drbdadm, filesystem};
+use crate::output::say;
+use crm_api::replication::bytes;
+use crm_core::types::id::NodeId;
+use crm_drbd::Resource;
+use crm_drbd::state::{Disk, Role};
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(60);
+const POLL: Duration = Duration::from_millis(500);
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
+
+pub(super) struct Nodes<'a> {
+    state: &'a Path,
+    /// This node is the first.
+    names: [String; 2],
+    peer: RemoteNode<'a>,
+}
+
+impl<'a> Nodes<'a> {
+    pub(super) fn new(place: &'a NodePaths, names: [String; 2]) -> Nodes<'a> {
+        Nodes { state: &place.state, peer: RemoteNode::new(place, NodeId::new(&names[1])), names }
+    }
+
+    /// Runs one step on each node, at the same time.
+    pub(super) fn run(&mut self, [own, other]: [Step; 2]) -> Result<[Inspection; 2], String> {
+        let results = std::thread::scope(|scope| {
+            let remote = scope.spawn(|| self.peer.run(&other));
+            [own.run(self.state), remote.join().unwrap_or(Err("it was not asked".to_owned()))]
+        });
+        let errors = results.iter().zip(&self.names);
+        let errors =
+            errors.filter_map(|(it, node)| Some(format!("{node}: {}", it.as_ref().err()?)));
+        match Vec::from_iter(errors).join("; ") {
+            none if none.is_empty() => Ok(results.map(|it| it.ok().flatten().unwrap_or_default())),
+            errors => Err(errors),
+        }
+    }
+
+    fn on_both(&mut self, step: impl Fn() -> Step) -> Result<(), String> {
+        self.run([step(), step()]).map(drop)
+    }
+
+    pub(super) fn create(&mut self, plan: &Plan, args: &CreateVolume) -> Result<(), String> {
+        let (state, name) = (self.state, &plan.name);
+        say("[1/6] storing the plan");
+        let begin = [true, false].map(|is_source| {
+            Step::Begin(Box::new(Progress { plan: plan.clone(), is_source, stage: Stage::Planned }))
+        });
+        // Only this node can resume, so the other one must never be alone with the plan.
+        begin[0].run(state)?;
+        self.run(begin)?;
+
+        let mut progress = Progress::begun(state, name)?;
+        if progress.stage < Stage::Formatted {
+            say("[2/6] creating the filesystem");
+            filesystem::format(&progress)?;
+            progress.reach(state, Stage::Formatted)?;
+        }
+        if let Some(command) = args.init.as_ref().filter(|_| progress.stage < Stage::Filled) {
+            say("[3/6] running --init");
+            filesystem::fill(&progress, &args.mount, command)?;
+        }
+        progress.reach(state, Stage::Filled)?;
+
+        say("[4/6] writing DRBD's resource files and metadata");
+        self.on_both(|| Step::CreateMetadata(name.clone()))?;
+
+        say("[5/6] connecting");
+        self.on_both(|| Step::BringUp(name.clone()))?;
+        if progress.stage < Stage::Copying {
+            begin_copy(name)?;
+        }
+        self.on_both(|| Step::Reach(name.clone(), Stage::Copying))?;
+
+        say(format!("[6/6] copying to {}; that continues if you press Ctrl-C", self.names[1]));
+        wait_for_copy(name)?;
+        self.on_both(|| Step::Reach(name.clone(), Stage::Complete))
+    }
+}
+
+/// Declares this node's copy as the good one, but only if neither copy has ever been good.
+fn begin_copy(name: &str) -> Result<(), String> {
+    let resource = connected(name)?;
+    let is_new = disks(&resource).all(|disk| *disk == Disk::Inconsistent);
+    if is_new {
+        drbdadm(&["primary", "--force", name])?;
+    }
+    if is_new || resource.role == Role::Primary {
+        // udev may still be reading the new device.
+        let began = Instant::now();
+        while let Err(error) = drbdadm(&["secondary", name]) {
+            if began.elapsed() > PROGRESS_INTERVAL {
+                return Err(error);
+            }
+            std::thread::sleep(POLL);
+        }
+    }
+    Ok(())
+}
+
+fn wait_for_copy(name: &str) -> Result<(), String> {
+    let mut shown = Instant::now();
+    loop {
+        let resource = connected(name)?;
+        if disks(&resource).all(|disk| *disk == Disk::UpToDate) {
+            return Ok(());
+        }
+        if shown.elapsed() >= PROGRESS_INTERVAL {
+            let has_source = disks(&resource).any(|disk| *disk == Disk::UpToDate);
+            if !has_source || disks(&resource).any(|disk| *disk == Disk::Diskless) {
+                return Err("DRBD cannot copy; `crm drbd status` and `dmesg` show why".to_owned());
+            }
+            let left = resource.out_of_sync_kib().unwrap_or_default();
+            say(format!("      {} left", bytes(left * 1024)));
+            shown = Instant::now();
+        }
+        std::thread::sleep(POLL);
+    }
+}
+
+/// The resource's state, once the handshake with the other node is complete.
+fn connected(name: &str) -> Result<Resource, String> {
+    let began = Instant::now();
+    while began.elapsed() < CONNECT_TIMEOUT {
+        let found = crm_agents::agents::drbd::picture(CONNECT_TIMEOUT)?.remove(name);
+        let knows_peer = |it: &Resource| it.peer_copies().any(|copy| copy.disk != Disk::DUnknown);
+        if let Some(resource) = found.filter(|it| it.is_connected() && knows_peer(it)) {
+            return Ok(resource);
+        }
+        std::thread::sleep(POLL);
+    }
+    Err("DRBD has no connection to the other node; `dmesg` may show why".to_owned())
+}
+
+fn disks(resource: &Resource) -> impl Iterator<Item = &Disk> {
+    resource.volumes.values().map(|it| &it.disk).chain(resource.peer_copies().map(|it| &it.disk))
+}

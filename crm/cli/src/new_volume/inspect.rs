@@ -1,0 +1,215 @@
+//! Finds out whether this node can hold a new volume. It writes nothing.
+
+use super::progress::{PlannedDisk, Progress, Stage, resource_file};
+use crate::machine::disks::Disk;
+use crate::machine::networks::{OwnAddress, default_interface, own_addresses};
+use crate::machine::{entries, host_name, text_of, tool_output};
+use crate::setup_checks::drbd_host::{configuration, own_volumes};
+use crm_agents::agents::drbd::{main_file, this_machine};
+use crm_agents::confinement::selinux_denial;
+use crm_drbd::conf::{Configuration, Era};
+use crm_linux::mountinfo::Table;
+use serde::{Deserialize, Serialize};
+use std::path::Path;
+
+const EXISTING_DATA: &str = "to keep its data, see docs/how-to/put-drbd-under-existing-data.md";
+const HANDLER: &str = "/usr/lib/crm/crm-fence-peer";
+
+/// What the operator has asked of this node.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Wish {
+    pub(crate) name: String,
+    pub(crate) node: String,
+    pub(crate) disk: String,
+    pub(crate) mount: String,
+    /// The devices that `cluster.yaml` names.
+    pub(crate) reserved: Vec<String>,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Inspection {
+    pub(crate) host: String,
+    pub(crate) disk: PlannedDisk,
+    pub(crate) has_drbd_9: bool,
+    pub(crate) addresses: Vec<OwnAddress>,
+    pub(crate) default_interface: Option<String>,
+    pub(crate) used_minors: Vec<u32>,
+    pub(crate) used_ports: Vec<u16>,
+    /// Of an earlier run for this name.
+    pub(crate) progress: Option<Progress>,
+    pub(crate) refusals: Vec<String>,
+    pub(crate) warnings: Vec<String>,
+}
+
+pub(super) fn inspect(state: &Path, wish: &Wish) -> Result<Inspection, String> {
+    let mut found = Inspection {
+        host: host_name(),
+        addresses: own_addresses(),
+        default_interface: default_interface(),
+        progress: Progress::load(state, &wish.name)?,
+        ..Inspection::default()
+    };
+
+    let drbd = configuration();
+    let known = drbd.clone().unwrap_or_default();
+    let checks = [
+        found.check_disk(wish, &known),
+        found.check_mount_point(&wish.mount),
+        found.check_module(),
+        drbd.and_then(|drbd| found.check_files(&wish.name, &drbd)),
+    ];
+    found.refusals.extend(checks.into_iter().filter_map(Result::err));
+    found.warnings.extend(selinux_denial().map(str::to_owned));
+    found.note_used_numbers(&known);
+    Ok(found)
+}
+
+impl Inspection {
+    fn check_disk(&mut self, wish: &Wish, drbd: &Configuration) -> Result<(), String> {
+        let (path, disk) = (&wish.disk, Disk::find(&wish.disk)?);
+        let planned = self.progress.as_ref().map(|it| it.disk().path.clone());
+        let stable = planned.filter(|it| disk.is_called(it)).or_else(|| disk.stable_path());
+        if stable.is_none() {
+            self.warnings.push(format!("{path} has no stable name; it may change at a boot"));
+        }
+        self.disk = PlannedDisk {
+            node: wish.node.clone(),
+            path: stable.unwrap_or(path.clone()),
+            bytes: disk.bytes(),
+            serial: disk.serial(),
+        };
+        if self.progress.as_ref().is_some_and(|it| it.stage >= Stage::HasMetadata) {
+            return Ok(());
+        }
+
+        for (name, volume) in own_volumes(drbd) {
+            let mut used = volume.disk.iter().chain(&volume.meta_disk);
+            if used.any(|it| disk.is_called(it.split([' ', '[']).next().unwrap_or(it)))
+                && !(self.progress.is_some() && *name == wish.name)
+            {
+                return Err(format!("{path} belongs to the DRBD resource {name}"));
+            }
+        }
+        if wish.reserved.iter().any(|it| disk.is_called(it)) {
+            return Err(format!("{path} is named in cluster.yaml; {EXISTING_DATA}"));
+        }
+        check_unused(path, self.progress.as_ref())?;
+        if self.progress.is_none() && !disk.looks_unused() {
+            self.warnings.push(format!("{path} is not blank, though it has no known signature"));
+        }
+        Ok(())
+    }
+
+    fn check_mount_point(&mut self, mount: &str) -> Result<(), String> {
+        if self.progress.as_ref().is_some_and(|it| it.stage >= Stage::Copying) {
+            return Ok(());
+        }
+        let path = std::fs::canonicalize(mount).unwrap_or(mount.into());
+        let mounts = Table::read().unwrap_or_default().mounts;
+        if let Some(other) = mounts.iter().find(|it| it.at.starts_with(&path)) {
+            let (source, at) = (&other.source, other.at.display());
+            return Err(format!("{source} is mounted at {at}; choose another --mount"));
+        }
+        if path.exists() && !path.is_dir() {
+            return Err(format!("{mount} is not a directory; choose another --mount"));
+        }
+        if !entries(path).is_empty() {
+            self.warnings.push(format!("{mount} has files, which the volume will hide"));
+        }
+        Ok(())
+    }
+
+    fn check_module(&mut self) -> Result<(), String> {
+        crm_linux::child::find_tool("drbdadm").ok_or("drbdadm is missing; install drbd-utils")?;
+        if this_machine().loaded.is_none() {
+            tool_output("modprobe", &["drbd"]).map_err(|error| {
+                format!(
+                    "DRBD's module cannot be loaded ({error}); a cloud's kernel may lack it, and \
+                     Secure Boot refuses an unsigned one"
+                )
+            })?;
+        }
+        self.has_drbd_9 = this_machine().loaded == Some(Era::Nine);
+        Ok(())
+    }
+
+    fn check_files(&self, name: &str, drbd: &Configuration) -> Result<(), String> {
+        let (main, file) = (main_file(), resource_file(name));
+        let is_include =
+            |line: &str| line.trim().starts_with("include") && line.contains("drbd.d/*.res");
+        if !text_of(&main).lines().any(is_include) {
+            return Err(format!("{} lacks the line `include \"drbd.d/*.res\";`", main.display()));
+        }
+        if self.progress.is_none() {
+            if let Some(other) = drbd.resources.iter().find(|it| it.name == name) {
+                return Err(format!("{} defines {name} already; choose another name", other.place));
+            }
+            if file.symlink_metadata().is_ok() {
+                return Err(format!("{} exists already; choose another name", file.display()));
+            }
+        }
+
+        // Its own message may quote a line with a shared secret.
+        if !drbd.faults.is_empty() && super::drbdadm(&["dump"]).is_err() {
+            return Err("DRBD's configuration has errors; `crm drbd check` shows them".to_owned());
+        }
+        match Path::new(HANDLER).exists() {
+            true => Ok(()),
+            false => Err(format!("{HANDLER} is missing; install crm's package")),
+        }
+    }
+
+    fn note_used_numbers(&mut self, drbd: &Configuration) {
+        self.used_minors.extend(own_volumes(drbd).filter_map(|(_, volume)| volume.minor));
+        self.used_minors.extend(entries("/sys/block").iter().filter_map(|device| {
+            device.file_name()?.to_str()?.strip_prefix("drbd")?.parse::<u32>().ok()
+        }));
+
+        for resource in &drbd.resources {
+            let of_hosts = resource.hosts.iter().filter_map(|host| host.address.as_ref());
+            let of_paths = resource.connections.iter().flat_map(|it| &it.addresses).map(|it| &it.1);
+            self.used_ports.extend(of_hosts.chain(of_paths).map(|it| it.port));
+        }
+        for table in ["/proc/net/tcp", "/proc/net/tcp6"].map(text_of) {
+            self.used_ports.extend(table.lines().filter_map(|line| {
+                let mut words = line.split_whitespace();
+                let local = words.nth(1).filter(|_| words.nth(1) == Some(LISTENING))?;
+                u16::from_str_radix(local.rsplit(':').next()?, 16).ok()
+            }));
+        }
+    }
+}
+
+/// The state of a socket in `/proc/net/tcp`.
+const LISTENING: &str = "0A";
+
+/// Repeated before each write, because the disk may have been replaced or put to use since the
+/// plan was made. Returns the kinds of the signatures that an earlier run has left.
+pub(super) fn check_before_writing(progress: &Progress) -> Result<Vec<String>, String> {
+    let PlannedDisk { path, bytes, serial, .. } = progress.disk();
+    let disk = Disk::find(path)?;
+    if (disk.bytes(), &disk.serial()) != (*bytes, serial) {
+        return Err(format!("{path} is no longer the disk that was confirmed"));
+    }
+    check_unused(path, Some(progress))
+}
+
+pub(super) fn check_unused(path: &str, progress: Option<&Progress>) -> Result<Vec<String>, String> {
+    let disk = Disk::find(path)?;
+    if let Some(user) = disk.user() {
+        return Err(format!("{path} {user}; {EXISTING_DATA}"));
+    }
+
+    let signatures = disk.signatures()?.into_iter().map(|it| match progress {
+        Some(own) if it.uuid.as_ref() == Some(&own.plan.filesystem.uuid) => match own.is_source {
+            true => Ok(it.kind),
+            false => Err(format!("{path} is the other node's disk too; each node needs its own")),
+        },
+        Some(own) if it.kind == "drbd" && own.stage >= Stage::Filled => Ok(it.kind),
+        _ => Err(format!(
+            "{path} has the signature of {}; {EXISTING_DATA}; `wipefs --all` discards them",
+            it.kind
+        )),
+    });
+    signatures.collect()
+}

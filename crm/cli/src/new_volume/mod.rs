@@ -1,0 +1,13 @@
+//! What one node does for `crm drbd create`.
+//!
+//! The filesystem is made on the first node's disk before DRBD knows that disk, and DRBD then
+//! copies every block. So no write ever waits for a peer, and both copies end up equal.
+
+pub(crate) mod filesystem;
+mod inspect;
+pub(crate) mod progress;
+pub(crate) mod remote;
+mod steps;
+
+pub(crate) use inspect::{Inspection, Wish};
+pub(crate) use steps::{Step, drbdadm};

@@ -1,0 +1,99 @@
+//! The steps that both nodes take. Each one is short, and can be repeated after an interruption.
+
+use super::inspect::{Inspection, Wish, check_before_writing, check_unused, inspect};
+use super::progress::{Progress, Stage, resource_file, write};
+use crm_linux::deadline::{Deadline, Pause};
+use serde::{Deserialize, Serialize};
+use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::path::Path;
+use std::time::Duration;
+
+const DRBDADM_TIMEOUT: Duration = Duration::from_secs(100);
+const PORT_TEST_TIMEOUT: Duration = Duration::from_secs(10);
+
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Step {
+    Inspect(Wish),
+    /// Both nodes take this step at the same time.
+    TestPort {
+        own: SocketAddr,
+        peer: SocketAddr,
+    },
+    Begin(Box<Progress>),
+    /// Writes the resource file and the metadata of the volume with this name.
+    CreateMetadata(String),
+    BringUp(String),
+    Reach(String, Stage),
+}
+
+impl Step {
+    pub(crate) fn run(&self, state: &Path) -> Result<Option<Inspection>, String> {
+        match self {
+            Step::Inspect(wish) => return inspect(state, wish).map(Some),
+            Step::TestPort { own, peer } => test_port(*own, *peer),
+            Step::Begin(progress) => begin(state, Progress::clone(progress)),
+            Step::CreateMetadata(name) => create_metadata(state, Progress::begun(state, name)?),
+            Step::BringUp(name) => drbdadm(&["adjust", name]),
+            Step::Reach(name, stage) => Progress::begun(state, name)?.reach(state, *stage),
+        }?;
+        Ok(None)
+    }
+}
+
+pub(crate) fn drbdadm(arguments: &[&str]) -> Result<(), String> {
+    crm_agents::agents::drbd::ask(arguments, DRBDADM_TIMEOUT).map(drop)
+}
+
+fn test_port(own: SocketAddr, peer: SocketAddr) -> Result<(), String> {
+    let listener = TcpListener::bind(own).and_then(|it| it.set_nonblocking(true).map(|()| it));
+    let listener = listener.map_err(|error| format!("DRBD could not listen at {own}: {error}"))?;
+
+    let (deadline, mut pause) = (Deadline::after(PORT_TEST_TIMEOUT), Pause::slow());
+    let connect = || TcpStream::connect_timeout(&peer, Duration::from_secs(1));
+    let (mut outgoing, mut incoming) = (connect(), listener.accept());
+    while (outgoing.is_err() || incoming.is_err()) && pause.sleep(deadline) {
+        outgoing = outgoing.or_else(|_| connect());
+        incoming = incoming.or_else(|_| listener.accept());
+    }
+
+    // The other node reports the other direction.
+    outgoing.map(drop).map_err(|error| {
+        format!(
+            "cannot connect to {peer} ({error}); open TCP port {} in the firewalls",
+            peer.port()
+        )
+    })
+}
+
+fn begin(state: &Path, mut new: Progress) -> Result<(), String> {
+    match Progress::load(state, &new.plan.name)? {
+        Some(old) if old.plan == new.plan => Ok(()),
+        Some(old) => Err(format!("another run has begun to create {}", old.plan.name)),
+        None => {
+            check_unused(&new.disk().path, None)?;
+            new.reach(state, Stage::Planned)
+        }
+    }
+}
+
+fn create_metadata(state: &Path, mut progress: Progress) -> Result<(), String> {
+    if progress.stage >= Stage::HasMetadata {
+        return Ok(());
+    }
+    let has_metadata = check_before_writing(&progress)?.iter().any(|kind| kind == "drbd");
+    progress.reach(state, Stage::Filled)?;
+
+    // drbdadm takes the disk from this file.
+    let (plan, file) = (&progress.plan, resource_file(&progress.plan.name));
+    if file.symlink_metadata().is_err() {
+        write(&file, &plan.resource_file, 0o644)?;
+    } else if !std::fs::read_to_string(&file).is_ok_and(|text| text == plan.resource_file) {
+        return Err(format!("{} is not the planned file; move it away", file.display()));
+    }
+
+    if !has_metadata {
+        drbdadm(&["create-md", "--force", &plan.name])?;
+    }
+    progress.reach(state, Stage::HasMetadata)
+}

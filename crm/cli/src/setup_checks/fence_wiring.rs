@@ -1,0 +1,138 @@
+//! Finds fencing devices that this node cannot log in to, or that would switch this node off
+//! instead of their own.
+
+use super::{Slip, at};
+use crate::args::NodePaths;
+use crate::machine::{text_of, tool_output};
+use crm_config::Mismatch;
+use crm_core::model::{Cluster, FenceDevice, Fencing};
+use crm_core::types::digest::digest;
+use crm_core::types::id::NodeId;
+use nix::sys::signal::{SigSet, Signal};
+use std::io::ErrorKind;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+
+const SWAPPED: &str = "the entry of a node names the device that switches that node off; \
+    correct `fencing`, and run `crm apply`";
+
+pub(super) fn check(place: &NodePaths, cluster: &Cluster, me: &NodeId) -> Vec<Mismatch> {
+    let (mut all, names) = (Vec::new(), own_names(me));
+    for node in cluster.nodes.iter().map(|it| &it.id).filter(|it| *it != me) {
+        all.extend(at(format!("fencing/{node}"), ended_drill(place, cluster, node)));
+        for (index, device) in devices(cluster, node).iter().enumerate() {
+            let slip = leads_here(device, node, &names).or_else(|| password_file(device));
+            all.extend(at(format!("fencing/{node}/{index}"), slip));
+        }
+    }
+    all
+}
+
+/// Why a drill of `node` would switch this machine off.
+pub(crate) fn miswiring(
+    place: &NodePaths,
+    cluster: &Cluster,
+    me: &NodeId,
+    node: &NodeId,
+) -> Option<Slip> {
+    let names = own_names(me);
+    let known = devices(cluster, node).iter().find_map(|it| leads_here(it, node, &names));
+    known.or_else(|| ended_drill(place, cluster, node))
+}
+
+fn devices<'a>(cluster: &'a Cluster, node: &NodeId) -> &'a [FenceDevice] {
+    match &cluster.fencing {
+        Fencing::Devices { devices, .. } => devices.get(node).map_or(&[], Vec::as_slice),
+        Fencing::None => &[],
+    }
+}
+
+/// The parameters of fence agents, with the values by which they would select this machine.
+fn own_names(me: &NodeId) -> Vec<([&'static str; 2], String)> {
+    let firmware = |name: &str| text_of(Path::new("/sys/class/dmi/id").join(name));
+    // EC2 puts the instance's id into the asset tag.
+    let instance = Some(firmware("board_asset_tag")).filter(|it| it.starts_with("i-"));
+    let machines = [me.to_string(), firmware("product_uuid")].into_iter().chain(instance);
+    let mut names = Vec::from_iter(machines.map(|name| (["plug", "port"], name)));
+
+    if Path::new("/dev/ipmi0").exists() {
+        let settings = tool_output("ipmitool", &["lan", "print"]).unwrap_or_default();
+        let mut lines = settings.lines().filter_map(|line| line.split_once(':'));
+        let address = lines.find(|(name, _)| name.trim() == "IP Address");
+        names.extend(address.map(|(_, it)| (["ip", "ipaddr"], it.trim().to_owned())));
+    }
+    names.retain(|(_, name)| !name.is_empty());
+    names
+}
+
+fn leads_here(device: &FenceDevice, node: &NodeId, names: &[([&str; 2], String)]) -> Option<Slip> {
+    let mut pairs = names.iter().flat_map(|(keys, name)| keys.iter().map(move |key| (*key, name)));
+    let (key, name) = pairs.find(|(key, name)| {
+        device.params.get(*key).is_some_and(|value| value.eq_ignore_ascii_case(name))
+    })?;
+    let what = format!("the fencing device of `{node}` has `{key}: {name}`, which is this machine");
+    Some((what, SWAPPED.to_owned()))
+}
+
+fn password_file(device: &FenceDevice) -> Option<Slip> {
+    let path = device.params.get("password_file")?;
+    let fault = match std::fs::metadata(path) {
+        Err(error) if error.kind() == ErrorKind::NotFound => "is missing",
+        Ok(file) if file.len() == 0 => "is empty",
+        Ok(file) if file.permissions().mode() & 0o077 != 0 => "can be read by other users",
+        _ => return None,
+    };
+    let help = "every other node needs the password in that file, with mode 0600".to_owned();
+    Some((format!("{path} {fault} on this machine, so it cannot use this device"), help))
+}
+
+/// Exists on the disk while a drill switches a node off. If it is still there after a boot, this
+/// machine went down at that moment.
+pub(crate) struct DrillMarker(PathBuf);
+
+impl DrillMarker {
+    /// An operator who is not root cannot write it, and drills without it.
+    pub(crate) fn write(place: &NodePaths, cluster: &Cluster, node: &NodeId) -> DrillMarker {
+        // An interrupted command must not leave it behind.
+        let _ = interruptions().thread_block();
+        let text = format!("{} {}", boot_id(), wiring(cluster, node));
+        let _ = crm_daemon::replace_file(&marker_file(place), text.as_bytes(), 0o600);
+        DrillMarker(marker_file(place))
+    }
+}
+
+impl Drop for DrillMarker {
+    fn drop(&mut self) {
+        let _ = std::fs::remove_file(&self.0);
+        let _ = self.0.parent().map(|it| std::fs::File::open(it)?.sync_all());
+        let _ = interruptions().thread_unblock();
+    }
+}
+
+/// Whether this machine went down during a drill of the devices that `node` still has.
+pub(crate) fn ended_drill(place: &NodePaths, cluster: &Cluster, node: &NodeId) -> Option<Slip> {
+    let file = marker_file(place);
+    let text = text_of(&file);
+    let (boot, drilled) = text.split_once(' ')?;
+    let what = format!("the fencing device of `{node}` switched this machine off in a drill");
+    let help = format!("{SWAPPED}; if the cause was elsewhere, delete {}", file.display());
+    (boot != boot_id() && drilled == wiring(cluster, node)).then_some((what, help))
+}
+
+pub(crate) fn marker_file(place: &NodePaths) -> PathBuf {
+    place.state.join("fence-drill")
+}
+
+fn interruptions() -> SigSet {
+    SigSet::from_iter([Signal::SIGINT, Signal::SIGHUP, Signal::SIGTERM])
+}
+
+fn boot_id() -> String {
+    text_of("/proc/sys/kernel/random/boot_id")
+}
+
+/// A digest, because the parameters may have secrets.
+fn wiring(cluster: &Cluster, node: &NodeId) -> String {
+    let parameters = Vec::from_iter(devices(cluster, node).iter().map(|it| &it.params));
+    format!("{node} {:x}", digest(format!("{parameters:?}").as_bytes()).0)
+}
