@@ -29,6 +29,8 @@ pub struct Images {
     pub postgresql: PathBuf,
     /// The same with Podman instead.
     pub podman: PathBuf,
+    /// The same with udev, AppArmor and MariaDB instead.
+    pub fresh: PathBuf,
     /// The same with nginx, HAProxy, Apache and MariaDB instead.
     pub services: PathBuf,
 }
@@ -62,6 +64,7 @@ impl Images {
             postgresql: current.join("postgresql.img"),
             services: current.join("services.img"),
             podman: current.join("podman.img"),
+            fresh: current.join("fresh.img"),
             light_servers: directory.join("light-servers.img"),
         })
     }
@@ -73,6 +76,7 @@ impl Images {
             System::Postgresql => &self.postgresql,
             System::Services => &self.services,
             System::Podman => &self.podman,
+            System::Fresh => &self.fresh,
             System::Light => &self.light,
             System::Servers => &self.light_servers,
         }

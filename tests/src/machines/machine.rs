@@ -40,6 +40,8 @@ pub enum System {
     Postgresql,
     /// As [`System::Debian`], with Podman: `tests/machines/prepare podman`.
     Podman,
+    /// As [`System::Debian`], with udev, AppArmor and MariaDB: `tests/machines/prepare fresh`.
+    Fresh,
 }
 
 impl System {
@@ -103,6 +105,11 @@ impl Specification {
     /// [`Self::debian`], with PostgreSQL as its package sets it up.
     pub fn postgresql(name: &str) -> Self {
         Self { system: System::Postgresql, memory: 768, ..Self::debian(name) }
+    }
+
+    /// [`Self::debian`], as a newcomer has it after installing the packages.
+    pub fn fresh(name: &str) -> Self {
+        Self { system: System::Fresh, memory: 768, ..Self::debian(name) }
     }
 
     /// [`Self::debian`], with Podman.

@@ -12,6 +12,7 @@ mod drbd9;
 mod drbd_operations;
 mod failover;
 mod file_servers;
+mod first_setup;
 mod fork_bomb;
 mod frozen_primary;
 mod laboratory;

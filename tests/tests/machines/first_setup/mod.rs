@@ -1,0 +1,47 @@
+//! A newcomer's first set-up, on machines with systemd and Debian's unchanged packages.
+
+mod create_volume;
+mod getting_started;
+
+use std::time::Duration;
+
+use crm_tests::machines::package::Package;
+use crm_tests::machines::{Laboratory, Machine, Specification, on_both};
+
+const LONG: Duration = Duration::from_secs(300);
+
+/// Two running machines with the package installed, and a spare `/dev/vdb` of this many MiB.
+fn fresh_nodes(lab: &mut Laboratory, sizes: [u64; 2]) -> [Machine; 2] {
+    let package = Package::built(lab).unwrap();
+    let mut nodes = [("alpha", sizes[0]), ("beta", sizes[1])].map(|(name, size)| {
+        let disk = lab.blank_disk(&format!("{name}-data"), size << 20).unwrap();
+        let parts = Specification::fresh(name).with_disk(&disk).with_shared_disk(package.disk());
+        lab.machine(&parts).unwrap()
+    });
+    // An emulator ends with the thread that has started it.
+    nodes.iter_mut().for_each(|node| node.power_on().unwrap());
+    on_both(&mut nodes, |node| {
+        node.wait_running()?;
+        package.install(node, "/dev/vdc")
+    })
+    .unwrap();
+    nodes
+}
+
+/// Stands in for `scp`.
+fn copy_key([alpha, beta]: &mut [Machine; 2]) {
+    beta.write_file("/etc/crm/authkeys", &alpha.ok("cat /etc/crm/authkeys").unwrap()).unwrap();
+    beta.ok("chmod 600 /etc/crm/authkeys").unwrap();
+}
+
+/// Asserts that the command ends with this code, and prints this text.
+#[track_caller]
+fn expect(machine: &mut Machine, command: &str, code: i32, text: &str) {
+    let done = machine.run_within(command, LONG).unwrap();
+    assert!(
+        done.code == code && done.text.contains(text),
+        "{command}: {}\n{}",
+        done.code,
+        done.text
+    );
+}

@@ -1,0 +1,77 @@
+//! Slips of a first set-up are reported, move nothing, and can be corrected.
+
+use super::support::{TWO, WEB, patient, wait_whole, with_device};
+use crm_tests::namespaces::{Laboratory, Options};
+use std::time::Duration;
+
+const PATIENCE: Duration = Duration::from_secs(90);
+
+fn shell(lab: &Laboratory, script: &str) {
+    let done = lab.node("alpha").run("sh", &["-ec", script]);
+    assert_eq!(done.code, 0, "{script}: {}{}", done.stdout, done.stderr);
+}
+
+fn found(lab: &mut Laboratory, resources: &str) {
+    let group = format!("  db: {{prefer: [alpha, beta], resources: [{resources}]}}\n");
+    lab.found(&patient(&with_device(lab, &group)));
+    lab.wait_running("db", "alpha");
+}
+
+fn edit(lab: &Laboratory, script: &str) {
+    shell(
+        lab,
+        &format!("crm config | sed '{script}' >/run/lock/new; crm apply --yes /run/lock/new"),
+    );
+}
+
+/// Waits for a problem with this code and text, or for none with this code.
+fn wait_problem(lab: &Laboratory, code: &str, text: Option<&str>) {
+    lab.wait(&format!("{code}: {text:?}"), PATIENCE, |lab| {
+        let Some(all) = lab.node("beta").problem_list() else { return false };
+        let found = all.iter().find(|it| it["code"] == code).map(ToString::to_string);
+        text.map_or(found.is_none(), |text| found.is_some_and(|it| it.contains(text)))
+    });
+}
+
+#[test]
+fn a_node_that_never_joined_blocks_no_edit() {
+    let mut lab = Laboratory::new(Options::new(TWO, 1));
+    found(&mut lab, "process: {command: /bin/sleep 600, validate: /bin/true}");
+    wait_whole(&lab);
+
+    let (beta, nobody) = (lab.address("beta", 0), WEB);
+    edit(&lab, &format!("/^  beta:/{{p; s/beta/gamma/g; s/{beta}/{nobody}/}}"));
+    wait_problem(&lab, "node-unseen", Some("gamma"));
+    edit(&lab, "s/{prefer/{restarts: 2, prefer/");
+    edit(&lab, "/gamma/d; $a power_on_after_fencing: false");
+    wait_problem(&lab, "node-unseen", None);
+}
+
+#[test]
+fn a_volume_is_reported_before_it_is_full() {
+    let mut lab = Laboratory::new(Options::new(TWO, 1));
+    let volume = "device: tmpfs, type: tmpfs, options: size=1000k, at: /run/lock/d";
+    found(&mut lab, &format!("filesystem: {{{volume}, interval: 1s}}"));
+
+    for (size, text) in [(960, Some("nearly full")), (1000, Some("no space")), (900, None)] {
+        shell(&lab, &format!("head -c {size}k /dev/zero >/run/lock/d/file"));
+        wait_problem(&lab, "group-degraded", text);
+        assert_eq!(lab.place("db"), Some(("alpha".to_owned(), true)));
+    }
+}
+
+#[test]
+fn a_database_that_listens_only_on_loopback_is_down() {
+    let mut lab = Laboratory::new(Options::new(TWO, 1));
+    let (data, small) = ("/run/lock/db", "--innodb-log-file-size=8M");
+    shell(&lab, &format!("mkdir {data}; mount -t tmpfs -o size=200m db {data}; touch {data}/cnf"));
+    shell(&lab, &format!("mariadb-install-db --no-defaults --user=root --datadir={data} {small}"));
+    let server = format!("datadir: {data}, config: {data}/cnf, user: root, options: {small}");
+    found(&mut lab, &format!("mysql: {{{server}, bind_address: 127.0.0.1}}, vip: {WEB}/24"));
+
+    wait_problem(&lab, "group-frozen", Some("listens at 127.0.0.1:3306"));
+    edit(&lab, "s/bind_address: 127.0.0.1/bind_address: 0.0.0.0/");
+    let connect = format!(": </dev/tcp/{WEB}/3306");
+    lab.wait("a client", PATIENCE, |lab| lab.node("beta").run("bash", &["-c", &connect]).code == 0);
+    wait_problem(&lab, "group-frozen", None);
+}
