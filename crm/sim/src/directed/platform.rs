@@ -18,7 +18,9 @@ pub(super) fn layout(seed: u64) -> Layout {
         LAYOUTS.iter().map(|it| it.text().replace("fencing_delay: 12s\n", "")).collect()
     });
     // The first layout is a single machine.
-    let at = 1 + (seed % (LAYOUTS.len() as u64 - 1)) as usize;
+    let count = LAYOUTS.len() as u64 - 1;
+    // Each round is shifted, because other choices also depend on the remainder of the seed.
+    let at = 1 + ((seed % count + seed / count) % count) as usize;
     Layout { file: Some(&TEXTS[at]), ..LAYOUTS[at] }
 }
 
