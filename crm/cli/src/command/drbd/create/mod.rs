@@ -62,7 +62,7 @@ pub(super) fn run(
         None => plan::new(args, &cluster, &found).map_err(refused)?,
     };
     if args.init.is_some() && stages[0] >= Some(Stage::Filled) {
-        say("note: an earlier run has filled the volume, so --init is not run");
+        say("note: --init is not run, because an earlier run has passed that step");
     }
     if is_done {
         return print_resources("exists already", &plan, args, output);

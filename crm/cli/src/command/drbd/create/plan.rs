@@ -3,7 +3,7 @@
 use crate::args::CreateVolume;
 use crate::command::drbd::config::{FIRST_PORT, HANDLERS};
 use crate::new_volume::filesystem::Filesystem;
-use crate::new_volume::progress::{Plan, progress_file, resource_file};
+use crate::new_volume::progress::{Plan, Stage, progress_file, resource_file};
 use crate::new_volume::{Inspection, Wish};
 use crate::output::Failure;
 use crm_agents::metadata::ClaimKind;
@@ -85,6 +85,11 @@ pub(super) fn resumed(
     }
 
     let Plan { name, disks: [first, second], .. } = plan;
+    if found.iter().flat_map(|it| &it.progress).any(|it| it.stage >= Stage::Copying) {
+        let reason = format!("{name} exists already, and was made from {}", first.node);
+        return Err(Failure::refused(reason, "choose another name; `crm drbd status` shows it"));
+    }
+
     let (node, kind) = (&first.node, plan.filesystem.kind.name());
     Err(Failure::refused(
         format!(
