@@ -99,6 +99,7 @@ pub(super) fn report(
 ) -> io::Result<()> {
     let note = state_files::path(&call.context, NOTE)?;
     if awaited.standbys.is_empty() {
+        report_clients(call, pid)?;
         return state_files::remove(&note);
     }
 
@@ -107,6 +108,8 @@ pub(super) fn report(
     if write.held_up {
         let standbys = write.lacking.join(if awaited.any { " or " } else { " and " });
         report_wait(call, &write, &format!("commits wait for the standby on {standbys}"));
+    } else {
+        report_clients(call, pid)?;
     }
     state_files::store(&note, &serde_json::to_string(&write)?)
 }

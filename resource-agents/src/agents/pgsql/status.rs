@@ -195,12 +195,11 @@ fn check_primary(
         Answer::Rows(rows) => {
             let awaited = sync::report(call, instance, rows.lines().last().unwrap_or_default());
             let written = rows.split('|').next().and_then(Position::parse);
-            // The report of the test write names the standby, so it comes last and wins.
-            let of_clients = commit_waits::report_clients(call, pid);
-            let of_test = written
-                .zip(awaited)
-                .map(|(written, awaited)| commit_waits::report(call, pid, written, &awaited));
-            if let Err(error) = of_clients.and(of_test.unwrap_or(Ok(()))) {
+            let reported = match written.zip(awaited) {
+                Some((written, awaited)) => commit_waits::report(call, pid, written, &awaited),
+                None => commit_waits::report_clients(call, pid),
+            };
+            if let Err(error) = reported {
                 warnings.push(format!("it is not known whether commits wait: {error}"));
             }
             client_addresses::report(call, instance);
