@@ -94,6 +94,9 @@ pub fn try_once(subject: &Subject, case: &Case, traced: bool) -> Result<Trial, S
     if !stage.is_well(&up) && inject::clear(&mut stage.world) {
         stage.settle_healed();
     }
+
+    let only_pauses =
+        case.faults.iter().all(|it| matches!(it, Fault::Hangs { .. } | Fault::Paused { .. }));
     let groups = (0..up.len())
         .map(|number| {
             let (then, later) = (&during.groups[number], &repaired.groups[number]);
@@ -109,7 +112,7 @@ pub fn try_once(subject: &Subject, case: &Case, traced: bool) -> Result<Trial, S
                 (Some(seat), _, _) if seat != home => End::Moved { to: seat },
                 (Some(_), _, _) if down == 0 => End::Untouched,
                 (Some(_), _, _) if fails_back && then.has_moved => End::MovedBack,
-                (Some(_), _, _) if then.starting_at.is_none() => End::Resumed,
+                (Some(_), _, _) if only_pauses && then.starting_at.is_none() => End::Resumed,
                 (Some(_), _, _) => End::Restarted,
                 (None, Some(_), _) => End::Waited,
                 (None, None, Some(_)) => End::Operator,
