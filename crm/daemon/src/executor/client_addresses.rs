@@ -40,8 +40,9 @@ fn front_server<'a>(cluster: &Cluster, group: &'a Group) -> Option<&'a Resource>
     });
     let last = servers.next_back()?;
 
-    // A server with a data directory is a back end. Any other may forward to the last one.
-    let may_have_proxy = servers.any(|it| !claims(it, Some(ClaimKind::Directory)))
+    // Any server may use a database. One with a directory of its own forwards to nothing else.
+    let is_database = last.params.contains_key("datadir");
+    let may_have_proxy = servers.any(|it| is_database || !claims(it, Some(ClaimKind::Directory)))
         || !cluster.everywhere.is_empty()
         || !group.runs_with.is_empty()
         || cluster.groups.iter().any(|other| other.runs_with.contains(&group.id));
@@ -58,6 +59,7 @@ mod tests {
         for (servers, other, expected) in [
             ("mysql: {datadir: /d/m}", "", Some("mysql")),
             ("mysql: {datadir: /d/m}, process: {command: /bin/app}", "", Some("process")),
+            ("tomcat: /d/t, mysql: {datadir: /d/m}", "", None),
             ("systemd:nginx, mysql: {datadir: /d/m}", "", None),
             ("mysql: {datadir: /d/m}", ", web: {runs_with: db, resources: [systemd:nginx]}", None),
         ] {
