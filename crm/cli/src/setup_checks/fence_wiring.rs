@@ -128,7 +128,7 @@ fn interruptions() -> SigSet {
 }
 
 fn boot_id() -> String {
-    text_of("/proc/sys/kernel/random/boot_id")
+    crm_linux::procfs::boot_id().unwrap_or_default()
 }
 
 /// A digest, because the parameters may have secrets.
