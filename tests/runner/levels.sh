@@ -166,7 +166,9 @@ standbys() {
 operator() {
     node_packages
     need resource-agents /usr/lib/ocf/resource.d/heartbeat
+    need redis-server redis-server
     nodes --ignored --nocapture random_operator::
+    nodes --ignored --nocapture typist::
 }
 
 imports() {

@@ -90,7 +90,10 @@ impl Notices {
             EventCode::FenceFailed | EventCode::FenceLevelFailed => {
                 failed(!self.unfenced.insert((event.node.clone()?, code == EventCode::FenceFailed)))
             }
-            EventCode::GroupBlocked | EventCode::StopFailed => failed(false),
+            EventCode::GroupBlocked
+            | EventCode::StopFailed
+            | EventCode::ConfigReverted
+            | EventCode::ConfigNotReverted => failed(false),
             EventCode::StartFailed | EventCode::GroupFailed => {
                 let group = event.group.as_ref()?;
                 let retried = self.is_on_trial(group, entry.number);

@@ -111,7 +111,8 @@ mod tests {
 
     #[test]
     fn the_text_of_a_configuration_stays_out_of_the_log() {
-        let command = Command::Apply { text: "password: hunter2".to_owned(), base: None };
+        let command =
+            Command::Apply { text: "password: hunter2".to_owned(), base: None, options: None };
         assert!(!describe_command(&command).contains("hunter2"));
         let command = Command::Migrate { group: "web".into(), to: Some("beta".into()) };
         assert_eq!(describe_command(&command), "crm migrate web beta");

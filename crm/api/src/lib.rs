@@ -42,7 +42,8 @@ pub use daemon_report::{
 pub use error::{ApiError, Exit};
 pub use hinted_error::Hinted;
 pub use message::{
-    Problem, Refusal, Reply, ReplyLine, Request, RequestLine, Right, StampedEvent, decode, encode,
+    Problem, Refusal, Reply, ReplyLine, Request, RequestLine, RevisionsReport, Right, StampedEvent,
+    decode, encode,
 };
 pub use outages::{Interruption, OutageLog, Totals};
 pub use problems::{

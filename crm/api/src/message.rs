@@ -7,6 +7,8 @@ use crate::daemon_report::{
 use crate::{Annotations, ApiError, DownSince, LINE_BYTES_MAX, PROTOCOL_VERSION};
 use crm_core::data::command::{Command, Outcome};
 use crm_core::data::preview::{Preview, Scenario};
+use crm_core::data::readiness::{Precheck, PrecheckAnswer};
+use crm_core::data::revision::Revision;
 use crm_core::data::status::Status;
 use crm_core::data::status::event::Event;
 use crm_core::types::id::{GroupId, NodeId};
@@ -25,6 +27,12 @@ pub enum Request {
     Command(Box<Command>),
     /// What would happen. Nothing is changed.
     Preview(Box<Scenario>),
+    /// That node makes readiness checks now.
+    Precheck { node: NodeId, precheck: Box<Precheck> },
+    /// The history of the configuration, as this node has applied it.
+    Revisions,
+    /// The text of a revision, with its secrets.
+    RevisionText { number: u32 },
     /// Events after number `since` (all that are kept if none), then, with `follow`, those to come.
     Events { since: Option<u64>, follow: bool },
     /// The history of all nodes after the number `since`, oldest first.
@@ -95,13 +103,17 @@ impl Request {
     #[must_use]
     pub fn right(&self) -> Right {
         match self {
+            // The checks run the commands in that text as root.
+            Request::Precheck { precheck, .. } if precheck.text.is_some() => Right::Configure,
             Request::RotateKeys { .. }
+            | Request::RevisionText { .. }
             | Request::PreviousConfigChunk { .. }
             | Request::VolumeStep { .. } => Right::Configure,
             Request::Command(command) if matches!(**command, Command::Apply { .. }) => {
                 Right::Configure
             }
             Request::Command(_)
+            | Request::Precheck { .. }
             | Request::Keep
             | Request::Leave
             | Request::FenceDrill { .. }
@@ -114,6 +126,7 @@ impl Request {
             | Request::Preview(_)
             | Request::Events { .. }
             | Request::History { .. }
+            | Request::Revisions
             | Request::DownSince
             | Request::Background
             | Request::Links
@@ -140,6 +153,7 @@ impl Request {
                 Scenario::Without(node) => vec![node.as_str()],
             },
             Request::FenceDrill { node, .. }
+            | Request::Precheck { node, .. }
             | Request::ReportChunk { node, .. }
             | Request::VolumeStep { node, .. }
             | Request::PreviousConfigChunk { node, .. } => {
@@ -205,6 +219,10 @@ pub enum Reply {
     Status(Box<Status>),
     Outcome(Outcome),
     Preview(Box<Preview>),
+    Precheck(PrecheckAnswer),
+    Revisions(RevisionsReport),
+    /// `None` if this node does not have it.
+    RevisionText(Option<String>),
     Event(StampedEvent),
     /// This many events could not be kept for this listener.
     Missed(u64),
@@ -223,6 +241,14 @@ pub enum Reply {
     Ending,
     /// The request was not carried out.
     Problem(Problem),
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RevisionsReport {
+    /// Oldest first. The last one is in force.
+    pub revisions: Vec<Revision>,
+    /// The last one may yet be reverted.
+    pub on_probation: bool,
 }
 
 /// An event with its place and time.
@@ -371,6 +397,7 @@ mod tests {
         there_and_back(Request::Events { since: Some(7), follow: true });
         there_and_back(Request::Command(Box::new(Command::Stop { group: GroupId::new("db") })));
         there_and_back(Request::Command(Box::new(Command::Apply {
+            options: None,
             text: "a\nb\u{0}\"".to_owned(),
             base: Some(Digest(u128::MAX)),
         })));
@@ -397,7 +424,10 @@ mod tests {
     #[test]
     fn who_may_only_operate_changes_no_configuration() {
         let right = |command| Request::Command(Box::new(command)).right();
-        assert_eq!(right(Command::Apply { text: String::new(), base: None }), Right::Configure);
+        assert_eq!(
+            right(Command::Apply { text: String::new(), base: None, options: None }),
+            Right::Configure
+        );
         assert_eq!(right(Command::Stop { group: GroupId::new("db") }), Right::Operate);
         assert_eq!(Request::RotateKeys { to: None, witness: false }.right(), Right::Configure);
         assert!(Request::Keep.changes() && !Request::Config.changes());
@@ -423,7 +453,8 @@ mod tests {
 
     #[test]
     fn a_request_that_is_too_long_is_refused_before_it_is_sent() {
-        let command = Command::Apply { text: "x".repeat(LINE_BYTES_MAX), base: None };
+        let command =
+            Command::Apply { text: "x".repeat(LINE_BYTES_MAX), base: None, options: None };
         let line = RequestLine::new(Request::Command(Box::new(command)));
         assert!(matches!(line.to_line(), Err(ApiError::TooLong { .. })));
     }

@@ -2,7 +2,9 @@
 
 use crate::args::NodePaths;
 use crate::output::Failure;
-use crm_api::{Annotations, ApiError, Client, Exit, Refusal, Reply, Request, Snapshot};
+use crm_api::{
+    Annotations, ApiError, Client, Exit, Refusal, Reply, Request, RevisionsReport, Snapshot,
+};
 use crm_core::data::command::{Command, Outcome};
 use crm_core::data::preview::{Preview, Scenario};
 use crm_core::data::status::Status;
@@ -58,6 +60,17 @@ impl Session {
         match self.client.request(Request::Config)? {
             Reply::Config(report) => Ok(report.committed()),
             other => Err(unexpected(&other)),
+        }
+    }
+
+    pub(crate) fn revisions(&mut self) -> Result<RevisionsReport, Failure> {
+        match self.client.request(Request::Revisions) {
+            Ok(Reply::Revisions(report)) => Ok(report),
+            Ok(other) => Err(unexpected(&other)),
+            Err(ApiError::Problem(problem)) if problem.kind == Refusal::BadRequest => {
+                Err(Failure::refused("this node's daemon is too old for that", "upgrade it"))
+            }
+            Err(error) => Err(error.into()),
         }
     }
 

@@ -91,7 +91,7 @@ fn run(args: Args, output: &mut Output) -> Result<Exit, Failure> {
         Command::Web(web) => command::web::run(&place, &web),
         Command::Alerts(alerts) => command::alerts::run(&place, &alerts, output),
         Command::Keygen(keygen) => command::keygen::run(&place, keygen, output),
-        Command::Config => command::config::run(&place, output),
+        Command::Config { action } => command::config::run(&place, action, output),
         Command::Status(status) => command::status::run(&place, status, output),
         Command::Why(why) => command::why::run(&place, &why, output),
         Command::Explain { word } => command::explain::run(&word, output),

@@ -155,7 +155,7 @@ pub(crate) fn counted(number: usize, one: &str) -> String {
 
 /// Reads a file, however an editor saved it, with its name in the error.
 pub(crate) fn read_file(path: &std::path::Path) -> Result<String, Failure> {
-    std::fs::read(path)
+    crm_text::read_bounded(path)
         .map(|bytes| crm_text::decode(&bytes))
         .map_err(|error| Failure::failed(format!("{} cannot be read: {error}", path.display())))
 }

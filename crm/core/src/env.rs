@@ -16,6 +16,8 @@ pub(crate) struct Env {
     pub(crate) parser: ConfigParser,
     pub(crate) started: Time,
     pub(crate) now: Time,
+    /// See [`crate::Node::set_date`].
+    pub(crate) date: u64,
     /// The configuration in the newest record.
     pub(crate) config: Option<Arc<Cluster>>,
     pub(crate) timing: Timing,
@@ -45,7 +47,16 @@ impl ConfigParser {
 impl Env {
     pub(crate) fn new(now: Time, id: NodeId, incarnation: Incarnation, parse: ParseConfig) -> Env {
         let parser = ConfigParser { parse, last: RefCell::new(None) };
-        Env { id, incarnation, parser, started: now, now, config: None, timing: Timing::default() }
+        Env {
+            id,
+            incarnation,
+            parser,
+            started: now,
+            now,
+            date: 0,
+            config: None,
+            timing: Timing::default(),
+        }
     }
 
     pub(crate) fn configure(&mut self, cluster: Arc<Cluster>) {

@@ -45,6 +45,13 @@ pub(crate) fn of_pacemaker(draft: &mut Draft, at: &Origin, is_set: impl Fn(&str)
             .iter()
             .any(|it| matches!(it, (key, Value::Map(all)) if key == "timeouts" && all.len() == 3))
     });
+    if draft.groups.iter().any(|group| group.resources.len() > 1) {
+        draft.notes.push(Origin::new(&at.file, 1, "groups").changed(
+            "if a member could start on no node, Pacemaker kept the earlier members running; now \
+             the whole group stops, unless that member has `on_fail: ignore`",
+        ));
+    }
+
     let fences = !draft.devices.is_empty();
     let lacks_timeout = |device: &Device| device.params.iter().all(|(key, _)| key != "timeout");
     let differences = [

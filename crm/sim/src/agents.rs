@@ -352,6 +352,7 @@ mod tests {
             spec,
             word: Default::default(),
             probe: false,
+            validates: Vec::new(),
         }
     }
 

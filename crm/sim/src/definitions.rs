@@ -2,7 +2,7 @@
 
 use crate::layouts;
 use crm_collections::{SortedMap, SortedSet};
-use crm_core::data::record::Record;
+use crm_core::data::record::{ConfigText, Record};
 use crm_core::model::{Cluster, Group};
 use crm_core::types::id::{Digest, GroupId};
 
@@ -31,7 +31,11 @@ impl Definitions {
     }
 
     pub(crate) fn config_of(&self, record: &Record) -> Option<&Cluster> {
-        self.configs.get(&record.config.digest)
+        self.config(&record.config)
+    }
+
+    pub(crate) fn config(&self, text: &ConfigText) -> Option<&Cluster> {
+        self.configs.get(&text.digest)
     }
 
     pub(crate) fn groups(&self) -> impl Iterator<Item = &Group> {

@@ -29,6 +29,11 @@ impl World {
         match output {
             Output::Send { to, packet, minor } => self.send(seat, &to, &packet, minor),
             Output::Write { write, stored } => self.write(seat, write, *stored),
+            Output::Run(operation) if !operation.validates.is_empty() => {
+                let result = self.validate(seat, &operation);
+                self.give_later(seat, Input::Finished { op: operation.op, result });
+            }
+            Output::Precheck { .. } | Output::Prechecked { .. } => {}
             Output::Run(operation) => self.begin(seat, &operation),
             // A hook touches no resource, and here it takes no time.
             Output::RunHook(hook) => {

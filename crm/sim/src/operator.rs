@@ -164,9 +164,11 @@ impl World {
             Wish::Maintenance { on } => Command::Maintenance { on, lasts: None },
             Wish::Clear => Command::Clear { group: None, node: None },
             Wish::Fence { node: n } => Command::Fence { node: node(n) },
-            Wish::Apply { revision } => {
-                Command::Apply { text: self.plan.layout.text_of_revision(revision), base: None }
-            }
+            Wish::Apply { revision } => Command::Apply {
+                text: self.plan.layout.text_of_revision(revision),
+                base: None,
+                options: None,
+            },
             Wish::ConfirmDead { node: n } | Wish::AcceptLoss { node: n } => {
                 Command::ConfirmDead { node: node(n) }
             }

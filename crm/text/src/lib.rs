@@ -18,6 +18,7 @@ mod host_names;
 mod lookalike;
 mod nearest;
 mod printable;
+mod read;
 
 pub use decode::{LOST, Saved, decode, saved};
 pub use duration::{Spelling, microseconds};
@@ -25,3 +26,4 @@ pub use host_names::called;
 pub use lookalike::{Lookalike, find_lookalike, lookalike};
 pub use nearest::nearest;
 pub use printable::{is_printable, printable};
+pub use read::read_bounded;

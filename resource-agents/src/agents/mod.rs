@@ -3,6 +3,7 @@
 pub(crate) mod apache;
 pub mod drbd;
 pub(crate) mod filesystem;
+mod group_processes;
 pub mod hook;
 pub(crate) mod mysql;
 pub(crate) mod nfs;

@@ -18,6 +18,11 @@ pub const CREATES: &str = "creates";
 /// The variable with the users who own a volume's data on the group's owner, as `NAME=UID` words.
 pub const DATA_OWNERS: &str = "CRM_DATA_OWNERS";
 
+/// The variable that is `yes` if an edit is about to add the resource, so that it runs nowhere yet.
+pub const NEW_RESOURCE: &str = "CRM_NEW_RESOURCE";
+/// The variable that is `yes` for `can-stop` if a server of the cluster may use the device directly.
+pub const LATER_SERVERS: &str = "CRM_LATER_SERVERS";
+
 /// The kernel's limit.
 const SYMLINKS_MAX: usize = 40;
 

@@ -19,7 +19,7 @@ const OPTIONS: &str = "[mysqld]\\ntmpdir=/run/lock/data/tmp\\ninit-file=/run/loc
     innodb-buffer-pool-size=32M\\ninnodb-log-file-size=16M\\nskip-name-resolve\\n";
 
 /// Puts an empty database on the disk, as an administrator would before the cluster manages it.
-fn install(disk: &Disk) {
+pub(crate) fn install(disk: &Disk) {
     let admin = NamespaceHolder::start("admin").expect("a place to mount the disk");
     // Its temporary files are named after its process number, which two namespaces may share.
     let steps = format!(

@@ -251,7 +251,7 @@ fn one_bmc_for_two_nodes_is_refused_but_keeps_working_as_a_risk_where_it_is_in_f
     assert!(refused.code != 0 && refused.stderr.contains("the same BMC"), "{}", refused.stderr);
     // This is how the `crm` of an earlier version applies it.
     let mut client = Client::connect(lab.node("beta").disk.join("run/crm.sock")).expect("crmd");
-    let command = Command::Apply { text: faulty.clone(), base: None };
+    let command = Command::Apply { text: faulty.clone(), base: None, options: None };
     client.request(Request::Command(Box::new(command))).expect("an answer");
     lab.node_mut("beta").kill_daemon();
     lab.node_mut("beta").start_daemon(&[]);

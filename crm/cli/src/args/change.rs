@@ -80,6 +80,9 @@ pub(crate) enum Change {
     Migrate {
         group: String,
         node: Option<String>,
+        /// Move even if a group does not pass its checks on the target
+        #[arg(long, conflicts_with = "safe")]
+        force: bool,
         #[command(flatten)]
         waiting: Waiting,
         #[command(flatten)]
@@ -88,6 +91,9 @@ pub(crate) enum Change {
     /// Move all groups off a node and keep it empty
     Standby {
         node: String,
+        /// Move even if a group does not pass its checks on the target
+        #[arg(long, conflicts_with = "safe")]
+        force: bool,
         #[command(flatten)]
         waiting: Waiting,
         #[command(flatten)]

@@ -1,4 +1,4 @@
-//! Arguments of `crm check`, `crm apply` and `crm plan`.
+//! Arguments of `crm check`, `crm apply`, `crm plan` and `crm config`.
 
 use super::duration;
 use clap::Args as ClapArgs;
@@ -16,27 +16,37 @@ pub(crate) struct Check {
 }
 
 #[derive(Debug, ClapArgs)]
+#[command(group = clap::ArgGroup::new("waits").multiple(true))]
 pub(crate) struct Apply {
     /// The file [default: cluster.yaml in the configuration directory]
-    #[arg(value_name = "FILE", conflicts_with = "rollback")]
+    #[arg(value_name = "FILE", conflicts_with_all = ["rollback", "revision"])]
     pub(crate) file: Option<PathBuf>,
     /// Restore the previous configuration
     #[arg(long)]
     pub(crate) rollback: bool,
+    /// Restore this revision of `crm config history`
+    #[arg(long, value_name = "NUMBER", conflicts_with = "rollback")]
+    pub(crate) revision: Option<u32>,
     /// Only show what would change
     #[arg(long)]
     pub(crate) dry_run: bool,
-    /// Refuse if a group would be interrupted that the edit does not change, or would be left down
+    /// Refuse if the edit cannot start, stops what it does not change, or leaves a group down
     #[arg(long)]
     pub(crate) safe: bool,
+    /// Restart running groups by their new definitions, even if the nodes' checks fail
+    #[arg(long, conflicts_with = "safe")]
+    pub(crate) force: bool,
+    /// Have the cluster undo the edit unless the groups are served again within the timeout
+    #[arg(long, group = "waits")]
+    pub(crate) revert_on_failure: bool,
     /// Do not ask for confirmation
     #[arg(long, short)]
     pub(crate) yes: bool,
     /// Wait until every group runs that is not stopped on purpose, and fail if one does not start
-    #[arg(long, conflicts_with = "dry_run")]
+    #[arg(long, conflicts_with = "dry_run", group = "waits")]
     pub(crate) wait: bool,
-    /// How long to wait; the change continues after a timeout
-    #[arg(long, value_name = "TIME", default_value = "2m", value_parser = duration::time, requires = "wait")]
+    /// How long to wait; without --revert-on-failure, the change continues after a timeout
+    #[arg(long, value_name = "TIME", default_value = "2m", value_parser = duration::time, requires = "waits")]
     pub(crate) timeout: Duration,
     #[command(flatten)]
     pub(crate) scripts: ForScripts,
@@ -71,4 +81,24 @@ pub(crate) struct ForScripts {
     /// Exit with 7 instead of 0 if something changes or would change
     #[arg(long)]
     pub(crate) exit_code: bool,
+}
+
+#[derive(Debug, clap::Subcommand)]
+pub(crate) enum Config {
+    /// List the last revisions, with their time and user, and whether all groups ran
+    #[command(visible_alias = "list")]
+    History {
+        /// Print one JSON object
+        #[arg(long)]
+        json: bool,
+    },
+    /// Print a revision
+    Show { number: u32 },
+    /// Show the values that differ between two revisions, without secrets
+    Diff {
+        /// [default: the previous one]
+        old: Option<u32>,
+        /// [default: the one in force]
+        new: Option<u32>,
+    },
 }

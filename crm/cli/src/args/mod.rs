@@ -15,7 +15,7 @@ mod witness;
 
 pub(crate) use agents::{Agents, AgentsCommand};
 pub(crate) use change::{Change, ConfirmDead, Previewing, Promote, Waiting};
-pub(crate) use configuration::{Apply, Check, ForScripts, Plan};
+pub(crate) use configuration::{Apply, Check, Config, ForScripts, Plan};
 pub(crate) use drbd::{CreateVolume, Drbd, DrbdCommand, FilesystemKind};
 pub(crate) use import::{Import, ImportFrom};
 pub(crate) use monitoring::{Alerts, AlertsCommand, Events, Report, Status, Web, Why};
@@ -110,8 +110,11 @@ pub(crate) enum Command {
     Plan(Plan),
     /// Create a key file, or rotate the keys of all nodes
     Keygen(Keygen),
-    /// Print the configuration in force
-    Config,
+    /// Print the configuration in force, or look at earlier ones
+    Config {
+        #[command(subcommand)]
+        action: Option<Config>,
+    },
     /// Show the state of the cluster
     Status(Status),
     /// Explain why a group runs where it does, or why it does not run

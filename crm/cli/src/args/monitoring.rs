@@ -50,8 +50,8 @@ pub(crate) struct Events {
     /// Only events on or about this node
     #[arg(long, value_name = "NODE")]
     pub(crate) node: Option<String>,
-    /// Only events of the last TIME, such as 10m, 2h or 3d
-    #[arg(long, value_name = "TIME", value_parser = duration::time)]
+    /// Only events of the last TIME, such as 10m or 3d, or since 2026-03-01, "2026-03-01 14:30" or 14:30
+    #[arg(long, value_name = "TIME", value_parser = duration::age)]
     pub(crate) since: Option<Duration>,
     /// Print one JSON object per line
     #[arg(long)]

@@ -2,9 +2,11 @@
 
 use super::confirm_dead::confirm_dead;
 use super::everywhere;
+use super::precheck::ObjectionKind;
 use super::restart_progress::RestartProgress;
 use super::script_result::{self, PreviewResult};
 use super::side_effects;
+use super::start_obstacle;
 use crate::args::{Change, ForScripts, NodePaths, Previewing, Waiting};
 use crate::daemon_client::Session;
 use crate::group_state::{GroupState, is_running, other_copies};
@@ -24,6 +26,8 @@ use std::time::Duration;
 
 pub(crate) fn run(place: &NodePaths, change: Change, output: &mut Output) -> Result<Exit, Failure> {
     let open = || Session::open(place);
+    let force =
+        matches!(change, Change::Migrate { force: true, .. } | Change::Standby { force: true, .. });
     let (mut command, previewing, waiting) = match change {
         Change::Start { group, waiting, previewing, .. } => {
             let one = group.map(|it| Command::Start { group: GroupId::new(&it) });
@@ -36,11 +40,11 @@ pub(crate) fn run(place: &NodePaths, change: Change, output: &mut Output) -> Res
         Change::Restart { group, waiting, previewing } => {
             (Command::Restart { group: GroupId::new(&group) }, previewing, Some(waiting))
         }
-        Change::Migrate { group, node, waiting, previewing } => {
+        Change::Migrate { group, node, waiting, previewing, .. } => {
             let to = node.as_deref().map(NodeId::new);
             (Command::Migrate { group: GroupId::new(&group), to }, previewing, Some(waiting))
         }
-        Change::Standby { node, waiting, previewing } => {
+        Change::Standby { node, waiting, previewing, .. } => {
             (Command::Standby { node: NodeId::new(&node) }, previewing, Some(waiting))
         }
         Change::Online { node, previewing, .. } => {
@@ -91,6 +95,14 @@ pub(crate) fn run(place: &NodePaths, change: Change, output: &mut Output) -> Res
         if dry_run {
             return Ok(());
         }
+        side_effects::heed_prechecks(
+            &result.prechecks,
+            &command,
+            force,
+            waiting.is_none_or(|it| it.yes),
+        )?;
+        let is_confirmed = result.prechecks.first(ObjectionKind::CannotStop).is_some();
+        let waiting = waiting.map(|it| Waiting { yes: it.yes || is_confirmed, ..it });
         let ended = carry_out(&mut session, command, waiting, result.preview.as_ref(), output);
         result.applied = session.has_committed();
         ended.map(drop)
@@ -229,7 +241,15 @@ fn start(
     if waiting.no_wait {
         return done(output, &message);
     }
-    wait(session, limit(waiting), &why(group), |status| runs(status, group, None))?;
+    let cluster = session.config()?.and_then(|text| crm_config::parse_for_core(&text).ok());
+    wait(session, limit(waiting), &why(group), |status| {
+        match cluster.as_ref().and_then(|it| start_obstacle::find(status, it, group)) {
+            Some(why) => {
+                Progress::Failed(format!("group {group} may run, but cannot start: {why}"))
+            }
+            None => runs(status, group, None),
+        }
+    })?;
     let status = session.status()?;
     let on = find(&status, group).and_then(|found| found.owner.clone());
     let on = on.map_or_else(String::new, |node| format!(" on {node}"));
@@ -396,9 +416,12 @@ pub(super) fn confirm_if_in_use<'a>(
 ) -> Result<(), Failure> {
     let used = groups.into_iter().find_map(|group| Some((&group.id, group.in_use.as_ref()?)));
     let Some((group, users)) = used.filter(|_| !waiting.yes) else { return Ok(()) };
-    let what = format!(
-        "group {group} could not be stopped: {users}; if the stop fails, the node is fenced, provided it has a fencing device"
-    );
+    confirm_blocked_stop(&format!("group {group} could not be stopped: {users}"))
+}
+
+pub(super) fn confirm_blocked_stop(why: &str) -> Result<(), Failure> {
+    let what =
+        format!("{why}; if the stop fails, the node is fenced, provided it has a fencing device");
     if std::io::stdin().is_terminal() && agreed(&format!("{what}. Continue anyway?"))? {
         return Ok(());
     }

@@ -1,7 +1,7 @@
 //! `crm plan`: what a configuration, a standby or the loss of a node would do. Nothing is changed.
 
-use super::apply;
 use super::events::history;
+use super::precheck::Prechecks;
 use super::script_result::{self, Move, PreviewResult, ScriptResult};
 use super::side_effects::asked_by;
 use crate::args::{NodePaths, Plan};
@@ -29,7 +29,7 @@ fn plan(
     output: &mut Output,
 ) -> Result<(), Failure> {
     let Some(node) = args.standby.as_ref().or(args.without.as_ref()) else {
-        return apply::show(place, args.file.as_deref(), result, output);
+        return super::apply_preview::show(place, args.file.as_deref(), result, output);
     };
     let mut session = Session::open(place)?;
     let status = session.status()?;
@@ -64,6 +64,10 @@ fn plan(
         (None, None) => session.preview(Scenario::Command(standby.clone()))?,
     };
     output.text(&draw_loss(&preview, &status, &node, death.as_ref(), &pace(place, &preview)?))?;
+
+    if death.is_none() {
+        result.show_prechecks(Prechecks::of_moves(place, &status, &preview), output)?;
+    }
 
     let leaving = preview
         .groups

@@ -1,5 +1,6 @@
 //! `--json` and `--exit-code` of `crm plan`, `crm apply` and the other commands with a preview.
 
+use super::precheck::Prechecks;
 use crate::args::ForScripts;
 use crate::output::{Failure, Output};
 use crm_api::Exit;
@@ -21,6 +22,14 @@ pub(super) struct ScriptResult {
     pub(super) moves: Option<Vec<Move>>,
     /// `None`: no preview was made.
     pub(super) preview: Option<PreviewResult>,
+    #[serde(flatten)]
+    pub(super) prechecks: Prechecks,
+    /// The old and new values of an edit.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) values: Vec<serde_json::Value>,
+    /// The cluster has undone the edit.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(super) reverted: bool,
     error: Option<String>,
 }
 

@@ -1,5 +1,6 @@
 //! Finds in a preview what a command takes down beyond what it names, and says so first (I12).
 
+use super::precheck::{ObjectionKind, Prechecks};
 use super::script_result::{PreviewResult, ScriptResult};
 use crate::args::{NodePaths, Previewing};
 use crate::daemon_client::Session;
@@ -45,8 +46,27 @@ impl PreviewResult {
 }
 
 impl ScriptResult {
+    /// Keeps the nodes' answers, and prints them.
+    pub(super) fn show_prechecks(
+        &mut self,
+        prechecks: Prechecks,
+        output: &mut Output,
+    ) -> Result<(), Failure> {
+        prechecks.lines().into_iter().try_for_each(|line| output.line(line))?;
+        let others = prechecks.objections.iter().filter(|it| it.kind != ObjectionKind::CannotStart);
+        others.for_each(|it| say(format!("warning: {}", it.text)));
+        self.prechecks = prechecks;
+        Ok(())
+    }
+
     /// The check of `--safe`.
     pub(super) fn refuse_unless_safe(&self) -> Result<(), Failure> {
+        if let Some(objection) = self.prechecks.objections.first() {
+            return Err(Failure::refused(
+                objection.text.clone(),
+                "nothing was changed; correct that, and try again",
+            ));
+        }
         let hint = "nothing was changed; leave out `--safe` to do it anyway";
         let unknown = || Some("`--safe` needs a preview".to_owned());
         let reason = self.preview.as_ref().map_or_else(unknown, PreviewResult::summary);
@@ -96,6 +116,13 @@ pub(super) fn announce(
     }
 
     let status = session.status()?;
+    let prechecks = Prechecks::of_moves(place, &status, &preview);
+    if options.dry_run {
+        result.show_prechecks(prechecks, output)?;
+    } else {
+        result.prechecks = prechecks;
+    }
+
     result.changed = !preview.services.is_empty()
         || preview.groups.iter().any(|it| it.effect != Impact::StaysDown);
     let found =
@@ -106,4 +133,25 @@ pub(super) fn announce(
         }
     }
     if options.safe { result.refuse_unless_safe() } else { Ok(()) }
+}
+
+/// Ends a command whose move or stop is known to fail, unless the operator insists.
+pub(super) fn heed_prechecks(
+    prechecks: &Prechecks,
+    command: &Command,
+    force: bool,
+    yes: bool,
+) -> Result<(), Failure> {
+    let is_move = matches!(command, Command::Migrate { .. } | Command::Standby { .. });
+    if let Some(objection) =
+        prechecks.first(ObjectionKind::CannotStart).filter(|_| is_move && !force)
+    {
+        let hint = "nothing was stopped; repair that, or pass `--force` to move it anyway";
+        return Err(Failure::new(Exit::Failed, objection.text.clone(), hint));
+    }
+    if let Some(objection) = prechecks.first(ObjectionKind::CannotStop).filter(|_| !yes && !force) {
+        return super::change::confirm_blocked_stop(&objection.text);
+    }
+    prechecks.objections.iter().for_each(|it| say(format!("warning: {}", it.text)));
+    Ok(())
 }

@@ -9,7 +9,7 @@ pub(crate) mod plan;
 pub(crate) mod problems;
 pub(crate) mod services;
 pub(crate) mod status;
-mod table;
+pub(crate) mod table;
 pub(crate) mod tie_wait;
 pub(crate) mod why;
 pub(crate) mod why_not;

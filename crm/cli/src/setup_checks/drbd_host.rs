@@ -12,7 +12,7 @@ use std::path::Path;
 /// This machine's own configuration.
 pub(crate) fn configuration() -> Result<Configuration, String> {
     let file = main_file().display().to_string();
-    let bytes = std::fs::read(&file).map_err(|error| format!("{file}: {error}"))?;
+    let bytes = crm_text::read_bounded(&file).map_err(|error| format!("{file}: {error}"))?;
     conf::read(&file, &bytes, &mut Files).map_err(|error| error.to_string())
 }
 

@@ -6,10 +6,12 @@
 //!
 //! A redacted text is written anew from its tree, so comments are dropped: they may hold old passwords.
 
+mod changed_values;
 pub(crate) mod known;
 mod redactor;
 mod values;
 
+pub use changed_values::{ChangedValue, changed_values};
 pub use known::{secrets_in, secrets_of};
 pub use redactor::Redactor;
 
@@ -63,15 +65,24 @@ enum Rule {
     Broad,
 }
 
+/// One value of a configuration. Only `masked` may be shown.
+#[derive(Default)]
+struct Setting {
+    key: String,
+    value: String,
+    masked: String,
+}
+
 struct Writer {
     rule: Rule,
     agents: committed::Descriptions,
     known: Vec<SecretValue>,
     text: String,
     hidden: Hidden,
+    settings: Vec<Setting>,
 }
 
-fn rewrite(text: &str, rule: Rule) -> Option<Redacted> {
+fn write_all(text: &str, rule: Rule) -> Option<(Writer, Tree)> {
     let (text, meta_data) = crm_core::model::split_committed(text);
     let mut findings = Findings::in_force(crate::FILE_NAME, text);
     let tree = crate::yaml_parser::read(text, &mut findings)?;
@@ -81,8 +92,14 @@ fn rewrite(text: &str, rule: Rule) -> Option<Redacted> {
         known: findings.secrets,
         text: HEADING.to_owned(),
         hidden: Hidden::default(),
+        settings: Vec::new(),
     };
     writer.write(&tree, &mut Vec::new(), 0);
+    Some((writer, tree))
+}
+
+fn rewrite(text: &str, rule: Rule) -> Option<Redacted> {
+    let (writer, tree) = write_all(text, rule)?;
 
     // A fencing command often has a node as its argument, and a message without names is useless.
     let names: Vec<&String> = tree
@@ -127,7 +144,11 @@ impl Writer {
                     }
                     self.text.push_str(&format!("{}:", quoted(&entry.key)));
                     path.push(&entry.key);
+                    let before = self.settings.len();
                     self.write(&entry.value, path, depth + 1);
+                    if self.settings.len() == before {
+                        self.settings.push(Setting { key: path.join("."), ..Setting::default() });
+                    }
                     path.pop();
                 }
             }
@@ -145,6 +166,7 @@ impl Writer {
         let known = self.known.iter().filter(|value| value.at == tree.at);
         let left = Redactor::new(known.flat_map(|value| value.secrets.clone())).redact(&left);
         self.text.push_str(&format!(" {}", quoted(&left)));
+        self.settings.push(Setting { key: path.join("."), value: text.to_owned(), masked: left });
     }
 
     fn usage(&self, path: &[&str]) -> Usage {

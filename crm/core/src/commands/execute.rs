@@ -1,9 +1,9 @@
 //! The coordinator writes each command into the next record, or refuses it with a reason.
 
-use super::apply::apply;
 use super::clear::clear;
 use super::everywhere::command_for_service;
 use super::promote_stale::promote_stale;
+use super::revisions::apply_with_options;
 use super::service::{change_service, check_copies_again};
 use super::stale_marks;
 use super::{Commands, Effect};
@@ -157,6 +157,18 @@ pub(crate) fn carry_out(
             }
         },
         Command::Clear { group, node } => {
+            // What the configuration has dropped can still have a failed stop.
+            let is_known = |id: &GroupId| {
+                cluster.service_group(id).is_some()
+                    || cluster.service(&id.as_str().into()).is_some()
+                    || next.owner(id).is_some()
+                    || next.rollouts.contains_key(id)
+            };
+            group.iter().filter(|id| !is_known(id)).try_for_each(|id| known_group(&cluster, id))?;
+            node.iter()
+                .filter(|id| next.groups_run_by(id) == 0)
+                .try_for_each(|id| known_node(&cluster, id))?;
+
             Ok(clear(view, next, &cluster, group.as_ref(), node.as_ref(), out))
         }
         Command::Ban { group, node, by, reason } => {
@@ -187,7 +199,10 @@ pub(crate) fn carry_out(
             out.push(Effect::ConfirmedDead(node.clone()));
             Ok(format!("node {node} counts as dead: an operator confirmed that it is off"))
         }
-        Command::Apply { text, base } => apply(view, next, &cluster, &text, base),
+        Command::Apply { text, base, options } => {
+            let options = *options.unwrap_or_default();
+            apply_with_options(view, local, planner, next, &cluster, (&text, base), options)
+        }
         Command::StopCluster => {
             next.intents.cluster_stopped = true;
             Ok("every group is to stop; the cluster stays down until it is started".to_owned())

@@ -57,6 +57,8 @@ pub enum Command {
     Apply {
         text: String,
         base: Option<Digest>,
+        #[serde(default)]
+        options: Option<Box<crate::data::revision::ApplyOptions>>,
     },
     /// Stop every group and leave the cluster down (R15).
     StopCluster,

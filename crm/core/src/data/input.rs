@@ -6,6 +6,7 @@ use crate::data::command::Command;
 use crate::data::operation::OpResult;
 use crate::data::packet::{KeyChange, Packet, RoleReport};
 use crate::data::preview::{Preview, Scenario};
+use crate::data::readiness::{Precheck, PrecheckAnswer};
 use crate::types::id::{
     Digest, FenceId, GroupId, Incarnation, LinkId, NodeId, OpId, RequestId, ResourceId, ServiceId,
     WriteId,
@@ -59,6 +60,11 @@ pub enum Input {
     PreviewWanted { request: RequestId, scenario: Scenario },
     /// The result of a [`crate::Output::DryRun`].
     DryRunEnded { from: NodeId, request: RequestId, preview: Box<Preview> },
+    /// A client has a question for that node. Answered by [`crate::Output::Prechecked`], unless a
+    /// packet is lost.
+    PrecheckWanted { request: RequestId, node: NodeId, precheck: Box<Precheck> },
+    /// The result of a [`crate::Output::Precheck`].
+    PrecheckEnded { from: NodeId, request: RequestId, answer: PrecheckAnswer },
     /// The configuration file on this node has this digest; `None`: it cannot be read.
     DraftSeen { digest: Option<Digest> },
     /// This node's shell has a message about keys for another node's shell.

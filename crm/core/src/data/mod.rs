@@ -16,6 +16,7 @@ pub mod readiness;
 pub mod record;
 mod record_fingerprint;
 pub mod replication;
+pub mod revision;
 pub mod rollback;
 pub mod stale_mark;
 pub mod status;

@@ -18,6 +18,9 @@ pub const SHORTAGE: &str = "shortage";
 /// The attribute that names an interface which the resource needs, and which does not exist.
 pub const MISSING_INTERFACE: &str = "missing_interface";
 
+/// See [`Operation::validates`].
+pub const INVALID: &str = "invalid";
+
 /// The action requested of an agent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Action {
@@ -136,6 +139,9 @@ pub struct Operation {
     /// A status, or a stop, of a resource that has not been seen to run here since this daemon
     /// began, or since it was stopped.
     pub probe: bool,
+    /// If there are any, the shell makes these readiness checks in place of the call. Its result
+    /// names a resource that fails in the attribute [`INVALID`].
+    pub validates: Vec<crate::data::readiness::ResourceOrder>,
 }
 
 /// How a call ended. It is reported only when no process of the call is left (H15), except those

@@ -9,6 +9,7 @@ use crate::data::command::Outcome;
 use crate::data::operation::Operation;
 use crate::data::packet::{KeyChange, Packet};
 use crate::data::preview::{Preview, Scenario};
+use crate::data::readiness::{PrecheckAnswer, ReadinessOrder};
 use crate::data::record::Stored;
 use crate::data::rollback::DiskCounters;
 use crate::data::status::Status;
@@ -118,6 +119,17 @@ pub enum Output {
     Preview {
         request: RequestId,
         preview: Box<Preview>,
+    },
+    /// Make these checks, unless they are under way for this request. Answer with
+    /// [`crate::Input::PrecheckEnded`].
+    Precheck {
+        from: NodeId,
+        request: RequestId,
+        orders: Vec<ReadinessOrder>,
+    },
+    Prechecked {
+        request: RequestId,
+        answer: PrecheckAnswer,
     },
     Event(Event),
     /// The configuration in use changed: addresses of peers, files to rewrite.

@@ -4,6 +4,7 @@ use crate::data::checks::CheckFault;
 use crate::data::command::{Command, Outcome};
 use crate::data::data_report::{CheckRequest, DataReport};
 use crate::data::preview::{Preview, Scenario};
+use crate::data::readiness::{Precheck, PrecheckAnswer};
 use crate::data::record::Record;
 use crate::data::replication::{CopyReport, Progress};
 use crate::data::rollback::CounterReport;
@@ -136,6 +137,9 @@ pub enum Message {
     PreviewReply(Box<(u64, Preview)>),
     /// The users who own the data of the groups that the sender runs. Since minor version 6.
     DataOwners(crate::data::readiness::DataOwners),
+    /// With the number of the request. The shell repeats a lost one.
+    PrecheckWanted(Box<(u64, Precheck)>),
+    PrecheckReply(Box<(u64, PrecheckAnswer)>),
 }
 
 /// One step of a key rotation on all nodes. It is idempotent.
@@ -261,6 +265,9 @@ pub struct Leading {
     /// The groups whose replicated resources the recipient is to check at once (R33).
     #[serde(default)]
     pub check_data: SortedMap<GroupId, CheckRequest>,
+    /// The groups that are about to move to or from the recipient, which is to check them (R36).
+    #[serde(default)]
+    pub check_moves: SortedMap<GroupId, CheckRequest>,
 }
 
 /// A node that does not own a group and may run it all the same.
@@ -357,6 +364,19 @@ pub struct GroupReport {
     /// One of its addresses cannot work on this node, for example for lack of a carrier.
     #[serde(default)]
     pub address_unusable: bool,
+    /// The resources that a waiting edit would add.
+    #[serde(default)]
+    pub withheld: Vec<ResourceId>,
+}
+
+impl GroupReport {
+    /// Why the group goes on by an earlier definition.
+    pub(crate) fn held_edit(&self) -> Option<&String> {
+        match &self.validation {
+            Some(RestartValidation::Failed(why)) if self.redefining => Some(why),
+            _ => None,
+        }
+    }
 }
 
 /// Why the last planned restart has not begun.

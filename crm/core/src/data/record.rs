@@ -6,6 +6,7 @@ use super::config_change::{Handover, Rollout};
 use super::encoding;
 use super::packet::{MINOR_HIGHEST, MINOR_LOWEST};
 use crate::data::replication::Ledger;
+use crate::data::revision::{Probation, Revision};
 use crate::model::{Cluster, Group, LeaseTimes, META_DATA_MINOR, WITNESS, split_committed};
 use crate::rules::Rule;
 use crate::types::hashing::hash_by;
@@ -68,6 +69,11 @@ pub struct Record {
     /// By the name of the agent. Groups that only replace its resources wait under a key of their own.
     #[serde(default)]
     pub handovers: SortedMap<String, Handover>,
+    /// Oldest first. An earlier release may drop them.
+    #[serde(default)]
+    pub revisions: Vec<Revision>,
+    #[serde(default)]
+    pub probation: Option<Box<Probation>>,
 }
 
 /// The length of the first turn in a tie (R6). Two nodes that lose contact may hold consecutive
@@ -428,7 +434,7 @@ impl Record {
 
 hash_by!(ConfigText: digest; without text);
 hash_by!(Record: stamp voters old_voters config intents failures failures_counted bans grants roles
-    armed retired tie_wait ledgers rollouts handovers;
+    armed retired tie_wait ledgers rollouts handovers revisions probation;
     without history needs seal);
 
 /// Fingerprints are left out of the hash: they only show whether histories have diverged.

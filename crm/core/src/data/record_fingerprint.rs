@@ -39,6 +39,8 @@ impl Record {
             ledgers,
             rollouts: _,
             handovers: _,
+            revisions: _,
+            probation: _,
         } = self;
         let mut all = Fnv::default();
         all.tag(1).stamp(*stamp);

@@ -5,16 +5,15 @@ use super::group::GroupState;
 use super::next_step::{self, Step};
 use super::outputs::Outputs;
 use super::resource::Open;
-use super::validation::Restart;
+use super::validation::{EditRules, Restart};
 use super::{ExecuteOutput, Want};
 use crate::data::operation::{Action, Operation};
+use crate::data::readiness::ResourceOrder;
 use crate::data::status::ResourcePhase;
 use crate::data::status::event::EventData;
-use crate::model::Resource;
 use crate::types::id::GroupId;
 use crate::types::time::Time;
 use crm_collections::SortedMap;
-use std::sync::Arc;
 
 impl GroupState {
     /// Takes all steps that are possible now.
@@ -22,9 +21,10 @@ impl GroupState {
         &mut self,
         now: Time,
         counters: Option<&SortedMap<GroupId, u64>>,
+        rules: &EditRules,
         duties: &mut Outputs,
     ) {
-        self.review_validation(now, counters);
+        self.review_validation(now, counters, rules);
         self.count_restarts(counters, duties);
         self.try_again(now, self.maintenance, duties);
         self.update_checks(now, self.maintenance, duties);
@@ -38,8 +38,8 @@ impl GroupState {
         self.update_checks(now, self.maintenance, duties);
 
         // Only now, so that a start or a stop of the resource goes first.
-        self.review_validation(now, counters);
-        self.call_validate_command(now, duties);
+        self.review_validation(now, counters, rules);
+        self.begin_validation(now, rules, duties);
         self.looked |= self.resources.iter().all(|it| it.phase != ResourcePhase::Unknown);
         for event in self.overdue(now) {
             duties.event(event);
@@ -102,21 +102,24 @@ impl GroupState {
     }
 
     fn open(&mut self, now: Time, i: usize, action: Action, duties: &mut Outputs) {
-        self.call(now, i, action, self.resources[i].spec.clone(), duties);
+        self.call(now, i, action, Vec::new(), duties);
     }
 
-    /// Opens an operation on a resource, for the agent and the parameters in `spec`.
+    /// Opens an operation on a resource. See [`Operation::validates`].
     pub(super) fn call(
         &mut self,
         now: Time,
         i: usize,
         action: Action,
-        spec: Arc<Resource>,
+        validates: Vec<ResourceOrder>,
         duties: &mut Outputs,
     ) {
         let op = duties.next_op();
         let resource = &mut self.resources[i];
-        let timeout = resource.timeout(action);
+        let spec = resource.spec.clone();
+        // Each resource has up to two checks, and a failed one is repeated.
+        let checks = validates.iter().map(|it| it.spec.timeouts.status * 4);
+        let timeout = checks.fold(resource.timeout(action), |sum, it| sum + it);
         let probe = resource.is_probed_by(action);
         resource.touched |= action == Action::Start || action == Action::Promote;
         resource.open = Some(Open {
@@ -126,7 +129,7 @@ impl GroupState {
             timeout,
             repeats: action == Action::Start && resource.phase == ResourcePhase::Running,
             cancelled: false,
-            validates: spec.is_validator(),
+            validates: !validates.is_empty(),
             hinted: false,
             overdue: false,
             answers: self.data_request,
@@ -134,7 +137,8 @@ impl GroupState {
         let group = self.id.clone();
         let resource = spec.id.clone();
         let word = self.word.clone();
-        let operation = Operation { op, group, resource, action, timeout, spec, word, probe };
+        let operation =
+            Operation { op, group, resource, action, timeout, spec, word, probe, validates };
         duties.outputs.push_back(ExecuteOutput::Run(Box::new(operation)));
     }
 }

@@ -11,6 +11,10 @@ pub(super) struct Edit {
     earlier: Option<Arc<Group>>,
     /// The number of resources that ran when an edit appended others, until those run too.
     extended_from: Option<usize>,
+    /// The incoming edit has found the group working.
+    may_be_withdrawn: bool,
+    /// Why the resources that it adds were taken back.
+    withdrawal: Option<String>,
 }
 
 /// Resources that replace those from `from` on.
@@ -21,13 +25,17 @@ pub(super) struct Incoming {
     pub(super) clearance: Clearance,
 }
 
-/// Whether the `validate` commands of a new definition let it take effect.
+/// Whether a new definition may take effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Clearance {
     /// It is not known yet whether the group works.
     Undecided,
     Awaited,
     Given,
+    /// A resource that it adds has failed, and the added ones are stopping.
+    Withdrawing,
+    /// The group runs without them.
+    Withdrawn,
 }
 
 impl Edit {
@@ -37,6 +45,7 @@ impl Edit {
 
     /// Replaces any edit that waits. The first `from` of the `present` resources are kept.
     pub(super) fn begin(&mut self, from: usize, present: usize, new: &[Resource]) {
+        self.may_be_withdrawn = false;
         self.incoming = (from < present.max(new.len())).then(|| {
             let resources = new[from..].iter().cloned().map(Arc::new).collect();
             Incoming { from, resources, clearance: Clearance::Undecided }
@@ -47,6 +56,30 @@ impl Edit {
         if let Some(incoming) = &mut self.incoming {
             incoming.clearance = clearance;
         }
+    }
+
+    pub(super) fn clearance(&self) -> Option<Clearance> {
+        self.incoming.as_ref().map(|it| it.clearance)
+    }
+
+    pub(super) fn allow_withdrawal(&mut self, is_allowed: bool) {
+        self.may_be_withdrawn = is_allowed;
+    }
+
+    pub(super) fn may_be_withdrawn(&self) -> bool {
+        self.may_be_withdrawn
+    }
+
+    /// Makes the resources from `from` on wait again.
+    pub(super) fn withdraw(&mut self, from: usize, resources: Vec<Arc<Resource>>, reason: String) {
+        self.incoming = Some(Incoming { from, resources, clearance: Clearance::Withdrawing });
+        self.withdrawal = Some(reason);
+    }
+
+    pub(super) fn withdrawal(&self) -> Option<&String> {
+        let is_withdrawn =
+            matches!(self.clearance()?, Clearance::Withdrawing | Clearance::Withdrawn);
+        self.withdrawal.as_ref().filter(|_| is_withdrawn)
     }
 
     /// Hands the new resources over, once the old ones have stopped.

@@ -1,6 +1,7 @@
 //! Handles a failure: the executor restarts in place up to a limit, then gives the group up on this
 //! node.
 
+use super::edit::Clearance;
 use super::group::GroupState;
 use super::outputs::Outputs;
 use super::resource::{FailureResponse, ResourceState, cut};
@@ -28,6 +29,11 @@ impl GroupState {
             resource.verdict = FailureResponse::Recover;
             return;
         }
+        if self.maintenance && result.outcome == OpOutcome::NotRunning {
+            let (group, resource, agent) = self.event_subject(i);
+            return duties.event(EventData::StoppedInMaintenance { group, resource, agent });
+        }
+
         let Resource { id, agent, .. } = &*resource.spec;
         let reason = match result.outcome {
             OpOutcome::NotRunning => {
@@ -89,11 +95,11 @@ impl GroupState {
                     "{reason}; {} restarts within {} are used up",
                     limit.count, limit.window
                 );
-                self.give_up(i, FailureKind::Run, text, duties);
+                self.give_up(now, i, FailureKind::Run, text, duties);
             }
             OnFail::Restart | OnFail::Move => {
                 resource.verdict = FailureResponse::Recover;
-                self.give_up(i, FailureKind::Run, reason, duties);
+                self.give_up(now, i, FailureKind::Run, reason, duties);
             }
             OnFail::Ignore => resource.verdict = FailureResponse::Ignore,
             OnFail::Block => {
@@ -120,12 +126,13 @@ impl GroupState {
     /// The group cannot run here. Stops all of it and reports that to the coordinator.
     pub(super) fn give_up(
         &mut self,
+        now: Time,
         i: usize,
         kind: FailureKind,
         reason: String,
         duties: &mut Outputs,
     ) {
-        if self.gave_up.is_some() {
+        if self.gave_up.is_some() || self.withdraw(now, i, &reason, duties) {
             return;
         }
         let (group, resource) = (self.id.clone(), self.resources[i].spec.id.clone());
@@ -159,6 +166,9 @@ impl GroupState {
     /// Forgets failures, so that everything is tried again (`crm clear`).
     pub(super) fn clear(&mut self, now: Time) {
         (self.gave_up, self.fatal_check) = (None, None);
+        if self.edit.clearance() == Some(Clearance::Withdrawn) {
+            self.edit.decide(Clearance::Undecided);
+        }
         self.restarted.clear();
         for resource in &mut self.resources {
             resource.clear(now);

@@ -147,7 +147,7 @@ impl GroupState {
 
     /// Whether the group goes on by its present definition, although it has a new one.
     pub(super) fn holds_edit(&self) -> bool {
-        self.edit.incoming().is_some_and(|it| it.clearance != Clearance::Given)
+        !matches!(self.edit.clearance(), None | Some(Clearance::Given | Clearance::Withdrawing))
             && self.goal() != Want::Stop
     }
 
@@ -175,6 +175,7 @@ impl GroupState {
     pub(super) fn set_want(&mut self, want: Want) {
         self.want = want;
         if want == Want::Stop {
+            self.resources.iter_mut().for_each(|it| it.new_until = None);
             self.gave_up = None;
             self.retry = Backoff::default();
         }

@@ -50,12 +50,15 @@ pub(super) struct HealthCheck {
     grace_until: Option<Time>,
     /// The resource counts as failed because of this check, and not because of its agent.
     pub(super) has_failed_it: bool,
+    /// An edit has changed it while the resource ran, and it has not passed since. So it is more
+    /// likely wrong than the resource.
+    pub(super) is_unproven: bool,
     /// Since when the resource is tolerated, and why.
     tolerated: Option<(Time, Alternative)>,
 }
 
 hash_by!(HealthCheck: health wavering first_pass_by releases_addresses grace_until has_failed_it
-    tolerated;
+    tolerated is_unproven;
     without running);
 
 impl HealthCheck {
@@ -82,6 +85,7 @@ impl ResourceState {
     /// The agent's `start` has succeeded.
     pub(super) fn await_check(&mut self, now: Time) {
         let by = now + self.spec.timeouts.start;
+        self.check.is_unproven = false;
         self.check.first_pass_by = self.spec.check.as_ref().map(|_| by);
         (self.check.releases_addresses, self.check.grace_until) = (false, None);
     }
@@ -227,12 +231,14 @@ impl GroupState {
         resource.set(ResourcePhase::Failed, Some(reason.clone()));
         let moves = matches!(resource.spec.on_fail, OnFail::Restart | OnFail::Move);
         resource.check.has_failed_it = true;
-        if was_starting && moves && self.alternative != Alternative::Available {
+        if moves && resource.check.is_unproven {
+            resource.verdict = FailureResponse::Tolerate;
+        } else if was_starting && moves && self.alternative != Alternative::Available {
             resource.verdict = FailureResponse::Tolerate;
             resource.check.tolerated = Some((now, self.alternative));
         } else if was_starting && moves && may_act {
             resource.verdict = FailureResponse::Recover;
-            return self.give_up(i, FailureKind::Start, reason, duties);
+            return self.give_up(now, i, FailureKind::Start, reason, duties);
         }
         duties.event(EventData::ResourceFailed { group: self.id.clone(), resource: id, reason });
     }
@@ -279,6 +285,7 @@ impl GroupState {
                 // Its agent must agree that it has recovered.
                 resource.hint(now);
             }
+            resource.check.is_unproven &= !health.is_passing();
             resource.check.health = health.clone();
         }
     }

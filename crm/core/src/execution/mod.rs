@@ -33,6 +33,7 @@ mod status_schedule;
 #[cfg(test)]
 mod tests;
 mod validation;
+mod withdrawal;
 
 pub(crate) use change::{Change, GroupOrders, Present, next_change};
 pub use executor::Executor;

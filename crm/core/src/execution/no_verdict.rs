@@ -9,7 +9,6 @@ use super::resource::{FailureResponse, INVOCATION, ResourceState};
 use crate::data::operation::{Action, BUSY, MISSING_INTERFACE, OpOutcome, OpResult, SHORTAGE};
 use crate::data::status::ResourcePhase;
 use crate::data::status::event::EventData;
-use crate::model::AgentClass;
 use crate::types::time::{Span, Time};
 
 const ASK_AGAIN_AFTER: Span = Span::secs(1);
@@ -74,11 +73,7 @@ impl GroupState {
     /// resource may create. A start that has failed for the lack of it settles the question.
     pub(super) fn excuse_interface(&self, i: usize, result: &OpResult) -> Option<OpResult> {
         let name = result.attributes.get(MISSING_INTERFACE)?;
-        let may_create = |earlier: &ResourceState| {
-            earlier.spec.agent.class != AgentClass::Own
-                || (!earlier.spec.is_like_an_address()
-                    && earlier.spec.params.values().any(|value| value.contains(name.as_str())))
-        };
+        let may_create = |earlier: &ResourceState| earlier.spec.may_create_interface(name);
         let resource = &self.resources[i];
         let is_untried = matches!(resource.phase, ResourcePhase::Stopped | ResourcePhase::Unknown)
             && (resource.hindered().is_none() || self.goal() == Want::Stop);

@@ -10,7 +10,7 @@ use crate::data::operation::{Action, BUSY, OpOutcome, OpResult, SHORTAGE};
 use crate::data::packet::{Eligibility, FailureKind};
 use crate::data::status::ResourcePhase;
 use crate::data::status::event::EventData;
-use crate::model::AgentClass;
+use crate::model::{AgentClass, OnFail};
 use crate::types::id::{GroupId, ResourceId};
 use crate::types::time::Time;
 
@@ -39,7 +39,7 @@ impl GroupState {
             if open.hinted {
                 self.resources[i].check_soon(now);
             }
-            return self.validation_ended(now, &open, result, duties);
+            return self.validation_ended(now, (i, &open), result, duties);
         }
         let is_status = open.action == Action::Status && !open.cancelled;
         let is_good =
@@ -130,9 +130,18 @@ impl GroupState {
         if open.cancelled {
             return;
         }
+        // The later resources must not run without their storage. A group of one has none to protect.
+        let is_ignored = resource.spec.on_fail == OnFail::Ignore && !resource.spec.is_storage();
         match external_fault::cause(resource, result) {
+            _ if is_ignored && self.resources.len() > 1 => {
+                self.resources[i].phase = ResourcePhase::Failed;
+                self.resources[i].verdict = FailureResponse::Ignore;
+                let (group, resource, _) = self.event_subject(i);
+                duties.event(EventData::ResourceFailed { group, resource, reason });
+            }
+            Some(_) if self.withdraw(now, i, &reason, duties) => {}
             Some(why) => self.hinder(now, i, why, false, duties),
-            None => self.give_up(i, FailureKind::Start, reason, duties),
+            None => self.give_up(now, i, FailureKind::Start, reason, duties),
         }
     }
 

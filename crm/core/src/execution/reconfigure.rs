@@ -4,9 +4,11 @@
 //! difference on are stopped by their old definition and started by the new one.
 
 use super::ExecuteOutput;
+use super::edit::Clearance;
 use super::group::GroupState;
 use super::outputs::Outputs;
 use super::resource::{FailureResponse, ResourceState};
+use super::validation::EditRules;
 use crate::data::operation::Action;
 use crate::data::packet::GroupPhase;
 use crate::data::status::ResourcePhase;
@@ -19,7 +21,8 @@ use std::sync::Arc;
 impl GroupState {
     /// Takes a new definition, now as far as possible, the rest when it may (see [`Self::land`]).
     pub(super) fn define(&mut self, now: Time, group: &Group, duties: &mut Outputs) {
-        if !self.definition().eq(&group.resources) {
+        let is_changed = !self.definition().eq(&group.resources);
+        if is_changed {
             // Failures end with the definition that had them.
             duties.failures.retain(|it| it.group != self.id || !it.kind.ends_with_definition());
             (self.gave_up, self.retry) = (None, Backoff::default());
@@ -33,11 +36,15 @@ impl GroupState {
         for resource in &mut self.resources {
             let same = group.resources.iter().find(|new| resource.spec.is_same_thing(new));
             if let Some(new) = same.filter(|new| **new != *resource.spec) {
+                resource.check.is_unproven |= new.check != resource.spec.check && resource.is_up();
                 resource.spec = Arc::new(new.clone());
                 resource.next_check = resource.next_check.min(now + resource.interval());
             }
         }
 
+        if !is_changed && self.edit.withdrawal().is_some() {
+            return;
+        }
         let same = group.keeps(self.resources.iter().map(|resource| resource.spec.as_ref()));
         let only_appends = same == self.resources.len() && same < group.resources.len();
         if self.announced == GroupPhase::Running && only_appends {
@@ -63,13 +70,13 @@ impl GroupState {
     }
 
     /// A new daemon instance checks the resources of both definitions. If the earlier one runs
-    /// completely, the edit may have been waiting for a `validate` command, and must do so again.
-    pub(super) fn resume_edit(&mut self) {
+    /// completely, the edit may have been waiting for a readiness check, and must do so again.
+    pub(super) fn resume_edit(&mut self, rules: &EditRules) {
         let Some(earlier) = self.edit.take_recalled() else { return };
         let is_earlier =
             |it: &ResourceState| earlier.resources.iter().any(|old| old.is_same_thing(&it.spec));
         let new = Vec::from_iter(self.definition().cloned());
-        if new.iter().any(|it| it.options.validate.is_some())
+        if (rules.protects(&self.id) || new.iter().any(|it| it.options.validate.is_some()))
             && self.resources.iter().all(|it| it.is_up() || !is_earlier(it))
         {
             self.resources.retain(|it| is_earlier(it) || !it.is_stopped() || it.is_changing());
@@ -105,14 +112,20 @@ impl GroupState {
     /// Installs the new definition, once everything that had to stop has stopped.
     pub(super) fn land(&mut self, now: Time, duties: &mut Outputs) {
         self.restarts.finish();
+        if self.edit.clearance() == Some(Clearance::Withdrawing) {
+            return self.end_withdrawal(duties);
+        }
+
         let Some(incoming) = self.edit.install() else { return };
         let mut old = self.resources.split_off(incoming.from);
+        let new_until =
+            incoming.withdrawable_until(now, &old).filter(|_| self.edit.may_be_withdrawn());
         for spec in incoming.resources {
             let known = old.iter().position(|resource| resource.spec.is_same_thing(&spec));
             let state = match known {
                 Some(i) => ResourceState { spec, ..old.remove(i) },
                 // This one has not been checked, and unknown never counts as stopped.
-                None => ResourceState::unknown(now, spec),
+                None => ResourceState { new_until, ..ResourceState::unknown(now, spec) },
             };
             self.resources.push(state);
         }

@@ -4,7 +4,7 @@ use super::Want;
 use super::group::GroupState;
 use super::resource::{Open, ResourceState};
 use crate::data::operation::Action;
-use crate::data::packet::{Eligibility, GroupPhase, GroupReport};
+use crate::data::packet::{Eligibility, GroupPhase, GroupReport, RestartValidation};
 use crate::data::status::event::EventData;
 use crate::data::status::{ResourcePhase, ResourceStatus};
 use crate::model::OnDiskError;
@@ -77,9 +77,15 @@ impl GroupState {
             },
             frozen: self.frozen_reason(),
             data: None,
-            validation: self.validation.report(),
+            validation: self
+                .edit
+                .withdrawal()
+                .cloned()
+                .map(RestartValidation::Failed)
+                .or(self.validation.report()),
             data_owners: self.resources.iter().filter_map(ResourceState::data_owners).collect(),
             extended_from: extended_from.and_then(|count| count.try_into().ok()),
+            withheld: self.withheld(),
             address_unusable: self.resources.iter().any(ResourceState::is_unusable_address),
         }
     }

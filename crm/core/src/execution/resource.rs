@@ -75,6 +75,8 @@ pub(super) struct ResourceState {
     pub(super) unit_timeouts: [Span; 2],
     /// The value of [`INVOCATION`] in the last result.
     pub(super) invocation: Option<String>,
+    /// An edit has added it to the working group, and is withdrawn if it fails before this time.
+    pub(super) new_until: Option<Time>,
 }
 
 /// An operation under way.
@@ -86,7 +88,7 @@ pub(super) struct Open {
     pub(super) timeout: Span,
     /// A start of a resource that runs.
     pub(super) repeats: bool,
-    /// It runs the resource's `validate` command.
+    /// It stands for the readiness checks before a restart.
     pub(super) validates: bool,
     pub(super) cancelled: bool,
     /// An event arrived while it was open, so another check follows.
@@ -141,6 +143,7 @@ impl ResourceState {
             repeats_stop: false,
             unit_timeouts: [Span::ZERO; 2],
             invocation: None,
+            new_until: None,
         }
     }
 

@@ -1,19 +1,21 @@
-//! Runs `validate` commands before a planned restart, so that a broken configuration does not stop a
+//! Runs readiness checks before a planned restart, so that a broken configuration does not stop a
 //! working server.
 //!
-//! The commands are those of the definition that would be started. If one fails, a restart that an
-//! operator has asked for is dropped. A restart for an edit waits, and the commands are repeated.
+//! The checks are those of the definition that would be started: its `validate` commands, and for an
+//! edit also the agents' `validate`. If one fails, a restart that an operator has asked for is
+//! dropped. A restart for an edit waits, and the checks are repeated.
 
 use super::Want;
 use super::edit::Clearance;
 use super::group::GroupState;
 use super::outputs::Outputs;
 use super::resource::{Open, ResourceState, cut};
-use crate::data::operation::{Action, OpOutcome, OpResult};
+use crate::data::operation::{Action, INVALID, OpOutcome, OpResult};
 use crate::data::packet::RestartValidation;
+use crate::data::readiness::{ResourceOrder, resource_orders};
 use crate::data::status::ResourcePhase;
 use crate::data::status::event::EventData;
-use crate::model::Resource;
+use crate::model::{Cluster, Resource};
 use crate::types::id::{GroupId, OpId, Stamp};
 use crate::types::time::{Span, Time};
 use crm_collections::SortedMap;
@@ -34,14 +36,32 @@ pub(crate) enum Restart {
     Rollout,
 }
 
+/// What decides how all groups of this node take an edit.
+#[derive(Clone, Debug, Default)]
+pub(super) struct EditRules {
+    pub(super) cluster: Option<Arc<Cluster>>,
+    /// The shell makes readiness checks.
+    pub(super) asks_agents: bool,
+    pub(super) is_forced: bool,
+}
+
+impl EditRules {
+    /// A service is protected by its rollout instead (R35).
+    pub(super) fn protects(&self, id: &GroupId) -> bool {
+        self.asks_agents
+            && !self.is_forced
+            && self.cluster.as_ref().is_some_and(|it| it.service_group(id).is_none())
+    }
+}
+
 /// A restart, and the resources whose commands must pass first.
 pub(crate) type Planned = (Restart, Vec<Resource>);
 
 #[derive(Clone, Debug, Default, Hash)]
 pub(super) struct Validation {
     planned: Option<Planned>,
-    /// How many commands of this round have not passed yet.
-    left: usize,
+    /// The checks have to be made, or are under way.
+    is_due: bool,
     /// The call that was made for this restart. The result of an earlier one may be outdated.
     call: Option<OpId>,
     pub(super) refusal: Option<String>,
@@ -50,145 +70,168 @@ pub(super) struct Validation {
 
 impl Validation {
     pub(super) fn report(&self) -> Option<RestartValidation> {
-        let running = (self.left > 0).then_some(RestartValidation::Running);
+        let running = self.is_due.then_some(RestartValidation::Running);
         self.refusal.clone().map(RestartValidation::Failed).or(running)
     }
 
     pub(super) fn has_passed(&self, restart: Restart) -> bool {
-        self.restart() == Some(restart) && self.left == 0 && self.refusal.is_none()
+        self.restart() == Some(restart) && !self.is_due && self.refusal.is_none()
     }
 
     fn restart(&self) -> Option<Restart> {
         self.planned.as_ref().map(|(restart, _)| *restart)
     }
 
-    fn next(&self) -> Option<&Resource> {
-        let (_, resources) = self.planned.as_ref()?;
-        resources.get(resources.len().checked_sub(self.left)?)
-    }
-
     fn begin(&mut self, planned: Option<Planned>) {
-        let left = planned.as_ref().map_or(0, |(_, resources)| resources.len());
+        let is_due = planned.as_ref().is_some_and(|(_, resources)| !resources.is_empty());
         let keeps_refusal = match (self.restart(), planned.as_ref().map(|it| it.0)) {
             // It stays in the report until the next restart, so that the operator sees it.
             (Some(Restart::Counter(_) | Restart::Step(_)), None) => true,
             // The edit still waits for the same reason.
             (Some(Restart::Counter(_)), Some(Restart::Edit))
-            | (Some(Restart::Step(_)), Some(Restart::Rollout)) => left > 0,
+            | (Some(Restart::Step(_)), Some(Restart::Rollout)) => is_due,
             _ => false,
         };
         let refusal = self.refusal.take().filter(|_| keeps_refusal);
-        *self = Validation { planned, left, refusal, ..Validation::default() };
+        *self = Validation { planned, is_due, refusal, ..Validation::default() };
     }
 }
 
 impl GroupState {
-    /// Works out which restart is planned, and lets an edit go ahead once its commands have passed.
+    /// Works out which restart is planned, and lets an edit go ahead once its checks have passed.
     pub(super) fn review_validation(
         &mut self,
         now: Time,
         counters: Option<&SortedMap<GroupId, u64>>,
+        rules: &EditRules,
     ) {
         if self.validation.has_passed(Restart::Edit) {
             self.edit.decide(Clearance::Given);
         }
-        self.examine_edit();
+        self.examine_edit(rules);
+        if self.validation.repeat_at.take_if(|at| *at <= now).is_some() {
+            self.validation.is_due = true;
+        }
 
         let asked = counters.and_then(|counters| counters.get(&self.id)).copied();
         let asked =
             asked.filter(|asked| *asked > self.restarts.done() && !self.restarts.is_under_way());
         let planned = match (asked, self.edit.incoming()) {
-            (Some(asked), _) => Some((Restart::Counter(asked), self.testable(0))),
+            (Some(asked), _) => Some((Restart::Counter(asked), self.testable(0, rules))),
             (None, Some(edit)) if edit.clearance == Clearance::Awaited => {
-                Some((Restart::Edit, self.testable(edit.from)))
+                if self.validation.restart() == Some(Restart::Edit) {
+                    return;
+                }
+                Some((Restart::Edit, self.testable(edit.from, rules)))
             }
             _ => self.restarts.of_service().cloned(),
         };
-
-        let validation = &mut self.validation;
-        if validation.planned != planned {
-            validation.begin(planned);
-        } else if validation.repeat_at.take_if(|at| *at <= now).is_some() {
-            validation.left = planned.map_or(0, |(_, resources)| resources.len());
+        if self.validation.planned != planned {
+            self.validation.begin(planned);
         }
     }
 
     /// An edit waits only for a group that works. Otherwise there is nothing to lose, and the edit may
     /// be the repair.
-    fn examine_edit(&mut self) {
+    fn examine_edit(&mut self, rules: &EditRules) {
         let is_known = |resource: &ResourceState| resource.phase != ResourcePhase::Unknown;
         if self.resources.iter().all(is_known) {
-            self.resume_edit();
+            self.resume_edit(rules);
         }
-
         let Some(edit) = self.edit.incoming().filter(|it| it.clearance != Clearance::Given) else {
             return;
         };
-        let has_command = edit.resources.iter().any(|it| it.options.validate.is_some());
+
+        let is_protected = rules.protects(&self.id);
+        let has_check =
+            edit.resources.iter().any(|it| is_protected || it.options.validate.is_some());
         let works = !self.resources.is_empty() && self.resources.iter().all(ResourceState::is_up);
         let clearance = match edit.clearance {
-            _ if self.goal() == Want::Stop || !has_command => Clearance::Given,
+            _ if self.goal() == Want::Stop || rules.is_forced || !has_check => Clearance::Given,
             Clearance::Undecided if !self.resources.iter().all(is_known) => return,
             Clearance::Undecided if !works => Clearance::Given,
-            _ if self.testable(edit.from).is_empty() => Clearance::Given,
-            _ => Clearance::Awaited,
+            Clearance::Undecided => Clearance::Awaited,
+            _ => return,
         };
         self.edit.decide(clearance);
+        self.edit.allow_withdrawal(is_protected && clearance == Clearance::Awaited);
     }
 
-    /// The resources of the newest definition, from this position on, whose commands can be run now. A
-    /// new resource may need an earlier one that does not run yet.
-    fn testable(&self, from: usize) -> Vec<Resource> {
+    /// The resources of the newest definition, from this position on, that have something to check.
+    fn testable(&self, from: usize, rules: &EditRules) -> Vec<Resource> {
         let is_awaited = self.holds_edit();
-        let mut has_base = true;
         let testable = self.definition().skip(from).filter(|new| {
-            let present =
-                self.resources.iter().find(|it| it.spec.id == new.id || it.spec.acts_alike(new));
-            let can_run = present.map_or(has_base, |it| it.is_up() || is_awaited);
-            has_base &= present.is_some_and(|it| it.spec.acts_alike(new));
-            can_run && new.options.validate.is_some() && self.goal() != Want::Stop
+            let is_up = self.resources.iter().any(|it| it.spec.id == new.id && it.is_up());
+            match new.options.validate {
+                _ if self.goal() == Want::Stop => false,
+                Some(_) => is_awaited || is_up,
+                None => is_awaited && rules.protects(&self.id),
+            }
         });
         testable.cloned().collect()
     }
 
-    /// Calls the next command, in the place of a status check of its resource.
-    pub(super) fn call_validate_command(&mut self, now: Time, duties: &mut Outputs) {
+    /// Makes the checks that are due, in the place of a status check of one resource.
+    pub(super) fn begin_validation(&mut self, now: Time, rules: &EditRules, duties: &mut Outputs) {
         // A result must be fresh when the restart begins. A service's standby has no goal here.
         let may_restart = self.goal() == Want::Run || self.restarts.of_service().is_some();
-        if self.maintenance || !may_restart || self.validation.call.is_some() {
+        let Validation { planned: Some((_, tested)), is_due: true, call: None, .. } =
+            &self.validation
+        else {
+            return;
+        };
+        if self.maintenance || !may_restart {
             return;
         }
-        let Some(command) = self.validation.next().and_then(Resource::validator) else { return };
 
-        let own = self.resources.iter().position(|it| it.spec.id == command.id);
-        let place = own.or(self.resources.len().checked_sub(1));
+        let is_tested = |it: &ResourceState| tested.iter().any(|new| new.id == it.spec.id);
+        let place =
+            self.resources.iter().position(is_tested).or(self.resources.len().checked_sub(1));
         if let Some(i) = place.filter(|i| self.busy(*i).is_none()) {
-            self.call(now, i, Action::Status, Arc::new(command), duties);
+            self.call(now, i, Action::Status, self.validation_orders(tested, rules), duties);
             self.validation.call = self.resources[i].open.as_ref().map(|open| open.op);
         }
+    }
+
+    fn validation_orders(&self, tested: &[Resource], rules: &EditRules) -> Vec<ResourceOrder> {
+        let mut of_edit = Vec::new();
+        if let Some(cluster) =
+            rules.cluster.as_ref().filter(|_| self.holds_edit() && rules.protects(&self.id))
+            && let Some(group) = cluster.group(&self.id)
+        {
+            let running = Vec::from_iter(self.resources.iter().map(|it| it.spec.as_ref()));
+            of_edit = resource_orders(cluster, group, &running);
+        }
+
+        let order = |resource: &Resource| match of_edit.iter().find(|it| it.spec.id == resource.id)
+        {
+            Some(order) => order.clone(),
+            None => ResourceOrder { validate: false, runs: true, ..ResourceOrder::new(resource) },
+        };
+        tested.iter().map(order).collect()
     }
 
     pub(super) fn validation_ended(
         &mut self,
         now: Time,
-        open: &Open,
+        (i, open): (usize, &Open),
         result: &OpResult,
         duties: &mut Outputs,
     ) {
         let validation = &mut self.validation;
-        if validation.call.take_if(|call| *call == open.op).is_none() || open.cancelled {
+        let is_cancelled = open.cancelled || result.outcome == OpOutcome::Cancelled;
+        if validation.call.take_if(|call| *call == open.op).is_none() || is_cancelled {
             return;
         }
-        let Some(resource) = validation.next().map(|it| it.id.clone()) else { return };
+        validation.is_due = false;
         if result.outcome == OpOutcome::Done {
-            validation.left -= 1;
-            validation.refusal.take_if(|_| validation.left == 0);
+            validation.refusal = None;
             return;
         }
 
-        let why = result.reason.as_deref().unwrap_or("its `validate` command gave no result");
-        let reason = cut(&format!("{resource}: {why}"));
-        validation.left = 0;
+        let named = result.attributes.get(INVALID).map(|name| name.as_str().into());
+        let resource = named.unwrap_or_else(|| self.resources[i].spec.id.clone());
+        let reason = cut(result.reason.as_deref().unwrap_or("its checks gave no result"));
         if matches!(validation.restart(), Some(Restart::Edit | Restart::Rollout)) {
             validation.repeat_at = Some(now + REPEAT_AFTER);
         }

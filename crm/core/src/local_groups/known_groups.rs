@@ -44,6 +44,7 @@ impl LocalGroups {
     pub(crate) fn on_applied(&mut self, view: View<'_>, new_config: bool) {
         let Some(applied) = view.applied() else { return };
         self.silence.settle(&view.env.id, &applied.record);
+        self.executor.force_edits(applied.record.is_edit_forced());
         if new_config {
             // The executor acts on a new definition at once, so it must know what has to wait.
             let waiting = applied.record.handovers.values().flat_map(|it| &it.to);

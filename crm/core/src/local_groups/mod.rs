@@ -149,6 +149,10 @@ impl LocalGroups {
         std::mem::take(&mut self.report_stale)
     }
 
+    pub(crate) fn enable_readiness_checks(&mut self) {
+        self.executor.enable_readiness_checks();
+    }
+
     pub(crate) fn executor(&self) -> &Executor {
         &self.executor
     }

@@ -52,7 +52,7 @@ impl ReplicaControllers {
     /// Takes an output of the executor that concerns a managed service. False for any other.
     pub(crate) fn takes(&mut self, output: &ExecuteOutput) -> bool {
         match output {
-            ExecuteOutput::Run(operation) if !operation.spec.is_validator() => {
+            ExecuteOutput::Run(operation) if operation.validates.is_empty() => {
                 let controller = self.of(&operation.group, &operation.resource);
                 controller.map(|controller| controller.ask((**operation).clone())).is_some()
             }

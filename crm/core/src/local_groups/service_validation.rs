@@ -22,12 +22,13 @@ impl LocalGroups {
                 Some(copy) => copy.server != Server::Stopped,
                 None => self.executor.phase(name) == GroupPhase::Running,
             };
+            let is_outdated = record.earlier_definition(id, own).is_some();
+            let is_tested = runs && !(is_outdated && record.is_edit_forced());
             let commands = || {
                 let resources = service.resources.iter();
-                resources.filter(|it| runs && it.options.validate.is_some()).cloned().collect()
+                resources.filter(|it| is_tested && it.options.validate.is_some()).cloned().collect()
             };
 
-            let is_outdated = record.earlier_definition(id, own).is_some();
             let planned = match stop_step(record, id, own) {
                 Some(step) => Some((Restart::Step(step), commands())),
                 None if is_outdated => Some((Restart::Rollout, commands())),

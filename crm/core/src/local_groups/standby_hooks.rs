@@ -139,6 +139,7 @@ impl LocalGroups {
             spec: Arc::new(spec),
             word: Default::default(),
             probe: false,
+            validates: Vec::new(),
         })));
     }
 

@@ -4,6 +4,20 @@
 use super::{AgentClass, Resource};
 use crm_metadata::{Claim, ClaimKind, committed};
 
+/// External agents that provide a block device. Their meta-data do not say so.
+const STORAGE_LAYERS: &[&str] = &[
+    "LVM",
+    "LVM-activate",
+    "ManageRAID",
+    "Raid1",
+    "ZFS",
+    "crypt",
+    "drbddisk",
+    "iscsi",
+    "mdraid",
+    "vdo-vol",
+];
+
 impl Resource {
     /// Everything that the resource claims.
     #[must_use]
@@ -19,6 +33,26 @@ impl Resource {
             claims.extend(assumed.claims(&agent, &values));
         }
         claims
+    }
+
+    /// The values of its claims of one kind.
+    pub fn claimed(&self, kind: ClaimKind) -> impl Iterator<Item = String> + use<> {
+        self.claims().into_iter().filter(move |it| it.kind == Some(kind)).map(|it| it.value)
+    }
+
+    #[must_use]
+    pub fn claims_a(&self, kind: ClaimKind) -> bool {
+        self.claimed(kind).next().is_some()
+    }
+
+    /// Whether it is a mount or a layer below one. Without it, later resources would write their
+    /// data to the wrong place.
+    #[must_use]
+    pub fn is_storage(&self) -> bool {
+        self.has_copies()
+            || self.claims_a(ClaimKind::MountPoint)
+            || self.agent.name.ends_with(".mount")
+            || STORAGE_LAYERS.contains(&self.agent.name.as_str())
     }
 
     /// The device and the mount point, if it mounts a disk that only one node may use.

@@ -29,7 +29,8 @@ impl Cluster {
         self.groups.iter().filter(move |group| group.requires.contains(base))
     }
 
-    pub(crate) fn service_group(&self, id: &GroupId) -> Option<&Group> {
+    #[must_use]
+    pub fn service_group(&self, id: &GroupId) -> Option<&Group> {
         self.service_groups().find(|service| service.id == *id)
     }
 

@@ -132,6 +132,12 @@ impl Resource {
         self.observe_everywhere && self.stateless
     }
 
+    /// A script or a unit may create any network interface, and another agent one that it names.
+    pub(crate) fn may_create_interface(&self, name: &str) -> bool {
+        self.agent.class != AgentClass::Own
+            || (!self.is_like_an_address() && self.params.values().any(|it| it.contains(name)))
+    }
+
     /// Whether systemd may run it. An init script is replaced by the unit of the same name.
     #[must_use]
     pub fn may_be_unit(&self) -> bool {
@@ -150,12 +156,6 @@ impl Resource {
             options: ResourceOptions::default(),
             ..self.clone()
         })
-    }
-
-    /// Whether [`Resource::validator`] has made it.
-    #[must_use]
-    pub fn is_validator(&self) -> bool {
-        self.agent.class == AgentClass::Own && self.agent.name == VALIDATOR
     }
 
     /// Whether it runs the `after_start` and `before_stop` of its group.

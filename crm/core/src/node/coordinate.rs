@@ -1,6 +1,8 @@
 //! The order in which a coordinator commits, fences, carries out commands and plans.
 
 use super::Node;
+use crate::Output;
+use crate::commands::revisions;
 use crate::data::packet::GroupPhase;
 use crate::data::record::Record;
 use crate::model::Cluster;
@@ -87,6 +89,11 @@ impl Node {
             replies.extend(reply);
         }
 
+        if let Some(failure) = self.planner.watch_revision(self.base.view(), &self.local, &mut next)
+        {
+            let event = revisions::revert(self.base.view(), &mut next, failure);
+            self.outputs.extend(event.map(|it| Output::Event(it.into())));
+        }
         self.plan_into(&mut next);
         if finish_plan(self.base.view(), &mut next) || !replies.is_empty() {
             self.run(|node, out| {

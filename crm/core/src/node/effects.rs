@@ -236,6 +236,7 @@ impl Route<readiness::Effect> for Node {
         use readiness::Effect;
         match effect {
             Effect::ReportChanged => self.local.report_again(),
+            Effect::Enabled => self.local.enable_readiness_checks(),
             Effect::StopCopy(group, resources) => {
                 self.local.stop_copy(&self.base.env, &group, &resources)
             }
@@ -252,6 +253,9 @@ impl Route<planning::Effect> for Node {
                 for name in self.base.members.peer_names() {
                     self.send_heartbeat(&name);
                 }
+            }
+            Effect::CheckMoves(requests) => {
+                self.readiness.check_moves(self.base.env.now, &requests)
             }
             Effect::CheckData(requests) => self.local.check_data(&self.base.env, &requests),
             Effect::SendHeartbeat(to) => self.send_heartbeat(&to),

@@ -61,6 +61,12 @@ impl Node {
             Input::DryRunEnded { from, request, preview } => {
                 self.answer_preview(&from, request, preview)
             }
+            Input::PrecheckWanted { request, node, precheck } => {
+                self.ask_for_precheck(node, request, *precheck)
+            }
+            Input::PrecheckEnded { from, request, answer } => {
+                self.answer_precheck(&from, request, answer)
+            }
             Input::DraftSeen { digest } => {
                 self.run(|node, out| node.draft.on_draft(node.base.view(), digest, out))
             }

@@ -7,6 +7,7 @@ mod effects;
 mod heartbeats;
 mod inputs;
 mod packets;
+mod prechecks;
 mod queries;
 mod state_hash;
 

@@ -199,6 +199,13 @@ impl Node {
             Message::PreviewWanted(wanted) => {
                 self.on_preview_wanted(from.clone(), RequestId(wanted.0), wanted.1)
             }
+            Message::PrecheckWanted(wanted) => {
+                self.begin_precheck(from.clone(), RequestId(wanted.0), &wanted.1)
+            }
+            Message::PrecheckReply(reply) => {
+                let (request, answer) = (RequestId(reply.0), reply.1);
+                self.outputs.push_back(Output::Prechecked { request, answer });
+            }
             Message::PreviewReply(reply) => {
                 let (request, preview) = (RequestId(reply.0), Box::new(reply.1));
                 self.outputs.push_back(Output::Preview { request, preview });

@@ -39,6 +39,11 @@ impl Node {
         self.base.members.dropped_packets()
     }
 
+    /// Sets the wall clock, in seconds since 1970. It only dates revisions.
+    pub fn set_date(&mut self, date: u64) {
+        self.base.env.date = date;
+    }
+
     /// Names the lock that this daemon holds on its state directory. A peer admits an instance at
     /// once if the previous one held the same lock.
     pub fn holds_lock(&mut self, lock: LockId) {
@@ -129,6 +134,12 @@ impl Node {
     #[must_use]
     pub fn applied_record(&self) -> Option<&Record> {
         self.base.view().applied().map(|applied| &*applied.record)
+    }
+
+    /// The applied record, or until there is one, the record on the disk.
+    #[must_use]
+    pub fn newest_known_record(&self) -> Option<&Record> {
+        self.applied_record().or(self.base.view().record())
     }
 
     /// The highest write counter that this node knows of each peer's store (H20).

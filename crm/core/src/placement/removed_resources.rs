@@ -21,14 +21,17 @@ pub(crate) fn keep(next: &mut Record, before: &Cluster, after: &Cluster) {
             let new = after.group(id);
             left(group, new).next().is_some() || new.is_some_and(|new| reorders(group, new))
         })
-        .map(|(id, mut group)| {
-            // These are not encoded, so the other nodes read their defaults.
-            group.requires.clear();
-            group.resources.iter_mut().for_each(|resource| resource.may_rest = false);
-            group.resources.iter_mut().for_each(|resource| resource.options = Default::default());
-            (id, Arc::new(group))
-        })
+        .map(|(id, group)| (id, as_recorded(group)))
         .collect();
+}
+
+/// Without what is not encoded, because the other nodes read its defaults.
+pub(crate) fn as_recorded(mut group: Group) -> Arc<Group> {
+    group.requires.clear();
+    for resource in &mut group.resources {
+        (resource.may_rest, resource.options) = (false, Default::default());
+    }
+    Arc::new(group)
 }
 
 /// Whether the shared resources come in another order in `new`. A later daemon instance must stop

@@ -1,9 +1,9 @@
-//! The coordinator's requests for a new check of a group's data (R33).
+//! The coordinator's requests for a new check of a group's data (R33), or of a move (R36).
 //!
 //! A report that a copy is current may be older than the fault that has made it stale. So the
 //! coordinator asks again before it relies on one.
 
-use crate::data::data_report::{CheckRequest, DataReport};
+use crate::data::data_report::CheckRequest;
 use crate::types::id::{Epoch, GroupId, NodeId};
 use crm_collections::{SortedMap, SortedSet};
 
@@ -42,9 +42,9 @@ impl DataChecks {
         self.last.number
     }
 
-    /// Whether the report comes from checks that began after the question was asked.
-    pub(super) fn is_answered(&self, question: &Question, report: &DataReport) -> bool {
-        let both = self.open.get(question).zip(report.answers);
+    /// Whether the answer comes from checks that began after the question was asked.
+    pub(super) fn is_answered(&self, question: &Question, answer: Option<CheckRequest>) -> bool {
+        let both = self.open.get(question).zip(answer);
         both.is_some_and(|(asked, answer)| {
             answer.epoch == asked.epoch && answer.number >= asked.number
         })

@@ -11,8 +11,10 @@ mod grants;
 mod groups_under_way;
 mod handovers;
 pub(crate) mod managed_services;
+mod move_checks;
 mod needs;
 mod placement_input;
+pub(crate) mod probation;
 pub(crate) mod renames;
 mod retry_backoff;
 mod rolled_back_copies;
@@ -37,7 +39,7 @@ use crate::env::Env;
 use crate::local_groups::LocalGroups;
 use crate::model::Cluster;
 use crate::outbox::Outbox;
-use crate::placement::{Choice, Placement};
+use crate::placement::{Choice, Placement, removed_resources};
 use crate::rules::invariant;
 use crate::types::backoff::Backoff;
 use crate::types::hashing::hash_by;
@@ -50,6 +52,7 @@ use external_fault_wait::ExternalFaultTimers;
 use failures::{answer_cleared, count_failures};
 use grants::reconcile_taken;
 use needs::NeedTimers;
+use probation::RevisionWatch;
 use rolled_back_copies::mark_rolled_back_copies;
 use rollout::RolloutWait;
 use stale_copies::mark_stale_copies;
@@ -72,6 +75,8 @@ pub(crate) struct Planner {
     waiting: SortedMap<GroupId, ExternalFaultTimers>,
     needs: NeedTimers,
     data_checks: DataChecks,
+    move_checks: DataChecks,
+    revision: RevisionWatch,
     /// Until then, optional moves wait for the other resyncs to end too.
     awaits_resyncs_until: Option<Time>,
     /// Groups that have failed, now or recently, on every node where they could run.
@@ -93,7 +98,7 @@ pub(crate) struct Planner {
 
 // The placement is derived from the other fields, and the decisions are only displayed.
 hash_by!(Planner: dirty plan_at failing_since waiting needs data_checks retries tolerated rollouts
-    awaits_groups_until redefined awaits_resyncs_until instructed;
+    awaits_groups_until redefined awaits_resyncs_until instructed move_checks revision;
     without placement decisions);
 
 /// The effects of planning on the other components.
@@ -103,6 +108,8 @@ pub(crate) enum Effect {
     Reprobe(SortedMap<String, Time>),
     /// This node is to check these groups' replicated data.
     CheckData(SortedMap<GroupId, CheckRequest>),
+    /// This node is to check whether these groups can move.
+    CheckMoves(SortedMap<GroupId, CheckRequest>),
     /// That node has a new request, which does not wait for the next heartbeat.
     SendHeartbeat(NodeId),
 }
@@ -116,6 +123,8 @@ impl Planner {
             waiting: SortedMap::new(),
             needs: NeedTimers::default(),
             data_checks: DataChecks::new(epoch),
+            move_checks: DataChecks::new(epoch),
+            revision: RevisionWatch::default(),
             awaits_resyncs_until: None,
             retries: SortedMap::new(),
             tolerated: SortedMap::new(),
@@ -141,6 +150,7 @@ impl Planner {
     pub(crate) fn add_requests(&self, to: &NodeId, leading: &mut Leading) {
         leading.reprobe.clone_from(&self.needs.reprobe);
         leading.check_data = self.data_checks.addressed_to(to);
+        leading.check_moves = self.move_checks.addressed_to(to);
     }
 
     fn decided(&mut self, group: &GroupId, decision: Decision) {
@@ -269,6 +279,20 @@ fn forget_what_ended(
         let report = reports.get(&grant.owner).filter(|report| report.obeyed == current.stamp);
         report.and_then(|report| report.groups.get(id)).is_none_or(|group| group.redefining)
     });
+
+    // An edit that only adds resources retires nothing. If it has to wait, the next daemon instance
+    // must still know which definition runs.
+    for (id, grant) in grants.iter() {
+        let report = reports.get(&grant.owner).filter(|report| report.obeyed == current.stamp);
+        let state = report.and_then(|it| it.groups.get(id)).filter(|it| it.held_edit().is_some());
+        if let Some(state) = state.filter(|it| !it.withheld.is_empty())
+            && let Some(mut running) =
+                retired.get(id).map(Arc::as_ref).or(cluster.group(id)).cloned()
+        {
+            running.resources.retain(|it| !state.withheld.contains(&it.id));
+            retired.insert(id.clone(), removed_resources::as_recorded(running));
+        }
+    }
 }
 
 /// Whether two records differ in more than their stamps and history.
@@ -287,6 +311,8 @@ fn differs(current: &Record, next: &Record) -> bool {
         tie_wait,
         rollouts,
         handovers,
+        revisions,
+        probation,
         // Compared below, without the parts that need no new record.
         ledgers: _,
         // These follow from the other fields and from the previous record.
@@ -310,5 +336,7 @@ fn differs(current: &Record, next: &Record) -> bool {
         || current.tie_wait != *tie_wait
         || current.rollouts != *rollouts
         || current.handovers != *handovers
+        || current.revisions != *revisions
+        || current.probation != *probation
         || managed_services::ledgers_differ(current, next)
 }

@@ -3,6 +3,7 @@
 use super::data_checks::Question;
 use super::handovers::held_up_by_maintenance;
 use super::managed_services::elect_primaries;
+use super::move_checks::delay_moves;
 use super::stale_copies::kept_in_standby;
 use super::stop_proof::{MayRun, may_run};
 use super::watchdog_proof::is_proved_reset;
@@ -82,15 +83,12 @@ impl Planner {
         }
         self.time_failbacks(view.env, cluster, &survey.needs, &placement);
 
-        let mut questions = survey.questions.clone();
-        questions.extend(self.delay_unconfirmed_moves(
-            view,
-            local,
-            next,
-            cluster,
-            &survey.nodes,
-            &mut placement,
-        ));
+        let (of_moves, mut delays) =
+            self.unconfirmed_moves(view, local, next, &survey.nodes, &placement);
+        delays.extend(self.check_failbacks(view, local, next, cluster, &placement, out));
+        delay_moves(view, local, next, cluster, delays, &mut placement);
+
+        let questions = [survey.questions.clone(), of_moves].concat();
         self.request_data_checks(view.env, questions, out);
         placement
     }

@@ -2,15 +2,15 @@
 //! and delays a planned move until the owner has confirmed that the target has every write.
 
 use super::data_checks::{Purpose, Question};
+use super::move_checks::{Delay, serving_node, tied_to};
 use super::{Effect, Planner};
 use crate::consensus::View;
 use crate::data::data_report::{DataReport, PeerCopy};
 use crate::data::packet::GroupPhase;
 use crate::data::record::{GrantState, Record};
 use crate::data::stale_mark::MarkKind;
-use crate::data::status::Obstacle;
 use crate::data::status::event::EventData;
-use crate::data::status::{Reason, Reasons};
+use crate::data::status::{Obstacle, Reason, Reasons};
 use crate::env::Env;
 use crate::local_groups::LocalGroups;
 use crate::model::{Cluster, Group};
@@ -68,17 +68,15 @@ impl Planner {
         questions
     }
 
-    /// Keeps each running group on its owner until the move that placement wants is known to lose
-    /// nothing. Returns the checks that are needed.
-    pub(super) fn delay_unconfirmed_moves(
+    /// The checks that the wanted moves need, and the moves that are not known to lose nothing.
+    pub(super) fn unconfirmed_moves(
         &self,
         view: View<'_>,
         local: &LocalGroups,
         next: &Record,
-        cluster: &Cluster,
         nodes: &SortedMap<NodeId, NodeSituation>,
-        placement: &mut Placement,
-    ) -> Vec<Question> {
+        placement: &Placement,
+    ) -> (Vec<Question>, Vec<Delay>) {
         let (mut questions, mut delayed) = (Vec::new(), Vec::new());
         for (group, choice) in &placement.groups {
             let Some(owner) = serving_node(view, local, next, group) else { continue };
@@ -96,33 +94,13 @@ impl Planner {
                 let purpose = Purpose::Move { to: to.clone() };
                 let question = Question { asked: owner.clone(), group: group.clone(), purpose };
                 if !(self.is_answered(&question, data) && data.is_current(to)) {
-                    delayed.push((group.clone(), owner, to.clone()));
+                    delayed.push((group.clone(), stays_for_copy(owner, group, to)));
                 }
                 questions.push(question);
             }
         }
 
-        let mut kept = SortedSet::new();
-        for (group, owner, to) in delayed {
-            for tied in tied_to(cluster, &group) {
-                if let Some(choice) = placement.groups.get_mut(tied)
-                    && choice.node.as_ref() != Some(owner)
-                    && serving_node(view, local, next, tied) == Some(owner)
-                {
-                    choice.node = Some(owner.clone());
-                    choice.reason = stays_for_copy(owner, &group, &to);
-                    // A service that it needs is not restarted under it meanwhile (R35).
-                    (choice.move_is_delayed, choice.is_undecided) = (true, true);
-                    kept.insert(tied);
-                }
-            }
-        }
-        for choice in placement.groups.values_mut() {
-            if choice.stops_for.take_if(|base| kept.contains(base)).is_some() && choice.wait {
-                choice.reason = Reasons(vec![Reason::Stays]);
-            }
-        }
-        questions
+        (questions, delayed)
     }
 
     /// A new request does not wait for the next heartbeat.
@@ -141,13 +119,13 @@ impl Planner {
         }
     }
 
-    /// How many checks of data this coordinator has asked for.
+    /// How many checks this coordinator has asked for.
     pub(crate) fn data_checks_asked(&self) -> u64 {
-        self.data_checks.asked()
+        self.data_checks.asked() + self.move_checks.asked()
     }
 
     fn is_answered(&self, question: &Question, data: &DataReport) -> bool {
-        self.data_checks.is_answered(question, data)
+        self.data_checks.is_answered(question, data.answers)
     }
 }
 
@@ -225,19 +203,6 @@ pub(super) fn mark_stale_copies(
     }
 }
 
-/// The owner of a group that runs and that no operator has stopped.
-fn serving_node<'a>(
-    view: View<'_>,
-    local: &LocalGroups,
-    next: &'a Record,
-    group: &GroupId,
-) -> Option<&'a NodeId> {
-    let grant = next.grants.get(group).filter(|grant| grant.state == GrantState::Held)?;
-    let phase = local.last_report(view, &grant.owner)?.groups.get(group)?.phase;
-    let is_stopped = next.intents.cluster_stopped || next.intents.stopped.contains(group);
-    (phase == GroupPhase::Running && !is_stopped).then_some(&grant.owner)
-}
-
 /// A node that could take the group over once its copy is up to date.
 fn lacks_only_data<'a>(group: &Group, choice: &'a Choice, data: &DataReport) -> Option<&'a NodeId> {
     use Obstacle::{Banned, EligibilityNotReported, EligibilityUnknown, NotEligible};
@@ -250,18 +215,4 @@ fn lacks_only_data<'a>(group: &Group, choice: &'a Choice, data: &DataReport) -> 
         is_about_data && group.may_run_on(&it.node) && data.peers.contains_key(&it.node)
     });
     found.map(|it| &it.node)
-}
-
-/// The group, and all that `runs_with` and `starts_after` connect with it.
-fn tied_to<'a>(cluster: &'a Cluster, group: &GroupId) -> SortedSet<&'a GroupId> {
-    let needs = |one: &Group, other: &Group| {
-        one.runs_with.contains(&other.id) || one.starts_after.contains(&other.id)
-    };
-    let (mut found, mut open) = (SortedSet::new(), Vec::from_iter(cluster.group(group)));
-    while let Some(one) = open.pop() {
-        if found.insert(&one.id) {
-            open.extend(cluster.groups.iter().filter(|it| needs(one, it) || needs(it, one)));
-        }
-    }
-    found
 }

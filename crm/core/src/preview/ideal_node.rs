@@ -22,6 +22,8 @@ pub(super) struct IdealNode {
     definitions: SortedMap<GroupId, Group>,
     /// The groups of which a part was stopped by hand during their maintenance.
     partly_stopped: SortedSet<GroupId>,
+    /// The definitions that this node has found unable to start.
+    held_edits: SortedMap<GroupId, Group>,
     /// The managed services whose server is broken here.
     pub(super) broken_servers: SortedSet<ServiceId>,
     /// These have no role until the groups that follow them have stopped.
@@ -55,11 +57,16 @@ impl IdealNode {
                 && !(state.redefining && record.retired.contains_key(*id))
         });
         let partly_stopped = partly_stopped.map(|(id, _)| id.clone()).collect();
+        let is_held =
+            |it: &&Group| report.groups.get(&it.id).is_some_and(|it| it.held_edit().is_some());
+        let held_edits =
+            known.groups.iter().filter(is_held).map(|it| (it.id.clone(), it.clone())).collect();
         IdealNode {
             id,
             report,
             definitions,
             partly_stopped,
+            held_edits,
             broken_servers,
             restarted_primaries: SortedSet::new(),
         }
@@ -196,6 +203,19 @@ impl IdealNode {
     ) -> bool {
         let id = &group.id;
         let runs = self.runs(id);
+        if let Some(held) = self.held_edits.get(id) {
+            let stays = group_want(record, group, &self.id, |_| Permission::Start) != Want::Stop;
+            let is_same = held.resources == group.resources && !record.is_edit_forced();
+            if is_same && stays {
+                return false;
+            }
+            log.risks.extend(
+                is_same.then(|| (id.clone(), "its new definition does not start".to_owned())),
+            );
+            self.held_edits.remove(id);
+            self.report.groups.entry(id.clone()).or_default().validation = None;
+        }
+
         let (length, kept) = self.compare(group);
         let (replaces, adds) = (kept < length, kept < group.resources.len());
         let mut state = self.report.groups.remove(id).unwrap_or_default();
@@ -264,12 +284,14 @@ impl IdealNode {
         if (replaces || adds) && !(is_left_alone && runs) {
             self.take_definition(group);
         }
+        let answer = CheckRequest { epoch: record.stamp.epoch, number: u64::MAX };
         if let Some(data) = &mut state.data {
-            data.answers = Some(CheckRequest { epoch: record.stamp.epoch, number: u64::MAX });
+            data.answers = Some(answer);
         }
         if let Some(readiness) = &mut self.report.readiness {
             readiness.node_checked = true;
             readiness.groups.entry(id.clone()).or_default();
+            readiness.moves.entry(id.clone()).or_insert((answer, None)).0 = answer;
         }
         self.report.groups.insert(id.clone(), state);
         is_wanted && calls.is_some_and(|it| it.stops)

@@ -6,10 +6,14 @@
 //! 3. The coordinator turns the reports into a `Readiness` for each group and node (`assess.rs`),
 //!    for placement and for the status.
 //!
+//! The same checks are made on demand before an edit or a move (`precheck.rs`, `moves.rs`).
+//!
 //! A shell that never sends `ReadinessInput::Enabled` gets none of this.
 
 pub(crate) mod assess;
 mod data_owners;
+mod moves;
+pub(crate) mod precheck;
 mod same_files;
 pub(crate) mod schedule;
 mod stray;
@@ -20,6 +24,7 @@ use crate::types::id::{GroupId, ResourceId};
 #[derive(Debug)]
 pub(crate) enum Effect {
     ReportChanged,
+    Enabled,
     /// These resources of a group that this node does not own are to be checked and stopped.
     StopCopy(GroupId, Vec<ResourceId>),
 }

@@ -2,6 +2,7 @@
 
 use super::Effect;
 use super::data_owners::SharedOwners;
+use super::moves::MoveChecks;
 use super::same_files::{OtherFiles, send_digests};
 use super::stray::{adapt_to_older_nodes, on_found_running};
 use crate::consensus::View;
@@ -46,6 +47,7 @@ pub(crate) struct ReadinessChecks {
     watchdog_error: Option<String>,
     pub(super) other_files: OtherFiles,
     pub(super) shared_owners: SharedOwners,
+    pub(super) moves: MoveChecks,
     review_at: Time,
 }
 
@@ -93,9 +95,13 @@ impl ReadinessChecks {
         can_begin: impl Fn(&Subject) -> bool,
     ) -> Option<ReadinessOrder> {
         let cluster = self.cluster.as_ref().filter(|_| !view.members.is_leaving())?;
+        if let Some(order) = self.moves.due(view, local, now, &can_begin) {
+            return Some(order);
+        }
+
         let is_at_rest = |subject: &Subject| match subject {
             Subject::Group(id) => local.executor().phase(id).is_stopped() && !view.owns(id),
-            Subject::Node | Subject::Files => true,
+            _ => true,
         };
 
         let data_owners = |subject: &Subject| {
@@ -111,7 +117,7 @@ impl ReadinessChecks {
             .min_by_key(|(_, check)| check.due)?;
         let mut order = ReadinessOrder::new(subject.clone(), now, cluster);
         match subject {
-            Subject::Node => {}
+            Subject::Node | Subject::Start(_) | Subject::Stop(_) => {}
             Subject::Files => {
                 let groups = cluster.groups.iter().filter(|group| group.may_run_on(&view.env.id));
                 order.files = groups.flat_map(|it| compared_files(cluster, it)).cloned().collect();
@@ -120,6 +126,10 @@ impl ReadinessChecks {
                 let (group, probes) = (cluster.group(id)?, check.last.is_some());
                 order = ReadinessOrder::of_group(now, cluster, group, &view.env.id, probes);
                 order.data_owners = data_owners(subject).unwrap_or(&check.data_owners).clone();
+                for it in &mut order.resources {
+                    it.absent.data_owners =
+                        order.data_owners.get(&it.spec.id).cloned().unwrap_or_default();
+                }
             }
         }
         Some(order)
@@ -135,6 +145,7 @@ impl ReadinessChecks {
         match input {
             ReadinessInput::Enabled => {
                 self.report.get_or_insert_default();
+                out.push(Effect::Enabled);
                 out.push(Effect::ReportChanged);
             }
             ReadinessInput::Checked { order, findings } => {
@@ -165,6 +176,10 @@ impl ReadinessChecks {
     ) {
         let Some(cluster) = self.cluster.clone() else { return };
         let subject = &order.subject;
+        if let Subject::Start(id) | Subject::Stop(id) = subject {
+            self.review_at = view.env.now;
+            return self.moves.note(view.env.now, id, order.at, findings);
+        }
         if !self.checks.contains_key(subject) || differs(subject, &order.cluster, &cluster) {
             return;
         }
@@ -285,6 +300,7 @@ impl ReadinessChecks {
             },
             node_checked: node.is_some(),
             groups: groups.collect(),
+            moves: self.moves.answers(),
         }
     }
 }
@@ -330,7 +346,7 @@ fn differs<'a>(subject: &Subject, old: &'a Arc<Cluster>, new: &'a Arc<Cluster>) 
         || match subject {
             Subject::Node => old.nodes != new.nodes,
             Subject::Files => old.groups != new.groups,
-            Subject::Group(id) => {
+            Subject::Group(id) | Subject::Start(id) | Subject::Stop(id) => {
                 let same_commands = |before, after| {
                     new.nodes.iter().all(|node| {
                         service_commands(old, before, &node.id)

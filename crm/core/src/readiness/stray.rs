@@ -97,7 +97,7 @@ fn may_stop_copy(view: View<'_>, cluster: &Cluster, group: &Group) -> bool {
 /// Whether the administrator's `check` replaces a script's status. It may ask the group's address,
 /// or match another process. It would then report a copy after the stop too, and that failed stop
 /// would get this node fenced.
-fn has_own_status(resource: &Resource) -> bool {
+pub(super) fn has_own_status(resource: &Resource) -> bool {
     is_script(resource) && resource.params.contains_key("check")
 }
 

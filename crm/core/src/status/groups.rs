@@ -3,7 +3,7 @@
 use super::Snapshot;
 use super::needs::awaited_need;
 use crate::data::compat::status as compat;
-use crate::data::packet::{GroupPhase, GroupReport, RestartValidation};
+use crate::data::packet::{GroupPhase, GroupReport};
 use crate::data::readiness::{ReadinessFault, service_commands};
 use crate::data::record::{Grant, GrantState, Record};
 use crate::data::status::{GroupStatus, Reason, Reasons, Status, WithoutQuorum};
@@ -115,9 +115,7 @@ impl Snapshot<'_> {
                 .map(|it| it.id.clone())
                 .chain(self.validated_services(spec))
                 .collect(),
-            change_waits: of_owner.as_ref().is_some_and(|report| {
-                report.redefining && matches!(report.validation, Some(RestartValidation::Failed(_)))
-            }),
+            change_waits: of_owner.as_ref().is_some_and(|it| it.held_edit().is_some()),
             data: self.data_status(spec),
             readiness: self.readiness.readiness_for(self.view, self.local, spec, owner.as_ref()),
             in_use: of_owner.as_ref().and_then(|report| report.in_use.clone()),

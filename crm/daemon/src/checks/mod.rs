@@ -9,10 +9,12 @@ use self::http_child::HttpChild;
 use crate::executor::{CallContext, CheckCommand, cancellation};
 use crm_collections::SortedMap;
 use crm_core::Input;
-use crm_core::data::checks::{CheckOrder, CheckRun, Health, RiseAndFall};
-use crm_core::model::Probe;
+use crm_core::data::checks::{CheckOrder, CheckRun, CheckSubject, Health, RiseAndFall};
+use crm_core::model::{Check, Probe};
 use crm_core::types::time::Time;
 use std::rc::{Rc, Weak};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
@@ -87,6 +89,35 @@ impl Checks {
         let child = self.http.upgrade().unwrap_or_else(new);
         self.http = Rc::downgrade(&child);
         child
+    }
+}
+
+/// Tries a check that is not in force yet. A failure is confirmed by a second probe. `None` if it
+/// was cancelled.
+pub(crate) async fn try_once(
+    context: &CallContext,
+    subject: CheckSubject,
+    check: &Arc<Check>,
+    cancelled: &mut oneshot::Receiver<()>,
+) -> Option<Health> {
+    // The core counts its own runs upwards from 1.
+    static RUNS: AtomicU64 = AtomicU64::new(u64::MAX);
+    let run = CheckRun(RUNS.fetch_sub(1, Ordering::Relaxed));
+    let order = CheckOrder { run, subject, check: check.clone(), starting: false };
+
+    let mut probe = async || match &check.probe {
+        Probe::Command { command, user } => {
+            CheckCommand::new(context, &order, command, user.as_deref()).run(cancelled).await
+        }
+        Probe::Http(probe) => Some(
+            HttpChild::new(context.paths.agent_program.clone()).probe(probe, check.timeout).await,
+        ),
+        Probe::Tcp { address } => Some(network::tcp(*address, check.timeout).await),
+        Probe::Ping { addresses } => Some(network::ping(addresses, check.timeout).await),
+    };
+    match probe().await? {
+        Health::Passing => Some(Health::Passing),
+        _ => probe().await,
     }
 }
 

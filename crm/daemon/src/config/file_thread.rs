@@ -1,6 +1,7 @@
 //! The thread that reads `cluster.yaml` and the key files, and writes the history and other small
 //! files. A slow disk must not delay heartbeats.
 
+use super::revision_texts::{RevisionTexts, TextJob};
 use crate::Options;
 use crate::config::config_watch::ConfigWatch;
 use crate::config::revisions::Revisions;
@@ -33,6 +34,7 @@ enum FileJob {
     InForce(Arc<str>),
     /// A record with another configuration has been applied.
     Revisions(Revisions),
+    RevisionTexts(TextJob),
     /// The protocol versions of the other nodes.
     Versions(SortedMap<NodeId, u8>),
     /// A key rotation step requested by that node.
@@ -76,6 +78,7 @@ impl FileThread {
                     config_file,
                     keys,
                     config_watch,
+                    texts: RevisionTexts::new(&state),
                     state,
                     history: HistoryWriter::open(me, history.clone()),
                     to_loop,
@@ -97,6 +100,10 @@ impl FileThread {
 
     pub(crate) fn revisions(&self, revisions: &Revisions) {
         let _ = self.0.send(FileJob::Revisions(revisions.clone()));
+    }
+
+    pub(crate) fn revision_job(&self, job: TextJob) {
+        let _ = self.0.send(FileJob::RevisionTexts(job));
     }
 
     pub(crate) fn change_keys(&self, from: NodeId, change: KeyChange) {
@@ -129,6 +136,7 @@ struct Worker {
     keys: KeyFile,
     config_watch: Option<ConfigWatch>,
     state: PathBuf,
+    texts: RevisionTexts,
     history: HistoryWriter,
     to_loop: LoopSender,
 }
@@ -154,6 +162,7 @@ impl Worker {
             self.check_files();
             // inotify misses changes on a network file system, so still poll at each summary.
             pause = if watched { self.history.until_due() } else { POLL_INTERVAL };
+            pause = pause.min(self.texts.ask_for_missing(&self.to_loop));
         }
     }
 
@@ -174,6 +183,13 @@ impl Worker {
                 if let Err(error) = revisions.save(&self.state) {
                     let message =
                         format!("the configuration cannot be saved for a rollback: {error}");
+                    self.to_loop.event(EventData::ConfigNotSaved { message });
+                }
+            }
+            FileJob::RevisionTexts(job) => {
+                if let Err(error) = self.texts.handle(job, &self.to_loop) {
+                    let message =
+                        format!("the history of the configuration cannot be saved: {error}");
                     self.to_loop.event(EventData::ConfigNotSaved { message });
                 }
             }

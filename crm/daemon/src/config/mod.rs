@@ -3,5 +3,6 @@
 pub(crate) mod config_watch;
 pub(crate) mod file_thread;
 pub(crate) mod parse_cache;
+pub(crate) mod revision_texts;
 pub(crate) mod revisions;
 pub(crate) mod unapplied_config;

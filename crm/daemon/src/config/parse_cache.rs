@@ -68,8 +68,10 @@ impl ReadAhead {
 fn text_of(input: &Input) -> Option<&str> {
     let command = match input {
         Input::Operator { command, .. } => command,
+        Input::PrecheckWanted { precheck, .. } => return precheck.text.as_deref(),
         Input::Packet { packet, .. } => match &packet.message {
             Message::Propose { record, .. } => return Some(&record.config.text),
+            Message::PrecheckWanted(wanted) => return wanted.1.text.as_deref(),
             Message::Forward { command, .. } => command,
             _ => return None,
         },
@@ -91,7 +93,7 @@ mod tests {
     fn only_a_long_text_is_parsed_ahead_and_its_input_returns_even_if_invalid() {
         let apply = |bytes: usize| Input::Operator {
             request: RequestId(1),
-            command: Command::Apply { text: "x".repeat(bytes), base: None },
+            command: Command::Apply { text: "x".repeat(bytes), base: None, options: None },
         };
         let (to_loop, mut inbox) = LoopSender::channel();
         let mut ahead = ReadAhead::default();

@@ -3,6 +3,7 @@
 //! This is not part of the cluster state, which earlier releases could then no longer read. So a
 //! node may have missed a configuration, and `crm apply --rollback` asks every node.
 
+use super::revision_texts::TextJob;
 use crate::store::replace_file;
 use crm_api::PreviousConfig;
 use crm_core::data::record::Record;
@@ -24,6 +25,9 @@ pub(crate) struct Revisions {
     digest: Digest,
     text: Arc<str>,
     previous: Option<Arc<PreviousConfig>>,
+    /// The configuration and the newest revision of the last job for the texts.
+    #[serde(skip)]
+    listed: (Digest, Option<u32>),
 }
 
 /// The texts may contain secrets.
@@ -67,6 +71,15 @@ impl Revisions {
             }));
         }
         true
+    }
+
+    /// The job for the texts of the history, if the applied record has changed it.
+    pub(crate) fn note_history(&mut self, record: &Record) -> Option<TextJob> {
+        let listed = (record.config.digest, record.revisions.last().map(|it| it.number));
+        (std::mem::replace(&mut self.listed, listed) != listed).then(|| {
+            let digests = record.all_revisions().iter().map(|it| it.digest).collect();
+            TextJob::Keep(digests, record.config.text.clone())
+        })
     }
 
     pub(crate) fn previous(&self) -> Option<Arc<PreviousConfig>> {

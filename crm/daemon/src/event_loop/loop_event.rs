@@ -42,6 +42,8 @@ pub(crate) enum LoopEvent {
     ConnectionsReset(OpId),
     /// A chunk for the node on which `crm report` runs.
     ReportMessage(NodeId, Vec<u8>),
+    /// A question to all nodes for the revisions that this one lacks.
+    RevisionsWanted(Vec<u8>),
     /// A request from a client of the control socket.
     ClientRequest(ClientRequest),
 }

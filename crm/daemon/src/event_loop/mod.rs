@@ -130,7 +130,7 @@ pub(crate) struct Daemon {
     silence_probes: RefCell<silence_probes::SilenceProbes>,
     /// The other nodes' protocol versions, as last saved.
     versions: SortedMap<NodeId, u8>,
-    configured_nodes: Vec<NodeId>,
+    pub(crate) configured_nodes: Vec<NodeId>,
     service_watchdog: ServiceWatchdog,
     pub(crate) longest_turn: Span,
 }
@@ -241,6 +241,7 @@ impl Daemon {
     fn run_timers(&mut self) -> Result<Flow, String> {
         let now = clock::now();
         self.service_watchdog.feed(now);
+        self.node.set_date(std::time::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs());
         if self.parts.links.deadline().is_some_and(|due| due <= now) {
             self.parts.links.bind_missing(now);
         }
@@ -269,7 +270,7 @@ impl Daemon {
         }
         self.parts.maintenance.update(self.node.maintenance_seen());
         self.requests.expire(now, &self.node);
-        if let Some(again) = self.requests.preview_to_repeat(now)
+        if let Some(again) = self.requests.question_to_repeat(now)
             && self.input(again)? == Flow::End
         {
             return Ok(Flow::End);
@@ -374,6 +375,7 @@ impl Daemon {
             LoopEvent::History((to, payload)) => self.send_payload(to, &payload),
             LoopEvent::Connections(payload) => self.send_connections(&payload),
             LoopEvent::ConnectionsReset(op) => self.run_delayed_stop(op),
+            LoopEvent::RevisionsWanted(payload) => self.ask_for_revisions(&payload),
             LoopEvent::ReportMessage(to, payload) => self.send_report_message(to, &payload),
             LoopEvent::ClientRequest(client_request) => return self.handle_request(client_request),
         }

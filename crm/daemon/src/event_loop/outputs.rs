@@ -5,9 +5,8 @@ use crate::event_loop::Daemon;
 use crate::executor::client_addresses::ClientAddresses;
 use crate::log::timing::mark;
 use crate::masking::{self, READER_MASKING_MINOR};
-use crate::system::clock;
 use crate::system::icmp::{self, PingError};
-use crate::system::systemd_notify;
+use crate::system::{clock, systemd_notify};
 use crm_api::Reply;
 use crm_core::data::status::Warning;
 use crm_core::data::status::event::EventData;
@@ -36,6 +35,11 @@ impl Daemon {
     pub(crate) fn process_outputs(&mut self) -> Result<Flow, String> {
         if self.node.applied_record().is_some_and(|record| self.parts.revisions.note(record)) {
             self.parts.files.revisions(&self.parts.revisions);
+        }
+        if let Some(texts) =
+            self.node.applied_record().and_then(|it| self.parts.revisions.note_history(it))
+        {
+            self.parts.files.revision_job(texts);
         }
         // A witness and a removed node get no messages of agents.
         masking::set_has_older_node(self.node.versions().iter().any(|(node, minor)| {
@@ -116,6 +120,12 @@ impl Daemon {
                 }
                 Output::Preview { request, preview } => {
                     self.requests.answer(request, Reply::Preview(preview));
+                }
+                Output::Precheck { from, request, orders } => {
+                    self.readiness.begin_precheck(clock::now(), (from, request), orders);
+                }
+                Output::Prechecked { request, answer } => {
+                    self.requests.answer(request, Reply::Precheck(answer))
                 }
                 Output::Event(event) => self.record(event),
                 Output::Configured { cluster, text } => self.configured(&cluster, text)?,

@@ -19,7 +19,7 @@ use crm_api::Reply;
 use crm_core::Order;
 use crm_core::data::checks::{CheckOrder, CheckRun};
 use crm_core::data::operation::Operation;
-use crm_core::data::readiness::{ReadinessOrder, Subject};
+use crm_core::data::readiness::ReadinessOrder;
 use crm_core::data::status::event::Event;
 use crm_core::model::{Cluster, FenceDevice};
 use crm_core::types::id::{Digest, FenceId, Incarnation, NodeId, OpId};
@@ -400,9 +400,9 @@ impl Worker {
             Job::StartCheck(order) => self.checks.start(*order),
             Job::StopCheck(run) => self.checks.stop(run),
             Job::Reprobe(run, request) => self.checks.reprobe(run, request),
-            Job::CheckReadiness(order) => match order.subject.clone() {
-                Subject::Group(group) => self.executor.check_readiness(group, order),
-                Subject::Node | Subject::Files => self.machine.check(order, &self.context.to_loop),
+            Job::CheckReadiness(order) => match order.subject.group().cloned() {
+                Some(group) => self.executor.check_readiness(group, order),
+                None => self.machine.check(order, &self.context.to_loop),
             },
             Job::Cancel(op) => self.executor.cancel(op),
             Job::Fence { request, target, device, order } => {

@@ -1,5 +1,6 @@
 //! Answers client requests, and tracks those that wait for the core.
 
+use crate::config::revision_texts::TextJob;
 use crate::control::ClientRequest;
 use crate::event_loop::Daemon;
 use crate::event_loop::outputs::Flow;
@@ -7,13 +8,16 @@ use crate::history::recent_events::sanitized;
 use crate::keys::rotation::KeyScope;
 use crate::support_report::{Part, Place};
 use crate::system::clock;
-use crm_api::{ConfigReport, Problem, Refusal, Reply, Request, VersionReport};
+use crm_api::{ConfigReport, Problem, Refusal, Reply, Request, RevisionsReport, VersionReport};
 use crm_collections::SortedMap;
-use crm_core::data::command::Outcome;
+use crm_core::data::command::{Command, Outcome};
 use crm_core::data::compat::events::parse_alert_note;
 use crm_core::data::preview::{Preview, Scenario};
+use crm_core::data::readiness::{PRECHECK_LIMIT, Precheck};
+use crm_core::data::record::Record;
+use crm_core::data::revision::REVISIONS_MINOR;
 use crm_core::data::status::event::{EventData, OperatorAction};
-use crm_core::types::id::RequestId;
+use crm_core::types::id::{NodeId, RequestId};
 use crm_core::types::time::{Span, Time};
 use crm_core::{Input, Node, Shutdown};
 use tokio::sync::oneshot;
@@ -24,14 +28,15 @@ const STATUS_TIMEOUT: Span = Span::secs(3);
 const COMMAND_TIMEOUT: Span = Span::secs(30);
 /// After this time a command goes on without its preview.
 const PREVIEW_TIMEOUT: Span = Span::secs(5);
-/// After this time a preview is asked for again, because a packet may have been lost.
-const PREVIEW_REPEAT: Span = Span::secs(1);
+/// After this time a preview or a precheck is asked for again, because a packet may have been lost.
+const REPEAT: Span = Span::secs(1);
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 enum Awaited {
     Status,
     Outcome,
-    Preview { scenario: Box<Scenario>, asked: Time },
+    Preview(Box<Scenario>),
+    Precheck(NodeId, Box<Precheck>),
 }
 
 /// Requests that the core has not answered yet. The connection limit bounds their number.
@@ -45,6 +50,7 @@ pub(crate) struct PendingRequests {
 struct PendingRequest {
     answer: oneshot::Sender<Reply>,
     until: Time,
+    asked: Time,
     awaited: Awaited,
 }
 
@@ -57,8 +63,9 @@ impl PendingRequests {
     ) -> RequestId {
         self.last += 1;
         let request = RequestId(self.last);
+        let asked = clock::now();
         self.open
-            .insert(request, PendingRequest { answer, until: clock::now() + timeout, awaited });
+            .insert(request, PendingRequest { answer, asked, until: asked + timeout, awaited });
         request
     }
 
@@ -73,15 +80,21 @@ impl PendingRequests {
         self.open.values().map(|open| open.until).min()
     }
 
-    /// A request for a preview that is due to be repeated. The loop wakes for each heartbeat, so
+    /// A question that is due to be repeated. The loop wakes for each heartbeat, so
     /// this needs no deadline.
-    pub(crate) fn preview_to_repeat(&mut self, now: Time) -> Option<Input> {
-        self.open.iter_mut().find_map(|(request, open)| match &mut open.awaited {
-            Awaited::Preview { scenario, asked } if *asked + PREVIEW_REPEAT <= now => {
-                *asked = now;
-                Some(Input::PreviewWanted { request: *request, scenario: (**scenario).clone() })
+    pub(crate) fn question_to_repeat(&mut self, now: Time) -> Option<Input> {
+        let mut due = self.open.iter_mut().filter(|(_, open)| open.asked + REPEAT <= now);
+        due.find_map(|(&request, open)| {
+            open.asked = now;
+            match open.awaited.clone() {
+                Awaited::Preview(scenario) => {
+                    Some(Input::PreviewWanted { request, scenario: *scenario })
+                }
+                Awaited::Precheck(node, precheck) => {
+                    Some(Input::PrecheckWanted { request, node, precheck })
+                }
+                Awaited::Status | Awaited::Outcome => None,
             }
-            _ => None,
         })
     }
 
@@ -94,7 +107,8 @@ impl PendingRequests {
             let _ = late.answer.send(match late.awaited {
                 Awaited::Status => Reply::Status(Box::new(node.status(now))),
                 Awaited::Outcome => Reply::Outcome(unknown(COMMAND_TIMEOUT)),
-                Awaited::Preview { .. } => {
+                Awaited::Precheck(..) => Reply::Precheck(Default::default()),
+                Awaited::Preview(_) => {
                     Reply::Preview(Preview::refused(unknown(PREVIEW_TIMEOUT)).into())
                 }
             });
@@ -110,7 +124,13 @@ impl Daemon {
                 let request = self.requests.add(answer, STATUS_TIMEOUT, Awaited::Status);
                 return self.input(Input::StatusWanted { request });
             }
-            Request::Command(command) => {
+            Request::Command(mut command) => {
+                if let Command::Apply { options, .. } = &mut *command
+                    && self.node.all_understand(REVISIONS_MINOR)
+                {
+                    let options = options.get_or_insert_default();
+                    options.user = author(&who, &options.user, &self.id);
+                }
                 self.record(EventData::Operator {
                     by: who,
                     command: crm_api::describe_command(&command),
@@ -124,9 +144,32 @@ impl Daemon {
                 return self.input(input);
             }
             Request::Preview(scenario) => {
-                let awaited = Awaited::Preview { scenario: scenario.clone(), asked: clock::now() };
+                let awaited = Awaited::Preview(scenario.clone());
                 let request = self.requests.add(answer, PREVIEW_TIMEOUT, awaited);
                 return self.input(Input::PreviewWanted { request, scenario: *scenario });
+            }
+            Request::Precheck { node, precheck } => {
+                let awaited = Awaited::Precheck(node.clone(), precheck.clone());
+                let request = self.requests.add(answer, PRECHECK_LIMIT + REPEAT * 3, awaited);
+                let input = Input::PrecheckWanted { request, node, precheck };
+                if self.read_ahead.defers(&input, &self.parts.to_loop) {
+                    return Ok(Flow::Continue);
+                }
+                return self.input(input);
+            }
+            Request::Revisions => Reply::Revisions(self.node.newest_known_record().map_or_else(
+                Default::default,
+                |it| RevisionsReport {
+                    revisions: it.all_revisions(),
+                    on_probation: it.probation.is_some(),
+                },
+            )),
+            Request::RevisionText { number } => {
+                let all =
+                    self.node.newest_known_record().map(Record::all_revisions).unwrap_or_default();
+                let digest = all.iter().find(|it| it.number == number).map(|it| it.digest);
+                self.parts.files.revision_job(TextJob::Read(digest.unwrap_or_default(), answer));
+                return Ok(Flow::Continue);
             }
             Request::Keep => {
                 self.reload(&who, Some(answer));
@@ -227,5 +270,13 @@ impl Daemon {
         };
         let _ = answer.send(reply);
         Ok(Flow::Continue)
+    }
+}
+
+/// Who has applied a revision. The client may name the user who has called `sudo`.
+fn author(user: &str, sudo_user: &str, node: &NodeId) -> String {
+    match sanitized(&String::from_iter(sudo_user.chars().take(32))).as_str() {
+        "" => format!("{user} on {node}"),
+        caller => format!("{caller} as {user} on {node}"),
     }
 }

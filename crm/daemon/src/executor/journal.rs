@@ -86,6 +86,7 @@ impl CallKind {
         match self {
             CallKind::Agent { group, resource, action: Action::Start | Action::Promote, spec } => {
                 Some(Operation {
+                    validates: Vec::new(),
                     op: OpId(number),
                     group: group.clone(),
                     resource: resource.clone(),

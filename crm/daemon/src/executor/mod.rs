@@ -62,8 +62,10 @@ use self::spawn_retry::SpawnError;
 use crate::event_loop::loop_event::{LoopEvent, LoopSender};
 use crate::log;
 use crate::log::timing::mark;
+use crate::readiness::orders;
 use crate::watches::Watch;
 use crm_collections::SortedMap;
+use crm_core::Input;
 use crm_core::data::operation::{Action, OpOutcome, OpResult, Operation, SHORTAGE};
 use crm_core::data::readiness::ReadinessOrder;
 use crm_core::types::id::{GroupId, OpId};
@@ -104,7 +106,7 @@ pub(crate) struct AgentCalls {
     open: Rc<RefCell<SortedMap<OpId, oneshot::Sender<()>>>>,
     degraded: progress_events::Degraded,
     /// The readiness checks in progress, each with the sender that cancels it.
-    readiness: SortedMap<GroupId, (oneshot::Sender<()>, tokio::task::JoinHandle<()>)>,
+    readiness: Vec<(GroupId, oneshot::Sender<()>, tokio::task::JoinHandle<()>)>,
 }
 
 impl AgentCalls {
@@ -112,7 +114,7 @@ impl AgentCalls {
         AgentCalls {
             context,
             open: Rc::default(),
-            readiness: SortedMap::new(),
+            readiness: Vec::new(),
             degraded: progress_events::Degraded::default(),
         }
     }
@@ -125,9 +127,16 @@ impl AgentCalls {
         let degraded = self.degraded.clone();
         // No call of a readiness check runs beside a start or a stop of its group.
         let changes = operation.action != Action::Status;
-        let check = changes.then(|| self.readiness.remove(&operation.group)).flatten();
+        let checks =
+            Vec::from_iter(self.readiness.extract_if(.., |it| changes && it.0 == operation.group));
         tokio::task::spawn_local(async move {
-            if let Some((cancel, check)) = check {
+            if !operation.validates.is_empty() {
+                let result =
+                    Box::pin(orders::before_restart(&context, &operation, cancelled)).await;
+                open.borrow_mut().remove(&operation.op);
+                return context.to_loop.input(Input::Finished { op: operation.op, result });
+            }
+            for (_, cancel, check) in checks {
                 let _ = cancel.send(());
                 let _ = tokio::time::timeout(CANCELLED_CHECK_WAIT, check).await;
             }
@@ -142,14 +151,14 @@ impl AgentCalls {
 
     /// Starts the check of a group, which ends with [`LoopEvent::ReadinessChecked`].
     pub(crate) fn check_readiness(&mut self, group: GroupId, order: Box<ReadinessOrder>) {
-        let (cancel, cancelled) = oneshot::channel();
-        let (context, id) = (self.context.clone(), group.clone());
+        let (cancel, mut cancelled) = oneshot::channel();
+        let context = self.context.clone();
         let check = tokio::task::spawn_local(async move {
-            let findings = crate::readiness::group::check(&context, &id, &order, cancelled).await;
+            let findings = orders::carry_out(&context, &order, &mut cancelled).await;
             context.to_loop.send(LoopEvent::ReadinessChecked { order, findings });
         });
-        self.readiness.retain(|_, (_, check)| !check.is_finished());
-        self.readiness.insert(group, (cancel, check));
+        self.readiness.retain(|(.., check)| !check.is_finished());
+        self.readiness.push((group, cancel, check));
     }
 
     /// Kills a call; it still ends with [`LoopEvent::Finished`].

@@ -77,7 +77,6 @@ impl Degraded {
     /// Raises an event if this result changes whether or why the resource is degraded.
     pub(super) fn note(&self, to_loop: &LoopSender, operation: &Operation, result: &OpResult) {
         let (reason, otherwise) = match (operation.action, result.outcome) {
-            _ if operation.spec.is_validator() => return,
             (Action::Status, OpOutcome::Done | OpOutcome::RunningPromoted) => {
                 (result.attributes.get("degraded"), "the resource is healthy again")
             }

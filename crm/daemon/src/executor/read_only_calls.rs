@@ -4,9 +4,12 @@
 use super::command_line::{self, Call};
 use super::exit_status::Convention;
 use super::{CallContext, cancellation, concurrency_limit, launch_call};
-use crm_agents::contract::absent_parts::{ABSENT_DEVICE, ABSENT_MOUNTS, DATA_OWNERS};
+use crm_agents::contract::absent_parts::{
+    ABSENT_DEVICE, ABSENT_MOUNTS, DATA_OWNERS, LATER_SERVERS, NEW_RESOURCE,
+};
+use crm_agents::metadata::CAN_STOP;
 use crm_core::data::operation::{OpOutcome, OpResult, Operation};
-use crm_core::data::readiness::AbsentParts;
+use crm_core::data::readiness::ResourceOrder;
 use crm_core::model::AgentClass;
 use crm_core::types::id::OpId;
 use std::path::PathBuf;
@@ -69,11 +72,11 @@ impl ReadOnlyCalls<'_> {
     pub(crate) async fn validate(
         self,
         status: &Operation,
-        absent: &AbsentParts,
+        order: &ResourceOrder,
         network: Network,
         cancelled: &mut oneshot::Receiver<()>,
     ) -> Validated {
-        let mut operation = status.clone();
+        let (mut operation, absent) = (status.clone(), &order.absent);
         let (paths, class) = (&self.0.paths, &status.spec.agent.class);
         if matches!(class, AgentClass::Lsb | AgentClass::Heartbeat) {
             // With a `check` command, a status call would not look for the script.
@@ -119,6 +122,9 @@ impl ReadOnlyCalls<'_> {
         }
         call.environment.insert(ABSENT_MOUNTS.to_owned(), absent.mount_points.join("\n"));
         call.environment.insert(DATA_OWNERS.to_owned(), absent.data_owners.clone());
+        if order.is_new {
+            call.environment.insert(NEW_RESOURCE.to_owned(), "yes".to_owned());
+        }
         if absent.device {
             call.environment.insert(ABSENT_DEVICE.to_owned(), "yes".to_owned());
         }
@@ -126,6 +132,23 @@ impl ReadOnlyCalls<'_> {
             result: self.run(&operation, call, &token, cancelled).await,
             is_built_in,
         }
+    }
+
+    /// What would make the stop of a built-in agent fail, if it can tell.
+    pub(crate) async fn stop_blocker(
+        self,
+        status: &Operation,
+        has_later_servers: bool,
+        cancelled: &mut oneshot::Receiver<()>,
+    ) -> Option<String> {
+        let token = self.token();
+        let call = command_line::call(&self.0.paths, status, &token).ok();
+        let mut call = call.filter(|it| it.own_name.is_some())?;
+        CAN_STOP.clone_into(call.arguments.last_mut()?);
+        if has_later_servers {
+            call.environment.insert(LATER_SERVERS.to_owned(), "yes".to_owned());
+        }
+        self.run(status, call, &token, cancelled).await.attributes.remove("in_use")
     }
 
     /// Calls `status`. The result is only a hint, which the core confirms before it acts.

@@ -15,6 +15,16 @@ use std::path::PathBuf;
 /// The marker's content after a start that failed with "not installed".
 const LACKED: &str = "it lacked something";
 
+/// The same after another refusal.
+const REFUSED: &str = "its start was refused";
+/// The marker's content after any other failed start.
+const FAILED: &str = "its start failed";
+
+/// Whether an agent has refused to work: a program is not installed, or a parameter is wrong.
+pub(super) fn is_refusal(outcome: OpOutcome) -> bool {
+    matches!(outcome, OpOutcome::Missing | OpOutcome::Failed { code: 2 | NOT_INSTALLED | 6 | 127 })
+}
+
 impl Journal {
     /// Call this before a start or a promotion.
     ///
@@ -40,9 +50,22 @@ impl Journal {
             let _ = fs::remove_file(self.marker(operation));
         }
         let lacks = result.outcome == OpOutcome::Failed { code: NOT_INSTALLED };
-        if lacks && operation.action == Action::Start {
-            let _ = fs::write(self.marker(operation), LACKED);
-        }
+        let marker = self.marker(operation);
+        let _ = match (operation.action, result.outcome) {
+            (Action::Start, _) if lacks => fs::write(marker, LACKED),
+            (Action::Start, outcome) if is_refusal(outcome) && marker.exists() => {
+                fs::write(marker, REFUSED)
+            }
+            (Action::Start, OpOutcome::Failed { .. }) => fs::write(marker, FAILED),
+            // It was started by hand, or has come up after all.
+            (Action::Status, OpOutcome::Done)
+                if !fs::metadata(&marker).is_ok_and(|it| it.len() == 0) =>
+            {
+                fs::write(marker, "")
+            }
+            _ => Ok(()),
+        };
+
         let gone = lacks || result.outcome == OpOutcome::Missing;
         // If the marker cannot be checked, assume that it exists.
         if !(is_check && gone)
@@ -59,8 +82,29 @@ impl Journal {
     }
 
     /// Whether the last start here ended because this node lacks something that the agent needs.
-    pub(super) fn lacked(&self, operation: &Operation) -> bool {
+    fn lacked(&self, operation: &Operation) -> bool {
         fs::read_to_string(self.marker(operation)).is_ok_and(|text| text == LACKED)
+    }
+
+    /// Whether this status shows that a resource, whose agent has refused to stop it, is not
+    /// running. One that has run here never counts as stopped in this way.
+    pub(super) fn never_ran(&self, operation: &Operation, status: OpOutcome) -> bool {
+        let is_stopped = status == OpOutcome::NotRunning;
+        match fs::read_to_string(self.marker(operation)).as_deref() {
+            Ok(LACKED) => !matches!(status, OpOutcome::Done | OpOutcome::RunningPromoted),
+            Ok(REFUSED) => is_stopped || is_refusal(status),
+            Ok(FAILED) => {
+                is_stopped || matches!(status, OpOutcome::Failed { code: NOT_INSTALLED | 127 })
+            }
+            Ok(_) => false,
+            Err(error) => {
+                error.kind() == io::ErrorKind::NotFound && (is_stopped || is_refusal(status))
+            }
+        }
+    }
+
+    pub(crate) fn started_at(&self, operation: &Operation) -> Option<std::time::SystemTime> {
+        fs::metadata(self.marker(operation)).ok()?.modified().ok()
     }
 
     fn marker(&self, operation: &Operation) -> PathBuf {

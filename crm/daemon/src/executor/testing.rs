@@ -92,5 +92,6 @@ pub(crate) fn operation(agent: &str, action: Action) -> Operation {
         }),
         word: Default::default(),
         probe: false,
+        validates: Vec::new(),
     }
 }

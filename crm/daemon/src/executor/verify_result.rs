@@ -2,7 +2,8 @@
 //! check. Calls that ran out of resources are retried.
 
 use super::command_line::knows_status;
-use super::exit_status::{CANNOT_EXECUTE, Explanation, NOT_INSTALLED};
+use super::exit_status::{CANNOT_EXECUTE, Explanation};
+use super::started_markers::is_refusal;
 use super::{CallContext, CallResult, one_call, with_reason};
 use crm_core::data::operation::{Action, OpOutcome, OpResult, Operation, SHORTAGE};
 use crm_core::model::AgentClass;
@@ -70,15 +71,11 @@ pub(super) async fn verify(
     let is_script = matches!(operation.spec.agent.class, AgentClass::Heartbeat | AgentClass::Lsb);
     let was_short_of_resources = explanation == Some(Explanation::OutOfResources);
     match (operation.action, result.outcome) {
-        (Action::Stop, OpOutcome::Failed { code: NOT_INSTALLED })
-            if context.journal.lacked(operation) =>
-        {
-            // The start lacked the same thing, so it cannot have started anything. Only a status
-            // that finds it running keeps the failure.
+        (Action::Stop, outcome) if is_refusal(outcome) => {
             let token = format!("{token}.look");
             let state = status(context, operation, SETTLES_WITHIN, &token, cancelled).await.result;
-            let runs = matches!(state.outcome, OpOutcome::Done | OpOutcome::RunningPromoted);
-            let outcome = if runs { result.outcome } else { OpOutcome::Done };
+            let never_ran = context.journal.never_ran(operation, state.outcome);
+            let outcome = if never_ran { OpOutcome::Done } else { outcome };
             return OpResult { outcome, ..result };
         }
         (Action::Start, OpOutcome::Done) if is_script => {}

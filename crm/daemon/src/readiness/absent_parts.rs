@@ -13,9 +13,6 @@ use crm_core::model::{AgentClass, Resource};
 use crm_linux::child::find_tool;
 use std::path::Path;
 
-/// OCF agents that build on a block device without naming one.
-const STORAGE_LAYERS: &[&str] =
-    &["LVM", "LVM-activate", "ManageRAID", "Raid1", "ZFS", "crypt", "mdraid", "vdo-vol"];
 /// The parameters in which OCF agents expect their server's programs.
 const PROGRAM_PARAMETERS: &[&str] = &["binary", "binfile", "client_binary", "pgctl", "psql"];
 /// The defaults of such parameters, for the agents that most often have their data on a volume.
@@ -23,9 +20,19 @@ const DEFAULT_PROGRAMS: &[(&str, &str, &str)] = &[
     ("mysql", "binary", "mysqld_safe"),
     ("pgsql", "pgctl", "/usr/bin/pg_ctl"),
     ("nginx", "httpd", "nginx"),
+    ("crypt", "", "cryptsetup"),
+    ("LVM", "", "vgchange"),
+    ("LVM-activate", "", "lvm"),
+    ("mdraid", "", "mdadm"),
+    ("ZFS", "", "zpool"),
 ];
 
-pub(super) fn explains_failure(absent: &AbsentParts, spec: &Resource, code: i32) -> bool {
+pub(super) fn explains_failure(
+    absent: &AbsentParts,
+    spec: &Resource,
+    code: i32,
+    message: &str,
+) -> bool {
     // Agents differ in the code that they use for a missing file. The others mean something else.
     let may_lack_a_part = matches!(
         Exit::from_code(code),
@@ -35,35 +42,34 @@ pub(super) fn explains_failure(absent: &AbsentParts, spec: &Resource, code: i32)
     );
     let mut values = spec.params.values().chain(&spec.args);
     let names_device = |text: &str| ["/dev/", "LABEL=", "UUID="].iter().any(|it| text.contains(it));
-    let needs_device = STORAGE_LAYERS.contains(&spec.agent.name.as_str())
-        || spec.claims().iter().any(|claim| claim.kind == Some(ClaimKind::MountPoint))
-        || values.clone().any(|value| names_device(value));
+    let needs_device = spec.is_storage() || values.clone().any(|value| names_device(value));
     may_lack_a_part
         && ((absent.device && needs_device) || values.any(|it| names_absent_part(absent, it)))
         && !lacks_program(absent, spec)
+        && !lacks_local_file(absent, spec, message)
+}
+
+/// Whether a parameter names a missing file that nothing provides. A storage layer only reads its
+/// files. A server may create them, so there it counts only if the agent's message names the file.
+fn lacks_local_file(absent: &AbsentParts, spec: &Resource, message: &str) -> bool {
+    let only_reads = spec.is_storage() && !spec.claims_a(ClaimKind::MountPoint);
+    let is_blamed = |path: &str| paths(message).any(|it| it.trim_end_matches('.') == path);
+    parameter_paths(spec).any(|path| {
+        !path.starts_with("/dev/")
+            && (only_reads || is_blamed(path))
+            && !leads_below(Path::new(path), &absent.mount_points)
+            && !Path::new(path).exists()
+    })
+}
+
+pub(super) fn parameter_paths(spec: &Resource) -> impl Iterator<Item = &str> {
+    spec.params.values().chain(&spec.args).flat_map(|it| paths(it))
 }
 
 /// The absolute paths in a text.
 pub(super) fn paths(text: &str) -> impl Iterator<Item = &str> {
     let words = text.split(|c: char| c.is_whitespace() || "\"'`=,;:[]()<>".contains(c));
     words.filter(|word| word.starts_with('/') && !word.starts_with("//"))
-}
-
-/// The paths in a resource's parameters that do not exist here. It looks on a thread of its own,
-/// because a filesystem may hang.
-pub(super) async fn missing_parameters(spec: &Resource) -> Vec<String> {
-    let values = spec.params.values().chain(&spec.args);
-    let mut named: Vec<String> = values.flat_map(|it| paths(it)).map(str::to_owned).collect();
-    if named.is_empty() {
-        return named;
-    }
-    let (answer, missing) = tokio::sync::oneshot::channel();
-    let thread = std::thread::Builder::new().name("crmd-readiness".to_owned());
-    let _ = crate::system::realtime::spawn(thread, move || {
-        named.retain(|path| !Path::new(path).exists());
-        let _ = answer.send(named);
-    });
-    missing.await.unwrap_or_default()
 }
 
 /// A path in the output of a configuration test that exists only where the group runs.
@@ -121,6 +127,7 @@ mod tests {
             &AbsentParts { mount_points, addresses, device, ..AbsentParts::default() },
             &spec,
             code,
+            "",
         )
     }
 

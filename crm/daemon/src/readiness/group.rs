@@ -1,15 +1,18 @@
 //! The readiness check of one group: `validate` and `status` of each resource, one call at a time.
 
-use super::absent_parts::{
-    absent_path, explains_failure, missing_parameters, paths, tests_configuration,
-};
+use super::absent_parts::{absent_path, explains_failure, paths, tests_configuration};
+use super::machine::has_address;
 use super::mounted_disk;
+use super::named_paths;
 use crate::executor::{
     CallContext, Network, OUTPUT, READINESS_OP, ReadOnlyCalls, Validated, cancellation,
 };
 use crm_agents::contract::absent_parts::{CREATES, UNCHECKED, leads_below};
-use crm_core::data::operation::{Action, MISSING_INTERFACE, OpOutcome, OpResult, Operation};
-use crm_core::data::readiness::{Findings, ReadinessFault, ReadinessOrder, ResourceOrder};
+use crm_agents::metadata::ClaimKind;
+use crm_core::data::operation::{
+    Action, DataFacts, MISSING_INTERFACE, OpOutcome, OpResult, Operation,
+};
+use crm_core::data::readiness::{Findings, ReadinessFault, ResourceOrder};
 use crm_core::model::AgentClass;
 use crm_core::types::id::GroupId;
 use std::path::PathBuf;
@@ -31,56 +34,71 @@ enum Verdict {
     Failed(ReadinessFault),
 }
 
+/// The resources of one group that are to be checked.
+#[derive(Clone, Copy)]
+pub(super) struct GroupCheck<'a> {
+    pub(super) group: &'a GroupId,
+    pub(super) resources: &'a [ResourceOrder],
+    pub(super) word: &'a DataFacts,
+}
+
+impl GroupCheck<'_> {
+    pub(super) fn operation(self, resource: &ResourceOrder) -> Operation {
+        Operation {
+            op: READINESS_OP,
+            group: self.group.clone(),
+            resource: resource.spec.id.clone(),
+            action: Action::Status,
+            timeout: resource.spec.timeouts.status,
+            spec: resource.spec.clone(),
+            word: self.word.clone(),
+            probe: true,
+            validates: Vec::new(),
+        }
+    }
+}
+
 /// `None` if it was cancelled.
-pub(crate) async fn check(
+pub(super) async fn check(
     context: &CallContext,
-    group: &GroupId,
-    order: &ReadinessOrder,
-    mut cancelled: oneshot::Receiver<()>,
+    order: GroupCheck<'_>,
+    cancelled: &mut oneshot::Receiver<()>,
 ) -> Option<Findings> {
     let mut findings = Findings::default();
     let calls = ReadOnlyCalls(context);
     // The paths that the earlier resources may create. They are treated like volumes.
     let mut created: Vec<String> = Vec::new();
-    for (position, resource) in order.resources.iter().enumerate() {
+    for resource in order.resources {
         let mut resource = resource.clone();
         resource.absent.mount_points.extend_from_slice(&created);
-        resource.absent.data_owners =
-            order.data_owners.get(&resource.spec.id).cloned().unwrap_or_default();
-        if position + 1 < order.resources.len() {
-            tokio::select! {
-                () = cancellation(&mut cancelled) => return None,
-                paths = missing_parameters(&resource.spec) => created.extend(paths),
-            }
-        }
+        let operation = order.operation(&resource);
+        let started = context.journal.started_at(&operation);
+        let paths = tokio::select! {
+            () = cancellation(cancelled) => return None,
+            paths = named_paths::examine(&resource, started) => paths,
+        };
+        created.extend(paths.may_create);
 
         let id = &resource.spec.id;
-        let operation = Operation {
-            op: READINESS_OP,
-            group: group.clone(),
-            resource: id.clone(),
-            action: Action::Status,
-            timeout: resource.spec.timeouts.status,
-            spec: resource.spec.clone(),
-            word: order.word.clone(),
-            probe: true,
-        };
         // One fault says enough.
         if resource.may_run && findings.faults.is_empty() {
             let mut verdict = match resource.validate {
-                true => {
-                    validate(calls, &resource, &operation, &mut created, &mut cancelled).await?
-                }
+                true => validate(calls, &resource, &operation, &mut created, cancelled).await?,
                 false => Verdict::Unverified("it is listed in `no_validate`".to_owned()),
             };
             if let Some(spec) =
                 resource.spec.validator().filter(|_| !matches!(verdict, Verdict::Failed(_)))
             {
                 let command = Operation { spec: spec.into(), ..operation.clone() };
-                match validate(calls, &resource, &command, &mut created, &mut cancelled).await? {
+                match validate(calls, &resource, &command, &mut created, cancelled).await? {
                     Verdict::Passed => {}
                     other => verdict = other,
                 }
+            }
+            if let Some(fault) =
+                paths.fault.filter(|_| resource.validate && !matches!(verdict, Verdict::Failed(_)))
+            {
+                verdict = invalid(&resource, &fault);
             }
             match verdict {
                 Verdict::Passed => {}
@@ -88,13 +106,17 @@ pub(crate) async fn check(
                 Verdict::Failed(fault) => findings.faults.push(fault),
             }
         }
-        if resource.probe {
-            let status = calls.status(&operation, &mut cancelled).await;
+        if resource.probe && resource.is_new && resource.spec.claims_a(ClaimKind::Address) {
+            // Its agent would mistake it for the address that runs under the same name.
+            let mut addresses = resource.spec.claimed(ClaimKind::Address);
+            findings.running.extend(addresses.any(|it| has_address(&it)).then(|| id.clone()));
+        } else if resource.probe {
+            let status = calls.status(&operation, cancelled).await;
             match status.outcome {
                 OpOutcome::Done | OpOutcome::RunningPromoted => findings.running.push(id.clone()),
                 OpOutcome::Cancelled => return None,
                 _ => {
-                    let fault = mounted_disk::find(calls, &operation, status, &mut cancelled).await;
+                    let fault = mounted_disk::find(calls, &operation, status, cancelled).await;
                     findings.faults.extend(fault);
                 }
             }
@@ -117,7 +139,7 @@ async fn validate(
 ) -> Option<Verdict> {
     let absent = &order.absent;
     let is_command = operation.spec.agent != order.spec.agent;
-    let first = calls.validate(operation, absent, Network::Own, cancelled).await;
+    let first = calls.validate(operation, order, Network::Own, cancelled).await;
     if let Validated::Called { result, is_built_in } = &first {
         let said = |name| result.attributes.get(name).map_or("", String::as_str);
         created.extend(paths(said(CREATES)).map(str::to_owned));
@@ -142,14 +164,14 @@ async fn validate(
         () = cancellation(cancelled) => return None,
         () = tokio::time::sleep(CONFIRM_AFTER) => {}
     }
-    let second = calls.validate(operation, absent, Network::Own, cancelled).await;
+    let second = calls.validate(operation, order, Network::Own, cancelled).await;
     // A server's test of its configuration, such as `nginx -t`, may bind the group's address.
     let may_need_address = !absent.addresses.is_empty()
         && matches!(&second, Validated::Called { result, is_built_in }
             if (is_command || !is_built_in) && matches!(result.outcome, OpOutcome::Failed { .. }));
     let verdict = judge(order, second)?;
     if may_need_address && matches!(verdict, Verdict::Failed(_)) {
-        match calls.validate(operation, absent, Network::BindAnywhere, cancelled).await {
+        match calls.validate(operation, order, Network::BindAnywhere, cancelled).await {
             Validated::Called { result, .. } if result.outcome == OpOutcome::Cancelled => {
                 return None;
             }
@@ -202,6 +224,14 @@ fn judge_call(order: &ResourceOrder, result: &OpResult, is_built_in: bool) -> Op
         {
             return Some(no_action());
         }
+        OpOutcome::Failed { .. }
+            if order.is_edited
+                && is_built_in
+                && !(order.absent.interface
+                    && result.attributes.contains_key(MISSING_INTERFACE)) =>
+        {
+            (None, "validate failed".to_owned())
+        }
         // Its `status` reports such a fault to placement, and does so at once.
         _ if spec.observe_everywhere && result.attributes.contains_key("outside") => {
             let missing = result.attributes.get(MISSING_INTERFACE);
@@ -222,7 +252,9 @@ fn judge_call(order: &ResourceOrder, result: &OpResult, is_built_in: bool) -> Op
     // An agent that skips what is absent fails only for a real fault.
     let skips_absent_parts = is_built_in || unchecked.is_some();
     Some(match code {
-        Some(code) if !skips_absent_parts && explains_failure(&order.absent, spec, code) => {
+        Some(code)
+            if !skips_absent_parts && explains_failure(&order.absent, spec, code, message) =>
+        {
             Verdict::Unverified(shortened(message))
         }
         _ => invalid(order, message),
@@ -250,7 +282,7 @@ mod tests {
         let mut spec = operation("app", Action::Status).spec;
         Arc::make_mut(&mut spec).params.insert("config".to_owned(), config.to_owned());
         let absent = AbsentParts { mount_points: vec!["/data1".into()], ..AbsentParts::default() };
-        ResourceOrder { spec, validate: true, may_run: true, probe: false, absent }
+        ResourceOrder { absent, ..ResourceOrder::new(&spec) }
     }
 
     fn is_fault(config: &str, validated: Validated) -> bool {

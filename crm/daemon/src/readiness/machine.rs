@@ -68,15 +68,21 @@ fn unwritable(directory: &Path) -> Option<ReadinessFault> {
 }
 
 /// A socket stays bound when its address is removed, so the links themselves do not show that.
+fn present_addresses() -> Option<Vec<IpAddr>> {
+    let addresses = getifaddrs().ok()?.filter_map(|interface| interface.address);
+    let addresses = addresses.filter_map(|address| {
+        let v4 = address.as_sockaddr_in().map(|it| IpAddr::from(it.ip()));
+        v4.or_else(|| address.as_sockaddr_in6().map(|it| IpAddr::from(it.ip())))
+    });
+    Some(addresses.collect())
+}
+
+pub(super) fn has_address(text: &str) -> bool {
+    text.parse().is_ok_and(|ip| present_addresses().is_some_and(|all| all.contains(&ip)))
+}
+
 fn missing_addresses(links: &[String]) -> Vec<ReadinessFault> {
-    let Ok(interfaces) = getifaddrs() else { return Vec::new() };
-    let addresses = interfaces.filter_map(|interface| interface.address);
-    let present: Vec<IpAddr> = addresses
-        .filter_map(|address| {
-            let v4 = address.as_sockaddr_in().map(|it| IpAddr::from(it.ip()));
-            v4.or_else(|| address.as_sockaddr_in6().map(|it| IpAddr::from(it.ip())))
-        })
-        .collect();
+    let Some(present) = present_addresses() else { return Vec::new() };
     let missing = links.iter().zip(0u8..).filter_map(|(text, link)| {
         let ip = parse_address(text, 0).ok()?.ip();
         (!present.contains(&ip) && !is_local_by_route(ip))

@@ -2,9 +2,12 @@
 //! thread, a few at a time, so that hundreds of groups delay no heartbeat.
 
 mod absent_parts;
-pub(crate) mod group;
+mod group;
 pub(crate) mod machine;
 mod mounted_disk;
+mod named_paths;
+pub(crate) mod orders;
+mod prechecks;
 
 use crate::event_loop::Daemon;
 use crate::event_loop::outputs::Flow;
@@ -25,11 +28,12 @@ const POLL: Span = Span::millis(250);
 pub(crate) struct OpenChecks {
     subjects: SortedSet<Subject>,
     next_poll: Time,
+    prechecks: Vec<prechecks::OpenPrecheck>,
 }
 
 impl OpenChecks {
     fn has_room_for(&self, subject: &Subject) -> bool {
-        let is_group = |subject: &&Subject| matches!(subject, Subject::Group(_));
+        let is_group = |subject: &&Subject| subject.group().is_some();
         !self.subjects.contains(subject)
             && (!is_group(&subject)
                 || self.subjects.iter().filter(is_group).count() < GROUPS_AT_ONCE)
@@ -44,6 +48,13 @@ impl Daemon {
             return Ok(Flow::Continue);
         }
         open.next_poll = now + POLL;
+        while let Some(order) = open.next_precheck_order() {
+            self.parts.processes.check_readiness(Box::new(order));
+        }
+        while let Some(answer) = open.take_ended_precheck(now) {
+            self.parts.to_loop.input(answer);
+        }
+
         while let Some(order) = self.node.readiness_due(now, |it| open.has_room_for(it)) {
             open.subjects.insert(order.subject.clone());
             self.parts.processes.check_readiness(Box::new(order));
@@ -60,8 +71,14 @@ impl Daemon {
         order: Box<ReadinessOrder>,
         findings: Option<Findings>,
     ) -> Result<Flow, String> {
-        self.readiness.subjects.remove(&order.subject);
-        let Some(findings) = findings else { return Ok(Flow::Continue) };
+        if self.readiness.note_precheck_result(&order, findings.as_ref()) {
+            if findings.is_some() {
+                self.readiness.next_poll = clock::now();
+            }
+            return Ok(Flow::Continue);
+        }
+        let is_awaited = self.readiness.subjects.remove(&order.subject);
+        let Some(findings) = findings.filter(|_| is_awaited) else { return Ok(Flow::Continue) };
         self.readiness.next_poll = clock::now();
         self.input(Input::Readiness(ReadinessInput::Checked { order, findings }))
     }

@@ -288,6 +288,7 @@ fn operation(service: &Service) -> Operation {
         }),
         word: Default::default(),
         probe: false,
+        validates: Vec::new(),
     }
 }
 

@@ -131,6 +131,7 @@ impl StalePrimaries {
                     spec: Arc::new(hook.clone()),
                     word: Default::default(),
                     probe: false,
+                    validates: Vec::new(),
                 });
             }
         }

@@ -1,5 +1,5 @@
-//! The daemons' side of `crm report`, `crm drbd create` and the search for the previous
-//! configuration.
+//! The daemons' side of `crm report`, `crm drbd create` and the search for earlier
+//! configurations.
 //!
 //! `crm` fetches each node's part chunk by chunk, and asks again for what is lost. Its daemon
 //! passes each question on over the links, outside the core, so no quorum is needed. One chunk per
@@ -13,12 +13,14 @@ mod worker;
 pub use collect::{ReportFiles, ReportRedactor, ReportSource};
 pub use volume_step::VOLUME_STEP_PROGRAM;
 
+use crate::config::revision_texts::TextJob;
 use crate::event_loop::Daemon;
 use crate::event_loop::loop_event::LoopSender;
 use crate::links::SideProtocol;
 use crm_api::{Problem, Refusal, Reply, ReportChunk};
 use crm_collections::SortedMap;
 use crm_core::data::config_change::CHANGES_MINOR;
+use crm_core::data::revision::REVISIONS_MINOR;
 use crm_core::types::id::NodeId;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
@@ -63,7 +65,14 @@ pub(crate) struct Place {
 /// Encoded as JSON, so that a later release can add fields.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-enum Message {
+pub(crate) enum Message {
+    /// The sender lacks these texts of the history.
+    RevisionsWanted {
+        digests: Vec<String>,
+    },
+    Revision {
+        text: String,
+    },
     Question {
         #[serde(flatten)]
         place: Place,
@@ -80,7 +89,7 @@ enum Message {
 }
 
 impl Message {
-    fn payload(&self) -> Vec<u8> {
+    pub(crate) fn payload(&self) -> Vec<u8> {
         let mut payload = SideProtocol::SupportReport.prefix().to_vec();
         // Cannot fail: the message holds only strings and numbers.
         let _ = serde_json::to_writer(&mut payload, self);
@@ -123,6 +132,12 @@ impl Daemon {
                     let _ = client.send(chunk);
                 }
             }
+            Ok(Message::RevisionsWanted { digests }) => {
+                self.parts.files.revision_job(TextJob::Send(from, digests))
+            }
+            Ok(Message::Revision { text }) => {
+                self.parts.files.revision_job(TextJob::Received(text))
+            }
             Err(_) => {}
         }
     }
@@ -155,6 +170,14 @@ impl Daemon {
                 _ => problem(Refusal::TimedOut, "it does not answer"),
             });
         });
+    }
+
+    pub(crate) fn ask_for_revisions(&mut self, payload: &[u8]) {
+        for node in self.configured_nodes.iter().filter(|it| **it != self.id) {
+            if self.node.versions().get(node) >= Some(&REVISIONS_MINOR) {
+                self.parts.links.send_payload(node, payload);
+            }
+        }
     }
 
     pub(crate) fn send_report_message(&mut self, to: NodeId, payload: &[u8]) {

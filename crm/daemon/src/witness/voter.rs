@@ -304,6 +304,8 @@ impl Voter {
                 Output::Reply { .. }
                 | Output::Status { .. }
                 | Output::DryRun { .. }
+                | Output::Precheck { .. }
+                | Output::Prechecked { .. }
                 | Output::Preview { .. }
                 | Output::Unwatch { .. } => {}
                 // Nodes cannot change the witness's key file.

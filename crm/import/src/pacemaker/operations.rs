@@ -152,7 +152,7 @@ pub(super) fn translate<'a>(
         if form == Form::Managed {
             return notes.push(resource.at.changed(ALWAYS_RECOVERED));
         }
-        notes.push(resource.at.note("Pacemaker does not monitor it; remove `on_fail: ignore` to have it restarted after a failure"));
+        notes.push(resource.at.note("Pacemaker does not monitor it; remove `on_fail: ignore` to have it restarted after a failure, and its group moved after a failed start"));
         return resource.params.push(("on_fail".to_owned(), "ignore".into()));
     };
     resource.params.push(("interval".to_owned(), interval.text.as_str().into()));

@@ -76,9 +76,18 @@ pub(crate) fn judge_start(world: &mut World, seat: Seat, operation: &Operation) 
     let record = record.or(machine.disk.durable().record.as_ref());
 
     let definitions = world.ghost.definitions.clone();
-    let config = record.and_then(|record| definitions.config_of(record));
-    let group = config.and_then(|config| config.group(&operation.group));
-    let group = group.filter(|it| it.resources.iter().any(|it| it.id == operation.resource));
+    // A group that cannot take an edit on probation goes on by its previous definition.
+    let previous = record.and_then(|it| Some(&it.probation.as_ref()?.previous));
+    let configs = record.map(|it| &it.config).into_iter().chain(previous);
+    let groups = configs.filter_map(|it| definitions.config(it)?.group(&operation.group));
+    let lacks_base = |group: &&Group| {
+        let mut earlier = group.resources.iter().take_while(|it| it.id != operation.resource);
+        earlier.any(|it| world.belief(seat, &(group.id.clone(), it.id.clone())) != Belief::Running)
+    };
+    let group = groups
+        .filter(|it| it.resources.iter().any(|it| it.id == operation.resource))
+        .min_by_key(lacks_base);
+
     world.judges(DEFINED, None);
     let Some(group) = group else {
         return world.blame(DEFINED, world.describe_call(seat, operation));

@@ -5,6 +5,7 @@ use crate::clock::{Micros, SECOND};
 use crate::queue::{Happening, Seat};
 use crate::world::World;
 use crm_core::Input;
+use crm_core::data::operation::{OpOutcome, OpResult, Operation};
 use crm_core::data::readiness::{Findings, ReadinessFault, ReadinessInput};
 
 /// How often a daemon asks its core for the checks that are due.
@@ -45,6 +46,16 @@ impl World {
                 self.check_readiness(seat);
             }
         }
+    }
+
+    /// The checks before a restart. They see a start that fails only in an even version.
+    pub(crate) fn validate(&self, seat: Seat, operation: &Operation) -> OpResult {
+        let fails = operation.validates.iter().any(|it| {
+            let value = |name: &str| it.spec.params.get(name).map_or("", String::as_str);
+            ["all", self.machines[seat].id.as_str()].contains(&value("fails"))
+                && value("version").ends_with(['0', '2', '4', '6', '8'])
+        });
+        OpResult::of(if fails { OpOutcome::Failed { code: 1 } } else { OpOutcome::Done })
     }
 
     fn check_readiness(&mut self, seat: Seat) {

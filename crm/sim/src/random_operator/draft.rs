@@ -119,6 +119,12 @@ impl Draft {
         self.placed().chain(&self.services)
     }
 
+    /// Makes every start succeed.
+    pub(super) fn repair(&mut self) {
+        let units = self.groups.iter_mut().chain(&mut self.services);
+        units.flat_map(|unit| &mut unit.resources).for_each(|it| it.fails_on = None);
+    }
+
     /// All that runs on one node.
     pub(super) fn placed(&self) -> impl Iterator<Item = &Unit> {
         self.groups.iter().chain(&self.database)

@@ -125,6 +125,22 @@ impl Editor {
         Some(())
     }
 
+    /// Makes one resource of a group fail everywhere, or adds one that does. Returns whether the
+    /// cluster can deal with that without a stop: the checks see it, or it is appended.
+    pub(super) fn slip(&mut self, draft: &mut Draft) -> Option<bool> {
+        let group = self.dice.index(draft.groups.len());
+        let resources = &mut draft.groups.get_mut(group)?.resources;
+        let at = self.dice.index(resources.len() + 1);
+        let is_appended = at == resources.len();
+        if is_appended || resources[at].agent != Agent::Step || self.dice.chance(300) {
+            resources.insert(at, Resource::new(self.number(), Agent::Step));
+        }
+        let is_seen = self.dice.chance(500);
+        resources[at].version = self.number() * 2 + u64::from(!is_seen);
+        resources[at].fails_on = Some("all");
+        Some(is_seen || is_appended)
+    }
+
     fn edit_database(&mut self, draft: &mut Draft) -> Option<()> {
         let nodes = draft.nodes();
         let database = draft.database.as_mut()?;

@@ -5,6 +5,7 @@
 pub(crate) mod agent_log;
 mod draft;
 mod edits;
+mod guarded_edits;
 mod judge;
 mod moment;
 mod setup;
@@ -20,9 +21,10 @@ use crm_collections::SortedSet;
 use crm_core::data::command::Command;
 use crm_core::data::packet::GroupPhase;
 use crm_core::data::preview::Preview;
+use crm_core::data::revision::ApplyOptions;
 use crm_core::data::status::{NodeState, Status};
 use crm_core::types::id::GroupId;
-use draft::Draft;
+use draft::{Draft, Unit};
 use edits::Editor;
 use judge::Step;
 use moment::Moment;
@@ -51,6 +53,9 @@ pub struct Call {
 
 /// The cluster that the operator works on. It begins without groups.
 pub trait Operated {
+    /// How many edits with `--revert-on-failure` follow the other steps.
+    const GUARDED_EDITS: usize = 0;
+
     /// The configuration without services and groups.
     fn header(&self, nodes: &[&str]) -> String;
     fn config(&self) -> String;
@@ -127,7 +132,7 @@ impl<C: Operated> Operator<'_, C> {
         if setup.is_pair() {
             let text = text_of(self.cluster, &previous);
             self.cluster.settle();
-            self.cluster.execute(NODES[0], &Command::Apply { text, base: None });
+            self.cluster.execute(NODES[0], &Command::Apply { text, base: None, options: None });
         }
         let mut before = observe(self.cluster, &[&previous])?;
         self.cluster.take_calls();
@@ -146,7 +151,7 @@ impl<C: Operated> Operator<'_, C> {
             let after = self.between_commands(after, node)?;
             before = self.await_failback(after)?;
         }
-        Ok(())
+        (0..C::GUARDED_EDITS).try_fold(before, |before, _| self.guarded_edit(before)).map(drop)
     }
 
     fn give_command(
@@ -275,10 +280,7 @@ fn draw(
         match editor.dice.below(20) {
             0 => draft = previous.clone(),
             1 if now.is_troubled() => draft = previous.clone(),
-            2 if now.is_troubled() => {
-                let units = draft.groups.iter_mut().chain(&mut draft.services);
-                units.flat_map(|unit| &mut unit.resources).for_each(|it| it.fails_on = None);
-            }
+            2 if now.is_troubled() => draft.repair(),
             1..11 => draft = editor.edit(&draft),
             _ => match editor.command(&draft, &now.status) {
                 Some(command) => return (command, draft),
@@ -287,7 +289,10 @@ fn draw(
         }
         let text = text_of(cluster, &draft);
         if text != text_of(cluster, &now.draft) && crate::layouts::parse(&text).is_ok() {
-            return (Command::Apply { text, base: None }, draft);
+            // Without force, a running group would not take a definition that fails.
+            let force = draft.units().any(Unit::is_broken);
+            let options = force.then(|| Box::new(ApplyOptions { force, ..Default::default() }));
+            return (Command::Apply { text, base: None, options }, draft);
         }
     }
 }

@@ -31,6 +31,7 @@ pub(crate) fn run(world: &mut World, setup: Setup) -> Option<()> {
     let mut cluster = Simulated { world };
     let (coverage, result) = operate(&mut cluster, setup, seed, STEPS, seed % 2 * 100);
     world.figures.coverage.add(coverage);
+    world.figures.coverage.expect(&[super::judge::REVERT]);
     world.figures.coverage.expect(match setup {
         Setup::Proxy => &[IN_ORDER],
         Setup::Replicated => &[IN_ORDER, ONE_NODE, GRANTED, NOT_STALE],
@@ -88,6 +89,8 @@ impl Simulated<'_> {
 }
 
 impl Operated for Simulated<'_> {
+    const GUARDED_EDITS: usize = 4;
+
     fn header(&self, nodes: &[&str]) -> String {
         let is_removed = |line: &str| NODES[nodes.len()..].iter().any(|node| line.contains(node));
         let lines = self.world.plan.layout.file.unwrap_or_default().split_inclusive('\n');

@@ -18,7 +18,7 @@ fn resource_in(directory: &Path, loaded: Option<Era>, name: &str) -> Option<conf
 
 /// `None` if there is anything in the files that we do not understand.
 pub(super) fn read_file(file: &Path) -> Option<Configuration> {
-    let bytes = std::fs::read(file).ok()?;
+    let bytes = crm_text::read_bounded(file).ok()?;
     let whole = conf::read(&file.display().to_string(), &bytes, &mut Files).ok()?;
     whole.faults.is_empty().then_some(whole)
 }
@@ -68,8 +68,8 @@ impl Source for Files {
             if pattern.contains(['*', '?', '[']) { matching(&whole)? } else { vec![whole] };
         files.sort();
         let read = |file: PathBuf| {
-            let bytes =
-                std::fs::read(&file).map_err(|error| format!("{}: {error}", file.display()))?;
+            let bytes = crm_text::read_bounded(&file)
+                .map_err(|error| format!("{}: {error}", file.display()))?;
             Ok((file.display().to_string(), bytes))
         };
         files.into_iter().map(read).collect()
@@ -173,7 +173,7 @@ mod tests {
         write("drbd.d/a.res", "resource a { }");
         write("drbd.d/a.res.dpkg-old", "resource a { }");
         let file = directory.join("drbd.conf");
-        let bytes = std::fs::read(&file).expect("read");
+        let bytes = crm_text::read_bounded(&file).expect("read");
         let found = read(&file.display().to_string(), &bytes, &mut Files);
         let found = found.expect("read");
         let names: Vec<&str> = found.resources.iter().map(|one| one.name.as_str()).collect();

@@ -21,6 +21,7 @@ mod status;
 mod stop;
 mod tools;
 
+use crate::metadata::{ActionSpec, CAN_STOP, Kind, MetaData, Observe, Parameter};
 use std::time::Duration;
 
 use crm_drbd::{DrbdState, RecordWord};
@@ -31,7 +32,6 @@ pub use config_files::{Files, main_file, this_machine};
 use crate::agents::Agent;
 use crate::contract::deadline::Deadline;
 use crate::contract::{Action, Call, Failure, Outcome, Parameters};
-use crate::metadata::{Kind, MetaData, Observe, Parameter};
 use tools::{StateError, Tools};
 
 pub(crate) struct Drbd;
@@ -72,7 +72,7 @@ impl Agent for Drbd {
                 .default("30s"),
             ],
             observe: Observe::Everywhere,
-            never_stateless: true,
+            never_stateless: true,actions: [MetaData::usual().actions, vec![ActionSpec::new(CAN_STOP, 10_000)]].concat(),
             ..MetaData::usual()
         }
     }
@@ -94,6 +94,12 @@ impl Agent for Drbd {
             Action::Stop => stop::stop(call, &tools, name),
             Action::Validate => tools.validate(name),
         }
+    }
+
+    fn run_optional(_action: &str, call: &Call) -> Outcome {
+        let resource = Tools::new(call.context.deadline).resource(name(&call.parameters)?)?;
+        let volumes = resource.iter().flat_map(|it| it.volumes.values());
+        volumes.filter_map(|it| it.minor).try_for_each(|it| device_holders::can_release(call, it))
     }
 }
 

@@ -164,10 +164,16 @@ pub(super) fn loops_on(mounts: &[&Mount]) -> Vec<(String, String)> {
 
 /// Describes the kernel's own users of the mounts: loop devices and swap files.
 pub(super) fn kernel_users(mounts: &[&Mount]) -> Vec<String> {
-    let within = |path: &str| lies_within(Path::new(path.trim()), mounts);
     let loops = loops_on(mounts).into_iter();
-    let mut found: Vec<String> =
-        loops.map(|(name, file)| format!("loop device {name} on {file}")).collect();
+    loops
+        .map(|(name, file)| format!("loop device {name} on {file}"))
+        .chain(swap_files(mounts))
+        .collect()
+}
+
+pub(super) fn swap_files(mounts: &[&Mount]) -> Vec<String> {
+    let within = |path: &str| lies_within(Path::new(path.trim()), mounts);
+    let mut found = Vec::new();
     let swaps = procfs::read("/proc/swaps").unwrap_or_default();
     for file in swaps.lines().skip(1).filter_map(|line| line.split_ascii_whitespace().next()) {
         if within(file) {

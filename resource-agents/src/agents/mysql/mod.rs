@@ -235,7 +235,7 @@ impl Instance {
         crate::supervised::user::User::find(&self.user)?;
         call.require_files(&["config", "client_options"])?;
         if call.context.absent.is_on_standby() {
-            self.check_port_is_free()?;
+            self.check_port_is_free(call)?;
         }
         if call.can_check(&self.datadir) && call.context.absent.is_on_standby() {
             datadir::check(self)?;

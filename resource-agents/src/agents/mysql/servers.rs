@@ -1,10 +1,11 @@
 //! Finds the servers that use this data directory, including those that we did not start.
 
+use crate::agents::group_processes::GroupProcesses;
+use crate::contract::{Call, Failure, Outcome};
 use std::cell::OnceCell;
 use std::net::IpAddr;
 
 use super::{Instance, SERVERS};
-use crate::contract::{Failure, Outcome};
 use crate::shared::procfs::{self, Stat};
 use crate::supervised::server_identity::{
     ExclusiveData, KnownPath, arguments_of, option, program_of,
@@ -37,7 +38,7 @@ impl Instance {
     }
 
     /// Fails if another database server has the port, as the package's own unit does by default.
-    pub(super) fn check_port_is_free(&self) -> Outcome {
+    pub(super) fn check_port_is_free(&self, call: &Call) -> Outcome {
         let has_default = self.config.is_none() && self.options.is_empty();
         let Some(port) = self.port.or(has_default.then_some(3306)) else { return Ok(()) };
         let own = self.bind_address.as_ref().and_then(|it| it.parse::<IpAddr>().ok());
@@ -50,7 +51,10 @@ impl Instance {
             return Ok(());
         }
 
-        let mut servers = procfs::living()?.into_iter().filter(|it| is_server(it, None));
+        // The group's own server, which may run with an older definition, stops before the start.
+        let group = GroupProcesses::of(call);
+        let mut servers =
+            procfs::living()?.into_iter().filter(|it| is_server(it, None) && !group.holds(it.pid));
         match servers.find(|it| listeners.iter().any(|(_, socket)| socket.is_held_by(it.pid))) {
             Some(other) => Err(Failure::configured(format!(
                 "another server has port {port}: {}; stop it, and disable its unit",

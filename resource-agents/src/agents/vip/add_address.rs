@@ -46,11 +46,7 @@ impl AddressRequest<'_> {
             return add().await;
         }
 
-        Err(Failure::generic(format!(
-            "{ip} is in use: {holder} answers for it on {}; free it there, or set another address",
-            self.announcement.name
-        ))
-        .outside())
+        Err(prober.in_use(holder).outside())
     }
 
     /// Re-adds an address so that it ranks behind the machine's own. An IPv4 address disappears for

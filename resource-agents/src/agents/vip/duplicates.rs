@@ -71,6 +71,21 @@ impl<'a> Prober<'a> {
         Ok(error.is_none_or(|it| it.kind() != ErrorKind::TimedOut))
     }
 
+    pub(super) fn require_free(&self) -> Result<(), Failure> {
+        match self.ask(None, ANSWER_TIME)? {
+            Some(holder) if self.is_real(holder, ANSWER_TIME)? => Err(self.in_use(holder)),
+            _ => Ok(()),
+        }
+    }
+
+    pub(super) fn in_use(&self, holder: OtherHolder) -> Failure {
+        let Announcement { ip, name, .. } = self.announcement;
+        Failure::generic(format!(
+            "{ip} is in use: {holder} answers for it on {name}; free it there, or set another \
+             address"
+        ))
+    }
+
     /// Reports another holder of an address that runs here. The status checks repeat the probe
     /// until it is gone.
     pub(super) fn report(&self, call: &Call) {

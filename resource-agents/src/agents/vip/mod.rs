@@ -17,6 +17,7 @@ mod start_record;
 mod sysctl;
 
 use crate::agents::Agent;
+use crate::contract::absent_parts::NEW_RESOURCE;
 use crate::contract::{Action, Call, Exit, Failure, Outcome, Parameters, Watch};
 use crate::metadata::{ActionSpec, ClaimKind, Kind, MetaData, Observe, Parameter};
 use crate::shared::start_record::StartRecord;
@@ -156,7 +157,18 @@ fn validate(call: &Call, spec: &AddressSpec) -> Outcome {
     Netlink::with(async |netlink| {
         let now = netlink.snapshot(spec.ip).await?;
         report_missing_interface(call, spec, &now);
-        place(spec, &now).map(|_| ())
+        let place = place(spec, &now)?;
+        if std::env::var_os(NEW_RESOURCE).is_none() {
+            return Ok(());
+        }
+
+        interface_choice::check_host_address(spec.ip, place.prefix)?;
+        let announcement = Announcement::new(spec.ip, place.link);
+        match announcement.wire()?.filter(|_| call.parameters.boolean("dad") && place.link.works())
+        {
+            Some(wire) => duplicates::Prober::new(&announcement, &wire, &now).require_free(),
+            None => Ok(()),
+        }
     })
 }
 

@@ -80,15 +80,20 @@ impl RealCluster {
     /// What an operator types for this command.
     fn command_line(&self, node: &str, command: &Command) -> String {
         let line = describe_command(command);
+        let force = if matches!(command, Command::Apply { options: Some(_), .. }) {
+            " --force"
+        } else {
+            ""
+        };
         match command {
             Command::Apply { text, .. } if self.previous.as_ref() == Some(text) => {
-                "crm apply --rollback --yes".to_owned()
+                format!("crm apply --rollback --yes{force}")
             }
             Command::Apply { text, .. } => {
                 self.agents.add_scripts(text);
                 let file = self.lab.node(node).etc("new.yaml");
                 std::fs::write(&file, text).expect("the new configuration");
-                format!("crm apply --yes {}", file.display())
+                format!("crm apply --yes{force} {}", file.display())
             }
             Command::Maintenance { .. } | Command::Maintain { .. } | Command::Clear { .. } => line,
             _ => line + " --yes --no-wait",

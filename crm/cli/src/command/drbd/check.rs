@@ -30,7 +30,7 @@ pub(super) fn run(
     json: bool,
     output: &mut Output,
 ) -> Result<Exit, Failure> {
-    let bytes = std::fs::read(file)
+    let bytes = crm_text::read_bounded(file)
         .map_err(|error| Failure::failed(format!("{} cannot be read: {error}", file.display())))?;
     let cluster = crate::config_file::read_quietly(place)
         .and_then(|text| crate::agent_catalog::read_cluster(&text));
@@ -70,7 +70,7 @@ pub(super) fn run(
 pub(crate) fn warnings(cluster: &Cluster) -> Vec<String> {
     let promoted: Vec<String> = cluster.groups.iter().flat_map(names).collect();
     let file = main_file();
-    let Some(bytes) = std::fs::read(&file).ok().filter(|_| !promoted.is_empty()) else {
+    let Some(bytes) = crm_text::read_bounded(&file).ok().filter(|_| !promoted.is_empty()) else {
         return Vec::new();
     };
     let Review { configuration, findings, missing } = review(&file, &bytes, Some(cluster));

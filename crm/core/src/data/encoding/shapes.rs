@@ -150,6 +150,11 @@ const LATER: &[(&str, &str, usize, u8)] = &[
     ("Command", "", 21, 6),
     ("Heartbeat", "", 22, 6),
     ("Report", "", 13, 6),
+    ("Record", "", 20, 6),
+    ("Command", "apply", 2, 6),
+    ("Message", "", 24, 6),
+    ("Leading", "", 6, 6),
+    ("ReadinessReport", "", 3, 6),
     #[cfg(test)]
     ("Grown", "", 2, 4),
     #[cfg(test)]
@@ -164,10 +169,17 @@ const INSTEAD: &[(&str, &str, u32)] = &[
     ("Word", "Third", 0),
 ];
 
+/// `Record::revisions`. An older node skips it and loses nothing that it needs, so it counts as
+/// version 3. Otherwise the first edit after an upgrade would prevent a downgrade.
+const SKIPPABLE: (&str, usize) = ("Record", 19);
+
 /// The version that a field or a kind came with.
 pub(super) fn since(of: &str, kind: &str, number: usize) -> u8 {
     if number < fixed(of, kind) {
         return crate::data::packet::MINOR_LOWEST;
+    }
+    if (of, number) == SKIPPABLE {
+        return FIRST_GROWING;
     }
     let is_it = |row: &&(&str, &str, usize, u8)| row.0 == of && row.1 == kind && row.2 <= number;
     LATER.iter().filter(is_it).map(|row| row.3).max().unwrap_or(FIRST_GROWING)

@@ -1,14 +1,19 @@
 //! The readiness checks that the shell makes, and their results (I11).
 
 mod order;
+mod precheck;
 mod report;
+mod resource_order;
 
-pub use order::{AbsentParts, Findings, ReadinessInput, ReadinessOrder, ResourceOrder, Subject};
-pub(crate) use order::{compared_files, service_commands};
+pub(crate) use order::service_commands;
+pub use order::{Findings, ReadinessInput, ReadinessOrder, Subject};
+pub use precheck::{PRECHECK_LIMIT, PRECHECK_MINOR, Precheck, PrecheckAnswer, PrecheckFindings};
 pub use report::{
     FileState, GroupFindings, LinkFinding, NodeFindings, Readiness, ReadinessFault,
     ReadinessReport, WatchdogFault,
 };
+pub use resource_order::{AbsentParts, ResourceOrder};
+pub(crate) use resource_order::{compared_files, resource_orders};
 
 /// By path.
 pub type FileDigests = crm_collections::SortedMap<String, FileState>;

@@ -1,12 +1,12 @@
 //! One readiness check, as the shell gets it, and its result.
 
+use super::resource_order::{ResourceOrder, resource_orders};
 use super::{FileDigests, LinkFinding, ReadinessFault};
 use crate::data::operation::{DataFacts, RoleOrder};
-use crate::model::{AgentClass, Cluster, Group, Resource};
+use crate::model::{Check, Cluster, Group, Resource};
 use crate::types::id::{GroupId, NodeId, ResourceId};
 use crate::types::time::Time;
 use crm_collections::{SortedMap, SortedSet};
-use crm_metadata::ClaimKind;
 use std::sync::Arc;
 
 /// What one check is about.
@@ -18,6 +18,20 @@ pub enum Subject {
     Files,
     /// A group that this node does not own.
     Group(GroupId),
+    /// A group that is about to start here.
+    Start(GroupId),
+    /// A group that is about to stop here.
+    Stop(GroupId),
+}
+
+impl Subject {
+    #[must_use]
+    pub fn group(&self) -> Option<&GroupId> {
+        match self {
+            Subject::Node | Subject::Files => None,
+            Subject::Group(id) | Subject::Start(id) | Subject::Stop(id) => Some(id),
+        }
+    }
 }
 
 /// A check that is due.
@@ -35,29 +49,8 @@ pub struct ReadinessOrder {
     pub data_owners: SortedMap<ResourceId, String>,
     /// For `same_files`: the paths.
     pub files: SortedSet<String>,
-}
-
-/// The calls to make for one resource.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ResourceOrder {
-    pub spec: Arc<Resource>,
-    pub validate: bool,
-    /// This node may run the group. If not, it only looks for a second copy.
-    pub may_run: bool,
-    /// Call `status`, to find a copy that the cluster has not started.
-    pub probe: bool,
-    pub absent: AbsentParts,
-}
-
-/// What a resource may rely on, and finds only where its group runs.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct AbsentParts {
-    pub mount_points: Vec<String>,
-    pub addresses: Vec<String>,
-    /// It is a layer of storage, and an earlier resource may provide the device below it.
-    pub device: bool,
-    /// The users who own the data on this volume, as `NAME=UID` words.
-    pub data_owners: String,
+    /// New health checks of what runs here. Each has to pass once.
+    pub health_checks: Vec<(ResourceId, Arc<Check>)>,
 }
 
 /// The result of one check. The default is a pass.
@@ -69,6 +62,8 @@ pub struct Findings {
     /// The resources whose `status` has said that they run.
     pub running: Vec<ResourceId>,
     pub files: FileDigests,
+    /// What would make a stop fail.
+    pub in_use: Option<String>,
 }
 
 /// What a shell reports about readiness.
@@ -96,6 +91,7 @@ impl ReadinessOrder {
             word: DataFacts::default(),
             data_owners: SortedMap::new(),
             files: SortedSet::new(),
+            health_checks: Vec::new(),
         }
     }
 
@@ -112,40 +108,20 @@ impl ReadinessOrder {
         let service = cluster.managed_by(&group.id);
         order.word.roles = service
             .map(|service| RoleOrder { peers: cluster.peers_of(service), ..RoleOrder::default() });
-        let mut earlier: Vec<&Resource> = bases(cluster, group).collect();
-        let last_mount =
-            group.resources.iter().rposition(|it| claimed(it, ClaimKind::MountPoint).count() > 0);
-        for (position, resource) in group.resources.iter().enumerate() {
-            let absent = AbsentParts {
-                mount_points: earlier.iter().flat_map(|it| mount_points(it)).collect(),
-                addresses: earlier.iter().flat_map(|it| claimed(it, ClaimKind::Address)).collect(),
-                device: last_mount.is_some_and(|last| position <= last)
-                    && earlier.iter().any(|it| may_provide_a_device(it)),
-                data_owners: String::new(),
-            };
-            let name = (group.id.clone(), resource.id.clone());
-            order.resources.push(ResourceOrder {
-                spec: Arc::new(resource.clone()),
-                validate: group.may_run_on(node) && !cluster.readiness.no_validate.contains(&name),
-                may_run: group.may_run_on(node),
-                // The executor keeps checking what is observed everywhere. Its proof does not cover
-                // the other mounts of a disk.
-                probe: (probes || resource.disk_mount().is_some())
-                    && service.is_none()
-                    && !resource.observe_everywhere
-                    && !resource.is_hook(),
-                absent,
-            });
-            earlier.push(resource);
+        order.resources = resource_orders(cluster, group, &[]);
+        for it in &mut order.resources {
+            it.may_run = group.may_run_on(node);
+            it.validate &= it.may_run;
+            // The executor keeps checking what is observed everywhere. Its proof does not cover the
+            // other mounts of a disk.
+            it.probe = (probes || it.spec.disk_mount().is_some())
+                && service.is_none()
+                && !it.spec.observe_everywhere
+                && !it.spec.is_hook();
         }
 
-        let commands = service_commands(cluster, group, node).map(|command| ResourceOrder {
-            spec: Arc::new(command),
-            validate: true,
-            may_run: group.may_run_on(node),
-            probe: false,
-            absent: AbsentParts::default(),
-        });
+        let commands = service_commands(cluster, group, node)
+            .map(|it| ResourceOrder { may_run: group.may_run_on(node), ..ResourceOrder::new(&it) });
         order.resources.extend(commands);
         order
     }
@@ -168,49 +144,4 @@ pub(crate) fn service_commands<'a>(
     });
     let followed = followed.filter_map(|it| Some((it.id.as_str(), it.server().validator()?)));
     needed.chain(followed).map(|(name, command)| Resource { id: ResourceId::new(name), ..command })
-}
-
-/// The group's `same_files`, without those on its own volumes: there is only one copy of these.
-pub(crate) fn compared_files<'a>(cluster: &'a Cluster, group: &Group) -> Vec<&'a String> {
-    let Some(files) = cluster.readiness.same_files.get(&group.id) else { return Vec::new() };
-    let resources = bases(cluster, group).chain(&group.resources);
-    let mounts: Vec<String> = resources.flat_map(mount_points).collect();
-    let is_below = |file: &str, mount: &String| {
-        file.strip_prefix(mount.as_str()).is_some_and(|rest| rest.starts_with('/'))
-    };
-    files.iter().filter(|file| !mounts.iter().any(|mount| is_below(file, mount))).collect()
-}
-
-/// The resources of the groups that this one runs with or starts after, directly or not.
-fn bases<'a>(cluster: &'a Cluster, group: &Group) -> impl Iterator<Item = &'a Resource> + use<'a> {
-    let mut found: Vec<&Group> = Vec::new();
-    let mut open: Vec<&GroupId> = group.runs_with.iter().chain(&group.starts_after).collect();
-    while let Some(id) = open.pop() {
-        let is_new = *id != group.id && found.iter().all(|known| known.id != *id);
-        if let Some(base) = cluster.group(id).filter(|_| is_new) {
-            found.push(base);
-            open.extend(base.runs_with.iter().chain(&base.starts_after));
-        }
-    }
-    found.into_iter().flat_map(|base| &base.resources)
-}
-
-fn claimed(resource: &Resource, kind: ClaimKind) -> impl Iterator<Item = String> + use<> {
-    let claims = resource.claims().into_iter();
-    claims.filter(move |claim| claim.kind == Some(kind)).map(|claim| claim.value)
-}
-
-/// Those that its agent claims. A systemd mount unit is named after its mount point.
-fn mount_points(resource: &Resource) -> impl Iterator<Item = String> + use<> {
-    let is_unit = resource.agent.class == AgentClass::Systemd;
-    let name = resource.agent.name.strip_suffix(".mount").filter(|_| is_unit);
-    let of_unit = name.map(|name| format!("/{}", name.replace('-', "/").replace("\\x2d", "-")));
-    claimed(resource, ClaimKind::MountPoint).chain(of_unit)
-}
-
-/// DRBD, a volume group or an iSCSI session. Their agents do not say so, but none of them is an
-/// address or a mount.
-fn may_provide_a_device(resource: &Resource) -> bool {
-    let is = |kind| claimed(resource, kind).count() > 0;
-    !resource.stateless && !is(ClaimKind::Address) && !is(ClaimKind::MountPoint)
 }

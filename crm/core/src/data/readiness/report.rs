@@ -167,6 +167,8 @@ pub struct ReadinessReport {
     pub node_checked: bool,
     /// A group that is not here has no current result.
     pub groups: SortedMap<GroupId, GroupFindings>,
+    /// The answers to the coordinator's requests before a move, each with the obstacle if any.
+    pub moves: SortedMap<GroupId, (crate::data::data_report::CheckRequest, Option<String>)>,
 }
 
 impl ReadinessReport {

@@ -13,7 +13,7 @@ use super::health_check::Alternative;
 use super::order::review_order;
 use super::outputs::Outputs;
 use super::resource::ResourceState;
-use super::validation::{Planned, Restart};
+use super::validation::{EditRules, Planned, Restart};
 use super::{ExecuteInput, ExecuteOutput};
 use crate::data::data_report::CheckRequest;
 use crate::data::operation::OpResult;
@@ -40,11 +40,12 @@ pub struct Executor {
     since_boot: bool,
     /// The record's restart counters. `None` until the first record is applied.
     counters: Option<SortedMap<GroupId, u64>>,
+    edit_rules: EditRules,
     /// Cached by `settle`, because the node asks for it several times after each input.
     deadline: Option<Time>,
 }
 
-hash_by!(Executor: groups duties maintenance since_boot counters; without services deadline);
+hash_by!(Executor: groups duties maintenance since_boot counters; without services edit_rules deadline);
 
 impl Executor {
     /// An executor without groups. `since_boot` marks the first daemon instance since the boot. Only
@@ -59,6 +60,7 @@ impl Executor {
             maintenance: false,
             since_boot,
             counters: None,
+            edit_rules: EditRules::default(),
             deadline: None,
         }
     }
@@ -67,6 +69,7 @@ impl Executor {
     /// their old definition, then forgotten. A changed group is restarted from its first changed
     /// resource on.
     pub fn configure(&mut self, now: Time, cluster: &Arc<Cluster>) {
+        self.edit_rules.cluster = Some(cluster.clone());
         self.rename_groups(now, cluster);
         for group in self.groups.values_mut() {
             group.retiring = true;
@@ -86,6 +89,16 @@ impl Executor {
             }
         }
         self.settle(now);
+    }
+
+    /// From now on, a working group takes an edit only after its agents' readiness checks.
+    pub(crate) fn enable_readiness_checks(&mut self) {
+        self.edit_rules.asks_agents = true;
+    }
+
+    /// Takes effect with the next [`Executor::configure`] or [`Executor::apply`].
+    pub(crate) fn force_edits(&mut self, is_forced: bool) {
+        self.edit_rules.is_forced = is_forced;
     }
 
     /// A removed group keeps running if an added one has the same resources and finds them.
@@ -301,7 +314,7 @@ impl Executor {
         // Each round passes a change on to the next group of a chain.
         for _ in 0..=2 * self.groups.len() {
             for group in self.groups.values_mut() {
-                group.advance(now, self.counters.as_ref(), &mut self.duties);
+                group.advance(now, self.counters.as_ref(), &self.edit_rules, &mut self.duties);
             }
             if !review_order(&mut self.groups) {
                 break;

@@ -36,6 +36,13 @@ impl Executor {
         self.services.iter().filter_map(health).collect()
     }
 
+    /// The resources that may run here, by the definitions that they were started with.
+    pub(crate) fn active_resources(&self) -> impl Iterator<Item = (&GroupId, &Resource)> {
+        self.groups.iter().flat_map(|(id, group)| {
+            group.resources.iter().filter(|it| !it.is_stopped()).map(move |it| (id, &*it.spec))
+        })
+    }
+
     pub(crate) fn knows(&self, group: &GroupId) -> bool {
         self.groups.contains_key(group)
     }

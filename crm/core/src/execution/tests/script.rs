@@ -160,7 +160,10 @@ impl Bench {
         while let Some(output) = self.executor.poll_output() {
             made.push(match output {
                 ExecuteOutput::Run(operation) => {
-                    let params = operation.spec.params.values().cloned().collect::<String>();
+                    let params = match operation.validates.is_empty() {
+                        true => operation.spec.params.values().cloned().collect::<String>(),
+                        false => "test".to_owned(),
+                    };
                     let mark = if params.is_empty() { params } else { format!("#{params}") };
                     let call = format!("{} {}", operation.resource, operation.action.as_str());
                     assert!(!self.open.keys().any(|open| open.split(' ').next()

@@ -75,9 +75,8 @@ fn an_edit_of_a_group_that_does_not_work_is_not_held_up() {
 }
 
 #[test]
-fn a_new_resource_is_tested_unless_it_may_need_another_new_one() {
-    check(UP).check("groups g: a x! b c => x#test status [running]");
-    check(UP).check("groups g: a y x! b c => c stop, !group-restarting");
+fn a_new_resource_is_tested() {
+    check(UP).check("groups g: a x! b c => c#test status [running]");
 }
 
 #[test]
@@ -100,4 +99,63 @@ fn the_command_for_an_edit_runs_after_a_maintenance() {
          groups g: a b#2! c =>
          maintenance off => b#test status",
     );
+}
+
+fn with_readiness_checks() -> Bench {
+    let mut bench = check(UP);
+    bench.executor.enable_readiness_checks();
+    bench
+}
+
+#[test]
+fn an_edit_waits_for_the_checks_of_its_agents_until_it_is_forced() {
+    let mut bench = with_readiness_checks();
+    bench.check(
+        "groups g: a b c#2 => c#test status\n c status failed => !restart-refused [running]",
+    );
+    bench.executor.force_edits(true);
+    bench.check("want run => c stop, !group-restarting");
+}
+
+#[test]
+fn an_appended_resource_that_fails_is_withdrawn_until_it_is_cleared() {
+    with_readiness_checks().check(
+        "groups g: a b c x => c#test status
+         c status done => x status
+         x status not-running => x start
+         x start failed => !edit-withdrawn, x stop
+         x stop done => unwatch x, unwatch x [running]
+         groups g: a b c x => [running]
+         clear => c#test status
+         c status done => x status",
+    );
+}
+
+#[test]
+fn the_resources_after_a_withdrawn_one_start_again() {
+    with_readiness_checks().check(
+        "groups g: a b x c => c#test status
+         c status done => c stop, !group-restarting
+         c stop done => unwatch c, x status
+         x status not-running => x start
+         x start missing => !edit-withdrawn, unwatch x, c start
+         c start done => !group-running [running]",
+    );
+}
+
+#[test]
+fn a_failed_start_is_ignored_on_request_unless_it_is_that_of_storage() {
+    let fail = |resource: &str| {
+        let mut bench = check(UP);
+        bench.step(&format!("groups g: a b c {resource}"));
+        bench.step("x status not-running/eligible=yes");
+        bench.step("x start failed");
+        bench.phase()
+    };
+    assert_eq!([fail("x=ignore"), fail("x=ignore*")], ["running", "stopping"]);
+}
+
+#[test]
+fn a_new_check_that_has_never_passed_restarts_nothing() {
+    check(UP).check("groups g: a b? c => check 1\n check 1 fails => !resource-failed [running]");
 }

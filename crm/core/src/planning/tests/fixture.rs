@@ -115,6 +115,7 @@ impl Scene {
 
     pub(super) fn says(&mut self, name: &str, group: &str, phase: GroupPhase) {
         let state = GroupReport {
+            withheld: Vec::new(),
             frozen: None,
             data: None,
             phase,

@@ -3,8 +3,7 @@
 use super::{ControllerOutput, EAGER, OpenCall, Orders, ROLLED_BACK, ReplicaController};
 use crate::data::operation::{Action, DataFacts, OpOutcome, OpResult, Operation, RoleOrder};
 use crate::data::packet::GroupPhase;
-use crate::data::replication::SyncOrder;
-use crate::data::replication::{CopyReport, Ledger, Server, SyncState};
+use crate::data::replication::{CopyReport, Ledger, Server, SyncOrder, SyncState};
 use crate::data::status::event::EventData;
 use crate::model::SyncMode;
 use crate::rules::Rule;
@@ -277,6 +276,7 @@ impl ReplicaController {
             names: orders.ledger.map(Ledger::connection_names).unwrap_or_default(),
         };
         self.outputs.push_back(ControllerOutput::Run(Box::new(Operation {
+            validates: Vec::new(),
             op,
             group: self.service.group_id(),
             resource: self.spec.id.clone(),

@@ -12,7 +12,7 @@ pub(crate) fn ask(lab: &mut Lab, node: &str, number: u64, command: Command) {
 }
 
 pub(crate) fn apply(lab: &mut Lab, node: &str, number: u64, text: &str) {
-    ask(lab, node, number, Command::Apply { text: text.to_owned(), base: None });
+    ask(lab, node, number, Command::Apply { text: text.to_owned(), base: None, options: None });
 }
 
 pub(crate) fn stands(packet: &Packet) -> bool {

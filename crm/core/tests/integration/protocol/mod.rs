@@ -274,7 +274,7 @@ mod groups {
 
     fn apply(lab: &mut Lab, number: u64, text: &str, base: &str) -> Outcome {
         let base = Some(digest(base.as_bytes()));
-        ask(lab, "b", number, Command::Apply { text: text.to_owned(), base });
+        ask(lab, "b", number, Command::Apply { text: text.to_owned(), base, options: None });
         lab.run(Span::secs(2));
         lab.replies.last().expect("an answer").2.clone()
     }
@@ -411,7 +411,7 @@ mod groups {
         let mut lab = Lab::new("device a b c | web@a");
         lab.run(Span::secs(4));
         let text = "device a b c | web@a mail@b".to_owned();
-        ask(&mut lab, "c", 1, Command::Apply { text, base: None });
+        ask(&mut lab, "c", 1, Command::Apply { text, base: None, options: None });
         lab.run(Span::secs(4));
         assert_eq!(
             (one(&lab, "web"), one(&lab, "mail")),

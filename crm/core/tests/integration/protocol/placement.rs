@@ -242,7 +242,7 @@ fn maintenance_ends_no_group_that_leaves_the_configuration() {
     let mut lab = steady("device a b c | db@a web@b");
     ask(&mut lab, "c", Command::Maintenance { on: true, lasts: None });
     let text = "device a b c | db@a".to_owned();
-    ask(&mut lab, "c", Command::Apply { text, base: None });
+    ask(&mut lab, "c", Command::Apply { text, base: None, options: None });
     lab.run(Span::secs(3));
     let granted = |lab: &Lab| {
         let record = lab.machines[&NodeId::new("b")].disk.record.clone().expect("a record");
@@ -258,7 +258,7 @@ fn maintenance_ends_no_group_that_leaves_the_configuration() {
 fn a_node_taken_out_of_the_configuration_ends_its_groups_in_order() {
     let mut lab = steady("device a b c | web@c,a");
     let without = "device a b | web@a".to_owned();
-    ask(&mut lab, "a", Command::Apply { text: without.clone(), base: None });
+    ask(&mut lab, "a", Command::Apply { text: without.clone(), base: None, options: None });
     let Some((_, _, Outcome::Refused { reason, .. })) = lab.replies.last() else {
         panic!("{:?}", lab.replies)
     };

@@ -134,7 +134,7 @@ fn r9_record_held_only_by_a_deposed_coordinator_is_overwritten() {
         lab.cut(&old, other);
     }
     let text = "none a b c | g@a".to_owned();
-    let command = Command::Apply { text, base: None };
+    let command = Command::Apply { text, base: None, options: None };
     lab.handle(&name, Input::Operator { request: RequestId(7), command });
     lab.run(Span::millis(20));
     let alone = lab.machines[&name].disk.record.clone().unwrap();

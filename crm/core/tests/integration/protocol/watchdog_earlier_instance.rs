@@ -15,7 +15,7 @@ fn ask(lab: &mut Lab, node: &str, number: u64, command: Command) {
 }
 
 fn apply(lab: &mut Lab, node: &str, number: u64, text: &str) {
-    ask(lab, node, number, Command::Apply { text: text.to_owned(), base: None });
+    ask(lab, node, number, Command::Apply { text: text.to_owned(), base: None, options: None });
 }
 
 fn cut_off(lab: &mut Lab, node: &str) {

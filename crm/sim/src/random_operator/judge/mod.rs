@@ -1,6 +1,7 @@
 //! Judges a step by what the agents did.
 
 mod previews;
+mod probation;
 mod results;
 mod stop_causes;
 
@@ -20,6 +21,7 @@ pub(super) const ROLLOUT: &str = "a_service_changes_one_node_at_a_time";
 pub(super) const ONLY_ONCE: &str = "a_resource_runs_only_once";
 pub(super) const RUNS: &str = "what_can_run_runs_at_once";
 pub(super) const RETRY: &str = "a_retry_displaces_nothing";
+pub(super) const REVERT: &str = "only_a_failed_edit_is_reverted";
 pub(super) const SHOWN: &str = "an_old_definition_shows_in_the_status";
 
 /// A broken promise.

@@ -274,6 +274,12 @@ events! {
            else { " from the first resource that was changed" };
     Error "restart-refused" RestartRefused { group: GroupId, resource: ResourceId, reason: String }
         => "{group} is not restarted and keeps running: {reason}";
+    Error "edit-withdrawn" EditWithdrawn { group: GroupId, resource: ResourceId, reason: String }
+        => "{reason}; {group} goes on without its new resources";
+    Error "config-reverted" ConfigReverted { reason: String }
+        => "the previous configuration is restored: {reason}";
+    Error "config-not-reverted" ConfigNotReverted { reason: String }
+        => "the new configuration has failed, and stays in force: {reason}";
     Error "start-failed" StartFailed { group: GroupId, resource: ResourceId, reason: String }
         => "{reason}; the group is stopped on this node";
     Error "group-failed" GroupFailed { group: GroupId, resource: ResourceId, reason: String }
@@ -298,6 +304,9 @@ events! {
     Warning "resource-failed" ResourceFailed
         { group: GroupId, resource: ResourceId, reason: String }
         => "{reason}";
+    Info "stopped-in-maintenance" StoppedInMaintenance
+        { group: GroupId, resource: ResourceId, agent: String }
+        => "{resource} ({agent}) has stopped during the maintenance";
     Warning "resource-restarting" ResourceRestarting
         { group: GroupId, resource: ResourceId, reason: String, restart: RestartCount }
         => "{reason}; restarting it and the resources after it ({} of {} within {})",

@@ -1,0 +1,228 @@
+//! A preview assumes that every start and stop succeeds. A precheck asks the nodes whether they would.
+
+mod ask;
+
+use crate::args::NodePaths;
+use ask::{NodeCheck, Unchecked, ask_all};
+use crm_agents::metadata::ClaimKind;
+use crm_api::formatting;
+use crm_collections::SortedMap;
+use crm_core::data::preview::{Impact, Preview};
+use crm_core::data::readiness::Precheck;
+use crm_core::data::status::Status;
+use crm_core::model::{Cluster, Group};
+use crm_core::types::id::{GroupId, NodeId};
+use serde::Serialize;
+
+#[derive(Debug, Default, Serialize)]
+pub(super) struct Prechecks {
+    checks: Vec<NodeCheck>,
+    /// `--safe` refuses if there is any.
+    pub(super) objections: Vec<Objection>,
+}
+
+#[derive(Debug, Serialize)]
+pub(super) struct Objection {
+    pub(super) kind: ObjectionKind,
+    pub(super) group: GroupId,
+    pub(super) text: String,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub(super) enum ObjectionKind {
+    CannotStart,
+    CannotStop,
+    NoAnswer,
+    /// Something would be stopped that the cluster has not started.
+    RunsAlready,
+}
+
+type Questions = SortedMap<NodeId, Precheck>;
+
+impl Prechecks {
+    /// Checks both nodes of each move in the preview.
+    pub(super) fn of_moves(place: &NodePaths, status: &Status, preview: &Preview) -> Prechecks {
+        let checks = ask_all(place, status, &about_moves(preview));
+        let mut objections = Vec::from_iter(checks.iter().filter_map(NodeCheck::objection));
+
+        let moved = preview.groups.iter().filter(|it| it.effect == Impact::Moves);
+        for group in moved
+            .filter_map(|it| super::change::find(status, &it.group))
+            .filter(|it| it.change_waits)
+        {
+            let text = format!(
+                "the new definition of {} does not start, and a move would use it",
+                group.id
+            );
+            objections.push(Objection {
+                kind: ObjectionKind::CannotStart,
+                group: group.id.clone(),
+                text,
+            });
+        }
+        Prechecks { checks, objections }
+    }
+
+    /// Checks the changed groups and services on all nodes, and the moves that follow from the edit.
+    pub(super) fn of_edit(
+        place: &NodePaths,
+        status: &Status,
+        preview: &Preview,
+        (old, new): (&Cluster, &Cluster),
+        text: &str,
+    ) -> Prechecks {
+        let mut questions = about_moves(preview);
+        for group in new.all_groups().filter(|it| is_changed(old, new, it)) {
+            let is_service = new.service_group(&group.id).is_some();
+            for node in new.nodes.iter().filter(|it| !is_service || group.may_run_on(&it.id)) {
+                questions.entry(node.id.clone()).or_default().starts.insert(group.id.clone());
+            }
+        }
+        for change in
+            preview.groups.iter().filter(|it| matches!(it.effect, Impact::Moves | Impact::Stops))
+        {
+            if let Some(question) = change.from.as_ref().and_then(|it| questions.get_mut(it)) {
+                question.starts.remove(&change.group);
+            }
+        }
+        questions.values_mut().for_each(|it| it.text = Some(text.to_owned()));
+
+        let mut checks = ask_all(place, status, &questions);
+        let mut objections = Vec::new();
+        for of_group in checks.chunk_by_mut(|a, b| a.group == b.group) {
+            objections.extend(judge_group(status, preview, new, of_group));
+        }
+        Prechecks { checks, objections }
+    }
+
+    pub(super) fn first(&self, kind: ObjectionKind) -> Option<&Objection> {
+        self.objections.iter().find(|it| it.kind == kind)
+    }
+
+    /// The answers, with one line for the nodes that say the same about a group.
+    pub(super) fn lines(&self) -> Vec<String> {
+        let asked = Vec::from_iter(self.checks.iter().filter(|it| it.start));
+        let alike = asked.chunk_by(|a, b| a.group == b.group && a.answer() == b.answer());
+        let lines = alike.map(|all| {
+            let nodes = formatting::names(&Vec::from_iter(all.iter().map(|it| &it.node)), 8);
+            format!("{} on {nodes}: {}", all[0].group, all[0].answer())
+        });
+        lines.collect()
+    }
+}
+
+fn about_moves(preview: &Preview) -> Questions {
+    let mut questions = Questions::new();
+    for change in preview.groups.iter().filter(|it| it.effect.interrupts()) {
+        if let Some(from) = change.from.clone() {
+            let name = change.former_name.as_ref().unwrap_or(&change.group);
+            questions.entry(from).or_default().stops.insert(name.clone());
+        }
+        if let Some(to) = change.to.clone().filter(|_| change.effect == Impact::Moves) {
+            questions.entry(to).or_default().starts.insert(change.group.clone());
+        }
+    }
+    questions
+}
+
+fn is_changed(old: &Cluster, new: &Cluster, group: &Group) -> bool {
+    let mut checks = new.checks.iter().filter(|it| !old.checks.contains(it));
+    checks.any(|it| group.needs.iter().any(|need| need == it.id.as_str()))
+        || !old.all_groups().any(|it| it.id == group.id && it.resources == group.resources)
+}
+
+/// A running group must be able to start where it is to run, and a service on all its nodes. For any
+/// other group, one node is enough.
+fn judge_group(
+    status: &Status,
+    preview: &Preview,
+    new: &Cluster,
+    checks: &mut [NodeCheck],
+) -> Vec<Objection> {
+    let id = checks[0].group.clone();
+    let Some(group) = new.all_groups().find(|it| it.id == id) else {
+        return checks.iter().filter_map(NodeCheck::objection).collect();
+    };
+    let is_service = new.service_group(&id).is_some();
+    let owner = super::change::find(status, &id).and_then(|it| it.owner.as_ref());
+    let change = preview.groups.iter().find(|it| it.group == id);
+    let (from, to) = change.map_or((owner, owner), |it| (it.from.as_ref(), it.to.as_ref()));
+
+    checks.iter_mut().for_each(|it| it.start &= group.may_run_on(&it.node));
+    let can_start =
+        checks.iter().any(|it| it.start && it.unchecked.is_none() && it.objection().is_none());
+    let counts = |it: &&NodeCheck| match from {
+        _ if is_service => true,
+        Some(from) => it.node == *from || Some(&it.node) == to,
+        None => !can_start,
+    };
+    let mut objections =
+        Vec::from_iter(checks.iter().filter(counts).filter_map(NodeCheck::objection));
+
+    // In a maintenance, the group goes to the node on which it is found.
+    let copies = checks.iter().filter(|it| !it.findings.running.is_empty());
+    let is_adopted =
+        is_service || (status.in_maintenance(&id) && from.is_none() && copies.clone().count() == 1);
+    for NodeCheck { node, findings, .. } in copies.filter(|_| !is_adopted) {
+        for resource in group.resources.iter().filter(|it| findings.running.contains(&it.id)) {
+            let text = match resource.claimed(ClaimKind::Address).next() {
+                Some(address) => format!(
+                    "{node} already has the address {address}, which crm has not added; it would \
+                     be removed there whenever {id} does not run there"
+                ),
+                None if Some(node) == to => continue,
+                None => format!(
+                    "{} already runs on {node}, where crm has not started it; it would be stopped",
+                    resource.id
+                ),
+            };
+            objections.push(Objection {
+                kind: ObjectionKind::RunsAlready,
+                group: id.clone(),
+                text,
+            });
+        }
+    }
+    objections
+}
+
+impl NodeCheck {
+    fn objection(&self) -> Option<Objection> {
+        let NodeCheck { group, node, findings, .. } = self;
+        let (kind, text) = match (findings.faults.first(), &findings.in_use, self.unchecked) {
+            (Some(fault), ..) => {
+                (ObjectionKind::CannotStart, format!("{group} cannot start on {node}: {fault}"))
+            }
+            (_, Some(users), _) => (
+                ObjectionKind::CannotStop,
+                format!("{group} could not be stopped on {node}: {users}"),
+            ),
+            (.., Some(Unchecked::NoAnswer)) => (
+                ObjectionKind::NoAnswer,
+                format!("the checks of {group} on {node} did not end in time"),
+            ),
+            _ => return None,
+        };
+        Some(Objection { kind, group: group.clone(), text })
+    }
+
+    fn answer(&self) -> String {
+        if let Some(why) = self.unchecked {
+            return format!("not checked: {why}");
+        }
+        if let Some(fault) = self.findings.faults.first() {
+            return format!("CANNOT START: {fault}");
+        }
+        let mut text = "passes its checks".to_owned();
+        for (resource, why) in &self.findings.unverified {
+            text += &format!("; {resource} cannot be checked there ({why})");
+        }
+        for resource in &self.findings.running {
+            text += &format!(
+                "; {resource} runs there already, and crm would stop and start it from now on"
+            );
+        }
+        text
+    }
+}

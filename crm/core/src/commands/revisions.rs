@@ -1,0 +1,166 @@
+//! Enters each edit into the history, puts it on probation, and reverts it (R42).
+
+use super::apply::apply;
+use crate::consensus::View;
+use crate::data::command::{Outcome, refused};
+use crate::data::record::{ConfigText, Record};
+use crate::data::revision::{ApplyOptions, Probation, REVISIONS_MINOR, Revision};
+use crate::data::status::event::EventData;
+use crate::local_groups::LocalGroups;
+use crate::model::{Cluster, Group, Resource};
+use crate::planning::Planner;
+use crate::planning::probation::{EditFailure, why_unserved};
+use crate::types::id::{Digest, GroupId};
+use crm_collections::SortedSet;
+use crm_metadata::ClaimKind;
+
+/// The history travels with every record.
+const CAUSE_CHARS_MAX: usize = 300;
+
+pub(super) fn apply_with_options(
+    view: View<'_>,
+    local: &LocalGroups,
+    planner: &Planner,
+    next: &mut Record,
+    cluster: &Cluster,
+    (text, base): (&str, Option<Digest>),
+    options: ApplyOptions,
+) -> Result<String, Outcome> {
+    check_options(view, next, &ConfigText::new(text), &options)?;
+    if options.revert_after.is_some() && !options.force {
+        refuse_unnoticeable_loss(view, next, cluster, text)?;
+    }
+    let (previous, mut history) = (next.config.clone(), next.all_revisions());
+    let message = apply(view, next, cluster, text, base)?;
+    let is_changed = next.config.digest != previous.digest;
+    if !view.all_understand(REVISIONS_MINOR) || !(is_changed || options.force) {
+        return Ok(message);
+    }
+
+    if let Some(last) = history.last_mut() {
+        last.ran |= planner.all_groups_run(view, local, next, cluster);
+        last.forced |= !is_changed;
+    }
+    next.revisions = history;
+    if is_changed {
+        let ApplyOptions { user, force: forced, revert_after } = options;
+        next.add_revision(Revision { date: view.env.date, user, forced, ..Revision::default() });
+        next.probation = revert_after.map(|limit| {
+            let groups = groups_to_watch(view, local, next, cluster);
+            Box::new(Probation { previous, groups, limit })
+        });
+    }
+    Ok(message)
+}
+
+fn check_options(
+    view: View<'_>,
+    record: &Record,
+    new: &ConfigText,
+    options: &ApplyOptions,
+) -> Result<(), Outcome> {
+    if let Some((node, _)) = view.too_old_for(REVISIONS_MINOR)
+        && (options.force || options.revert_after.is_some())
+    {
+        return Err(refused(
+            format!("node {node} has not shown that it knows `--force` and `--revert-on-failure`"),
+            "upgrade it, or apply without that option",
+        ));
+    }
+    if new.digest == record.config.digest {
+        return Ok(());
+    }
+
+    let Some(probation) = &record.probation else {
+        let is_deferred = record.intents.maintenance.is_some() && options.revert_after.is_some();
+        return match is_deferred {
+            true => Err(refused(
+                "maintenance is on, so the edit would not be tried".to_owned(),
+                "run `crm maintenance off` first",
+            )),
+            false => Ok(()),
+        };
+    };
+    // A second probation would return to a configuration that has not proved itself.
+    let is_rollback = probation.previous.file_digest() == new.file_digest();
+    if options.revert_after.is_none() && (options.force || is_rollback) {
+        return Ok(());
+    }
+    Err(refused(
+        "the last edit was applied with `--revert-on-failure`, and is still being watched"
+            .to_owned(),
+        "wait until `crm config history` shows its result, or undo it with `crm apply --rollback`",
+    ))
+}
+
+/// A group that has lost its last address or its last server runs without a fault, and serves nobody.
+fn refuse_unnoticeable_loss(
+    view: View<'_>,
+    record: &Record,
+    old: &Cluster,
+    text: &str,
+) -> Result<(), Outcome> {
+    let Ok(new) = view.env.parser.parse(text) else { return Ok(()) };
+    let has_address =
+        |group: &Group| group.resources.iter().any(|it| it.claims_a(ClaimKind::Address));
+    let is_server =
+        |it: &Resource| !(it.claims_a(ClaimKind::Address) || it.is_storage() || it.is_hook());
+    let has_server = |it: &Group| {
+        it.resources.iter().any(is_server) || it.follow.is_some() || !it.needs.is_empty()
+    };
+
+    for before in old.groups.iter().filter(|it| record.owner(&it.id).is_some() && has_address(it)) {
+        let lost = match new.group(&before.id) {
+            Some(after) if !has_address(after) => "address",
+            Some(after) if has_server(before) && !has_server(after) => "server",
+            _ => continue,
+        };
+        return Err(refused(
+            format!("group {} would be left without any {lost}, so nobody is served", before.id),
+            "if that is intended, leave out `--revert-on-failure`",
+        ));
+    }
+    Ok(())
+}
+
+/// The groups that are served now. If one of them is removed, any new group may be its successor.
+fn groups_to_watch(
+    view: View<'_>,
+    local: &LocalGroups,
+    next: &Record,
+    old: &Cluster,
+) -> SortedSet<GroupId> {
+    let served = old.groups.iter().filter(|it| why_unserved(view, local, next, it).is_none());
+    let mut groups = SortedSet::from_iter(served.map(|it| it.id.clone()));
+    if let Ok(new) = view.env.parser.parse(&next.config.text)
+        && groups.iter().any(|id| new.group(id).is_none())
+    {
+        groups
+            .extend(new.groups.iter().map(|it| it.id.clone()).filter(|id| old.group(id).is_none()));
+    }
+    groups
+}
+
+/// Restores the previous configuration. Returns `None` if that has to wait, as any edit may.
+pub(crate) fn revert(view: View<'_>, next: &mut Record, failure: EditFailure) -> Option<EventData> {
+    let previous = next.probation.as_ref()?.previous.clone();
+    let mut reason: String = failure.cause.chars().take(CAUSE_CHARS_MAX).collect();
+    let applied = apply(view, next, view.env.config.as_ref()?, &previous.text, None);
+    match &applied {
+        Err(_) if !failure.is_last_attempt => return None,
+        Err(Outcome::Refused { reason: why, .. }) => {
+            reason += &format!("; the previous one cannot be restored: {why}");
+        }
+        _ => {}
+    }
+
+    next.probation = None;
+    if let Some(failed) = next.revisions.last_mut() {
+        failed.error = Some(reason.clone());
+    }
+    if applied.is_err() {
+        return Some(EventData::ConfigNotReverted { reason });
+    }
+    next.add_revision(Revision { date: view.env.date, is_revert: true, ..Revision::default() });
+    Some(EventData::ConfigReverted { reason })
+}

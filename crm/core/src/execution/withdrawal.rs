@@ -1,0 +1,82 @@
+//! If a resource fails that an edit has just added to a working group, the group goes on without the
+//! added resources. The edit then waits, as after a failed readiness check.
+
+use super::edit::{Clearance, Incoming};
+use super::group::GroupState;
+use super::outputs::Outputs;
+use super::resource::ResourceState;
+use crate::data::packet::GroupPhase;
+use crate::data::status::event::EventData;
+use crate::types::id::ResourceId;
+use crate::types::time::{Span, Time};
+
+/// A resource counts as new for this long, after the longest time that its start may take.
+const NEW_FOR: Span = Span::secs(60);
+
+impl Incoming {
+    /// Until when this edit can be withdrawn, if it only adds to the `old` resources.
+    pub(super) fn withdrawable_until(&self, now: Time, old: &[ResourceState]) -> Option<Time> {
+        let mut old = old.iter().peekable();
+        let mut until = now + NEW_FOR;
+        for new in &self.resources {
+            let is_added = old.next_if(|it| it.spec.is_same_thing(new)).is_none();
+            // A server must not go back and forth between two places for its data.
+            if is_added && (new.has_copies() || (new.is_storage() && old.peek().is_some())) {
+                return None;
+            }
+            until += new.timeouts.start;
+        }
+        old.next().is_none().then_some(until)
+    }
+}
+
+impl GroupState {
+    /// Takes the new resources back, if the failed one is among them.
+    pub(super) fn withdraw(
+        &mut self,
+        now: Time,
+        i: usize,
+        reason: &str,
+        duties: &mut Outputs,
+    ) -> bool {
+        let Some(until) = self.resources[i].new_until.filter(|until| now < *until) else {
+            return false;
+        };
+        if self.edit.incoming().is_some() {
+            return self.edit.clearance() == Some(Clearance::Withdrawing);
+        }
+
+        // Those of an earlier edit stay.
+        for resource in &mut self.resources {
+            resource.new_until.take_if(|it| *it != until);
+        }
+        let from = self.resources.iter().position(|it| it.new_until.is_some()).unwrap_or(i);
+        if self.announced == GroupPhase::Running
+            && self.resources[from..].iter().all(|it| it.new_until.is_some())
+        {
+            self.edit.begin_extension(from);
+        }
+        let waiting = self.resources[from..].iter().map(|it| it.spec.clone()).collect();
+        self.edit.withdraw(from, waiting, reason.to_owned());
+        self.restarted.clear();
+
+        let (group, resource, _) = self.event_subject(i);
+        duties.event(EventData::EditWithdrawn { group, resource, reason: reason.to_owned() });
+        true
+    }
+
+    /// The resources that a waiting edit would add.
+    pub(super) fn withheld(&self) -> Vec<ResourceId> {
+        let waiting = self.edit.incoming().filter(|_| self.holds_edit());
+        let names = waiting.into_iter().flat_map(|it| &it.resources).map(|it| it.id.clone());
+        names.filter(|id| self.resources.iter().all(|it| it.spec.id != *id)).collect()
+    }
+
+    /// The new resources have stopped.
+    pub(super) fn end_withdrawal(&mut self, duties: &mut Outputs) {
+        for new in self.resources.extract_if(.., |it| it.new_until.is_some()) {
+            duties.unwatch(&self.id, &new.spec.id);
+        }
+        self.edit.decide(Clearance::Withdrawn);
+    }
+}

@@ -1,0 +1,41 @@
+//! Carries a precheck to the node that is asked, and its answer back.
+
+use super::Node;
+use crate::Output;
+use crate::data::packet::Message;
+use crate::data::readiness::{Precheck, PrecheckAnswer};
+use crate::readiness::precheck;
+use crate::types::id::{NodeId, RequestId};
+
+impl Node {
+    pub(super) fn ask_for_precheck(
+        &mut self,
+        node: NodeId,
+        request: RequestId,
+        question: Precheck,
+    ) {
+        if node == self.base.env.id {
+            self.begin_precheck(node, request, &question);
+        } else {
+            self.send(&node, Message::PrecheckWanted(Box::new((request.0, question))));
+        }
+    }
+
+    pub(super) fn begin_precheck(&mut self, from: NodeId, request: RequestId, question: &Precheck) {
+        let orders = precheck::orders(self.base.view(), &self.local, question);
+        self.outputs.push_back(Output::Precheck { from, request, orders });
+    }
+
+    pub(super) fn answer_precheck(
+        &mut self,
+        to: &NodeId,
+        request: RequestId,
+        answer: PrecheckAnswer,
+    ) {
+        if *to == self.base.env.id {
+            self.outputs.push_back(Output::Prechecked { request, answer });
+        } else {
+            self.send(to, Message::PrecheckReply(Box::new((request.0, answer))));
+        }
+    }
+}

@@ -1,0 +1,154 @@
+//! Keeps a working group on its owner until its move has been checked. Before a failback, both nodes
+//! make a precheck (R36). For an operator's moves, `crm` asks for it.
+
+use super::data_checks::{Purpose, Question};
+use super::{Effect, Planner};
+use crate::consensus::View;
+use crate::data::packet::GroupPhase;
+use crate::data::readiness::PRECHECK_MINOR;
+use crate::data::record::{GrantState, Record};
+use crate::data::status::{Reason, Reasons};
+use crate::local_groups::LocalGroups;
+use crate::model::{Cluster, Group};
+use crate::outbox::Outbox;
+use crate::placement::Placement;
+use crate::types::id::{GroupId, NodeId};
+use crm_collections::SortedSet;
+
+/// A group that may not move yet, and why.
+pub(super) type Delay = (GroupId, Reasons);
+
+impl Planner {
+    /// Requests the checks that the failbacks in this placement need.
+    pub(super) fn check_failbacks(
+        &mut self,
+        view: View<'_>,
+        local: &LocalGroups,
+        next: &Record,
+        cluster: &Cluster,
+        placement: &Placement,
+        out: &mut Outbox<Effect>,
+    ) -> Vec<Delay> {
+        let (mut questions, mut delays) = (Vec::new(), Vec::new());
+        for (id, choice) in &placement.groups {
+            let fails_back = choice.reason.0.iter().any(|it| matches!(it, Reason::Failback { .. }));
+            let Some(to) = choice.node.as_ref().filter(|_| fails_back) else { continue };
+            let Some(owner) = serving_node(view, local, next, id) else { continue };
+
+            let mut moving = tied_to(cluster, id);
+            moving.retain(|it| {
+                placement.groups.get(*it).is_some_and(|it| it.node == choice.node)
+                    && next.owner(it) != Some(to)
+            });
+            // Waiting must not prolong an outage, or hold up a move that has another cause.
+            let can_stay = |it: &&GroupId| {
+                let verdicts = placement.groups.get(*it).into_iter().flat_map(|it| &it.verdicts);
+                next.owner(it) != Some(owner)
+                    || verdicts.filter(|it| it.node == *owner).all(|it| it.possible)
+            };
+            if moving.iter().any(|it| serving_node(view, local, next, it).is_none())
+                || !tied_to(cluster, id).iter().all(can_stay)
+            {
+                continue;
+            }
+            for group in moving.into_iter().filter(|it| next.owner(it) == Some(owner)) {
+                for asked in [owner, to] {
+                    let purpose = Purpose::Move { to: to.clone() };
+                    let question = Question { asked: asked.clone(), group: group.clone(), purpose };
+                    if let Some(why) = self.obstacle(view, local, &question) {
+                        let text = format!("it does not return to {to} yet: {why}");
+                        delays.push((id.clone(), Reasons(vec![Reason::Other { text }])));
+                    }
+                    questions.push(question);
+                }
+            }
+        }
+
+        let asked = self.move_checks.ask(questions);
+        out.push(Effect::CheckMoves(self.move_checks.addressed_to(&view.env.id)));
+        for node in
+            asked.into_iter().filter(|it| *it != view.env.id && makes_prechecks(view, local, it))
+        {
+            out.push(Effect::SendHeartbeat(node));
+        }
+        delays
+    }
+
+    fn obstacle(&self, view: View<'_>, local: &LocalGroups, question: &Question) -> Option<String> {
+        let Question { asked, group, .. } = question;
+        let report =
+            local.last_report(view, asked).filter(|_| makes_prechecks(view, local, asked))?;
+        if report.groups.get(group).is_some_and(|it| it.held_edit().is_some()) {
+            return Some(format!("the new definition of {group} does not start"));
+        }
+        match report.readiness.as_ref()?.moves.get(group) {
+            Some((_, Some(why))) => Some(format!("on {asked}, {why}")),
+            Some((request, _)) if self.move_checks.is_answered(question, Some(*request)) => None,
+            _ => Some(format!("node {asked} is checking {group}")),
+        }
+    }
+}
+
+fn makes_prechecks(view: View<'_>, local: &LocalGroups, node: &NodeId) -> bool {
+    view.members.versions().get(node).is_none_or(|minor| *minor >= PRECHECK_MINOR)
+        && local.last_report(view, node).is_some_and(|it| it.readiness.is_some())
+}
+
+/// Keeps these groups, and those that are tied to them, where they run.
+pub(super) fn delay_moves(
+    view: View<'_>,
+    local: &LocalGroups,
+    next: &Record,
+    cluster: &Cluster,
+    delays: Vec<Delay>,
+    placement: &mut Placement,
+) {
+    let mut kept = SortedSet::new();
+    for (group, reason) in delays {
+        let owner = next.owner(&group);
+        for tied in tied_to(cluster, &group) {
+            if let Some(choice) = placement.groups.get_mut(tied)
+                && choice.node.as_ref() != owner
+                && serving_node(view, local, next, tied) == owner
+            {
+                choice.node = owner.cloned();
+                choice.reason = reason.clone();
+                // A service that it needs is not restarted under it meanwhile (R35).
+                (choice.move_is_delayed, choice.is_undecided) = (true, true);
+                kept.insert(tied);
+            }
+        }
+    }
+    for choice in placement.groups.values_mut() {
+        if choice.stops_for.take_if(|base| kept.contains(base)).is_some() && choice.wait {
+            choice.reason = Reasons(vec![Reason::Stays]);
+        }
+    }
+}
+
+/// The owner of a group that runs and that no operator has stopped.
+pub(super) fn serving_node<'a>(
+    view: View<'_>,
+    local: &LocalGroups,
+    next: &'a Record,
+    group: &GroupId,
+) -> Option<&'a NodeId> {
+    let grant = next.grants.get(group).filter(|grant| grant.state == GrantState::Held)?;
+    let phase = local.last_report(view, &grant.owner)?.groups.get(group)?.phase;
+    let is_stopped = next.intents.cluster_stopped || next.intents.stopped.contains(group);
+    (phase == GroupPhase::Running && !is_stopped).then_some(&grant.owner)
+}
+
+/// The group, and all that `runs_with` and `starts_after` connect with it.
+pub(super) fn tied_to<'a>(cluster: &'a Cluster, group: &GroupId) -> SortedSet<&'a GroupId> {
+    let needs = |one: &Group, other: &Group| {
+        one.runs_with.contains(&other.id) || one.starts_after.contains(&other.id)
+    };
+    let (mut found, mut open) = (SortedSet::new(), Vec::from_iter(cluster.group(group)));
+    while let Some(one) = open.pop() {
+        if found.insert(&one.id) {
+            open.extend(cluster.groups.iter().filter(|it| needs(one, it) || needs(it, one)));
+        }
+    }
+    found
+}

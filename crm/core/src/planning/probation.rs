@@ -1,0 +1,204 @@
+//! Watches the groups after an edit: notes that all of them run, or finds that an edit on probation
+//! has failed (R42).
+
+use super::Planner;
+use super::rollout::TRIAL;
+use crate::consensus::View;
+use crate::data::packet::GroupPhase;
+use crate::data::record::{GrantState, Record};
+use crate::data::revision::Probation;
+use crate::data::status::NeedState;
+use crate::local_groups::LocalGroups;
+use crate::model::{Cluster, Group};
+use crate::types::id::{GroupId, Stamp};
+use crate::types::time::{Span, Time};
+use crm_collections::SortedSet;
+
+/// How long the groups must be served without a break to pass a probation, unless its limit is short.
+const STABLE: Span = Span::secs(10);
+
+/// What this coordinator has seen of the newest revision.
+#[derive(Clone, Debug, Default, Hash)]
+pub(super) struct RevisionWatch {
+    number: u32,
+    stamp: Stamp,
+    began: Time,
+    served_since: Option<Time>,
+}
+
+/// Why an edit is to be reverted.
+pub(crate) struct EditFailure {
+    pub(crate) cause: String,
+    /// If the previous configuration is refused now, there is no further attempt.
+    pub(crate) is_last_attempt: bool,
+}
+
+/// Why an edit has not succeeded.
+enum Shortfall {
+    MayPass(String),
+    Final(String),
+}
+
+impl Planner {
+    pub(crate) fn watch_revision(
+        &mut self,
+        view: View<'_>,
+        local: &LocalGroups,
+        next: &mut Record,
+    ) -> Option<EditFailure> {
+        let (now, current, cluster) = (view.env.now, view.record()?, view.env.config.as_ref()?);
+        let (number, ran) = next.revision().map_or((0, true), |it| (it.number, it.ran));
+        if current.config.digest != next.config.digest || (ran && next.probation.is_none()) {
+            return None;
+        }
+        if self.revision.number != number || self.revision.stamp == Stamp::default() {
+            self.revision =
+                RevisionWatch { number, stamp: current.stamp, began: now, served_since: None };
+        }
+
+        let probation = next.probation.as_deref();
+        let shortfall = self.shortfall(view, local, next, cluster, probation);
+        let Some(shortfall) = shortfall else {
+            let stable = probation.map_or(TRIAL, |it| STABLE.min(Span(it.limit.0 / 3)));
+            let due = *self.revision.served_since.get_or_insert(now) + stable;
+            if now < due {
+                self.plan_again_at(Some(due));
+            } else {
+                next.probation = None;
+                next.revision_mut()?.ran = self.all_groups_run(view, local, next, cluster);
+            }
+            return None;
+        };
+
+        self.revision.served_since = None;
+        let limit = probation?.limit;
+        let (ends, gives_up) = (self.revision.began + limit, self.revision.began + limit * 2);
+        self.plan_again_at([ends, gives_up].into_iter().find(|at| now < *at));
+        let cause = match shortfall {
+            Shortfall::Final(cause) => cause,
+            Shortfall::MayPass(cause) if ends <= now => format!("after {limit}, {cause}"),
+            Shortfall::MayPass(_) => return None,
+        };
+        Some(EditFailure { cause, is_last_attempt: gives_up <= now })
+    }
+
+    /// Whether everything that should run is served by its newest definition.
+    pub(crate) fn all_groups_run(
+        &self,
+        view: View<'_>,
+        local: &LocalGroups,
+        record: &Record,
+        cluster: &Cluster,
+    ) -> bool {
+        self.shortfall(view, local, record, cluster, None).is_none()
+    }
+
+    /// Without a probation, all groups count.
+    fn shortfall(
+        &self,
+        view: View<'_>,
+        local: &LocalGroups,
+        record: &Record,
+        cluster: &Cluster,
+        probation: Option<&Probation>,
+    ) -> Option<Shortfall> {
+        if record.intents.cluster_stopped && probation.is_none() {
+            return Some(Shortfall::MayPass("the cluster is stopped".to_owned()));
+        }
+        // A maintenance ends a probation, but shows nothing about the new definition.
+        let is_exempt = |id: &GroupId| {
+            record.intents.stops(id) || (probation.is_some() && record.intents.in_maintenance(id))
+        };
+        let exempt = with_dependents(cluster, is_exempt);
+        let watched = cluster.groups.iter().filter(|it| {
+            !exempt.contains(&it.id) && probation.is_none_or(|all| all.groups.contains(&it.id))
+        });
+        let of_groups = watched.filter_map(|it| self.group_shortfall(view, local, record, it));
+
+        let rollouts = record.rollouts.iter().filter(|(id, _)| !is_exempt(id));
+        let of_services = rollouts.filter_map(|(id, rollout)| {
+            let node = rollout.earlier.keys().find(|it| view.members.is_reachable(view.env, it))?;
+            Some(Shortfall::MayPass(match self.rollout_waits_for(id) {
+                Some(node) => format!("the new definition of {id} does not work on {node}"),
+                None => format!("{id} still has its earlier definition on {node}"),
+            }))
+        });
+        of_groups.chain(of_services).min_by_key(|it| matches!(it, Shortfall::MayPass(_)))
+    }
+
+    fn group_shortfall(
+        &self,
+        view: View<'_>,
+        local: &LocalGroups,
+        record: &Record,
+        group: &Group,
+    ) -> Option<Shortfall> {
+        let id = &group.id;
+        let Some(owner) = record.owner(id) else {
+            let choice = self.choice(id);
+            let why = choice.map(|it| format!(": {}", it.reason)).unwrap_or_default();
+            let cause = format!("group {id} runs nowhere{why}");
+            let has_failed = record.failures.contains_key(id) && self.retry_at(id).is_some();
+            return Some(if has_failed {
+                Shortfall::Final(cause)
+            } else {
+                Shortfall::MayPass(cause)
+            });
+        };
+
+        let report = local.last_report(view, owner).filter(|it| it.obeyed >= self.revision.stamp);
+        let state = report.and_then(|it| it.groups.get(id));
+        if let Some(why) = state.and_then(|it| it.held_edit()) {
+            return Some(Shortfall::Final(format!("group {id} cannot start on {owner}: {why}")));
+        }
+        let is_done = state.is_some_and(|it| !it.redefining);
+        let why = why_unserved(view, local, record, group)
+            .or((!is_done).then(|| "it has not taken the edit".to_owned()))?;
+        Some(Shortfall::MayPass(format!("group {id} is not served on {owner}: {why}")))
+    }
+}
+
+/// `None` if the group's clients get an answer, as far as its owner knows.
+pub(crate) fn why_unserved(
+    view: View<'_>,
+    local: &LocalGroups,
+    record: &Record,
+    group: &Group,
+) -> Option<String> {
+    let grant = record.grants.get(&group.id).filter(|it| it.state == GrantState::Held);
+    let Some(grant) = grant else { return Some("it is stopping".to_owned()) };
+    let report = local
+        .last_report(view, &grant.owner)
+        .filter(|_| view.members.is_reachable(view.env, &grant.owner));
+    let Some((report, state)) = report.and_then(|it| Some((it, it.groups.get(&group.id)?))) else {
+        return Some("that node does not report".to_owned());
+    };
+
+    if state.phase != GroupPhase::Running {
+        return Some(state.reason.clone().unwrap_or_else(|| "it has not started".to_owned()));
+    }
+    let check = state.check_fault.as_ref().filter(|it| it.health.is_failing());
+    let check = check.map(|it| format!("the check of {} {}", it.resource, it.health));
+    let need = group.needs.iter().find_map(|name| {
+        report.needs.get(name).filter(|it| it.state == NeedState::Failed)?.unmet(name)
+    });
+    check.or(state.frozen.clone()).or(need.map(|it| format!("that node {it}")))
+}
+
+/// The selected groups and services, and the groups that cannot run without them.
+fn with_dependents(cluster: &Cluster, selects: impl Fn(&GroupId) -> bool) -> SortedSet<&GroupId> {
+    let mut found =
+        SortedSet::from_iter(cluster.all_groups().map(|it| &it.id).filter(|it| selects(it)));
+    while let Some(dependent) = cluster.groups.iter().find(|group| {
+        let needs = |other: &&GroupId| {
+            group.runs_with.contains(other)
+                || group.starts_after.contains(other)
+                || group.needs.iter().any(|it| it == other.as_str())
+                || group.follow.as_ref().is_some_and(|it| it.service.as_str() == other.as_str())
+        };
+        !found.contains(&group.id) && found.iter().any(needs)
+    }) {
+        found.insert(&dependent.id);
+    }
+    found
+}

@@ -1,0 +1,114 @@
+//! Turns the question of a precheck into this node's readiness checks.
+
+use crate::consensus::View;
+use crate::data::readiness::{Precheck, ReadinessOrder, ResourceOrder, Subject, resource_orders};
+use crate::local_groups::LocalGroups;
+use crate::model::{Cluster, Group, Resource};
+use crate::types::id::{GroupId, ResourceId};
+use crm_collections::SortedSet;
+use crm_metadata::ClaimKind;
+use std::sync::Arc;
+
+/// A group gets no order if this node cannot read its definition.
+pub(crate) fn orders(
+    view: View<'_>,
+    local: &LocalGroups,
+    precheck: &Precheck,
+) -> Vec<ReadinessOrder> {
+    let parsed = precheck.text.as_ref().map(|text| view.env.parser.parse(text)).transpose();
+    let (Ok(new), Some(old)) = (parsed, &view.env.config) else { return Vec::new() };
+    let active = Vec::from_iter(local.executor().active_resources());
+    let claims = SortedSet::from_iter(
+        old.all_groups().flat_map(|it| &it.resources).flat_map(|it| it.claimed(ClaimKind::Address)),
+    );
+    let edit = Edit { view, old, new: new.as_ref().unwrap_or(old), active, addresses: claims };
+
+    let started = edit.new.all_groups().filter(|it| precheck.starts.contains(&it.id));
+    let stops = precheck.stops.iter().map(|id| edit.stop_order(id, precheck.starts.contains(id)));
+    started.map(|group| edit.start_order(group)).chain(stops).collect()
+}
+
+/// The two configurations are the same for a move.
+struct Edit<'a> {
+    view: View<'a>,
+    old: &'a Arc<Cluster>,
+    new: &'a Arc<Cluster>,
+    active: Vec<(&'a GroupId, &'a Resource)>,
+    /// Those of the old configuration.
+    addresses: SortedSet<String>,
+}
+
+impl Edit<'_> {
+    fn running(&self, id: &GroupId) -> Vec<&Resource> {
+        self.active.iter().filter(|it| it.0 == id).map(|it| it.1).collect()
+    }
+
+    fn start_order(&self, group: &Group) -> ReadinessOrder {
+        let env = self.view.env;
+        let mut order = ReadinessOrder::of_group(env.now, self.new, group, &env.id, false);
+        order.subject = Subject::Start(group.id.clone());
+        let running = self.running(&group.id);
+        let kept = group.keeps(running.iter().copied());
+
+        let mut own = resource_orders(self.new, group, &running).split_off(kept);
+        for it in &mut own {
+            let mut known = self.old.all_groups().flat_map(|group| &group.resources);
+            let is_unknown = !known.any(|old| old.acts_alike(&it.spec));
+            it.may_run = group.may_run_on(&env.id);
+            it.is_edited |= is_unknown;
+            it.is_new = is_unknown
+                && it.spec.claimed(ClaimKind::Address).all(|it| !self.addresses.contains(&it));
+            it.probe = it.is_new && order.word.roles.is_none() && self.can_be_probed(&it.spec);
+        }
+        // The commands of the services that it needs stay.
+        order.resources.splice(..group.resources.len(), own);
+
+        let changed = group
+            .resources
+            .iter()
+            .zip(&running)
+            .take(kept)
+            .filter(|(new, old)| new.check != old.check);
+        order
+            .health_checks
+            .extend(changed.filter_map(|(new, _)| Some((new.id.clone(), new.check.clone()?))));
+        let named = self.new.checks.iter().filter(|it| {
+            group.needs.iter().any(|need| need == it.id.as_str()) && !self.old.checks.contains(it)
+        });
+        order
+            .health_checks
+            .extend(named.map(|it| (ResourceId::new(it.id.as_str()), it.check.clone())));
+        order
+    }
+
+    /// Whether a new resource that is found running cannot be one of the cluster's. The status
+    /// check of replicated data would bring them up.
+    fn can_be_probed(&self, new: &Resource) -> bool {
+        let is_replaced = |id: &GroupId, old: &Resource| {
+            let now = self.new.all_groups().filter(|it| it.id == *id);
+            !now.flat_map(|it| &it.resources).any(|it| it.acts_alike(old))
+        };
+        let may_be_it =
+            |(id, old): &(&GroupId, &Resource)| old.agent == new.agent && is_replaced(id, old);
+        new.claims_a(ClaimKind::Address)
+            || !(new.observe_everywhere
+                || new.is_hook()
+                || super::stray::has_own_status(new)
+                || self.active.iter().any(may_be_it)
+                || self
+                    .active
+                    .iter()
+                    .any(|(id, old)| is_replaced(id, old) && old.clashes_with(new)))
+    }
+
+    /// A group that `stays` stops only from its first changed resource on.
+    fn stop_order(&self, id: &GroupId, stays: bool) -> ReadinessOrder {
+        let running = self.running(id);
+        let new = self.new.group(id).filter(|_| stays);
+        let kept = new.map_or(0, |new| new.keeps(running.iter().copied()));
+
+        let mut order = ReadinessOrder::new(Subject::Stop(id.clone()), self.view.env.now, self.old);
+        order.resources.extend(running[kept..].iter().map(|it| ResourceOrder::new(it)));
+        order
+    }
+}

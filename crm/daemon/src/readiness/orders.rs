@@ -1,0 +1,76 @@
+//! Carries out a readiness order that is about a group, whoever has asked for it.
+
+use super::group::{self, GroupCheck};
+use crate::executor::{CallContext, ReadOnlyCalls};
+use crm_agents::metadata::ClaimKind;
+use crm_core::data::checks::{CheckSubject, Health};
+use crm_core::data::operation::{INVALID, OpOutcome, OpResult, Operation};
+use crm_core::data::readiness::{Findings, ReadinessFault, ReadinessOrder, ResourceOrder, Subject};
+use tokio::sync::oneshot;
+
+/// `None` if it was cancelled.
+pub(crate) async fn carry_out(
+    context: &CallContext,
+    order: &ReadinessOrder,
+    cancelled: &mut oneshot::Receiver<()>,
+) -> Option<Findings> {
+    let group = order.subject.group()?;
+    let check = GroupCheck { group, resources: &order.resources, word: &order.word };
+    if matches!(order.subject, Subject::Stop(_)) {
+        let has_mates = order.cluster.groups.iter().any(|it| it.runs_with.contains(group));
+        let in_use = stop_blocker(context, check, has_mates, cancelled).await;
+        return (!cancelled.is_terminated()).then(|| Findings { in_use, ..Findings::default() });
+    }
+
+    let mut findings = group::check(context, check, cancelled).await?;
+    for (resource, check) in &order.health_checks {
+        let subject = CheckSubject::Resource { group: group.clone(), resource: resource.clone() };
+        let health = crate::checks::try_once(context, subject, check, cancelled).await?;
+        if health != Health::Passing {
+            let reason = format!("its new check ({}) {health}", check.probe);
+            findings.faults.push(ReadinessFault::Invalid { resource: resource.clone(), reason });
+        }
+    }
+    Some(findings)
+}
+
+async fn stop_blocker(
+    context: &CallContext,
+    check: GroupCheck<'_>,
+    has_mates: bool,
+    cancelled: &mut oneshot::Receiver<()>,
+) -> Option<String> {
+    let is_server = |it: &ResourceOrder| !it.spec.claims_a(ClaimKind::Address);
+    for (at, resource) in check.resources.iter().enumerate().filter(|it| it.1.spec.is_storage()) {
+        let has_servers = has_mates || check.resources[at + 1..].iter().any(is_server);
+        let operation = check.operation(resource);
+        let blocker = ReadOnlyCalls(context).stop_blocker(&operation, has_servers, cancelled).await;
+        if blocker.is_some() {
+            return blocker;
+        }
+    }
+    None
+}
+
+/// Makes the checks of [`Operation::validates`].
+pub(crate) async fn before_restart(
+    context: &CallContext,
+    operation: &Operation,
+    mut cancelled: oneshot::Receiver<()>,
+) -> OpResult {
+    let Operation { group, validates, word, .. } = operation;
+    let check = GroupCheck { group, resources: validates, word };
+    let Some(findings) = group::check(context, check, &mut cancelled).await else {
+        return OpResult::of(OpOutcome::Cancelled);
+    };
+    let Some(fault) = findings.faults.first() else { return OpResult::of(OpOutcome::Done) };
+
+    let mut result = OpResult::of(OpOutcome::Failed { code: 1 });
+    result.reason = Some(fault.to_string());
+    if let ReadinessFault::Invalid { resource, .. }
+    | ReadinessFault::AgentMissing { resource, .. } = fault
+    {
+        result.attributes.insert(INVALID.to_owned(), resource.to_string());
+    }
+    result
+}

@@ -1,0 +1,51 @@
+//! R42: after an edit on probation, whatever was served is served again.
+
+use super::{Judged, NO_HARM, REVERT, Step};
+use crate::random_operator::draft::{Draft, Unit};
+use crm_core::data::preview::{Impact, Preview};
+
+impl Step<'_> {
+    /// `is_harmless`: it needs no stop to find the edit wrong. `is_stuck`: an operator could not
+    /// apply the previous configuration either.
+    pub(crate) fn judge_probation(
+        &self,
+        edit: &Draft,
+        preview: &Preview,
+        is_harmless: bool,
+        is_stuck: bool,
+    ) -> Judged {
+        let is_reverted = self.after.draft != *edit;
+        let fault = self.has_fault.then_some("a machine failed during the step");
+        if is_reverted {
+            let takes_down = preview.groups.iter().any(|it| {
+                matches!(it.effect, Impact::Stops | Impact::StaysDown) || it.risk.is_some()
+            });
+            let is_deferred = preview.services.iter().any(|it| it.effect == Impact::Deferred);
+            let has_cause = edit.units().any(Unit::is_broken) || takes_down || is_deferred;
+            self.ensure(REVERT, has_cause, fault, format_args!("{preview:?}"))?;
+            self.judge_result()?;
+        }
+
+        for old in self.healthy_groups() {
+            if is_harmless {
+                self.ensure(
+                    NO_HARM,
+                    !self.was_stopped(old),
+                    fault,
+                    format_args!("{} was stopped for a slip", old.name),
+                )?;
+            }
+            let Some(new) = self.after.draft.unit(old.id).filter(|_| !is_reverted) else {
+                continue;
+            };
+            let excuse = is_stuck.then_some("the previous configuration is refused");
+            self.ensure(
+                REVERT,
+                self.after.place(new).is_some(),
+                excuse,
+                format_args!("{} is down", new.name),
+            )?;
+        }
+        Ok(())
+    }
+}
