@@ -20,6 +20,9 @@ pub const DATA_OWNERS: &str = "CRM_DATA_OWNERS";
 
 /// The variable that is `yes` if an edit is about to add the resource, so that it runs nowhere yet.
 pub const NEW_RESOURCE: &str = "CRM_NEW_RESOURCE";
+/// The variable that is `yes` if the resource runs here by an earlier definition, so that its volumes
+/// are mounted, except for those in [`ABSENT_MOUNTS`].
+pub const VOLUMES_PRESENT: &str = "CRM_VOLUMES_PRESENT";
 /// The variable that is `yes` for `can-stop` if a server of the cluster may use the device directly.
 pub const LATER_SERVERS: &str = "CRM_LATER_SERVERS";
 
@@ -62,7 +65,8 @@ impl Call {
     pub(crate) fn can_check(&self, path: impl AsRef<Path>) -> bool {
         let path = path.as_ref();
         let mut volumes = self.context.absent.mount_points.clone().unwrap_or_default();
-        volumes.extend(self.parameters.text("mount").map(str::to_owned));
+        let is_mounted = std::env::var_os(VOLUMES_PRESENT).is_some();
+        volumes.extend(self.parameters.text("mount").filter(|_| !is_mounted).map(str::to_owned));
         let is_absent = leads_below(path, &volumes);
         if is_absent {
             self.report_unchecked(format_args!("{} is on a volume of the group", path.display()));

@@ -123,8 +123,9 @@ fn a_service_died_during_maintenance() {
     let machine = single();
     assert!(machine.crm(&["maintenance", "on", "--for", "2h"]).status.success());
     machine.remove("up-web");
-    machine
-        .wait("it is seen", |machine| said(&machine.crm(&["events"])).contains("resource-failed"));
+    machine.wait("it is seen", |machine| {
+        said(&machine.crm(&["events"])).contains("stopped-in-maintenance")
+    });
     keep("died-in-maintenance", &machine, &[]);
 }
 

@@ -4,6 +4,7 @@
 use super::command_line::{self, Call};
 use super::exit_status::Convention;
 use super::{CallContext, cancellation, concurrency_limit, launch_call};
+use crm_agents::contract::absent_parts::VOLUMES_PRESENT;
 use crm_agents::contract::absent_parts::{
     ABSENT_DEVICE, ABSENT_MOUNTS, DATA_OWNERS, LATER_SERVERS, NEW_RESOURCE,
 };
@@ -124,6 +125,9 @@ impl ReadOnlyCalls<'_> {
         call.environment.insert(DATA_OWNERS.to_owned(), absent.data_owners.clone());
         if order.is_new {
             call.environment.insert(NEW_RESOURCE.to_owned(), "yes".to_owned());
+        }
+        if order.replaces.is_some() {
+            call.environment.insert(VOLUMES_PRESENT.to_owned(), "yes".to_owned());
         }
         if absent.device {
             call.environment.insert(ABSENT_DEVICE.to_owned(), "yes".to_owned());

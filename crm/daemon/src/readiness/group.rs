@@ -95,8 +95,10 @@ pub(super) async fn check(
                     other => verdict = other,
                 }
             }
-            if let Some(fault) =
-                paths.fault.filter(|_| resource.validate && !matches!(verdict, Verdict::Failed(_)))
+            if let Some(fault) = paths
+                .fault
+                .or_else(|| super::changed_address::fault(&resource))
+                .filter(|_| resource.validate && !matches!(verdict, Verdict::Failed(_)))
             {
                 verdict = invalid(&resource, &fault);
             }

@@ -70,11 +70,7 @@ fn unwritable(directory: &Path) -> Option<ReadinessFault> {
 /// A socket stays bound when its address is removed, so the links themselves do not show that.
 fn present_addresses() -> Option<Vec<IpAddr>> {
     let addresses = getifaddrs().ok()?.filter_map(|interface| interface.address);
-    let addresses = addresses.filter_map(|address| {
-        let v4 = address.as_sockaddr_in().map(|it| IpAddr::from(it.ip()));
-        v4.or_else(|| address.as_sockaddr_in6().map(|it| IpAddr::from(it.ip())))
-    });
-    Some(addresses.collect())
+    Some(addresses.filter_map(super::changed_address::ip_of).collect())
 }
 
 pub(super) fn has_address(text: &str) -> bool {

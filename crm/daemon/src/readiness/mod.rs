@@ -2,6 +2,7 @@
 //! thread, a few at a time, so that hundreds of groups delay no heartbeat.
 
 mod absent_parts;
+mod changed_address;
 mod group;
 pub(crate) mod machine;
 mod mounted_disk;

@@ -24,7 +24,9 @@ impl<C: Operated> Operator<'_, C> {
         let command = self.apply(&draft, Some(LIMIT));
         let node = NODES[self.editor.dice.index(2)];
         let preview = self.cluster.preview(node, &command);
-        if draft == before.draft || !self.cluster.execute(node, &command) {
+        if text_of(self.cluster, &draft) == text_of(self.cluster, &before.draft)
+            || !self.cluster.execute(node, &command)
+        {
             return Ok(before);
         }
         let has_fault = self.editor.dice.chance(self.faults * 5);

@@ -1,5 +1,10 @@
 //! Checks that the data directory exists, is on the right filesystem, and contains a database.
 
+use crate::supervised::user::User;
+use crm_linux::syscall;
+use nix::errno::Errno;
+use nix::fcntl::{AT_FDCWD, AtFlags};
+use nix::unistd::{AccessFlags, faccessat};
 use std::fs;
 use std::path::Path;
 
@@ -38,6 +43,21 @@ pub(super) fn check(instance: &Instance) -> Outcome {
         )));
     }
     Ok(())
+}
+
+/// The server must be able to write to its system tables.
+pub(super) fn check_access(instance: &Instance) -> Outcome {
+    let user = User::find(&instance.user)?;
+    let tables = instance.datadir.join(SYSTEM_TABLES[0]);
+    let access = || faccessat(AT_FDCWD, &tables, AccessFlags::W_OK, AtFlags::AT_EACCESS);
+    match syscall::with_rights_of(&user.credentials, access) {
+        Ok(Err(Errno::EACCES)) => Err(Failure::configured(format!(
+            "the user {} may not write to {}; correct `user`",
+            user.name,
+            tables.display()
+        ))),
+        _ => Ok(()),
+    }
 }
 
 fn holds_a_database(datadir: &Path) -> bool {

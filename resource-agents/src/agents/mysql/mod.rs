@@ -239,6 +239,7 @@ impl Instance {
         }
         if call.can_check(&self.datadir) && call.context.absent.is_on_standby() {
             datadir::check(self)?;
+            datadir::check_access(self)?;
         }
         Ok(())
     }

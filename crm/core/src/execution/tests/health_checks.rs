@@ -110,6 +110,7 @@ fn a_check_is_added_and_removed_without_a_restart() {
         "groups g: a b c => uncheck 1 [running]
          groups g: a b c? => check 2 [running]
          groups g: a b c? => [running]
+         check 2 passes =>
          check 2 fails => !resource-failed, !resource-restarting, c stop, uncheck 2",
     );
 }

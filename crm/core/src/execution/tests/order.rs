@@ -120,13 +120,13 @@ fn maintenance_starts_and_stops_nothing_but_keeps_checking() {
          want run => !group-running
          +4s =>
          changed b => b status
-         b status not-running => !resource-failed [starting]
+         b status not-running => !stopped-in-maintenance [starting]
          +50ms =>
          changed b => b status
          b status done => !resource-recovered, !group-running [running]
          +50ms =>
          changed b => b status
-         b status not-running => !resource-failed [starting]
+         b status not-running => !stopped-in-maintenance [starting]
          maintenance off => !resource-restarting, c stop
          c stop done => unwatch c, b stop
          b stop done => unwatch b, b start

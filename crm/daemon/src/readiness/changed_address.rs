@@ -1,0 +1,46 @@
+//! Finds an edit that takes an address out of this machine's networks. With an explicit interface it
+//! would start, but most likely no client could reach it.
+
+use crm_agents::metadata::ClaimKind;
+use crm_core::data::readiness::ResourceOrder;
+use crm_core::model::Resource;
+use nix::ifaddrs::getifaddrs;
+use nix::sys::socket::SockaddrStorage;
+use std::net::IpAddr;
+
+pub(super) fn fault(order: &ResourceOrder) -> Option<String> {
+    let before = order.replaces.as_ref()?;
+    let (old, new) = (address_of(before)?, address_of(&order.spec)?);
+    // Another interface or prefix shows that another network is meant.
+    let mut values = before.params.iter();
+    let is_only_change = values.all(|(name, value)| {
+        order.spec.params.get(name) == Some(&value.replace(&old.to_string(), &new.to_string()))
+    });
+
+    let networks =
+        getifaddrs().ok()?.filter_map(|it| Some((ip_of(it.address?)?, ip_of(it.netmask?)?)));
+    let networks = Vec::from_iter(networks.filter(|(own, _)| *own != old));
+    let is_near = |ip: IpAddr| {
+        networks.iter().any(|(own, mask)| {
+            own.is_ipv4() == ip.is_ipv4() && (bits(*own) ^ bits(ip)) & bits(*mask) == 0
+        })
+    };
+    (is_only_change && is_near(old) && !is_near(new))
+        .then(|| format!("{new} is in no network of this machine, unlike {old}, which it replaces"))
+}
+
+fn address_of(resource: &Resource) -> Option<IpAddr> {
+    resource.claimed(ClaimKind::Address).next()?.parse().ok()
+}
+
+pub(super) fn ip_of(address: SockaddrStorage) -> Option<IpAddr> {
+    let v4 = address.as_sockaddr_in().map(|it| IpAddr::from(it.ip()));
+    v4.or_else(|| address.as_sockaddr_in6().map(|it| IpAddr::from(it.ip())))
+}
+
+fn bits(ip: IpAddr) -> u128 {
+    match ip {
+        IpAddr::V4(ip) => ip.to_bits().into(),
+        IpAddr::V6(ip) => ip.to_bits(),
+    }
+}
