@@ -15,7 +15,7 @@ License:        MIT OR Apache-2.0
 Group:          System Environment/Daemons
 Packager:       The crm authors
 Requires:       systemd
-Recommends:     ca-certificates
+Recommends:     ca-certificates nftables
 # Its command is called crm too.
 Conflicts:      crmsh
 

@@ -92,6 +92,7 @@ impl Notices {
             }
             EventCode::GroupBlocked
             | EventCode::StopFailed
+            | EventCode::RebootFailed
             | EventCode::ConfigReverted
             | EventCode::ConfigNotReverted => failed(false),
             EventCode::StartFailed | EventCode::GroupFailed => {

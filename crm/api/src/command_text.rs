@@ -17,6 +17,10 @@ pub fn describe_command(command: &Command) -> String {
         Command::Migrate { group, to: Some(node) } => format!("crm migrate {group} {node}"),
         Command::Migrate { group, to: None } => format!("crm migrate {group}"),
         Command::Standby { node } => format!("crm standby {node}"),
+        Command::Reboot { node } => {
+            format!("crm reboot {}", node.as_ref().map_or("--all", |it| it.as_str()))
+        }
+        Command::CancelReboot => "crm reboot --cancel".to_owned(),
         Command::Online { node } => format!("crm online {node}"),
         Command::Maintenance { on: true, lasts: Some(lasts) } => {
             format!("crm maintenance on --for {lasts}")

@@ -109,7 +109,9 @@ impl Request {
             | Request::RevisionText { .. }
             | Request::PreviousConfigChunk { .. }
             | Request::VolumeStep { .. } => Right::Configure,
-            Request::Command(command) if matches!(**command, Command::Apply { .. }) => {
+            Request::Command(command)
+                if matches!(**command, Command::Apply { .. } | Command::Reboot { .. }) =>
+            {
                 Right::Configure
             }
             Request::Command(_)
@@ -205,7 +207,9 @@ fn names(command: &Command) -> Vec<&str> {
         | Command::PromoteStale { group, node, ban: _ } => {
             vec![group.as_str(), node.as_str()]
         }
-        Command::Maintenance { .. }
+        Command::Reboot { node } => node.iter().map(NodeId::as_str).collect(),
+        Command::CancelReboot
+        | Command::Maintenance { .. }
         | Command::Apply { .. }
         | Command::StopCluster
         | Command::StartCluster => Vec::new(),

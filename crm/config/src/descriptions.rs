@@ -9,7 +9,7 @@
 //! A daemon uses only 2 and 3, so all nodes read a configuration alike, whatever is installed on them.
 
 use crate::agents::{AgentCatalog, Lookup};
-use crm_collections::SortedMap;
+use crm_collections::{SortedMap, SortedSet};
 use crm_core::model::{AgentClass, AgentRef, Resource, Timeouts};
 use crm_core::types::time::Span;
 use crm_metadata::{MetaData, committed};
@@ -70,6 +70,16 @@ impl<'a> Descriptions<'a> {
             let name = resource.agent.to_string();
             resource.described_claims = agent.meta.claims(&name, &resource.params);
         }
+    }
+
+    /// The agents in use that have this optional action.
+    pub(crate) fn agents_with(&self, action: &str) -> SortedSet<String> {
+        let used = self.used.borrow();
+        let has_it = |it: &Rc<Description>| it.meta.actions.iter().any(|it| it.name == action);
+        let found = used.iter().filter(|(agent, it)| {
+            agent.class == AgentClass::Own && it.as_ref().is_some_and(has_it)
+        });
+        found.map(|(agent, _)| agent.name.clone()).collect()
     }
 
     /// The meta-data that a daemon needs to read the text in the same way.

@@ -71,6 +71,17 @@ impl Preview {
         }
     }
 
+    fn planned_move(&mut self, id: &GroupId, both: [&crm_core::model::PlannedWork; 2]) {
+        let [old, new] = both.map(|it| it.prepare_timeout(id));
+        self.value(&format!("group {id}: prepare_timeout"), &old, &new, ToString::to_string);
+        let [old, new] = both.map(|it| it.drains.get(id).map(|it| it.limit).unwrap_or_default());
+        self.value(&format!("group {id}: drain"), &old, &new, ToString::to_string);
+        let [old, new] = both.map(|it| it.drains.get(id).and_then(|it| it.hook.as_ref()));
+        if old != new {
+            self.add(Effect::Behaviour, format!("group {id}: on_drain: changed"));
+        }
+    }
+
     /// Adds a line for each of these keys whose value differs.
     fn keys<'k, M: 'k>(
         &mut self,
@@ -107,6 +118,9 @@ impl Preview {
             self.add(Effect::Quiet, "the readiness checks of the standbys change".to_owned());
         }
         self.keys("", top::PREVIEW, old, new);
+        if old.planned.reboot != new.planned.reboot {
+            self.add(Effect::Quiet, "reboot: changed".to_owned());
+        }
     }
 
     fn nodes(&mut self, old: &Cluster, new: &Cluster) {
@@ -211,6 +225,7 @@ impl Preview {
                     |it: &Cluster| it.reset_connections.get(&group.id).copied().unwrap_or_default();
                 let what = format!("group {}: reset_connections", group.id);
                 self.value(&what, &mode(old), &mode(new), |mode| mode.as_str().to_owned());
+                self.planned_move(&group.id, [&old.planned, &new.planned]);
             }
             self.about(from, &group.id);
         }

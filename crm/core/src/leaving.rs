@@ -3,6 +3,8 @@
 
 use crate::commands::Commands;
 use crate::consensus::View;
+use crate::data::packet::Message;
+use crate::data::planned_move::PLANNED_MINOR;
 use crate::data::record::Record;
 use crate::data::status::event::EventData;
 use crate::local_groups::LocalGroups;
@@ -202,6 +204,12 @@ impl Leaving {
 
         if agreed {
             out.push(Effect::StepDown);
+            if view.coordinating().is_some() {
+                let peers = view.members.versions().iter().filter(|(name, minor)| {
+                    **minor >= PLANNED_MINOR && !view.env.is_witness_store(name)
+                });
+                peers.for_each(|(name, _)| out.send(name, Message::Farewell));
+            }
             out.push(Effect::Halt { reason: "left in order".to_owned(), failed: false });
         }
     }

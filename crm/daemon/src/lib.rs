@@ -25,6 +25,7 @@ mod links;
 mod log;
 mod masking;
 mod options;
+mod planned_work;
 mod readiness;
 mod services;
 mod startup;

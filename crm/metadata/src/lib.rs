@@ -42,6 +42,10 @@ pub const RESERVED: &[&str] = &[
 
 /// The optional action that reports whether a stop would succeed, and which processes prevent it.
 pub const CAN_STOP: &str = "can-stop";
+/// The optional actions of a planned move.
+pub const PREPARE: &str = "prepare";
+pub const UNPREPARE: &str = "unprepare";
+pub const DRAIN: &str = "drain";
 
 /// The optional action that keeps running and reports each change of role.
 pub const EVENTS: &str = "events";
@@ -194,6 +198,12 @@ pub struct ActionSpec {
 }
 
 impl MetaData {
+    /// The actions of every agent, and these optional ones.
+    pub fn usual_actions_and(optional: &[&str]) -> Vec<ActionSpec> {
+        let optional = optional.iter().map(|name| ActionSpec::new(name, 60_000));
+        MetaData::usual().actions.into_iter().chain(optional).collect()
+    }
+
     /// The defaults of a built-in agent: this version, the five required actions and timeouts that suit a server.
     pub fn usual() -> MetaData {
         MetaData {

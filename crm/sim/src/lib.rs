@@ -25,6 +25,7 @@ pub mod network;
 pub mod observed_roles;
 mod old_release;
 pub mod pause;
+mod planned_work;
 pub mod queue;
 pub mod random;
 pub mod random_operator;

@@ -8,6 +8,7 @@ use crate::fence::Device;
 use crate::invariants;
 use crate::machine::Daemon;
 use crate::observe;
+use crate::planned_work::Work;
 use crate::queue::{Datagram, Happening, Origin, Seat};
 use crate::sealed_packets::Opened;
 use crate::world::World;
@@ -32,6 +33,18 @@ impl World {
             Output::Run(operation) if !operation.validates.is_empty() => {
                 let result = self.validate(seat, &operation);
                 self.give_later(seat, Input::Finished { op: operation.op, result });
+            }
+            Output::MoveStep(order) => match &mut self.planned_work {
+                Some(work) => work.push((seat, Work::MoveStep(order.op))),
+                None => self.give_later(
+                    seat,
+                    Input::Finished { op: order.op, result: OpResult::of(OpOutcome::Done) },
+                ),
+            },
+            Output::Reboot(order) => {
+                if let Some(work) = &mut self.planned_work {
+                    work.push((seat, Work::Reboot(order)));
+                }
             }
             Output::Precheck { .. } | Output::Prechecked { .. } => {}
             Output::Run(operation) => self.begin(seat, &operation),

@@ -71,6 +71,8 @@ pub struct World {
     pub armed: SortedMap<usize, u32>,
     pub(crate) random: Streams,
     pub(crate) phases: crate::liveness::Phases,
+    /// `None`: the steps of a move take no time.
+    pub(crate) planned_work: Option<Vec<(Seat, crate::planned_work::Work)>>,
 }
 
 /// One stream of randomness for each part, so that parts do not disturb one another.
@@ -215,6 +217,7 @@ impl World {
             store: Store::new(root.fork("witness-store")),
             operator: Operator::default(),
             agent_log: None,
+            planned_work: None,
             ghost: Ghost::default(),
             trace,
             diary: Diary::default(),
@@ -427,6 +430,7 @@ impl World {
         };
         let mut node = Node::new(machine.clock.read(self.now), start);
         node.holds_lock(LockId(u64::from(boot)));
+        node.set_boot_id(boot.to_string());
         node.recall_versions(if machine.former {
             // Inside it is the present program: it has to know that it plays an older one.
             [(machine.id.clone(), MINOR_LOWEST)].into()

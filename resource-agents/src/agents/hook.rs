@@ -8,10 +8,9 @@ use crate::agents::Agent;
 use crate::contract::deadline::Deadline;
 use crate::contract::{Action, Call, Failure, Outcome};
 use crate::metadata::{Kind, MetaData, Parameter};
-use crate::shared::child;
 use crate::shared::interactive_child::{InteractiveChild, Next};
 use crate::shared::program_check::require_program;
-use crate::shared::state_files;
+use crate::shared::{child, state_files};
 use crate::supervised::user::User;
 
 /// The name of this internal agent, which cannot be used in `cluster.yaml`.
@@ -35,6 +34,7 @@ impl Agent for Hook {
             (ON_STALE, "on a stale primary"),
             (ON_STANDBY, "on a node that becomes a standby"),
             (ON_FAULT, "on a node that becomes unfit"),
+            (ON_DRAIN, "when new connections are held back"),
         ] {
             parameters.push(Parameter::new(hook, Kind::String, &format!("What to run {when}")));
             parameters.push(Parameter::new(
@@ -61,7 +61,7 @@ impl Agent for Hook {
                 .into_iter()
                 .try_for_each(|hook| validate(call, hook));
         }
-        let mut single = [ON_STALE, ON_STANDBY, ON_FAULT].into_iter();
+        let mut single = [ON_STALE, ON_STANDBY, ON_FAULT, ON_DRAIN].into_iter();
         if let Some(hook) = single.find(|hook| call.parameters.text(hook).is_some()) {
             // The daemon decides when this runs, so there is no state to keep.
             if call.action == Action::Start {
@@ -195,3 +195,4 @@ const BEFORE_STOP: &str = "before_stop";
 const ON_STALE: &str = "on_stale";
 const ON_STANDBY: &str = "on_standby";
 const ON_FAULT: &str = "on_fault";
+const ON_DRAIN: &str = "on_drain";

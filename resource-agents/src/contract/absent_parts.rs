@@ -13,6 +13,8 @@ pub const ABSENT_MOUNTS: &str = "CRM_ABSENT_MOUNTS";
 pub const ABSENT_DEVICE: &str = "CRM_ABSENT_DEVICE";
 /// The attribute with which a successful `validate` says what it could not check.
 pub const UNCHECKED: &str = "unchecked";
+/// The attribute of a failed `validate` whose finding does not prove that a start would fail.
+pub const MAY_START: &str = "may_start";
 /// The attribute with which `validate` lists the paths that a start would create.
 pub const CREATES: &str = "creates";
 /// The variable with the users who own a volume's data on the group's owner, as `NAME=UID` words.

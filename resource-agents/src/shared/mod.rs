@@ -1,6 +1,8 @@
 //! Code that several agents use.
 
 pub(crate) mod http_probe;
+pub(crate) mod idle_sessions;
+pub(crate) mod preparation;
 pub(crate) mod program_check;
 pub(crate) mod start_record;
 pub(crate) mod state_files;

@@ -14,8 +14,6 @@ use std::time::{Duration, Instant};
 const PERIOD: Duration = Duration::from_millis(10);
 /// One request in this many asks for `/slow`, which takes a second or two.
 const SLOW_EVERY: u32 = 10;
-/// A client gives up connecting after this time, but waits for a reply for ever.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// How every complete page ends.
 pub(super) const END: &str = "the end";
 
@@ -53,12 +51,14 @@ pub struct HttpLoad {
 }
 
 impl HttpLoad {
-    /// Starts the clients in the network namespace of process `pid`.
+    /// Starts the clients in the network namespace of process `pid`. They wait for a reply for ever.
     #[must_use]
-    pub fn start(pid: i32, address: SocketAddrV4) -> HttpLoad {
+    pub fn start(pid: i32, address: SocketAddrV4, connect_timeout: Duration) -> HttpLoad {
         let progress = Arc::new(Mutex::new(Progress::default()));
         let shared = progress.clone();
-        let thread = std::thread::spawn(move || in_network_of(pid, || run(address, &shared)));
+        let thread = std::thread::spawn(move || {
+            in_network_of(pid, || run(address, connect_timeout, &shared))
+        });
         HttpLoad { progress, thread: Some(thread) }
     }
 
@@ -99,7 +99,7 @@ impl Drop for HttpLoad {
     }
 }
 
-fn run(address: SocketAddrV4, progress: &Mutex<Progress>) -> usize {
+fn run(address: SocketAddrV4, connect_timeout: Duration, progress: &Mutex<Progress>) -> usize {
     let (mut open, mut next, mut count) = (Vec::<Request>::new(), Instant::now(), 0);
     loop {
         let now = Instant::now();
@@ -120,7 +120,7 @@ fn run(address: SocketAddrV4, progress: &Mutex<Progress>) -> usize {
         let (mut ready, mut progress) =
             (ready.into_iter(), progress.lock().expect("the test runs"));
         open.retain_mut(|request| {
-            match request.advance(ready.next() == Some(true)) {
+            match request.advance(ready.next() == Some(true), connect_timeout) {
                 State::Open => return true,
                 State::Failed => progress.failed += 1,
                 State::Served(_) if request.is_slow => {}
@@ -164,9 +164,9 @@ impl Request {
         PollFd::new(self.stream.as_fd(), wanted)
     }
 
-    fn advance(&mut self, is_ready: bool) -> State {
+    fn advance(&mut self, is_ready: bool, connect_timeout: Duration) -> State {
         if !is_ready {
-            let gives_up = !self.is_sent && self.asked.elapsed() > CONNECT_TIMEOUT;
+            let gives_up = !self.is_sent && self.asked.elapsed() > connect_timeout;
             return if gives_up { State::Failed } else { State::Open };
         }
         if !self.is_sent {

@@ -27,6 +27,8 @@ pub enum Proxy {
 #[derive(Debug)]
 pub struct ProxyPair {
     pub lab: Laboratory,
+    /// That of the clients.
+    pub connect_timeout: Duration,
     proxy: Proxy,
     /// The start of each proxy's process name, which is unique on the host.
     prefix: String,
@@ -40,7 +42,7 @@ impl ProxyPair {
         let lab =
             Laboratory::new(Options { beside: vec!["web".into()], ..Options::new(&NODES, 2) });
         let prefix = format!("p{}-{}", std::process::id(), NUMBER.fetch_add(1, Ordering::Relaxed));
-        let pair = ProxyPair { lab, proxy, prefix };
+        let pair = ProxyPair { lab, connect_timeout: Duration::from_secs(1), proxy, prefix };
         let site = |kind: &str| {
             let (_, rest) = PAGE.split_once(&format!("```{kind}\n")).expect("the page's example");
             let (block, _) = rest.split_once("```").expect("its end");
@@ -159,7 +161,7 @@ impl ProxyPair {
     #[must_use]
     pub fn load(&self, owner: &str) -> HttpLoad {
         let address = format!("{ADDRESS}:80").parse().expect("an address");
-        let load = HttpLoad::start(self.lab.client_process(), address);
+        let load = HttpLoad::start(self.lab.client_process(), address, self.connect_timeout);
         for _ in 0..25 {
             assert!(load.is_served(|node| node == owner, LIMIT), "{}", self.lab.logs());
         }

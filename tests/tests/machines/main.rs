@@ -27,6 +27,7 @@ mod pacemaker_pair;
 mod pair;
 mod postgresql;
 mod random_faults;
+mod reboot;
 mod recorded_pair;
 mod resource_files;
 mod sbd;

@@ -44,7 +44,7 @@ pub(crate) fn install(disk: &Disk) {
     assert!(done.status.success(), "{}", String::from_utf8_lossy(&done.stderr));
 }
 
-fn group(disk: &Disk, prefer: &str) -> String {
+pub(crate) fn group(disk: &Disk, prefer: &str) -> String {
     let device = disk.device.display();
     format!(
         "  database:\n    prefer: [{prefer}]\n    resources:\n\

@@ -3,6 +3,7 @@
 use super::{ClusterProblem, ProblemKind, WHY_CHARS};
 use crate::formatting;
 use crm_core::data::packet::RestartValidation;
+use crm_core::data::reboot::RebootStep;
 use crm_core::data::status::Status;
 use crm_core::types::id::{GroupId, NodeId, ServiceId};
 
@@ -46,7 +47,25 @@ pub(super) fn problems(status: &Status) -> impl Iterator<Item = ClusterProblem> 
         ));
         Some(ClusterProblem { groups: vec![group.id.clone()], ..problem })
     });
-    maintained.chain(rollouts).chain(edits)
+    maintained.chain(rollouts).chain(edits).chain(reboot(status))
+}
+
+fn reboot(status: &Status) -> Option<ClusterProblem> {
+    let run = status.reboot.as_ref()?;
+    let (kind, why, next) = match run.step {
+        RebootStep::Failed => (
+            ProblemKind::RebootFailed,
+            run.reason.clone()?,
+            "repair that and run it again, or dismiss this with `crm reboot --cancel`",
+        ),
+        _ if run.has_ended() => return None,
+        _ => (
+            ProblemKind::Rebooting,
+            run.to_string(),
+            "`crm reboot --wait` follows it, and `crm reboot --cancel` ends it",
+        ),
+    };
+    Some(ClusterProblem::new(kind).why(formatting::clause(&why, WHY_CHARS)).next(next.to_owned()))
 }
 
 fn refused(problem: ClusterProblem, node: &NodeId, refusal: &str) -> ClusterProblem {

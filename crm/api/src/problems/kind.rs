@@ -162,6 +162,10 @@ pub enum ProblemKind {
     ServiceOutdated { service: ServiceId, nodes: Vec<NodeId>, waits_for: Option<NodeId> },
     #[error("{group} still runs by its earlier definition on {node}")]
     ChangeWaits { group: GroupId, node: NodeId },
+    #[error("`crm reboot` is under way")]
+    Rebooting,
+    #[error("`crm reboot` has failed")]
+    RebootFailed,
     #[error("check {check} fails on {}", names(.nodes, NAMED))]
     NodeCheckFailed { check: String, nodes: Vec<NodeId> },
     #[error("check {check} has no result on {}", names(.nodes, NAMED))]
@@ -194,6 +198,7 @@ impl ProblemKind {
             | Self::GroupMaintenance(_)
             | Self::ServiceOutdated { waits_for: None, .. }
             | Self::NodeStandby(_)
+            | Self::Rebooting
             | Self::ReadinessUnknown { .. }
             | Self::ClockSkew { .. }
             | Self::DataNote { .. }

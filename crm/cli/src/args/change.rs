@@ -100,14 +100,19 @@ pub(crate) enum Change {
         previewing: Previewing,
     },
     /// End a standby, so that groups may run on that node again
-    #[command(mut_args = without_effect(&["yes", "no_wait", "timeout"]))]
+    #[command(mut_args = without_effect(&["yes", "no_wait"]))]
     Online {
         node: String,
+        /// Wait for full redundancy: copies in sync, standbys ready, votes present
+        #[arg(long, conflicts_with = "no_wait")]
+        wait: bool,
         #[command(flatten)]
         waiting: Waiting,
         #[command(flatten)]
         previewing: Previewing,
     },
+    /// Update and reboot nodes, one at a time, while the others serve
+    Reboot(Reboot),
     /// Switch maintenance mode on or off; while it is on, nothing is started, stopped, moved or fenced
     Maintenance {
         // Not `state`: that is the name of the option for the store.
@@ -192,4 +197,29 @@ pub(crate) struct ConfirmDead {
     /// With --override-quorum: do not ask the node's fencing devices, because one wrongly reports "on"
     #[arg(long, requires = "override_quorum", conflicts_with = "switch_off")]
     pub(crate) ignore_device: bool,
+}
+
+#[derive(Debug, ClapArgs)]
+#[command(group = clap::ArgGroup::new("what").required(true))]
+pub(crate) struct Reboot {
+    #[arg(group = "what")]
+    pub(crate) node: Option<String>,
+    /// Every node, idle ones first
+    #[arg(long, group = "what")]
+    pub(crate) all: bool,
+    /// Follow the reboot that is under way
+    #[arg(long, group = "what")]
+    pub(crate) wait: bool,
+    /// End the reboot that is under way, or dismiss one that has failed
+    #[arg(long, group = "what")]
+    pub(crate) cancel: bool,
+    /// Show the steps, and change nothing
+    #[arg(long, conflicts_with_all = ["wait", "cancel"])]
+    pub(crate) dry_run: bool,
+    /// Return as soon as the reboot has begun
+    #[arg(long, conflicts_with = "wait")]
+    pub(crate) no_wait: bool,
+    /// Do not ask for confirmation
+    #[arg(long, short)]
+    pub(crate) yes: bool,
 }

@@ -6,7 +6,11 @@ use clap::{Command, CommandFactory};
 /// Each task with its commands and an example.
 const TASKS: [(&str, &str, &str); 7] = [
     ("Look", "status why explain events top", "why db"),
-    ("Operate", "migrate start stop restart standby online maintenance leave keep", "migrate db"),
+    (
+        "Operate",
+        "migrate start stop restart standby online reboot maintenance leave keep",
+        "migrate db",
+    ),
     ("Recover", "clear fence confirm-dead promote report", "clear db"),
     ("Configure", "config check plan apply agents", "plan cluster.yaml"),
     ("Set up", "init join drbd service witness keygen import", "join 192.0.2.11"),

@@ -14,7 +14,7 @@ mod setup;
 mod witness;
 
 pub(crate) use agents::{Agents, AgentsCommand};
-pub(crate) use change::{Change, ConfirmDead, Previewing, Promote, Waiting};
+pub(crate) use change::{Change, ConfirmDead, Previewing, Promote, Reboot, Waiting};
 pub(crate) use configuration::{Apply, Check, Config, ForScripts, Plan};
 pub(crate) use drbd::{CreateVolume, Drbd, DrbdCommand, FilesystemKind};
 pub(crate) use import::{Import, ImportFrom};

@@ -1,6 +1,6 @@
 //! Checks a new configuration and shows what it would change, for `crm plan` and `crm apply`.
 
-use super::precheck::Prechecks;
+use super::precheck::{Objection, ObjectionKind, Prechecks};
 use super::script_result::{PreviewResult, ScriptResult};
 use super::side_effects::Asked;
 use super::witness_store::StoreCheck;
@@ -184,10 +184,11 @@ pub(super) fn preview(
 
     if let Some(found) = found {
         output.text(&draw_preview(&found, &super::plan::pace(place, &found)?))?;
-        result.show_prechecks(
-            Prechecks::of_edit(place, &status, &found, (&old, &new), &text),
-            output,
-        )?;
+        let mut prechecks = Prechecks::of_edit(place, &status, &found, (&old, &new), &text);
+        if matches!(source, Source::Previous) {
+            prechecks.objections.extend(undoes_a_revert(session));
+        }
+        result.show_prechecks(prechecks, output)?;
         let is_edited =
             |it: &GroupChange| changes.iter().any(|line| line.group.as_ref() == Some(&it.group));
         // Scripts look for interruptions among the changes.
@@ -203,6 +204,15 @@ pub(super) fn preview(
         }));
     }
     Ok(Some(Wanted { text, in_force }))
+}
+
+/// An operator who has missed the revert would bring the failed edit back.
+fn undoes_a_revert(session: &mut Session) -> Option<Objection> {
+    session.revisions().ok()?.revisions.pop().filter(|it| it.is_revert)?;
+    let text =
+        "the cluster has already undone the last edit, and `--rollback` would apply it again"
+            .to_owned();
+    Some(Objection { kind: ObjectionKind::WouldFail, group: None, text })
 }
 
 /// Two files do not show which groups are renamed or interrupted. The dry run does.

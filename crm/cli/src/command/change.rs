@@ -47,9 +47,11 @@ pub(crate) fn run(place: &NodePaths, change: Change, output: &mut Output) -> Res
         Change::Standby { node, waiting, previewing, .. } => {
             (Command::Standby { node: NodeId::new(&node) }, previewing, Some(waiting))
         }
-        Change::Online { node, previewing, .. } => {
-            (Command::Online { node: NodeId::new(&node) }, previewing, None)
-        }
+        Change::Online { node, previewing, wait, waiting } => (
+            Command::Online { node: NodeId::new(&node) },
+            previewing,
+            wait.then_some(Waiting { yes: true, ..waiting }),
+        ),
         Change::Maintenance { switch, group, lasts, previewing } => {
             let micros = |time: Duration| u64::try_from(time.as_micros()).unwrap_or(u64::MAX);
             let (on, lasts) = (switch == "on", lasts.map(micros).map(Span::micros));
@@ -75,6 +77,7 @@ pub(crate) fn run(place: &NodePaths, change: Change, output: &mut Output) -> Res
             return super::fence_drill::run(place, &mut open()?, &node, cycle, yes, output);
         }
         Change::ConfirmDead(args) => return confirm_dead(&mut open()?, args, output),
+        Change::Reboot(args) => return super::reboot::run(place, &args, output),
         Change::Leave => return leave(&mut open()?, output),
         Change::Keep => return keep(&mut open()?, output),
     };
@@ -105,7 +108,11 @@ pub(crate) fn run(place: &NodePaths, change: Change, output: &mut Output) -> Res
         let waiting = waiting.map(|it| Waiting { yes: it.yes || is_confirmed, ..it });
         let ended = carry_out(&mut session, command, waiting, result.preview.as_ref(), output);
         result.applied = session.has_committed();
-        ended.map(drop)
+        ended?;
+        match waiting.filter(|it| !it.no_wait).and(result.preview.as_ref()) {
+            Some(preview) => super::drained::report(&mut session, preview, output),
+            None => Ok(()),
+        }
     })
 }
 
@@ -133,7 +140,7 @@ fn carry_out(
         (Command::Standby { node }, Some(waiting)) => {
             super::standby::begin(session, &node, preview, waiting, output)
         }
-        (Command::Online { node }, _) => super::standby::end(session, &node, output),
+        (Command::Online { node }, waiting) => super::standby::end(session, &node, waiting, output),
         (command, _) => done(output, &session.change(command)?),
     }
 }

@@ -1,6 +1,8 @@
 //! `crm standby` and `crm online`: empty a node, and let it run groups again.
 
-use super::change::{agreed, confirm_if_in_use, done, limit, not_in_maintenance};
+use super::change::{
+    agreed, confirm_if_in_use, done, find, limit, not_in_maintenance, stopped_on_purpose,
+};
 use super::everywhere;
 use super::script_result::PreviewResult;
 use crate::args::Waiting;
@@ -13,6 +15,7 @@ use crm_core::data::preview::Impact;
 use crm_core::data::status::{GroupStatus, NodeState, Status};
 use crm_core::types::id::{GroupId, NodeId};
 use std::io::IsTerminal;
+use std::time::{Duration, Instant};
 
 pub(super) fn begin(
     session: &mut Session,
@@ -67,14 +70,45 @@ pub(super) fn begin(
 pub(super) fn end(
     session: &mut Session,
     id: &NodeId,
+    waiting: Option<Waiting>,
     output: &mut Output,
 ) -> Result<Exit, Failure> {
     let status = session.status()?;
     let said = session.change(Command::Online { node: id.clone() })?;
+    if let Some(waiting) = waiting {
+        await_redundancy(session, waiting)?;
+        return done(output, &format!("{said}; the cluster is fully redundant"));
+    }
+
     if status.nodes.iter().any(|node| node.id == *id && node.state != NodeState::Online) {
         say(format!("  node {id} is not back yet; `crm status` shows when it is online"));
     }
     done(output, &said)
+}
+
+fn await_redundancy(session: &mut Session, waiting: Waiting) -> Result<(), Failure> {
+    let cluster = session.config()?.and_then(|text| crm_config::parse_for_core(&text).ok());
+    let mut lacked = Instant::now();
+    wait(session, limit(waiting), "`crm status` shows what is missing", |status| {
+        let stopped = cluster.as_ref().map(|it| stopped_on_purpose(status, it)).unwrap_or_default();
+        let is_stopped = |id: &GroupId| {
+            let follow = find(status, id).and_then(|it| it.follows.as_ref());
+            stopped
+                .iter()
+                .any(|it| *it == id || follow.is_some_and(|of| of.service.as_str() == it.as_str()))
+        };
+        match status.missing_redundancy(|id| !is_stopped(id)) {
+            Some(missing) => {
+                lacked = Instant::now();
+                Progress::Waiting(missing)
+            }
+            // A failback may be about to begin.
+            None if lacked.elapsed() < Duration::from_millis(900) => {
+                Progress::Waiting("checking that the cluster has settled".to_owned())
+            }
+            None => Progress::Done,
+        }
+    })
 }
 
 fn groups_on<'a>(status: &'a Status, id: &'a NodeId) -> impl Iterator<Item = &'a GroupStatus> {

@@ -17,8 +17,8 @@ pub(crate) use declare::{Key, ListKey, PreviewKey};
 use crate::diff::{Effect, followed_role, or_none, plain, word, words};
 use crate::read::{HookFormat, HookHeaders};
 use crm_core::model::{
-    Cluster, Failback, Group, NodeSpec, OnDiskError, OnFail, ReadinessConfig, ResetConnections,
-    RolePolicy, ServiceKind, SyncMode, Timing, WaitFor,
+    Cluster, Failback, Group, NodeSpec, OnDiskError, OnFail, ReadinessConfig, RebootSettings,
+    ResetConnections, RolePolicy, ServiceKind, SyncMode, Timing, WaitFor,
 };
 use crm_core::types::id::{GroupId, NodeId};
 use crm_core::types::time::Span;
@@ -64,6 +64,8 @@ keys! {
         SERVICES "services";
         /// Health checks that run on every node, by name.
         CHECKS "checks", since 4;
+        /// The commands of `crm reboot`.
+        REBOOT "reboot", since 6;
     }
 
     mod node "node" at ["nodes/*"] for NodeSpec {
@@ -188,6 +190,15 @@ keys! {
         NO_VALIDATE "no_validate";
     }
 
+    mod reboot "reboot" at ["reboot"] {
+        /// A command that runs on each node before its reboot.
+        UPDATE "update": String = filled("a command");
+        /// The command that reboots a node. The default is `systemctl reboot`.
+        COMMAND "command": String = filled("a command");
+        /// How long each step may take on each node.
+        TIMEOUT "timeout": Span = positive_duration(), default RebootSettings::default().timeout;
+    }
+
     mod group "group" at ["groups/*"] for Group {
         /// Nodes in order of preference.
         PREFER "prefer", list of NodeId, preview Behaviour(prefer, words), order 1;
@@ -252,6 +263,13 @@ keys! {
         /// When the clients of the group's addresses get a TCP reset.
         RESET_CONNECTIONS "reset_connections": ResetConnections =
             choice(&ResetConnections::ALL.map(|mode| (mode.as_str(), mode))), since 4;
+        /// How long requests in flight may take before a planned stop. New connections wait.
+        DRAIN "drain": Span = duration(), default Span::ZERO, since 6;
+        /// A hook that asks the server to close its idle connections.
+        ON_DRAIN "on_drain", since 6;
+        /// How long the agents may prepare a planned move.
+        PREPARE_TIMEOUT "prepare_timeout": Span = duration(),
+            default crm_core::model::PREPARE_TIMEOUT, since 6;
     }
 
     // An agent cannot use these names for parameters. Its meta-data supply the missing defaults.

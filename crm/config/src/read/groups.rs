@@ -67,6 +67,7 @@ impl Reader<'_> {
         if let Some(mode) = self.given(&section, group::RESET_CONNECTIONS) {
             self.reset_connections.insert(GroupId::new(&entry.key), mode);
         }
+        self.planned_move(&section, &path, GroupId::new(&entry.key));
         // Only validated here. `crm verify` reads it again with `crate::outage_limits`.
         self.given(&section, group::MAX_OUTAGE);
 

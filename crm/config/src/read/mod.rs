@@ -11,6 +11,7 @@ mod key_versions;
 mod managed;
 mod nodes;
 mod observe;
+mod planned_work;
 mod readiness;
 mod resource;
 mod section;
@@ -45,6 +46,7 @@ pub(crate) struct Reader<'f> {
     newer: Option<Newer>,
     /// Collected while the groups are read.
     reset_connections: SortedMap<GroupId, ResetConnections>,
+    planned: crm_core::model::PlannedWork,
     /// `None` while reading something that has no agents.
     agents: Option<&'f Descriptions<'f>>,
 }
@@ -56,6 +58,7 @@ impl<'f> Reader<'f> {
             places: Places::default(),
             newer: None,
             reset_connections: SortedMap::new(),
+            planned: Default::default(),
             agents: None,
         }
     }

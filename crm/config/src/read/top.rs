@@ -61,12 +61,14 @@ pub(crate) fn read_cluster(
             .max_by_key(|newer| newer.minor),
         risks: Vec::new(),
         readiness: Default::default(),
+        planned: Default::default(),
     };
     if !reader.places.has("heartbeat/tolerated_pause") {
         cluster.timing.tolerated_pause = crate::pauses::default_pause(&cluster);
     }
     super::managed::require_ocf_support(&mut cluster);
     cluster.readiness = reader.readiness(&top, &cluster.groups);
+    cluster.planned = reader.planned_work(&top, &cluster.groups);
     Some((cluster, reader.places))
 }
 

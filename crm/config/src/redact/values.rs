@@ -16,7 +16,7 @@ const PLAIN: &str = "address agent asynchronous avoids bind_address clients clus
     replicator requires reset_connections resources role runs_with sid sslmode starts_after status stop_signal sync \
     systemd tcp type unit up user username wait_for witness";
 const COMMANDS: &str = "after_start before_stop check command copy_command events observe on_fault \
-    on_stale on_standby process ready";
+    on_drain on_stale on_standby process ready update";
 const ARGUMENTS: &str = "args directories endpoints environment expect hba http options url";
 /// Words of crm's own messages. They are not looked for in other texts, even if a program is given one.
 const VOCABULARY: &str = "check cluster coordinator down error exit failed fence file group link monitor node none \

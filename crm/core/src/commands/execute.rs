@@ -128,6 +128,9 @@ pub(crate) fn carry_out(
         Command::Standby { node } => {
             known_node(&cluster, &node)?;
             next.intents.standby.insert(node.clone());
+            if let Some(run) = next.reboot.as_mut().filter(|it| it.node() == Some(&node)) {
+                run.owns_standby = false;
+            }
             Ok(format!("node {node} is to run nothing"))
         }
         Command::Online { node } => {
@@ -203,6 +206,11 @@ pub(crate) fn carry_out(
             let options = *options.unwrap_or_default();
             apply_with_options(view, local, planner, next, &cluster, (&text, base), options)
         }
+        Command::Reboot { node } => {
+            node.iter().try_for_each(|it| known_node(&cluster, it))?;
+            super::reboot::begin(view, planner, next, &cluster, node)
+        }
+        Command::CancelReboot => Ok(super::reboot::cancel(next, out).to_owned()),
         Command::StopCluster => {
             next.intents.cluster_stopped = true;
             Ok("every group is to stop; the cluster stays down until it is started".to_owned())

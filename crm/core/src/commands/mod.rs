@@ -9,6 +9,7 @@ mod everywhere;
 pub(crate) mod execute;
 mod promote_stale;
 mod reachability;
+mod reboot;
 pub(crate) mod revisions;
 mod service;
 mod stale_marks;

@@ -8,6 +8,7 @@ use crate::data::revision::{ApplyOptions, Probation, REVISIONS_MINOR, Revision};
 use crate::data::status::event::EventData;
 use crate::local_groups::LocalGroups;
 use crate::model::{Cluster, Group, Resource};
+use crate::placement::is_exclusive;
 use crate::planning::Planner;
 use crate::planning::probation::{EditFailure, why_unserved};
 use crate::types::id::{Digest, GroupId};
@@ -109,10 +110,24 @@ fn refuse_unnoticeable_loss(
         it.resources.iter().any(is_server) || it.follow.is_some() || !it.needs.is_empty()
     };
 
+    let is_last_entrance = |removed: &Group| {
+        let follow = removed
+            .follow
+            .as_ref()
+            .filter(|it| is_exclusive(&it.role) && new.service(&it.service).is_some());
+        let mut needs = removed.needs.iter().filter(|it| new.everywhere_service(it).is_some());
+        (follow.is_some() && new.groups.iter().all(|it| it.follow.as_ref() != follow))
+            || needs.any(|it| new.dependents(it).next().is_none())
+    };
+
     for before in old.groups.iter().filter(|it| record.owner(&it.id).is_some() && has_address(it)) {
         let lost = match new.group(&before.id) {
             Some(after) if !has_address(after) => "address",
             Some(after) if has_server(before) && !has_server(after) => "server",
+            None if is_last_entrance(before) => {
+                let why = format!("without group {}, its service would have no address", before.id);
+                return Err(refused(why, "if that is intended, leave out `--revert-on-failure`"));
+            }
             _ => continue,
         };
         return Err(refused(
@@ -145,6 +160,9 @@ fn groups_to_watch(
 pub(crate) fn revert(view: View<'_>, next: &mut Record, failure: EditFailure) -> Option<EventData> {
     let previous = next.probation.as_ref()?.previous.clone();
     let mut reason: String = failure.cause.chars().take(CAUSE_CHARS_MAX).collect();
+    if reason != failure.cause {
+        reason.push('…');
+    }
     let applied = apply(view, next, view.env.config.as_ref()?, &previous.text, None);
     match &applied {
         Err(_) if !failure.is_last_attempt => return None,

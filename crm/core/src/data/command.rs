@@ -133,6 +133,11 @@ pub enum Command {
         #[serde(default)]
         node: NodeId,
     },
+    /// Reboots one node, or all of them in turn.
+    Reboot {
+        node: Option<NodeId>,
+    },
+    CancelReboot,
 }
 
 /// The operator's request for one node of a managed service.

@@ -79,6 +79,8 @@ pub enum Input {
     WitnessKeysChanged,
     /// End of the daemon.
     Shutdown { how: Shutdown },
+    /// The command of an `Output::Reboot` has ended.
+    RebootCommandEnded { since: crate::types::id::Stamp, error: Option<String> },
 }
 
 /// How a daemon is told to end.

@@ -64,6 +64,9 @@ pub struct DataFacts {
     pub roles: Option<RoleOrder>,
     /// Where clients expect this server itself. The daemon fills it in for each call.
     pub client_addresses: Vec<String>,
+    /// Set if the group leaves this node although nothing has failed. In a stop, it also stands for
+    /// a planned restart.
+    pub stage: Option<crate::data::planned_move::MoveStage>,
 }
 
 /// The record's facts about a managed service.

@@ -151,6 +151,9 @@ pub enum Output {
         reason: String,
         failed: bool,
     },
+    /// Only for a shell that makes readiness checks.
+    MoveStep(Box<crate::data::planned_move::MoveOrder>),
+    Reboot(Box<crate::data::reboot::RebootOrder>),
 }
 
 /// How far a fencing device may go.

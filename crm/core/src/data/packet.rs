@@ -140,6 +140,8 @@ pub enum Message {
     /// With the number of the request. The shell repeats a lost one.
     PrecheckWanted(Box<(u64, Precheck)>),
     PrecheckReply(Box<(u64, PrecheckAnswer)>),
+    /// The coordinator has left in order, and its daemon ends.
+    Farewell,
 }
 
 /// One step of a key rotation on all nodes. It is idempotent.
@@ -318,6 +320,9 @@ pub struct Report {
     /// The sender applies no record of this epoch, because its history has diverged (H35).
     #[serde(default)]
     pub refuses: Option<Epoch>,
+    /// Only during `crm reboot`.
+    #[serde(default)]
+    pub reboot: Option<Box<crate::data::reboot::RebootReport>>,
 }
 
 impl Report {
@@ -367,6 +372,12 @@ pub struct GroupReport {
     /// The resources that a waiting edit would add.
     #[serde(default)]
     pub withheld: Vec<ResourceId>,
+    /// A planned move has to wait for its agents' `prepare`.
+    #[serde(default)]
+    pub is_unprepared: bool,
+    /// The result of its drain, until the move has ended.
+    #[serde(default)]
+    pub connections_cut: Option<u32>,
 }
 
 impl GroupReport {
@@ -470,7 +481,7 @@ hash_by!(Heartbeat: sent heard epoch stamp obeyed store config coordinator leadi
     serving miswired receiving_you progress witness_store;
     without beat writes report report_seen keys duplicate config_differs counters);
 hash_by!(Report: readiness obeyed refuses groups services needs armed leaving eligible failures
-    copies devices_act;
+    copies devices_act reboot;
     without number reprobed);
 
 impl OtherCopy {

@@ -5,6 +5,8 @@
 use super::config_change::{Handover, Rollout};
 use super::encoding;
 use super::packet::{MINOR_HIGHEST, MINOR_LOWEST};
+use crate::data::planned_move::PlannedMove;
+use crate::data::reboot::RebootRun;
 use crate::data::replication::Ledger;
 use crate::data::revision::{Probation, Revision};
 use crate::model::{Cluster, Group, LeaseTimes, META_DATA_MINOR, WITNESS, split_committed};
@@ -74,6 +76,11 @@ pub struct Record {
     pub revisions: Vec<Revision>,
     #[serde(default)]
     pub probation: Option<Box<Probation>>,
+    #[serde(default)]
+    pub moves: SortedMap<GroupId, PlannedMove>,
+    /// It stays for a short time after its end, and until it is acknowledged if it has failed.
+    #[serde(default)]
+    pub reboot: Option<Box<RebootRun>>,
 }
 
 /// The length of the first turn in a tie (R6). Two nodes that lose contact may hold consecutive
@@ -434,7 +441,7 @@ impl Record {
 
 hash_by!(ConfigText: digest; without text);
 hash_by!(Record: stamp voters old_voters config intents failures failures_counted bans grants roles
-    armed retired tie_wait ledgers rollouts handovers revisions probation;
+    armed retired tie_wait ledgers rollouts handovers revisions probation moves reboot;
     without history needs seal);
 
 /// Fingerprints are left out of the hash: they only show whether histories have diverged.

@@ -41,6 +41,8 @@ impl Record {
             handovers: _,
             revisions: _,
             probation: _,
+            moves: _,
+            reboot: _,
         } = self;
         let mut all = Fnv::default();
         all.tag(1).stamp(*stamp);

@@ -7,7 +7,8 @@ use super::outputs::Outputs;
 use super::resource::Open;
 use super::validation::{EditRules, Restart};
 use super::{ExecuteOutput, Want};
-use crate::data::operation::{Action, Operation};
+use crate::data::operation::{Action, DataFacts, Operation};
+use crate::data::planned_move::MoveStage;
 use crate::data::readiness::ResourceOrder;
 use crate::data::status::ResourcePhase;
 use crate::data::status::event::EventData;
@@ -27,11 +28,13 @@ impl GroupState {
         self.review_validation(now, counters, rules);
         self.count_restarts(counters, duties);
         self.try_again(now, self.maintenance, duties);
+        self.review_planned_stop(now, rules, duties);
         self.update_checks(now, self.maintenance, duties);
 
         // Each step starts, cancels or decides one thing, so the bound is never reached.
         for _ in 0..16 + 8 * self.resources.len() {
             let allowed = self.allowed(now, next_step::act(self));
+            let allowed = allowed.filter(|step| !self.drains_before(now, *step, rules, duties));
             let Some(step) = allowed.or_else(|| next_step::check(self, now)) else { break };
             self.take_step(now, step, duties);
         }
@@ -39,6 +42,7 @@ impl GroupState {
 
         // Only now, so that a start or a stop of the resource goes first.
         self.review_validation(now, counters, rules);
+        self.review_planned_stop(now, rules, duties);
         self.begin_validation(now, rules, duties);
         self.looked |= self.resources.iter().all(|it| it.phase != ResourcePhase::Unknown);
         for event in self.overdue(now) {
@@ -136,7 +140,9 @@ impl GroupState {
         });
         let group = self.id.clone();
         let resource = spec.id.clone();
-        let word = self.word.clone();
+        let stage =
+            (action == Action::Stop && self.is_stop_planned()).then_some(MoveStage::Stopping);
+        let word = DataFacts { stage, ..self.word.clone() };
         let operation =
             Operation { op, group, resource, action, timeout, spec, word, probe, validates };
         duties.outputs.push_back(ExecuteOutput::Run(Box::new(operation)));

@@ -6,6 +6,7 @@ use super::edit::{Clearance, Edit};
 use super::frozen::Frozen;
 use super::health_check::Alternative;
 use super::order::Order;
+use super::planned_stop::PlannedStop;
 use super::resource::{FailureResponse, ResourceState};
 use super::restarts::Restarts;
 use super::validation::Validation;
@@ -49,6 +50,7 @@ pub(super) struct GroupState {
     pub(super) edit: Edit,
     pub(super) restarts: Restarts,
     pub(super) validation: Validation,
+    pub(super) planned: PlannedStop,
     pub(super) alternative: Alternative,
     /// When resources were restarted in place, oldest first; no older than the window.
     pub(super) restarted: VecDeque<Time>,
@@ -89,6 +91,7 @@ impl GroupState {
             edit: Edit::default(),
             restarts: Restarts::new(restarts_done),
             validation: Validation::default(),
+            planned: PlannedStop::default(),
             alternative: Alternative::Available,
             restarted: VecDeque::new(),
             looked: false,

@@ -23,6 +23,7 @@ mod no_verdict;
 mod order;
 mod outcome;
 mod outputs;
+mod planned_stop;
 mod reconfigure;
 mod repeat_start;
 mod replicated_data;
@@ -72,6 +73,7 @@ pub enum ExecuteInput {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ExecuteOutput {
     Run(Box<Operation>),
+    MoveStep(Box<crate::data::planned_move::MoveOrder>),
     Cancel { op: OpId },
     Unwatch { group: GroupId, resource: ResourceId },
     StartCheck(Box<CheckOrder>),

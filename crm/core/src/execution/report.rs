@@ -86,6 +86,8 @@ impl GroupState {
             data_owners: self.resources.iter().filter_map(ResourceState::data_owners).collect(),
             extended_from: extended_from.and_then(|count| count.try_into().ok()),
             withheld: self.withheld(),
+            is_unprepared: self.is_unprepared(phase),
+            connections_cut: self.planned.connections_cut,
             address_unusable: self.resources.iter().any(ResourceState::is_unusable_address),
         }
     }
@@ -115,6 +117,7 @@ impl GroupState {
                 let silent = || format!("{} has not been checked yet", unknown.spec.id);
                 Some(unknown.reason.clone().unwrap_or_else(silent))
             }
+            _ if self.planned.is_draining() => Some("its connections are being drained".to_owned()),
             GroupPhase::Starting | GroupPhase::Stopping => {
                 let own = self.gave_up.clone().or_else(worded);
                 own.or_else(|| self.order.reason()).or_else(|| self.under_way())

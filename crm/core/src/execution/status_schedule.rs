@@ -35,7 +35,9 @@ impl GroupState {
             ResourcePhase::Unknown | ResourcePhase::StopFailed => true,
             // A copy can also fall behind while the later resources stop.
             ResourcePhase::Running => {
-                !(working && self.goal() == Want::Stop) || resource.data.reports_peers()
+                !(working && self.goal() == Want::Stop)
+                    || resource.data.reports_peers()
+                    || self.planned.is_draining()
             }
             ResourcePhase::Failed => {
                 let recovering =

@@ -9,7 +9,9 @@ pub(crate) mod node_checks;
 pub(crate) mod orders;
 pub(crate) mod other_copies;
 mod own_state;
+mod planned_moves;
 mod reannounce;
+mod reboot;
 mod repair_without_quorum;
 pub(crate) mod replicas;
 mod report;
@@ -61,6 +63,7 @@ pub(crate) struct LocalGroups {
     controllers: ReplicaControllers,
     checks: NodeChecks,
     hooks: StandbyHookCalls,
+    reboot: reboot::LocalReboot,
     report: Report,
     report_pace: ReportPace,
     /// The roles that services hold here.
@@ -104,6 +107,7 @@ impl LocalGroups {
             controllers: ReplicaControllers::default(),
             checks: NodeChecks::default(),
             hooks: StandbyHookCalls::default(),
+            reboot: Default::default(),
             report: Report { number: 1, ..Report::default() },
             report_pace: ReportPace::default(),
             roles: SortedMap::new(),
@@ -228,6 +232,7 @@ impl LocalGroups {
                     operation.word.history = self.executor.data_history(&operation.group);
                     Output::Run(operation)
                 }
+                ExecuteOutput::MoveStep(order) => Output::MoveStep(order),
                 ExecuteOutput::Cancel { op } => Output::Cancel { op },
                 ExecuteOutput::Unwatch { group, resource } => Output::Unwatch { group, resource },
                 ExecuteOutput::StartCheck(order) => Output::StartCheck(order),

@@ -193,6 +193,15 @@ impl LocalGroups {
             })
         };
 
+        // A standby serves its readers until they are drained.
+        let drains = !gives_way
+            && cluster.followers(id.as_str()).any(|it| {
+                cluster.planned.drains.contains_key(&it.id)
+                    && matches!(
+                        self.executor.phase(&it.id),
+                        GroupPhase::Running | GroupPhase::Stopping
+                    )
+            });
         let granted = record.owner(group) == Some(own) && !gives_way;
         let primary = ledger.and_then(|ledger| view.peers().get(&ledger.primary));
         let peers = service
@@ -216,7 +225,10 @@ impl LocalGroups {
             },
             may_start: hands_on && view.applied().is_some() && view.lease_holds(),
             may_stop: gives_way || (hands_on && (view.applied().is_some() || leaves)),
-            wanted: member && !leaves && !stopped && !restarts && !intents.standby.contains(own),
+            wanted: member
+                && !stopped
+                && !restarts
+                && (drains || !(leaves || intents.standby.contains(own))),
             may_restart,
             primary_heard: primary.is_some_and(|peer| peer.alive),
             writers_here: is_here(PRIMARY),

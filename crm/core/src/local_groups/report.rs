@@ -41,6 +41,7 @@ impl LocalGroups {
             copies: self.controllers.copies().clone(),
             readiness: findings.cloned(),
             refuses: view.refused_epoch(),
+            reboot: self.reboot.report(view),
         };
         if report == self.report {
             return;

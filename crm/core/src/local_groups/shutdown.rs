@@ -60,8 +60,13 @@ pub(crate) fn longest_stop(view: View<'_>) -> Span {
     let mut begins: SortedMap<GroupId, Span> = SortedMap::new();
     let mut longest = Span::ZERO;
     for group in stop_order(cluster).iter().filter_map(|id| cluster.group(id)) {
-        let own = group.resources.iter().fold(Span::ZERO, |sum, r| sum + stop_time(r));
-        let stopped = begins.get(&group.id).copied().unwrap_or_default() + own;
+        let own = group
+            .resources
+            .iter()
+            .fold(cluster.planned.longest_wait(group), |sum, r| sum + stop_time(r));
+        let drains =
+            cluster.followers(group.id.as_str()).map(|it| cluster.planned.longest_wait(it));
+        let stopped = drains.chain(begins.get(&group.id).copied()).max().unwrap_or_default() + own;
         longest = longest.max(stopped);
         for base in &group.starts_after {
             let begin = begins.entry(base.clone()).or_default();

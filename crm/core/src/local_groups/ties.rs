@@ -29,6 +29,24 @@ pub(super) fn ties(
             }
         }
 
+        // R43: in a planned switchover, the followers stop before their server does.
+        let is_leaving = |id: &GroupId| {
+            record.owner(id) == Some(&view.env.id)
+                && record.moves.get(id).is_some_and(|it| it.has_begun && it.from == view.env.id)
+        };
+        if let Some(primary) = cluster.followed_primary(group).map(|it| &it.id)
+            && is_leaving(primary)
+            && !is_held_here(&primary)
+            && is_leaving(&group.id)
+            && !stops_all
+            && view.lease_holds()
+        {
+            ties.entry(group.id.clone()).or_default().bases.push(primary.clone());
+            let ties = ties.entry(primary.clone()).or_default();
+            ties.dependents.push((group.id.clone(), Dependent::Here));
+            ties.longest_wait = ties.longest_wait.max(longest_stop(view, cluster, group));
+        }
+
         for base in group.requires.iter().filter(is_held_here) {
             let is_awaited = !stops_all && Rule::DependentsStopFirst.holds();
             if let Some(place) = place_of(view, record, &group.id).filter(|_| is_awaited) {
@@ -67,6 +85,9 @@ fn longest_stop(view: View<'_>, cluster: &Cluster, group: &Group) -> Span {
         at += 1;
     }
     let stops = found.iter().flat_map(|it| &it.resources).map(stop_time);
-    let handovers = found.iter().map(|_| view.env.timing.deadtime);
+    let handovers = found.iter().map(|it| {
+        view.env.timing.deadtime
+            + cluster.planned.drains.get(&it.id).map_or(Span::ZERO, |it| it.limit)
+    });
     stops.chain(handovers).fold(Span::ZERO, |sum, time| sum + time)
 }

@@ -101,10 +101,12 @@ impl LocalGroups {
         let maintained = maintained_here(view, record, lapsed);
         let before = self.executor.groups_in_maintenance();
         let restarts = &record.intents.restarts;
+        let mut data = data_facts(view);
+        self.add_move_stages(view, &mut data);
         let orders = Orders {
             wants,
             ties: ties(view, record, &applied.cluster, lapsed || ending),
-            data: data_facts(view),
+            data,
             operators: Some(OperatorOrders {
                 maintains_all: all,
                 maintained: &maintained,

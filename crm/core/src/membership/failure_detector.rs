@@ -9,7 +9,7 @@ use crate::data::status::Warning;
 use crate::data::status::event::EventData;
 use crate::env::Env;
 use crate::outbox::Outbox;
-use crate::types::id::{LinkId, NodeId, StoreId};
+use crate::types::id::{Incarnation, LinkId, NodeId, StoreId};
 use crate::types::time::{Span, Time, whole};
 
 /// What a heartbeat has shown about its sender.
@@ -241,6 +241,19 @@ impl Membership {
             out.event(EventData::PeerLost { node, lasted, deadtime, owns_groups });
             out.push(Effect::Lost(name));
         }
+    }
+
+    /// The peer counts as lost without the dead time. That proves nothing about its groups.
+    pub(crate) fn on_farewell(&mut self, from: &NodeId, out: &mut Outbox<Effect>) {
+        if let Some(peer) = self.peers.get_mut(from) {
+            (peer.alive, peer.ended) = (false, peer.session.live());
+            out.push(Effect::Lost(from.clone()));
+        }
+    }
+
+    /// A packet that its sender's farewell has overtaken is no sign of life.
+    pub(crate) fn has_ended(&self, name: &NodeId, instance: Incarnation) -> bool {
+        self.peers.get(name).is_some_and(|it| it.ended == Some(instance))
     }
 
     /// A peer that was late, but not yet lost, is sending again. Reports how close it came to the

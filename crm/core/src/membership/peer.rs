@@ -56,6 +56,8 @@ pub(crate) struct Peer {
     pub(crate) proposed_at: Option<Time>,
     /// When a heartbeat was last sent to it.
     pub(crate) beat_sent: Option<Time>,
+    /// This daemon instance has said that it ends.
+    pub(crate) ended: Option<Incarnation>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -107,6 +109,7 @@ impl Peer {
             version_refused: false,
             proposed_at: None,
             beat_sent: None,
+            ended: None,
         }
     }
 

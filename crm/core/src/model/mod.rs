@@ -8,6 +8,7 @@ mod committed_text;
 mod exclusive_claims;
 mod group;
 mod needs;
+mod planned_work;
 mod readiness;
 mod replicated_groups;
 mod reset_connections;
@@ -22,6 +23,7 @@ mod witness_store;
 pub use check::{Check, HttpProbe, NamedCheck, Probe};
 pub use committed_text::{META_DATA_MINOR, join_committed, split_committed};
 pub use group::{Failback, Follow, Group, OnDiskError, RestartPolicy, StandbyHooks};
+pub use planned_work::{Drain, PREPARE_TIMEOUT, PlannedWork, RebootSettings};
 pub use readiness::ReadinessConfig;
 pub use reset_connections::ResetConnections;
 pub use resource::{AgentClass, AgentRef, OnFail, Resource, ResourceOptions, Timeouts};
@@ -93,6 +95,8 @@ pub struct Cluster {
     pub risks: Vec<ConfigRisk>,
     #[serde(default)]
     pub readiness: ReadinessConfig,
+    #[serde(skip)]
+    pub planned: PlannedWork,
 }
 
 /// Something unsafe in the configuration in force. `crm status` reports it until it is changed.
@@ -263,6 +267,12 @@ impl FenceDevice {
 }
 
 impl Cluster {
+    /// The group of the managed service that this group follows.
+    pub(crate) fn followed_primary(&self, group: &Group) -> Option<&Group> {
+        let id = GroupId::new(group.follow.as_ref()?.service.as_str());
+        self.managed_by(&id).and(self.group(&id))
+    }
+
     #[must_use]
     pub fn node(&self, id: &NodeId) -> Option<&NodeSpec> {
         self.nodes.iter().find(|node| &node.id == id)

@@ -4,6 +4,7 @@ use super::Node;
 use crate::Output;
 use crate::commands::revisions;
 use crate::data::packet::GroupPhase;
+use crate::data::reboot::RebootStep;
 use crate::data::record::Record;
 use crate::model::Cluster;
 use crate::planning::finish_plan;
@@ -95,6 +96,12 @@ impl Node {
             self.outputs.extend(event.map(|it| Output::Event(it.into())));
         }
         self.plan_into(&mut next);
+        if next.reboot.as_ref().is_some_and(|it| it.step != RebootStep::Failed) {
+            let status = self.snapshot().status(self.base.env.now);
+            let event =
+                self.planner.advance_reboot(self.base.view(), &self.local, &status, &mut next);
+            self.outputs.extend(event.map(|it| Output::Event(it.into())));
+        }
         if finish_plan(self.base.view(), &mut next) || !replies.is_empty() {
             self.run(|node, out| {
                 node.base.consensus.propose(&node.base.env, &node.base.members, next, replies, out)

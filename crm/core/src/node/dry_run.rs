@@ -42,6 +42,7 @@ impl Node {
         let mut ideal = IdealCluster::new(&record, &cluster, &self.planner, reports);
 
         self.outputs.clear();
+        self.planner.skip_preparations();
         self.assume_committed(&record);
         match scenario {
             Scenario::Command(command) => {

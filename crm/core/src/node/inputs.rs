@@ -42,6 +42,9 @@ impl Node {
             Input::MiswiredRecalled { target, device } => {
                 self.fences.on_miswired_recalled(&self.base.env, target, device)
             }
+            Input::RebootCommandEnded { since, error } => {
+                self.local.on_reboot_command_ended(since, error)
+            }
             Input::DevicesAct { within } => self.local.on_devices_measured(within),
             Input::Pinged { answered } => {
                 self.local.on_silence_pinged(answered);

@@ -231,6 +231,7 @@ impl Node {
         self.run(|node, out| node.local.take_on_silence(node.base.view(), out));
         self.run(|node, out| node.readiness.review(node.base.view(), &node.local, out));
         self.run_groups();
+        self.run(|node, out| node.local.run_reboot_command(node.base.view(), out));
         if self.watchdog.is_in_use(&self.base.env) {
             self.run(|node, out| {
                 node.watchdog.update(

@@ -16,7 +16,8 @@ impl Node {
         incarnation: Incarnation,
         packet: Packet,
     ) {
-        if self.base.members.is_memory_reverted() {
+        if self.base.members.is_memory_reverted() || self.base.members.has_ended(from, incarnation)
+        {
             return;
         }
 
@@ -91,6 +92,7 @@ impl Node {
     fn on_message(&mut self, link: LinkId, from: &NodeId, message: Message) {
         match message {
             Message::Hello | Message::Join { .. } => {}
+            Message::Farewell => self.run(|node, out| node.base.members.on_farewell(from, out)),
             Message::NameInUse { by } => {
                 // Where there is a coordinator, only its decision counts.
                 if self.base.view().coordinator().is_none_or(|coordinator| coordinator == *from) {

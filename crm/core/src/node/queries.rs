@@ -14,6 +14,18 @@ use crate::types::time::Time;
 use crm_collections::SortedMap;
 
 impl Node {
+    /// Names this boot of the machine. Without it, `crm reboot` does not take this node.
+    pub fn set_boot_id(&mut self, id: String) {
+        self.local.set_boot_id(id);
+    }
+
+    /// The addresses of the groups with `drain` that are on their way from or to this node. Ask after
+    /// each input, and act on the answer before the outputs.
+    #[must_use]
+    pub fn held_addresses(&self) -> Vec<crate::data::planned_move::HeldAddress> {
+        self.local.held_addresses(self.base.view())
+    }
+
     /// This node's own view; complete if it coordinates.
     #[must_use]
     pub fn status(&self, now: Time) -> Status {

@@ -3,6 +3,7 @@
 use super::adoption::adopting_node;
 use super::evidence::evidence;
 use super::placement_input::Survey;
+use super::planned_moves::Scene;
 use super::rolling_restart::advance_restarts;
 use super::stop_proof::{MayRun, owner_is_proved_off};
 use super::{Effect, Planner, managed_services};
@@ -17,7 +18,7 @@ use crate::outbox::Outbox;
 use crate::placement::{Choice, NodeSituation, Placement, removed_resources};
 use crate::rules::Rule;
 use crate::types::id::{GroupId, Incarnation, NodeId};
-use crm_collections::SortedMap;
+use crm_collections::{SortedMap, SortedSet};
 
 impl Planner {
     pub(crate) fn change_grants(
@@ -27,14 +28,17 @@ impl Planner {
         next: &mut Record,
         cluster: &Cluster,
         survey: Survey,
-        placement: Placement,
+        mut placement: Placement,
         out: &mut Outbox<Effect>,
     ) {
         let Survey { nodes, may_run, .. } = survey;
 
         let stamp = next.stamp;
+        let scene = Scene { view, local, cluster };
+        let preparing = self.note_planned_moves(scene, next, &mut placement);
         let (decided, awaits_report) =
-            grant_as_placed(view, local, next, cluster, &placement, &nodes, &may_run);
+            grant_as_placed(scene, next, &placement, &preparing, &nodes, &may_run);
+        self.advance_planned_moves(scene, next, &placement);
         // The wait for a node's first report can end by time alone.
         self.plan_again_at(awaits_report.then_some(view.env.now + view.env.timing.keepalive));
         end_dropped_groups(view, local, next, cluster, &nodes, &may_run);
@@ -63,11 +67,10 @@ impl Planner {
 /// Takes the next safe step for each configured group. Returns the decisions, for `crm why`,
 /// and whether a grant waits for a node that has not joined yet.
 fn grant_as_placed(
-    view: View<'_>,
-    local: &LocalGroups,
+    Scene { view, local, cluster }: Scene<'_>,
     next: &mut Record,
-    cluster: &Cluster,
     placement: &Placement,
+    preparing: &SortedSet<GroupId>,
     nodes: &SortedMap<NodeId, NodeSituation>,
     may_run: &MayRun,
 ) -> (Vec<(GroupId, GrantChange)>, bool) {
@@ -125,7 +128,7 @@ fn grant_as_placed(
             Some(grant) => {
                 // A group that starts after this one stops first; a proof that the owner is off
                 // needs no order.
-                let in_turn = choice.stops_after.is_none()
+                let in_turn = (choice.stops_after.is_none() && !preparing.contains(group))
                     || owner_is_proved_off(view, local, next, cluster, group, grant).is_some();
                 let change = if in_turn {
                     change_grant(

@@ -14,7 +14,9 @@ pub(crate) mod managed_services;
 mod move_checks;
 mod needs;
 mod placement_input;
+mod planned_moves;
 pub(crate) mod probation;
+pub(crate) mod reboot;
 pub(crate) mod renames;
 mod retry_backoff;
 mod rolled_back_copies;
@@ -77,6 +79,9 @@ pub(crate) struct Planner {
     data_checks: DataChecks,
     move_checks: DataChecks,
     revision: RevisionWatch,
+    reboot: reboot::StepWatch,
+    move_log: planned_moves::MoveLog,
+    skips_preparations: bool,
     /// Until then, optional moves wait for the other resyncs to end too.
     awaits_resyncs_until: Option<Time>,
     /// Groups that have failed, now or recently, on every node where they could run.
@@ -98,8 +103,8 @@ pub(crate) struct Planner {
 
 // The placement is derived from the other fields, and the decisions are only displayed.
 hash_by!(Planner: dirty plan_at failing_since waiting needs data_checks retries tolerated rollouts
-    awaits_groups_until redefined awaits_resyncs_until instructed move_checks revision;
-    without placement decisions);
+    awaits_groups_until redefined awaits_resyncs_until instructed move_checks revision reboot;
+    without placement decisions move_log skips_preparations);
 
 /// The effects of planning on the other components.
 #[derive(Debug)]
@@ -125,6 +130,9 @@ impl Planner {
             data_checks: DataChecks::new(epoch),
             move_checks: DataChecks::new(epoch),
             revision: RevisionWatch::default(),
+            reboot: Default::default(),
+            move_log: Default::default(),
+            skips_preparations: false,
             awaits_resyncs_until: None,
             retries: SortedMap::new(),
             tolerated: SortedMap::new(),
@@ -313,6 +321,8 @@ fn differs(current: &Record, next: &Record) -> bool {
         handovers,
         revisions,
         probation,
+        moves,
+        reboot,
         // Compared below, without the parts that need no new record.
         ledgers: _,
         // These follow from the other fields and from the previous record.
@@ -338,5 +348,7 @@ fn differs(current: &Record, next: &Record) -> bool {
         || current.handovers != *handovers
         || current.revisions != *revisions
         || current.probation != *probation
+        || current.moves != *moves
+        || current.reboot != *reboot
         || managed_services::ledgers_differ(current, next)
 }

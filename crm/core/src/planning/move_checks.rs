@@ -19,8 +19,8 @@ use crm_collections::SortedSet;
 pub(super) type Delay = (GroupId, Reasons);
 
 impl Planner {
-    /// Requests the checks that the failbacks in this placement need.
-    pub(super) fn check_failbacks(
+    /// Requests the checks that the failbacks and the moves of `crm reboot` need.
+    pub(super) fn check_own_moves(
         &mut self,
         view: View<'_>,
         local: &LocalGroups,
@@ -30,11 +30,24 @@ impl Planner {
         out: &mut Outbox<Effect>,
     ) -> Vec<Delay> {
         let (mut questions, mut delays) = (Vec::new(), Vec::new());
+        let rebooted = next.reboot.as_ref().filter(|it| it.owns_standby).and_then(|it| it.node());
+        let rebooted = rebooted.filter(|it| !next.intents.leaving.contains(*it));
         for (id, choice) in &placement.groups {
             let fails_back = choice.reason.0.iter().any(|it| matches!(it, Reason::Failback { .. }));
-            let Some(to) = choice.node.as_ref().filter(|_| fails_back) else { continue };
+            let is_rebooted = rebooted.is_some() && next.owner(id) == rebooted;
+            if !fails_back && !is_rebooted {
+                continue;
+            }
             let Some(owner) = serving_node(view, local, next, id) else { continue };
-
+            let Some(to) = choice.node.as_ref().filter(|it| *it != owner) else {
+                // R44: a follower gets its target later. Any other group would be left down.
+                let follows =
+                    |it: &GroupId| cluster.group(it).is_some_and(|it| it.follow.is_some());
+                if choice.node.is_none() && !tied_to(cluster, id).into_iter().any(follows) {
+                    delays.push((id.clone(), choice.reason.clone()));
+                }
+                continue;
+            };
             let mut moving = tied_to(cluster, id);
             moving.retain(|it| {
                 placement.groups.get(*it).is_some_and(|it| it.node == choice.node)
@@ -47,7 +60,7 @@ impl Planner {
                     || verdicts.filter(|it| it.node == *owner).all(|it| it.possible)
             };
             if moving.iter().any(|it| serving_node(view, local, next, it).is_none())
-                || !tied_to(cluster, id).iter().all(can_stay)
+                || !(is_rebooted || tied_to(cluster, id).iter().all(can_stay))
             {
                 continue;
             }
@@ -56,7 +69,7 @@ impl Planner {
                     let purpose = Purpose::Move { to: to.clone() };
                     let question = Question { asked: asked.clone(), group: group.clone(), purpose };
                     if let Some(why) = self.obstacle(view, local, &question) {
-                        let text = format!("it does not return to {to} yet: {why}");
+                        let text = format!("it does not move to {to} yet: {why}");
                         delays.push((id.clone(), Reasons(vec![Reason::Other { text }])));
                     }
                     questions.push(question);

@@ -85,7 +85,7 @@ impl Planner {
 
         let (of_moves, mut delays) =
             self.unconfirmed_moves(view, local, next, &survey.nodes, &placement);
-        delays.extend(self.check_failbacks(view, local, next, cluster, &placement, out));
+        delays.extend(self.check_own_moves(view, local, next, cluster, &placement, out));
         delay_moves(view, local, next, cluster, delays, &mut placement);
 
         let questions = [survey.questions.clone(), of_moves].concat();

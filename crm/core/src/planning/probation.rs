@@ -179,7 +179,8 @@ pub(crate) fn why_unserved(
     }
     let check = state.check_fault.as_ref().filter(|it| it.health.is_failing());
     let check = check.map(|it| format!("the check of {} {}", it.resource, it.health));
-    let need = group.needs.iter().find_map(|name| {
+    let mut wanted = group.needs.iter().filter(|it| !record.intents.stops(&it.as_str().into()));
+    let need = wanted.find_map(|name| {
         report.needs.get(name).filter(|it| it.state == NeedState::Failed)?.unmet(name)
     });
     check.or(state.frozen.clone()).or(need.map(|it| format!("that node {it}")))
@@ -193,7 +194,8 @@ fn with_dependents(cluster: &Cluster, selects: impl Fn(&GroupId) -> bool) -> Sor
         let needs = |other: &&GroupId| {
             group.runs_with.contains(other)
                 || group.starts_after.contains(other)
-                || group.needs.iter().any(|it| it == other.as_str())
+                || (group.stops_on_need_failure
+                    && group.needs.iter().any(|it| it == other.as_str()))
                 || group.follow.as_ref().is_some_and(|it| it.service.as_str() == other.as_str())
         };
         !found.contains(&group.id) && found.iter().any(needs)

@@ -127,6 +127,7 @@ impl ReadinessChecks {
                 order = ReadinessOrder::of_group(now, cluster, group, &view.env.id, probes);
                 order.data_owners = data_owners(subject).unwrap_or(&check.data_owners).clone();
                 for it in &mut order.resources {
+                    it.is_routine = true;
                     it.absent.data_owners =
                         order.data_owners.get(&it.spec.id).cloned().unwrap_or_default();
                 }

@@ -116,6 +116,7 @@ impl Snapshot<'_> {
                 .chain(self.validated_services(spec))
                 .collect(),
             change_waits: of_owner.as_ref().is_some_and(|it| it.held_edit().is_some()),
+            connections_cut: self.planner.connections_cut(id),
             data: self.data_status(spec),
             readiness: self.readiness.readiness_for(self.view, self.local, spec, owner.as_ref()),
             in_use: of_owner.as_ref().and_then(|report| report.in_use.clone()),

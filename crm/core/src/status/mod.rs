@@ -78,6 +78,7 @@ impl Snapshot<'_> {
             maintenance_left: self.maintenance.maintenance_left(self.view, now),
             maintained: self.maintenance.maintained(self.view, now),
             rollouts: self.rollout_statuses(),
+            reboot: record.and_then(|it| self.planner.reboot_status(it)),
             fencing_times: fencing_times(self.view, self.local),
             duplicates: self.view.members.duplicates(self.view.env, now),
             one_way_links: self.view.members.one_way_links(self.view.env, now),

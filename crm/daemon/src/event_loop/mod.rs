@@ -190,6 +190,7 @@ impl Daemon {
         let (name, instance) = (self.id.clone(), self.incarnation.to_string());
         self.record(EventData::DaemonStarted { name, instance });
         systemd_notify::ready("running");
+        self.node.set_boot_id(crm_linux::procfs::boot_id().unwrap_or_default());
         // Let the core produce its initial outputs.
         if self.input(Input::Readiness(ReadinessInput::Enabled))? == Flow::End {
             return Ok(());

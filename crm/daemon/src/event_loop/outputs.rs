@@ -46,6 +46,7 @@ impl Daemon {
             *minor < READER_MASKING_MINOR && self.configured_nodes.contains(node)
         }));
 
+        self.parts.processes.hold(self.node.held_addresses());
         while let Some(output) = self.node.poll_output() {
             match output {
                 Output::Send { to, mut packet, minor } => {
@@ -62,6 +63,8 @@ impl Daemon {
                         self.parts.processes.run(operation);
                     }
                 }
+                Output::MoveStep(order) => self.parts.processes.move_step(order),
+                Output::Reboot(order) => self.parts.processes.reboot(order),
                 Output::Cancel { op } => {
                     self.run_delayed_stop(op);
                     self.parts.processes.cancel(op);

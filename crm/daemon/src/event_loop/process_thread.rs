@@ -12,6 +12,9 @@ use crate::executor::{
     Reaped, Reaper, Unkillable, clean_up_orphaned_calls,
 };
 use crate::fencing::Fencing;
+use crate::planned_work::held_addresses::HeldAddresses;
+use crate::planned_work::move_steps;
+use crate::planned_work::reboot_commands::RebootCommands;
 use crate::readiness::machine::Machine;
 use crate::services::Services;
 use crate::system::realtime;
@@ -19,7 +22,9 @@ use crm_api::Reply;
 use crm_core::Order;
 use crm_core::data::checks::{CheckOrder, CheckRun};
 use crm_core::data::operation::Operation;
+use crm_core::data::planned_move::{HeldAddress, MoveOrder};
 use crm_core::data::readiness::ReadinessOrder;
+use crm_core::data::reboot::RebootOrder;
 use crm_core::data::status::event::Event;
 use crm_core::model::{Cluster, FenceDevice};
 use crm_core::types::id::{Digest, FenceId, Incarnation, NodeId, OpId};
@@ -52,6 +57,9 @@ enum Job {
     Run(Box<Operation>),
     RunHook(Box<Operation>),
     CheckSuccessor,
+    MoveStep(Box<MoveOrder>),
+    Hold(Vec<HeldAddress>),
+    Reboot(Box<RebootOrder>),
     CheckReadiness(Box<ReadinessOrder>),
     Cancel(OpId),
     StartCheck(Box<CheckOrder>),
@@ -100,6 +108,7 @@ pub(crate) struct ProcessThread {
     pings_sent: u64,
     answered: Arc<AtomicU64>,
     next_ping: Time,
+    held: Vec<HeldAddress>,
 }
 
 /// What the thread needs to start.
@@ -111,6 +120,7 @@ struct Setup {
     priority: Option<i32>,
     run: String,
     to_loop: LoopSender,
+    reboot: RebootCommands,
 }
 
 impl ProcessThread {
@@ -128,6 +138,11 @@ impl ProcessThread {
         let setup = Setup {
             paths: AgentPaths::new(options, id.as_str())?,
             journal: options.journal_dir(),
+            reboot: RebootCommands {
+                node: id.clone(),
+                run_dir: options.run.clone(),
+                state_dir: options.state.clone(),
+            },
             machine: Machine {
                 node: id.clone(),
                 directories: vec![options.state.clone(), options.run.clone()],
@@ -155,7 +170,10 @@ impl ProcessThread {
             .map_err(|error| format!("cannot start a thread: {error}"))?;
         let settled = settled.await.unwrap_or_else(|_| Err(ENDED.to_owned()))?;
         let next_ping = crate::system::clock::now() + PING_INTERVAL;
-        Ok((ProcessThread { jobs, ended, pings_sent: 0, answered, next_ping }, settled))
+        Ok((
+            ProcessThread { jobs, ended, pings_sent: 0, answered, next_ping, held: Vec::new() },
+            settled,
+        ))
     }
 
     fn submit(&self, job: Job) {
@@ -181,6 +199,22 @@ impl ProcessThread {
     /// Starts a check, which ends with a `LoopEvent::ReadinessChecked`.
     pub(crate) fn check_readiness(&self, order: Box<ReadinessOrder>) {
         self.submit(Job::CheckReadiness(order));
+    }
+
+    pub(crate) fn move_step(&self, order: Box<MoveOrder>) {
+        self.submit(Job::MoveStep(order));
+    }
+
+    /// Replaces the addresses whose new connections have to wait.
+    pub(crate) fn hold(&mut self, addresses: Vec<HeldAddress>) {
+        if addresses != self.held {
+            self.held.clone_from(&addresses);
+            self.submit(Job::Hold(addresses));
+        }
+    }
+
+    pub(crate) fn reboot(&self, order: Box<RebootOrder>) {
+        self.submit(Job::Reboot(order));
     }
 
     /// Kills a call. Its result is still reported.
@@ -321,6 +355,8 @@ struct Worker {
     checks: Checks,
     reaper: Reaper,
     machine: Machine,
+    held: Rc<HeldAddresses>,
+    reboot: RebootCommands,
 }
 
 impl Worker {
@@ -349,7 +385,17 @@ impl Worker {
         let services = Services::new(context.clone());
         let checks = Checks::new(context.clone());
         Ok((
-            Worker { context, executor, checks, fencing, services, reaper, machine: setup.machine },
+            Worker {
+                held: HeldAddresses::start(context.clone()),
+                reboot: setup.reboot,
+                context,
+                executor,
+                checks,
+                fencing,
+                services,
+                reaper,
+                machine: setup.machine,
+            },
             events,
         ))
     }
@@ -404,6 +450,18 @@ impl Worker {
                 Some(group) => self.executor.check_readiness(group, order),
                 None => self.machine.check(order, &self.context.to_loop),
             },
+            Job::MoveStep(order) => {
+                let held = self.held.clone();
+                self.executor.run_other(order.op, async move |context, cancelled| {
+                    move_steps::carry_out(context, &held, *order, cancelled).await
+                });
+            }
+            Job::Hold(addresses) => self.held.set(&addresses),
+            Job::Reboot(order) => {
+                tokio::task::spawn_local(
+                    self.reboot.clone().run(order, self.context.to_loop.clone()),
+                );
+            }
             Job::Cancel(op) => self.executor.cancel(op),
             Job::Fence { request, target, device, order } => {
                 self.fencing.borrow_mut().fence(request, target, device, order);
@@ -420,6 +478,9 @@ impl Worker {
             Job::Configure { own, cluster } => {
                 self.fencing.borrow_mut().configure(&own, &cluster);
                 self.services.configure(&own, &cluster);
+                if !cluster.planned.drains.is_empty() {
+                    self.held.review();
+                }
             }
             Job::Devices(answer) => {
                 let _ = answer.send(Reply::Devices(self.fencing.borrow().report()));

@@ -79,6 +79,9 @@ pub(crate) fn environment(
     set("CRM_NODE", &paths.node);
     set("CRM_TIMEOUT_MS", &timeout);
     set("CRM_STATE_DIR", &paths.agent_state_dir.display().to_string());
+    if matches!(operation.action, Action::Stop | Action::Demote) {
+        set("CRM_PLANNED_STOP", if operation.word.stage.is_some() { "yes" } else { "no" });
+    }
     if operation.word.freshest {
         set(DATA, "freshest");
     }

@@ -12,13 +12,14 @@ mod check_command;
 pub(crate) mod client_addresses;
 mod command_line;
 mod concurrency_limit;
-mod environment;
+pub(crate) mod environment;
 mod event_stream;
 mod exit_status;
 mod failed_start;
 mod fd3_reader;
 #[cfg(fuzzing)]
 pub(crate) mod fuzzing;
+pub(crate) mod helper_program;
 mod hook_output;
 mod journal;
 mod kill_pace;
@@ -121,6 +122,12 @@ impl AgentCalls {
 
     /// Starts a call, which ends with [`LoopEvent::Finished`].
     pub(crate) fn run(&mut self, operation: Operation) {
+        if !operation.validates.is_empty() {
+            return self.run_other(operation.op, async move |context, cancelled| {
+                orders::before_restart(&context, &operation, cancelled).await
+            });
+        }
+
         let (cancel, cancelled) = oneshot::channel();
         self.open.borrow_mut().insert(operation.op, cancel);
         let (context, open) = (self.context.clone(), self.open.clone());
@@ -130,12 +137,6 @@ impl AgentCalls {
         let checks =
             Vec::from_iter(self.readiness.extract_if(.., |it| changes && it.0 == operation.group));
         tokio::task::spawn_local(async move {
-            if !operation.validates.is_empty() {
-                let result =
-                    Box::pin(orders::before_restart(&context, &operation, cancelled)).await;
-                open.borrow_mut().remove(&operation.op);
-                return context.to_loop.input(Input::Finished { op: operation.op, result });
-            }
             for (_, cancel, check) in checks {
                 let _ = cancel.send(());
                 let _ = tokio::time::timeout(CANCELLED_CHECK_WAIT, check).await;
@@ -146,6 +147,22 @@ impl AgentCalls {
             degraded.note(&context.to_loop, &operation, &result);
             let operation = Box::new(operation);
             context.to_loop.send(LoopEvent::Finished { operation, result, watches });
+        });
+    }
+
+    /// Starts work that can be cancelled like a call, and ends with [`Input::Finished`].
+    pub(crate) fn run_other(
+        &self,
+        op: OpId,
+        work: impl AsyncFnOnce(Rc<CallContext>, oneshot::Receiver<()>) -> OpResult + 'static,
+    ) {
+        let (cancel, cancelled) = oneshot::channel();
+        self.open.borrow_mut().insert(op, cancel);
+        let (context, open) = (self.context.clone(), self.open.clone());
+        tokio::task::spawn_local(async move {
+            let result = work(context.clone(), cancelled).await;
+            open.borrow_mut().remove(&op);
+            context.to_loop.input(Input::Finished { op, result });
         });
     }
 

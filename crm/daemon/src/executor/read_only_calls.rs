@@ -4,9 +4,8 @@
 use super::command_line::{self, Call};
 use super::exit_status::Convention;
 use super::{CallContext, cancellation, concurrency_limit, launch_call};
-use crm_agents::contract::absent_parts::VOLUMES_PRESENT;
 use crm_agents::contract::absent_parts::{
-    ABSENT_DEVICE, ABSENT_MOUNTS, DATA_OWNERS, LATER_SERVERS, NEW_RESOURCE,
+    ABSENT_DEVICE, ABSENT_MOUNTS, DATA_OWNERS, LATER_SERVERS, NEW_RESOURCE, VOLUMES_PRESENT,
 };
 use crm_agents::metadata::CAN_STOP;
 use crm_core::data::operation::{OpOutcome, OpResult, Operation};
@@ -153,6 +152,24 @@ impl ReadOnlyCalls<'_> {
             call.environment.insert(LATER_SERVERS.to_owned(), "yes".to_owned());
         }
         self.run(status, call, &token, cancelled).await.attributes.remove("in_use")
+    }
+
+    /// Calls an action of a planned move. It is journalled under a name of its own, so that a process
+    /// that hangs does not make the resource's stop fail.
+    pub(crate) async fn beside_status(
+        self,
+        status: &Operation,
+        action: &str,
+        cancelled: &mut oneshot::Receiver<()>,
+    ) -> OpResult {
+        let token = self.token();
+        let Ok(mut call) = command_line::call(&self.0.paths, status, &token) else {
+            return OpResult::of(OpOutcome::Missing);
+        };
+        call.arguments.pop();
+        call.arguments.push(action.to_owned());
+        let resource = format!("{}:{action}", status.resource).as_str().into();
+        self.run(&Operation { resource, ..status.clone() }, call, &token, cancelled).await
     }
 
     /// Calls `status`. The result is only a hint, which the core confirms before it acts.

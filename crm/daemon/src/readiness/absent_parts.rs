@@ -162,7 +162,10 @@ mod tests {
         let device = [("device", "/dev/drbd0")];
         assert!(explained("ocf:lab:disk", &device, true, 5));
         assert!(!explained("ocf:lab:disk", &device, false, 5));
-        assert!(explained("ocf:heartbeat:LVM-activate", &[], true, 6));
+        assert_eq!(
+            explained("ocf:heartbeat:LVM-activate", &[], true, 6),
+            find_tool("lvm").is_some()
+        );
         assert!(!explained("ocf:lab:queue", &[], true, 6));
     }
 }

@@ -7,6 +7,7 @@ use super::named_paths;
 use crate::executor::{
     CallContext, Network, OUTPUT, READINESS_OP, ReadOnlyCalls, Validated, cancellation,
 };
+use crm_agents::contract::absent_parts::MAY_START;
 use crm_agents::contract::absent_parts::{CREATES, UNCHECKED, leads_below};
 use crm_agents::metadata::ClaimKind;
 use crm_core::data::operation::{
@@ -218,6 +219,11 @@ fn judge_call(order: &ResourceOrder, result: &OpResult, is_built_in: bool) -> Op
             return Some(
                 unchecked.map_or(Verdict::Passed, |it| Verdict::Unverified(shortened(it))),
             );
+        }
+        _ if !order.is_routine && result.attributes.contains_key(MAY_START) => {
+            return Some(Verdict::Unverified(shortened(
+                result.reason.as_deref().unwrap_or_default(),
+            )));
         }
         // Not every agent has the action.
         OpOutcome::Failed { code: NO_SUCH_ACTION } => return Some(no_action()),

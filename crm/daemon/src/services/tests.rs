@@ -57,6 +57,7 @@ fn cluster(services: Vec<Service>) -> Cluster {
         everywhere: Vec::new(),
         operate_only: Vec::new(),
         reset_connections: Default::default(),
+        planned: Default::default(),
         newer: None,
         risks: Vec::new(),
         readiness: Default::default(),

@@ -305,6 +305,8 @@ impl Voter {
                 | Output::Status { .. }
                 | Output::DryRun { .. }
                 | Output::Precheck { .. }
+                | Output::MoveStep(_)
+                | Output::Reboot(_)
                 | Output::Prechecked { .. }
                 | Output::Preview { .. }
                 | Output::Unwatch { .. } => {}

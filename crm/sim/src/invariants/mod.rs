@@ -225,7 +225,11 @@ fn intent(record: &Record, key: &str) -> Option<bool> {
     let intents = &record.intents;
     Some(match key.split_once(' ') {
         Some(("stopped", group)) => intents.stopped.contains(&group.into()),
-        Some(("standby", node)) => intents.standby.contains(&node.into()),
+        Some(("standby", node)) => {
+            let run = record.reboot.as_ref().filter(|it| it.owns_standby);
+            intents.standby.contains(&node.into())
+                && run.and_then(|it| it.node()) != Some(&node.into())
+        }
         Some(("cluster", _)) => intents.cluster_stopped,
         None if key == "maintenance" => intents.maintenance.is_some(),
         _ => return None,

@@ -8,6 +8,7 @@ mod edits;
 mod guarded_edits;
 mod judge;
 mod moment;
+mod reboots;
 mod setup;
 pub(crate) mod simulated;
 

@@ -30,6 +30,8 @@ pub(crate) fn run(world: &mut World, setup: Setup) -> Option<()> {
 
     let mut cluster = Simulated { world };
     let (coverage, result) = operate(&mut cluster, setup, seed, STEPS, seed % 2 * 100);
+    let result = result
+        .and_then(|()| super::reboots::run(&mut cluster, &mut Random::new(seed).fork("reboots")));
     world.figures.coverage.add(coverage);
     world.figures.coverage.expect(&[super::judge::REVERT]);
     world.figures.coverage.expect(match setup {
@@ -40,8 +42,8 @@ pub(crate) fn run(world: &mut World, setup: Setup) -> Option<()> {
     result.map_err(|finding| world.blame(finding.promise, finding.detail)).ok()
 }
 
-struct Simulated<'a> {
-    world: &'a mut World,
+pub(super) struct Simulated<'a> {
+    pub(super) world: &'a mut World,
 }
 
 fn is_header(line: &str) -> bool {
@@ -57,9 +59,19 @@ impl Simulated<'_> {
         self.world.run_until(self.world.now + time).is_none().then_some(())
     }
 
-    fn strike(&mut self, kind: Kind, lasts: Micros) {
+    pub(super) fn strike(&mut self, kind: Kind, lasts: Micros) {
         self.world.plan.faults.push(Fault { at: self.world.now, lasts, kind });
         self.world.strikes(self.world.plan.faults.len() - 1);
+    }
+
+    pub(super) fn draw_fault(&self, seat: Seat, dice: &mut Random) -> Kind {
+        let paths = (0..self.world.machines.len()).flat_map(|other| [(seat, other), (other, seat)]);
+        match dice.below(4) {
+            0 => Kind::Crash { seat },
+            1 => Kind::DaemonCrash { seat },
+            2 => Kind::Freeze { seat },
+            _ => Kind::Cut(paths.map(|(from, to)| Path { from, to, link: None }).collect()),
+        }
     }
 
     fn ask(&mut self, node: &str, scenario: Scenario) -> Option<Preview> {
@@ -122,13 +134,7 @@ impl Operated for Simulated<'_> {
 
     fn disturb(&mut self, node: &str, dice: &mut Random) {
         let (seat, lasts) = (seat_of(node), dice.spread(100 * MILLI, 20 * SECOND));
-        let paths = (0..self.world.machines.len()).flat_map(|other| [(seat, other), (other, seat)]);
-        let kind = match dice.below(4) {
-            0 => Kind::Crash { seat },
-            1 => Kind::DaemonCrash { seat },
-            2 => Kind::Freeze { seat },
-            _ => Kind::Cut(paths.map(|(from, to)| Path { from, to, link: None }).collect()),
-        };
+        let kind = self.draw_fault(seat, dice);
         self.pass(dice.spread(MILLI, 4 * SECOND));
         self.strike(kind, lasts);
         self.pass(lasts);

@@ -21,7 +21,7 @@ mod status;
 mod stop;
 mod tools;
 
-use crate::metadata::{ActionSpec, CAN_STOP, Kind, MetaData, Observe, Parameter};
+use crate::metadata::{CAN_STOP, Kind, MetaData, Observe, Parameter};
 use std::time::Duration;
 
 use crm_drbd::{DrbdState, RecordWord};
@@ -72,7 +72,8 @@ impl Agent for Drbd {
                 .default("30s"),
             ],
             observe: Observe::Everywhere,
-            never_stateless: true,actions: [MetaData::usual().actions, vec![ActionSpec::new(CAN_STOP, 10_000)]].concat(),
+            never_stateless: true,
+            actions: MetaData::usual_actions_and(&[CAN_STOP]),
             ..MetaData::usual()
         }
     }

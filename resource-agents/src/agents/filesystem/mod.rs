@@ -15,6 +15,7 @@ mod mount_point;
 mod mount_queries;
 mod options;
 mod other_mounts;
+mod prepare;
 mod recorded_mount;
 mod signal_steps;
 mod source;
@@ -23,13 +24,13 @@ mod status;
 mod stop;
 mod users;
 
+use crate::metadata::{CAN_STOP, ClaimKind, Kind, MetaData, PREPARE, Parameter};
 use std::path::{Component, PathBuf};
 
 use crm_linux::mountinfo;
 
 use crate::agents::Agent;
 use crate::contract::{Action, Call, Failure, Outcome, Parameters};
-use crate::metadata::{ActionSpec, CAN_STOP, ClaimKind, Kind, MetaData, Parameter};
 use crate::shared::child;
 use identity::FoundMount;
 pub(crate) use mount_queries::{
@@ -89,7 +90,7 @@ impl Agent for Filesystem {
                 )
                 .default("term=5s kill=5s"),
             ],
-            actions: [MetaData::usual().actions, vec![ActionSpec::new(CAN_STOP, 10_000)]].concat(),
+            actions: MetaData::usual_actions_and(&[CAN_STOP, PREPARE]),
             never_stateless: true,
             ..MetaData::usual()
         }
@@ -124,13 +125,20 @@ impl Agent for Filesystem {
                 data_owners::record(call, &spec);
                 data_owners::report(call);
             }),
-            Action::Stop => stop::stop(call, &spec).map(|()| data_owners::forget(call)),
+            Action::Stop => {
+                prepare::await_sync(call);
+                stop::stop(call, &spec).map(|()| data_owners::forget(call))
+            }
             Action::Status => status::status(call, &spec).map(|()| data_owners::report(call)),
         }
     }
 
-    fn run_optional(_action: &str, call: &Call) -> Outcome {
-        can_stop::can_stop(call, &spec(&call.parameters)?)
+    fn run_optional(action: &str, call: &Call) -> Outcome {
+        let spec = spec(&call.parameters)?;
+        match action {
+            PREPARE => prepare::prepare(call, &spec),
+            _ => can_stop::can_stop(call, &spec),
+        }
     }
 }
 

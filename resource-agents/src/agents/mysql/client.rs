@@ -10,8 +10,7 @@ use super::Instance;
 use super::start::is_same;
 use crate::contract::deadline::Deadline;
 use crate::contract::{Failure, Outcome};
-use crate::shared::child;
-use crate::shared::procfs;
+use crate::shared::{child, procfs};
 use crate::supervised::answering_server::ServerProcesses;
 use crate::supervised::{open_handles, stale_sockets};
 
@@ -78,17 +77,23 @@ pub(super) fn expect_no_answer(instance: &Instance, deadline: Deadline) -> Outco
     }
 }
 
-fn run_query(instance: &Instance, deadline: Deadline) -> Answer {
-    if !instance.socket.exists() {
-        return Answer::NotListening(format!("there is no socket {}", instance.socket.display()));
+/// Runs statements that are separated by `$$`, and returns their rows.
+pub(super) fn execute(
+    instance: &Instance,
+    statements: &str,
+    deadline: Deadline,
+) -> Result<String, Failure> {
+    let mut command = command(instance, statements, deadline)?;
+    match child::run_for_output(command.arg("--delimiter=$$"), deadline, MAX_OUTPUT) {
+        Ok((finished, rows)) if finished.succeeded() => Ok(rows),
+        Ok((finished, _)) => Err(Failure::generic(finished.summary())),
+        Err(error) => Err(Failure::generic(format!("cannot run the client: {error}"))),
     }
-    let deadline = deadline.for_probe();
+}
+
+fn command(instance: &Instance, statements: &str, deadline: Deadline) -> Result<Command, Failure> {
     let given = deadline.remaining().as_secs_f32().ceil();
-    let program = match program() {
-        Ok(program) => program,
-        Err(failure) => return Answer::Failed(failure.reason),
-    };
-    let mut command = Command::new(program);
+    let mut command = Command::new(program()?);
     // It must be the first argument.
     match &instance.client_options {
         Some(file) => command.arg(format!("--defaults-file={}", file.display())),
@@ -100,9 +105,22 @@ fn run_query(instance: &Instance, deadline: Deadline) -> Answer {
         .arg("--local-infile=0")
         .arg(format!("--connect-timeout={}", given.max(1.0)))
         .arg(format!("--socket={}", instance.socket.display()))
-        .args(["--execute", QUERY])
+        .args(["--execute", statements])
         .env_remove("MYSQL_PWD")
         .env_remove("MYSQL_HOST");
+    Ok(command)
+}
+
+fn run_query(instance: &Instance, deadline: Deadline) -> Answer {
+    if !instance.socket.exists() {
+        return Answer::NotListening(format!("there is no socket {}", instance.socket.display()));
+    }
+    let deadline = deadline.for_probe();
+    let given = deadline.remaining().as_secs_f32().ceil();
+    let mut command = match command(instance, QUERY, deadline) {
+        Ok(command) => command,
+        Err(failure) => return Answer::Failed(failure.reason),
+    };
     match child::run_for_output(&mut command, deadline, MAX_OUTPUT) {
         Err(error) => Answer::Failed(format!("cannot run the client: {error}")),
         Ok((finished, _)) if finished.timed_out => {

@@ -6,18 +6,20 @@
 
 mod client;
 mod datadir;
+mod planned_move;
 mod servers;
 mod stale_files;
 mod start;
 mod status;
 mod stop;
 
+use crate::metadata::{ClaimKind, DRAIN, Kind, Listens, MetaData, PREPARE, Parameter, UNPREPARE};
+use crate::shared::preparation::Preparation;
 use std::path::PathBuf;
 
 use crate::agents::Agent;
 use crate::confinement::apparmor_denial;
 use crate::contract::{Action, Call, Failure, Outcome, Parameters};
-use crate::metadata::{ClaimKind, Kind, Listens, MetaData, Parameter};
 use crate::shared::child;
 use crate::supervised::shell_words;
 
@@ -103,6 +105,7 @@ impl Agent for Mysql {
                  stop's timeout",
                 ),
             ],
+            actions: MetaData::usual_actions_and(&[PREPARE, UNPREPARE, DRAIN]),
             never_stateless: true,
             units: ["mariadb", "mysql", "mysqld"].map(String::from).into(),
             listens: Some(Listens {
@@ -131,9 +134,19 @@ impl Agent for Mysql {
         match call.action {
             Action::MetaData => Ok(()),
             Action::Start => start::start(call, &instance),
-            Action::Status => status::status(call, &instance),
-            Action::Stop => stop::stop(call, &instance),
+            Action::Status => status::status(call, &instance)
+                .map(|()| planned_move::restore_if_abandoned(call, &instance)),
+            Action::Stop => stop::stop(call, &instance).map(|()| Preparation::end(call)),
             Action::Validate => instance.validate(call),
+        }
+    }
+
+    fn run_optional(action: &str, call: &Call) -> Outcome {
+        let instance = Instance::new(&call.parameters)?;
+        match action {
+            PREPARE => planned_move::prepare(call, &instance),
+            UNPREPARE => planned_move::restore_settings(call, &instance),
+            _ => planned_move::drain(call, &instance),
         }
     }
 }

@@ -38,6 +38,7 @@ mod new_copy;
 mod own_files;
 mod peers;
 mod pid_file;
+mod planned_move;
 mod process_titles;
 mod programs;
 mod promote;
@@ -71,7 +72,7 @@ mod wal_end;
 use crate::agents::Agent;
 use crate::contract::{Action, Call, Exit, Failure, Outcome, Parameters};
 use crate::metadata::{
-    ActionSpec, ClaimKind, DEMOTE, Kind, Listens, MetaData, PROMOTE, Parameter, SettingsCheck,
+    ClaimKind, DEMOTE, DRAIN, Kind, Listens, MetaData, PREPARE, PROMOTE, Parameter, SettingsCheck,
     SettingsFault,
 };
 use crate::shared::syscall;
@@ -98,11 +99,7 @@ impl Agent for Pgsql {
             primary: Some("datadir".to_owned()),
             parameters: parameters().into_iter().chain(copy_options::parameters()).chain(tls::parameters()).collect(),
             roles: true,
-            actions: [
-                MetaData::usual().actions,
-                OF_A_SERVICE.map(|word| ActionSpec::new(word, 60_000)).to_vec(),
-            ]
-            .concat(),
+            actions: MetaData::usual_actions_and(&[&OF_A_SERVICE[..], &[PREPARE, DRAIN]].concat()),
             never_stateless: true,
             units: ["postgresql"].map(String::from).into(),
             listens: Some(Listens { address: Some("bind_address".to_owned()), ..Listens::default() }),
@@ -143,6 +140,8 @@ impl Agent for Pgsql {
         match word {
             PROMOTE => promote::promote(call, instance),
             DEMOTE => demote::demote(call, instance),
+            PREPARE => planned_move::prepare(call, instance),
+            DRAIN => planned_move::drain(call, instance),
             "sync" => sync::sync(call, instance),
             "inspect" => init_checks::inspect(call, instance),
             "adjust" => init_checks::adjust(call, instance),

@@ -1,6 +1,7 @@
 //! Validate: checks the user, the files and the program, and that the command does not run here
 //! without the cluster.
 
+use crate::contract::absent_parts::MAY_START;
 use std::path::Path;
 
 use super::adopt_pid_file::{self, interpreter};
@@ -47,13 +48,12 @@ pub(super) fn validate(call: &Call) -> Outcome {
             && Environ::of(stat).any_mark().is_none()
             && is_outside_containers(stat)
     };
-    match procfs::living()?.into_iter().find(is_copy) {
-        None => Ok(()),
-        Some(copy) => Err(Failure::generic(format!(
-            "process {} runs the same command, and crm did not start it; stop it by hand",
-            copy.pid
-        ))),
-    }
+    let Some(copy) = procfs::living()?.into_iter().find(is_copy) else { return Ok(()) };
+    call.channel.attribute(MAY_START, "yes");
+    Err(Failure::generic(format!(
+        "process {} runs the same command, and crm did not start it; stop it by hand",
+        copy.pid
+    )))
 }
 
 /// Whether a process with these arguments runs the command. A script comes after its interpreter,

@@ -27,6 +27,20 @@ pub(crate) fn claim(frame: &[u8], ip: Ipv4Addr, own: &[Mac]) -> Option<OtherHold
     (claimed && !own.contains(&sender)).then_some(OtherHolder(sender))
 }
 
+/// The reply, if the frame asks for `ip` and is neither a probe nor an announcement.
+pub(crate) fn answer(frame: &[u8], ip: Ipv4Addr, own: Mac) -> Option<Vec<u8>> {
+    let body = frame.get(14..42)?;
+    let mac: Mac = body[8..14].try_into().ok()?;
+    let sender = Ipv4Addr::from(<[u8; 4]>::try_from(&body[14..18]).ok()?);
+    let asks =
+        body[..6] == ETHERNET_IPV4 && body[6..8] == [0, REQUEST] && body[24..] == ip.octets();
+    (asks && !sender.is_unspecified() && sender != ip).then(|| {
+        let mut reply = packet(REPLY, own, ip, mac, sender);
+        reply[..6].copy_from_slice(&mac);
+        reply
+    })
+}
+
 fn packet(kind: u8, own: Mac, sender: Ipv4Addr, other: Mac, target: Ipv4Addr) -> Vec<u8> {
     let mut frame = header(BROADCAST, own, PROTOCOL);
     frame.extend(ETHERNET_IPV4);

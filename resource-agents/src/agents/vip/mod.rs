@@ -12,6 +12,7 @@ mod ndp;
 mod netlink;
 mod own_address;
 mod raw_socket;
+mod responder;
 mod source_address;
 mod start_record;
 mod sysctl;
@@ -26,6 +27,7 @@ use announce::Announcement;
 use interface_choice::{AddressSpec, Attachment};
 use netlink::{AssignedAddress, Link, Netlink, Snapshot};
 pub use own_address::announce_own_address;
+pub use responder::answer_for;
 use start_record::{AddressRecord, Interruption};
 
 pub(crate) struct Vip;

@@ -10,7 +10,7 @@ pub(crate) const PROTOCOL: u16 = 0x86dd;
 /// A solicitation for `ip` from the unspecified address, as in duplicate address detection.
 pub(crate) fn solicitation(own: Mac, ip: Ipv6Addr) -> Vec<u8> {
     let [.., a, b, c] = ip.octets();
-    let group = Ipv6Addr::from_bits(SOLICITED_NODE | (ip.to_bits() & 0xff_ffff));
+    let group = solicited_node(ip);
     let to = [0x33, 0x33, 0xff, a, b, c];
     packet(own, to, Ipv6Addr::UNSPECIFIED, group, SOLICITATION, 0, ip, &[])
 }
@@ -33,6 +33,24 @@ pub(crate) fn claim(frame: &[u8], ip: Ipv6Addr, own: &[Mac]) -> Option<OtherHold
         && *frame.get(54)? == ADVERTISEMENT
         && frame.get(62..78)? == ip.octets();
     (is_claim && !own.contains(&sender)).then_some(OtherHolder(sender))
+}
+
+pub(crate) fn solicited_node(ip: Ipv6Addr) -> Ipv6Addr {
+    Ipv6Addr::from_bits(SOLICITED_NODE | (ip.to_bits() & 0xff_ffff))
+}
+
+/// The advertisement, if the frame asks for `ip` and is no probe.
+pub(crate) fn answer(frame: &[u8], ip: Ipv6Addr, own: Mac, router: bool) -> Option<Vec<u8>> {
+    let frame = frame.get(..78)?;
+    let mac: Mac = frame[6..12].try_into().ok()?;
+    let sender = Ipv6Addr::from(<[u8; 16]>::try_from(&frame[22..38]).ok()?);
+    let asks =
+        frame[20..22] == [ICMPV6, 255] && frame[54] == SOLICITATION && frame[62..] == ip.octets();
+    (asks && !sender.is_unspecified()).then(|| {
+        let link_address = [&[TARGET_LINK_ADDRESS, 1], &own[..]].concat();
+        let flags = SOLICITED | OVERRIDE | if router { ROUTER } else { 0 };
+        packet(own, mac, ip, sender, ADVERTISEMENT, flags, ip, &link_address)
+    })
 }
 
 fn packet(
@@ -87,6 +105,7 @@ const SOLICITED_NODE: u128 = 0xff02_0000_0000_0000_0000_0001_ff00_0000;
 const ICMPV6: u8 = 58;
 const SOLICITATION: u8 = 135;
 const ADVERTISEMENT: u8 = 136;
+const SOLICITED: u32 = 0x4000_0000;
 const OVERRIDE: u32 = 0x2000_0000;
 const ROUTER: u32 = 0x8000_0000;
 const TARGET_LINK_ADDRESS: u8 = 2;

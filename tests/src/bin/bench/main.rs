@@ -6,7 +6,8 @@
 //! ```
 //!
 //! Sections: takeover, defaults, migration, repair, observed-roles, idle, scale, placement,
-//! simulation, waiting-clients; when named also proxy, proxy-idle, pair, pauses, postgresql,
+//! simulation, waiting-clients; when named also proxy, proxy-idle, proxy-moves,
+//! pair, pauses, postgresql,
 //! postgresql-busy, postgresql-release, postgresql-large, silent-node, redis, drbd and drbd-alone
 //! (in virtual machines) and hour. Nothing it starts outlives it: every namespace ends with the
 //! process that keeps it, and that one ends with this one.
@@ -39,7 +40,7 @@ mod waiting_clients;
 use table::Table;
 
 const ROUNDS: usize = 11;
-const SECTIONS: [(&str, fn(usize, &mut Table)); 23] = [
+const SECTIONS: [(&str, fn(usize, &mut Table)); 24] = [
     ("takeover", takeover::measure),
     ("defaults", defaults::measure),
     ("migration", migration::measure),
@@ -51,6 +52,7 @@ const SECTIONS: [(&str, fn(usize, &mut Table)); 23] = [
     ("simulation", simulation::measure),
     ("waiting-clients", waiting_clients::measure),
     ("proxy", proxy::measure),
+    ("proxy-moves", proxy::planned_moves::measure),
     ("proxy-idle", proxy::measure_idle),
     ("pair", pair::measure),
     ("pauses", pair::measure_patient),
@@ -65,10 +67,11 @@ const SECTIONS: [(&str, fn(usize, &mut Table)); 23] = [
     ("hour", short_deadtime_hour::measure),
 ];
 /// Most need the peers, and one takes an hour.
-const ONLY_WHEN_NAMED: [&str; 13] = [
+const ONLY_WHEN_NAMED: [&str; 14] = [
     "pauses",
     "proxy",
     "proxy-idle",
+    "proxy-moves",
     "pair",
     "postgresql",
     "postgresql-busy",

@@ -35,6 +35,7 @@ pub(crate) fn measure(_rounds: usize, table: &mut Table) {
         })
         .collect();
     let cluster = Cluster {
+        planned: Default::default(),
         name: "speed".to_owned(),
         nodes,
         witness: None,

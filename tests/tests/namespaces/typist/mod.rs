@@ -115,7 +115,20 @@ impl Layout<'_> {
             assert!(text.contains(old), "{old}\n{text}");
             text = text.replacen(old, new, 1);
             let (result, _) = self.apply(&text);
-            assert!(result["error"].is_null(), "{new}: {result}");
+            if result["objections"][0].is_null() && result["preview"]["side_effects"][0].is_string()
+            {
+                // `--safe` allows no move of a group for the restart of its service.
+                let file = self.lab.node("beta").etc("new.yaml").display().to_string();
+                self.lab.node("beta").crm(&[
+                    "apply",
+                    "-y",
+                    "--revert-on-failure",
+                    "--timeout=20s",
+                    &file,
+                ]);
+            } else {
+                assert!(result["error"].is_null(), "{new}: {result}");
+            }
             self.wait_served(WEB, &format!("writes {new}"));
         }
     }

@@ -24,7 +24,7 @@ pub(super) struct Prechecks {
 #[derive(Debug, Serialize)]
 pub(super) struct Objection {
     pub(super) kind: ObjectionKind,
-    pub(super) group: GroupId,
+    pub(super) group: Option<GroupId>,
     pub(super) text: String,
 }
 
@@ -36,6 +36,8 @@ pub(super) enum ObjectionKind {
     NoAnswer,
     /// Something would be stopped that the cluster has not started.
     RunsAlready,
+    /// For a reason that no check on a node shows.
+    WouldFail,
 }
 
 type Questions = SortedMap<NodeId, Precheck>;
@@ -57,7 +59,7 @@ impl Prechecks {
             );
             objections.push(Objection {
                 kind: ObjectionKind::CannotStart,
-                group: group.id.clone(),
+                group: Some(group.id.clone()),
                 text,
             });
         }
@@ -89,7 +91,11 @@ impl Prechecks {
         questions.values_mut().for_each(|it| it.text = Some(text.to_owned()));
 
         let mut checks = ask_all(place, status, &questions);
-        let mut objections = Vec::new();
+        let mut objections = Vec::from_iter(
+            new.all_groups()
+                .filter(|it| is_changed(old, new, it))
+                .filter_map(|it| likely_slip(old, it)),
+        );
         for of_group in checks.chunk_by_mut(|a, b| a.group == b.group) {
             objections.extend(judge_group(status, preview, new, of_group));
         }
@@ -124,6 +130,31 @@ fn about_moves(preview: &Preview) -> Questions {
         }
     }
     questions
+}
+
+/// The slips that pass every check: `1ms` in place of `1m`, and a server that has lost its own file.
+fn likely_slip(old: &Cluster, group: &Group) -> Option<Objection> {
+    let why = group.resources.iter().find_map(|new| {
+        let mut before =
+            old.all_groups().filter(|it| it.id == group.id).flat_map(|it| &it.resources);
+        let before = before.find(|it| it.id == new.id && it.agent == new.agent);
+        if before.is_some_and(|it| it.params.contains_key("config"))
+            && !new.params.contains_key("config")
+        {
+            return Some(format!(
+                "{} would start without its `config`, which may shut its clients out",
+                new.id
+            ));
+        }
+        let shortest = new.timeouts.start.min(new.timeouts.stop).min(new.timeouts.status);
+        (shortest.as_millis() < 100)
+            .then(|| format!("{} has a timeout of {shortest}, which no agent can keep", new.id))
+    })?;
+    Some(Objection {
+        kind: ObjectionKind::WouldFail,
+        group: Some(group.id.clone()),
+        text: format!("{}: {why}", group.id),
+    })
 }
 
 fn is_changed(old: &Cluster, new: &Cluster, group: &Group) -> bool {
@@ -179,7 +210,7 @@ fn judge_group(
             };
             objections.push(Objection {
                 kind: ObjectionKind::RunsAlready,
-                group: id.clone(),
+                group: Some(id.clone()),
                 text,
             });
         }
@@ -204,7 +235,7 @@ impl NodeCheck {
             ),
             _ => return None,
         };
-        Some(Objection { kind, group: group.clone(), text })
+        Some(Objection { kind, group: Some(group.clone()), text })
     }
 
     fn answer(&self) -> String {

@@ -154,6 +154,8 @@ const LATER: &[(&str, &str, usize, u8)] = &[
     ("Command", "apply", 2, 6),
     ("Message", "", 24, 6),
     ("Leading", "", 6, 6),
+    ("Status", "", 33, 6),
+    ("GroupStatus", "", 30, 6),
     ("ReadinessReport", "", 3, 6),
     #[cfg(test)]
     ("Grown", "", 2, 4),

@@ -26,6 +26,8 @@ pub struct ResourceOrder {
     pub replaces: Option<Arc<Resource>>,
     /// The group's present mount points that will not be mounted when it starts.
     pub lost_mounts: Vec<String>,
+    /// No edit or move waits for the result, so a mere suspicion is a fault too.
+    pub is_routine: bool,
 }
 
 /// What a resource may rely on, and finds only where its group runs.
@@ -54,6 +56,7 @@ impl ResourceOrder {
             runs: false,
             is_edited: false,
             is_new: false,
+            is_routine: false,
             replaces: None,
             lost_mounts: Vec::new(),
         }

@@ -8,6 +8,7 @@
 
 pub mod event;
 mod needs;
+mod redundancy;
 
 mod reason;
 
@@ -104,6 +105,8 @@ pub struct Status {
     /// The services whose change has not reached every node.
     #[serde(default)]
     pub rollouts: SortedMap<GroupId, RolloutStatus>,
+    #[serde(default)]
+    pub reboot: Option<Box<crate::data::reboot::RebootRun>>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -386,6 +389,9 @@ pub struct GroupStatus {
     /// It runs by an earlier definition, for the reason in `validation`.
     #[serde(default)]
     pub change_waits: bool,
+    /// How many connections were left when its last stop had drained it, if this coordinator knows.
+    #[serde(default)]
+    pub connections_cut: Option<u32>,
 }
 
 /// A change of a group's placement.
@@ -519,7 +525,7 @@ pub struct RoleAnswer {
 }
 
 hash_by!(Status: epoch stamp;
-    without cluster node incarnation complete quorum coordinator obeyed config draft_differs
+    without reboot cluster node incarnation complete quorum coordinator obeyed config draft_differs
     protection warnings maintenance cluster_stopped nodes witness groups services versions
     maintenance_left fencing_times config_risks miswired duplicates one_way_links protection_kind
     warning_details checks everywhere readiness maintained rollouts);

@@ -294,6 +294,7 @@ impl Executor {
 
     fn finished(&mut self, now: Time, op: OpId, result: &OpResult) {
         for group in self.groups.values_mut() {
+            group.move_step_ended(now, op, result, &mut self.duties);
             for i in 0..group.resources.len() {
                 if let Some(open) = group.resources[i].open.take_if(|open| open.op == op) {
                     group.ended(now, i, open, result, &mut self.duties);

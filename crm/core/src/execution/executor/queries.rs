@@ -11,6 +11,10 @@ use crate::types::id::{GroupId, NodeId};
 use crm_collections::SortedMap;
 
 impl Executor {
+    pub(crate) fn takes_connections(&self, group: &GroupId) -> bool {
+        self.groups.get(group).is_some_and(|it| it.takes_connections())
+    }
+
     /// Whether there are addresses, and each one's agent says that it cannot work on this node.
     pub(crate) fn can_use_no_address(&self) -> bool {
         let resources = self.groups.values().flat_map(|group| &group.resources);

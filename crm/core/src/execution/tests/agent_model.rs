@@ -45,6 +45,7 @@ fn cluster(groups: &[(&str, &[&str])]) -> Arc<Cluster> {
         everywhere: Vec::new(),
         operate_only: Vec::new(),
         reset_connections: Default::default(),
+        planned: Default::default(),
         newer: None,
         risks: Vec::new(),
         readiness: Default::default(),

@@ -179,6 +179,7 @@ impl Bench {
                     format!("cancel {}", call.expect("only what is open is cancelled").0)
                 }
                 ExecuteOutput::StartCheck(order) => format!("check {}", order.run.0),
+                ExecuteOutput::MoveStep(order) => format!("{:?}", order.step),
                 ExecuteOutput::StopCheck { run } => format!("uncheck {}", run.0),
                 ExecuteOutput::Unwatch { resource, .. } => format!("unwatch {resource}"),
                 ExecuteOutput::Event(event) => {
@@ -241,6 +242,7 @@ pub(super) fn cluster(text: &str) -> Arc<Cluster> {
         everywhere: Vec::new(),
         operate_only: Vec::new(),
         reset_connections: Default::default(),
+        planned: Default::default(),
         newer: None,
         risks: Vec::new(),
         readiness: Default::default(),

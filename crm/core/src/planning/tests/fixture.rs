@@ -115,6 +115,8 @@ impl Scene {
 
     pub(super) fn says(&mut self, name: &str, group: &str, phase: GroupPhase) {
         let state = GroupReport {
+            is_unprepared: false,
+            connections_cut: None,
             withheld: Vec::new(),
             frozen: None,
             data: None,

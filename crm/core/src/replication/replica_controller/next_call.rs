@@ -3,6 +3,7 @@
 use super::{ControllerOutput, EAGER, OpenCall, Orders, ROLLED_BACK, ReplicaController};
 use crate::data::operation::{Action, DataFacts, OpOutcome, OpResult, Operation, RoleOrder};
 use crate::data::packet::GroupPhase;
+use crate::data::planned_move::MoveStage;
 use crate::data::replication::{CopyReport, Ledger, Server, SyncOrder, SyncState};
 use crate::data::status::event::EventData;
 use crate::model::SyncMode;
@@ -283,7 +284,14 @@ impl ReplicaController {
             action,
             timeout,
             spec: self.spec.clone(),
-            word: DataFacts { roles: Some(roles), ..DataFacts::default() },
+            word: DataFacts {
+                roles: Some(roles),
+                stage: self
+                    .asked
+                    .as_ref()
+                    .map_or((!orders.wanted).then_some(MoveStage::Stopping), |it| it.word.stage),
+                ..DataFacts::default()
+            },
             probe: false,
         })));
         let under = orders.obeyed.unwrap_or_default();

@@ -92,6 +92,7 @@ impl World {
                 everywhere: Vec::new(),
                 operate_only: Vec::new(),
                 reset_connections: Default::default(),
+                planned: Default::default(),
                 newer: None,
                 risks: Vec::new(),
                 readiness: Default::default(),

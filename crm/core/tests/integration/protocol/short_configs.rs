@@ -178,6 +178,7 @@ pub(crate) fn parse(text: &str) -> Result<Cluster, String> {
         everywhere: Vec::new(),
         operate_only: Vec::new(),
         reset_connections: Default::default(),
+        planned: Default::default(),
         newer,
         risks: Vec::new(),
         readiness: Default::default(),

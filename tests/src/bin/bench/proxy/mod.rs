@@ -6,6 +6,7 @@
 mod keepalived;
 mod ours;
 mod pacemaker;
+pub(crate) mod planned_moves;
 mod rhythm;
 
 use crate::table::Table;

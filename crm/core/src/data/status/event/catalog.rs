@@ -276,6 +276,15 @@ events! {
         => "{group} is not restarted and keeps running: {reason}";
     Error "edit-withdrawn" EditWithdrawn { group: GroupId, resource: ResourceId, reason: String }
         => "{reason}; {group} goes on without its new resources";
+    Info "prepared" Prepared { group: GroupId, took: Span }
+        => "group {group} is prepared for its move, after {took}";
+    Info "drained" Drained { group: GroupId, took: Span, connections_cut: u32 }
+        => "group {group} is drained after {took}; connections to be cut: {connections_cut}";
+    Warning "move-step-failed" MoveStepFailed { group: GroupId, reason: String }
+        => "{reason}; group {group} goes on without that";
+    Info "reboot" RebootProgress { message: String } => "{message}";
+    Info "reboot-ended" RebootEnded { message: String } => "{message}";
+    Error "reboot-failed" RebootFailed { message: String } => "{message}";
     Error "config-reverted" ConfigReverted { reason: String }
         => "the previous configuration is restored: {reason}";
     Error "config-not-reverted" ConfigNotReverted { reason: String }

@@ -30,6 +30,13 @@ impl Lab {
         if self.former.contains(from) {
             packet.minor_highest = 2;
         }
+        // Inside it is the present program, which has to know that it plays an older one.
+        let receiver = self.machines.get_mut(to).filter(|_| self.former.contains(to));
+        if let Some(node) = receiver.and_then(|it| it.node.as_mut()) {
+            let mut versions = node.versions().clone();
+            versions.insert(to.clone(), 2);
+            node.recall_versions(versions);
+        }
         let (lowest, highest) = (packet.minor_lowest, packet.minor_highest);
         if self.former.contains(to) && lowest > 2 {
             let text = format!("{to} refuses {from}, which speaks protocol {lowest} to {highest}");

@@ -1,0 +1,67 @@
+//! Begins and cancels a run of `crm reboot`.
+
+use super::{Effect, refused};
+use crate::consensus::View;
+use crate::data::command::Outcome;
+use crate::data::planned_move::PLANNED_MINOR;
+use crate::data::reboot::{RebootRun, RebootStep};
+use crate::data::record::Record;
+use crate::model::Cluster;
+use crate::outbox::Outbox;
+use crate::planning::Planner;
+use crate::planning::reboot::begin_step;
+use crate::types::id::NodeId;
+
+pub(super) fn begin(
+    view: View<'_>,
+    planner: &Planner,
+    next: &mut Record,
+    cluster: &Cluster,
+    only: Option<NodeId>,
+) -> Result<String, Outcome> {
+    let (all, intents) = (|| cluster.nodes.iter().map(|it| &it.id), &next.intents);
+    if let Some(run) = next.reboot.as_ref().filter(|it| !it.has_ended()) {
+        let hint = "`crm reboot --wait` follows it, and `crm reboot --cancel` ends it";
+        return Err(refused(format!("a reboot is under way: {run}"), hint));
+    }
+    if let Some(node) = all().find(|it| !view.members.is_reachable(view.env, it)) {
+        return Err(refused(format!("node {node} is not online"), "bring it back first"));
+    }
+    if let Some((node, _)) = view.too_old_for(PLANNED_MINOR) {
+        return Err(refused(format!("node {node} does not know `crm reboot`"), "upgrade it first"));
+    }
+    if intents.maintenance.is_some() || !intents.maintained.is_empty() || intents.cluster_stopped {
+        let why = "no group is moved in a maintenance, or while the cluster is stopped";
+        return Err(refused(why.to_owned(), "end that first, or reboot by hand"));
+    }
+
+    let remaining = only.map_or_else(|| all().cloned().collect(), |node| vec![node]);
+    if let Some(why) = remaining.iter().find_map(|it| planner.why_indispensable(cluster, next, it))
+    {
+        return Err(refused(
+            why,
+            "see `crm why`; if it may be down meanwhile, run `crm stop` for it first",
+        ));
+    }
+    let groups = next.grants.keys().cloned().collect();
+    next.reboot =
+        Some(Box::new(RebootRun { remaining, groups, since: next.stamp, ..RebootRun::default() }));
+    Ok("the reboot has begun".to_owned())
+}
+
+pub(super) fn cancel(next: &mut Record, out: &mut Outbox<Effect>) -> &'static str {
+    let Some(mut run) = next.reboot.take().filter(|it| !it.has_ended()) else {
+        return "no reboot is under way";
+    };
+    if run.step == RebootStep::Updating && !std::mem::replace(&mut run.is_cancelled, true) {
+        next.reboot = Some(run);
+        return "the reboot ends when the present update has; cancel again to stop waiting for that";
+    }
+    let was_ordered = run.step == RebootStep::Rebooting;
+    out.event(begin_step(next, run, RebootStep::Cancelled));
+    if was_ordered {
+        "the reboot is cancelled, except for the node that is rebooting"
+    } else {
+        "the reboot is cancelled"
+    }
+}

@@ -1,0 +1,272 @@
+//! Takes a run of `crm reboot` from step to step (R44).
+
+use super::Planner;
+use super::move_checks::tied_to;
+use super::placement_input::situations;
+use super::planned_moves::Scene;
+use crate::consensus::View;
+use crate::data::reboot::{RebootRun, RebootStep};
+use crate::data::record::Record;
+use crate::data::status::Status;
+use crate::data::status::event::EventData;
+use crate::local_groups::LocalGroups;
+use crate::model::{Cluster, Group, SyncMode};
+use crate::placement::{NodeSituation, is_exclusive};
+use crate::types::id::{GroupId, NodeId, Stamp};
+use crate::types::time::{Span, Time};
+
+const POLL: Span = Span::millis(500);
+/// How long the groups must be served, or the redundancy be full, before the next step.
+const STABLE: Span = Span::secs(3);
+/// How long a run stays in the record after its end, so that `crm reboot` can show the result.
+const SHOWN_FOR: Span = Span::secs(30);
+
+/// What this coordinator has seen of the present step.
+#[derive(Clone, Debug, Default, Hash)]
+pub(super) struct StepWatch {
+    since: Stamp,
+    began: Time,
+    fulfilled_since: Option<Time>,
+    waits_for: Option<String>,
+}
+
+enum Progress {
+    Waits(Option<String>),
+    Next(RebootStep),
+    Failed(String),
+}
+
+impl Planner {
+    pub(crate) fn reboot_status(&self, record: &Record) -> Option<Box<RebootRun>> {
+        let mut run = record.reboot.clone()?;
+        let waits_for = self.reboot.waits_for.clone().filter(|_| self.reboot.since == run.since);
+        run.reason = run.reason.or(waits_for);
+        Some(run)
+    }
+
+    /// Call it when `next` is otherwise complete.
+    pub(crate) fn advance_reboot(
+        &mut self,
+        view: View<'_>,
+        local: &LocalGroups,
+        status: &Status,
+        next: &mut Record,
+    ) -> Option<EventData> {
+        let (now, cluster) = (view.env.now, view.env.config.as_ref()?);
+        let mut run = next.reboot.clone().filter(|it| it.step != RebootStep::Failed)?;
+        if self.reboot.since != run.since {
+            self.reboot = StepWatch { since: run.since, began: now, ..StepWatch::default() };
+        }
+        self.plan_again_at(Some(now + POLL));
+        let (lasted, limit) = (now.since(self.reboot.began), cluster.planned.reboot.timeout);
+        if run.has_ended() {
+            next.reboot.take_if(|_| lasted >= SHOWN_FOR);
+            return None;
+        }
+
+        let scene = Scene { view, local, cluster };
+        run.groups.retain(|id| cluster.group(id).is_some() && !next.intents.stops(id));
+        let progress = match interruption(scene, next, &run) {
+            Some(why) => Progress::Failed(why),
+
+            None => self.progress(scene, status, next, &mut run),
+        };
+        let (step, reason) = match progress {
+            Progress::Next(step) => (step, None),
+            Progress::Failed(why) => (RebootStep::Failed, Some(why)),
+            Progress::Waits(why) if lasted < limit => {
+                self.reboot.waits_for = why;
+                return None;
+            }
+            Progress::Waits(why) => {
+                run.reason = why;
+                (RebootStep::Failed, Some(format!("after {limit}, it was still {run}")))
+            }
+        };
+
+        self.instructed = next.stamp;
+        run.reason = reason;
+        Some(begin_step(next, run, step))
+    }
+
+    fn progress(
+        &mut self,
+        scene: Scene<'_>,
+        status: &Status,
+        next: &Record,
+        run: &mut RebootRun,
+    ) -> Progress {
+        let Some(node) = run.node() else { return self.choose_node(scene, status, next, run) };
+        let Scene { view, local, cluster } = scene;
+        let report = local.report_of(view, node).filter(|it| it.obeyed >= run.since && !it.leaving);
+        let report = report.filter(|_| view.members.is_reachable(view.env, node));
+        let Some(report) = report.and_then(|it| it.reboot.as_ref()) else {
+            return Progress::Waits(
+                (!view.members.is_reachable(view.env, node))
+                    .then(|| "it is not back yet".to_owned()),
+            );
+        };
+
+        let has_ended = report.ended == Some(run.since);
+        if let Some(error) = report.error.as_ref().filter(|_| has_ended) {
+            return Progress::Failed(format!("on {node}, {error}"));
+        }
+        match (run.step, report.boot_id != run.boot_id) {
+            (RebootStep::Rebooting, true) => return Progress::Next(RebootStep::AwaitingRedundancy),
+            (RebootStep::Rebooting, false) => {
+                return Progress::Waits(Some("it has not gone down yet".to_owned()));
+            }
+            (_, true) => return Progress::Failed(format!("{node} has booted unexpectedly")),
+            (RebootStep::Updating, _) if !has_ended => return Progress::Waits(None),
+            _ if run.is_cancelled => return Progress::Next(RebootStep::Cancelled),
+            _ => {}
+        }
+
+        let mut here = next.grants.iter().filter(|it| it.1.owner == *node).map(|it| it.0);
+        let lacking = here.next().or(run.groups.iter().find(|id| !scene.is_healthy(next, id)));
+        let lacking = lacking.map(|id| {
+            let reason = self.choice(id).map(|it| format!(" ({})", it.reason)).unwrap_or_default();
+            format!("no other node serves {id} yet{reason}")
+        });
+        match run.step {
+            _ if !self.reboot.is_stable(view.env.now, lacking.is_none()) => {
+                Progress::Waits(lacking)
+            }
+            RebootStep::Moving if cluster.planned.reboot.update.is_some() => {
+                Progress::Next(RebootStep::Updating)
+            }
+            _ => Progress::Next(RebootStep::Rebooting),
+        }
+    }
+
+    /// Once the redundancy is full, puts the node with the least work first.
+    fn choose_node(
+        &mut self,
+        scene: Scene<'_>,
+        status: &Status,
+        next: &Record,
+        run: &mut RebootRun,
+    ) -> Progress {
+        let Scene { view, local, cluster } = scene;
+        let missing = status.missing_redundancy(|id| run.groups.contains(id));
+        if !self.reboot.is_stable(view.env.now, missing.is_none() && next.moves.is_empty()) {
+            return Progress::Waits(missing);
+        }
+
+        run.remaining.sort_by_key(|node| status.reboot_rank(node));
+        let Some(node) = run.remaining.first() else { return Progress::Next(RebootStep::Done) };
+        if let Some(why) = self.why_indispensable(cluster, next, node) {
+            return Progress::Failed(why);
+        }
+        match local.report_of(view, node).and_then(|it| it.reboot.as_ref()) {
+            Some(report) => run.boot_id.clone_from(&report.boot_id),
+            None => return Progress::Waits(Some(format!("{node} has not reported its boot id"))),
+        }
+        Progress::Next(RebootStep::Moving)
+    }
+
+    /// Why clients would get no service while this node is away.
+    pub(crate) fn why_indispensable(
+        &self,
+        cluster: &Cluster,
+        record: &Record,
+        node: &NodeId,
+    ) -> Option<String> {
+        let is_usable = |other: &NodeId| other != node && !record.intents.standby.contains(other);
+        let mut strict = cluster
+            .managed()
+            .filter(|it| it.sync == SyncMode::Required && record.owner(&it.group_id()).is_some());
+        if let Some(service) =
+            strict.find(|it| it.nodes.iter().filter(|it| is_usable(it)).count() < 2)
+        {
+            return Some(format!(
+                "{} has `sync: required`, and would have no standby without {node}",
+                service.id
+            ));
+        }
+
+        let goes_with_primary = |group: &Group| {
+            let mut roles =
+                group.follow.iter().flat_map(|it| it.otherwise.iter().chain([&it.role]));
+            cluster.followed_primary(group).is_some() && roles.any(|it| is_exclusive(it))
+        };
+        let can_leave = |id: &GroupId| {
+            let follows = tied_to(cluster, id)
+                .into_iter()
+                .filter_map(|it| cluster.group(it))
+                .any(goes_with_primary);
+            let verdicts = self.choice(id).into_iter().flat_map(|it| &it.verdicts);
+            verdicts.filter(|it| is_usable(&it.node)).any(|it| {
+                it.possible
+                    || (follows
+                        && cluster.group(id).is_some_and(|group| group.may_run_on(&it.node)))
+            })
+        };
+        let (id, _) =
+            record.grants.iter().find(|(id, grant)| grant.owner == *node && !can_leave(id))?;
+        Some(format!("only {node} can run {id}"))
+    }
+}
+
+impl StepWatch {
+    fn is_stable(&mut self, now: Time, is_fulfilled: bool) -> bool {
+        self.fulfilled_since = self.fulfilled_since.or(Some(now)).filter(|_| is_fulfilled);
+        self.fulfilled_since.is_some_and(|since| now.since(since) >= STABLE)
+    }
+}
+
+/// A failure, or an operator's command, that ends the run in any step.
+fn interruption(scene: Scene<'_>, next: &Record, run: &RebootRun) -> Option<String> {
+    let intents = &next.intents;
+    if intents.maintenance.is_some() || !intents.maintained.is_empty() || intents.cluster_stopped {
+        return Some("an operator has begun a maintenance, or stopped the cluster".to_owned());
+    }
+    if let Some(node) = run.node().filter(|it| !intents.standby.contains(*it)) {
+        return Some(format!("an operator has ended the standby of {node}"));
+    }
+
+    for (node, situation) in situations(scene.view, next, scene.cluster) {
+        let is_gone = matches!(situation, NodeSituation::Lost | NodeSituation::Gone);
+        if is_gone && run.node() != Some(&node) {
+            return Some(format!("{node} was lost"));
+        }
+    }
+    let before = &scene.view.record()?.failures;
+    next.failures.iter().filter(|it| run.groups.contains(it.0)).find_map(|(id, nodes)| {
+        let (node, _) = nodes
+            .iter()
+            .find(|(node, now)| before.get(id).and_then(|it| it.get(*node)) != Some(now))?;
+        Some(format!("{id} has failed on {node}"))
+    })
+}
+
+/// Also begins and ends the standby of the node whose turn it is.
+pub(crate) fn begin_step(
+    next: &mut Record,
+    mut run: Box<RebootRun>,
+    step: RebootStep,
+) -> EventData {
+    let before = run.node().cloned();
+    (run.step, run.since) = (step, next.stamp);
+    match (before, run.node().cloned()) {
+        (None, Some(node)) => run.owns_standby = next.intents.standby.insert(node),
+        (Some(node), None) => {
+            if std::mem::take(&mut run.owns_standby) {
+                next.intents.standby.remove(&node);
+            }
+            if step == RebootStep::AwaitingRedundancy {
+                run.remaining.retain(|it| *it != node);
+                run.rebooted.push(node);
+            }
+        }
+        _ => {}
+    }
+
+    let run = next.reboot.insert(run);
+    let message = format!("{run}; {}", run.summary().join("; "));
+    match step {
+        RebootStep::Failed => EventData::RebootFailed { message },
+        _ if run.has_ended() => EventData::RebootEnded { message },
+        _ => EventData::RebootProgress { message: run.to_string() },
+    }
+}

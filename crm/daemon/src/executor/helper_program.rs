@@ -1,0 +1,27 @@
+//! Runs a short system program that belongs to no resource.
+
+use super::launch::Launch;
+use super::{CallContext, ExitReason, environment};
+use std::time::Duration;
+
+const TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The error is the first line of its output.
+pub(crate) async fn run(context: &CallContext, name: &str, argument: String) -> Result<(), String> {
+    let token = format!("{}.{name}", context.run);
+    let launch = Launch {
+        program: "/usr/bin/env".into(),
+        own_name: None,
+        arguments: vec![name.to_owned(), argument],
+        environment: environment::clean(&token),
+        input: None,
+        token,
+        cgroup: None,
+        priority: context.priority,
+    };
+    let mut running = launch.start(&context.awaited).map_err(|error| error.to_string())?;
+    match running.wait(TIMEOUT, std::future::pending()).await {
+        Ok(ended) if matches!(ended.end, ExitReason::Exited(status) if status.success()) => Ok(()),
+        _ => Err(running.output.tail.text().lines().next().unwrap_or("it has failed").to_owned()),
+    }
+}

@@ -1,0 +1,10 @@
+//! The steps of planned moves and reboots, which the simulated shell leaves to a course.
+
+use crm_core::data::reboot::RebootOrder;
+use crm_core::types::id::OpId;
+
+#[derive(Clone, Debug)]
+pub(crate) enum Work {
+    MoveStep(OpId),
+    Reboot(Box<RebootOrder>),
+}

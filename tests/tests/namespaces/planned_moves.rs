@@ -1,0 +1,153 @@
+//! What happens before a planned stop, and not before any other.
+
+use super::support::{TWO, WEB, bring_home, patient, with_device};
+use crm_tests::namespaces::{Disk, Laboratory, Options, in_network_of};
+use std::io::{Read, Write};
+use std::net::{IpAddr, TcpStream};
+use std::time::Duration;
+
+const LIMIT: Duration = Duration::from_secs(60);
+const WEB6: &str = "fd77::100";
+
+/// It starts more slowly than a client gives ARP up, and answers each byte with its node's initial.
+const SERVER: &str = "import socket, socketserver, time
+class Handler(socketserver.BaseRequestHandler):
+    def handle(self):
+        while self.request.recv(1): self.request.send(socket.gethostname()[0].encode())
+class Server(socketserver.ThreadingTCPServer):
+    address_family, allow_reuse_address = socket.AF_INET6, True
+time.sleep(4)
+Server(('::', 80), Handler).serve_forever()
+";
+
+fn pair(drain: &str) -> Laboratory {
+    let mut lab = Laboratory::new(Options::new(TWO, 1));
+    let own = |last: u8| format!("ip address add fd77::{last}/64 dev eth0 nodad");
+    for (node, last) in lab.nodes.values().zip(1..) {
+        node.script(&own(last));
+    }
+    assert!(lab.client("sh").args(["-c", &own(250)]).status().expect("ip").success());
+    let server = lab.directory.join("server.py");
+    std::fs::write(&server, SERVER).expect("a file");
+    let group = format!(
+        "  web:
+    prefer: alpha
+    drain: {drain}
+    before_stop: echo $CRM_PLANNED_STOP >>/run/lock/stops
+    on_drain: touch /run/lock/draining
+    resources:
+      - process: {{command: python3 {}, ready_tcp: '127.0.0.1:80'}}
+      - vip: {WEB}/24
+      - vip: {WEB6}/64
+",
+        server.display()
+    );
+    lab.found(&patient(&with_device(&lab, &group)));
+    bring_home(&lab, "web", "alpha");
+    lab
+}
+
+fn connect(client: i32, address: &str) -> TcpStream {
+    let address = (address.parse::<IpAddr>().expect("an address"), 80).into();
+    in_network_of(client, || TcpStream::connect_timeout(&address, LIMIT)).expect("a connection")
+}
+
+fn ask(mut stream: &TcpStream) -> char {
+    let mut answer = [0];
+    stream.write_all(b"?").and_then(|()| stream.read_exact(&mut answer)).expect("an answer");
+    answer[0].into()
+}
+
+fn wait_for(lab: &Laboratory, node: &str, test: &str) {
+    lab.wait(test, LIMIT, |lab| lab.node(node).run("sh", &["-c", test]).code == 0);
+}
+
+/// Returns a connection that keeps the drain from ending.
+fn begin_drain(lab: &Laboratory) -> TcpStream {
+    let open = connect(lab.client_process(), WEB);
+    lab.node("beta").crm(&["migrate", "web", "beta", "--no-wait"]);
+    wait_for(lab, "alpha", "test -e /run/lock/draining");
+    open
+}
+
+#[test]
+fn r43_open_connections_finish_and_new_ones_wait_for_the_next_node() {
+    let lab = pair("100s");
+    lab.node("alpha").script("nft add table inet mine");
+    let (open, client) = (begin_drain(&lab), lab.client_process());
+    let newcomers = || [WEB, WEB6].map(|it| std::thread::spawn(move || ask(&connect(client, it))));
+
+    let early = newcomers();
+    lab.beats("alpha", 3);
+    assert_eq!(ask(&open), 'a');
+    drop(open);
+    lab.wait("the address has gone", LIMIT, |lab| !lab.node("alpha").has_address(WEB));
+    lab.beats("alpha", 3);
+    lab.client("ip").args(["neighbour", "flush", "dev", "eth0"]).status().expect("ip");
+    for newcomer in early.into_iter().chain(newcomers()) {
+        assert_eq!(newcomer.join().ok(), Some('b'), "{}", lab.logs());
+    }
+    wait_for(&lab, "alpha", "test \"$(nft list tables)\" = 'table inet mine'");
+}
+
+#[test]
+fn the_command_counts_what_it_cuts_and_hooks_learn_whether_a_stop_is_planned() {
+    let lab = pair("1s");
+    let _open = [WEB, WEB6].map(|it| connect(lab.client_process(), it));
+    let said = lab.node("beta").crm(&["migrate", "web", "beta"]);
+    assert!(said.contains("2 connections were cut"), "{said}");
+    lab.node("alpha").script("grep -x yes /run/lock/stops");
+
+    lab.node("beta").script("rm -f /run/lock/draining; pkill -9 python3");
+    wait_for(&lab, "beta", "grep -x no /run/lock/stops && ! test -e /run/lock/draining");
+}
+
+#[test]
+fn r43_a_failure_ends_the_drain() {
+    let lab = pair("120s");
+    let _open = begin_drain(&lab);
+    lab.node("alpha").script(&format!("ip address del {WEB6}/64 dev eth0"));
+    assert_eq!(ask(&connect(lab.client_process(), WEB)), 'b');
+}
+
+#[test]
+fn the_hold_expires_when_the_daemon_has_died() {
+    let mut lab = pair("120s");
+    let _open = begin_drain(&lab);
+    TWO.iter().for_each(|node| lab.node_mut(node).kill_daemon());
+    assert_eq!(ask(&connect(lab.client_process(), WEB)), 'a');
+}
+
+#[test]
+fn mariadb_is_flushed_before_a_move_and_gets_its_settings_back_if_that_is_cancelled() {
+    let mut lab = Laboratory::new(Options::new(TWO, 1));
+    let disk = Disk::ext4(&lab.directory, 700);
+    crate::database::install(&disk);
+    let options = "user: root, options: --innodb-buffer-pool-size=256M --innodb-log-file-size=256M";
+    let group = crate::database::group(&disk, "alpha").replace("user: root", options);
+    lab.found(&patient(&with_device(&lab, &group)));
+    bring_home(&lab, "database", "alpha");
+    let sql = |text: &str| {
+        format!("mariadb --no-defaults -NS /run/lock/data/db/mysqld.sock shop -e '{text}'")
+    };
+    let has_capacity = |value| format!("{} | grep -x {value}", sql("SELECT @@innodb_io_capacity"));
+    lab.node("alpha")
+        .script(&sql("CREATE TABLE big AS SELECT REPEAT(seq, 100) FROM seq_1_to_100000"));
+
+    // A stopped agent stands for a slow flush.
+    std::thread::scope(|scope| {
+        let stop =
+            format!("until {}; do :; done; pkill -STOP -f 'mysql [p]repare'", has_capacity(20000));
+        let mut watcher = lab.node("alpha").command("timeout");
+        scope.spawn(move || {
+            assert!(watcher.args(["60", "sh", "-c", &stop]).output().expect("sh").status.success())
+        });
+        lab.node("beta").crm(&["standby", "alpha", "--no-wait"]);
+    });
+    lab.node("beta").crm(&["online", "alpha"]);
+    wait_for(&lab, "alpha", &has_capacity(200));
+    assert_eq!(lab.place("database"), Some(("alpha".to_owned(), true)));
+
+    lab.node("beta").crm(&["migrate", "database", "beta"]);
+    assert!(lab.node("alpha").log().contains("is prepared for its move"), "{}", lab.logs());
+}

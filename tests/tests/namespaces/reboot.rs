@@ -1,0 +1,101 @@
+//! `crm reboot`. These nodes share one kernel, so a file stands in for the boot id.
+
+use super::support::{TWO, WEB, bring_home, patient, with_device};
+use crm_core::data::reboot::RebootStep;
+use crm_tests::namespaces::{Laboratory, Options};
+use std::time::Duration;
+
+const LIMIT: Duration = Duration::from_secs(90);
+
+fn pair(update: &str, timeout: &str) -> Laboratory {
+    let mut lab = Laboratory::new(Options::new(TWO, 1));
+    let text = format!(
+        "  web: {{prefer: alpha, resources: [vip: {WEB}/24]}}
+reboot: {{update: '{update}', command: pkill -x crmd, timeout: {timeout}}}\n"
+    );
+    lab.found(&patient(&with_device(&lab, &text)));
+    bring_home(&lab, "web", "alpha");
+    lab.node("alpha").crm(&["online", "beta", "--wait"]);
+    lab
+}
+
+fn begin(lab: &Laboratory, what: &str) {
+    lab.node("alpha").crm(&["reboot", what, "--yes", "--no-wait"]);
+}
+
+fn await_shutdown(lab: &Laboratory, node: &str) {
+    lab.wait("the node leaves", LIMIT, |lab| lab.node(node).log().contains("left in order"));
+}
+
+fn boot(lab: &mut Laboratory, node: &str) {
+    await_shutdown(lab, node);
+    lab.power_off(node);
+    lab.power_on(node);
+    lab.node(node).script(
+        "cd /proc/sys/kernel/random; cat uuid >/run/lock/id; mount --bind /run/lock/id boot_id",
+    );
+    lab.node_mut(node).start_daemon(&[]);
+}
+
+fn assert_ends(lab: &Laboratory, code: i32, words: &str, in_standby: usize) {
+    let done = lab.node("alpha").run("crm", &["reboot", "--wait"]);
+    assert!(done.code == code && format!("{done:?}").contains(words), "{done:?}\n{}", lab.logs());
+    assert_eq!(lab.node("alpha").status().nodes.iter().filter(|it| it.standby).count(), in_standby);
+    assert_eq!(lab.fence_requests(), Vec::<String>::new());
+}
+
+#[test]
+fn r44_a_pair_is_rebooted_with_one_move() {
+    let mut lab = pair("true", "2m");
+    begin(&lab, "--all");
+    boot(&mut lab, "beta");
+    boot(&mut lab, "alpha");
+    assert_ends(&lab, 0, "rebooted: beta, alpha", 0);
+    let events = lab.node("beta").crm(&["events"]);
+    assert!(
+        events.contains("complete; rebooted: beta, alpha; web moved from alpha to beta, outage"),
+        "{events}"
+    );
+}
+
+#[test]
+fn r44_a_new_daemon_is_no_reboot() {
+    let mut lab = pair("true", "15s");
+    begin(&lab, "--all");
+    await_shutdown(&lab, "beta");
+    lab.node_mut("beta").kill_daemon();
+    lab.node_mut("beta").start_daemon(&[]);
+    assert_ends(&lab, 1, "it has not gone down yet", 0);
+}
+
+#[test]
+fn a_failed_update_ends_the_run_and_an_operators_standby_stays() {
+    let lab = pair("exit 100", "2m");
+    lab.node("alpha").crm(&["standby", "beta"]);
+    let refused = lab.node("alpha").run("crm", &["reboot", "--all", "--yes"]);
+    assert!(refused.stderr.contains("only alpha can run web"), "{refused:?}");
+
+    begin(&lab, "beta");
+    assert_ends(&lab, 1, "exited with 100", 1);
+    assert!(lab.node("alpha").run("crm", &["status"]).stdout.contains("reboot-failed"));
+    lab.node("alpha").crm(&["reboot", "--cancel"]);
+    assert_eq!(lab.node("alpha").status().reboot, None);
+}
+
+#[test]
+fn an_update_runs_once_and_to_its_end_despite_a_new_daemon_and_a_cancellation() {
+    let mut lab =
+        pair("mkdir /run/lock/busy && while test -e /run/lock/busy; do sleep .1; done", "2m");
+    begin(&lab, "--all");
+    lab.wait("the update runs", LIMIT, |lab| {
+        lab.node("beta").run("test", &["-e", "/run/lock/busy"]).code == 0
+    });
+    lab.node_mut("beta").kill_daemon();
+    lab.node_mut("beta").start_daemon(&[]);
+    lab.node("alpha").crm(&["reboot", "--cancel"]);
+    lab.beats("alpha", 20);
+    assert_eq!(lab.node("alpha").status().reboot.map(|it| it.step), Some(RebootStep::Updating));
+
+    lab.node("beta").script("rmdir /run/lock/busy");
+    assert_ends(&lab, 1, "was cancelled", 0);
+}
