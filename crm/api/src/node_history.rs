@@ -170,7 +170,8 @@ pub(crate) fn update(
         EventData::GroupAdopted { .. } => {
             it.restart.iter_mut().for_each(|restart| restart.kept_groups = true);
         }
-        EventData::ResourceFailed { group, resource, .. } => {
+        EventData::ResourceFailed { group, resource, .. }
+        | EventData::StoppedInMaintenance { group, resource, .. } => {
             it.failed_resources.insert(group.clone(), resource.clone());
         }
         EventData::ResourceRestarting { group, .. }

@@ -22,10 +22,11 @@ pub const DATA_OWNERS: &str = "CRM_DATA_OWNERS";
 
 /// The variable that is `yes` if an edit is about to add the resource, so that it runs nowhere yet.
 pub const NEW_RESOURCE: &str = "CRM_NEW_RESOURCE";
-/// The variable that is `yes` if the resource runs here by an earlier definition, so that its volumes
-/// are mounted, except for those in [`ABSENT_MOUNTS`].
+/// The variable that is `yes` if the resource runs here by an earlier definition, so that its
+/// volumes are mounted, except for those in [`ABSENT_MOUNTS`].
 pub const VOLUMES_PRESENT: &str = "CRM_VOLUMES_PRESENT";
-/// The variable that is `yes` for `can-stop` if a server of the cluster may use the device directly.
+/// The variable that is `yes` for `can-stop` if a server of the cluster may use the device
+/// directly.
 pub const LATER_SERVERS: &str = "CRM_LATER_SERVERS";
 
 /// The kernel's limit.

@@ -51,7 +51,8 @@ pub struct HttpLoad {
 }
 
 impl HttpLoad {
-    /// Starts the clients in the network namespace of process `pid`. They wait for a reply for ever.
+    /// Starts the clients in the network namespace of process `pid`. They wait for a reply for
+    /// ever.
     #[must_use]
     pub fn start(pid: i32, address: SocketAddrV4, connect_timeout: Duration) -> HttpLoad {
         let progress = Arc::new(Mutex::new(Progress::default()));

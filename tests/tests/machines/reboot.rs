@@ -1,5 +1,5 @@
-//! `crm reboot --all` on a pair with systemd. It runs MariaDB on DRBD, and HAProxy on both nodes. The
-//! clients never repeat a request.
+//! `crm reboot --all` on a pair with systemd. It runs MariaDB on DRBD, and HAProxy on both nodes.
+//! The clients never repeat a request.
 
 use crate::mariadb_fixture::{self, Shop};
 use crm_tests::machines::package::Package;

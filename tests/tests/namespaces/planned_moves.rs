@@ -2,6 +2,7 @@
 
 use super::support::{TWO, WEB, bring_home, patient, with_device};
 use crm_tests::namespaces::{Disk, Laboratory, Options, in_network_of};
+use crm_tests::postgresql::Pair;
 use std::io::{Read, Write};
 use std::net::{IpAddr, TcpStream};
 use std::time::Duration;
@@ -150,4 +151,19 @@ fn mariadb_is_flushed_before_a_move_and_gets_its_settings_back_if_that_is_cancel
 
     lab.node("beta").crm(&["migrate", "database", "beta"]);
     assert!(lab.node("alpha").log().contains("is prepared for its move"), "{}", lab.logs());
+}
+
+#[test]
+fn r43_a_primary_serves_until_the_hook_of_its_address_has_ended() {
+    let pair = Pair::new(&[]);
+    let (primary, standby) = pair.wait_whole();
+    let node = pair.lab.node(primary);
+    let hook = format!("sleep 2 && pg_isready -h {WEB} && touch /run/lock/served");
+    let text =
+        node.crm(&["config"]).replace("pg primary,", &format!("pg primary, before_stop: {hook},"));
+    std::fs::write(node.etc("cluster.yaml"), text).expect("an edit");
+    node.crm(&["apply", "--yes", "--wait"]);
+
+    node.crm(&["migrate", "pg", standby]);
+    node.script("test -e /run/lock/served");
 }

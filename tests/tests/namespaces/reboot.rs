@@ -3,6 +3,7 @@
 use super::support::{TWO, WEB, bring_home, patient, with_device};
 use crm_core::data::reboot::RebootStep;
 use crm_tests::namespaces::{Laboratory, Options};
+use crm_tests::postgresql::Pair;
 use std::time::Duration;
 
 const LIMIT: Duration = Duration::from_secs(90);
@@ -98,4 +99,22 @@ fn an_update_runs_once_and_to_its_end_despite_a_new_daemon_and_a_cancellation() 
 
     lab.node("beta").script("rmdir /run/lock/busy");
     assert_ends(&lab, 1, "was cancelled", 0);
+}
+
+#[test]
+fn the_address_of_a_primary_stays_until_the_switchover_is_prepared() {
+    let pair = Pair::new(&[]);
+    let (primary, standby) = pair.wait_whole();
+    let node = pair.lab.node(standby);
+    let text = node.crm(&["config"]) + "reboot: {command: exit 9}\n";
+    std::fs::write(node.etc("cluster.yaml"), text).expect("an edit");
+    node.crm(&["apply", "--yes"]);
+    node.crm(&["reboot", "--all", "--dry-run"]);
+
+    let before = pair.lab.node(primary).log().len();
+    let done = node.run("crm", &["reboot", primary, "--yes"]);
+    assert!(done.stdout.contains("writers moved") && done.stderr.contains("with 9"), "{done:?}");
+    let log = &pair.lab.node(primary).log()[before..];
+    let [prepared, stopped] = ["pg is prepared", "writers is stopping"].map(|it| log.find(it));
+    assert!(prepared.is_some() && prepared < stopped, "{log}");
 }

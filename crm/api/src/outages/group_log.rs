@@ -295,6 +295,7 @@ impl GroupLog {
             EventData::ResourceFailed { reason, .. } => {
                 self.failure = Some((at.before(event.lasted), reason.clone()));
             }
+            EventData::StoppedInMaintenance { .. } => self.failure = Some((at, event.text.clone())),
             // It was started after an operator's stop, and does not come up.
             EventData::StartFailed { .. } | EventData::CannotRunNow { .. }
                 if self.wanted_again.is_some() =>

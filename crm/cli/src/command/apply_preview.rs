@@ -48,7 +48,8 @@ pub(super) fn show(
     Ok(())
 }
 
-/// Checks the file and prints what it changes and which groups are affected. Returns `None` if it is in force already.
+/// Checks the file and prints what it changes and which groups are affected. Returns `None` if it
+/// is in force already.
 pub(super) fn preview(
     place: &NodePaths,
     source: Source<'_>,
@@ -120,7 +121,8 @@ pub(super) fn preview(
         }
     }
     let (mut new, mut committed) = (new, checked.committed);
-    // Until all nodes understand meta-data, a text that can be read without them is applied without them.
+    // Until all nodes understand meta-data, a text that can be read without them is applied
+    // without them.
     if committed != text
         && split_committed(&in_force).1.is_empty()
         && let Some(node) = node_without_meta_data_support(session, &old)?

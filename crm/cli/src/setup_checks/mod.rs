@@ -22,9 +22,20 @@ pub(crate) fn mismatches(
     all.extend(addresses::check(cluster, me, &own_addresses()));
     if let Some(me) = me {
         all.extend(volumes::confined(cluster));
+        all.extend(lacks_nftables(cluster));
         all.extend(fence_wiring::check(place, cluster, me));
     }
     all
+}
+
+fn lacks_nftables(cluster: &Cluster) -> Option<Mismatch> {
+    let group = cluster.planned.drains.keys().next()?;
+    let slip =
+        ("`drain` needs `nft`, which is missing".into(), "install nftables on every node".into());
+    at(
+        format!("groups/{group}/drain"),
+        crm_linux::child::find_tool("nft").is_none().then_some(slip),
+    )
 }
 
 /// What is wrong, and what to do.

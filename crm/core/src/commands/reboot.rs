@@ -53,15 +53,12 @@ pub(super) fn cancel(next: &mut Record, out: &mut Outbox<Effect>) -> &'static st
     let Some(mut run) = next.reboot.take().filter(|it| !it.has_ended()) else {
         return "no reboot is under way";
     };
-    if run.step == RebootStep::Updating && !std::mem::replace(&mut run.is_cancelled, true) {
+    // A node that is about to go down must not get groups, or count as redundancy.
+    let is_busy = matches!(run.step, RebootStep::Updating | RebootStep::Rebooting);
+    if is_busy && !std::mem::replace(&mut run.is_cancelled, true) {
         next.reboot = Some(run);
-        return "the reboot ends when the present update has; cancel again to stop waiting for that";
+        return "the run ends after its present step; cancel again to stop waiting for that";
     }
-    let was_ordered = run.step == RebootStep::Rebooting;
     out.event(begin_step(next, run, RebootStep::Cancelled));
-    if was_ordered {
-        "the reboot is cancelled, except for the node that is rebooting"
-    } else {
-        "the reboot is cancelled"
-    }
+    "the reboot is cancelled; a stop or a command that has begun goes on"
 }

@@ -94,7 +94,8 @@ fn check_options(
     ))
 }
 
-/// A group that has lost its last address or its last server runs without a fault, and serves nobody.
+/// A group that has lost its last address or its last server runs without a fault, and serves
+/// nobody.
 fn refuse_unnoticeable_loss(
     view: View<'_>,
     record: &Record,

@@ -135,6 +135,7 @@ pub enum Command {
     },
     /// Reboots one node, or all of them in turn.
     Reboot {
+        #[serde(default)]
         node: Option<NodeId>,
     },
     CancelReboot,

@@ -37,8 +37,8 @@ pub enum MoveStep {
     Drain,
 }
 
-/// Work that runs beside a group's status checks, and starts and stops nothing. The shell answers with
-/// `Input::Finished` within the limit. No result is a failure of the group.
+/// Work that runs beside a group's status checks, and starts and stops nothing. The shell answers
+/// with `Input::Finished` within the limit. No result is a failure of the group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MoveOrder {
     pub op: OpId,
@@ -81,7 +81,7 @@ impl fmt::Display for FinishedMove {
         match self.connections_cut {
             Some(1) => f.write_str(", 1 connection cut"),
             Some(count) => write!(f, ", {count} connections cut"),
-            None => f.write_str(", not drained"),
+            None => Ok(()),
         }
     }
 }

@@ -19,7 +19,7 @@ pub struct RebootRun {
     pub boot_id: String,
     /// The run has put the first node in standby, and no operator has asked for that.
     pub owns_standby: bool,
-    /// It ends after the update that is under way.
+    /// It ends after the update or the reboot that is under way.
     pub is_cancelled: bool,
     /// The groups that had an owner when it began.
     pub groups: SortedSet<GroupId>,

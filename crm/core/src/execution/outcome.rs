@@ -130,7 +130,8 @@ impl GroupState {
         if open.cancelled {
             return;
         }
-        // The later resources must not run without their storage. A group of one has none to protect.
+        // The later resources must not run without their storage. A group of one has none to
+        // protect.
         let is_ignored = resource.spec.on_fail == OnFail::Ignore && !resource.spec.is_storage();
         match external_fault::cause(resource, result) {
             _ if is_ignored && self.resources.len() > 1 => {

@@ -1,8 +1,8 @@
 //! Runs readiness checks before a planned restart, so that a broken configuration does not stop a
 //! working server.
 //!
-//! The checks are those of the definition that would be started: its `validate` commands, and for an
-//! edit also the agents' `validate`. If one fails, a restart that an operator has asked for is
+//! The checks are those of the definition that would be started: its `validate` commands, and for
+//! an edit also the agents' `validate`. If one fails, a restart that an operator has asked for is
 //! dropped. A restart for an edit waits, and the checks are repeated.
 
 use super::Want;

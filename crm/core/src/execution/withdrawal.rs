@@ -1,5 +1,5 @@
-//! If a resource fails that an edit has just added to a working group, the group goes on without the
-//! added resources. The edit then waits, as after a failed readiness check.
+//! If a resource fails that an edit has just added to a working group, the group goes on without
+//! the added resources. The edit then waits, as after a failed readiness check.
 
 use super::edit::{Clearance, Incoming};
 use super::group::GroupState;

@@ -19,8 +19,8 @@ impl Node {
         self.local.set_boot_id(id);
     }
 
-    /// The addresses of the groups with `drain` that are on their way from or to this node. Ask after
-    /// each input, and act on the answer before the outputs.
+    /// The addresses of the groups with `drain` that are on their way from or to this node. Ask
+    /// after each input, and act on the answer before the outputs.
     #[must_use]
     pub fn held_addresses(&self) -> Vec<crate::data::planned_move::HeldAddress> {
         self.local.held_addresses(self.base.view())

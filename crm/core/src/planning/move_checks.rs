@@ -1,5 +1,5 @@
-//! Keeps a working group on its owner until its move has been checked. Before a failback, both nodes
-//! make a precheck (R36). For an operator's moves, `crm` asks for it.
+//! Keeps a working group on its owner until its move has been checked. Before a failback, both
+//! nodes make a precheck (R36). For an operator's moves, `crm` asks for it.
 
 use super::data_checks::{Purpose, Question};
 use super::{Effect, Planner};
@@ -119,7 +119,12 @@ pub(super) fn delay_moves(
     let mut kept = SortedSet::new();
     for (group, reason) in delays {
         let owner = next.owner(&group);
-        for tied in tied_to(cluster, &group) {
+        let mut all = tied_to(cluster, &group);
+        if owner.is_some_and(|it| next.intents.standby.contains(it)) {
+            // They have nowhere to go until their primary has moved.
+            all.extend(cluster.followers(group.as_str()).flat_map(|it| tied_to(cluster, &it.id)));
+        }
+        for tied in all {
             if let Some(choice) = placement.groups.get_mut(tied)
                 && choice.node.as_ref() != owner
                 && serving_node(view, local, next, tied) == owner

@@ -1,7 +1,7 @@
 //! Notes in the record which stops are planned, and lets them wait for `prepare` (R43).
 //!
-//! The note of a plain move comes and goes with the changes of its grant, so it costs no record of its
-//! own. With `drain`, and during `crm reboot`, it stays until the group runs again.
+//! The note of a plain move comes and goes with the changes of its grant, so it costs no record of
+//! its own. With `drain`, and during `crm reboot`, it stays until the group runs again.
 
 use super::Planner;
 use super::move_checks::tied_to;
@@ -217,7 +217,8 @@ impl<'a> Scene<'a> {
             || self.related(id).into_iter().any(has_failed)
     }
 
-    /// Whether a group without an owner is about to get one. A primary has no target until it is elected.
+    /// Whether a group without an owner is about to get one. A primary has no target until it is
+    /// elected.
     fn is_expected(self, next: &Record, placement: &Placement, id: &GroupId) -> bool {
         let is_elected_soon = |it: &GroupId| {
             self.cluster.managed_by(it).is_some_and(|service| {
@@ -227,11 +228,15 @@ impl<'a> Scene<'a> {
                         && self.view.members.is_reachable(self.view.env, node)
                 };
                 !next.intents.stops(it)
-                    && !self.is_healthy(next, it)
+                    && (next.moves.contains_key(it) || !self.is_healthy(next, it))
                     && service.nodes.iter().any(is_candidate)
             })
         };
-        let has_target = placement.groups.get(id).is_some_and(|it| it.node.is_some());
+        let lacks_base = || self.related(id).into_iter().any(|it| next.intents.stops(it));
+        let has_target = placement
+            .groups
+            .get(id)
+            .is_some_and(|it| it.node.is_some() && !(it.wait && lacks_base()));
         has_target
             || (!next.intents.stops(id) && is_elected_soon(self.primary_of(id).unwrap_or(id)))
     }

@@ -14,7 +14,8 @@ use crate::types::id::{GroupId, Stamp};
 use crate::types::time::{Span, Time};
 use crm_collections::SortedSet;
 
-/// How long the groups must be served without a break to pass a probation, unless its limit is short.
+/// How long the groups must be served without a break to pass a probation, unless its limit is
+/// short.
 const STABLE: Span = Span::secs(10);
 
 /// What this coordinator has seen of the newest revision.
@@ -109,7 +110,11 @@ impl Planner {
         let is_exempt = |id: &GroupId| {
             record.intents.stops(id) || (probation.is_some() && record.intents.in_maintenance(id))
         };
-        let exempt = with_dependents(cluster, is_exempt);
+        // A group that was down before the edit excuses none that the edit has tied to it.
+        let was_up = |id: &GroupId| {
+            cluster.group(id).is_none() || probation.is_none_or(|it| it.groups.contains(id))
+        };
+        let exempt = with_dependents(cluster, |id| is_exempt(id) && was_up(id));
         let watched = cluster.groups.iter().filter(|it| {
             !exempt.contains(&it.id) && probation.is_none_or(|all| all.groups.contains(&it.id))
         });

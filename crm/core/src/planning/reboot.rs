@@ -148,8 +148,11 @@ impl Planner {
         run: &mut RebootRun,
     ) -> Progress {
         let Scene { view, local, cluster } = scene;
+        if run.is_cancelled {
+            return Progress::Next(RebootStep::Cancelled);
+        }
         let missing = status.missing_redundancy(|id| run.groups.contains(id));
-        if !self.reboot.is_stable(view.env.now, missing.is_none() && next.moves.is_empty()) {
+        if !self.reboot.is_stable(view.env.now, missing.is_none()) {
             return Progress::Waits(missing);
         }
 
@@ -228,7 +231,7 @@ fn interruption(scene: Scene<'_>, next: &Record, run: &RebootRun) -> Option<Stri
     for (node, situation) in situations(scene.view, next, scene.cluster) {
         let is_gone = matches!(situation, NodeSituation::Lost | NodeSituation::Gone);
         if is_gone && run.node() != Some(&node) {
-            return Some(format!("{node} was lost"));
+            return Some(format!("{node} is no longer online"));
         }
     }
     let before = &scene.view.record()?.failures;

@@ -154,8 +154,8 @@ impl ReadOnlyCalls<'_> {
         self.run(status, call, &token, cancelled).await.attributes.remove("in_use")
     }
 
-    /// Calls an action of a planned move. It is journalled under a name of its own, so that a process
-    /// that hangs does not make the resource's stop fail.
+    /// Calls an action of a planned move. It is journalled under a name of its own, so that a
+    /// process that hangs does not make the resource's stop fail.
     pub(crate) async fn beside_status(
         self,
         status: &Operation,

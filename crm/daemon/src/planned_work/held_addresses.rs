@@ -1,5 +1,5 @@
-//! Keeps new clients of an address waiting while it moves: their SYNs are dropped, so that they repeat
-//! them, and their ARP requests are answered.
+//! Keeps new clients of an address waiting while it moves: their SYNs are dropped, so that they
+//! repeat them, and their ARP requests are answered.
 //!
 //! The rules are in an nftables table of their own. They expire unless this daemon renews them.
 

@@ -1,7 +1,7 @@
 //! Runs the update and the reboot command of `crm reboot`.
 //!
-//! An update may replace this daemon, so the command is detached, and writes its exit code to a file.
-//! That file is locked for as long as the command runs.
+//! An update may replace this daemon, so the command is detached, and writes its exit code to a
+//! file. That file is locked for as long as the command runs.
 
 use crate::event_loop::loop_event::LoopSender;
 use crate::executor::environment;
@@ -53,6 +53,16 @@ impl RebootCommands {
 
     /// The reaper collects the process.
     fn start(&self, text: &str, result: &Path, log: &Path) -> io::Result<()> {
+        for file in self.run_dir.read_dir()?.flatten() {
+            let is_update = file.file_name().as_encoded_bytes().starts_with(b"update-");
+            if is_update
+                && file.path() != result
+                && File::open(file.path())?.try_lock_shared().is_err()
+            {
+                return Err(io::Error::other("an earlier update is still running"));
+            }
+        }
+
         let result = File::create_new(result)?;
         result.lock()?;
         let log = File::options().write(true).create(true).truncate(true).mode(0o600).open(log)?;
@@ -73,7 +83,7 @@ impl RebootCommands {
 
 async fn exit_code(result: &Path) -> io::Result<Option<u8>> {
     let file = File::open(result)?;
-    while file.try_lock().is_err() {
+    while file.try_lock_shared().is_err() {
         tokio::time::sleep(POLL).await;
     }
     Ok(io::read_to_string(file)?.trim().parse().ok())

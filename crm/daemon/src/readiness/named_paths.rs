@@ -1,4 +1,5 @@
-//! Looks at the paths in a resource's parameters, for the mistakes of an edit that no agent can see.
+//! Looks at the paths in a resource's parameters, for the mistakes of an edit that no agent can
+//! see.
 
 use super::absent_parts::{parameter_paths, paths};
 use crm_agents::contract::absent_parts::leads_below;

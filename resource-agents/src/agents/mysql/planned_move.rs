@@ -15,7 +15,8 @@ const STALLED: Duration = Duration::from_secs(5);
 const POLL: Duration = Duration::from_millis(200);
 
 /// In an order in which each value is within the limits that the others set.
-const FLUSH: &str = "SET GLOBAL innodb_io_capacity_max = GREATEST(@@innodb_io_capacity_max, 40000)$$\
+const FLUSH: &str = "\
+    SET GLOBAL innodb_io_capacity_max = GREATEST(@@innodb_io_capacity_max, 40000)$$\
     SET GLOBAL innodb_io_capacity = GREATEST(@@innodb_io_capacity, 20000)$$\
     SET GLOBAL innodb_max_dirty_pages_pct_lwm = 0$$SET GLOBAL innodb_max_dirty_pages_pct = 0";
 const RESTORED: [&str; 4] = [

@@ -89,4 +89,16 @@ mod tests {
         assert_eq!(claim(&reply[..41], IP, &[US]), None, "cut short");
         assert_eq!(claim(&[], IP, &[US]), None);
     }
+
+    #[test]
+    fn a_client_is_answered_but_no_probe_or_announcement() {
+        let request = packet(REQUEST, THEM, Ipv4Addr::new(192, 0, 2, 9), [0; 6], IP);
+        let reply = answer(&request, IP, US).expect("a reply");
+        assert_eq!((&reply[..6], claim(&reply, IP, &[])), (&THEM[..], Some(OtherHolder(US))));
+        for frame in
+            announcements(THEM, IP).into_iter().chain([probe(THEM, IP), request[..41].to_vec()])
+        {
+            assert_eq!(answer(&frame, IP, US), None);
+        }
+    }
 }

@@ -154,4 +154,13 @@ mod tests {
         );
         assert_eq!(claim(&advertisement(THEM, ip(), false)[..77], ip(), &[US]), None, "cut short");
     }
+
+    #[test]
+    fn a_client_is_answered_but_no_probe() {
+        let mut request = solicitation(THEM, ip());
+        assert_eq!(answer(&request, ip(), US, false), None);
+        request[22] = 0x20;
+        let reply = answer(&request, ip(), US, false).expect("a reply");
+        assert_eq!((sum(&reply), claim(&reply, ip(), &[])), (0, Some(OtherHolder(US))));
+    }
 }

@@ -1,4 +1,5 @@
-//! A preview assumes that every start and stop succeeds. A precheck asks the nodes whether they would.
+//! A preview assumes that every start and stop succeeds. A precheck asks the nodes whether they
+//! would.
 
 mod ask;
 
@@ -66,7 +67,8 @@ impl Prechecks {
         Prechecks { checks, objections }
     }
 
-    /// Checks the changed groups and services on all nodes, and the moves that follow from the edit.
+    /// Checks the changed groups and services on all nodes, and the moves that follow from the
+    /// edit.
     pub(super) fn of_edit(
         place: &NodePaths,
         status: &Status,
@@ -132,7 +134,8 @@ fn about_moves(preview: &Preview) -> Questions {
     questions
 }
 
-/// The slips that pass every check: `1ms` in place of `1m`, and a server that has lost its own file.
+/// The slips that pass every check: `1ms` in place of `1m`, and a server that has lost its own
+/// file.
 fn likely_slip(old: &Cluster, group: &Group) -> Option<Objection> {
     let why = group.resources.iter().find_map(|new| {
         let mut before =
@@ -163,8 +166,8 @@ fn is_changed(old: &Cluster, new: &Cluster, group: &Group) -> bool {
         || !old.all_groups().any(|it| it.id == group.id && it.resources == group.resources)
 }
 
-/// A running group must be able to start where it is to run, and a service on all its nodes. For any
-/// other group, one node is enough.
+/// A running group must be able to start where it is to run, and a service on all its nodes. For
+/// any other group, one node is enough.
 fn judge_group(
     status: &Status,
     preview: &Preview,

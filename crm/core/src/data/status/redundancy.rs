@@ -1,4 +1,5 @@
-//! Full redundancy: any one node could be lost now. `crm reboot` and `crm online --wait` wait for it.
+//! Full redundancy: any one node could be lost now. `crm reboot` and `crm online --wait` wait for
+//! it.
 
 use super::reason::Obstacle;
 use super::{GroupStatus, NeedState, NodeState, NodeStatus, ServiceStatus, Status};
@@ -10,8 +11,8 @@ use crate::model::SyncMode;
 use crate::types::id::{GroupId, NodeId};
 
 impl Status {
-    /// The first thing that is missing. Only the groups that `should_run` count. Of a node in standby,
-    /// only the vote and the replicated disks count.
+    /// The first thing that is missing. Only the groups that `should_run` count. Of a node in
+    /// standby, only the vote and the replicated disks count.
     pub fn missing_redundancy(&self, should_run: impl Fn(&GroupId) -> bool) -> Option<String> {
         if !self.complete {
             return Some("there is no coordinator".to_owned());
@@ -27,7 +28,8 @@ impl Status {
         members.chain(groups).chain(services).next().or_else(|| self.missing_need())
     }
 
-    /// The node with the lowest rank is rebooted first: the fewest primaries, and then the fewest groups.
+    /// The node with the lowest rank is rebooted first: the fewest primaries, and then the fewest
+    /// groups.
     #[must_use]
     pub fn reboot_rank(&self, node: &NodeId) -> (usize, usize) {
         let ledgers = self.services.iter().filter_map(|it| it.managed.as_ref()?.ledger.as_ref());

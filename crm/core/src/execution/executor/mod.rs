@@ -45,7 +45,8 @@ pub struct Executor {
     deadline: Option<Time>,
 }
 
-hash_by!(Executor: groups duties maintenance since_boot counters; without services edit_rules deadline);
+hash_by!(Executor: groups duties maintenance since_boot counters;
+    without services edit_rules deadline);
 
 impl Executor {
     /// An executor without groups. `since_boot` marks the first daemon instance since the boot. Only

@@ -26,6 +26,23 @@ fn r14_a_leave_survives_the_loss_of_one_report() {
     assert!(lab.log.iter().any(|line| line.contains("left in order")), "{:#?}", lab.log);
 }
 
+#[test]
+fn r14_a_coordinator_that_has_left_is_replaced_without_a_dead_time() {
+    for config in ["device a b | g@a", "device a b c | g@a"] {
+        let mut lab = Lab::new(config);
+        lab.run(Span::secs(6));
+        let former = NodeId::new(&lab.coordinators().pop_last().expect("a coordinator"));
+        lab.handle(&former, Input::Shutdown { how: Shutdown::Leave });
+        let has_left = (0..1000).any(|_| {
+            lab.run(Span::millis(10));
+            lab.machines[&former].node.is_none()
+        });
+        lab.run(Span::millis(200));
+        let now = lab.coordinators();
+        assert!(has_left && now.len() == 1 && !now.contains(former.as_str()), "{:#?}", lab.log);
+    }
+}
+
 /// Nor does it leave as one on which nothing runs.
 #[test]
 fn r14_a_daemon_that_cannot_read_its_configuration_does_not_leave_at_once() {

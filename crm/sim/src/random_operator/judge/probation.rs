@@ -38,7 +38,10 @@ impl Step<'_> {
             let Some(new) = self.after.draft.unit(old.id).filter(|_| !is_reverted) else {
                 continue;
             };
-            let excuse = is_stuck.then_some("the previous configuration is refused");
+            let lacked_uplink = old.needs_uplink && self.before.place(old) == self.before.bad_link;
+            let excuse = is_stuck
+                .then_some("the previous configuration is refused")
+                .or(lacked_uplink.then_some("it had no uplink before the edit"));
             self.ensure(
                 REVERT,
                 self.after.place(new).is_some(),

@@ -264,6 +264,7 @@ impl Lab {
             },
         );
         node.recall_counters(machine.counters.clone());
+        machine.versions.remove(name);
         node.recall_versions(machine.versions.clone());
         machine.node = Some(node);
         self.drain(name);
