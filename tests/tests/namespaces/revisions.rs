@@ -160,3 +160,13 @@ fn commands_that_cannot_succeed_say_so_at_once() {
     assert_ends(&crm("start web"), 1, "in standby");
     assert!(crm("events --since 2020-01-01").stdout.contains("crm standby alpha"));
 }
+
+#[test]
+fn the_history_survives_a_restart_of_all_daemons() {
+    let (mut lab, config) = pair("");
+    assert_ends(&apply(&lab, "beta", &config.replace("7001", "7002"), &["--wait"]), 0, "");
+    TWO.iter().for_each(|node| lab.node_mut(node).kill_daemon());
+    TWO.iter().for_each(|node| lab.node_mut(node).start_daemon(&[]));
+    super::support::wait_whole(&lab);
+    assert!(lab.node("alpha").crm(&["config", "diff", "1", "2"]).contains("7001 -> sleep 7002"));
+}

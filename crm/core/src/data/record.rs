@@ -467,8 +467,10 @@ impl Record {
     /// Notes which version it takes to understand this record.
     pub(crate) fn note_needs(&mut self) {
         self.needs = 0;
+        let revisions = std::mem::take(&mut self.revisions);
         // Every part of a record can be written.
         let needs = encoding::needs(self).unwrap_or(MINOR_HIGHEST);
+        self.revisions = revisions;
         let has_meta_data = !split_committed(&self.config.text).1.is_empty();
         let needs = if has_meta_data { needs.max(META_DATA_MINOR) } else { needs };
         self.needs = if needs > MINOR_LOWEST { needs } else { 0 };

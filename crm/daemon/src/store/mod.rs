@@ -7,6 +7,7 @@ mod disk;
 pub(crate) mod disk_counters;
 mod durable;
 mod format;
+pub(crate) mod revision_list;
 #[cfg(fuzzing)]
 pub(crate) use format::fuzzing;
 pub(crate) mod peer_versions;
@@ -74,7 +75,9 @@ impl<D: Disk> StateFile<D> {
         if bytes.len() as u64 > FILE_BYTES_MAX {
             return Err(refused(format!("is larger than {FILE_BYTES_MAX} bytes")));
         }
-        format::decode(&bytes).map(Some).map_err(refused)
+        let mut stored = format::decode(&bytes).map_err(refused)?;
+        self.load_revisions(&mut stored);
+        Ok(Some(stored))
     }
 
     /// Saves the state durably. Blocks, so it is only for the writer thread and `crm init`.
@@ -82,7 +85,9 @@ impl<D: Disk> StateFile<D> {
     /// # Errors
     /// The contents on disk are unknown, so the node must stop answering (AS1).
     pub(crate) fn save(&self, stored: &Stored, spare: &mut Spare) -> io::Result<()> {
-        replace_with_spare(&self.disk, &self.file(), &format::encode(stored)?, 0o600, spare)
+        self.save_revisions(stored);
+        let bytes = format::encode(&revision_list::without_revisions(stored))?;
+        replace_with_spare(&self.disk, &self.file(), &bytes, 0o600, spare)
     }
 }
 

@@ -4,6 +4,7 @@ use super::{LAST_WITHOUT_CHECK, Successor};
 use crate::fencing::watchdog::Watchdog;
 use crate::startup::preflight::{self, Preflight};
 use crate::startup::state_owner;
+use crate::store::revision_list::without_revisions;
 use crate::{Options, log};
 use crm_core::data::encoding;
 use nix::unistd::{AccessFlags, access};
@@ -70,7 +71,8 @@ fn check_older_release(found: &Preflight) -> Result<(), String> {
              {node}\nhint: set the host name back"
         ));
     }
-    let (format, _) = encoding::write_stored(&found.stored).map_err(|error| error.to_string())?;
+    let (format, _) = encoding::write_stored(&without_revisions(&found.stored))
+        .map_err(|error| error.to_string())?;
     let record = found.stored.record.as_ref();
     let cluster = record.and_then(|record| crm_config::parse_for_core(&record.config.text).ok());
     let of_keys = cluster.and_then(|cluster| cluster.newer).map_or(0, |newer| newer.minor);
