@@ -37,13 +37,16 @@ groups:
     resources: [vip: 10.9.0.101/24]
 ";
 
-/// The update installs crm again, which replaces the daemon.
+/// The update installs crm again, which replaces the daemon. Emulated machines stall for longer
+/// than DRBD usually waits.
 const SET_UP: &str = r#"set -e
 cat /dev/vdc >/root/crm.deb
 echo 'dpkg --install /root/crm.deb' >/root/update
 echo 'systemctl reboot' >/root/reboot
 printf 'listen site\n bind :80\n server web 10.9.0.3:80\n' >>/etc/haproxy/haproxy.cfg
 crm drbd config r0 --node alpha=10.9.1.1:/dev/vdb --node beta=10.9.1.2:/dev/vdb >/etc/drbd.d/r0.res
+sed -i -e 's/ timeout 20;/ timeout 290;/; s/ping-int 1;/ping-int 30;/' \
+    -e 's/connect-int 2;/connect-int 30;/; s/ping-timeout 10;/ping-timeout 200;/' /etc/drbd.d/r0.res
 modprobe drbd && drbdadm create-md --force r0 && drbdadm up r0"#;
 
 const FILL: &str = "drbdadm -- --clear-bitmap new-current-uuid r0 && drbdadm primary r0 && \
@@ -73,7 +76,7 @@ struct Site {
 }
 
 #[test]
-#[ignore = "long: about ten minutes; tests/run machines-long"]
+#[ignore = "long: about half an hour; tests/run machines-long"]
 fn r44_reboots_fail_no_request_and_stop_at_the_first_failure() {
     let mut site = Site::new();
     site.busy.spawn("echo $$ >/run/holder; exec sleep 600 </dev/drbd0").unwrap();
@@ -99,7 +102,7 @@ fn r44_reboots_fail_no_request_and_stop_at_the_first_failure() {
     site.begin();
     site.ends_with("exited with 100");
 
-    site.busy.ok("sed -i s/10m/60s/ /etc/crm/cluster.yaml && crm apply --yes").unwrap();
+    site.busy.ok("sed -i s/10m/90s/ /etc/crm/cluster.yaml && crm apply --yes").unwrap();
     site.idle.ok("echo true >/root/update; echo systemctl poweroff >/root/reboot").unwrap();
     site.begin();
     site.ends_with("not back yet");

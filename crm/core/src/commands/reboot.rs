@@ -9,6 +9,7 @@ use crate::data::record::Record;
 use crate::model::Cluster;
 use crate::outbox::Outbox;
 use crate::planning::Planner;
+use crate::planning::planned_moves::holder;
 use crate::planning::reboot::begin_step;
 use crate::types::id::NodeId;
 
@@ -43,7 +44,7 @@ pub(super) fn begin(
             "see `crm why`; if it may be down meanwhile, run `crm stop` for it first",
         ));
     }
-    let groups = next.grants.keys().cloned().collect();
+    let groups = next.grants.keys().filter(|it| holder(next, it).is_some()).cloned().collect();
     next.reboot =
         Some(Box::new(RebootRun { remaining, groups, since: next.stamp, ..RebootRun::default() }));
     Ok("the reboot has begun".to_owned())

@@ -14,7 +14,7 @@ pub(crate) mod managed_services;
 mod move_checks;
 mod needs;
 mod placement_input;
-mod planned_moves;
+pub(crate) mod planned_moves;
 pub(crate) mod probation;
 pub(crate) mod reboot;
 pub(crate) mod renames;

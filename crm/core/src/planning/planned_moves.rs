@@ -124,7 +124,16 @@ impl Planner {
             let drains = scene.cluster.planned.drains.contains_key(&id);
             let is_followed = drains || next.reboot.as_ref().is_some_and(|it| !it.has_ended());
             let arrived = scene.arrival(next, &id);
-            let lasts = match next.owner(&id) {
+            // An ended grant stays while its group waits to start on the same node again.
+            let waits_to_return = |owner: &NodeId| {
+                holder(next, &id).is_none()
+                    && placement
+                        .groups
+                        .get(&id)
+                        .is_some_and(|it| it.wait && it.node.as_ref() == Some(owner))
+                    && scene.report(owner, &id).is_some_and(|it| it.phase.is_stopped())
+            };
+            let lasts = match next.owner(&id).filter(|it| !waits_to_return(it)) {
                 _ if arrived.is_some() || scene.cluster.group(&id).is_none() => false,
                 _ if is_followed && scene.has_met_a_failure(next, &id, &planned.from) => false,
                 Some(owner) => {
@@ -152,7 +161,7 @@ impl Planner {
     }
 }
 
-fn holder<'a>(record: &'a Record, group: &GroupId) -> Option<&'a NodeId> {
+pub(crate) fn holder<'a>(record: &'a Record, group: &GroupId) -> Option<&'a NodeId> {
     record.grants.get(group).filter(|it| it.state == GrantState::Held).map(|it| &it.owner)
 }
 

@@ -3,7 +3,7 @@
 use super::Planner;
 use super::move_checks::tied_to;
 use super::placement_input::situations;
-use super::planned_moves::Scene;
+use super::planned_moves::{Scene, holder};
 use crate::consensus::View;
 use crate::data::reboot::{RebootRun, RebootStep};
 use crate::data::record::Record;
@@ -205,9 +205,13 @@ impl Planner {
                         && cluster.group(id).is_some_and(|group| group.may_run_on(&it.node)))
             })
         };
-        let (id, _) =
-            record.grants.iter().find(|(id, grant)| grant.owner == *node && !can_leave(id))?;
-        Some(format!("only {node} can run {id}"))
+        let mut here = cluster.groups.iter().filter(|it| holder(record, &it.id) == Some(node));
+        here.find_map(|Group { id, starts_after, .. }| {
+            match starts_after.iter().find(|it| holder(record, it).is_none()) {
+                Some(base) => Some(format!("{id} could not start again while {base} is down")),
+                None => (!can_leave(id)).then(|| format!("only {node} can run {id}")),
+            }
+        })
     }
 }
 

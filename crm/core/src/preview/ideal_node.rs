@@ -278,7 +278,14 @@ impl IdealNode {
         let may_be_done = self.partly_stopped.contains(id) && !adds && !state.redefining;
         state.redefining = is_left_alone && runs && replaces && !may_be_done;
         state.extended_from = None;
-        if (state.redefining || (is_left_alone && adds)) && state.phase == GroupPhase::Running {
+        // A group counts as running until its edit has passed the readiness checks.
+        let awaits_checks = self.report.readiness.is_some()
+            && !record.is_edit_forced()
+            && cluster.service_group(id).is_none();
+        if (state.redefining || (is_left_alone && adds))
+            && state.phase == GroupPhase::Running
+            && !awaits_checks
+        {
             state.phase = GroupPhase::Starting;
         }
         if (replaces || adds) && !(is_left_alone && runs) {
