@@ -76,7 +76,7 @@ struct Site {
 }
 
 #[test]
-#[ignore = "long: about half an hour; tests/run machines-long"]
+#[ignore = "long: about twenty minutes; tests/run machines-long"]
 fn r44_reboots_fail_no_request_and_stop_at_the_first_failure() {
     let mut site = Site::new();
     site.busy.spawn("echo $$ >/run/holder; exec sleep 600 </dev/drbd0").unwrap();
@@ -111,8 +111,10 @@ fn r44_reboots_fail_no_request_and_stop_at_the_first_failure() {
     site.idle.write_file("/root/update", "sync; touch /run/updating; sleep 600").unwrap();
     site.begin();
     site.idle.until("test -e /run/updating", LONG).unwrap();
-    site.cycle_power();
+    // It has not left in order, so it is fenced, and stays off.
+    site.idle.power_cut().unwrap();
     site.ends_with("has failed");
+    site.cycle_power();
     site.await_redundancy();
 }
 
