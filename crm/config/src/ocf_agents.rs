@@ -2,6 +2,8 @@
 
 /// The key of a resource or service that sets `OCF_RESOURCE_INSTANCE`.
 pub const INSTANCE: &str = "ocf_instance";
+/// The key that sets `OCF_CHECK_LEVEL` for the regular status checks.
+pub const CHECK_LEVEL: &str = "ocf_check_level";
 /// The key which declares that an agent with roles serves without a promotion.
 pub const STANDALONE: &str = "ocf_standalone";
 

@@ -42,6 +42,10 @@ pub const RESERVED: &[&str] = &[
 
 /// The optional action that reports whether a stop would succeed, and which processes prevent it.
 pub const CAN_STOP: &str = "can-stop";
+/// The action of `filesystem` that reads the disk of an external agent's mount on a standby.
+pub const READ_DISK: &str = "read-disk";
+/// The action of `filesystem` that frees an external agent's mount from the kernel's NFS server.
+pub const RELEASE_NFS: &str = "release-nfs";
 /// The optional actions of a planned move.
 pub const PREPARE: &str = "prepare";
 pub const UNPREPARE: &str = "unprepare";

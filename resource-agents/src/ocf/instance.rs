@@ -115,7 +115,9 @@ impl<'a> Instance<'a> {
 
     pub(super) fn monitor(&self) -> Result<Finished, Failure> {
         let interval = if self.started_file().exists() { INTERVAL_MS } else { "0" };
-        self.run(self.command("monitor").env(meta("interval"), interval))
+        let level = std::env::var("OCF_RESKEY_ocf_check_level").ok().filter(|_| interval != "0");
+        let level = level.map(|it| ("OCF_CHECK_LEVEL", it));
+        self.run(self.command("monitor").env(meta("interval"), interval).envs(level))
     }
 
     /// Runs an action that must succeed.

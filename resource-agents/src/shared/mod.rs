@@ -1,5 +1,7 @@
 //! Code that several agents use.
 
+pub(crate) mod background_check;
+pub(crate) mod direct_read;
 pub(crate) mod http_probe;
 pub(crate) mod idle_sessions;
 pub(crate) mod preparation;

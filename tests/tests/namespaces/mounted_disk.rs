@@ -1,4 +1,4 @@
-//! A group's disk that someone has mounted on a standby.
+//! A group's disk that someone has mounted on a standby, or that a node cannot read.
 
 use super::support::{A_WHILE, THREE, TWO, patient, wait_possible, wait_whole, with_device};
 use crm_tests::namespaces::{Disk, Laboratory, Options};
@@ -97,4 +97,49 @@ fn as6_a_start_replaces_an_unnoticed_mount_at_its_own_mount_point() {
     lab.power_off("alpha");
     lab.wait_running("files", "beta");
     shell(&lab, "beta", "findmnt -no OPTIONS /run/lock/data | grep -v noexec");
+}
+
+/// Shrinks a node's device to nothing, or restores it. The device file and the cache stay.
+fn set_readable(lab: &Laboratory, node: &str, is_readable: bool) {
+    let script = format!(
+        "import fcntl; disk = open('/dev/pts/san'); status = bytearray(232); \
+         fcntl.ioctl(disk, 0x4C05, status); status[32] = {}; fcntl.ioctl(disk, 0x4C04, status)",
+        u8::from(!is_readable)
+    );
+    shell(lab, node, &format!("python3 -c \"{script}\""));
+}
+
+fn wait_status(lab: &Laboratory, words: &str) {
+    lab.wait(words, PATIENCE, |lab| {
+        lab.node("alpha").run("crm", &["status"]).stdout.contains(words)
+    });
+}
+
+#[test]
+fn i11_a_standby_that_cannot_read_the_disk_is_reported() {
+    for resource in [BUILT_IN, EXTERNAL] {
+        let (lab, _disks) = found(TWO, resource, "5s");
+        lab.wait_ready();
+        set_readable(&lab, "beta", false);
+        wait_status(&lab, "cannot be read");
+        set_readable(&lab, "beta", true);
+        lab.wait_ready();
+    }
+}
+
+#[test]
+fn r36_a_group_leaves_a_dead_disk_only_for_a_node_that_can_read_it() {
+    let resources = BUILT_IN.replace('}', ", interval: 1s}, vip: 10.77.0.100/24");
+    // The standbys' regular checks are too rare to notice.
+    let (lab, _disks) = found(THREE, &resources, "1h");
+    lab.wait_ready();
+    THREE.iter().rev().for_each(|node| set_readable(&lab, node, false));
+    wait_status(&lab, "has lost its disk");
+    lab.beats("alpha", 10 * A_WHILE);
+    assert!(lab.node("alpha").has_address("10.77.0.100"));
+
+    set_readable(&lab, "gamma", true);
+    lab.wait_running("files", "gamma");
+    assert_eq!(lab.view().expect("a status").groups[0].failure_details.len(), 0, "beta was tried");
+    assert_eq!(lab.fenced(), [""; 0]);
 }

@@ -77,11 +77,11 @@ pub(crate) struct CreateVolume {
     pub(crate) disk: Vec<String>,
     /// Where the group will mount it
     #[arg(long, value_name = "DIR")]
-    pub(crate) mount: String,
+    pub(crate) mount: Option<String>,
     /// A shell command that puts the first data into DIR
-    #[arg(long, value_name = "COMMAND")]
+    #[arg(long, value_name = "COMMAND", requires = "mount")]
     pub(crate) init: Option<String>,
-    /// The filesystem
+    /// The filesystem; `none` leaves the device empty, as for LVM or iSCSI
     #[arg(long = "type", value_name = "TYPE", default_value = "ext4")]
     pub(crate) kind: FilesystemKind,
     /// The link for the replication, from 0 [default: the last one without clients]
@@ -103,6 +103,7 @@ pub(crate) struct CreateVolume {
 pub(crate) enum FilesystemKind {
     Ext4,
     Xfs,
+    None,
 }
 
 impl FilesystemKind {
@@ -110,6 +111,7 @@ impl FilesystemKind {
         match self {
             FilesystemKind::Ext4 => "ext4",
             FilesystemKind::Xfs => "xfs",
+            FilesystemKind::None => "none",
         }
     }
 }

@@ -27,7 +27,9 @@ pub(crate) struct Filesystem {
 impl Filesystem {
     /// Leaves room for DRBD's metadata at the end of a disk of this size.
     pub(crate) fn fitting(kind: Kind, disk_bytes: u64) -> Result<Filesystem, String> {
-        tool(&format!("mkfs.{}", kind.name()))?;
+        if kind != Kind::None {
+            tool(&format!("mkfs.{}", kind.name()))?;
+        }
         let mebibytes = disk_bytes.saturating_sub(disk_bytes / BITMAP_RATIO + MIB) / MIB;
         let least = if kind == Kind::Xfs { 300 } else { 16 };
         if mebibytes < least {
@@ -44,6 +46,7 @@ pub(crate) fn format(progress: &Progress) -> Result<(), String> {
     let (checker, read_only) = match kind {
         Kind::Ext4 => ("e2fsck", "-fn"),
         Kind::Xfs => ("xfs_repair", "-n"),
+        Kind::None => return Ok(()),
     };
     if !check_before_writing(progress)?.is_empty() && run(checker, &[read_only, disk]).is_ok() {
         return Ok(());
@@ -52,6 +55,7 @@ pub(crate) fn format(progress: &Progress) -> Result<(), String> {
     // Blocks of 4 KiB also work if the other node's disk has larger sectors.
     let size = format!("{}k", bytes / 1024);
     match kind {
+        Kind::None => Ok(()),
         Kind::Ext4 => run("mkfs.ext4", &["-qF", "-b", "4096", "-U", uuid, disk, &size]),
         Kind::Xfs => {
             let (uuid, size) = (format!("uuid={uuid}"), format!("size={size}"));

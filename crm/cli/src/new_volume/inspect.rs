@@ -21,7 +21,7 @@ pub(crate) struct Wish {
     pub(crate) name: String,
     pub(crate) node: String,
     pub(crate) disk: String,
-    pub(crate) mount: String,
+    pub(crate) mount: Option<String>,
     /// The devices that `cluster.yaml` names.
     pub(crate) reserved: Vec<String>,
 }
@@ -54,7 +54,7 @@ pub(super) fn inspect(state: &Path, wish: &Wish) -> Result<Inspection, String> {
     let known = drbd.clone().unwrap_or_default();
     let checks = [
         found.check_disk(wish, &known),
-        found.check_mount_point(&wish.mount),
+        wish.mount.as_ref().map_or(Ok(()), |mount| found.check_mount_point(mount)),
         found.check_module(),
         drbd.and_then(|drbd| found.check_files(&wish.name, &drbd)),
     ];

@@ -432,6 +432,10 @@ keys! {
 pub(crate) const AGENT_VERSIONS: &[(&[&str], &[(&str, u8)])] = &[
     (&["groups/*/resources/*"], &[("pgsql", 3), ("promotable", 3)]),
     (&["groups/*/resources/*/drbd", "groups/*/resources/*/drbd/params"], &[("disk_timeout", 6)]),
+    (
+        &["groups/*/resources/*/nfs", "groups/*/resources/*/nfs/params"],
+        &[("exports", 6), ("other_mounts", 6), ("address", 6), ("interface", 6), ("nfs3", 6)],
+    ),
     (&["groups/*/resources/*/oracle", "groups/*/resources/*/oracle/params"], &[("end_backup", 4)]),
     (
         &["services/*", "services/*/params"],
@@ -456,7 +460,7 @@ pub(crate) const AGENT_VERSIONS: &[(&[&str], &[(&str, u8)])] = &[
             "services/*",
             "services/*/params",
         ],
-        &[(crate::ocf_agents::INSTANCE, 5)],
+        &[(crate::ocf_agents::INSTANCE, 5), (crate::ocf_agents::CHECK_LEVEL, 6)],
     ),
     // With a single value, `check` is a parameter of the agent.
     (&["groups/*/resources/*/*", "services/*"], &[("check/*", 4)]),

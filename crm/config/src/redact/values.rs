@@ -10,7 +10,7 @@ const ORDINARY_LETTERS_MAX: usize = 11;
 
 /// Keys and parameters whose value is a name or one of a few choices.
 const PLAIN: &str = "address agent asynchronous avoids bind_address clients cluster copies database \
-    device drbd drbd_resource failback fencing follow force_unmount format fsck fstype interface ip ipaddr \
+    device drbd drbd_resource exports failback fencing follow force_unmount format fsck fstype interface ip ipaddr \
     keep_lost kind links login name needs never_promote nic no_validate nodes on on_disk_error on_fail \
     on_need_failure operate_only operators oracle otherwise peers ping plug port prefer program ready_tcp region \
     replicator requires reset_connections resources role runs_with sid sslmode starts_after status stop_signal sync \

@@ -2,7 +2,7 @@
 
 use super::Rulebook;
 use crate::agents::{AgentCatalog, Lookup, Objection};
-use crate::ocf_agents::{INSTANCE, STANDALONE};
+use crate::ocf_agents::{CHECK_LEVEL, INSTANCE, STANDALONE};
 use crate::yaml_tree::shorten;
 use crm_collections::SortedMap;
 use crm_core::model::{AgentClass, AgentRef};
@@ -90,8 +90,9 @@ impl Rulebook<'_> {
             _ => return,
         };
         let is_ocf = matches!(agent.class, AgentClass::Ocf { .. });
-        let is_known =
-            |name: &str| known.contains(&name) || is_ocf && [INSTANCE, STANDALONE].contains(&name);
+        let is_known = |name: &str| {
+            known.contains(&name) || is_ocf && [CHECK_LEVEL, INSTANCE, STANDALONE].contains(&name)
+        };
         for name in params.keys().filter(|name| !is_known(name)) {
             let message = format!("`{agent}` has no parameter `{}`", shorten(name));
             let at = self.places.find(&format!("{path}/{name}"));

@@ -17,6 +17,7 @@ mod role_policy;
 mod secrets;
 mod server_settings;
 mod services;
+mod storage_stacks;
 mod timing;
 mod volumes;
 
@@ -54,6 +55,7 @@ pub(crate) fn validate(
     rules.needs();
     rules.order();
     rules.volumes();
+    rules.storage_stacks();
     rules.clashes();
     rules.ports();
     rules.agents(agents);

@@ -1,7 +1,9 @@
 //! Checks that each OCF agent works without Pacemaker in the way in which it is used.
 
 use super::Rulebook;
-use crate::ocf_agents::{INSTANCE, STANDALONE, Support, as_service, replacement, unpromoted};
+use crate::ocf_agents::{
+    CHECK_LEVEL, INSTANCE, STANDALONE, Support, as_service, replacement, unpromoted,
+};
 use crate::yaml_tree::shorten;
 use crm_collections::SortedSet;
 use crm_core::model::{AgentClass, Resource, Service};
@@ -32,6 +34,13 @@ impl Rulebook<'_> {
 
         let mut instances = SortedSet::new();
         for (agent, params, path) in all {
+            if params.get(CHECK_LEVEL).is_some_and(|it| it.parse::<u8>().is_err()) {
+                let at = self.places.find(&format!("{path}/{CHECK_LEVEL}"));
+                self.findings
+                    .new_error(at, format!("`{CHECK_LEVEL}` must be a number"))
+                    .label("the agent's `monitor` would fail")
+                    .help("most agents know the levels 0, 10 and 20");
+            }
             if let Some(name) = params.get(INSTANCE).filter(|it| !instances.insert((agent, *it))) {
                 let message = format!("`{agent}` has the instance name `{}` twice", shorten(name));
                 self.findings

@@ -378,6 +378,9 @@ pub struct GroupReport {
     /// The result of its drain, until the move has ended.
     #[serde(default)]
     pub connections_cut: Option<u32>,
+    /// Its disk does not answer on this node.
+    #[serde(default)]
+    pub awaits_disk: bool,
 }
 
 impl GroupReport {

@@ -31,6 +31,7 @@ impl GroupState {
         self.review_planned_stop(now, rules, duties);
         self.update_checks(now, self.maintenance, duties);
 
+        self.review_disks(now);
         // Each step starts, cancels or decides one thing, so the bound is never reached.
         for _ in 0..16 + 8 * self.resources.len() {
             let allowed = self.allowed(now, next_step::act(self));

@@ -6,6 +6,7 @@
 //! retries a resource that cannot start, with short pauses at first.
 
 use super::Want;
+use super::disk_fault::DiskSuspicion;
 use super::group::GroupState;
 use super::outputs::Outputs;
 use super::resource::{FailureResponse, ResourceState, cut};
@@ -55,6 +56,7 @@ pub(super) struct ExternalFaults {
     pub(super) in_place: bool,
     /// When the count of such restorations began, and the count.
     put_back: (Time, u32),
+    pub(super) disk: DiskSuspicion,
 }
 
 /// The external fault that an agent gives as the reason for its failure. An explicit failure policy

@@ -9,6 +9,7 @@
 
 mod advance;
 mod change;
+mod disk_fault;
 mod edit;
 mod everywhere;
 mod executor;

@@ -6,7 +6,7 @@
 use super::change::{Change, next_change};
 use super::group::GroupState;
 use super::repeat_start;
-use super::resource::{FailureResponse, ResourceState};
+use super::resource::ResourceState;
 use crate::data::status::ResourcePhase;
 use crate::rules::Rule;
 use crate::types::time::Time;
@@ -58,17 +58,10 @@ pub(super) fn act(group: &GroupState) -> Option<Step> {
     }
 }
 
-/// A failure that has not been handled yet, including an unclear result that a second check
-/// confirmed.
+/// The first failure that is to be handled.
 fn unjudged(group: &GroupState) -> Option<usize> {
-    // A resource is not to blame if it depends on one that cannot work now.
-    let hindered = group.resources.iter().position(|resource| resource.hindered().is_some());
-    let judged = &group.resources[..hindered.unwrap_or(group.resources.len())];
-    judged.iter().position(|resource| match resource.phase {
-        ResourcePhase::Failed => resource.verdict == FailureResponse::Open,
-        ResourcePhase::Unknown => resource.doubts >= 2 && resource.is_idle(),
-        _ => false,
-    })
+    let mut judged = group.resources.iter().take_while(|it| !it.excuses_later_ones());
+    judged.position(ResourceState::is_unjudged)
 }
 
 /// Starts the lowest resource that does not run, once everything after it is down (I2). A resource
@@ -87,7 +80,7 @@ fn raise(group: &GroupState, change: Change) -> Option<Step> {
     let (Change::Start { from: lowest } | Change::Repair { from: lowest }) = change else {
         return None;
     };
-    if resources[..lowest].iter().any(|resource| resource.hindered().is_some()) {
+    if resources[..lowest].iter().any(ResourceState::excuses_later_ones) {
         return None;
     }
     let in_place = resources[lowest].outside.in_place;

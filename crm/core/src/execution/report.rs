@@ -71,6 +71,7 @@ impl GroupState {
             restarts_done: self.restarts.done(),
             redefining: self.edit.incoming().is_some(),
             in_use: self.in_use(),
+            awaits_disk: self.awaits_disk(),
             check_fault: match self.want {
                 Want::Stop if phase.is_stopped() => self.fatal_check.clone(),
                 _ => self.check_fault(),

@@ -236,6 +236,16 @@ impl ResourceState {
             .map(|(name, value)| (cut(name), cut(value)))
             .collect();
     }
+
+    /// Whether it has a failure that has not been handled yet, or an unclear result that a second
+    /// check confirmed.
+    pub(super) fn is_unjudged(&self) -> bool {
+        match self.phase {
+            ResourcePhase::Failed => self.verdict == FailureResponse::Open,
+            ResourcePhase::Unknown => self.doubts >= 2 && self.is_idle(),
+            _ => false,
+        }
+    }
 }
 
 impl Open {

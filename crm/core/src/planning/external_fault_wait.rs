@@ -3,8 +3,11 @@
 //! A switch that restarts takes the carrier from one node a moment before it takes it from the
 //! next, and gives it back in some order. So a group leaves for such a cause only when another node
 //! has been without it for a while.
+//!
+//! The same holds for a shared disk. A standby does not watch that, so it is asked for prechecks.
 
 use super::Planner;
+use super::data_checks::{Purpose, Question};
 use crate::consensus::View;
 use crate::data::packet::GroupPhase;
 use crate::data::record::{GrantState, Record};
@@ -17,6 +20,9 @@ use std::hash::Hash;
 
 /// After this long, a node is tried even if it does not report whether it could run the group.
 const ANY_NODE_AFTER: Span = Span::secs(30);
+/// How long another node must have been able to read a disk that does not answer on the owner.
+/// After a fault of the storage, the nodes log in again at different times.
+const DISK_WORKS_FOR: Span = Span::secs(15);
 
 /// A group that waits on its owner.
 #[derive(Clone, Debug, Hash)]
@@ -25,6 +31,8 @@ pub(super) struct ExternalFaultTimers {
     since: Time,
     /// Since when another node says that it could run the group.
     could: Option<Time>,
+    /// While the fault is in its disk: the other nodes, each with what it has found against a move.
+    prechecks: SortedMap<NodeId, Option<String>>,
 }
 
 impl Planner {
@@ -58,19 +66,32 @@ impl Planner {
                 continue;
             }
 
-            let could = reports.keys().any(|at| alive(at) && word(at, group) == Some(true));
+            let awaits_disk = report.is_some_and(|it| it.awaits_disk);
+            let asked =
+                reports.keys().filter(|at| awaits_disk && ***at != grant.owner && alive(at));
+            let prechecks = SortedMap::from_iter(
+                asked.map(|at| ((*at).clone(), self.obstacle(view, local, &precheck(group, at)))),
+            );
+            let could = match awaits_disk {
+                true => prechecks.values().any(Option::is_none),
+                false => reports.keys().any(|at| alive(at) && word(at, group) == Some(true)),
+            };
             let waits = ExternalFaultTimers {
                 owner: grant.owner.clone(),
                 since: known.map_or(now, |known| known.since),
                 could: could.then(|| known.and_then(|known| known.could).unwrap_or(now)),
+                prechecks,
             };
             let cluster = view.env.config.as_ref();
             let pause = cluster.and_then(|it| Some(it.tolerated_outage(it.group(group)?)));
             let earliest = waits.since + awhile + pause.unwrap_or_default();
-            let steps = [
-                (waits.could.map(|since| since + awhile), Hindered::Awhile),
-                (Some(waits.since + ANY_NODE_AFTER), Hindered::Long),
-            ];
+            let steps = match awaits_disk {
+                true => vec![(waits.could.map(|since| since + DISK_WORKS_FOR), Hindered::Long)],
+                false => vec![
+                    (waits.could.map(|since| since + awhile), Hindered::Awhile),
+                    (Some(waits.since + ANY_NODE_AFTER), Hindered::Long),
+                ],
+            };
             for (at, word) in steps {
                 let Some(at) = at.map(|at| at.max(earliest)) else { continue };
                 if at <= now {
@@ -85,4 +106,16 @@ impl Planner {
         self.plan_again_at(look_again);
         long_enough
     }
+
+    /// The prechecks for the groups whose disk does not answer, each with its objection.
+    pub(super) fn disk_prechecks(&self) -> impl Iterator<Item = (Question, Option<&String>)> {
+        self.waiting.iter().flat_map(|(group, waits)| {
+            waits.prechecks.iter().map(|(node, found)| (precheck(group, node), found.as_ref()))
+        })
+    }
+}
+
+fn precheck(group: &GroupId, node: &NodeId) -> Question {
+    let purpose = Purpose::Move { to: node.clone() };
+    Question { asked: node.clone(), group: group.clone(), purpose }
 }

@@ -77,6 +77,7 @@ impl Planner {
             }
         }
 
+        questions.extend(self.disk_prechecks().map(|(question, _)| question));
         let asked = self.move_checks.ask(questions);
         out.push(Effect::CheckMoves(self.move_checks.addressed_to(&view.env.id)));
         for node in
@@ -87,7 +88,12 @@ impl Planner {
         delays
     }
 
-    fn obstacle(&self, view: View<'_>, local: &LocalGroups, question: &Question) -> Option<String> {
+    pub(super) fn obstacle(
+        &self,
+        view: View<'_>,
+        local: &LocalGroups,
+        question: &Question,
+    ) -> Option<String> {
         let Question { asked, group, .. } = question;
         let report =
             local.last_report(view, asked).filter(|_| makes_prechecks(view, local, asked))?;

@@ -186,6 +186,10 @@ fn placement(
             }
         }
     }
+    for (question, objection) in planner.disk_prechecks() {
+        let refusal = objection.map(|it| Eligibility { eligible: Some(false), reason: it.clone() });
+        eligible.entry(question.group).or_default().extend(refusal.map(|it| (question.asked, it)));
+    }
     eligible.extend(elections.iter().map(|(id, one)| (id.clone(), one.eligible.clone())));
 
     // The order of the nodes' first answers must not decide where a group starts. No grant is given

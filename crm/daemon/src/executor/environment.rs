@@ -60,7 +60,7 @@ pub(crate) fn environment(
         set("OCF_RESOURCE_INSTANCE", &instance);
         set("OCF_RESOURCE_TYPE", &spec.agent.name);
         set("OCF_RESOURCE_PROVIDER", provider);
-        set("OCF_CHECK_LEVEL", "0");
+
         set("OCF_RESKEY_CRM_meta_timeout", &timeout);
         set(
             "OCF_RESKEY_CRM_meta_name",
@@ -70,10 +70,14 @@ pub(crate) fn environment(
         let polls = is_check && !operation.probe;
         let interval = if polls { spec.interval.as_millis() } else { 0 };
         set("OCF_RESKEY_CRM_meta_interval", &interval.to_string());
+        let level = spec.params.get(crm_config::ocf_agents::CHECK_LEVEL).filter(|_| polls);
+        set("OCF_CHECK_LEVEL", level.map_or("0", String::as_str));
         set("OCF_RESKEY_CRM_meta_on_node", &paths.node);
     }
     // An agent of any class may call OCF agents.
     set("OCF_ROOT", &paths.ocf_root.display().to_string());
+    // LVM would warn of descriptor 3, and that would be taken for the reason of a failure.
+    set("LVM_SUPPRESS_FD_WARNINGS", "1");
     set("CRM_GROUP", operation.group.as_str());
     set("CRM_RESOURCE", operation.resource.as_str());
     set("CRM_NODE", &paths.node);
@@ -157,8 +161,12 @@ mod tests {
         assert_eq!(all["OCF_RESKEY_CRM_meta_promotable"], "true", "an observed service");
         let spec = std::sync::Arc::make_mut(&mut operation.spec);
         spec.params.insert("ocf_instance".into(), "lun1".into());
+        spec.params.insert("ocf_check_level".into(), "20".into());
         let all = environment(&paths(dir.path()), &operation, "token");
         assert_eq!(all["OCF_RESOURCE_INSTANCE"], "lun1");
+        assert_eq!(all["OCF_CHECK_LEVEL"], "0", "a standby must not test the disk");
+        operation.probe = false;
+        assert_eq!(environment(&paths(dir.path()), &operation, "token")["OCF_CHECK_LEVEL"], "20");
     }
 
     #[test]

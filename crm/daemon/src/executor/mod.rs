@@ -15,6 +15,7 @@ mod concurrency_limit;
 pub(crate) mod environment;
 mod event_stream;
 mod exit_status;
+pub(crate) mod external_mounts;
 mod failed_start;
 mod fd3_reader;
 #[cfg(fuzzing)]
@@ -218,6 +219,7 @@ async fn call_and_verify(
     if let Some(result) = batch_probe::answer(context, operation, &token).await {
         return (result, Vec::new());
     }
+    external_mounts::before_stop(context, operation).await;
     let begun = Instant::now();
     let CallResult { result, watches, explanation } =
         verify_result::call_with_retry(context, operation, &token, &mut cancelled).await;
@@ -412,8 +414,9 @@ async fn conclude(
         fd3.attributes.insert(OUTPUT.to_owned(), raw_output);
     }
     let works_on = fd3.attributes.remove(BACKGROUND).is_some() && action == Action::Status;
-    let keeps = outcome == OpOutcome::Done
-        && (works_on || matches!(action, Action::Start | Action::Promote | Action::Demote));
+    let keeps = works_on
+        || (outcome == OpOutcome::Done
+            && matches!(action, Action::Start | Action::Promote | Action::Demote));
     if matches!(end, Some(ExitReason::Exited(_))) && !keeps && !running.tree.is_empty().await {
         left = running.tree.end(process_tree::KILL_TIMEOUT).await.err();
     }

@@ -4,11 +4,11 @@ use super::absent_parts::{absent_path, explains_failure, paths, tests_configurat
 use super::machine::has_address;
 use super::mounted_disk;
 use super::named_paths;
+use crate::executor::external_mounts::unreadable_disk;
 use crate::executor::{
     CallContext, Network, OUTPUT, READINESS_OP, ReadOnlyCalls, Validated, cancellation,
 };
-use crm_agents::contract::absent_parts::MAY_START;
-use crm_agents::contract::absent_parts::{CREATES, UNCHECKED, leads_below};
+use crm_agents::contract::absent_parts::{CREATES, MAY_START, UNCHECKED, leads_below};
 use crm_agents::metadata::ClaimKind;
 use crm_core::data::operation::{
     Action, DataFacts, MISSING_INTERFACE, OpOutcome, OpResult, Operation,
@@ -100,6 +100,12 @@ pub(super) async fn check(
                 .fault
                 .or_else(|| super::changed_address::fault(&resource))
                 .filter(|_| resource.validate && !matches!(verdict, Verdict::Failed(_)))
+            {
+                verdict = invalid(&resource, &fault);
+            }
+            if verdict == Verdict::Passed
+                && !resource.absent.device
+                && let Some(fault) = unreadable_disk(calls, &operation, cancelled).await
             {
                 verdict = invalid(&resource, &fault);
             }

@@ -1,9 +1,9 @@
 //! Finds a resource's disk that is mounted on this standby although the resource does not run.
 
 use crate::executor::ReadOnlyCalls;
+use crate::executor::external_mounts::as_built_in;
 use crm_core::data::operation::{OpResult, Operation};
 use crm_core::data::readiness::ReadinessFault;
-use crm_core::model::{AgentClass, AgentRef, Resource};
 use tokio::sync::oneshot;
 
 /// The attribute of `status` for such a mount: `ro` or `rw`, and then a description.
@@ -17,8 +17,8 @@ pub(super) async fn find(
     mut status: OpResult,
     cancelled: &mut oneshot::Receiver<()>,
 ) -> Option<ReadinessFault> {
-    if let Some(spec) = as_built_in(&operation.spec) {
-        let operation = Operation { spec: spec.into(), ..operation.clone() };
+    // An external agent checks only its own mount point.
+    if let Some(operation) = as_built_in(operation) {
         status = calls.status(&operation, cancelled).await;
     }
     let (mode, detail) = status.attributes.get(DISK_MOUNTED)?.split_once(' ')?;
@@ -26,19 +26,5 @@ pub(super) async fn find(
         resource: operation.resource.clone(),
         writable: mode != "ro",
         detail: detail.chars().take(DETAIL_CHARS_MAX).collect(),
-    })
-}
-
-/// An external agent checks only its own mount point, so the built-in agent looks for other mounts.
-fn as_built_in(resource: &Resource) -> Option<Resource> {
-    let (device, at) = resource.disk_mount().filter(|_| resource.agent.class != AgentClass::Own)?;
-    // With this default, the agent finds every filesystem that the kernel lists in sysfs.
-    let kind = resource.params.get("fstype").map_or("ext4", String::as_str).to_owned();
-    let params = [("device", device), ("at", at), ("type", kind)];
-    Some(Resource {
-        agent: AgentRef { class: AgentClass::Own, name: "filesystem".to_owned() },
-        params: params.map(|(name, value)| (name.to_owned(), value)).into(),
-        args: Vec::new(),
-        ..resource.clone()
     })
 }

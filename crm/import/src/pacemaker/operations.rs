@@ -7,11 +7,13 @@ use super::tree::Element;
 use crate::draft::Resource;
 use crate::finding::{Finding, Origin};
 use crate::yaml::Value;
+use crm_config::ocf_agents::CHECK_LEVEL;
 
 /// Our actions for Pacemaker's operations. DRBD is promoted by a start and demoted by a stop.
 const ACTIONS: [(&str, &[&str]); 3] =
     [("start", &["start", "promote"]), ("stop", &["stop", "demote"]), ("status", &["monitor"])];
 
+const ONE_LEVEL: &str = "only the most frequent monitor of an OCF agent keeps its check level";
 const ALWAYS_RECOVERED: &str = "every copy is monitored, and one that fails is restarted, or replaced as the primary; its node stays in service";
 
 /// What a primitive becomes. Each reacts to failures in its own way.
@@ -36,6 +38,10 @@ impl<'a> Operation<'a> {
             Some((value, it.at_attribute(name, value)))
         });
         own.or_else(|| self.pairs.take(name).map(|pair| (pair.value, pair.at())))
+    }
+
+    fn check_level(&self) -> Option<(&'a str, Origin)> {
+        self.option("OCF_CHECK_LEVEL").or(self.option("depth")).filter(|(level, _)| *level != "0")
     }
 
     fn time(&self, name: &str, notes: &mut Vec<Finding>) -> Option<(Time, Origin)> {
@@ -156,6 +162,10 @@ pub(super) fn translate<'a>(
         return resource.params.push(("on_fail".to_owned(), "ignore".into()));
     };
     resource.params.push(("interval".to_owned(), interval.text.as_str().into()));
+    if let Some((level, at)) = first.check_level().filter(|_| resource.agent.starts_with("ocf:")) {
+        notes.retain(|note| *note != at.left(ONE_LEVEL));
+        resource.params.push((CHECK_LEVEL.to_owned(), level.into()));
+    }
     let reaction = on_fail(first, form, notes);
     for (_, at, other) in others {
         let mut differences = Vec::new();
@@ -188,11 +198,7 @@ fn read<'a>(
         element.mark_all().left("a stopped resource is not polled")
     } else {
         element.read("role", |role| Role::of(Some(role)));
-        let level = operation.option("OCF_CHECK_LEVEL").or(operation.option("depth"));
-        let level = level.filter(|(level, _)| *level != "0");
-        notes.extend(
-            level.map(|(_, at)| at.left("`status` always uses the agent's default check level")),
-        );
+        notes.extend(operation.check_level().map(|(_, at)| at.left(ONE_LEVEL)));
         return Some(operation);
     };
     notes.push(skipped);

@@ -71,8 +71,11 @@ pub(super) fn advance(
         return Ok(Some(state));
     }
 
-    // Recorded first, so that an attempt that hangs is not repeated.
-    store(name)?;
+    // Recorded first, in case the attempt hangs. The disk may only have stalled, so it is repeated,
+    // but late and only a few times.
+    let next_at = since_boot() + call.context.deadline.remaining() + PAUSE_MAX;
+    let hung = Incomplete { accepted: state.accepted + 1, next_at, refusal: None, ..state };
+    store(&serde_json::json!(hung).to_string())?;
     call.channel.progress(format!("bringing up {name} after this boot"));
     let outcome = tools.drbdadm(if found.is_some() { "adjust" } else { "up" }, name);
     let what = format!("cannot bring up {name}");
@@ -83,6 +86,7 @@ pub(super) fn advance(
     };
     *found = tools.resource(name)?;
     if !is_incomplete(found.as_ref(), true) {
+        let _ = store(name);
         return Ok(None);
     }
 

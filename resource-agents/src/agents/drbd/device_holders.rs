@@ -1,5 +1,6 @@
 //! Finds what keeps a DRBD device open: mounts, processes and stacked devices.
 
+use super::MAJOR;
 use crate::agents::group_processes::GroupProcesses;
 use crate::contract::absent_parts::LATER_SERVERS;
 use crate::contract::{Call, Failure, Outcome};
@@ -84,6 +85,3 @@ fn openers(device: u64) -> Result<Vec<i32>, Failure> {
     pids.retain(|pid| *pid != own && opens(*pid));
     Ok(pids)
 }
-
-/// DRBD's fixed major device number.
-const MAJOR: u64 = 147;

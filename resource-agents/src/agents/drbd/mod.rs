@@ -14,6 +14,7 @@ mod drbdsetup;
 mod history;
 mod hung_disk;
 mod lost_address;
+mod lvm;
 mod peers;
 mod rollback;
 mod start;
@@ -147,5 +148,7 @@ pub fn ask(arguments: &[&str], timeout: Duration) -> Result<String, String> {
     Tools::new(Deadline::after(timeout)).ask(arguments).map_err(|failure| failure.reason)
 }
 
+/// DRBD's fixed major device number.
+pub(crate) const MAJOR: u64 = 147;
 /// Not called `resource`, which the contract reserves for the name of the cluster resource.
 const RESOURCE: &str = "drbd_resource";

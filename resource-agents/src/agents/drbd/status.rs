@@ -1,6 +1,7 @@
 //! Status: whether this node serves the resource, whether it could be promoted, and what is at
 //! risk.
 
+use super::lvm;
 use std::time::Duration;
 
 use crm_drbd::health::{Condition, Effect, conditions};
@@ -116,6 +117,8 @@ fn check(call: &Call, tools: &Tools, name: &str, history: &mut History) -> Outco
              attach it on all nodes, and start its first synchronisation"
         ))
     }));
+    let unfiltered = config.as_ref().and_then(|config| lvm::missing_filter(call, config));
+    all.extend(unfiltered.map(|text| Effect::Risk.because(text)));
     all.extend(of_config);
     report_conditions(call, &all);
     if let Some(config) = &config {

@@ -1,5 +1,6 @@
 //! Stop: become Secondary. Succeeds only once this node is verified not to be Primary.
 
+use super::lvm;
 use crm_drbd::Resource;
 use crm_drbd::refusal::Kind;
 use crm_drbd::state::Role;
@@ -45,7 +46,13 @@ fn demote(call: &Call, tools: &Tools, name: &str, why: &mut Option<String>) -> O
                 return Ok(());
             }
             Ok(()) => format!("{name} is still Primary after `drbdadm secondary`"),
-            Err(ToolError::Refused(refusal)) if refusal.kind == Kind::InUse => in_use(&resource),
+            Err(ToolError::Refused(refusal)) if refusal.kind == Kind::InUse => {
+                let why = in_use(&resource);
+                for minor in resource.volumes.values().filter_map(|volume| volume.minor) {
+                    lvm::deactivate_idle_volumes(call, &format!("drbd{minor}"));
+                }
+                why
+            }
             Err(ToolError::Refused(refusal)) if refusal.is_passing() => {
                 format!("{}: {refusal}", cannot(name))
             }

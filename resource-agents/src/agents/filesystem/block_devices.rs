@@ -86,6 +86,13 @@ pub(super) fn exists(number: Number) -> bool {
     sysfs(number).exists()
 }
 
+/// Whether the disk is a DRBD device, or is stacked on one.
+pub(super) fn is_on_drbd(number: Number) -> bool {
+    let below = procfs::names(sysfs(number).join("slaves")).unwrap_or_default();
+    u64::from(number.0) == crate::agents::drbd::MAJOR
+        || below.iter().filter_map(|name| number_by_name(name)).any(is_on_drbd)
+}
+
 /// The disk's device node in `/dev`.
 pub(super) fn node(number: Number) -> Option<PathBuf> {
     let named = Path::new("/dev").join(name(number)?.replace('!', "/"));

@@ -1,5 +1,6 @@
 //! Releases a busy mount: tries to unmount, signals its users in steps, and reports those left.
 
+use super::nfs_server;
 use std::fs::File;
 use std::io;
 use std::path::Path;
@@ -17,8 +18,7 @@ use super::mountinfo::{Mount, Table};
 use super::{MountSpec, block_devices, signal_steps, users};
 use crate::contract::deadline::{Deadline, Pause};
 use crate::contract::{Call, Failure, Outcome};
-use crate::shared::child;
-use crate::shared::procfs;
+use crate::shared::{child, procfs};
 
 /// Something that a stop has to release.
 pub(super) trait Releasable {
@@ -29,6 +29,11 @@ pub(super) trait Releasable {
     /// repeated, and `deadline` one that cannot.
     fn end(&self, step: Deadline, deadline: Deadline) -> Result<bool, Failure>;
     fn failure(&self, never: bool) -> Failure;
+    /// The mounts that the kernel's NFS server may hold.
+    fn mounts(&self) -> Vec<Mount> {
+        Vec::new()
+    }
+
     /// Detaches unused devices that were set up on it, such as loop devices.
     fn detach_idle_devices(&self, _: Deadline) {}
     /// Called if it is still busy after all signals have been sent.
@@ -41,6 +46,10 @@ pub(super) fn release(call: &Call, spec: &MountSpec, target: &impl Releasable) -
     if target.end(deadline, deadline)? {
         return Ok(());
     }
+    if release_from_nfs(call, target)? && release_within(target, NFS_RELEASE_TIME, deadline)? {
+        return Ok(());
+    }
+
     let all = signal_steps::fit(&spec.steps, deadline.remaining().mul_f64(SHARE_OF_STEPS));
     for step in &all {
         signal_users(call, target, *step)?;
@@ -61,8 +70,18 @@ pub(super) fn release(call: &Call, spec: &MountSpec, target: &impl Releasable) -
     Err(target.failure(spec.steps.is_empty()))
 }
 
+/// Disturbs the clients of NFS only if no process explains why the target is busy.
+fn release_from_nfs(call: &Call, target: &impl Releasable) -> Result<bool, Failure> {
+    let is_suspected = nfs_server::is_loaded() && target.users()?.is_empty();
+    if is_suspected {
+        nfs_server::release(call, &Vec::from_iter(&target.mounts()));
+    }
+    Ok(is_suspected)
+}
+
 fn signal_users(call: &Call, target: &impl Releasable, step: signal_steps::Step) -> Outcome {
     target.detach_idle_devices(call.context.deadline);
+    release_from_nfs(call, target)?;
     let pids = target.users()?;
     if !pids.is_empty() {
         call.channel.progress(format!(
@@ -117,6 +136,10 @@ impl Releasable for Tree<'_> {
 
     fn failure(&self, never: bool) -> Failure {
         busy(self.0, never)
+    }
+
+    fn mounts(&self) -> Vec<Mount> {
+        Table::read().unwrap_or_default().tree(self.0).into_iter().cloned().collect()
     }
 
     fn detach_idle_devices(&self, deadline: Deadline) {
@@ -243,6 +266,8 @@ pub(super) fn busy(ours: &Mount, never: bool) -> Failure {
 const SHARE_OF_STEPS: f64 = 0.7;
 pub(super) const MAX_MOUNTS: usize = 1000;
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
+/// The kernel closes the files of its NFS server a little later.
+const NFS_RELEASE_TIME: Duration = Duration::from_secs(2);
 /// A server that does not reply within this time counts as unreachable.
 const SERVER_TIMEOUT: Duration = Duration::from_secs(2);
 /// The minimum time for an unmount, even when the deadline is about to pass.

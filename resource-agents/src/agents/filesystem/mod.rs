@@ -6,6 +6,7 @@
 mod block_devices;
 mod can_stop;
 mod data_owners;
+mod disk_probe;
 mod evict_users;
 mod fsck;
 mod health;
@@ -13,6 +14,7 @@ mod identity;
 mod mount;
 mod mount_point;
 mod mount_queries;
+mod nfs_server;
 mod options;
 mod other_mounts;
 mod prepare;
@@ -24,7 +26,9 @@ mod status;
 mod stop;
 mod users;
 
-use crate::metadata::{CAN_STOP, ClaimKind, Kind, MetaData, PREPARE, Parameter};
+use crate::metadata::{
+    CAN_STOP, ClaimKind, Kind, MetaData, PREPARE, Parameter, READ_DISK, RELEASE_NFS,
+};
 use std::path::{Component, PathBuf};
 
 use crm_linux::mountinfo;
@@ -90,7 +94,7 @@ impl Agent for Filesystem {
                 )
                 .default("term=5s kill=5s"),
             ],
-            actions: MetaData::usual_actions_and(&[CAN_STOP, PREPARE]),
+            actions: MetaData::usual_actions_and(&[CAN_STOP, PREPARE, READ_DISK, RELEASE_NFS]),
             never_stateless: true,
             ..MetaData::usual()
         }
@@ -137,6 +141,14 @@ impl Agent for Filesystem {
         let spec = spec(&call.parameters)?;
         match action {
             PREPARE => prepare::prepare(call, &spec),
+            READ_DISK => disk_probe::check_unmounted(call, &spec, spec.source.resolve()?),
+            RELEASE_NFS => {
+                let table = Table::read()?;
+                if let FoundMount::Ours(mount) = spec.find(&table, None) {
+                    nfs_server::release(call, &table.tree(mount));
+                }
+                Ok(())
+            }
             _ => can_stop::can_stop(call, &spec),
         }
     }
@@ -201,7 +213,8 @@ fn validate(call: &Call, spec: &MountSpec) -> Outcome {
             call.report_unchecked(format_args!("an earlier resource provides {}", spec.source));
             Ok(())
         }
-        found => found.map(|_| ()),
+        found if may_be_absent => found.map(|_| ()),
+        found => disk_probe::check_unmounted(call, spec, found?),
     }
 }
 

@@ -8,16 +8,15 @@ use super::mount_point;
 use super::mountinfo::Table;
 use crate::contract::deadline::Deadline;
 use crate::contract::{Failure, Outcome};
-use crate::shared::child;
-use crate::shared::syscall;
+use crate::shared::{child, syscall};
 
 /// The mount point with symlinks resolved, as the mount table lists it.
 pub(crate) fn resolved_mount_point(mount: &Path) -> Result<PathBuf, Failure> {
     mount_point::resolve(mount, &Table::read()?)
 }
 
-/// Checks that `path` is on the filesystem mounted at `mount`, so that a service never uses the
-/// bare directory underneath.
+/// Checks that `path` is on the filesystem mounted at `mount`, or on one that is mounted below it,
+/// so that a service never uses the bare directory underneath.
 pub(crate) fn check_on_mount(mount: &Path, path: &Path) -> Outcome {
     let table = Table::read()?;
     let at = mount_point::resolve(mount, &table)?;
@@ -37,10 +36,10 @@ pub(crate) fn check_on_mount(mount: &Path, path: &Path) -> Outcome {
     })?;
     let location = syscall::locate(&whole)
         .map_err(|error| Failure::system(format!("cannot examine {}", whole.display()), &error))?;
-    let there = match location.mount {
-        Some(id) => id == found.id,
-        None => location.device == found.device && whole.starts_with(&at),
-    };
+    let there = table.tree(found).iter().any(|mount| match location.mount {
+        Some(id) => id == mount.id,
+        None => location.device == mount.device && whole.starts_with(&at),
+    });
     if !there {
         return Err(Failure::installed(format!(
             "expected {} on the filesystem at {}, found it on another one",

@@ -1,5 +1,6 @@
 //! Start: run fsck, mount, and record what was mounted.
 
+use super::disk_probe;
 use std::fs;
 
 use super::identity::FoundMount;
@@ -49,6 +50,7 @@ pub(super) fn start(call: &Call, spec: &MountSpec) -> Outcome {
     let table = Table::read()?;
     if let Some(made) = table.mounts.iter().rev().find(|mount| mount.at == spec.at) {
         RecordedMount::note(spec, &table, made).write(call);
+        disk_probe::announce(call, spec, made);
     }
     mount::set_propagation(spec)?;
     call.channel.watch(Watch::Mount(spec.at.clone()));

@@ -1,6 +1,7 @@
 //! Status: checks that the filesystem is mounted at its mount point, not covered and healthy. An
 //! unmounted filesystem counts as stopped only if nothing on this node still uses it.
 
+use super::disk_probe;
 use std::io::Write;
 
 use super::can_stop::blocking_users;
@@ -80,6 +81,7 @@ fn mounted(
         let _ = RecordedMount::note(spec, table, mount).store(&call.context);
     }
     check_not_covered(spec, table, mount)?;
+    disk_probe::check_mounted(call, spec, mount)?;
     let warning = health::check(spec, mount, call.context.deadline).map_err(|found| {
         Failure::generic(format!(
             "{} {found}; look for errors of {} in the kernel's log",

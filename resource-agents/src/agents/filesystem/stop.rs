@@ -1,6 +1,7 @@
 //! Stop: terminate the users, unmount and flush, or report what prevents it. The stop succeeds only
 //! when the disk itself is free on this machine.
 
+use crm_linux::mountinfo::Mount;
 use std::path::Path;
 use std::time::Duration;
 
@@ -116,6 +117,10 @@ impl Releasable for RemainingMounts<'_> {
         };
         let advice = if never { " (`force_unmount: never`)" } else { "" };
         Failure::generic(format!("{} is still in use here{advice}: {left}", self.name))
+    }
+
+    fn mounts(&self) -> Vec<Mount> {
+        RemainingUsers::of(self.disks).map(|it| it.mounts).unwrap_or_default()
     }
 }
 

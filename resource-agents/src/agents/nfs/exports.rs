@@ -3,8 +3,9 @@
 //! `exportfs` keeps the table in a file that survives reboots, so a node that crashed while
 //! exporting has stale entries. Those below the group's mount point must go before a server starts.
 
+use super::export_list::Directory;
 use std::fs;
-use std::net::IpAddr;
+
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -22,7 +23,7 @@ pub(super) struct Export {
 }
 
 /// The exports below any of these directories.
-pub(super) fn below(mounts: &[&Path]) -> Result<Vec<Export>, Failure> {
+pub(super) fn below(mounts: &[PathBuf]) -> Result<Vec<Export>, Failure> {
     let text = match fs::read_to_string(TABLE) {
         Ok(text) => text,
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => String::new(),
@@ -67,9 +68,9 @@ fn unescape(text: &str) -> String {
 }
 
 /// The configured exports that are not in the table.
-pub(super) fn missing(server: &Server, found: &[Export]) -> Vec<String> {
+pub(super) fn missing(directories: &[Directory], found: &[Export]) -> Vec<String> {
     let mut missing = Vec::new();
-    for directory in &server.directories {
+    for directory in directories {
         let fsid = fsid(&directory.configured);
         let theirs: Vec<&Export> = found
             .iter()
@@ -78,34 +79,33 @@ pub(super) fn missing(server: &Server, found: &[Export]) -> Vec<String> {
                     && export.options.split(',').any(|option| option == fsid)
             })
             .collect();
-        for client in &server.clients {
+        for client in &directory.clients {
             // A host name is listed in the resolver's form, which may differ from ours.
-            let there = match is_literal(client) {
-                true => theirs.iter().any(|export| export.client == *client),
+            let there = match client.is_address() || client.name.contains(['*', '?', '@']) {
+                true => theirs.iter().any(|export| is_same_client(&export.client, &client.name)),
                 false => !theirs.is_empty(),
             };
             if !there {
-                missing.push(format!("{}:{}", client, directory.configured.display()));
+                missing.push(format!("{}:{}", client.name, directory.configured.display()));
             }
         }
     }
     missing
 }
 
-fn is_literal(client: &str) -> bool {
-    let address = client.split('/').next().unwrap_or_default();
-    client.contains(['*', '?', '@']) || address.parse::<IpAddr>().is_ok()
+fn is_same_client(one: &str, other: &str) -> bool {
+    one == other || one.parse::<std::net::IpAddr>().is_ok_and(|ip| other.parse() == Ok(ip))
 }
 
 /// Adds every configured export.
 pub(super) fn add(server: &Server, deadline: Deadline) -> Outcome {
     for directory in &server.directories {
-        let options = format!("{},{}", server.options, fsid(&directory.configured));
-        for client in &server.clients {
-            exportfs(&["-o", &options, &name(client, &directory.resolved)], deadline)?;
+        for client in &directory.clients {
+            let options = format!("{},{}", client.options, fsid(&directory.configured));
+            exportfs(&["-o", &options, &name(&client.name, &directory.resolved)], deadline)?;
         }
     }
-    let missing = missing(server, &below(&server.mounts())?);
+    let missing = missing(&server.directories, &below(&server.mounts)?);
     match missing.is_empty() {
         true => Ok(()),
         false => Err(Failure::generic(format!(
@@ -116,7 +116,7 @@ pub(super) fn add(server: &Server, deadline: Deadline) -> Outcome {
 }
 
 /// Removes all exports below these directories and flushes the kernel's export cache.
-pub(super) fn remove_below(mounts: &[&Path], deadline: Deadline) -> Outcome {
+pub(super) fn remove_below(mounts: &[PathBuf], deadline: Deadline) -> Outcome {
     let found = below(mounts)?;
     let mut refusal = Ok(());
     for export in &found {
@@ -167,34 +167,6 @@ fn exportfs(arguments: &[&str], deadline: Deadline) -> Outcome {
     }
 }
 
-/// Rejects `async`, which acknowledges writes that a power loss would lose, and `fsid`, which this
-/// agent sets so that it is unique per directory and equal on all nodes.
-pub(super) fn check_options(options: &str) -> Outcome {
-    if !options.chars().all(|c| c.is_ascii_graphic() && !matches!(c, '(' | ')' | '"')) {
-        return Err(Failure::configured(format!(
-            "`options` must be a comma-separated list without spaces, found {options:?}"
-        )));
-    }
-    for option in options.split(',') {
-        match option.split('=').next() {
-            Some("async") => {
-                return Err(Failure::configured(
-                    "`options` must not contain async: a takeover would lose writes that were \
-                     acknowledged but not yet on disk",
-                ));
-            }
-            Some("fsid") => {
-                return Err(Failure::configured(
-                    "`options` must not contain fsid: it is derived from the path, so that it is \
-                     the same on every node",
-                ));
-            }
-            _ => {}
-        }
-    }
-    Ok(())
-}
-
 /// The `fsid` option, which identifies the directory in file handles. It is a hash of the path (two
 /// FNV-1a runs), so it is the same on every node and after every boot.
 pub(super) fn fsid(directory: &Path) -> String {
@@ -221,27 +193,17 @@ const TABLE: &str = "/var/lib/nfs/etab";
 
 #[cfg(test)]
 mod tests {
-    use super::super::Directory;
+    use super::super::export_list::Client;
     use super::*;
 
-    fn directory(name: &str) -> Directory {
-        Directory {
+    fn directories() -> [Directory; 2] {
+        let client = |name: &str| Client { name: name.to_owned(), options: "rw".to_owned() };
+        ["a", "b"].map(|name| Directory {
             configured: Path::new("/data").join(name),
             resolved: Path::new("/volume").join(name),
-        }
-    }
-
-    fn server() -> Server {
-        Server {
             mount: "/data".into(),
-            resolved_mount: "/volume".into(),
-            directories: ["a", "b"].map(directory).into(),
-            clients: vec!["10.0.0.0/24".to_owned(), "shop.example".to_owned()],
-            options: "rw,sync".to_owned(),
-            state: "/data/.crm-nfs".into(),
-            threads: 8,
-            grace: std::time::Duration::from_secs(15),
-        }
+            clients: ["10.0.0.0/24", "shop.example"].map(client).into(),
+        })
     }
 
     #[test]
@@ -267,13 +229,13 @@ mod tests {
             + &line("/data/b", "10.0.0.0/24")
             + &line("/data/a", "shop.inside.example")
             + &line("/data/b", "shop.inside.example");
-        assert_eq!(missing(&server(), &parse(&all)), Vec::<String>::new());
+        assert_eq!(missing(&directories(), &parse(&all)), Vec::<String>::new());
         let resolved = all.replace("/data/a\t", "/volume/a\t");
-        assert_eq!(missing(&server(), &parse(&resolved)), Vec::<String>::new());
+        assert_eq!(missing(&directories(), &parse(&resolved)), Vec::<String>::new());
         let fewer = all.replace("/data/b\t10.0.0.0/24", "/data/b\t10.0.1.0/24");
-        assert_eq!(missing(&server(), &parse(&fewer)), ["10.0.0.0/24:/data/b"]);
+        assert_eq!(missing(&directories(), &parse(&fewer)), ["10.0.0.0/24:/data/b"]);
         let other = all.replace("fsid=", "fsid=1");
-        assert_eq!(missing(&server(), &parse(&other)).len(), 4);
+        assert_eq!(missing(&directories(), &parse(&other)).len(), 4);
     }
 
     #[test]
@@ -281,14 +243,6 @@ mod tests {
         // A fixed value: changing the hash would make every client's file handles stale.
         assert_eq!(fsid(Path::new("/data/share")), "fsid=e76c4923-d138-e25a-b932-ca93408e355b");
         assert_ne!(fsid(Path::new("/data/a")), fsid(Path::new("/data/b")));
-    }
-
-    #[test]
-    fn what_would_lose_acknowledged_data_is_refused() {
-        assert!(check_options("rw,sync,no_root_squash,anonuid=5").is_ok());
-        for bad in ["async", "rw,async", "fsid=0", "rw,fsid=5", "rw sync", "rw)", ""] {
-            assert_eq!(check_options(bad).is_err(), !bad.is_empty(), "{bad}");
-        }
     }
 
     #[test]

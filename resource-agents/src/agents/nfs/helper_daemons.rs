@@ -1,4 +1,4 @@
-//! The kernel's two helper daemons: `nfsdcld` tracks clients, and `rpc.mountd` authorises access.
+//! The kernel's helper daemons: `nfsdcld` tracks clients, and `rpc.mountd` authorises access.
 
 use std::fs;
 use std::os::unix::fs::DirBuilderExt;
@@ -15,46 +15,48 @@ use crate::supervised::{Program, Readiness, start};
 
 pub(super) const NFSDCLD: &str = "nfsdcld";
 pub(super) const MOUNTD: &str = "mountd";
+pub(super) const RPCBIND: &str = "rpcbind";
+pub(super) const STATD: &str = "statd";
+/// In the order in which they stop.
+pub(super) const ALL: [&str; 4] = [STATD, MOUNTD, NFSDCLD, RPCBIND];
 
-/// The helper daemons that this agent has started.
+/// The helper daemons that this agent has started. They may have exited since.
 #[derive(Debug)]
-pub(super) struct HelperDaemons {
-    /// Present if this agent started the daemon, which may have exited since.
-    pub(super) nfsdcld: Option<Record>,
-    pub(super) mountd: Option<Record>,
-}
+pub(super) struct HelperDaemons(Vec<(&'static str, Record)>);
 
 impl HelperDaemons {
     pub(super) fn load(call: &Call) -> Result<HelperDaemons, Failure> {
-        Ok(HelperDaemons {
-            nfsdcld: Record::load(&call.part(NFSDCLD).context)?,
-            mountd: Record::load(&call.part(MOUNTD).context)?,
-        })
+        let mut all = Vec::new();
+        for name in ALL {
+            all.extend(Record::load(&call.part(name).context)?.map(|record| (name, record)));
+        }
+        Ok(HelperDaemons(all))
     }
 
     /// True if this agent has started the server since the last boot.
     pub(super) fn is_ours(&self) -> bool {
-        self.nfsdcld.is_some() || self.mountd.is_some()
+        !self.0.is_empty()
+    }
+
+    /// The daemon's pid, if it is running.
+    pub(super) fn pid(&self, name: &str) -> Option<i32> {
+        let (_, record) = self.0.iter().find(|it| it.0 == name)?;
+        record.main_is_alive().then_some(record.pid)
     }
 
     /// The pids of the daemons that are running.
     pub(super) fn alive(&self) -> Vec<i32> {
-        [&self.nfsdcld, &self.mountd].into_iter().filter_map(running_pid).collect()
+        ALL.into_iter().filter_map(|name| self.pid(name)).collect()
     }
 
-    /// All remaining processes of both daemons, including their children.
+    /// All remaining processes of the daemons, including their children.
     pub(super) fn left(&self, call: &Call) -> Result<Vec<i32>, Failure> {
         let mut left = Vec::new();
-        for record in [&self.nfsdcld, &self.mountd].into_iter().flatten() {
+        for (_, record) in &self.0 {
             left.extend(Members::of(&call.context, record).scan()?);
         }
         Ok(left)
     }
-}
-
-/// The daemon's pid, if it is running.
-pub(super) fn running_pid(record: &Option<Record>) -> Option<i32> {
-    record.as_ref().filter(|record| record.main_is_alive()).map(|record| record.pid)
 }
 
 /// Starts `nfsdcld` with its database on the volume.
@@ -79,14 +81,11 @@ pub(super) fn start_nfsdcld(call: &Call, server: &Server, pipes: &Path) -> Outco
 }
 
 /// Starts `rpc.mountd`. With NFS version 4 only, it opens no port.
-pub(super) fn start_mountd(call: &Call) -> Outcome {
-    let program = Program::new(vec![
-        tool("rpc.mountd")?.display().to_string(),
-        "--foreground".to_owned(),
-        "--no-nfs-version".to_owned(),
-        "3".to_owned(),
-        "--no-udp".to_owned(),
-    ]);
+pub(super) fn start_mountd(call: &Call, server: &Server) -> Outcome {
+    let mut command = vec![tool("rpc.mountd")?.display().to_string(), "--foreground".to_owned()];
+    command.extend(server.version_options().map(str::to_owned));
+    command.extend((!server.nfs3).then(|| "--no-udp".to_owned()));
+    let program = Program::new(command);
     start::start(&call.part(MOUNTD), &program, &MountdReady)
 }
 

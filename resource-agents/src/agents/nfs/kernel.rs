@@ -9,9 +9,7 @@ use super::{Server, server_scope, tool};
 use crate::agents::filesystem::{mount_kernel_filesystem, mounted_kind};
 use crate::contract::deadline::Deadline;
 use crate::contract::{Failure, Outcome};
-use crate::shared::child;
-use crate::shared::procfs;
-use crate::shared::syscall;
+use crate::shared::{child, procfs, syscall};
 
 /// Loads the module and mounts the server's control filesystems, which a stop leaves in place.
 /// Returns the mount point of rpc_pipefs, through which `nfsdcld` talks to the kernel.
@@ -33,15 +31,14 @@ pub(super) fn threads() -> Result<u32, Failure> {
     })
 }
 
-/// Starts the threads, for NFS version 4 only: the lock state of older versions would not move with
-/// the volume.
+/// Starts the threads.
 ///
 /// The kernel sends its host name to clients as the server scope, and clients reclaim nothing if
 /// that changes. So `rpc.nfsd` runs under a host name that is stored on the volume.
 pub(super) fn start_threads(server: &Server, deadline: Deadline) -> Outcome {
     let mut command = Command::new(tool("rpc.nfsd")?);
     let grace = server.grace.as_secs().to_string();
-    command.args(["--no-nfs-version", "3", "--no-udp", "--port", PORT]);
+    command.args(server.version_options()).args(["--no-udp", "--port", PORT]);
     command.args(["--grace-time", &grace, "--lease-time", &grace]);
     command.arg(server.threads.to_string());
     syscall::rename_host(&mut command, &server_scope::of(&server.state)?);
@@ -79,16 +76,6 @@ pub(super) fn stop_threads(deadline: Deadline) -> Outcome {
     }
 }
 
-/// Makes a server that keeps running release its clients' open files and locks on the volume.
-pub(super) fn unlock(mount: &Path, deadline: Deadline) -> Outcome {
-    if threads()? > 0 {
-        // If this fails, the unmount reports it.
-        let path = mount.as_os_str().as_encoded_bytes();
-        let _ = child::call(deadline, || fs::write(control("unlock_filesystem"), path));
-    }
-    Ok(())
-}
-
 /// True if the kernel tracks clients through this `nfsdcld`. If the daemon connects too late, the
 /// kernel silently falls back to tracking them on the local disk.
 pub(super) fn is_tracked_by(pid: i32, pipes: &Path) -> bool {
@@ -118,9 +105,9 @@ fn control(file: &str) -> PathBuf {
 
 /// The standard port of NFS version 4. It is not configurable, because clients expect it.
 pub(super) const PORT: &str = "2049";
-const CONTROL: &str = "/proc/fs/nfsd";
+pub(super) const CONTROL: &str = "/proc/fs/nfsd";
 /// Debian's mount point for rpc_pipefs.
-const PIPES: &str = "/run/rpc_pipefs";
+pub(super) const PIPES: &str = "/run/rpc_pipefs";
 
 #[cfg(test)]
 mod tests {

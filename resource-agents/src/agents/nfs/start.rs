@@ -1,9 +1,10 @@
 //! Start: check the volume, start `nfsdcld` and `rpc.mountd`, export, then start the threads. The
 //! threads come last so that no client gets an error for an export that is not there yet.
 
+use super::nfs3;
 use std::path::Path;
 
-use super::helper_daemons::{self, HelperDaemons, running_pid};
+use super::helper_daemons::{self, HelperDaemons, NFSDCLD};
 use super::{EXPORTED_BELOW, Server, exports, kernel, probe};
 use crate::agents::filesystem::check_on_mount;
 use crate::contract::deadline::{PROBE_TIMEOUT, Pause};
@@ -27,21 +28,29 @@ pub(super) fn start(call: &Call, server: &Server) -> Outcome {
              systemctl disable --now nfs-server nfs-mountd nfsdcld"
         )));
     }
-    let tracks_clients =
-        running_pid(&before.nfsdcld).is_some_and(|pid| kernel::is_tracked_by(pid, &pipes));
+    let tracks_clients = before.pid(NFSDCLD).is_some_and(|pid| kernel::is_tracked_by(pid, &pipes));
     if kernel::threads()? > 0 && !tracks_clients {
         call.channel.progress("the server has lost its client tracking (nfsdcld); restarting it");
         kernel::stop_threads(deadline)?;
     }
     if kernel::threads()? == 0 {
         // Remove stale exports that a crash of this node left behind.
-        exports::remove_below(&server.mounts(), deadline)?;
+        exports::remove_below(&server.mounts, deadline)?;
+    }
+
+    if server.nfs3 {
+        nfs3::start_rpcbind(call)?;
     }
     helper_daemons::start_nfsdcld(call, server, &pipes)?;
-    helper_daemons::start_mountd(call)?;
-    StartRecord::new().with(EXPORTED_BELOW, server.resolved_mount.display()).write(call);
+    helper_daemons::start_mountd(call, server)?;
+    let mounts = server.mounts.iter();
+    mounts.fold(StartRecord::new(), |note, it| note.with(EXPORTED_BELOW, it.display())).write(call);
     exports::add(server, deadline)?;
     serve(call, server, &pipes)?;
+    if server.nfs3 {
+        nfs3::start_statd(call, &server.state)?;
+    }
+
     let mut pause = Pause::new();
     while let Err(missing) = probe::ask(deadline.at_most(PROBE_TIMEOUT)) {
         if !pause.sleep(deadline) {
@@ -56,7 +65,7 @@ pub(super) fn start(call: &Call, server: &Server) -> Outcome {
 
 fn check_volume(server: &Server) -> Outcome {
     for directory in &server.directories {
-        check_on_mount(&server.mount, &directory.configured)?;
+        check_on_mount(&directory.mount, &directory.configured)?;
         if !directory.configured.is_dir() {
             return Err(Failure::installed(format!(
                 "expected the directory {}, found something else",
@@ -77,8 +86,8 @@ fn serve(call: &Call, server: &Server, pipes: &Path) -> Outcome {
         if kernel::threads()? == 0 {
             kernel::start_threads(server, deadline)?;
         }
-        let record = HelperDaemons::load(call)?.nfsdcld;
-        if running_pid(&record).is_some_and(|pid| kernel::is_tracked_by(pid, pipes)) {
+        let nfsdcld = HelperDaemons::load(call)?.pid(NFSDCLD);
+        if nfsdcld.is_some_and(|pid| kernel::is_tracked_by(pid, pipes)) {
             return Ok(());
         }
         call.channel.progress("the kernel has not connected to nfsdcld; trying again");

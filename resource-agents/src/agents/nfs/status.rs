@@ -1,6 +1,6 @@
-//! Status: checks the threads, a probe, the export table and the two helper daemons.
+//! Status: checks the threads, a probe, the export table and the helper daemons.
 
-use super::helper_daemons::{HelperDaemons, running_pid};
+use super::helper_daemons::{ALL, HelperDaemons, MOUNTD, NFSDCLD, RPCBIND, STATD};
 use super::{Server, exports, kernel, probe};
 use crate::contract::{Call, Failure, Outcome, Watch};
 use crate::supervised::output;
@@ -8,7 +8,7 @@ use crate::supervised::output;
 pub(super) fn status(call: &Call, server: &Server) -> Outcome {
     let parts = HelperDaemons::load(call)?;
     let threads = kernel::threads()?;
-    let exported = exports::below(&server.mounts())?;
+    let exported = exports::below(&server.mounts)?;
     if !parts.is_ours() {
         let not_ours = "the NFS server of this machine was not started by this agent";
         return Err(match (threads, exported.first()) {
@@ -23,7 +23,7 @@ pub(super) fn status(call: &Call, server: &Server) -> Outcome {
     if threads == 0 && parts.left(call)?.is_empty() {
         return Err(Failure::not_running("no thread of the NFS server runs"));
     }
-    for name in [super::helper_daemons::NFSDCLD, super::helper_daemons::MOUNTD] {
+    for name in ALL {
         output::truncate_if_long(&call.part(name).context);
     }
     for pid in parts.alive() {
@@ -35,12 +35,16 @@ pub(super) fn status(call: &Call, server: &Server) -> Outcome {
     } else if let Err(found) = probe::ask(call.context.deadline) {
         problems.push(found);
     }
-    for (name, record) in [("nfsdcld", &parts.nfsdcld), ("rpc.mountd", &parts.mountd)] {
-        if running_pid(record).is_none() {
+    let mut needed = vec![("nfsdcld", NFSDCLD), ("rpc.mountd", MOUNTD)];
+    if server.nfs3 {
+        needed.extend([("rpcbind", RPCBIND), ("rpc.statd", STATD)]);
+    }
+    for (name, part) in needed {
+        if parts.pid(part).is_none() {
             problems.push(format!("{name} has ended"));
         }
     }
-    let missing = exports::missing(server, &exported);
+    let missing = exports::missing(&server.directories, &exported);
     if !missing.is_empty() {
         problems.push(format!("no longer exported: {}", missing.join(", ")));
     }
@@ -48,4 +52,12 @@ pub(super) fn status(call: &Call, server: &Server) -> Outcome {
         true => Ok(()),
         false => Err(Failure::generic(problems.join("; "))),
     }
+}
+
+/// For a server with `address` whose namespace has no name. It lives on while its daemons do.
+pub(super) fn without_namespace(call: &Call) -> Outcome {
+    Err(match HelperDaemons::load(call)?.left(call)?.is_empty() {
+        true => Failure::not_running("no NFS server runs"),
+        false => Failure::generic("the network namespace of the NFS server was deleted"),
+    })
 }

@@ -1,7 +1,7 @@
 //! Stop: first the threads, so that no client gets an error for a missing export, then the exports
 //! and the helper daemons. Stopping the threads releases the files and locks on the volume.
 
-use std::path::Path;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use nix::sys::signal::Signal;
@@ -21,11 +21,14 @@ pub(super) fn stop(call: &Call, server: &Server) -> Outcome {
     }
     // Even if the server is not ours, it must release everything below this mount point.
     let noted = StartRecord::read(&call.context);
-    let noted = noted.as_ref().and_then(|note| note.first(EXPORTED_BELOW)).map(Path::new);
-    let mounts: Vec<&Path> = server.mounts().into_iter().chain(noted).collect();
+    let mut mounts = server.mounts.clone();
+    mounts.extend(noted.iter().flat_map(|note| note.all(EXPORTED_BELOW)).map(PathBuf::from));
     exports::remove_below(&mounts, deadline)?;
-    kernel::unlock(&server.resolved_mount, deadline)?;
-    for name in [helper_daemons::MOUNTD, helper_daemons::NFSDCLD] {
+    stop_helpers(call)
+}
+
+pub(super) fn stop_helpers(call: &Call) -> Outcome {
+    for name in helper_daemons::ALL {
         stop::stop(&call.part(name), Signal::SIGTERM, STOP_GRACE)?;
     }
     let left = HelperDaemons::load(call)?.alive();
@@ -37,5 +40,5 @@ pub(super) fn stop(call: &Call, server: &Server) -> Outcome {
     Ok(())
 }
 
-/// Time between SIGTERM and SIGKILL. Neither daemon has anything to write when it exits.
+/// Time between SIGTERM and SIGKILL. No daemon has anything to write when it exits.
 const STOP_GRACE: Duration = Duration::from_secs(3);

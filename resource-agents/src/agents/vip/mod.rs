@@ -29,6 +29,7 @@ use netlink::{AssignedAddress, Link, Netlink, Snapshot};
 pub use own_address::announce_own_address;
 pub use responder::answer_for;
 use start_record::{AddressRecord, Interruption};
+use std::net::IpAddr;
 
 pub(crate) struct Vip;
 
@@ -106,6 +107,12 @@ impl Agent for Vip {
             Action::Status => status(call, &spec),
         }
     }
+}
+
+/// The interface to which this agent would add the address.
+pub(crate) fn interface_for(ip: IpAddr, named: Option<&str>) -> Result<String, Failure> {
+    let spec = AddressSpec { ip, prefix: None, interface: named.map(str::to_owned) };
+    Netlink::with(async |netlink| Ok(place(&spec, &netlink.snapshot(ip).await?)?.link.name.clone()))
 }
 
 fn repeat(parameters: &Parameters) -> Result<u32, Failure> {

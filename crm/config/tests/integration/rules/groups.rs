@@ -86,6 +86,10 @@ fn two_servers_on_one_port_are_found_where_their_groups_may_meet() {
     let nfs =
         |group: &str| format!("nfs: {{directories: /{group}/x, clients: '*', mount: /{group}}}");
     assert_eq!(servers(&nfs("a"), &nfs("b")), [format!("{both}2049")]);
+    let own = |address: &str| format!("nfs: {{exports: /c *, mount: /c, address: {address}}}");
+    assert_eq!(servers(&nfs("a"), &(own("10.0.0.8") + ", vip: 10.0.0.8/24")), [""; 0]);
+    let typo = servers(&nfs("a"), &(own("10.0.0.8") + ", vip: 10.0.0.9/24"));
+    assert_eq!(typo, ["the group does not have the address 10.0.0.8"]);
     let socket = ", socket: /run/s, port: 1";
     assert_eq!(of(socket, ", socket: /run/s", "").len(), 1);
 }

@@ -263,3 +263,24 @@ fn node_without_authority_does_not_promise_a_repair() {
          b status not-running/outside=gone => !resource-failed",
     );
 }
+
+#[test]
+fn a_server_is_restarted_only_if_its_disk_answers() {
+    let failed = "groups g: a b => a status, b status
+         a status not-running =>
+         b status not-running =>
+         want run => a start, !group-starting
+         a start done/reads_disk=yes => b start
+         b start done => !group-running
+         +1s =>
+         changed b => b status
+         b status failed => b status
+         b status failed => !resource-failed, a status";
+    assert!(check(failed).step("a status done/reads_disk=yes").contains(&"b stop".to_owned()));
+    check(failed).check(
+        "a status failed/reads_disk=yes/outside=hangs => !cannot-run-now
+         +1s => a status
+         a status done/reads_disk=yes => b status
+         b status done => !group-running [running]",
+    );
+}

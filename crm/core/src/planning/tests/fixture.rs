@@ -125,6 +125,7 @@ impl Scene {
             restarts_done: 0,
             redefining: false,
             in_use: None,
+            awaits_disk: false,
             check_fault: None,
             validation: None,
             data_owners: Default::default(),

@@ -3,7 +3,7 @@
 mod nodes;
 mod plan;
 
-use crate::args::{CreateVolume, NodePaths};
+use crate::args::{CreateVolume, FilesystemKind, NodePaths};
 use crate::command::change::agreed;
 use crate::daemon_client::Session;
 use crate::drbd_handler::promoted_by;
@@ -127,6 +127,7 @@ fn show(
 ) -> Result<(), Failure> {
     let Plan { name, minor, port, link, disks, filesystem, .. } = plan;
     let (size, kind) = (bytes(filesystem.bytes), filesystem.kind.name());
+    let kind = if filesystem.kind == FilesystemKind::None { "empty space" } else { kind };
     output.line(format!(
         "{name}: /dev/drbd{minor}, {size} of {kind}, link {link}, TCP port {port}"
     ))?;
@@ -155,6 +156,9 @@ fn print_resources(
     let device = format!("/dev/drbd{}", plan.minor);
     output.line(format!("{name} {state}; begin the resources of its group with:"))?;
     output.line(format!("      - drbd: {name}"))?;
-    output.line(format!("      - filesystem: {{device: {device}, at: {at}, type: {kind}}}"))?;
+    if let Some(at) = at {
+        let parameters = format!("device: {device}, at: {at}, type: {kind}");
+        output.line(format!("      - filesystem: {{{parameters}}}"))?;
+    }
     Ok(Exit::Done)
 }

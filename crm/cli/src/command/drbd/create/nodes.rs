@@ -58,14 +58,16 @@ impl<'a> Nodes<'a> {
         self.run(begin)?;
 
         let mut progress = Progress::begun(state, name)?;
-        if progress.stage < Stage::Formatted {
+        if progress.stage < Stage::Formatted && args.mount.is_some() {
             say("[2/6] creating the filesystem");
             filesystem::format(&progress)?;
             progress.reach(state, Stage::Formatted)?;
         }
-        if let Some(command) = args.init.as_ref().filter(|_| progress.stage < Stage::Filled) {
+        if let (Some(command), Some(mount)) = (&args.init, &args.mount)
+            && progress.stage < Stage::Filled
+        {
             say("[3/6] running --init");
-            filesystem::fill(&progress, &args.mount, command)?;
+            filesystem::fill(&progress, mount, command)?;
         }
         progress.reach(state, Stage::Filled)?;
 

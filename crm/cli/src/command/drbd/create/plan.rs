@@ -1,6 +1,6 @@
 //! Turns the arguments and the two nodes' inspections into the plan of a volume.
 
-use crate::args::CreateVolume;
+use crate::args::{CreateVolume, FilesystemKind};
 use crate::command::drbd::config::{FIRST_PORT, HANDLERS};
 use crate::new_volume::filesystem::Filesystem;
 use crate::new_volume::progress::{Plan, Stage, progress_file, resource_file};
@@ -29,7 +29,11 @@ pub(super) fn wishes(
             "use a name like r0",
         ));
     }
-    if !is_plain(mount, "/") || !mount.starts_with('/') {
+    if mount.is_some() == (args.kind == FilesystemKind::None) {
+        let hint = "a filesystem needs a mount point, and an empty device has none";
+        return Err(Failure::usage("give either --mount or --type none", hint));
+    }
+    if let Some(mount) = mount.as_ref().filter(|it| !is_plain(it, "/") || !it.starts_with('/')) {
         let reason = format!("--mount: expected a plain absolute path, found {mount:?}");
         return Err(Failure::usage(reason, "such as /data"));
     }

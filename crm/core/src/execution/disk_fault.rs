@@ -1,0 +1,66 @@
+//! A disk that does not answer makes the servers on it fail too. Restarting them would hang, and
+//! get the node fenced. So their failure is judged only after the disk has been read again.
+
+use super::group::GroupState;
+use super::resource::ResourceState;
+use crate::data::status::ResourcePhase;
+use crate::types::time::Time;
+
+/// The attribute of an agent whose `status` reads a disk that other nodes may share.
+const READS_DISK: &str = "reads_disk";
+
+/// Whether a disk is the cause of a later resource's failure.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub(super) enum DiskSuspicion {
+    #[default]
+    None,
+    /// The first check that ends at this time or later will tell.
+    Open(Time),
+    Confirmed,
+    Cleared,
+}
+
+impl ResourceState {
+    fn reads_disk(&self) -> bool {
+        self.phase == ResourcePhase::Running && self.attributes.contains_key(READS_DISK)
+    }
+
+    /// Whether the later resources are left as they are, even if they have failed.
+    pub(super) fn excuses_later_ones(&self) -> bool {
+        self.hindered().is_some() || matches!(self.outside.disk, DiskSuspicion::Open(_))
+    }
+}
+
+impl GroupState {
+    pub(super) fn awaits_disk(&self) -> bool {
+        self.resources.iter().any(|it| it.reads_disk() && it.hindered().is_some())
+    }
+
+    pub(super) fn review_disks(&mut self, now: Time) {
+        let mut rest = self.resources.as_mut_slice();
+        while let Some((disk, later)) = rest.split_first_mut() {
+            disk.outside.disk = match disk.outside.disk {
+                _ if !disk.reads_disk() || !later.iter().any(ResourceState::is_unjudged) => {
+                    DiskSuspicion::None
+                }
+                _ if disk.hindered().is_some() => DiskSuspicion::Confirmed,
+                DiskSuspicion::None => {
+                    disk.next_check = now;
+                    DiskSuspicion::Open(now)
+                }
+                DiskSuspicion::Open(since) if disk.looked >= Some(since) => DiskSuspicion::Cleared,
+                // The disk is back, so the servers may work again without a restart.
+                DiskSuspicion::Confirmed => {
+                    let failed = later.iter_mut().filter(|it| it.is_unjudged());
+                    for server in failed.filter(|it| !it.is_held_down_by_check()) {
+                        server.set(ResourcePhase::Unknown, None);
+                        server.next_check = now;
+                    }
+                    DiskSuspicion::Cleared
+                }
+                unchanged => unchanged,
+            };
+            rest = later;
+        }
+    }
+}

@@ -1,0 +1,95 @@
+//! Checks that the disk answers. Its device file and the page cache outlast a lost path.
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use crm_linux::mountinfo::Mount;
+use nix::libc;
+
+use super::{MountSpec, block_devices, source};
+use crate::contract::deadline::Deadline;
+use crate::contract::{Call, Failure, Outcome};
+use crate::shared::background_check::BackgroundCheck;
+use crate::shared::direct_read;
+
+/// A slow read still counts in the next status check, which comes within three seconds.
+const LATE_ANSWER_COUNTS_FOR: Duration = Duration::from_secs(4);
+const DRBD_WAIT: Duration = Duration::from_millis(50);
+
+/// A fault is external: a restart would not help, and the other nodes may have it too.
+pub(super) fn check_mounted(call: &Call, spec: &MountSpec, mount: &Mount) -> Outcome {
+    let disks = block_devices::below(mount);
+    let mut devices = Vec::from_iter(disks.iter().copied().filter_map(block_devices::node));
+    if !announce(call, spec, mount) {
+        // DRBD may suspend its I/O, so its agent is the judge. But it notices a dead disk only
+        // through a request.
+        if spec.source.is_block_device() {
+            fault(call, "read", &devices, Deadline::after(DRBD_WAIT));
+        }
+        return Ok(());
+    }
+
+    let lost = |why: String| {
+        let text = format!("{} has lost its disk: {} {why}", spec.at.display(), spec.source);
+        Failure::generic(text).outside()
+    };
+    if !disks.into_iter().any(block_devices::exists) {
+        // If it is back under another number, a restart does help.
+        devices = vec![spec.source.resolve().map_err(|_| lost("is gone".to_owned()))?];
+    }
+    fault(call, "read", &devices, call.context.deadline.for_probe()).map(lost).map_or(Ok(()), Err)
+}
+
+/// Tells the daemon if `status` reports the faults of this mount's disk, and returns whether so.
+pub(super) fn announce(call: &Call, spec: &MountSpec, mount: &Mount) -> bool {
+    let disks = block_devices::below(mount);
+    let reports = spec.source.is_block_device()
+        && !disks.is_empty()
+        && !disks.into_iter().any(block_devices::is_on_drbd);
+    if reports {
+        call.channel.attribute("reads_disk", "yes");
+    }
+    reports
+}
+
+/// A DRBD Secondary is never opened, because that can keep its peer from being promoted.
+pub(super) fn check_unmounted(call: &Call, spec: &MountSpec, device: PathBuf) -> Outcome {
+    let number = Some(&device).filter(|_| spec.source.is_block_device());
+    if number.and_then(|it| source::device_number(it)).is_none_or(block_devices::is_on_drbd) {
+        return Ok(());
+    }
+    let found = fault(call, "standby-read", &[device], call.context.deadline.for_probe());
+    let Some(why) = found else { return Ok(()) };
+    let text = format!("{} {why}; check this node's path to the disk", spec.source);
+    Err(Failure::generic(text).outside())
+}
+
+/// One device that answers is enough, because btrfs may be a mirror.
+fn fault(call: &Call, name: &str, devices: &[PathBuf], deadline: Deadline) -> Option<String> {
+    let check = BackgroundCheck::named(call, name).ok()?;
+    if !check.has_ended_within(LATE_ANSWER_COUNTS_FOR) {
+        check.forget_result();
+        let read = || {
+            let errors: Option<Vec<String>> = devices.iter().map(|it| read_error(it)).collect();
+            errors.and_then(|mut all| all.pop()).unwrap_or_default()
+        };
+        if !check.run(deadline, read).ok()? {
+            return Some("does not answer".to_owned());
+        }
+    }
+    let error = check.result().filter(|it| !it.is_empty());
+    check.forget_result();
+    error
+}
+
+/// Other errors, such as a missing permission or a SCSI reservation, say nothing against the path.
+fn read_error(device: &Path) -> Option<String> {
+    use libc::{EIO, ENODEV, ENOLINK, ENOMEDIUM, ENXIO, EREMOTEIO, ETIMEDOUT};
+    let error = direct_read::first_block(device).err()?;
+    if error.kind() == io::ErrorKind::UnexpectedEof {
+        return Some("cannot be read: it has no blocks".to_owned());
+    }
+    let faults = [EIO, ENODEV, ENOLINK, ENOMEDIUM, ENXIO, EREMOTEIO, ETIMEDOUT];
+    faults.contains(&error.raw_os_error()?).then(|| format!("cannot be read: {error}"))
+}
