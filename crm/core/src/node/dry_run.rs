@@ -63,6 +63,7 @@ impl Node {
         for _ in 0..ROUNDS_MAX {
             self.assume_committed(&record);
             cluster = self.base.env.config.clone().unwrap_or(cluster);
+            let phases = ideal.phases();
             for (node, report) in ideal.follow(&record, &cluster) {
                 self.base.members.assume_report(&self.base.env, &node, report);
             }
@@ -74,7 +75,8 @@ impl Node {
             // Votes move no group, and an observer would judge them wrongly.
             next.voters.clone_from(&record.voters);
             let has_changed = finish_plan(self.base.view(), &mut next)
-                || self.planner.data_checks_asked() != checks_asked;
+                || self.planner.data_checks_asked() != checks_asked
+                || ideal.phases() != phases;
             self.note_stop_reasons(&mut stop_reasons);
             let has_changed = has_changed || ideal.add_new_nodes(&record, &cluster);
             if (!has_changed && has_waited) || !Rule::PreviewSettles.holds() {

@@ -194,7 +194,13 @@ fn units_of(facts: &Facts<'_>, mut core: Vec<GroupIndex>) -> Vec<Unit> {
     let prefer = preferring.map(|at| facts.groups[*at].prefer.clone()).unwrap_or_default();
     let mut with_needs = if restraint.is_some() { Vec::new() } else { core.clone() };
     if working.iter().any(|group| !facts.is_retried(*group)) {
-        with_needs.retain(|group| !facts.is_retried(*group));
+        // The needs of a group that could not start anyway move nothing.
+        let stays_down = |group: GroupIndex| {
+            let base = missing_base(facts, &core, vec![group]).map(Restraint::Base);
+            facts.groups[group].hold == Hold::Nobody
+                && base.is_some_and(|it| it.lasting(facts).is_some())
+        };
+        with_needs.retain(|group| !facts.is_retried(*group) && !stays_down(*group));
     }
     let mut lacking = narrow(facts, &with_needs, &mut possible);
 

@@ -123,27 +123,31 @@ impl IdealNode {
         cluster: &'a Cluster,
         log: &mut Log,
     ) {
-        let mut restarted = SortedSet::new();
+        let mut restarted: SortedSet<&GroupId> = SortedSet::new();
         while let Some((base, has_begun)) = bases.pop() {
             for dependent in cluster.requiring(base) {
                 let id = &dependent.id;
-                let grant = record.grants.get(id).filter(|it| it.state == GrantState::Held);
+                let grant = record.grants.get(id);
+                let grant = grant.filter(|it| it.state == GrantState::Held || it.owner != self.id);
                 let Some(grant) = grant.filter(|_| !record.intents.in_maintenance(id)) else {
                     continue;
                 };
                 if grant.owner != self.id {
                     let state = self.report.groups.get_mut(base);
-                    if let Some(state) = state.filter(|it| it.phase == GroupPhase::Running) {
+                    let is_up = |phase| match phase {
+                        GroupPhase::Starting => restarted.contains(base),
+                        phase => phase == GroupPhase::Running,
+                    };
+                    if let Some(state) = state.filter(|it| is_up(it.phase)) {
                         state.phase = GroupPhase::Stopping;
                     }
                 } else if has_begun && self.runs(id) && restarted.insert(id) {
                     log.groups.push(self.step(id, true));
-                    if self.lacks_base(dependent, record, cluster) {
-                        self.report.groups.entry(id.clone()).or_default().phase =
-                            GroupPhase::Stopped;
-                    } else {
-                        log.groups.push(self.step(id, false));
-                    }
+                    let starts = !self.lacks_base(dependent, record, cluster);
+                    log.groups.extend(starts.then(|| self.step(id, false)));
+                    // It is back only after its base.
+                    self.report.groups.entry(id.clone()).or_default().phase =
+                        if starts { GroupPhase::Starting } else { GroupPhase::Stopped };
                     let reason = format!("it requires group {base}, which restarts");
                     log.restart_reasons.insert(id.clone(), reason);
                     bases.push((id, true));

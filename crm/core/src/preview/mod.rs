@@ -93,6 +93,11 @@ impl IdealCluster {
         }
     }
 
+    /// These can change while the record does not.
+    pub(crate) fn phases(&self) -> Vec<GroupPhase> {
+        self.nodes.values().flat_map(|it| it.report.groups.values()).map(|it| it.phase).collect()
+    }
+
     /// Nothing has changed for a while.
     pub(crate) fn pass_time(&mut self, record: &Record) {
         self.nodes.values_mut().for_each(|node| ideal_database::end_stale_roles(node, record));

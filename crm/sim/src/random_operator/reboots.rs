@@ -183,6 +183,17 @@ impl Run<'_, '_> {
     }
 
     fn judge(self, before: &Status, step: RebootStep) -> Result<(), Finding> {
+        // A freeze can delay a shutdown past the time at which the machine was to boot again.
+        if self.is_disturbed
+            && self.cluster.settle().is_none()
+            && let Some(&seat) = self.rebooted.last()
+        {
+            let machine = &self.cluster.world.machines[seat];
+            if !machine.runs(machine.run) {
+                self.cluster.strike(Kind::Leave { seat }, SECOND);
+            }
+        }
+
         let after = at_rest(self.cluster)?;
         let world = &mut *self.cluster.world;
         world.figures.coverage.count(ENDS, None);

@@ -227,6 +227,15 @@ fn i12_every_check_judges_the_random_operator_on_every_kind_of_cluster() {
     }
 }
 
+/// The seeds restart a base under its dependents, lose a base that cannot be taken over, and roll a
+/// service out beside a dependent that cannot start.
+#[test]
+fn i12_dependents_stop_and_start_as_previewed() {
+    follow(Course::Operator(Setup::Requires), [9126, 11_005, 11_062, 11_189]);
+    follow(Course::Operator(Setup::Replicated), [9101]);
+    follow(Course::Operator(Setup::Proxy), [9031, 9112, 9143]);
+}
+
 /// The seeds send a failing group to a healthy one's node, migrate a retried group to a node that
 /// it cannot use, join a split unit beside a group that it avoids, and make a base avoid its
 /// dependent.

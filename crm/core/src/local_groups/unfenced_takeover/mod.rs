@@ -228,7 +228,7 @@ impl LocalGroups {
         let held = record.grants.get(id).filter(|grant| grant.state == GrantState::Held);
         if has_joined && held.is_some_and(|grant| grant.owner != view.env.id) {
             let lacks_base = group.starts_after.iter().any(|base| record.intents.stops(base));
-            return (!lacks_base && self.can_take_colocated(view, group)).then_some(earliest);
+            return (!lacks_base && self.can_take_bases(view, group)).then_some(earliest);
         }
 
         // R24: this node has just started, or the other one fell silent in the middle of a move.
@@ -259,10 +259,11 @@ impl LocalGroups {
         Some(if waits { after_boot.max(earliest) } else { earliest })
     }
 
-    /// Whether all that the group must run with is here, or can be taken too.
-    fn can_take_colocated(&self, view: View<'_>, group: &Group) -> bool {
+    /// Whether all that the group must run with or start after is here, or can be taken too.
+    fn can_take_bases(&self, view: View<'_>, group: &Group) -> bool {
         let Some((record, cluster)) = view.last_known_state() else { return false };
         let (mut seen, mut open) = (vec![&group.id], Vec::from_iter(&group.runs_with));
+        open.extend(&group.starts_after);
         while let Some(id) = open.pop() {
             let is_here = record.owner(id) == Some(&view.env.id) || self.silence.has_taken(id);
             let Some(base) = cluster.group(id).filter(|_| !is_here && !seen.contains(&id)) else {
@@ -272,7 +273,7 @@ impl LocalGroups {
                 return false;
             }
             seen.push(id);
-            open.extend(&base.runs_with);
+            open.extend(base.runs_with.iter().chain(&base.starts_after));
         }
         true
     }
