@@ -42,6 +42,12 @@ impl Bus {
         )))
     }
 
+    /// Only on the system bus does systemd know its clients by name.
+    pub(super) fn connect_named(deadline: Deadline) -> Option<Bus> {
+        let (socket, _) = super::SOCKETS.into_iter().find(|(_, is_bus)| *is_bus)?;
+        Bus::connect_to(socket, true, deadline).ok()
+    }
+
     fn connect_to(socket: &str, is_bus: bool, deadline: Deadline) -> Result<Bus, String> {
         let explain = |error: io::Error| error.to_string();
         let stream = UnixStream::connect(socket).map_err(explain)?;

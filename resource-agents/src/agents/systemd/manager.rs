@@ -1,5 +1,6 @@
 //! Queries unit properties and runs jobs through systemd's Manager interface.
 
+use std::cell::OnceCell;
 use std::time::Duration;
 
 use super::dbus_connection::{Bus, CallError};
@@ -11,6 +12,19 @@ use crate::contract::{Exit, Failure};
 pub(super) struct Manager {
     bus: Bus,
     deadline: Deadline,
+    /// The connection that keeps the first inactive unit loaded, once that has been tried.
+    keeper: OnceCell<Option<Bus>>,
+}
+
+/// The system bus may hang, and everything also works without it.
+const KEEPER_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// systemd forgets a disabled, inactive unit after each query, and parses it and its dependencies
+/// again for the next. That does not happen while the returned connection is open.
+fn keep_loaded(unit: &Unit, deadline: Deadline) -> Option<Bus> {
+    let mut bus = Bus::connect_named(deadline)?;
+    let _ = bus.call(&unit.path, UNIT_INTERFACE, "Ref", SYSTEMD, &[], deadline);
+    Some(bus)
 }
 
 /// A deadline for waiting that leaves time for a final check and its report.
@@ -28,7 +42,7 @@ pub(super) struct Unit {
 
 impl Manager {
     pub(super) fn connect(deadline: Deadline) -> Result<Manager, Failure> {
-        Ok(Manager { bus: Bus::connect(deadline)?, deadline })
+        Ok(Manager { bus: Bus::connect(deadline)?, deadline, keeper: OnceCell::new() })
     }
 
     pub(super) fn is_lost(&self) -> bool {
@@ -63,6 +77,9 @@ impl Manager {
         };
         let mut unit = Unit { name: name.to_owned(), path };
         unit.name = self.text(&unit, "Id")?;
+        if self.keeper.get().is_none() && self.text(&unit, "ActiveState")? == "inactive" {
+            self.keeper.get_or_init(|| keep_loaded(&unit, self.deadline.at_most(KEEPER_TIMEOUT)));
+        }
         Ok(unit)
     }
 
