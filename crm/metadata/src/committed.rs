@@ -9,8 +9,8 @@ use std::sync::LazyLock;
 pub type Descriptions = SortedMap<String, MetaData>;
 
 /// How the releases without committed meta-data understood their built-in agents. Their configurations must keep this meaning,
-/// so an edit may concern only keys that those releases refuse. For any other change, the agent gets
-/// its meta-data committed.
+/// so an edit may concern only keys that those releases refuse. For any other change, the agent
+/// gets its meta-data committed.
 const RELEASED: &str = include_str!("released_agents.json");
 /// The claims of widely used external agents. OCF meta-data cannot express a claim's kind, and some agents mark parameters as
 /// unique that working configurations share. An entry replaces the agent's own marks. Parameter `1` is the first argument.

@@ -46,7 +46,7 @@ impl<'a> BackgroundCheck<'a> {
         let mut exit = ExitWatch::new(child.as_raw());
         while waitpid(child, Some(WaitPidFlag::WNOHANG))? == WaitStatus::StillAlive {
             if !exit.sleep(deadline) {
-                self.call.channel.attribute("background", "yes");
+                self.call.channel.attribute("background", "always");
                 let started = Stat::of(child.as_raw()).map_or(0, |it| it.started);
                 state_files::store(&self.pid_file, &format!("{child} {started}"))?;
                 return Ok(false);

@@ -542,6 +542,16 @@ fn a_bring_up_that_failed_halfway_is_completed_once() {
 }
 
 #[test]
+fn a_bring_up_that_timed_out_is_repeated_later() {
+    let stand_in = StandIn::new().says("exists -\n");
+    stand_in.on("up", "sleep 60");
+    r0(&stand_in).timeout(Duration::from_secs(2)).run("status").code(7);
+    let pause: u32 = attribute(&r0(&stand_in).run("status"), "recheck_ms").parse().expect("a time");
+    assert!((1..32_000).contains(&pause), "{pause}");
+    assert_eq!(stand_in.count("drbdadm up r0"), 1);
+}
+
+#[test]
 fn a_volume_without_data_fails_a_primary_only_if_it_has_had_data() {
     let mut stand_in = StandIn::new().found_in("06-a-primary.a");
     let before = std::fs::read_to_string(stand_in.directory.join("says")).expect("state");

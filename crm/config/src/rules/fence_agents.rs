@@ -44,6 +44,8 @@ impl Rulebook<'_> {
                     told.entry(&device.agent).or_insert_with(|| catalog.fence_agent(&device.agent));
                 match agent {
                     FenceAgent::Untold => {}
+                    // The daemon runs `sbd` itself.
+                    FenceAgent::Absent if crate::sbd::Sbd::of(device, "").is_some() => {}
                     // Once for all nodes.
                     FenceAgent::Absent if !new => {}
                     FenceAgent::Absent => {

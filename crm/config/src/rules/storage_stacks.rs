@@ -1,4 +1,4 @@
-//! Finds a layer that is missing in a group: the activation of a volume, or an NFS server's address.
+//! Finds what a group lacks: the activation of a volume, or an NFS server's address.
 
 use super::Rulebook;
 use crate::yaml_tree::shorten;

@@ -413,7 +413,8 @@ async fn conclude(
     if operation.op == READINESS_OP {
         fd3.attributes.insert(OUTPUT.to_owned(), raw_output);
     }
-    let works_on = fd3.attributes.remove(BACKGROUND).is_some() && action == Action::Status;
+    let background = fd3.attributes.remove(BACKGROUND).filter(|_| action == Action::Status);
+    let works_on = background.is_some_and(|it| it == "always" || outcome == OpOutcome::Done);
     let keeps = works_on
         || (outcome == OpOutcome::Done
             && matches!(action, Action::Start | Action::Promote | Action::Demote));

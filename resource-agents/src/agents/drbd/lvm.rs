@@ -44,7 +44,8 @@ fn is_physical_volume(disk: &str) -> bool {
 /// LVM is asked, because it has two filters and a devices file, and a disk has many names.
 fn is_scanned(lvm: &Path, disk: &str) -> bool {
     let mut command = Command::new(lvm);
-    command.args(["pvs", "--all", "--foreign", "--nolocking", "--noheadings", "-o", "pv_name"]);
+    // With the name alone, it leaves the backing disk out as a duplicate of a Primary's device.
+    command.args(["pvs", "--all", "--foreign", "--nolocking", "-o", "pv_name,pv_attr"]);
     let deadline = Deadline::after(CHECK_INTERVAL);
     let listed = child::run_for_output(&mut command, deadline, OUTPUT_BYTES_MAX);
     let (Ok((_, names)), Ok(disk)) = (listed, fs::canonicalize(disk)) else { return false };

@@ -153,6 +153,10 @@ impl Client {
                  {name:?}"
             )));
         }
+        if name.split_once('/').is_some_and(|(base, mask)| base != "gss" && !is_network(base, mask))
+        {
+            return Err(Failure::configured(format!("`{parameter}`: {name} is not a network")));
+        }
         Ok(Client { name: name.to_owned(), options })
     }
 
@@ -160,6 +164,12 @@ impl Client {
     pub(super) fn is_address(&self) -> bool {
         self.name.split('/').next().is_some_and(|it| it.parse::<IpAddr>().is_ok())
     }
+}
+
+fn is_network(base: &str, mask: &str) -> bool {
+    let Ok(base) = base.parse::<IpAddr>() else { return false };
+    let longest: u8 = if base.is_ipv4() { 32 } else { 128 };
+    mask.parse().is_ok_and(|length: u8| length <= longest) || mask.parse::<IpAddr>().is_ok()
 }
 
 /// Rejects `async`, which acknowledges writes that a power loss would lose, and `fsid`, which this
@@ -180,8 +190,8 @@ fn check_options(parameter: &str, options: &str) -> Outcome {
             }
             Some("fsid") => {
                 return Err(Failure::configured(format!(
-                    "`{parameter}` must not contain fsid: it is derived from the path, so that it is \
-                     the same on every node"
+                    "`{parameter}` must not contain fsid: it is derived from the path, so that \
+                     it is the same on every node"
                 )));
             }
             _ => {}

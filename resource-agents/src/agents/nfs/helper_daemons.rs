@@ -18,7 +18,7 @@ pub(super) const MOUNTD: &str = "mountd";
 pub(super) const RPCBIND: &str = "rpcbind";
 pub(super) const STATD: &str = "statd";
 /// In the order in which they stop.
-pub(super) const ALL: [&str; 4] = [STATD, MOUNTD, NFSDCLD, RPCBIND];
+const ALL: [&str; 4] = [STATD, MOUNTD, NFSDCLD, RPCBIND];
 
 /// The helper daemons that this agent has started. They may have exited since.
 #[derive(Debug)]
@@ -36,6 +36,10 @@ impl HelperDaemons {
     /// True if this agent has started the server since the last boot.
     pub(super) fn is_ours(&self) -> bool {
         !self.0.is_empty()
+    }
+
+    pub(super) fn names(&self) -> impl Iterator<Item = &'static str> {
+        self.0.iter().map(|(name, _)| *name)
     }
 
     /// The daemon's pid, if it is running.

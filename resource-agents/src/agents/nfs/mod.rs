@@ -47,11 +47,14 @@ impl Agent for Nfs {
                 Parameter::new(
                     "directories",
                     Kind::String,
-                    "The directories to export, separated by spaces. Each must be on a volume",),
+                    "The directories to export, separated by spaces. Each must be on a volume",
+                ),
                 Parameter::new(
                     "clients",
                     Kind::String,
-                    "The allowed clients, separated by spaces: addresses, networks (10.0.0.0/24), names or `*`",),
+                    "The allowed clients, separated by spaces: addresses, networks \
+                     (10.0.0.0/24), names or `*`",
+                ),
                 Parameter::new(
                     "exports",
                     Kind::String,
@@ -141,7 +144,10 @@ impl Agent for Nfs {
 
             (Action::Stop, None) => stop::stop(call, &server),
             (Action::Stop, Some(namespace)) if namespace.exists() => {
-                namespace.inside(|| stop::stop(call, &server))?;
+                // The start may have failed to enter it, as on a kernel without an NFS server.
+                if helper_daemons::HelperDaemons::load(call)?.is_ours() {
+                    namespace.inside(|| stop::stop(call, &server))?;
+                }
                 namespace.remove()
             }
             (Action::Stop, Some(_)) => stop::stop_helpers(call),

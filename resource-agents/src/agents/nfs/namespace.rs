@@ -87,13 +87,12 @@ impl<'a> Namespace<'a> {
     }
 
     pub(super) fn connect(&self) -> Outcome {
-        let (name, family) = (&self.name, self.family());
-        self.ip(&format!("-n {name} {family} route replace default dev {LINK}")).map(drop)
+        self.ip(&format!("-n {} route replace default dev {LINK}", self.name)).map(drop)
     }
 
     /// Call this inside. The link disappears with its parent, as when a bond is created anew.
     pub(super) fn check_connected(&self) -> Outcome {
-        if self.ip(&format!("{} route show default", self.family()))?.trim().is_empty() {
+        if self.ip("route show default")?.trim().is_empty() {
             return Err(Failure::generic(format!(
                 "the server has lost its link at {}",
                 self.address
@@ -162,10 +161,6 @@ impl<'a> Namespace<'a> {
 
     fn has_link(&self) -> Result<bool, Failure> {
         Ok(self.ip(&format!("-n {} -brief link show", self.name))?.contains(LINK))
-    }
-
-    fn family(&self) -> &str {
-        if self.address.is_ipv4() { "-4" } else { "-6" }
     }
 
     /// No name in the arguments can contain a space.

@@ -97,10 +97,18 @@ impl Server {
 
     fn check_address(&self) -> Result<(), Failure> {
         let mut clients = self.directories.iter().flat_map(|it| &it.clients);
+        let uses_kerberos = clients.clone().any(|it| it.options.contains("krb5"));
         match (self.address, clients.find(|it| it.name != "*" && !it.is_address())) {
             (None, _) if self.nfs3 => Err(Failure::configured(
                 "`nfs3` needs `address`, because the locks of NFS 3 belong to the server's address",
             )),
+            // The answers to the node's neighbour solicitations would go to the server's namespace.
+            (Some(IpAddr::V6(_)), _) => Err(Failure::configured(
+                "`address` must be an IPv4 address; only a server without it can serve IPv6",
+            )),
+            (Some(_), _) if uses_kerberos => {
+                Err(Failure::configured("a server with `address` cannot use Kerberos"))
+            }
             (Some(_), Some(client)) => Err(Failure::configured(format!(
                 "a server with `address` cannot look up {:?}; write an address, a network or `*`",
                 client.name
@@ -176,6 +184,9 @@ mod tests {
             ("exports", "10.0.0.1(rw)", "begin with a directory"),
             ("exports", "/data/a/ 10.0.0.0/24(ro)", "twice"),
             ("exports", "/other/c *(ro)", "below `mount`"),
+            ("exports", "/data/c 10.0.0.0/33", "not a network"),
+            ("clients", "10.0.0.300/24", "not a network"),
+            ("address", "2001:db8::1", "IPv4"),
             ("nfs3", "true", "needs `address`"),
             ("grace", "5s", "`grace`"),
             ("grace", "10500ms", "`grace`"),

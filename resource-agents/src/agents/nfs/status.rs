@@ -1,8 +1,9 @@
 //! Status: checks the threads, a probe, the export table and the helper daemons.
 
-use super::helper_daemons::{ALL, HelperDaemons, MOUNTD, NFSDCLD, RPCBIND, STATD};
+use super::helper_daemons::{HelperDaemons, MOUNTD, NFSDCLD, RPCBIND, STATD};
 use super::{Server, exports, kernel, probe};
 use crate::contract::{Call, Failure, Outcome, Watch};
+use crate::shared::procfs::Stat;
 use crate::supervised::output;
 
 pub(super) fn status(call: &Call, server: &Server) -> Outcome {
@@ -23,7 +24,7 @@ pub(super) fn status(call: &Call, server: &Server) -> Outcome {
     if threads == 0 && parts.left(call)?.is_empty() {
         return Err(Failure::not_running("no thread of the NFS server runs"));
     }
-    for name in ALL {
+    for name in parts.names() {
         output::truncate_if_long(&call.part(name).context);
     }
     for pid in parts.alive() {
@@ -40,8 +41,10 @@ pub(super) fn status(call: &Call, server: &Server) -> Outcome {
         needed.extend([("rpcbind", RPCBIND), ("rpc.statd", STATD)]);
     }
     for (name, part) in needed {
-        if parts.pid(part).is_none() {
-            problems.push(format!("{name} has ended"));
+        match parts.pid(part).map(Stat::of) {
+            None => problems.push(format!("{name} has ended")),
+            Some(Some(stat)) if stat.state == 'T' => problems.push(format!("{name} is suspended")),
+            Some(_) => {}
         }
     }
     let missing = exports::missing(&server.directories, &exported);

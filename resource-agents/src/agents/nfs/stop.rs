@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use nix::sys::signal::Signal;
 
-use super::helper_daemons::{self, HelperDaemons};
+use super::helper_daemons::HelperDaemons;
 use super::{EXPORTED_BELOW, Server, exports, kernel};
 use crate::contract::{Call, Failure, Outcome};
 use crate::shared::procfs;
@@ -28,7 +28,7 @@ pub(super) fn stop(call: &Call, server: &Server) -> Outcome {
 }
 
 pub(super) fn stop_helpers(call: &Call) -> Outcome {
-    for name in helper_daemons::ALL {
+    for name in HelperDaemons::load(call)?.names() {
         stop::stop(&call.part(name), Signal::SIGTERM, STOP_GRACE)?;
     }
     let left = HelperDaemons::load(call)?.alive();

@@ -320,9 +320,14 @@ fn a_daemon_that_keeps_the_pipes_open_does_not_hold_up_its_start_and_stays() {
 }
 
 #[test]
-fn a_status_check_leaves_work_running_only_if_it_reports_that_and_succeeds() {
+fn a_status_check_leaves_work_running_only_if_it_reports_that() {
     let reports = "echo attribute background yes >&3";
-    for (end, stays) in [("true", false), (reports, true), (&format!("{reports}; exit 1"), false)] {
+    for (end, stays) in [
+        ("true", false),
+        (reports, true),
+        (&format!("{reports}; exit 1"), false),
+        ("echo attribute background always >&3; exit 1", true),
+    ] {
         let dir = TempDir::new();
         let pid = dir.path().join("pid");
         let work = "setsid sleep 300 >/dev/null 2>&1 3>&-";
