@@ -2,7 +2,7 @@
 # The levels of tests/run, and the steps that they and the tiers consist of.
 
 levels=(lints unit simulation namespaces upgrade machines fuzz load standbys operator imports replicas page stores postgresql long machines-long
-    drbd-9 debian-13 aarch64 release)
+    storage drbd-9 debian-13 aarch64 release)
 # What counts as released: a later version reads its files and talks to it.
 releases=(9ba4d64 b6502a8 52042f8 cbdb01f3)
 
@@ -248,7 +248,13 @@ machines-long() {
     tests/machines/prepare fresh
     note "the tests that need DRBD 9 are left to the level drbd-9"
     prepare_machines
-    machine_tests --ignored --skip drbd9::
+    machine_tests --ignored --skip drbd9:: --skip storage::
+}
+
+storage() {
+    tests/machines/prepare storage
+    prepare_machines
+    machine_tests --ignored storage::
 }
 
 drbd-9() {

@@ -33,6 +33,8 @@ pub struct Images {
     pub fresh: PathBuf,
     /// The same with nginx, HAProxy, Apache and MariaDB instead.
     pub services: PathBuf,
+    /// The same with udev, LVM, LUKS, iSCSI, SBD, NFS and Docker instead.
+    pub storage: PathBuf,
 }
 
 /// Directory of prepared images, the package under test, and the laboratory's lock.
@@ -65,6 +67,7 @@ impl Images {
             services: current.join("services.img"),
             podman: current.join("podman.img"),
             fresh: current.join("fresh.img"),
+            storage: current.join("storage.img"),
             light_servers: directory.join("light-servers.img"),
         })
     }
@@ -77,6 +80,7 @@ impl Images {
             System::Services => &self.services,
             System::Podman => &self.podman,
             System::Fresh => &self.fresh,
+            System::Storage => &self.storage,
             System::Light => &self.light,
             System::Servers => &self.light_servers,
         }

@@ -42,6 +42,8 @@ pub enum System {
     Podman,
     /// As [`System::Debian`], with udev, AppArmor and MariaDB: `tests/machines/prepare fresh`.
     Fresh,
+    /// As [`System::Debian`], with udev and storage software: `tests/machines/prepare storage`.
+    Storage,
 }
 
 impl System {
@@ -110,6 +112,11 @@ impl Specification {
     /// [`Self::debian`], as a newcomer has it after installing the packages.
     pub fn fresh(name: &str) -> Self {
         Self { system: System::Fresh, memory: 768, ..Self::debian(name) }
+    }
+
+    /// [`Self::debian`], with udev, LVM, LUKS, iSCSI, SBD, NFS and Docker.
+    pub fn storage(name: &str) -> Self {
+        Self { system: System::Storage, memory: 1024, ..Self::debian(name) }
     }
 
     /// [`Self::debian`], with Podman.

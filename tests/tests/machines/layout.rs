@@ -74,9 +74,10 @@ pub(crate) fn volumes(count: u16) -> Vec<(&'static str, String)> {
 }
 
 /// The machines are slow, have a power switch of their own, and run their database as root.
-fn cluster(text: &str, heartbeat: &str, device: &str) -> String {
+pub(crate) fn cluster(text: &str, heartbeat: &str, device: &str) -> String {
     let mut text = here(text);
-    for (node, ip) in [("alpha", "10.1.0.1"), ("beta", "10.1.0.2")] {
+    let has_bmcs = !text.contains("fence_sbd");
+    for (node, ip) in [("alpha", "10.1.0.1"), ("beta", "10.1.0.2")].iter().filter(|_| has_bmcs) {
         let there = format!(
             "{{agent: fence_ipmilan, ip: {ip}, lanplus: 1, username: crm, password_file: /etc/crm/{node}.ipmi}}"
         );

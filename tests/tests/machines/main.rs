@@ -31,6 +31,7 @@ mod reboot;
 mod recorded_pair;
 mod resource_files;
 mod sbd;
+mod storage;
 mod takeover;
 mod watchdog;
 mod web;
