@@ -52,6 +52,14 @@ impl Planner {
         };
 
         let before = std::mem::take(&mut self.waiting);
+        // R36: the prechecks also choose the target, so they count until the owner has stopped.
+        for (group, known) in before.iter().filter(|(_, it)| !it.prechecks.is_empty()) {
+            let grant = next.grants.get(group);
+            if grant.is_some_and(|it| it.owner == known.owner && it.state != GrantState::Held) {
+                self.waiting.insert(group.clone(), known.clone());
+            }
+        }
+
         let mut look_again: Option<Time> = None;
         let mut long_enough = SortedMap::new();
         for (group, grant) in next.grants.iter().filter(|(_, it)| it.state == GrantState::Held) {
