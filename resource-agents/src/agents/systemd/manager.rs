@@ -13,11 +13,11 @@ pub(super) struct Manager {
     bus: Bus,
     deadline: Deadline,
     /// The connection that keeps the first inactive unit loaded, once that has been tried.
-    keeper: OnceCell<Option<Bus>>,
+    unit_ref: OnceCell<Option<Bus>>,
 }
 
 /// The system bus may hang, and everything also works without it.
-const KEEPER_TIMEOUT: Duration = Duration::from_secs(2);
+const REF_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// systemd forgets a disabled, inactive unit after each query, and parses it and its dependencies
 /// again for the next. That does not happen while the returned connection is open.
@@ -42,7 +42,7 @@ pub(super) struct Unit {
 
 impl Manager {
     pub(super) fn connect(deadline: Deadline) -> Result<Manager, Failure> {
-        Ok(Manager { bus: Bus::connect(deadline)?, deadline, keeper: OnceCell::new() })
+        Ok(Manager { bus: Bus::connect(deadline)?, deadline, unit_ref: OnceCell::new() })
     }
 
     pub(super) fn is_lost(&self) -> bool {
@@ -77,8 +77,8 @@ impl Manager {
         };
         let mut unit = Unit { name: name.to_owned(), path };
         unit.name = self.text(&unit, "Id")?;
-        if self.keeper.get().is_none() && self.text(&unit, "ActiveState")? == "inactive" {
-            self.keeper.get_or_init(|| keep_loaded(&unit, self.deadline.at_most(KEEPER_TIMEOUT)));
+        if self.unit_ref.get().is_none() && self.text(&unit, "ActiveState")? == "inactive" {
+            self.unit_ref.get_or_init(|| keep_loaded(&unit, self.deadline.at_most(REF_TIMEOUT)));
         }
         Ok(unit)
     }
