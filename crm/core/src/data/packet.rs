@@ -381,6 +381,22 @@ pub struct GroupReport {
     /// Its disk does not answer on this node.
     #[serde(default)]
     pub awaits_disk: bool,
+    #[serde(default)]
+    pub deferred: Option<Box<DeferredChange>>,
+}
+
+/// The resources of a group whose edit or repair has to wait. A preview begins from these.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(default)]
+pub struct DeferredChange {
+    /// How many of the first resources are those of the configuration.
+    pub kept: u32,
+    /// The resources after those, which belong to earlier definitions.
+    pub outgoing: Vec<ResourceId>,
+    /// The position of the first resource that does not run.
+    pub first_down: Option<u32>,
+    /// All resources from this position on are stopped.
+    pub stopped_from: u32,
 }
 
 impl GroupReport {

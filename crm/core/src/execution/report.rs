@@ -4,7 +4,9 @@ use super::Want;
 use super::group::GroupState;
 use super::resource::{Open, ResourceState};
 use crate::data::operation::Action;
-use crate::data::packet::{Eligibility, GroupPhase, GroupReport, RestartValidation};
+use crate::data::packet::{
+    DeferredChange, Eligibility, GroupPhase, GroupReport, RestartValidation,
+};
 use crate::data::status::event::EventData;
 use crate::data::status::{ResourcePhase, ResourceStatus};
 use crate::model::OnDiskError;
@@ -90,7 +92,27 @@ impl GroupState {
             is_unprepared: self.is_unprepared(phase),
             connections_cut: self.planned.connections_cut,
             address_unusable: self.resources.iter().any(ResourceState::is_unusable_address),
+            deferred: self.deferred_change(phase).map(Box::new),
         }
+    }
+
+    fn deferred_change(&self, phase: GroupPhase) -> Option<DeferredChange> {
+        let (present, edit) = (self.present(), self.edit.incoming());
+        let waits = match edit {
+            Some(_) => self.maintenance || self.goal() == Want::Hold || self.holds_edit(),
+            None => self.maintenance && present.first_down.is_some(),
+        };
+        if !waits || phase.is_stopped() || phase == GroupPhase::Unknown {
+            return None;
+        }
+
+        let kept = edit.map_or(self.resources.len(), |it| it.from);
+        Some(DeferredChange {
+            kept: kept.try_into().ok()?,
+            outgoing: self.resources.iter().skip(kept).map(|it| it.spec.id.clone()).collect(),
+            first_down: present.first_down.and_then(|it| it.try_into().ok()),
+            stopped_from: present.stopped_from.try_into().ok()?,
+        })
     }
 
     fn in_use(&self) -> Option<String> {

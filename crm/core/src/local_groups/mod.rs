@@ -25,7 +25,7 @@ mod ties;
 mod unfenced_takeover;
 mod wanted_states;
 
-pub(crate) use unfenced_takeover::other_node;
+pub(crate) use unfenced_takeover::{is_pair, other_node};
 
 use crate::consensus::View;
 use crate::data::data_report::CheckRequest;

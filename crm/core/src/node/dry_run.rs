@@ -10,7 +10,8 @@ use crate::data::packet::Message;
 use crate::data::preview::{Preview, Scenario};
 use crate::data::record::Record;
 use crate::data::status::event::{EventData, GrantChange};
-use crate::local_groups::LocalGroups;
+use crate::local_groups::{LocalGroups, is_pair};
+use crate::model::Fencing;
 use crate::planning::finish_plan;
 use crate::planning::rollout::TRIAL;
 use crate::preview::IdealCluster;
@@ -25,7 +26,22 @@ impl Node {
     /// What would happen. Call it on a clone of the coordinator.
     #[must_use]
     pub fn dry_run(mut self, scenario: Scenario) -> Preview {
-        self.settle(scenario).unwrap_or_else(Preview::refused)
+        let survivor = self.lone_survivor(&scenario);
+        let mut preview = self.settle(scenario).unwrap_or_else(Preview::refused);
+        preview.groups.retain(|it| survivor.is_none() || it.from != survivor);
+        preview
+    }
+
+    /// The node of a pair that would take over without fencing. It has no coordinator then, so its
+    /// own groups stay as they are.
+    fn lone_survivor(&self, scenario: &Scenario) -> Option<NodeId> {
+        let Scenario::Without(lost) = scenario else { return None };
+        let (record, cluster) = self.base.view().last_known_state()?;
+        let mut groups = cluster.groups.iter().filter(|it| record.owner(&it.id) == Some(lost));
+        let is_unfenced = cluster.fencing == Fencing::None
+            && is_pair(record, cluster)
+            && groups.all(|it| record.moves_on_silence(it));
+        cluster.nodes.iter().map(|it| it.id.clone()).find(|it| is_unfenced && it != lost)
     }
 
     fn settle(&mut self, scenario: Scenario) -> Result<Preview, Outcome> {

@@ -2,9 +2,10 @@
 //! has it tried again.
 
 use super::ideal_agents::{Calls, carry_out};
+use super::reported_state::{Gap, gap, running_definition};
 use super::{Log, Step};
 use crate::data::data_report::{CheckRequest, PeerCopy};
-use crate::data::packet::{Eligibility, GroupPhase, Report};
+use crate::data::packet::{Eligibility, GroupPhase, GroupReport, Report};
 use crate::data::record::{GrantState, Record};
 use crate::data::status::{NeedReport, NeedState};
 use crate::execution::{GroupOrders, Present, Want};
@@ -20,8 +21,7 @@ pub(super) struct IdealNode {
     pub(super) report: Report,
     /// The definition by which each group and service runs here, or would start.
     definitions: SortedMap<GroupId, Group>,
-    /// The groups of which a part was stopped by hand during their maintenance.
-    partly_stopped: SortedSet<GroupId>,
+    gaps: SortedMap<GroupId, Gap>,
     /// The definitions that this node has found unable to start.
     held_edits: SortedMap<GroupId, Group>,
     /// The managed services whose server is broken here.
@@ -40,23 +40,13 @@ impl IdealNode {
         let known = groups_of(cluster, record, &id);
         let definitions = known.all_groups().map(|group| {
             let state = report.groups.get(&group.id);
-            let is_behind = state.is_some_and(|it| it.redefining);
-            let earlier = record.retired.get(&group.id).filter(|_| is_behind);
-            let mut definition = earlier.map_or(group, Arc::as_ref).clone();
-            if let Some(count) = state.and_then(|it| it.extended_from) {
-                definition.resources.truncate(count as usize);
-            }
-            (group.id.clone(), definition)
+            let running = state.map(|state| running_definition(group, state, record));
+            (group.id.clone(), running.unwrap_or_else(|| group.clone()))
         });
         let definitions = definitions.collect();
         let broken_servers = super::ideal_database::broken_servers(&id, &report, record, cluster);
-        let partly_stopped = report.groups.iter().filter(|(id, state)| {
-            record.intents.in_maintenance(id)
-                && state.phase == GroupPhase::Starting
-                && state.extended_from.is_none()
-                && !(state.redefining && record.retired.contains_key(*id))
-        });
-        let partly_stopped = partly_stopped.map(|(id, _)| id.clone()).collect();
+        let gaps = report.groups.iter().filter_map(|(id, state)| Some((id.clone(), gap(state)?)));
+        let gaps = gaps.collect();
         let is_held =
             |it: &&Group| report.groups.get(&it.id).is_some_and(|it| it.held_edit().is_some());
         let held_edits =
@@ -65,7 +55,7 @@ impl IdealNode {
             id,
             report,
             definitions,
-            partly_stopped,
+            gaps,
             held_edits,
             broken_servers,
             restarted_primaries: SortedSet::new(),
@@ -185,6 +175,8 @@ impl IdealNode {
                 self.report.groups.extend(group.map(|it| (new.id.clone(), it)));
                 self.report.needs.extend(need.map(|it| (new.id.to_string(), it)));
                 self.definitions.insert(new.id.clone(), new.clone());
+                let gap = self.gaps.remove(&id);
+                self.gaps.extend(gap.map(|it| (new.id.clone(), it)));
             } else if need.and_then(|it| it.phase).is_some_and(|phase| !phase.is_stopped()) {
                 log.services.push(self.step(&id, true));
             }
@@ -232,9 +224,10 @@ impl IdealNode {
             edited_from: (replaces || adds).then_some(kept),
         };
         let has_failed = record.failures.get(id).is_some_and(|nodes| nodes.contains_key(&self.id));
+        let gap = self.gaps.get(id).copied();
         let present = Present {
-            first_down: (!runs || self.partly_stopped.contains(id)).then_some(0),
-            stopped_from: if runs { length.max(1) } else { 0 },
+            first_down: if runs { gap.map(|it| it.first_down) } else { Some(0) },
+            stopped_from: if runs { gap.map_or(length.max(1), |it| it.stopped_from) } else { 0 },
             is_stuck: state.phase == GroupPhase::StopFailed && has_failed,
             is_blocked: false,
         };
@@ -246,7 +239,7 @@ impl IdealNode {
             state.phase = GroupPhase::Stopped;
         }
         if let Some(Calls { stops, starts }) = calls {
-            let is_repaired = self.partly_stopped.remove(id);
+            let is_repaired = self.gaps.remove(id).is_some_and(|it| !it.is_appended);
             let repair = is_repaired.then(|| "a part of it is stopped".to_owned());
             let reason = repair.or_else(|| self.partial_stop(group));
             log.restart_reasons.extend(reason.map(|reason| (id.clone(), reason)));
@@ -272,29 +265,19 @@ impl IdealNode {
             }
         }
 
-        let was_edited = state.redefining || state.extended_from.is_some();
-        let is_undone = was_edited && !replaces && !adds && !self.partly_stopped.contains(id);
-        if is_undone && state.phase == GroupPhase::Starting {
-            state.phase = GroupPhase::Running;
+        if is_left_alone && runs {
+            // A group counts as running until its edit has passed the readiness checks.
+            let is_protected = self.report.readiness.is_some()
+                && !record.is_edit_forced()
+                && cluster.service_group(id).is_none();
+            self.defer_edit(group, &mut state, is_protected);
+        } else {
+            (state.redefining, state.extended_from) = (false, None);
+            if replaces || adds {
+                self.take_definition(group);
+            }
         }
 
-        // What the edit removes may be the stopped part. Then nothing waits for this group.
-        let may_be_done = self.partly_stopped.contains(id) && !adds && !state.redefining;
-        state.redefining = is_left_alone && runs && replaces && !may_be_done;
-        state.extended_from = None;
-        // A group counts as running until its edit has passed the readiness checks.
-        let awaits_checks = self.report.readiness.is_some()
-            && !record.is_edit_forced()
-            && cluster.service_group(id).is_none();
-        if (state.redefining || (is_left_alone && adds))
-            && state.phase == GroupPhase::Running
-            && !awaits_checks
-        {
-            state.phase = GroupPhase::Starting;
-        }
-        if (replaces || adds) && !(is_left_alone && runs) {
-            self.take_definition(group);
-        }
         let answer = CheckRequest { epoch: record.stamp.epoch, number: u64::MAX };
         if let Some(data) = &mut state.data {
             data.answers = Some(answer);
@@ -305,7 +288,36 @@ impl IdealNode {
             readiness.moves.entry(id.clone()).or_insert((answer, None)).0 = answer;
         }
         self.report.groups.insert(id.clone(), state);
-        is_wanted && calls.is_some_and(|it| it.stops)
+        let fills_gap = gap.is_some_and(|it| !it.is_appended);
+        is_wanted && calls.is_some_and(|it| it.stops || (it.starts && fills_gap))
+    }
+
+    /// A running group that is left alone takes an edit only if that needs no stop and no check.
+    fn defer_edit(&mut self, group: &Group, state: &mut GroupReport, is_protected: bool) {
+        let (length, kept) = self.compare(group);
+        let (replaces, adds) = (kept < length, kept < group.resources.len());
+        let gap = self.gaps.get(&group.id).copied();
+        let awaits_checks = is_protected && adds && gap.is_none();
+        let gap =
+            gap.unwrap_or(Gap { first_down: length, stopped_from: length, is_appended: true });
+
+        let was_edited = state.redefining || replaces;
+        state.redefining = awaits_checks || kept < gap.stopped_from;
+        state.extended_from = (adds && !replaces).then_some(kept as u32);
+        if (replaces || adds) && !state.redefining {
+            self.take_definition(group);
+            self.gaps.remove(&group.id);
+            if gap.first_down < group.resources.len() {
+                self.gaps.insert(group.id.clone(), gap);
+            }
+        }
+
+        let is_whole = !self.gaps.contains_key(&group.id) && !state.redefining;
+        state.phase = match state.phase {
+            GroupPhase::Running if !is_whole && !awaits_checks => GroupPhase::Starting,
+            GroupPhase::Starting if is_whole && was_edited => GroupPhase::Running,
+            phase => phase,
+        };
     }
 
     /// Names the resources that the new definition stops, if the others keep running.

@@ -6,6 +6,7 @@
 mod ideal_agents;
 mod ideal_database;
 mod ideal_node;
+mod reported_state;
 mod summary;
 
 use crate::data::packet::{GroupPhase, Report};

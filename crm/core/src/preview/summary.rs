@@ -3,8 +3,8 @@
 use super::IdealCluster;
 use crate::data::preview::{GroupChange, Impact, Preview, ServiceChange};
 use crate::data::record::Record;
-use crate::data::status::Reason;
-use crate::model::Cluster;
+use crate::data::status::{NeedState, Reason};
+use crate::model::{Cluster, Group};
 use crate::planning::Planner;
 use crate::planning::renames::pair_up;
 use crate::types::id::{GroupId, NodeId};
@@ -38,6 +38,7 @@ impl IdealCluster {
             let steps = self.log.groups.iter();
             let mut steps = steps.filter(|it| it.name == *id || Some(&it.name) == former_name);
             let risk = self.log.risks.get(id).filter(|_| to.is_some()).cloned();
+            let risk = risk.or_else(|| self.new_unmet_need(cluster.group(id)?, former_name, to?));
 
             let effect = match (from, to) {
                 (Some(_), None) => Impact::Stops,
@@ -75,6 +76,21 @@ impl IdealCluster {
             Some(GroupChange { group, effect, from, to, reason, risk, former_name })
         });
         Preview { refusal: None, groups: groups.collect(), services: self.service_changes(record) }
+    }
+
+    /// A need that the edit gives to a group, and that fails on its node.
+    fn new_unmet_need(
+        &self,
+        group: &Group,
+        former_name: Option<&GroupId>,
+        node: &NodeId,
+    ) -> Option<String> {
+        let old = self.first_config.group(former_name.unwrap_or(&group.id))?;
+        let reports = &self.nodes.get(node)?.report.needs;
+        group.needs.iter().filter(|need| !old.needs.contains(need)).find_map(|need| {
+            let report = reports.get(need).filter(|it| it.state == NeedState::Failed)?;
+            Some(format!("{node} {}", report.unmet(need)?))
+        })
     }
 
     /// The names that renamed groups had in the first configuration, or under which they still ran.

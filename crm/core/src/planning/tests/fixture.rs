@@ -126,6 +126,7 @@ impl Scene {
             redefining: false,
             in_use: None,
             awaits_disk: false,
+            deferred: None,
             check_fault: None,
             validation: None,
             data_owners: Default::default(),
