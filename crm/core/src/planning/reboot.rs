@@ -200,9 +200,11 @@ impl Planner {
                 .any(goes_with_primary);
             let verdicts = self.choice(id).into_iter().flat_map(|it| &it.verdicts);
             verdicts.filter(|it| is_usable(&it.node)).any(|it| {
-                it.possible
-                    || (follows
-                        && cluster.group(id).is_some_and(|group| group.may_run_on(&it.node)))
+                let is_allowed = |group: &Group| {
+                    group.may_run_on(&it.node)
+                        && cluster.service_missing_on(group, &it.node).is_none()
+                };
+                it.possible || (follows && cluster.group(id).is_some_and(is_allowed))
             })
         };
         let mut here = cluster.groups.iter().filter(|it| holder(record, &it.id) == Some(node));
