@@ -201,7 +201,7 @@ impl Occupancy {
         // would reverse each time it is carried out.
         let is_split = groups().any(|group| group.held && group.owner() != Some(node));
         let ends = is_split || groups().any(GroupFacts::ends);
-        let is_sent_away = unit.is_to_move && unit.destination.is_some_and(|to| to != node);
+        let is_sent_away = unit.destination.is_some_and(|to| to != node);
         let leaves = groups().any(|group| group.ends() && group.owner() == Some(node));
         let arrived = (ends || arrived.is_none(), arrived.unwrap_or_default());
         (

@@ -2,7 +2,7 @@
 
 use super::Hindered;
 use super::anti_colocation::Occupancy;
-use super::colocation::{Apart, Unit, units};
+use super::colocation::{Apart, Unit, mates, units};
 use super::index::{GroupIndex, NodeIndex, PerGroup, PerNode, PerUnit, UnitIndex};
 use super::indexed_input::{Facts, GroupFacts, Hold, Stuck};
 use super::migration_pin::pins;
@@ -147,7 +147,7 @@ pub(super) fn settle<'a>(facts: &Facts<'a>) -> Settlement<'a> {
         if decisions[group].node.is_some()
             && leaves(facts, &decisions, group)
             && decisions[group].why != Why::NobodyTakesOver
-            && !matches!(decisions[group].why, Why::Stuck(_) | Why::MateStuck(_))
+            && !matches!(decisions[group].why, Why::Stuck(_))
         {
             decisions[group].waits_for = waits_for(facts, &decisions, group);
         }
@@ -254,7 +254,14 @@ fn apart_from_unit<'a>(
             (owner, Why::Stuck(why))
         }
         Apart::MateStuck(mate) => {
-            let stays = here.owned_by().filter(|node| obstacle(facts, group, *node).is_none());
+            // One that has stopped for a group that it requires starts again beside its bases.
+            let has_bases = |node: &NodeIndex| {
+                mates(facts, group).all(|base| facts.groups[base].home() == Some(*node))
+            };
+            let stays = here
+                .owned_by()
+                .or(here.returns_to.filter(has_bases))
+                .filter(|node| obstacle(facts, group, *node).is_none());
             let stays = match here.hold {
                 Hold::Silence(node) => Some(node),
                 _ => stays,
@@ -271,14 +278,14 @@ fn apart_from_unit<'a>(
 fn present_place(facts: &Facts<'_>, unit: &Unit) -> Option<NodeIndex> {
     let groups = || unit.core.iter().map(|group| &facts.groups[*group]);
     // A group that only stops for a base keeps its place.
-    let pauses = |group: &GroupFacts<'_>| {
-        let previous = facts.situation.previous.groups.get(&group.spec.id);
-        group.destination.is_none() && previous.is_some_and(|it| it.stops_for.is_some())
-    };
     let held =
-        || groups().filter(|group| group.held || pauses(group)).filter_map(GroupFacts::owned_by);
-    let reached = groups().next()?.destination.filter(|node| held().any(|at| at == *node));
-    let earlier = groups().filter_map(|group| group.owned_by().or(group.returns_to));
+        || groups().filter(|group| group.held || group.pauses).filter_map(GroupFacts::owned_by);
+    let leader = groups().next()?;
+    let is_reached = |node: &NodeIndex| {
+        held().any(|at| at == *node) || (leader.returns_to == Some(*node) && unit.is_to_move)
+    };
+    let reached = leader.destination.filter(is_reached);
+    let earlier = groups().filter_map(GroupFacts::home);
     let mut places = reached.into_iter().chain(held()).chain(earlier);
     places.find(|node| unit.possible[*node])
 }

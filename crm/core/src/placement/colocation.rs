@@ -12,6 +12,7 @@ use super::optional_moves::{
 };
 use super::preference::{self, ReadinessRank};
 use super::retries::{Retries, retries};
+use super::start_conditions::waits_in_vain;
 use crate::data::status::Obstacle;
 use crm_collections::SortedMap;
 
@@ -165,13 +166,8 @@ fn units_of(facts: &Facts<'_>, mut core: Vec<GroupIndex>) -> Vec<Unit> {
     }
 
     // R36: what works is not moved for nothing.
-    let maintained = apart.iter().find(|(group, why)| {
-        *why == Apart::Maintenance
-            && facts.maintained_on(*group).is_some()
-            && mates(facts, *group).any(|mate| core.contains(&mate))
-    });
     let maintained =
-        maintained.map(|(group, _)| *group).or_else(|| maintained_follower(facts, &core));
+        maintained_dependent(facts, &core, &apart).or_else(|| maintained_follower(facts, &core));
     let maintained = maintained.map(Restraint::Maintenance);
     while let Some((group, why)) =
         dependent_left_behind(facts, &core, &possible, maintained.is_some())
@@ -193,14 +189,13 @@ fn units_of(facts: &Facts<'_>, mut core: Vec<GroupIndex>) -> Vec<Unit> {
     let preferring = core.iter().chain(&members).find(|at| !facts.groups[**at].prefer.is_empty());
     let prefer = preferring.map(|at| facts.groups[*at].prefer.clone()).unwrap_or_default();
     let mut with_needs = if restraint.is_some() { Vec::new() } else { core.clone() };
+    // The needs of a group that could not start anyway move nothing.
+    let mut states = core.iter().map(|group| &facts.groups[*group]);
+    if core.len() > 1 && states.any(|it| it.home().or(it.destination).is_some()) {
+        with_needs.retain(|group| !waits_in_vain(facts, *group));
+    }
     if working.iter().any(|group| !facts.is_retried(*group)) {
-        // The needs of a group that could not start anyway move nothing.
-        let stays_down = |group: GroupIndex| {
-            let base = missing_base(facts, &core, vec![group]).map(Restraint::Base);
-            facts.groups[group].hold == Hold::Nobody
-                && base.is_some_and(|it| it.lasting(facts).is_some())
-        };
-        with_needs.retain(|group| !facts.is_retried(*group) && !stays_down(*group));
+        with_needs.retain(|group| !facts.is_retried(*group));
     }
     let mut lacking = narrow(facts, &with_needs, &mut possible);
 
@@ -243,6 +238,28 @@ fn units_of(facts: &Facts<'_>, mut core: Vec<GroupIndex>) -> Vec<Unit> {
     };
     others.insert(0, unit);
     others
+}
+
+/// A group whose maintenance keeps a dependent of `core` on its node: that one, or another base of
+/// it.
+fn maintained_dependent(
+    facts: &Facts<'_>,
+    core: &[GroupIndex],
+    apart: &[(GroupIndex, Apart)],
+) -> Option<GroupIndex> {
+    let mut held_by = SortedMap::new();
+    for (group, why) in apart.iter().copied() {
+        let cause = match why {
+            Apart::Maintenance => facts.maintained_on(group).map(|_| group),
+            Apart::MateStuck(mate) => facts.groups[group].home().and(held_by.get(&mate).copied()),
+            _ => None,
+        };
+        if cause.is_some() && mates(facts, group).any(|mate| core.contains(&mate)) {
+            return cause;
+        }
+        held_by.extend(cause.map(|cause| (group, cause)));
+    }
+    None
 }
 
 /// A group that must run with a group that is apart is apart as well.

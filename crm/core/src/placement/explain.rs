@@ -43,6 +43,7 @@ pub(super) fn choice(facts: &Facts<'_>, settlement: &Settlement<'_>, group: Grou
             is_undecided(facts, &[group], node) || awaits_followers(facts, group, node)
         }),
         leaves_for_followers: excluded_by.is_some_and(|(other, _)| !unit.core.contains(other)),
+        gives_way: matches!(decision.why, Why::GivesWay(_)),
         cannot_move,
         node: decision.node.cloned(),
         reason: Reasons(reasons),

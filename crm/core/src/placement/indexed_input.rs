@@ -48,6 +48,8 @@ pub(super) struct GroupFacts<'a> {
     pub(super) destination: Option<NodeIndex>,
     /// Where it ran before it lost its grant for a group that it requires.
     pub(super) returns_to: Option<NodeIndex>,
+    /// It stops only for a group that it requires, and is to start again on the same node.
+    pub(super) pauses: bool,
     /// The groups that name it in `requires`.
     pub(super) required_by: Vec<GroupIndex>,
 }
@@ -200,6 +202,7 @@ impl<'a> Facts<'a> {
             hindered: situation.hindered.get(&spec.id).copied(),
             followed: None,
             returns_to: returns_to.and_then(|node| self.node(node)),
+            pauses: destination.is_none() && previous.is_some_and(|it| it.stops_for.is_some()),
             required_by: Vec::new(),
             destination: destination.and_then(|node| self.node(node)),
         }
@@ -246,6 +249,11 @@ impl GroupFacts<'_> {
             Hold::Owned(node) => Some(node),
             _ => None,
         }
+    }
+
+    /// The online node that owns it, or to which it returns after a stop for its base.
+    pub(super) fn home(&self) -> Option<NodeIndex> {
+        self.owned_by().or(self.returns_to)
     }
 
     /// The node it is granted to, whatever that node's state.

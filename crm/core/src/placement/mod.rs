@@ -129,6 +129,8 @@ pub struct Choice {
     pub move_is_delayed: bool,
     /// It may move once a node has answered whether it can run it.
     pub is_undecided: bool,
+    /// It moves to make room for a group that it avoids.
+    pub gives_way: bool,
     /// It is a primary, and leaves its owner because a group that follows it cannot run there.
     pub leaves_for_followers: bool,
 }
@@ -143,7 +145,9 @@ pub fn place(situation: &Situation<'_>) -> Placement {
     // R36: a pin gives a retried group a say in its unit's place. One that fails must move nothing.
     let failed_pin = settlement.decisions.indexed().find_map(|(group, decision)| {
         let text = decision.pin_finished.as_ref()?;
-        (facts.is_retried(group) && !facts.is_running(group)).then(|| (facts.group_id(group), text))
+        let mut unit = settlement.units[decision.unit].core.iter().chain([&group]);
+        let has_retry = unit.any(|it| facts.is_retried(*it) && !facts.is_running(*it));
+        (has_retry && !facts.is_running(group)).then(|| (facts.group_id(group), text))
     });
     if let Some((id, text)) = failed_pin {
         let mut intents = situation.intents.clone();

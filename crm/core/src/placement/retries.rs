@@ -18,8 +18,7 @@ pub(super) struct Retries {
 
 /// Empty unless one of the other groups has a node to lose, or needs a certain one.
 pub(super) fn retries(facts: &Facts<'_>, core: &[GroupIndex]) -> Retries {
-    let is_sound = |group: &GroupIndex| !facts.is_retried(*group) || facts.is_running(*group);
-    let sound = with_their_bases(facts, core.iter().copied().filter(is_sound).collect(), &[]);
+    let sound = sound_groups(facts, core);
     let mut guests: Vec<GroupIndex> =
         core.iter().copied().filter(|it| !sound.contains(it)).collect();
 
@@ -40,6 +39,22 @@ pub(super) fn retries(facts: &Facts<'_>, core: &[GroupIndex]) -> Retries {
     }
     guests.retain(|group| !elsewhere.contains(group));
     Retries { guests, elsewhere }
+}
+
+/// The groups whose start or survival does not depend on a retry.
+fn sound_groups(facts: &Facts<'_>, core: &[GroupIndex]) -> Vec<GroupIndex> {
+    let mut sound = core.to_vec();
+    sound.retain(|group| !facts.is_retried(*group) || facts.is_running(*group));
+    while let Some(at) = sound.iter().position(|group| {
+        let spec = facts.groups[*group].spec;
+        let earlier = if facts.is_running(*group) { &spec.requires } else { &spec.starts_after };
+        let earlier =
+            earlier.iter().filter_map(|id| facts.group(id)).filter(|it| core.contains(it));
+        mates(facts, *group).chain(earlier).any(|base| !sound.contains(&base))
+    }) {
+        sound.remove(at);
+    }
+    sound
 }
 
 /// A node that has all that these groups need, if another possible node does not.

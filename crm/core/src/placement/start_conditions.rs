@@ -1,13 +1,13 @@
 //! Before a group is granted, it waits for the groups that it starts after, and for absent nodes
 //! that it prefers (`initdead`).
 
-use super::NodeSituation;
 use super::choose::{Decision, leaves};
 use super::colocation::Unit;
 use super::index::{GroupIndex, NodeIndex, PerGroup};
 use super::indexed_input::{Facts, Hold};
 use super::obstacle::lasting;
 use super::preference::rank;
+use super::{NodeSituation, Situation};
 use crate::data::packet::GroupPhase;
 use crate::types::id::GroupId;
 
@@ -38,6 +38,32 @@ pub(super) fn waits_for<'a>(
         };
         Some(WaitsFor { group: name, because })
     })
+}
+
+/// Whether a group is down, and waits for one that will not start by itself either. A base that only
+/// waits for its turn does not count, or each move would change the answer that caused it.
+pub(super) fn waits_in_vain(facts: &Facts<'_>, group: GroupIndex) -> bool {
+    let Situation { intents, previous, held_up, .. } = facts.situation;
+    let is_down = |group: GroupIndex| facts.groups[group].hold == Hold::Nobody;
+    let mut waiting = Vec::from_iter(is_down(group).then_some(group));
+    let mut at = 0;
+    while let Some(spec) = waiting.get(at).map(|it| facts.groups[*it].spec) {
+        if held_up.contains_key(&spec.id) {
+            return true;
+        }
+        for (id, base) in spec.starts_after.iter().filter_map(|id| Some((id, facts.group(id)?))) {
+            let has_no_node = previous.groups.get(id).is_some_and(|it| it.node.is_none());
+            let keeps_failing = facts.is_retried(base) && !facts.is_running(base);
+            if intents.stops(id) || keeps_failing || (is_down(base) && has_no_node) {
+                return true;
+            }
+            if is_down(base) && !waiting.contains(&base) {
+                waiting.push(base);
+            }
+        }
+        at += 1;
+    }
+    false
 }
 
 /// The absent node that a unit without any grant so far waits for: one that it prefers over the
