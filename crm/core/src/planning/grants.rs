@@ -199,9 +199,12 @@ fn stops_later(
     let dropped = next.retired.iter().filter(|(other, _)| cluster.group(other).is_none());
     let after = dropped.filter(|(_, spec)| spec.starts_after.contains(group)).map(|(id, _)| id);
     // R38: a renamed base is a dropped group, and its dependents name only its successor.
-    let ends = |id: &&GroupId| next.grants.get(*id).is_some_and(|it| it.state != GrantState::Held);
-    let dependents = cluster.groups.iter().filter(|it| !it.requires.is_empty()).map(|it| &it.id);
-    after.chain(dependents.filter(ends)).any(|other| {
+    let dependents = cluster.groups.iter().filter(|group| {
+        let ends = next.grants.get(&group.id).is_some_and(|it| it.state != GrantState::Held);
+        let will_end = |base| next.owner(base).is_none() && !next.intents.in_maintenance(&group.id);
+        group.requires.iter().any(|base| ends || will_end(base))
+    });
+    after.chain(dependents.map(|it| &it.id)).any(|other| {
         let Some(owner) = next.owner(other) else { return false };
         let heard =
             matches!(nodes.get(owner), Some(NodeSituation::Online | NodeSituation::Joining));

@@ -29,6 +29,13 @@ impl Planner {
         nodes: &SortedMap<NodeId, NodeSituation>,
         placement: &Placement,
     ) -> bool {
+        // R34: such a service starts only after the restart.
+        let needs_successor = |id: &GroupId| {
+            let needs = cluster.group(id).into_iter().flat_map(|group| &group.needs);
+            needs
+                .map(|need| GroupId::new(need))
+                .any(|need| nodes.keys().any(|node| next.awaits_former_service(&need, node)))
+        };
         let is_under_way = |(id, grant): (&GroupId, &Grant)| {
             let is_online = nodes.get(&grant.owner) == Some(&NodeSituation::Online);
             let Some(report) = local.report_of(view, &grant.owner).filter(|_| is_online) else {
@@ -43,7 +50,7 @@ impl Planner {
                 || next.awaited_handover(id).is_some();
             let is_undecided = placement.groups.get(id).is_some_and(|choice| choice.is_undecided);
             let runs = grant.state == GrantState::Held && phase == Some(GroupPhase::Running);
-            !is_held_up && (is_undecided || !(runs || may_lack_base))
+            !is_held_up && !needs_successor(id) && (is_undecided || !(runs || may_lack_base))
         };
 
         // Such a group is granted as soon as the nodes have checked that it is stopped.

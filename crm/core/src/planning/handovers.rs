@@ -4,19 +4,28 @@
 //! group gains may be one of the same agent that another group has lost.
 
 use crate::data::record::Record;
-use crate::model::{Cluster, Resource};
+use crate::model::{Cluster, Group, Resource};
 use crate::placement::removed_resources::{Leftovers, left};
 use crate::types::id::GroupId;
 use crm_collections::SortedMap;
+use std::sync::Arc;
 
 #[derive(Clone, Copy, Default)]
 struct Balance {
     lost: usize,
     gained: usize,
+    /// Those of the gained ones that an unfinished edit was to hand over. No other group can have
+    /// started them meanwhile.
+    regained: usize,
 }
 
-/// Call it once `next.retired` is up to date.
-pub(super) fn begin_handovers(next: &mut Record, before: &Cluster, after: &Cluster) {
+/// Call it once `next.retired` is up to date. `unfinished` is its value before this edit.
+pub(super) fn begin_handovers(
+    next: &mut Record,
+    unfinished: &SortedMap<GroupId, Arc<Group>>,
+    before: &Cluster,
+    after: &Cluster,
+) {
     let mut balances: SortedMap<String, SortedMap<&GroupId, Balance>> = SortedMap::new();
     // Two copies of a stateless program may still compete for a port. An address has an identity.
     let counts = |resource: &&Resource| !resource.is_like_an_address() && !resource.is_hook();
@@ -27,9 +36,14 @@ pub(super) fn begin_handovers(next: &mut Record, before: &Cluster, after: &Clust
         }
     }
     for new in &after.groups {
+        let is_awaited = next.handovers.values().any(|it| it.from.contains(&new.id));
+        let handed_over = unfinished.get(&new.id).filter(|_| is_awaited);
         for resource in left(new, before.group(&new.id)).filter(counts) {
             if let Some(groups) = balances.get_mut(&resource.agent.to_string()) {
-                groups.entry(&new.id).or_default().gained += 1;
+                let mut earlier = handed_over.into_iter().flat_map(|it| &it.resources);
+                let balance = groups.entry(&new.id).or_default();
+                balance.gained += 1;
+                balance.regained += usize::from(earlier.any(|it| it.is_same_thing(resource)));
             }
         }
     }
@@ -43,11 +57,11 @@ pub(super) fn begin_handovers(next: &mut Record, before: &Cluster, after: &Clust
         if those(|it| it.lost > it.gained).next().is_some() {
             let handover = next.handovers.entry(format!("{agent}, replaced")).or_default();
             handover.from.extend(those(|it| it.lost > 0 && it.lost != it.gained));
-            handover.to.extend(those(|it| it.lost == it.gained));
+            handover.to.extend(those(|it| it.lost == it.gained && it.gained > it.regained));
         }
         let handover = next.handovers.entry(agent).or_default();
         handover.from.extend(those(|it| it.lost > 0));
-        handover.to.extend(those(|it| it.gained > it.lost));
+        handover.to.extend(those(|it| it.gained > it.lost.max(it.regained)));
     }
     end_handovers(next);
 }

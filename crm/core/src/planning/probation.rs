@@ -115,9 +115,15 @@ impl Planner {
             cluster.group(id).is_none() || probation.is_none_or(|it| it.groups.contains(id))
         };
         let exempt = with_dependents(cluster, |id| is_exempt(id) && was_up(id));
-        let watched = cluster.groups.iter().filter(|it| {
-            !exempt.contains(&it.id) && probation.is_none_or(|all| all.groups.contains(&it.id))
-        });
+        // A group that runs without serving anybody can still show that the edit does not start.
+        let refuses_edit = |id: &GroupId| {
+            let report = record.owner(id).and_then(|owner| local.last_report(view, owner));
+            report.and_then(|it| it.groups.get(id)?.held_edit()).is_some()
+        };
+        let watched = cluster
+            .groups
+            .iter()
+            .filter(|it| !exempt.contains(&it.id) && (was_up(&it.id) || refuses_edit(&it.id)));
         let of_groups = watched.filter_map(|it| self.group_shortfall(view, local, record, it));
 
         let rollouts = record.rollouts.iter().filter(|(id, _)| !is_exempt(id));

@@ -33,11 +33,10 @@ pub(crate) fn pair_up<'a>(
     pairs
 }
 
-/// Whether `old`, which was paired with `new`, could just as well have become `other`.
-pub(super) fn is_as_likely(old: &Group, new: &Group, other: &Group) -> bool {
+/// Whether `old`, which was paired with `new`, may have become `other` instead.
+pub(super) fn is_ambiguous(old: &Group, new: &Group, other: &Group) -> bool {
     !new.consists_of(old.resources.iter())
         && old.resources.iter().zip(&other.resources).all(|(a, b)| a.agent == b.agent)
-        && common_parameters(old, other) >= common_parameters(old, new)
 }
 
 fn common_parameters(old: &Group, new: &Group) -> usize {

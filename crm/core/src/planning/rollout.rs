@@ -5,7 +5,7 @@
 //! rollout stops at the first node that fails, and a rollback touches only that node.
 
 use super::Planner;
-use super::renames::{carry_intents, is_as_likely, pair_up};
+use super::renames::{carry_intents, is_ambiguous, pair_up};
 use crate::consensus::View;
 use crate::data::config_change::Rollout;
 use crate::data::packet::{GroupPhase, Report};
@@ -62,7 +62,7 @@ pub(super) fn begin_rollouts(next: &mut Record, before: &Cluster, after: &Cluste
         .iter()
         .filter(|it| !is_managed(&it.id) && renames.iter().all(|(_, new)| new.id != it.id));
     for other in unpaired {
-        for (_, new) in renames.iter().filter(|(old, new)| is_as_likely(old, new, other)) {
+        for (_, new) in renames.iter().filter(|(old, new)| is_ambiguous(old, new, other)) {
             let handover = next.handovers.entry(format!("service {}", new.id)).or_default();
             handover.from.insert(new.id.clone());
             handover.to.insert(other.id.clone());
