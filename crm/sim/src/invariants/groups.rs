@@ -72,8 +72,8 @@ pub(crate) fn judge_start(world: &mut World, seat: Seat, operation: &Operation) 
     let machine = &world.machines[seat];
     let Some(daemon) = &machine.daemon else { return };
     let applied = daemon.node.status(machine.clock.read(world.now)).obeyed;
-    let record = world.ghost.records.get(&applied).map(|seen| &*seen.record);
-    let record = record.or(machine.disk.durable().record.as_ref());
+    let record = world.ghost.records.get(&applied).filter(|_| applied != Stamp::default());
+    let record = record.map(|seen| &*seen.record).or(machine.disk.durable().record.as_ref());
 
     let definitions = world.ghost.definitions.clone();
     // A group that cannot take an edit on probation goes on by its previous definition.

@@ -182,6 +182,20 @@ impl Run<'_, '_> {
         Ok(())
     }
 
+    /// R36: the retries of a group do not move its base from the one node on which it fails.
+    fn has_stranded_dependent(&self, status: &Status) -> bool {
+        let Ok(config) = crate::layouts::parse(&self.cluster.config()) else { return false };
+        let running = served(status);
+        let mut lost = self.served.difference(&running).filter_map(|id| config.group(id));
+        lost.any(|group| {
+            let bases = status.groups.iter().filter(|it| group.runs_with.contains(&it.id));
+            bases.filter_map(|it| it.owner.as_ref()).any(|node| {
+                let mut failing = group.resources.iter().filter_map(|it| it.params.get("fails"));
+                failing.any(|it| it == node.as_str())
+            })
+        })
+    }
+
     fn judge(self, before: &Status, step: RebootStep) -> Result<(), Finding> {
         // A freeze can delay a shutdown past the time at which the machine was to boot again.
         if self.is_disturbed
@@ -195,11 +209,13 @@ impl Run<'_, '_> {
         }
 
         let after = at_rest(self.cluster)?;
+        let is_stranded = self.has_stranded_dependent(&after);
         let world = &mut *self.cluster.world;
-        world.figures.coverage.count(ENDS, None);
+        let excuse = is_stranded.then_some("a group is retried beside its base, where it fails");
+        world.figures.coverage.count(ENDS, excuse);
         let has_moves = world.newest_committed().is_some_and(|(_, it)| !it.moves.is_empty());
         if in_standby(&after) != in_standby(before)
-            || !self.served.is_subset(&served(&after))
+            || !(self.served.is_subset(&served(&after)) || is_stranded)
             || has_moves
         {
             return Err(Finding::new(
