@@ -29,17 +29,19 @@ pub(super) fn begin_handovers(
     let mut balances: SortedMap<String, SortedMap<&GroupId, Balance>> = SortedMap::new();
     // Two copies of a stateless program may still compete for a port. An address has an identity.
     let counts = |resource: &&Resource| !resource.is_like_an_address() && !resource.is_hook();
+    // A name that passes from one group to another counts even if both keep their sizes.
+    let kinds = |it: &Resource| [it.agent.to_string(), format!("{} {}", it.agent, it.id)];
     for (id, old) in &next.retired {
-        for resource in left(old, after.group(id)).filter(counts) {
-            balances.entry(resource.agent.to_string()).or_default().entry(id).or_default().lost +=
-                1;
+        for kind in left(old, after.group(id)).filter(counts).flat_map(kinds) {
+            balances.entry(kind).or_default().entry(id).or_default().lost += 1;
         }
     }
     for new in &after.groups {
         let is_awaited = next.handovers.values().any(|it| it.from.contains(&new.id));
         let handed_over = unfinished.get(&new.id).filter(|_| is_awaited);
         for resource in left(new, before.group(&new.id)).filter(counts) {
-            if let Some(groups) = balances.get_mut(&resource.agent.to_string()) {
+            for kind in kinds(resource) {
+                let Some(groups) = balances.get_mut(&kind) else { continue };
                 let mut earlier = handed_over.into_iter().flat_map(|it| &it.resources);
                 let balance = groups.entry(&new.id).or_default();
                 balance.gained += 1;
@@ -48,18 +50,22 @@ pub(super) fn begin_handovers(
         }
     }
 
-    for (agent, groups) in balances {
+    for (kind, groups) in balances {
         let those = |is_meant: fn(&Balance) -> bool| {
             groups.iter().filter(move |(_, it)| is_meant(it)).map(|(id, _)| (*id).clone())
         };
         // A group that loses as many as it gains has probably had them edited, so it waits only
         // if another group ends up with fewer. Such groups do not wait for each other.
         if those(|it| it.lost > it.gained).next().is_some() {
-            let handover = next.handovers.entry(format!("{agent}, replaced")).or_default();
+            let handover = next.handovers.entry(format!("{kind}, replaced")).or_default();
             handover.from.extend(those(|it| it.lost > 0 && it.lost != it.gained));
             handover.to.extend(those(|it| it.lost == it.gained && it.gained > it.regained));
         }
-        let handover = next.handovers.entry(agent).or_default();
+        let handover = next.handovers.entry(format!("{kind}, reduced")).or_default();
+        handover.from.extend(those(|it| it.gained == 0));
+        handover.to.extend(those(|it| it.lost > it.gained && it.gained > it.regained));
+
+        let handover = next.handovers.entry(kind).or_default();
         handover.from.extend(those(|it| it.lost > 0));
         handover.to.extend(those(|it| it.gained > it.lost.max(it.regained)));
     }
