@@ -68,6 +68,7 @@ impl Step<'_> {
             .or(self.unseen_copy(group))
             .or(self.ended_probation(group))
             .or(self.race_with_a_service(group))
+            .or(self.race_to_a_node(group))
     }
 
     /// A node that was removed in a maintenance keeps its services, and reports to nobody.
@@ -127,6 +128,31 @@ impl Step<'_> {
         };
         (has_a_choice && influences.iter().any(comes_up) && influences.iter().any(has_moved))
             .then_some("groups were placed while a service that they need came up")
+    }
+
+    /// Of two equal groups that avoid each other, the later one gives way. The preview does not
+    /// know which of them stops faster.
+    fn race_to_a_node(&self, group: &Unit) -> Excuse {
+        let has_come = |unit: &Unit, node: &str| {
+            let mut since =
+                self.calls_of(unit).skip_while(|it| it.starts || it.instance.node == node);
+            since.any(|it| it.starts && it.instance.node == node)
+        };
+        let has_raced = |one: &Unit, other: &Unit| {
+            one.ties.contains(&(Tie::Avoids, other.id))
+                && self.after.place(one) != self.after.place(other)
+                && self
+                    .after
+                    .draft
+                    .nodes()
+                    .iter()
+                    .any(|it| has_come(one, it) && has_come(other, it))
+        };
+        let influences = self.influences(group);
+        influences
+            .iter()
+            .any(|one| influences.iter().any(|other| has_raced(one, other)))
+            .then_some("two groups that avoid each other moved to one node, in either order")
     }
 
     /// The check before a move (R33) takes time, in which the reason for the move may go away.
