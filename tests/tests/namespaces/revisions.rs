@@ -170,3 +170,19 @@ fn the_history_survives_a_restart_of_all_daemons() {
     super::support::wait_whole(&lab);
     assert!(lab.node("alpha").crm(&["config", "diff", "1", "2"]).contains("7001 -> sleep 7002"));
 }
+
+#[test]
+fn an_edit_in_a_groups_maintenance_is_no_outage_and_passes_no_probation() {
+    let (lab, config) = pair("");
+    let alpha = lab.node("alpha");
+    alpha.crm(&["maintenance", "on", "web"]);
+    let crashes = config.replace("sleep 7001", "sleep x");
+    assert_ends(&apply(&lab, "beta", &crashes, &["--revert-on-failure"]), 3, "would not be tried");
+
+    let shorter = config.replace(&format!("      - vip: {WEB}/24\n"), "");
+    assert_ends(&apply(&lab, "beta", &shorter, &[]), 0, "");
+    lab.wait("the owner has the edit", LIMIT, |_| alpha.crm(&["config"]) == shorter);
+    lab.beats("alpha", 5);
+    lab.wait_running("web", "alpha");
+    assert!(alpha.has_address(WEB));
+}

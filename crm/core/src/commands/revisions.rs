@@ -7,7 +7,7 @@ use crate::data::record::{ConfigText, Record};
 use crate::data::revision::{ApplyOptions, Probation, REVISIONS_MINOR, Revision};
 use crate::data::status::event::EventData;
 use crate::local_groups::LocalGroups;
-use crate::model::{Cluster, Group, Resource};
+use crate::model::{Cluster, Group, Resource, ResourceIndex};
 use crate::placement::is_exclusive;
 use crate::planning::Planner;
 use crate::planning::probation::{EditFailure, why_unserved};
@@ -28,8 +28,14 @@ pub(super) fn apply_with_options(
     options: ApplyOptions,
 ) -> Result<String, Outcome> {
     check_options(view, next, &ConfigText::new(text), &options)?;
-    if options.revert_after.is_some() && !options.force {
-        refuse_unnoticeable_loss(view, next, cluster, text)?;
+    if options.revert_after.is_some()
+        && let Ok(new) = view.env.parser.parse(text)
+    {
+        refuse_untried_edit(next, cluster, &new)?;
+        refuse_irreversible_move(cluster, &new)?;
+        if !options.force {
+            refuse_unnoticeable_loss(next, cluster, &new)?;
+        }
     }
     let (previous, mut history) = (next.config.clone(), next.all_revisions());
     let message = apply(view, next, cluster, text, base)?;
@@ -94,15 +100,42 @@ fn check_options(
     ))
 }
 
+/// The probation would end before the maintenance, and pass an edit that has never run.
+fn refuse_untried_edit(record: &Record, old: &Cluster, new: &Cluster) -> Result<(), Outcome> {
+    let mut maintained = old.all_groups().filter(|it| record.intents.in_maintenance(&it.id));
+    let is_edited =
+        |old: &&Group| new.all_groups().any(|it| it.id == old.id && it.resources != old.resources);
+    match maintained.find(is_edited) {
+        Some(Group { id, .. }) => Err(refused(
+            format!("{id} is in maintenance, so the edit would not be tried"),
+            &format!("run `crm maintenance off {id}` first"),
+        )),
+        None => Ok(()),
+    }
+}
+
+/// A resource does not pass from a running group to another one, so the revert would be refused.
+fn refuse_irreversible_move(old: &Cluster, new: &Cluster) -> Result<(), Outcome> {
+    let earlier = ResourceIndex::among(&old.groups);
+    let later = ResourceIndex::among(&new.groups);
+    for Group { id: to, resources, .. } in &new.groups {
+        let previous = old.group(to);
+        for resource in resources.iter().filter(|it| later.new_since(&earlier, it).contains(&to)) {
+            let mut givers = earlier.new_since(&later, resource).into_iter();
+            if let Some(from) = givers.find(|it| previous.is_some() || new.group(it).is_some()) {
+                return Err(refused(
+                    format!("resource {} could not return from {to} to {from}", resource.id),
+                    "apply that move by itself, without `--revert-on-failure`",
+                ));
+            }
+        }
+    }
+    Ok(())
+}
+
 /// A group that has lost its last address or its last server runs without a fault, and serves
 /// nobody.
-fn refuse_unnoticeable_loss(
-    view: View<'_>,
-    record: &Record,
-    old: &Cluster,
-    text: &str,
-) -> Result<(), Outcome> {
-    let Ok(new) = view.env.parser.parse(text) else { return Ok(()) };
+fn refuse_unnoticeable_loss(record: &Record, old: &Cluster, new: &Cluster) -> Result<(), Outcome> {
     let has_address =
         |group: &Group| group.resources.iter().any(|it| it.claims_a(ClaimKind::Address));
     let is_server =

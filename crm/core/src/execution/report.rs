@@ -47,9 +47,10 @@ impl GroupState {
         }
         let up = self.resources.iter().all(ResourceState::is_up) && self.hindered().is_none();
         let stopping = self.resources.iter().any(|r| r.phase == ResourcePhase::Stopping);
+        let restarts = self.floor().is_some() && !self.maintenance;
         match goal {
             _ if self.order.waits_until().is_some() => GroupPhase::Stopping,
-            Want::Run | Want::Hold if up && self.floor().is_none() => GroupPhase::Running,
+            Want::Run | Want::Hold if up && !restarts => GroupPhase::Running,
             Want::Stop => GroupPhase::Stopping,
             Want::Hold if stopping && self.floor().is_none() => GroupPhase::Stopping,
             Want::Run | Want::Hold => GroupPhase::Starting,

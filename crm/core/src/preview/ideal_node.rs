@@ -270,7 +270,7 @@ impl IdealNode {
             let is_protected = self.report.readiness.is_some()
                 && !record.is_edit_forced()
                 && cluster.service_group(id).is_none();
-            self.defer_edit(group, &mut state, is_protected);
+            self.defer_edit(group, &mut state, is_protected, orders.in_maintenance);
         } else {
             (state.redefining, state.extended_from) = (false, None);
             if replaces || adds {
@@ -293,7 +293,13 @@ impl IdealNode {
     }
 
     /// A running group that is left alone takes an edit only if that needs no stop and no check.
-    fn defer_edit(&mut self, group: &Group, state: &mut GroupReport, is_protected: bool) {
+    fn defer_edit(
+        &mut self,
+        group: &Group,
+        state: &mut GroupReport,
+        is_protected: bool,
+        in_maintenance: bool,
+    ) {
         let (length, kept) = self.compare(group);
         let (replaces, adds) = (kept < length, kept < group.resources.len());
         let gap = self.gaps.get(&group.id).copied();
@@ -312,7 +318,7 @@ impl IdealNode {
             }
         }
 
-        let is_whole = !self.gaps.contains_key(&group.id) && !state.redefining;
+        let is_whole = !self.gaps.contains_key(&group.id) && (in_maintenance || !state.redefining);
         state.phase = match state.phase {
             GroupPhase::Running if !is_whole && !awaits_checks => GroupPhase::Starting,
             GroupPhase::Starting if is_whole && was_edited => GroupPhase::Running,
