@@ -83,7 +83,10 @@ pub(super) fn advance_restarts(
             _ if is_managed && primary.is_none_or(|grant| grant.owner == node) => Next::NodeDone,
             Some(NodeSituation::Online) if restart.step == RestartStep::MoveGroups => {
                 let state = local.report_of(view, &node).map(|it| copy_state(next, &id, &node, it));
-                let waits = awaits_groups && state == Some(CopyState::Healthy);
+                // A primary that prepares its move still holds its grant.
+                let target = placement.groups.get(&id).and_then(|choice| choice.node.as_ref());
+                let waits =
+                    (awaits_groups || target == Some(&node)) && state == Some(CopyState::Healthy);
                 match !waits && groups_have_left(spec, &node, next, cluster, placement) {
                     true => Next::Step(RestartStep::Stop),
                     false => Next::Wait,

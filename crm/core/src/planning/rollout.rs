@@ -263,7 +263,9 @@ impl Planner {
                         _ if crashes.is_empty() => view.env.now + TRIAL,
                         _ => view.env.now + TRIAL_AFTER_A_CRASH,
                     };
-                    let is_due = ends <= view.env.now && !awaits_groups;
+                    let is_due = ends <= view.env.now
+                        && !awaits_groups
+                        && !self.awaits_other_rollout(next, cluster, &id);
                     // A copy that is coming up is not broken, and a group may be waiting for it.
                     let need =
                         local.report_of(view, &node).and_then(|it| it.needs.get(id.as_str()));
@@ -279,6 +281,16 @@ impl Planner {
             };
             self.rollouts.insert(id, wait);
         }
+    }
+
+    /// Services that one group needs take turns. Restarts on different nodes at once would leave it
+    /// no node with both.
+    fn awaits_other_rollout(&self, next: &Record, cluster: &Cluster, id: &GroupId) -> bool {
+        let needs = cluster.dependents(id.as_str()).flat_map(|group| &group.needs);
+        needs.map(|need| GroupId::new(need)).any(|other| match self.rollouts.get(&other) {
+            Some(RolloutWait::Trial { crashes, .. }) => crashes.is_empty(),
+            _ => next.intents.rolling.contains_key(&other) && !next.intents.in_maintenance(&other),
+        })
     }
 
     /// The node on which the service has to work before its rollout goes on.
