@@ -270,6 +270,7 @@ fn migrate(
         return Err(refused(format!("group {group} does not move: {why}"), &hint));
     }
     let verdicts = choice.map(|choice| choice.verdicts.as_slice()).unwrap_or_default();
+    let avoided_on = |node: &NodeId| choice?.avoided.get(node);
     let target = match to {
         Some(node) => {
             let verdict = verdicts.iter().find(|verdict| verdict.node == node);
@@ -286,7 +287,8 @@ fn migrate(
         None => {
             let other = verdicts
                 .iter()
-                .find(|verdict| verdict.possible && Some(&verdict.node) != owner.as_ref());
+                .filter(|verdict| verdict.possible && Some(&verdict.node) != owner.as_ref())
+                .min_by_key(|verdict| avoided_on(&verdict.node).is_some());
             let Some(other) = other else {
                 let others = verdicts.iter().filter(|one| Some(&one.node) != owner.as_ref());
                 let why: String = others
@@ -302,6 +304,12 @@ fn migrate(
         }
     };
 
+    if let Some(other) = avoided_on(&target) {
+        return Err(refused(
+            format!("group {group} cannot go to node {target}: {other}, which it avoids, is there"),
+            &format!("move or stop {other} first, or empty a node with `crm standby`"),
+        ));
+    }
     next.intents.pins.insert(group.clone(), target.clone());
     Ok(format!("group {group} is to move to node {target}"))
 }

@@ -114,6 +114,8 @@ pub(super) fn settle<'a>(facts: &Facts<'a>) -> Settlement<'a> {
             decisions[*group].why = why;
             decisions[*group].node = node;
             let node = node.and_then(|node| facts.node(node));
+            let meets_on = unit.meets_on.filter(|_| matches!(apart, Apart::MateStuck(_)));
+            let node = node.map(|present| meets_on.unwrap_or(present));
             // A group that an operator stopped stays on the board only if its stop is stuck.
             if *apart != Apart::Stopped {
                 board.put(*group, node);
@@ -173,8 +175,10 @@ fn place_units(
         units.iter().map(|unit| present_place(facts, unit)).collect();
     for (number, unit) in units.indexed() {
         let place = stood[number].filter(|_| is_settled(facts, unit)).or(unit.destination);
+        let mut possible = unit.possible.indices().filter(|node| unit.possible[*node]);
+        let only = possible.next().filter(|_| possible.next().is_none() && is_settled(facts, unit));
         for group in &unit.core {
-            board.put(*group, pinned[number].or(place).or(stood[number]));
+            board.put(*group, pinned[number].or(place).or(stood[number]).or(only));
         }
     }
 
@@ -286,7 +290,15 @@ fn present_place(facts: &Facts<'_>, unit: &Unit) -> Option<NodeIndex> {
     };
     let reached = leader.destination.filter(is_reached);
     let earlier = groups().filter_map(GroupFacts::home);
-    let mut places = reached.into_iter().chain(held()).chain(earlier);
+    // A group that requires one on another node would restart even if that one came to it.
+    let restarts_anyway = |group: &GroupFacts<'_>| {
+        groups().any(|it| {
+            group.spec.requires.contains(&it.spec.id) && it.held && it.owner() != group.owner()
+        })
+    };
+    let undisturbed = groups().filter(|it| (it.held || it.pauses) && !restarts_anyway(it));
+    let undisturbed = undisturbed.filter_map(GroupFacts::owned_by);
+    let mut places = reached.into_iter().chain(undisturbed).chain(held()).chain(earlier);
     places.find(|node| unit.possible[*node])
 }
 

@@ -37,6 +37,8 @@ pub(super) struct Unit {
     pub(super) restraint: Option<Restraint>,
     /// The possible node to which it is on its way.
     pub(super) destination: Option<NodeIndex>,
+    /// Its groups wait on different nodes, and are likely to meet on this one.
+    pub(super) meets_on: Option<NodeIndex>,
     /// Its move is decided, and a group still waits for its turn to stop.
     pub(super) is_to_move: bool,
     /// No move is decided, and a node has yet to find out whether it can run the unit.
@@ -130,7 +132,8 @@ fn units_of(facts: &Facts<'_>, mut core: Vec<GroupIndex>) -> Vec<Unit> {
         false
     });
     set_dependents_apart(facts, &mut core, &mut apart);
-    if let Some([one, other]) = waits_to_meet(facts, &core) {
+    let split = waits_to_meet(facts, &core);
+    if let Some([one, other]) = split {
         let mate = |group| if group == one { other } else { one };
         apart.extend(core.drain(..).map(|group| (group, Apart::MateStuck(mate(group)))));
     }
@@ -160,8 +163,25 @@ fn units_of(facts: &Facts<'_>, mut core: Vec<GroupIndex>) -> Vec<Unit> {
             leans && !carries
         };
         let hopeless = core.iter().rposition(|group| is_leaf(group) && is_hopeless(facts, *group));
-        let Some(leaf) = hopeless.or_else(|| core.iter().rposition(is_leaf)) else { break };
+        // R36: among equals, a dependent that is down does not displace one that has a node.
+        let weakest = (0..core.len()).filter(|at| is_leaf(&core[*at])).max_by_key(|at| {
+            let state = &facts.groups[core[*at]];
+            let is_down = state.owner().or(state.destination).is_none();
+            (facts.is_retried(core[*at]), std::cmp::Reverse(state.spec.priority), is_down)
+        });
+        let Some(leaf) = hopeless.or(weakest) else { break };
         apart.push((core.remove(leaf), Apart::NoCommonNode));
+        possible = possible_for(facts, &core);
+    }
+
+    // Not every dependent that was left out has been the obstacle.
+    while let Some(at) = apart.iter().rposition(|(group, why)| {
+        let fits = |node| possible[node] && obstacle(facts, *group, node).is_none();
+        *why == Apart::NoCommonNode
+            && mates(facts, *group).all(|base| core.contains(&base))
+            && possible.indices().any(fits)
+    }) {
+        core.push(apart.remove(at).0);
         possible = possible_for(facts, &core);
     }
 
@@ -233,6 +253,7 @@ fn units_of(facts: &Facts<'_>, mut core: Vec<GroupIndex>) -> Vec<Unit> {
         has_copy,
         restraint,
         destination,
+        meets_on: split.and_then(|[leader, _]| facts.groups[leader].owned_by()),
         is_to_move,
         is_undecided,
     };

@@ -4,15 +4,17 @@ use super::Choice;
 use super::choose::{Decision, Settlement, Why, goes_home, lost_its_copy};
 use super::colocation::Unit;
 use super::followers::awaits_followers;
-use super::index::{GroupIndex, NodeIndex};
+use super::index::{GroupIndex, NodeIndex, UnitIndex};
 use super::indexed_input::{Facts, Hold, Stuck};
 use super::needs::{failback_wait, first_unmet};
 use super::node_reasons::{unit_obstacle, verdicts};
 use super::obstacle::{exclusion, obstacle};
 use super::optional_moves::is_undecided;
 use super::preference::better_than;
+use super::start_conditions::waits_in_vain;
 use crate::data::status::{Exclusion, NeedState, Obstacle, Reason, Reasons};
-use crate::types::id::NodeId;
+use crate::types::id::{GroupId, NodeId};
+use crm_collections::SortedMap;
 
 /// The choice of one group, with its reasons.
 pub(super) fn choice(facts: &Facts<'_>, settlement: &Settlement<'_>, group: GroupIndex) -> Choice {
@@ -37,6 +39,9 @@ pub(super) fn choice(facts: &Facts<'_>, settlement: &Settlement<'_>, group: Grou
     reasons.extend(cannot_move.clone().map(|text| Reason::Other { text }));
     let excluded_by = facts.groups[group].owned_by().and_then(|owner| unit.lacking.get(&owner));
     let returns = decision.stops_for.is_some() || facts.groups[group].returns_to.is_some();
+    // R36: the rest of its unit would move for nothing.
+    let is_futile =
+        unit.core.iter().any(|it| facts.groups[*it].held) && waits_in_vain(facts, group);
     Choice {
         move_is_delayed: restraint.is_some() && cannot_move.is_none(),
         is_undecided: facts.nodes.indices().any(|node| {
@@ -44,7 +49,9 @@ pub(super) fn choice(facts: &Facts<'_>, settlement: &Settlement<'_>, group: Grou
         }),
         leaves_for_followers: excluded_by.is_some_and(|(other, _)| !unit.core.contains(other)),
         gives_way: matches!(decision.why, Why::GivesWay(_)),
-        cannot_move,
+        avoided: avoided_nodes(facts, settlement, decision.unit),
+        cannot_move: cannot_move
+            .or(is_futile.then(|| "a group that it waits for is down".to_owned())),
         node: decision.node.cloned(),
         reason: Reasons(reasons),
         verdicts: verdicts(facts, settlement, group),
@@ -54,6 +61,19 @@ pub(super) fn choice(facts: &Facts<'_>, settlement: &Settlement<'_>, group: Grou
         stops_for: decision.stops_for.map(name),
         returns_to: decision.node.filter(|_| returns).cloned(),
     }
+}
+
+fn avoided_nodes(
+    facts: &Facts<'_>,
+    settlement: &Settlement<'_>,
+    unit: UnitIndex,
+) -> SortedMap<NodeId, GroupId> {
+    let Settlement { board, units, .. } = settlement;
+    let nodes = facts.nodes.indexed().filter_map(|(at, node)| {
+        let other = board.avoided_on(unit, at).filter(|_| board.free(units, unit).any())?;
+        Some((node.id.clone(), facts.group_id(other).clone()))
+    });
+    nodes.collect()
 }
 
 fn reasons(
@@ -103,6 +123,9 @@ fn reasons(
             let pinned = pinned.filter(|_| arrived && goes_home(facts, unit));
             let pinned = pinned.map(|group| Reason::Pinned { group: name(*group) });
             return [migrated].into_iter().chain(pinned).collect();
+        }
+        Why::Stays if facts.groups[group].returns_to == chosen && unit.core == [group] => {
+            Reason::Other { text: "it starts again after the group that it requires".to_owned() }
         }
         Why::Stays if facts.groups[group].owner() != chosen => Reason::JoinsColocated,
         Why::Stays => {

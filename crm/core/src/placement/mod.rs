@@ -129,6 +129,8 @@ pub struct Choice {
     pub move_is_delayed: bool,
     /// It may move once a node has answered whether it can run it.
     pub is_undecided: bool,
+    /// The nodes with a group that it avoids, as long as it has another node.
+    pub avoided: SortedMap<NodeId, GroupId>,
     /// It moves to make room for a group that it avoids.
     pub gives_way: bool,
     /// It is a primary, and leaves its owner because a group that follows it cannot run there.

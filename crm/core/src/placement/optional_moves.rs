@@ -3,7 +3,7 @@
 use super::NodeSituation;
 use super::colocation::{Apart, Unit, mates};
 use super::index::{GroupIndex, NodeIndex, PerNode};
-use super::indexed_input::{Facts, GroupFacts, Hold};
+use super::indexed_input::{Facts, Hold};
 use super::needs::unmet;
 use super::obstacle::{beside_role, obstacle};
 use super::preference::ReadinessRank;
@@ -113,10 +113,10 @@ pub(super) fn can_move_with_dependents(
     core[1..].iter().all(can_follow) && missing_base(facts, &core, core.clone()).is_none()
 }
 
-/// Whether a move would interrupt the unit: it has grants, and none of them is ending.
+/// Whether a move would interrupt the unit: it has grants, and none is ending for a move.
 pub(super) fn is_settled(facts: &Facts<'_>, unit: &Unit) -> bool {
     let groups = || unit.core.iter().map(|group| &facts.groups[*group]);
-    groups().any(|group| group.held) && !groups().any(GroupFacts::ends)
+    groups().any(|group| group.held) && groups().all(|it| !it.ends() || it.pauses)
 }
 
 /// Whether an online node will soon know if it can run these groups. An optional move waits for
@@ -184,15 +184,16 @@ pub(super) fn dependent_left_behind(
 ) -> Option<(GroupIndex, Apart)> {
     let mut bases = core.iter().filter(|group| facts.groups[**group].spec.runs_with.is_empty());
     let leader = *bases.next()?;
-    let home = works_on(facts, leader)?;
-    if possible[home] || bases.any(|base| works_on(facts, *base) != Some(home)) {
+    let home = stays_on(facts, leader)?;
+    if possible[home] || bases.any(|base| stays_on(facts, *base) != Some(home)) {
         return None;
     }
 
     let is_ready = |node| ReadinessRank::of(facts, core, node) == ReadinessRank::NoObjection;
     let has_target = possible.indices().any(|node| possible[node] && is_ready(node));
     let awaits_target = possible.indices().any(|node| is_undecided(facts, core, node));
-    let running = core.iter().copied().filter(|group| facts.is_running(*group));
+    let running =
+        core.iter().copied().filter(|it| facts.is_running(*it) || stays_on(facts, *it).is_some());
     core.iter().copied().find_map(|group| {
         let found = obstacle(facts, group, home)?;
         let may_pass =

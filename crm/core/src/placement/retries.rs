@@ -6,6 +6,7 @@ use super::index::{GroupIndex, NodeIndex};
 use super::indexed_input::{Facts, Hold};
 use super::needs::unmet;
 use super::obstacle::obstacle;
+use super::start_conditions::waits_in_vain;
 
 /// The retried groups of a unit that do not run, and the groups that must run with them.
 #[derive(Default)]
@@ -44,12 +45,18 @@ pub(super) fn retries(facts: &Facts<'_>, core: &[GroupIndex]) -> Retries {
 /// The groups whose start or survival does not depend on a retry.
 fn sound_groups(facts: &Facts<'_>, core: &[GroupIndex]) -> Vec<GroupIndex> {
     let mut sound = core.to_vec();
-    sound.retain(|group| !facts.is_retried(*group) || facts.is_running(*group));
+    sound.retain(|group| {
+        !facts.is_retried(*group) || facts.is_running(*group) || waits_in_vain(facts, *group)
+    });
     while let Some(at) = sound.iter().position(|group| {
         let spec = facts.groups[*group].spec;
         let earlier = if facts.is_running(*group) { &spec.requires } else { &spec.starts_after };
         let earlier =
             earlier.iter().filter_map(|id| facts.group(id)).filter(|it| core.contains(it));
+        let carries = |other: &GroupIndex| {
+            facts.groups[*other].held && mates(facts, *other).any(|base| base == *group)
+        };
+        let earlier = earlier.filter(|_| !sound.iter().any(carries));
         mates(facts, *group).chain(earlier).any(|base| !sound.contains(&base))
     }) {
         sound.remove(at);

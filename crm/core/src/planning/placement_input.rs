@@ -169,7 +169,8 @@ fn placement(
     kept_in_standby: &SortedSet<GroupId>,
 ) -> Placement {
     let Survey { nodes, elections, hindered, needs, retried, .. } = survey;
-    let (reports, phases) = (local.reports(view), phases(view, local, next, cluster));
+    let (reports, phases) =
+        (local.reports(view), phases(view, local, next, cluster, &planner.redefined));
 
     let mut eligible: SortedMap<GroupId, SortedMap<NodeId, Eligibility>> = SortedMap::new();
     let mut roles: SortedMap<_, SortedMap<NodeId, String>> = SortedMap::new();
@@ -276,6 +277,7 @@ fn phases(
     local: &LocalGroups,
     next: &Record,
     cluster: &Cluster,
+    redefined: &SortedMap<GroupId, Stamp>,
 ) -> SortedMap<GroupId, GroupPhase> {
     let reports = local.reports(view);
     let mut phases = SortedMap::new();
@@ -293,8 +295,12 @@ fn phases(
         let role = service.and_then(|service| report?.services.get(&service.id)?.role.as_ref());
         let lacks_role = service.is_some() && !untold && role.is_none();
 
+        let lacks_edit = report.zip(redefined.get(group)).is_some_and(|(it, at)| it.obeyed < *at);
+
         let phase = match phase {
             Some(GroupPhase::Running) if untold => None,
+            // R36: that says nothing about its new definition.
+            Some(GroupPhase::Running) if lacks_edit => Some(GroupPhase::Starting),
             // An owner without the role repairs nothing, so waiting would never end. The group
             // counts as partly started, and is stopped like one that runs.
             Some(GroupPhase::Unknown) if lacks_role => Some(GroupPhase::Starting),

@@ -262,7 +262,10 @@ impl LocalGroups {
     /// Whether all that the group must run with or start after is here, or can be taken too.
     fn can_take_bases(&self, view: View<'_>, group: &Group) -> bool {
         let Some((record, cluster)) = view.last_known_state() else { return false };
-        let (mut seen, mut open) = (vec![&group.id], Vec::from_iter(&group.runs_with));
+        // A group may run while one that it runs with still waits for its own start.
+        let counts = |id: &&GroupId| record.owner(id).is_some() || record.intents.stops(id);
+        let mut seen = vec![&group.id];
+        let mut open = Vec::from_iter(group.runs_with.iter().filter(counts));
         open.extend(&group.starts_after);
         while let Some(id) = open.pop() {
             let is_here = record.owner(id) == Some(&view.env.id) || self.silence.has_taken(id);
@@ -273,7 +276,7 @@ impl LocalGroups {
                 return false;
             }
             seen.push(id);
-            open.extend(base.runs_with.iter().chain(&base.starts_after));
+            open.extend(base.runs_with.iter().filter(counts).chain(&base.starts_after));
         }
         true
     }
