@@ -54,6 +54,8 @@ pub struct Child {
     pub roles: Option<RoleOrder>,
     /// What it will say if nobody kills it.
     outcome: OpOutcome,
+    /// Its configuration cannot work, so it does not succeed unnoticed when it is killed.
+    is_misconfigured: bool,
     pub timed_out: bool,
     pub cancelled: bool,
 }
@@ -180,6 +182,7 @@ impl Agents {
             action,
             roles,
             outcome,
+            is_misconfigured: false,
             timed_out: false,
             cancelled: false,
         };
@@ -225,6 +228,13 @@ impl Agents {
         }
     }
 
+    pub(crate) fn mark_misconfigured(&mut self, child: u64) {
+        self.mark_failing(child);
+        if let Some(child) = self.children.get_mut(&child) {
+            child.is_misconfigured = true;
+        }
+    }
+
     /// A call ends, by itself or killed; its effect is decided now.
     pub fn end(
         &mut self,
@@ -248,7 +258,7 @@ impl Agents {
         let after = match child.action {
             Action::Start if done => State::Running,
             Action::Start if before == State::Running => before,
-            Action::Start if killed => {
+            Action::Start if killed && !child.is_misconfigured => {
                 any(random, [State::Stopped, State::Partial, State::Running])
             }
             Action::Start => any(random, [State::Stopped, State::Partial, State::Partial]),

@@ -279,7 +279,7 @@ impl World {
         let course = machine.agents.begin(self.now, &mut self.random.agents, run, operation);
         let child = course.child;
         if fails {
-            machine.agents.mark_failing(child);
+            machine.agents.mark_misconfigured(child);
         }
         if let Some(at) = course.ends {
             self.queue.push(at, Happening::ChildEnds { seat, boot, child, killed: false });

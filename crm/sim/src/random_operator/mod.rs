@@ -183,8 +183,14 @@ impl<C: Operated> Operator<'_, C> {
                 let node = rollout.and_then(|it| it.waits_for.as_ref());
                 node.is_some_and(|node| after.places(service).contains(&node.as_str()))
             });
+            // A restart also waits for the checks of a move, which call no agent's start or stop.
+            let goes_on = !after.has_maintenance()
+                && !after.is_troubled()
+                && after.status.rollouts.values().any(|it| it.waits_for.is_none());
             if has_fault && is_on_trial {
                 self.cluster.idle();
+            }
+            if goes_on || (has_fault && is_on_trial) {
                 after = observe(self.cluster, &[&before.draft, draft])?.following(before);
             }
         }
@@ -200,7 +206,12 @@ impl<C: Operated> Operator<'_, C> {
         let step = self.step(before, &after, has_fault)?;
         step.judge_command(command, preview.as_ref(), is_accepted)?;
         let done = Vec::from_iter(draft.placed().filter(|it| step.was_stopped(it)).map(|it| it.id));
-        after.requested.retain(|id| !done.contains(id));
+        // A primary that has moved may still have to restart for an earlier edit.
+        let is_outdated = |id: &u64| {
+            let database = draft.database.as_ref().filter(|it| it.id == *id);
+            database.is_some_and(|it| after.status.rollouts.contains_key(&GroupId::new(&it.name)))
+        };
+        after.requested.retain(|id| !done.contains(id) || is_outdated(id));
         Ok(after)
     }
 

@@ -277,6 +277,50 @@ fn r36_no_group_moves_for_a_state_that_is_about_to_end() {
     follow(Course::Operator(Setup::Replicated), [8102]);
 }
 
+/// The seeds move a resource to a group that cannot take the edit, break a group that has no
+/// uplink, and add a need that fails.
+#[test]
+fn r42_a_failed_edit_is_reverted_whatever_it_has_left_waiting() {
+    follow(Course::Operator(Setup::Plain), [11_020, 20_012]);
+    follow(Course::Operator(Setup::Proxy), [21_061, 21_198, 31_158]);
+}
+
+/// The seeds replace a service with two, rename the base of a chain, move a resource to a group
+/// that shrinks, and remove a disk that has a stale copy.
+#[test]
+fn r34_edits_keep_the_order_of_stops_and_starts() {
+    follow(Course::Operator(Setup::Proxy), [20_105, 31_108]);
+    follow(Course::Operator(Setup::Replicated), [21_024, 23_114, 20_065]);
+}
+
+/// The seeds insert and append resources in a maintenance, lose a base without fencing, and answer
+/// checks in an unlucky order.
+#[test]
+fn i12_previews_begin_from_what_the_nodes_run() {
+    follow(Course::Operator(Setup::Postgresql), [20_152]);
+    follow(Course::Operator(Setup::Proxy), [20_106, 20_083, 32_145]);
+    follow(Course::Operator(Setup::Replicated), [20_049, 20_156, 25_126]);
+}
+
+/// In these seeds, the stops for a move change the facts on which it was decided.
+#[test]
+fn r36_a_move_neither_loops_nor_leaves_a_dependent_down() {
+    follow(
+        Course::Operator(Setup::Proxy),
+        [20_053, 20_076, 20_155, 21_154, 30_033, 31_064, 32_086],
+    );
+    follow(
+        Course::Operator(Setup::Replicated),
+        [20_071, 21_056, 21_159, 30_074, 31_092, 31_192, 32_196],
+    );
+}
+
+/// The seeds reboot the only node with a follower's service, and edit a database that fails back.
+#[test]
+fn planned_work_on_a_database_spares_its_followers() {
+    follow(Course::Operator(Setup::Postgresql), [20_043, 24_066]);
+}
+
 /// The seeds rename a group in a maintenance, allow a node that has missed writes, and move a disk
 /// to a group that may run on such a node.
 #[test]

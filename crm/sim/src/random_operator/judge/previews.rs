@@ -5,6 +5,7 @@ use crate::random_operator::draft::{Agent, Tie, Unit};
 use crate::random_operator::setup::{PRIMARY, STANDBY};
 use crm_core::data::command::Command;
 use crm_core::data::preview::{GroupChange, Impact, Preview};
+use crm_core::data::status::Status;
 use crm_core::types::id::{GroupId, NodeId};
 
 fn entry<'a>(preview: &'a Preview, group: &Unit) -> Option<&'a GroupChange> {
@@ -64,6 +65,7 @@ impl Step<'_> {
         self.failed_start(group)
             .or(has_failed_back.then_some("a failback's delay ended during the step"))
             .or(self.unknown_link(group))
+            .or(self.ended_resync(group))
             .or(self.reordered_rollout(group))
             .or(self.unseen_copy(group))
             .or(self.ended_probation(group))
@@ -173,6 +175,20 @@ impl Step<'_> {
         (self.after.bad_link.is_some()
             && newly_stale.any(|copy| influences.iter().any(|it| it.has(copy))))
         .then_some("a disk was started while its link was down")
+    }
+
+    /// A preview keeps the stale marks.
+    fn ended_resync(&self, group: &Unit) -> Excuse {
+        let marks = |status: &Status, unit: &Unit| {
+            status.groups.iter().find(|it| it.id.as_str() == unit.name).map(|it| it.bans.len())
+        };
+        let has_ended = |unit: &Unit| {
+            marks(&self.before.status, unit) > Some(0) && marks(&self.after.status, unit) == Some(0)
+        };
+        self.influences(group)
+            .into_iter()
+            .any(has_ended)
+            .then_some("a stale mark was lifted during the step")
     }
 
     /// The preview assumes that the primary is down until all its followers have had their turn to

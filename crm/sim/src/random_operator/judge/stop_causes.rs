@@ -145,7 +145,13 @@ impl Step<'_> {
         let mut bases =
             reachable(group.id, &edges).into_iter().filter_map(|id| self.before.draft.unit(id));
         bases
-            .any(|base| self.before.place(base).is_some_and(|node| self.lost_role(base, node)))
+            .any(|base| {
+                let started_on = self.calls_of(base).next().map(|it| it.instance.node.as_str());
+                self.before
+                    .place(base)
+                    .or(started_on)
+                    .is_some_and(|node| self.lost_role(base, node))
+            })
             .then_some("a group that it depends on lost its role")
     }
 
@@ -183,7 +189,9 @@ impl Step<'_> {
         let takes_the_node = |other: &Unit| {
             let mut calls = self.calls_of(other).filter(|it| it.instance.node == from);
             let ran_there = calls.clone().next().is_some() && !calls.any(|it| it.fails);
-            self.after.place(other) == Some(from) || ran_there
+            let awaits_edit_there =
+                self.deferred_edits(other).any(|it| self.after.place(it) == Some(from));
+            self.after.place(other) == Some(from) || ran_there || awaits_edit_there
         };
 
         let mut avoided = self.after.draft.placed().filter(is_avoided);
