@@ -90,8 +90,9 @@ impl Occupancy {
                 return false;
             };
             let service = facts.situation.cluster.service(&service);
+            let has_failed = facts.groups[*group].failures.is_some() && !facts.is_stopped(*group);
             stands_in(facts, *group)
-                && self.at[*group].is_some()
+                && (self.at[*group].is_some() || has_failed)
                 && service.is_some_and(|it| it.nodes.contains(facts.nodes[node].id))
         })
     }

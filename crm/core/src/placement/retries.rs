@@ -44,19 +44,22 @@ pub(super) fn retries(facts: &Facts<'_>, core: &[GroupIndex]) -> Retries {
 
 /// The groups whose start or survival does not depend on a retry.
 fn sound_groups(facts: &Facts<'_>, core: &[GroupIndex]) -> Vec<GroupIndex> {
+    let carries = |base: GroupIndex, others: &[GroupIndex]| {
+        others.iter().any(|it| facts.groups[*it].held && mates(facts, *it).any(|mate| mate == base))
+    };
     let mut sound = core.to_vec();
     sound.retain(|group| {
-        !facts.is_retried(*group) || facts.is_running(*group) || waits_in_vain(facts, *group)
+        // Its dependents keep their node while it is not even tried.
+        let only_waits = || waits_in_vain(facts, *group) && carries(*group, core);
+        !facts.is_retried(*group) || facts.is_running(*group) || only_waits()
     });
+
     while let Some(at) = sound.iter().position(|group| {
         let spec = facts.groups[*group].spec;
         let earlier = if facts.is_running(*group) { &spec.requires } else { &spec.starts_after };
         let earlier =
             earlier.iter().filter_map(|id| facts.group(id)).filter(|it| core.contains(it));
-        let carries = |other: &GroupIndex| {
-            facts.groups[*other].held && mates(facts, *other).any(|base| base == *group)
-        };
-        let earlier = earlier.filter(|_| !sound.iter().any(carries));
+        let earlier = earlier.filter(|_| !carries(*group, &sound));
         mates(facts, *group).chain(earlier).any(|base| !sound.contains(&base))
     }) {
         sound.remove(at);

@@ -273,7 +273,7 @@ fn i12_previews_depend_neither_on_timing_nor_on_earlier_edits() {
 /// needs, and separate two groups of which one fails back.
 #[test]
 fn r36_no_group_moves_for_a_state_that_is_about_to_end() {
-    follow(Course::Operator(Setup::Postgresql), [8024, 8078]);
+    follow(Course::Operator(Setup::Postgresql), [8024, 8078, 32_150]);
     follow(Course::Operator(Setup::Replicated), [8102]);
 }
 
@@ -307,7 +307,7 @@ fn i12_previews_begin_from_what_the_nodes_run() {
 fn r36_a_move_neither_loops_nor_leaves_a_dependent_down() {
     follow(
         Course::Operator(Setup::Proxy),
-        [20_053, 20_076, 20_155, 21_154, 30_033, 31_064, 32_086],
+        [20_053, 20_076, 20_155, 21_154, 30_033, 31_064, 32_086, 40_014],
     );
     follow(
         Course::Operator(Setup::Replicated),
