@@ -1,10 +1,12 @@
 //! The terminal as ratatui's backend, in raw mode and on the alternate screen until it is dropped.
 
+use nix::sys::termios::{self, SetArg};
 use ratatui_core::backend::{Backend, ClearType, WindowSize};
 use ratatui_core::buffer::Cell;
 use ratatui_core::layout::{Position, Size};
 use ratatui_core::style::{Color, Modifier};
 use std::io::{self, BufWriter, Stdout, Write};
+use std::sync::Mutex;
 use termion::raw::{IntoRawMode, RawTerminal};
 use termion::{clear, color, cursor, screen, style};
 
@@ -15,6 +17,7 @@ pub(super) struct Tty(BufWriter<RawTerminal<Stdout>>);
 
 impl Tty {
     pub(super) fn open() -> io::Result<Tty> {
+        restore_on_panic()?;
         let mut tty = Tty(BufWriter::new(io::stdout().into_raw_mode()?));
         write!(tty.0, "{}{}{}", screen::ToAlternateScreen, clear::All, cursor::Hide)?;
         Ok(tty)
@@ -39,10 +42,28 @@ impl Tty {
     }
 }
 
+/// A release build aborts on a panic, and drops nothing.
+fn restore_on_panic() -> io::Result<()> {
+    let settings = Mutex::new(termios::tcgetattr(io::stdout())?);
+    let report = std::panic::take_hook();
+    std::panic::set_hook(Box::new(move |panic| {
+        let _ = leave_screen(&mut io::stdout());
+        if let Ok(settings) = settings.lock() {
+            let _ = termios::tcsetattr(io::stdout(), SetArg::TCSANOW, &settings);
+        }
+        report(panic);
+    }));
+    Ok(())
+}
+
+fn leave_screen(terminal: &mut impl Write) -> io::Result<()> {
+    write!(terminal, "{}{}{}", style::Reset, cursor::Show, screen::ToMainScreen)?;
+    terminal.flush()
+}
+
 impl Drop for Tty {
     fn drop(&mut self) {
-        let _ = write!(self.0, "{}{}{}", style::Reset, cursor::Show, screen::ToMainScreen);
-        let _ = self.0.flush();
+        let _ = leave_screen(&mut self.0);
     }
 }
 
