@@ -51,10 +51,17 @@ impl GroupState {
                     || resource.hindered().is_some()
                     || (resource.recheck && self.is_rechecking()))
                     && !(self.retiring && self.all_stopped_from(0))
+                    && !self.is_about_to_restart(i)
             }
             ResourcePhase::Starting | ResourcePhase::Stopping => false,
         };
         (wanted && self.busy(i).is_none()).then_some(resource.next_check)
+    }
+
+    /// A restart goes on when all its checks have ended. If two resources began new ones in turn,
+    /// that would never happen.
+    fn is_about_to_restart(&self, i: usize) -> bool {
+        self.floor().is_some_and(|floor| i >= floor && self.all_stopped_from(floor))
     }
 
     /// Checks whether a group that belongs elsewhere was started here, as during a maintenance.
