@@ -5,15 +5,27 @@ use crate::consensus::View;
 use crate::data::output::Output;
 use crate::data::reboot::{RebootOrder, RebootReport, RebootStep};
 use crate::outbox::Outbox;
-use crate::types::id::Stamp;
+use crate::types::id::{Epoch, Stamp};
+use crate::types::time::{Span, Time};
+
+/// A step of an earlier term may have been decided just before a node failed. The new coordinator
+/// gets this long to end the run.
+const REVIEW: Span = Span::secs(3);
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct LocalReboot {
     report: RebootReport,
     ordered: Option<Stamp>,
+    /// The term in which such a step was last seen, and the end of the wait.
+    review: Option<(Epoch, Time)>,
 }
 
 impl LocalReboot {
+    fn is_reviewed(&mut self, now: Time, step: Stamp, term: Epoch) -> bool {
+        self.review.take_if(|(epoch, _)| *epoch != term);
+        step.epoch == term || self.review.get_or_insert((term, now + REVIEW)).1 <= now
+    }
+
     pub(super) fn report(&self, view: View<'_>) -> Option<Box<RebootReport>> {
         view.applied()?.record.reboot.as_ref()?;
         (!self.report.boot_id.is_empty()).then(|| Box::new(self.report.clone()))
@@ -45,6 +57,7 @@ impl LocalGroups {
         if is_due
             && is_informed
             && is_idle
+            && self.reboot.is_reviewed(view.env.now, run.since, applied.record.stamp.epoch)
             && self.reboot.ordered.replace(run.since) != Some(run.since)
         {
             let order =

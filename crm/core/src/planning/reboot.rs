@@ -5,6 +5,7 @@ use super::move_checks::tied_to;
 use super::placement_input::situations;
 use super::planned_moves::{Scene, holder};
 use crate::consensus::View;
+use crate::data::packet::GroupPhase;
 use crate::data::reboot::{RebootRun, RebootStep};
 use crate::data::record::Record;
 use crate::data::status::Status;
@@ -68,7 +69,6 @@ impl Planner {
         run.groups.retain(|id| cluster.group(id).is_some() && !next.intents.stops(id));
         let progress = match interruption(scene, next, &run) {
             Some(why) => Progress::Failed(why),
-
             None => self.progress(scene, status, next, &mut run),
         };
         let (step, reason) = match progress {
@@ -111,6 +111,14 @@ impl Planner {
         if let Some(error) = report.error.as_ref().filter(|_| has_ended) {
             return Progress::Failed(format!("on {node}, {error}"));
         }
+        let is_inherited = run.step != RebootStep::Moving && run.since.epoch < next.stamp.epoch;
+        if is_inherited
+            && report.boot_id == run.boot_id
+            && let Some(id) = run.groups.iter().find(|id| is_down(scene, next, id))
+        {
+            return Progress::Failed(format!("{id} is no longer served"));
+        }
+
         match (run.step, report.boot_id != run.boot_id) {
             (RebootStep::Rebooting, true) => return Progress::Next(RebootStep::AwaitingRedundancy),
             (RebootStep::Rebooting, false) => {
@@ -222,6 +230,13 @@ impl StepWatch {
         self.fulfilled_since = self.fulfilled_since.or(Some(now)).filter(|_| is_fulfilled);
         self.fulfilled_since.is_some_and(|since| now.since(since) >= STABLE)
     }
+}
+
+/// Unknown does not count: the owner's daemon may just have restarted.
+fn is_down(Scene { view, local, .. }: Scene<'_>, next: &Record, id: &GroupId) -> bool {
+    let Some(owner) = holder(next, id) else { return true };
+    let state = local.report_of(view, owner).and_then(|it| it.groups.get(id));
+    state.is_some_and(|it| it.phase.is_stopped() || it.phase == GroupPhase::Starting)
 }
 
 /// A failure, or an operator's command, that ends the run in any step.
