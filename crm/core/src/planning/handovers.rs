@@ -50,6 +50,11 @@ pub(super) fn begin_handovers(
         }
     }
 
+    // A group that has had no other to wait for must not inherit those of this edit.
+    for handover in next.handovers.values_mut() {
+        handover.to.retain(|id| handover.from.iter().any(|from| from != id));
+    }
+
     for (kind, groups) in balances {
         let those = |is_meant: fn(&Balance) -> bool| {
             groups.iter().filter(move |(_, it)| is_meant(it)).map(|(id, _)| (*id).clone())
