@@ -133,7 +133,7 @@ pub(crate) enum Change {
         /// Only the failures on this node
         #[arg(long, value_name = "NODE")]
         node: Option<String>,
-        /// Instead, confirm that the node's copy was resynchronised in full after a rollback
+        /// Instead, confirm that the node's copy was resynchronised, where no agent can tell
         #[arg(long, requires = "group", requires = "node")]
         resynced: bool,
         #[command(flatten)]

@@ -183,7 +183,7 @@ pub(crate) fn carry_out(
         Command::Resynced { group, node } => {
             known_group(&cluster, &group)?;
             known_node(&cluster, &node)?;
-            stale_marks::confirm_full_resync(view, local, next, &group, &node)
+            stale_marks::confirm_full_resync(view, local, next, &cluster, &group, &node)
         }
         Command::PromoteStale { group, node, ban } => {
             promote_stale(view, local, next, &cluster, (group, node), ban.as_deref())

@@ -6,8 +6,10 @@ use crate::data::compat::status::ban_reason;
 use crate::data::record::Record;
 use crate::data::stale_mark::MarkKind;
 use crate::local_groups::LocalGroups;
+use crate::model::{Cluster, Group};
 use crate::rules::Rule;
 use crate::types::id::{GroupId, NodeId};
+use std::sync::Arc;
 
 /// The longest reason for a ban that a record keeps, in characters.
 const BAN_REASON_MAX: usize = 200;
@@ -77,16 +79,23 @@ pub(super) fn lift(
     })
 }
 
-/// The way out for agents that cannot report a discarded copy.
+/// The way out for agents that cannot report a discarded copy, and for a group that has kept a mark
+/// but lost its replicated resources.
 pub(super) fn confirm_full_resync(
     view: View<'_>,
     local: &LocalGroups,
     next: &mut Record,
+    cluster: &Cluster,
     group: &GroupId,
     node: &NodeId,
 ) -> Result<String, Outcome> {
     let copy = format!("the copy of group {group} on {node}");
     if !next.needs_full_resync(group, node) {
+        let earlier = next.retired.get(group).map(Arc::as_ref);
+        let is_watched = cluster.group(group).into_iter().chain(earlier).any(Group::has_copies);
+        if !is_watched && next.unmark(group, node) {
+            return Ok(format!("{copy} is no longer marked as stale"));
+        }
         return Ok(format!("{copy} does not wait for a full resync"));
     }
     let report = local.report_of(view, node).filter(|_| view.members.is_reachable(view.env, node));

@@ -117,6 +117,14 @@ impl GroupState {
         })
     }
 
+    /// Whether others may start on it. They do not wait for appended resources that wait for a
+    /// handover (R34), which can take as long as another group's maintenance.
+    fn serves(&self) -> bool {
+        let phase = self.phase();
+        phase == GroupPhase::Running
+            || (self.goal() == Want::Hold && !self.maintenance && self.is_only_extended(phase))
+    }
+
     /// Whether the step is a stop, if it concerns the dependents at all. A resource that is appended, or
     /// put back in place, takes nothing from them.
     fn interrupts(&self, step: Step) -> Option<bool> {
@@ -144,7 +152,10 @@ pub(super) fn review_order(groups: &mut SortedMap<GroupId, GroupState>) -> bool 
             .iter()
             .filter(|(id, place)| *place != Dependent::Here || !phase(id).is_stopped());
         Others {
-            missing_base: bases.iter().find(|id| phase(id) != GroupPhase::Running).cloned(),
+            missing_base: bases
+                .iter()
+                .find(|id| !groups.get(*id).is_some_and(GroupState::serves))
+                .cloned(),
             waiting_base: bases.iter().find(waits_for_it).cloned(),
             delays_stop: running.clone().next().map(|(id, _)| id.clone()),
             delays_start: running

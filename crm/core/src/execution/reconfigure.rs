@@ -93,14 +93,19 @@ impl GroupState {
         kept.chain(self.edit.incoming().into_iter().flat_map(|it| &it.resources)).map(Arc::as_ref)
     }
 
-    /// Continues under the name of `new`, which has the same resources.
+    /// Continues under the name of `new`, which has the resources of the newest definition.
     pub(super) fn rename(&mut self, now: Time, new: &Group, duties: &mut Outputs) {
         let old = std::mem::replace(&mut self.id, new.id.clone());
-        for (resource, spec) in self.resources.iter_mut().zip(&new.resources) {
+        for resource in &mut self.resources {
             // The next status check sets the watches up again.
             duties.unwatch(&old, &resource.spec.id);
-            (resource.spec, resource.next_check) = (Arc::new(spec.clone()), now);
+            resource.next_check = now;
         }
+        let kept = self.edit.incoming().map_or(usize::MAX, |it| it.from);
+        for (resource, spec) in self.resources.iter_mut().zip(&new.resources).take(kept) {
+            resource.spec = Arc::new(spec.clone());
+        }
+
         for failure in duties.failures.iter_mut().filter(|failure| failure.group == old) {
             failure.group = new.id.clone();
         }

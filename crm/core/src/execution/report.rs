@@ -208,7 +208,7 @@ impl GroupState {
 
     /// Whether all that ran before an edit still runs, while the appended resources come up. That
     /// is no outage.
-    fn is_only_extended(&self, phase: GroupPhase) -> bool {
+    pub(super) fn is_only_extended(&self, phase: GroupPhase) -> bool {
         matches!(phase, GroupPhase::Starting | GroupPhase::Unknown)
             && self.goal() != Want::Stop
             && self.edit.extended_from().is_some_and(|count| {

@@ -20,7 +20,7 @@ impl LocalGroups {
             if !view.env.is_witness() && has_no_place(record, &cluster, &view.env.id) {
                 // The last daemon instance may have ended before it acted on the node's removal.
                 let left = cluster.everywhere.iter().filter(|it| {
-                    it.is_allowed_on(&view.env.id)
+                    it.may_run_on(&view.env.id)
                         && record.earlier_definition(&it.id, &view.env.id).is_none()
                         && !record.intents.in_maintenance(&it.id)
                 });
@@ -81,7 +81,7 @@ pub(crate) fn groups_of(cluster: &Arc<Cluster>, record: &Record, node: &NodeId) 
 
 /// The configuration without the everywhere services that do not run on this node.
 fn with_services_of(cluster: &Arc<Cluster>, node: &NodeId) -> Arc<Cluster> {
-    let runs_here = |service: &Group| cluster.node(node).is_some() && service.is_allowed_on(node);
+    let runs_here = |service: &Group| cluster.node(node).is_some() && service.may_run_on(node);
     if cluster.everywhere.iter().all(runs_here) {
         return cluster.clone();
     }

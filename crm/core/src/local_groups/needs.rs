@@ -64,7 +64,7 @@ impl LocalGroups {
         let Some((record, cluster)) = view.last_known_state() else { return false };
         let want = |it: &Group| (it.id.clone(), self.service_want(view, it, record, cluster));
         let mut services: SortedMap<GroupId, Want> = cluster.everywhere.iter().map(want).collect();
-        for (id, earlier) in earlier_names {
+        for &(id, earlier) in &earlier_names {
             let want = services.get(id).filter(|_| cluster.has_service_on(id, &view.env.id));
             let removed = ServiceFacts {
                 is_uninformed: view.applied().is_none(),
@@ -75,6 +75,15 @@ impl LocalGroups {
             };
             let want = want.copied().unwrap_or(service_want(record, id, &view.env.id, removed));
             services.insert(earlier.clone(), want);
+        }
+
+        let is_removed = |name: &GroupId| {
+            earlier_names.iter().any(|(id, it)| *it == name && cluster.service_group(id).is_none())
+        };
+        for id in self.executor.services_awaiting_a_stop(is_removed) {
+            if let Some(want @ Want::Run) = services.get_mut(id) {
+                *want = Want::Hold;
+            }
         }
 
         let all_healthy = self.needs.reports.values().all(|it| it.state == NeedState::Healthy);

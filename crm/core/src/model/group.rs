@@ -118,6 +118,11 @@ impl Group {
         }
     }
 
+    /// Whether one of its resources is replicated.
+    pub(crate) fn has_copies(&self) -> bool {
+        self.resources.iter().any(Resource::has_copies)
+    }
+
     /// Whether `only_preferred` allows the group on that node.
     #[must_use]
     pub fn may_run_on(&self, node: &NodeId) -> bool {

@@ -38,7 +38,7 @@ impl Cluster {
     pub(crate) fn has_service_on(&self, id: &GroupId, node: &NodeId) -> bool {
         self.managed_by(id).is_some_and(|service| service.nodes.contains(node))
             || (self.node(node).is_some()
-                && self.everywhere_service(id.as_str()).is_some_and(|it| it.is_allowed_on(node)))
+                && self.everywhere_service(id.as_str()).is_some_and(|it| it.may_run_on(node)))
     }
 
     /// The groups that follow a role of the service of this name.
@@ -69,14 +69,6 @@ impl Cluster {
     #[must_use]
     pub fn service_missing_on(&self, group: &Group, node: &NodeId) -> Option<&GroupId> {
         let mut services = group.needs.iter().filter_map(|need| self.everywhere_service(need));
-        services.find(|service| !service.is_allowed_on(node)).map(|service| &service.id)
-    }
-}
-
-impl Group {
-    /// Whether `prefer` and `only_preferred` allow this node.
-    #[must_use]
-    pub fn is_allowed_on(&self, node: &NodeId) -> bool {
-        !self.only_preferred || self.prefer.contains(node)
+        services.find(|service| !service.may_run_on(node)).map(|service| &service.id)
     }
 }

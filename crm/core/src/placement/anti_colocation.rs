@@ -5,9 +5,11 @@ use super::colocation::Unit;
 use super::followers::awaits_followers;
 use super::index::{GroupIndex, NodeIndex, PerGroup, PerNode, PerUnit, UnitIndex};
 use super::indexed_input::{Facts, GroupFacts, Hold};
+use super::needs::may_leave_for_a_need;
 use super::obstacle::obstacle;
-use super::optional_moves::{is_settled, works_on};
+use super::optional_moves::{awaits_rolling_restart, is_settled, stays_on, works_on};
 use super::preference::{best, rank};
+use super::start_conditions::waits_in_vain;
 use crate::data::status::Obstacle;
 use crate::model::Failback;
 use crate::types::id::GroupId;
@@ -20,6 +22,8 @@ pub(super) struct Occupancy {
     pub(super) at: PerGroup<Option<NodeIndex>>,
     /// How many groups each node hosts.
     pub(super) hosts: PerNode<usize>,
+    /// What each group adds to `hosts`: nothing for a retry that cannot begin.
+    pub(super) load: PerGroup<usize>,
     /// The unit of each group; `None` for groups that are not placed with one.
     pub(super) unit_of: PerGroup<Option<UnitIndex>>,
     /// Groups of other units that a unit avoids, or that avoid it.
@@ -41,6 +45,8 @@ impl Occupancy {
                 _ => group.owner(),
             })
             .collect();
+        let is_idle = |group| facts.is_retried(group) && waits_in_vain(facts, group);
+        let load = facts.groups.indices().map(|group| usize::from(!is_idle(group))).collect();
         let mut hosts = facts.nodes.each(0);
         for node in at.iter().flatten() {
             hosts[*node] += 1;
@@ -71,7 +77,7 @@ impl Occupancy {
                 }
             }
         }
-        Occupancy { at, hosts, unit_of, avoided, has_undecided_conflict: false }
+        Occupancy { at, hosts, load, unit_of, avoided, has_undecided_conflict: false }
     }
 
     pub(super) fn anything_avoided(&self) -> bool {
@@ -83,9 +89,13 @@ impl Occupancy {
         self.has_undecided_conflict && !self.avoided[unit].is_empty()
     }
 
-    /// Whether a group that the unit avoids will go to the node as soon as that has its role.
+    /// Whether a group that the unit avoids will go to the node as soon as that has its role, or may
+    /// return to it when a service has restarted.
     pub(super) fn is_reserved(&self, facts: &Facts<'_>, unit: UnitIndex, node: NodeIndex) -> bool {
         self.avoided[unit].iter().any(|group| {
+            if self.at[*group].is_some() && awaits_rolling_restart(facts, &[*group]) {
+                return true;
+            }
             let Some(Obstacle::NoRole { service, .. }) = obstacle(facts, *group, node) else {
                 return false;
             };
@@ -100,10 +110,10 @@ impl Occupancy {
     /// Puts a group on a node, or on none.
     pub(super) fn put(&mut self, group: GroupIndex, node: Option<NodeIndex>) {
         if let Some(before) = self.at[group] {
-            self.hosts[before] -= 1;
+            self.hosts[before] -= self.load[group];
         }
         if let Some(node) = node {
-            self.hosts[node] += 1;
+            self.hosts[node] += self.load[group];
         }
         self.at[group] = node;
     }
@@ -135,11 +145,16 @@ impl Occupancy {
             units[unit].core.iter().filter_map(|group| facts.groups[*group].owned_by());
         let is_all_there = owners.all(|owner| owner == node);
         let is_settled = is_all_there && is_settled(facts, &units[unit]) && !units[unit].is_to_move;
+        let has_arrived = units[unit]
+            .core
+            .iter()
+            .any(|it| stays_on(facts, *it) == Some(node) && !facts.is_retried(*it));
         let is_doubtful = |other: &Unit| {
             other.is_undecided || other.core.iter().any(|group| may_move_on(facts, *group))
         };
         self.avoided[unit].iter().copied().filter(|group| self.at[*group] == Some(node)).find(
             |group| match self.unit_of[*group] {
+                _ if has_arrived && facts.is_retried(*group) => false,
                 _ if is_settled
                     && (self.has_undecided_conflict || may_not_stay(facts, *group, node)) =>
                 {
@@ -160,7 +175,7 @@ impl Occupancy {
         )
     }
 
-    /// Whether the unit follows a primary that is leaving the node, or may soon decide to.
+    /// Whether the unit follows a service that is to stop, or whose primary may soon leave the node.
     fn may_follow_away(
         &self,
         facts: &Facts<'_>,
@@ -171,7 +186,9 @@ impl Occupancy {
         let follows =
             units[unit].core.iter().filter_map(|it| facts.groups[*it].spec.follow.as_ref());
         let primaries = follows.filter_map(|it| facts.group(&GroupId::new(it.service.as_str())));
-        primaries.filter(|it| facts.groups[*it].owned_by() == Some(node)).any(|primary| {
+        let matters =
+            |it: &GroupIndex| facts.is_stopped(*it) || facts.groups[*it].owned_by() == Some(node);
+        primaries.filter(matters).any(|primary| {
             let mut others = facts.nodes.indices().filter(|other| *other != node);
             self.at[primary] != Some(node)
                 || self.unit_of[primary].is_some_and(|it| !units[it].possible[node])
@@ -222,8 +239,14 @@ fn may_not_stay(facts: &Facts<'_>, group: GroupIndex, node: NodeIndex) -> bool {
 
 /// Whether the group may soon take its unit to another node.
 fn may_move_on(facts: &Facts<'_>, group: GroupIndex) -> bool {
-    let is_starting = facts.groups[group].held && !facts.is_running(group);
-    is_starting || facts.is_retried(group) || stands_in(facts, group)
+    let state = &facts.groups[group];
+    let is_next =
+        state.hold == Hold::Nobody && state.destination.is_some() && !waits_in_vain(facts, group);
+    let is_starting = is_next || (state.held && !facts.is_running(group));
+    is_starting
+        || facts.is_retried(group)
+        || stands_in(facts, group)
+        || may_leave_for_a_need(facts, group)
 }
 
 /// Whether the group is with its `otherwise` role until a node has the role that it follows.

@@ -366,8 +366,8 @@ fn place_unit(
     let free = board.free(units, number);
     // Its own groups do not count in the search for the emptiest node.
     let mut hosts = board.hosts.clone();
-    for node in unit.core.iter().filter_map(|group| board.at[*group]) {
-        hosts[node] -= 1;
+    for (group, node) in unit.core.iter().filter_map(|it| Some((*it, board.at[*it]?))) {
+        hosts[node] -= board.load[group];
     }
     let roomy = best(unit, &free, &hosts);
     if let Some(present) = present {

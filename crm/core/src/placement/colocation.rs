@@ -118,19 +118,7 @@ pub(super) fn mates<'f>(
 fn units_of(facts: &Facts<'_>, mut core: Vec<GroupIndex>) -> Vec<Unit> {
     let mut apart: Vec<(GroupIndex, Apart)> = Vec::new();
     let members = core.clone();
-    core.retain(|group| {
-        let why = if facts.situation.intents.maintained.contains_key(facts.group_id(*group)) {
-            Apart::Maintenance
-        } else if facts.is_stopped(*group) {
-            Apart::Stopped
-        } else if let Hold::Stuck { why, .. } = facts.groups[*group].hold {
-            Apart::Stuck(why)
-        } else {
-            return true;
-        };
-        apart.push((*group, why));
-        false
-    });
+    set_fixed_groups_apart(facts, &mut core, &mut apart);
     set_dependents_apart(facts, &mut core, &mut apart);
     let split = waits_to_meet(facts, &core);
     if let Some([one, other]) = split {
@@ -146,13 +134,103 @@ fn units_of(facts: &Facts<'_>, mut core: Vec<GroupIndex>) -> Vec<Unit> {
         others.extend(units_of(facts, elsewhere));
     }
 
-    let mut possible = possible_for(facts, &core);
+    let mut possible = find_common_nodes(facts, &mut core, &mut apart, &mut others);
+
+    // R36: what works is not moved for nothing.
+    let maintained =
+        maintained_dependent(facts, &core, &apart).or_else(|| maintained_follower(facts, &core));
+    let maintained = maintained.map(Restraint::Maintenance);
+    while let Some((group, why)) =
+        dependent_left_behind(facts, &core, &apart, &possible, maintained.is_some())
+    {
+        core.retain(|other| *other != group);
+        apart.push((group, why));
+        set_dependents_apart(facts, &mut core, &mut apart);
+        possible = possible_for(facts, &core);
+    }
+
+    // A group that restarts in place does not wait for its bases, but one that moves does.
+    let stays = |group: &GroupIndex| stays_on(facts, *group).is_some_and(|node| possible[node]);
+    let staying: Vec<GroupIndex> = core.iter().copied().filter(stays).collect();
+    let restraint = maintained
+        .filter(|_| !staying.is_empty())
+        .or_else(|| missing_base(facts, &core, staying).map(Restraint::Base));
+
+    let preferring = core.iter().chain(&members).find(|at| !facts.groups[**at].prefer.is_empty());
+    let prefer = preferring.map(|at| facts.groups[*at].prefer.clone()).unwrap_or_default();
+    let lacking = match restraint {
+        Some(_) => SortedMap::new(),
+        None => keep_suitable_nodes(facts, &core, &mut possible),
+    };
+
+    let readiness =
+        facts.nodes.indices().map(|node| ReadinessRank::of(facts, &core, node)).collect();
+    let has_copy = facts
+        .nodes
+        .indices()
+        .map(|node| core.iter().any(|group| preference::has_copy(facts, *group, node)))
+        .collect();
+    let mut destinations = core.iter().filter_map(|group| facts.groups[*group].destination);
+    let destination = destinations.find(|node| possible[*node]);
+    let mut states = core.iter().map(|group| &facts.groups[*group]);
+    let is_to_move = states.any(|group| group.held && group.destination.is_some());
+    let is_undecided = !is_to_move
+        && (awaits_rolling_restart(facts, &core)
+            || restraint.is_some_and(|it| it.is_about_to_end(facts))
+            || facts.nodes.indices().any(|node| is_undecided(facts, &core, node)));
+    let unit = Unit {
+        core,
+        apart,
+        possible,
+        lacking,
+        prefer,
+        readiness,
+        has_copy,
+        restraint,
+        destination,
+        meets_on: split.and_then(|[leader, _]| facts.groups[leader].owned_by()),
+        is_to_move,
+        is_undecided,
+    };
+    others.insert(0, unit);
+    others
+}
+
+/// Sets apart the groups that an operator or their owner keeps as they are.
+fn set_fixed_groups_apart(
+    facts: &Facts<'_>,
+    core: &mut Vec<GroupIndex>,
+    apart: &mut Vec<(GroupIndex, Apart)>,
+) {
+    core.retain(|group| {
+        let why = if facts.situation.intents.maintained.contains_key(facts.group_id(*group)) {
+            Apart::Maintenance
+        } else if facts.is_stopped(*group) {
+            Apart::Stopped
+        } else if let Hold::Stuck { why, .. } = facts.groups[*group].hold {
+            Apart::Stuck(why)
+        } else {
+            return true;
+        };
+        apart.push((*group, why));
+        false
+    });
+}
+
+/// Leaves groups out of `core` until the rest has a node in common. Returns those nodes.
+fn find_common_nodes(
+    facts: &Facts<'_>,
+    core: &mut Vec<GroupIndex>,
+    apart: &mut Vec<(GroupIndex, Apart)>,
+    others: &mut Vec<Unit>,
+) -> PerNode<bool> {
+    let mut possible = possible_for(facts, core);
     // A group that can run nowhere does not stop the groups that it depends on.
     while core.len() > 1 && !possible.any() {
-        if let Some(part) = loose_part(facts, &core) {
+        if let Some(part) = loose_part(facts, core) {
             core.retain(|group| !part.contains(group));
             others.extend(units_of(facts, part));
-            possible = possible_for(facts, &core);
+            possible = possible_for(facts, core);
             continue;
         }
         let is_leaf = |group: &GroupIndex| {
@@ -171,7 +249,7 @@ fn units_of(facts: &Facts<'_>, mut core: Vec<GroupIndex>) -> Vec<Unit> {
         });
         let Some(leaf) = hopeless.or(weakest) else { break };
         apart.push((core.remove(leaf), Apart::NoCommonNode));
-        possible = possible_for(facts, &core);
+        possible = possible_for(facts, core);
     }
 
     // Not every dependent that was left out has been the obstacle.
@@ -182,83 +260,39 @@ fn units_of(facts: &Facts<'_>, mut core: Vec<GroupIndex>) -> Vec<Unit> {
             && possible.indices().any(fits)
     }) {
         core.push(apart.remove(at).0);
-        possible = possible_for(facts, &core);
+        possible = possible_for(facts, core);
     }
+    possible
+}
 
-    // R36: what works is not moved for nothing.
-    let maintained =
-        maintained_dependent(facts, &core, &apart).or_else(|| maintained_follower(facts, &core));
-    let maintained = maintained.map(Restraint::Maintenance);
-    while let Some((group, why)) =
-        dependent_left_behind(facts, &core, &possible, maintained.is_some())
-    {
-        core.retain(|other| *other != group);
-        apart.push((group, why));
-        set_dependents_apart(facts, &mut core, &mut apart);
-        possible = possible_for(facts, &core);
-    }
-    let works = |group: &GroupIndex| works_on(facts, *group).is_some_and(|node| possible[node]);
-    let working: Vec<GroupIndex> = core.iter().copied().filter(works).collect();
-    // A group that restarts in place does not wait for its bases, but one that moves does.
-    let stays = |group: &GroupIndex| stays_on(facts, *group).is_some_and(|node| possible[node]);
-    let staying: Vec<GroupIndex> = core.iter().copied().filter(stays).collect();
-    let restraint = maintained
-        .filter(|_| !staying.is_empty())
-        .or_else(|| missing_base(facts, &core, staying).map(Restraint::Base));
-
-    let preferring = core.iter().chain(&members).find(|at| !facts.groups[**at].prefer.is_empty());
-    let prefer = preferring.map(|at| facts.groups[*at].prefer.clone()).unwrap_or_default();
-    let mut with_needs = if restraint.is_some() { Vec::new() } else { core.clone() };
+/// Narrows `possible` by the groups' needs and followers. Returns [`Unit::lacking`].
+fn keep_suitable_nodes(
+    facts: &Facts<'_>,
+    core: &[GroupIndex],
+    possible: &mut PerNode<bool>,
+) -> SortedMap<NodeIndex, (GroupIndex, Obstacle)> {
+    let mut with_needs = core.to_vec();
     // The needs of a group that could not start anyway move nothing.
     let mut states = core.iter().map(|group| &facts.groups[*group]);
     if core.len() > 1 && states.any(|it| it.home().or(it.destination).is_some()) {
         with_needs.retain(|group| !waits_in_vain(facts, *group));
     }
-    if working.iter().any(|group| !facts.is_retried(*group)) {
+    let works = |group| works_on(facts, group).is_some_and(|node| possible[node]);
+    if core.iter().any(|group| works(*group) && !facts.is_retried(*group)) {
         with_needs.retain(|group| !facts.is_retried(*group));
     }
-    let mut lacking = narrow(facts, &with_needs, &mut possible);
+    let mut lacking = narrow(facts, &with_needs, possible);
 
     // A fault that all nodes share moves no primary.
-    let unreachable = out_of_reach(facts, &with_needs, &possible);
+    let unreachable = out_of_reach(facts, &with_needs, possible);
     let is_better = |node| {
-        possible[node] && !unreachable.contains_key(&node) && can_follow_to(facts, &core, node)
+        possible[node] && !unreachable.contains_key(&node) && can_follow_to(facts, core, node)
     };
     if !unreachable.is_empty() && possible.indices().any(is_better) {
         unreachable.keys().for_each(|node| possible[*node] = false);
         lacking.extend(unreachable);
     }
-
-    let readiness =
-        facts.nodes.indices().map(|node| ReadinessRank::of(facts, &core, node)).collect();
-    let has_copy = facts
-        .nodes
-        .indices()
-        .map(|node| core.iter().any(|group| preference::has_copy(facts, *group, node)))
-        .collect();
-    let mut destinations = core.iter().filter_map(|group| facts.groups[*group].destination);
-    let destination = destinations.find(|node| possible[*node]);
-    let mut states = core.iter().map(|group| &facts.groups[*group]);
-    let is_to_move = states.any(|group| group.held && group.destination.is_some());
-    let is_undecided = !is_to_move
-        && (awaits_rolling_restart(facts, &core)
-            || facts.nodes.indices().any(|node| is_undecided(facts, &core, node)));
-    let unit = Unit {
-        core,
-        apart,
-        possible,
-        lacking,
-        prefer,
-        readiness,
-        has_copy,
-        restraint,
-        destination,
-        meets_on: split.and_then(|[leader, _]| facts.groups[leader].owned_by()),
-        is_to_move,
-        is_undecided,
-    };
-    others.insert(0, unit);
-    others
+    lacking
 }
 
 /// A group whose maintenance keeps a dependent of `core` on its node: that one, or another base of

@@ -1,11 +1,12 @@
 //! The primary of a managed service belongs where the groups that follow it can run.
 
+use super::colocation::mates;
 use super::follow_role::is_exclusive;
 use super::index::{GroupIndex, NodeIndex, PerNode};
 use super::indexed_input::Facts;
 use super::needs::unmet;
 use super::obstacle::beside_role;
-use super::optional_moves::{can_move_with_dependents, stays_on};
+use super::optional_moves::{Restraint, can_move_with_dependents, missing_base, stays_on};
 use super::preference::ReadinessRank;
 use crate::data::status::{NeedState, Obstacle};
 use crm_collections::SortedMap;
@@ -84,11 +85,38 @@ pub(super) fn awaits_followers(facts: &Facts<'_>, primary: GroupIndex, node: Nod
 pub(super) fn can_follow_to(facts: &Facts<'_>, core: &[GroupIndex], node: NodeIndex) -> bool {
     let followers = followers(facts, core);
     let has_to_move = |group| stays_on(facts, group).is_some_and(|present| present != node);
+    let is_tied_down = |group| {
+        facts.groups.indices().any(|other| {
+            mates(facts, other).any(|base| base == group)
+                && facts.situation.intents.in_maintenance(facts.group_id(other))
+                && facts.maintained_on(other).is_some_and(|at| at != facts.nodes[node].id)
+        })
+    };
     let is_clear = |follower: &GroupIndex| {
         beside_role(facts, *follower, node).is_none()
             && unmet(facts, *follower, node).is_empty()
+            && !is_tied_down(*follower)
             && (!has_to_move(*follower) || can_move_with_dependents(facts, *follower, node))
     };
     followers.iter().all(is_clear)
+        && !strands_a_reader(facts, core, node)
         && ReadinessRank::of(facts, &followers, node) == ReadinessRank::NoObjection
+}
+
+/// Whether a switchover to the node would stop a follower of the standby role that could not start
+/// again.
+fn strands_a_reader(facts: &Facts<'_>, core: &[GroupIndex], node: NodeIndex) -> bool {
+    let primaries = core.iter().filter(|it| stays_on(facts, **it).is_some_and(|at| at != node));
+    let is_managed =
+        |it: &GroupIndex| facts.situation.cluster.managed_by(facts.group_id(*it)).is_some();
+    primaries.copied().filter(is_managed).any(|primary| {
+        let groups = facts.situation.cluster.followers(facts.group_id(primary).as_str());
+        let mut beside = groups
+            .filter_map(|it| facts.group(&it.id))
+            .filter(|it| stays_on(facts, *it) == stays_on(facts, primary));
+        beside.any(|group| {
+            let base = missing_base(facts, &[group], vec![group]);
+            base.is_some_and(|it| Restraint::Base(it).lasting(facts).is_some())
+        })
+    })
 }

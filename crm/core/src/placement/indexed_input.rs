@@ -5,7 +5,7 @@ use super::index::{GroupIndex, NodeIndex, PerGroup, PerNode};
 use super::{Hindered, NodeSituation, Situation};
 use crate::data::packet::{Eligibility, GroupPhase};
 use crate::data::record::{Failures, GrantState};
-use crate::model::{Fencing, Group, Resource};
+use crate::model::{Fencing, Group};
 use crate::types::id::{GroupId, NodeId, Stamp};
 use crm_collections::SortedMap;
 
@@ -197,8 +197,7 @@ impl<'a> Facts<'a> {
             failures: situation.failures.get(&spec.id).filter(|nodes| !nodes.is_empty()),
             bans: situation.bans.get(&spec.id).filter(|nodes| !nodes.is_empty()),
             eligible: situation.eligible.get(&spec.id),
-            observed: spec.resources.iter().any(Resource::has_copies)
-                || situation.cluster.managed_by(&spec.id).is_some(),
+            observed: spec.has_copies() || situation.cluster.managed_by(&spec.id).is_some(),
             hindered: situation.hindered.get(&spec.id).copied(),
             followed: None,
             returns_to: returns_to.and_then(|node| self.node(node)),

@@ -100,6 +100,15 @@ pub(super) fn narrow(
     excluded
 }
 
+/// Whether a need fails on the group's node, and another node has yet to confirm that it is better.
+pub(super) fn may_leave_for_a_need(facts: &Facts<'_>, group: GroupIndex) -> bool {
+    let own = facts.groups[group].owned_by().into_iter().flat_map(|at| unmet(facts, group, at));
+    own.filter(|it| it.state == NeedState::Failed).any(|failed| {
+        let mut all = facts.nodes.indices().flat_map(|node| unmet(facts, group, node));
+        all.any(|it| it.need == failed.need && it.state == NeedState::Unknown)
+    })
+}
+
 /// The first need of the unit that is not healthy on the node.
 pub(super) fn first_unmet<'a>(
     facts: &Facts<'a>,

@@ -7,6 +7,7 @@ use super::indexed_input::{Facts, Hold};
 use super::needs::unmet;
 use super::obstacle::{beside_role, obstacle};
 use super::preference::ReadinessRank;
+use super::start_conditions::waits_in_vain;
 use crate::data::status::{NeedState, Obstacle};
 
 /// Why a unit stays where it works.
@@ -19,6 +20,15 @@ pub(super) enum Restraint {
 }
 
 impl Restraint {
+    /// Whether it is about a base that is starting.
+    pub(super) fn is_about_to_end(self, facts: &Facts<'_>) -> bool {
+        let Restraint::Base(base) = self else { return false };
+        stays_on(facts, base).is_some()
+            && self.lasting(facts).is_none()
+            && !facts.is_retried(base)
+            && !facts.situation.intents.in_maintenance(facts.group_id(base))
+    }
+
     /// The explanation for an operator. `None` if the restraint may end at any moment.
     pub(super) fn lasting(self, facts: &Facts<'_>) -> Option<String> {
         match self {
@@ -93,12 +103,18 @@ pub(super) fn can_move_with_dependents(
     node: NodeIndex,
 ) -> bool {
     let names = |one, other| mates(facts, one).any(|mate| mate == other);
+    let is_restarting = |it: GroupIndex| {
+        (facts.groups[it].returns_to.is_some() || facts.groups[it].pauses)
+            && !waits_in_vain(facts, it)
+    };
     let mut core = vec![group];
     while let Some(mate) = facts.groups.indices().find(|other| {
         let is_tied = core.iter().any(|own| names(*own, *other) || names(*other, *own));
         is_tied
             && !core.contains(other)
-            && (facts.is_running(*other) || stays_on(facts, *other).is_some())
+            && (facts.is_running(*other)
+                || stays_on(facts, *other).is_some()
+                || is_restarting(*other))
     }) {
         core.push(mate);
     }
@@ -140,6 +156,22 @@ pub(super) fn awaits_rolling_restart(facts: &Facts<'_>, groups: &[GroupIndex]) -
     needs.any(|need| facts.situation.intents.rolling.keys().any(|id| id.as_str() == need))
 }
 
+/// Whether services that these groups need are restarting, but only on nodes that none of their
+/// users has to leave for it.
+fn awaits_unused_copy(facts: &Facts<'_>, core: &[GroupIndex]) -> bool {
+    let has_to_leave = |group: &GroupIndex| {
+        let state = &facts.groups[*group];
+        facts.situation.intents.rolling.iter().any(|(id, restart)| {
+            state.spec.needs.iter().any(|need| need == id.as_str())
+                && restart.nodes.first().and_then(|it| facts.node(it)) == state.owner()
+        })
+    };
+    let is_paused = |id| facts.situation.intents.in_maintenance(id);
+    awaits_rolling_restart(facts, core)
+        && !core.iter().any(has_to_leave)
+        && !facts.situation.intents.rolling.keys().any(is_paused)
+}
+
 /// Whether a node is undecided about these groups, or about one that may not share their node.
 fn awaits_answers(facts: &Facts<'_>, core: &[GroupIndex]) -> bool {
     let avoids =
@@ -170,7 +202,11 @@ pub(super) fn waits_to_meet(facts: &Facts<'_>, core: &[GroupIndex]) -> Option<[G
 
     let (first, home) = *places.first()?;
     let (other, _) = *places.iter().find(|(_, node)| *node != home)?;
-    awaits_answers(facts, core).then_some([first, other])
+    let may_share = |node| {
+        places.iter().filter_map(|it| obstacle(facts, it.0, node)).all(|it| it.may_pass_at_once())
+    };
+    let is_open = awaits_answers(facts, core) || awaits_unused_copy(facts, core);
+    (is_open && facts.nodes.indices().any(may_share)).then_some([first, other])
 }
 
 /// A dependent that cannot run beside its working bases, and for which they do not move to one of
@@ -179,6 +215,7 @@ pub(super) fn waits_to_meet(facts: &Facts<'_>, core: &[GroupIndex]) -> Option<[G
 pub(super) fn dependent_left_behind(
     facts: &Facts<'_>,
     core: &[GroupIndex],
+    apart: &[(GroupIndex, Apart)],
     possible: &PerNode<bool>,
     is_tied_down: bool,
 ) -> Option<(GroupIndex, Apart)> {
@@ -200,8 +237,13 @@ pub(super) fn dependent_left_behind(
             found.may_pass_at_once() || matches!(found, Obstacle::EligibilityUnknown { .. });
         let base = missing_base(facts, core, running.clone().chain([group]).collect());
         let lacks_base = base.is_some_and(|it| Restraint::Base(it).lasting(facts).is_some());
+        let loses_base = apart.iter().any(|(base, why)| {
+            matches!(why, Apart::NoCommonNode | Apart::MateDown(_))
+                && facts.groups[group].spec.starts_after.contains(facts.group_id(*base))
+                && stays_on(facts, group).is_none()
+        });
 
-        if is_tied_down || lacks_base || !(has_target || awaits_target) {
+        if is_tied_down || lacks_base || loses_base || !(has_target || awaits_target) {
             Some((group, Apart::NoCommonNode))
         } else if may_pass || !has_target || base.is_some() {
             // What must run with it may already work on the node that they will all go to.

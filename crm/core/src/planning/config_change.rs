@@ -7,8 +7,7 @@ use crate::consensus::View;
 use crate::data::command::{Outcome, refused};
 use crate::data::config_change::CHANGES_MINOR;
 use crate::data::record::Record;
-use crate::data::revision::REVISIONS_MINOR;
-use crate::model::{Cluster, Group, Resource};
+use crate::model::Cluster;
 use crate::placement::removed_resources;
 use crate::rules::Rule;
 use crate::types::id::GroupId;
@@ -84,7 +83,6 @@ pub(super) fn carry_over(
 
     let unfinished = next.retired.clone();
     removed_resources::keep(next, before, after);
-    set_marks_aside(view, next, &before.groups, after);
     if is_upgraded && Rule::ChangeIsRolledOut.holds() {
         begin_rollouts(next, before, after);
     }
@@ -107,12 +105,6 @@ pub(super) fn carry_over(
 
 /// Data may pass to another group while its stale copy is on a node that may not run it (R33).
 fn carry_stale_marks(next: &mut Record, before: &Cluster, after: &Cluster) {
-    for new in after.groups.iter().filter(|it| has_copies(it)) {
-        if let Some(marks) = next.bans.remove(&removed_data(&new.id)) {
-            next.bans.entry(new.id.clone()).or_default().extend(marks);
-        }
-    }
-
     for (id, marks) in next.bans.clone() {
         let Some(old) = before.group(&id) else { continue };
         for new in after.groups.iter().filter(|it| it.id != id && it.shares_data_with(old)) {
@@ -122,34 +114,6 @@ fn carry_stale_marks(next: &mut Record, before: &Cluster, after: &Cluster) {
             next.bans.entry(new.id.clone()).or_default().extend(carried);
         }
     }
-}
-
-/// No resync can lift the marks of a group that has lost its replicated data, so they would bar it
-/// from those nodes for good. They are kept under another name, in case the data come back.
-pub(super) fn set_marks_aside<'a>(
-    view: View<'_>,
-    next: &mut Record,
-    earlier: impl IntoIterator<Item = &'a Group>,
-    cluster: &Cluster,
-) {
-    for Group { id, .. } in earlier.into_iter().filter(|it| has_copies(it)) {
-        if !next.retired.contains_key(id)
-            && cluster.group(id).is_some_and(|it| !has_copies(it))
-            && view.all_understand(REVISIONS_MINOR)
-            && let Some(marks) = next.bans.remove(id)
-        {
-            next.bans.entry(removed_data(id)).or_default().extend(marks);
-        }
-    }
-}
-
-fn has_copies(group: &Group) -> bool {
-    group.resources.iter().any(Resource::has_copies)
-}
-
-/// No configuration can have this name.
-fn removed_data(group: &GroupId) -> GroupId {
-    GroupId::new(&format!("{group}, removed data"))
 }
 
 /// A node that is added starts clean, even if an earlier release has kept its state. Only the marks

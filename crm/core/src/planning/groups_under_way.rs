@@ -44,7 +44,12 @@ impl Planner {
             let phase = report.groups.get(id).map(|group| group.phase);
             let mut bases = cluster.group(id).into_iter().flat_map(|group| &group.starts_after);
             let may_lack_base = bases.any(|base| next.intents.in_maintenance(base));
+            // If its base is under way, that one counts.
+            let awaits_base = grant.state == GrantState::Ending
+                && phase.is_some_and(GroupPhase::is_stopped)
+                && placement.groups.get(id).is_some_and(|it| it.wait && !it.move_is_delayed);
             let is_held_up = next.intents.in_maintenance(id)
+                || awaits_base
                 || phase == Some(GroupPhase::StopFailed)
                 || report.eligible.get(id).is_some_and(|it| it.eligible == Some(false))
                 || next.awaited_handover(id).is_some();

@@ -256,16 +256,6 @@ pub(crate) fn finish_plan(view: View<'_>, next: &mut Record) -> bool {
     retired.retain(|group, _| grants.contains_key(group));
     handovers::end_handovers(next);
     rollout::end_rollouts(next);
-    if let Some((current, cluster)) = view.record().zip(view.env.config.as_ref())
-        && current.config.digest == next.config.digest
-    {
-        config_change::set_marks_aside(
-            view,
-            next,
-            current.retired.values().map(Arc::as_ref),
-            cluster,
-        );
-    }
 
     invariant!(!next.voters.is_empty(), "the next record has no voter");
     invariant!(

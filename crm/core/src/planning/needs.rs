@@ -9,13 +9,13 @@ use super::failback_backoff::longer_delays;
 use super::{Effect, Planner};
 use crate::consensus::View;
 use crate::data::packet::GroupPhase;
-use crate::data::record::{GrantState, Record};
+use crate::data::record::{GrantState, Record, RestartStep};
 use crate::data::status::{NeedReport, NeedState, UnmetNeed};
 use crate::env::Env;
 use crate::local_groups::LocalGroups;
 use crate::model::{Cluster, Failback, Group};
 use crate::outbox::Outbox;
-use crate::placement::{NeedsSituation, NodeSituation, Placement};
+use crate::placement::{NeedsSituation, NodeSituation, Placement, is_exclusive};
 use crate::rules::Rule;
 use crate::types::id::{CheckId, GroupId, NodeId, Stamp};
 use crate::types::time::{Span, Time};
@@ -152,7 +152,20 @@ impl Planner {
                     on_owner.retain(|unmet| before.iter().all(|it| it.need != unmet.need));
                     on_owner.splice(..0, before.iter().cloned());
                 }
-                let failed = on_owner.iter().filter(|unmet| unmet.state == NeedState::Failed);
+                if let Some(grant) = held.filter(|_| !group.stops_on_need_failure) {
+                    for unmet in on_owner.iter_mut().filter(|it| it.state == NeedState::Failed) {
+                        let id = GroupId::new(&unmet.need);
+                        let rollout_waits = self
+                            .rollouts
+                            .get(&id)
+                            .is_some_and(|it| !it.is_over(view, local, next, &id));
+                        if is_coming_back(view, local, next, (&id, &grant.owner), rollout_waits) {
+                            unmet.state = NeedState::Pending;
+                            wake_ups.push(now + view.env.timing.keepalive);
+                        }
+                    }
+                }
+                let failed = on_owner.iter().filter(|unmet| is_cause_to_leave(next, group, unmet));
                 timers.failed_on_owner.insert(group.id.clone(), failed.cloned().collect());
             }
             if Rule::NeedsAreHeeded.holds() {
@@ -209,6 +222,34 @@ impl Planner {
         }
         self.plan_again_at(wake_ups.into_iter().min());
     }
+}
+
+/// Groups leave a node before its service restarts. If that is down already, a move gains nothing.
+fn is_coming_back(
+    view: View<'_>,
+    local: &LocalGroups,
+    next: &Record,
+    (id, node): (&GroupId, &NodeId),
+    rollout_waits: bool,
+) -> bool {
+    let phase = local.report_of(view, node).and_then(|it| it.needs.get(id.as_str())?.phase);
+    let is_down = phase.is_some_and(|it| it.is_stopped() || it == GroupPhase::Starting);
+    match next.intents.rolling.get(id) {
+        _ if next.intents.in_maintenance(id) || next.intents.stops(id) => false,
+        Some(restart) => {
+            restart.nodes.first() == Some(node)
+                && (is_down || restart.step != RestartStep::MoveGroups)
+        }
+        // A new rollout begins with the copies that are down.
+        None => is_down && !rollout_waits && next.earlier_definition(id, node).is_some(),
+    }
+}
+
+/// A group that follows a primary does not leave for a planned restart of a service.
+fn is_cause_to_leave(next: &Record, group: &Group, unmet: &UnmetNeed) -> bool {
+    let follows_primary = group.follow.as_ref().is_some_and(|it| is_exclusive(&it.role));
+    unmet.state == NeedState::Failed
+        && !(follows_primary && next.intents.rolling.contains_key(&GroupId::new(&unmet.need)))
 }
 
 /// What an operator has ordered counts before the nodes report it, because they carry it out a

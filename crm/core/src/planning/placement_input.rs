@@ -15,7 +15,7 @@ use crate::data::record::Record;
 use crate::data::status::Reason;
 use crate::local_groups::LocalGroups;
 use crate::membership::peer::Peer;
-use crate::model::{Cluster, Resource};
+use crate::model::Cluster;
 use crate::outbox::Outbox;
 use crate::placement::{Hindered, NeedsSituation, NodeSituation, Placement, Situation, place};
 use crate::readiness::schedule::ReadinessChecks;
@@ -195,7 +195,7 @@ fn placement(
 
     // The order of the nodes' first answers must not decide where a group starts. No grant is given
     // before all of them have come (R22).
-    let unchecked = unchecked_copies(&reports, next, cluster, nodes);
+    let unchecked = unchecked_copies(&reports, next, cluster, nodes, &planner.redefined);
     for (group, node) in &unchecked {
         let assumed = Eligibility { eligible: Some(true), reason: String::new() };
         eligible.entry((*group).clone()).or_default().insert((*node).clone(), assumed);
@@ -252,8 +252,9 @@ fn unchecked_copies<'a>(
     next: &Record,
     cluster: &'a Cluster,
     nodes: &SortedMap<NodeId, NodeSituation>,
+    redefined: &SortedMap<GroupId, Stamp>,
 ) -> Vec<(&'a GroupId, &'a NodeId)> {
-    let groups = cluster.groups.iter().filter(|it| it.resources.iter().any(Resource::has_copies));
+    let groups = cluster.groups.iter().filter(|it| it.has_copies());
     let groups = groups
         .map(|it| &it.id)
         .filter(|id| next.owner(id).is_none() && cluster.managed_by(id).is_none());
@@ -261,7 +262,8 @@ fn unchecked_copies<'a>(
     let mut unchecked = Vec::new();
     for id in groups {
         for (node, report) in reports {
-            let is_unknown = report.groups.get(id).is_none_or(|it| it.phase == GroupPhase::Unknown);
+            let is_unknown = report.groups.get(id).is_none_or(|it| it.phase == GroupPhase::Unknown)
+                || redefined.get(id).is_some_and(|at| report.obeyed < *at);
             let has_answered = report.eligible.get(id).is_some_and(|it| it.eligible.is_some());
             if is_unknown && !has_answered && nodes.get(*node) == Some(&NodeSituation::Online) {
                 unchecked.push((id, *node));

@@ -8,7 +8,7 @@ use super::Effect;
 use super::placement_input::situations;
 use super::rollout::{CopyState, copy_state, update_node};
 use crate::consensus::View;
-use crate::data::packet::GroupPhase;
+use crate::data::packet::{GroupPhase, Report};
 use crate::data::record::{GrantState, Record, RestartStep, RollingRestart};
 use crate::data::status::NeedState;
 use crate::data::status::event::EventData;
@@ -42,7 +42,7 @@ pub(crate) fn restart_order(
     let online = situations(view, next, cluster).into_iter();
     let online = online.filter(|(_, situation)| *situation == NodeSituation::Online);
     let mut nodes: Vec<NodeId> = online.map(|(node, _)| node).collect();
-    nodes.retain(|node| service.is_allowed_on(node) && !next.intents.standby.contains(node));
+    nodes.retain(|node| service.may_run_on(node) && !next.intents.standby.contains(node));
     nodes.sort_by_cached_key(|node| {
         let report = reports.get(node).and_then(|report| report.needs.get(name));
         let owned = cluster.dependents(name).filter(|it| next.owner(&it.id) == Some(node));
@@ -82,12 +82,13 @@ pub(super) fn advance_restarts(
             // This standby may have to take over.
             _ if is_managed && primary.is_none_or(|grant| grant.owner == node) => Next::NodeDone,
             Some(NodeSituation::Online) if restart.step == RestartStep::MoveGroups => {
-                let state = local.report_of(view, &node).map(|it| copy_state(next, &id, &node, it));
+                let report = local.report_of(view, &node);
+                let state = report.map(|it| copy_state(next, &id, &node, it));
                 // A primary that prepares its move still holds its grant.
                 let target = placement.groups.get(&id).and_then(|choice| choice.node.as_ref());
                 let waits =
                     (awaits_groups || target == Some(&node)) && state == Some(CopyState::Healthy);
-                match !waits && groups_have_left(spec, &node, next, cluster, placement) {
+                match !waits && groups_have_left(spec, &node, report, next, cluster, placement) {
                     true => Next::Step(RestartStep::Stop),
                     false => Next::Wait,
                 }
@@ -164,6 +165,7 @@ fn after_report(
 fn groups_have_left(
     service: &Group,
     node: &NodeId,
+    report: Option<&Report>,
     next: &Record,
     cluster: &Cluster,
     placement: &Placement,
@@ -182,6 +184,10 @@ fn groups_have_left(
         let choice = placement.groups.get(&group.id);
         let stays = choice.is_some_and(|it| it.node.as_ref() == Some(node) && !it.move_is_delayed);
         let here = next.grants.get(&group.id).filter(|grant| grant.owner == *node);
-        here.is_none_or(|grant| grant.state == GrantState::Held && stays)
+        // A group that waits for its base keeps a grant that has ended.
+        let state = report.and_then(|it| it.groups.get(&group.id));
+        let only_waits =
+            choice.is_some_and(|it| it.wait) && state.is_some_and(|it| it.phase.is_stopped());
+        here.is_none_or(|grant| stays && (grant.state == GrantState::Held || only_waits))
     })
 }

@@ -33,6 +33,25 @@ pub(super) enum RolloutWait {
     Trial { ends: Time, crashes: SortedMap<NodeId, u32> },
 }
 
+impl RolloutWait {
+    /// Whether it was for the first report of a node, which has come since.
+    pub(super) fn is_over(
+        &self,
+        view: View<'_>,
+        local: &LocalGroups,
+        next: &Record,
+        id: &GroupId,
+    ) -> bool {
+        let RolloutWait::Node(node) = self else { return false };
+        next.earlier_definition(id, node).is_some()
+            && local.report_of(view, node).is_some_and(|report| {
+                report.obeyed.epoch == next.stamp.epoch
+                    && report.refused_restart(id).is_none()
+                    && copy_state(next, id, node, report) != CopyState::Unknown
+            })
+    }
+}
+
 /// The state of a service on one online node, in the order in which nodes are restarted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum CopyState {
@@ -211,6 +230,31 @@ pub(super) fn copy_state(next: &Record, id: &GroupId, node: &NodeId, report: &Re
     }
 }
 
+/// If another new service may be the true successor of the old one (R34), both have to work.
+fn state_with_successors(
+    next: &Record,
+    cluster: &Cluster,
+    id: &GroupId,
+    node: &NodeId,
+    report: &Report,
+) -> CopyState {
+    let others = next.handovers.values().filter(|it| it.from.contains(id)).flat_map(|it| &it.to);
+    let mut wanted = others.filter(|other| {
+        cluster.has_service_on(other, node)
+            && !next.intents.stops(other)
+            && !next.intents.in_maintenance(other)
+            && !next.awaits_former_service(other, node)
+    });
+    match copy_state(next, id, node, report) {
+        CopyState::Healthy
+            if wanted.any(|it| copy_state(next, it, node, report) != CopyState::Healthy) =>
+        {
+            CopyState::Unhealthy
+        }
+        state => state,
+    }
+}
+
 impl Planner {
     pub(super) fn advance_rollouts(
         &mut self,
@@ -232,9 +276,13 @@ impl Planner {
 
             let state_on = |(node, situation): (&NodeId, &NodeSituation)| {
                 let state = match situation {
-                    NodeSituation::Online => {
-                        copy_state(next, &id, node, local.report_of(view, node)?)
-                    }
+                    NodeSituation::Online => state_with_successors(
+                        next,
+                        cluster,
+                        &id,
+                        node,
+                        local.report_of(view, node)?,
+                    ),
                     NodeSituation::Joining => CopyState::Unknown,
                     _ => return None,
                 };

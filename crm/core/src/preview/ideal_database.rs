@@ -66,11 +66,16 @@ pub(super) fn follow(
 
     for service in cluster.managed().filter(|it| !record.intents.in_maintenance(&it.group_id())) {
         let mut streams = SortedMap::new();
+        let has_primary = record.ledgers.get(&service.id).is_some_and(|ledger| {
+            ledger.is_served()
+                && nodes.get(&ledger.primary).is_none_or(|it| it.runs(&service.group_id()))
+        });
         for (node, ideal) in nodes.iter_mut() {
             let no_role = RoleReport { role: None, attributes: SortedMap::new() };
             ideal.report.services.entry(service.id.clone()).or_insert(no_role);
             if let Some(ledger) = record.ledgers.get(&service.id) {
-                let stream = follow_on(node, ideal, record, cluster, service, ledger, log);
+                let stream =
+                    follow_on(node, ideal, record, cluster, service, ledger, has_primary, log);
                 streams.extend(stream.map(|stream| (node.clone(), stream)));
                 withhold_role(node, ideal, record, cluster, service, log);
             }
@@ -122,6 +127,7 @@ fn follow_on(
     cluster: &Cluster,
     service: &Service,
     ledger: &Ledger,
+    has_primary: bool,
     log: &mut Log,
 ) -> Option<Stream> {
     let (name, is_named) = (service.group_id(), ledger.primary == *node);
@@ -164,7 +170,7 @@ fn follow_on(
         stopped_at: (is_named && role.is_none()).then_some(LAST_RECORD),
         ..std::mem::take(copy)
     };
-    if server != Server::Standby || ledger.is_served() {
+    if server != Server::Standby || has_primary {
         ideal.report.services.get_mut(&service.id)?.role = role.map(str::to_owned);
     }
 

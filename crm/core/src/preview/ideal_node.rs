@@ -11,7 +11,7 @@ use crate::data::status::{NeedReport, NeedState};
 use crate::execution::{GroupOrders, Present, Want};
 use crate::local_groups::known_groups::groups_of;
 use crate::local_groups::orders::{Permission, ServiceFacts, group_want, service_want, users_of};
-use crate::model::{Cluster, Group, Resource};
+use crate::model::{Cluster, Group};
 use crate::types::id::{GroupId, NodeId, ServiceId};
 use crm_collections::{SortedMap, SortedSet};
 use std::sync::Arc;
@@ -21,6 +21,8 @@ pub(super) struct IdealNode {
     pub(super) report: Report,
     /// The definition by which each group and service runs here, or would start.
     definitions: SortedMap<GroupId, Group>,
+    /// The newest definitions that it has been given.
+    known: Arc<Cluster>,
     gaps: SortedMap<GroupId, Gap>,
     /// The definitions that this node has found unable to start.
     held_edits: SortedMap<GroupId, Group>,
@@ -55,6 +57,7 @@ impl IdealNode {
             id,
             report,
             definitions,
+            known,
             gaps,
             held_edits,
             broken_servers,
@@ -95,6 +98,7 @@ impl IdealNode {
             let healthy = NeedReport { state: NeedState::Healthy, ..NeedReport::default() };
             self.report.needs.entry(check.id.to_string()).or_insert(healthy);
         }
+        self.known = known;
         self.report.obeyed = record.stamp;
         self.report.failures.clear();
     }
@@ -166,15 +170,19 @@ impl IdealNode {
         for (id, old) in gone {
             let (group, need) =
                 (self.report.groups.remove(&id), self.report.needs.remove(id.as_str()));
+            let newest = self.known.group(&id).unwrap_or(&old);
             let renamed = known.all_groups().find(|new| {
-                new.consists_of(old.resources.iter())
+                new.consists_of(newest.resources.iter())
                     && new.survives_rename()
                     && !self.definitions.contains_key(&new.id)
             });
             if let Some(new) = renamed {
                 self.report.groups.extend(group.map(|it| (new.id.clone(), it)));
                 self.report.needs.extend(need.map(|it| (new.id.to_string(), it)));
-                self.definitions.insert(new.id.clone(), new.clone());
+                let running = if new.consists_of(old.resources.iter()) { new } else { &old };
+                self.definitions.insert(new.id.clone(), running.clone());
+                let held = self.held_edits.remove(&id);
+                self.held_edits.extend(held.map(|_| (new.id.clone(), new.clone())));
                 let gap = self.gaps.remove(&id);
                 self.gaps.extend(gap.map(|it| (new.id.clone(), it)));
             } else if need.and_then(|it| it.phase).is_some_and(|phase| !phase.is_stopped()) {
@@ -244,7 +252,12 @@ impl IdealNode {
             let reason = repair.or_else(|| self.partial_stop(group));
             log.restart_reasons.extend(reason.map(|reason| (id.clone(), reason)));
 
-            let lacks_base = self.lacks_base(group, record, cluster);
+            let is_awaited = |need: &String| {
+                record.awaits_former_service(&GroupId::new(need), &self.id)
+                    && self.report.needs.get(need).is_none_or(|it| it.state == NeedState::Pending)
+            };
+            let lacks_base = self.lacks_base(group, record, cluster)
+                || (!runs && group.needs.iter().any(is_awaited));
             let starts = starts && !lacks_base;
             log.groups.extend(stops.then(|| self.step(id, true)));
             log.groups.extend(starts.then(|| self.step(id, false)));
@@ -341,7 +354,7 @@ impl IdealNode {
         if let Some(readiness) = &mut self.report.readiness {
             readiness.groups.remove(&group.id);
         }
-        if group.resources.iter().any(Resource::has_copies) {
+        if group.has_copies() {
             let yes = Eligibility { eligible: Some(true), reason: String::new() };
             self.report.eligible.entry(group.id.clone()).or_insert(yes);
         } else {

@@ -151,7 +151,7 @@ impl IdealCluster {
         let is_edited = record.retired.contains_key(id)
             || record.earlier_definition(id, node).is_some()
             || self.nodes.get(node).is_some_and(|it| it.awaits_restart(id))
-            || cluster.group(id).is_some_and(|it| !it.is_allowed_on(node));
+            || cluster.group(id).is_some_and(|it| !it.may_run_on(node));
         fails_back || is_ordered || is_edited
     }
 }

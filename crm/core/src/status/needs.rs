@@ -37,7 +37,7 @@ impl Snapshot<'_> {
         let (cluster, intents) = (self.view.env.config.as_ref()?, &self.view.record()?.intents);
         let service = cluster.everywhere_service(name);
         let nodes = cluster.nodes.iter().map(|node| &node.id);
-        let nodes = nodes.filter(|node| service.is_none_or(|it| it.is_allowed_on(node)));
+        let nodes = nodes.filter(|node| service.is_none_or(|it| it.may_run_on(node)));
         let nodes = nodes.filter_map(|node| {
             let report = self.needs_of(node)?.get(name).cloned();
             Some((node.clone(), report.unwrap_or_else(NeedReport::missing)))

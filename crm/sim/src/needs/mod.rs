@@ -178,7 +178,7 @@ impl World {
         let machines = self.machines.iter().enumerate().take(self.cluster.nodes.len());
         machines.filter(|(_, machine)| !machine.lost).find_map(|(seat, machine)| {
             let services = self.cluster.everywhere.iter();
-            let mut here = services.filter(|service| service.is_allowed_on(&machine.id));
+            let mut here = services.filter(|service| service.may_run_on(&machine.id));
             let down = here.find(|service| !self.need_holds(seat, service.id.as_str()))?;
             Some(format!("service {} does not work on {}", down.id, machine.id))
         })

@@ -86,7 +86,7 @@ fn health(cluster: &Cluster, faults: &mut Vec<Fault>) {
     }
     for (service, spec) in cluster.everywhere.iter().enumerate() {
         let is_checked = spec.resources.iter().any(|resource| resource.check.is_some());
-        for node in (0..nodes).filter(|node| spec.is_allowed_on(&cluster.nodes[*node].id)) {
+        for node in (0..nodes).filter(|node| spec.may_run_on(&cluster.nodes[*node].id)) {
             faults.extend([
                 Fault::ServiceDies { service, node },
                 Fault::ServiceStaysDown { service, node },

@@ -136,7 +136,7 @@ pub(crate) fn service_commands<'a>(
 ) -> impl Iterator<Item = Resource> {
     let needed = group.needs.iter().filter_map(|need| cluster.everywhere_service(need));
     let needed = needed
-        .filter(|service| service.is_allowed_on(node))
+        .filter(|service| service.may_run_on(node))
         .filter_map(|service| Some((service.id.as_str(), service.resources.first()?.validator()?)));
     let followed = cluster.services.iter().filter(|service| {
         group.follow.as_ref().is_some_and(|it| it.service == service.id)

@@ -110,8 +110,7 @@ impl Executor {
         for new in cluster.all_groups().filter(|new| new.survives_rename()) {
             let is_it = |old: &GroupState| {
                 !self.groups.contains_key(&new.id)
-                    && old.edit.incoming().is_none()
-                    && new.consists_of(old.resources.iter().map(|it| it.spec.as_ref()))
+                    && new.consists_of(Vec::from_iter(old.definition()).into_iter())
             };
             let found = removed.iter().position(|id| self.groups.get(id).is_some_and(is_it));
             let Some(mut state) = found.and_then(|at| self.groups.remove(&removed.remove(at)))

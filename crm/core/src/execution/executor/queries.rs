@@ -40,6 +40,28 @@ impl Executor {
         self.services.iter().filter_map(health).collect()
     }
 
+    /// R34: the services that may not start yet, because a removed service of the same agent is
+    /// stopping. It may be the same program.
+    pub(crate) fn services_awaiting_a_stop(
+        &self,
+        is_removed: impl Fn(&GroupId) -> bool,
+    ) -> Vec<&GroupId> {
+        let services = || self.services.iter().filter_map(|id| self.groups.get(id));
+        let outgoing = services().filter(|it| {
+            (it.retiring || is_removed(&it.id))
+                && !(it.all_stopped_from(0) || it.is_stuck() || it.maintenance)
+        });
+
+        let mut waiting = Vec::new();
+        for old in outgoing.flat_map(|it| &it.resources) {
+            let same = services().filter(|it| {
+                it.resources.iter().any(|new| new.spec.agent == old.spec.agent && !new.touched)
+            });
+            waiting.extend(same.map(|it| &it.id));
+        }
+        waiting
+    }
+
     /// The resources that may run here, by the definitions that they were started with.
     pub(crate) fn active_resources(&self) -> impl Iterator<Item = (&GroupId, &Resource)> {
         self.groups.iter().flat_map(|(id, group)| {

@@ -1,7 +1,7 @@
 //! R33: the owner's reports decide which copies are stale, and whether a planned move may begin.
 
 use crate::protocol::cluster::Lab;
-use crate::protocol::common_steps::{ask, logged, until};
+use crate::protocol::common_steps::{apply, ask, logged, until};
 use crm_core::data::command::Command;
 use crm_core::types::time::Span;
 use crm_core::{Input, Shutdown};
@@ -57,6 +57,28 @@ fn r33_a_copy_that_is_behind_does_not_take_over_until_it_is_current_again() {
         lab.run(Span::secs(30));
         assert_eq!(lab.holders("server"), Vec::from_iter(is_resynced.then_some(standby)));
     }
+}
+
+#[test]
+fn r33_a_mark_outlives_the_replicated_resource_until_an_operator_removes_it() {
+    let confirm = || Command::Resynced { group: "db".into(), node: "b".into() };
+    let mut lab = pair("a", "b");
+    set(&mut lab, "a", "peers", "peer=behind");
+    notice(&mut lab, "a");
+    ask(&mut lab, "a", 1, confirm());
+    lab.run(Span::secs(1));
+    assert!(is_stale(&lab, "b"), "the agent's report counts for more");
+
+    let edits =
+        ["db@a:only:of=copy,server", "db@a:only:of=script,server", "db@b:auto:of=script,server"];
+    for (number, group) in (2..).zip(edits) {
+        apply(&mut lab, "a", number, &format!("device a b | {group}"));
+        lab.run(Span::secs(10));
+    }
+    assert_eq!(lab.holders("script"), ["a"]);
+
+    ask(&mut lab, "a", 5, confirm());
+    until(&mut lab, |lab| lab.holders("script") == ["b"]);
 }
 
 #[test]
