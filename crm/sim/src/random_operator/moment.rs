@@ -1,8 +1,8 @@
-//! The cluster at rest between two steps. The status only says what operators have asked for, and
-//! whether a failback is pending.
+//! The cluster at rest between two steps. The status only says what operators have asked for,
+//! whether a failback is pending, and which stale marks have outlived their disk.
 
 use super::Instance;
-use super::draft::{Draft, Role, Tie, Unit};
+use super::draft::{Agent, Draft, Role, Tie, Unit};
 use super::setup::{PRIMARY, STANDBY};
 use crm_collections::SortedSet;
 use crm_core::data::status::{Reason, Status};
@@ -101,6 +101,14 @@ impl Moment {
 
     pub(super) fn is_stale(&self, group: &Unit, node: &str) -> bool {
         self.stale.iter().any(|it| it.node == node && group.has(it))
+            || self.has_mark_of_removed_disk(group, node)
+    }
+
+    /// Only `crm clear --resynced` removes such a mark, and this operator never runs that.
+    fn has_mark_of_removed_disk(&self, group: &Unit, node: &str) -> bool {
+        let status = self.status.groups.iter().find(|it| it.id.as_str() == group.name);
+        group.resources.iter().all(|it| it.agent != Agent::Disk)
+            && status.is_some_and(|it| it.bans.keys().any(|id| id.as_str() == node))
     }
 
     pub(super) fn can_run(&self, group: &Unit) -> bool {

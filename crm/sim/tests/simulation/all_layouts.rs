@@ -231,7 +231,7 @@ fn i12_every_check_judges_the_random_operator_on_every_kind_of_cluster() {
 /// service out beside a dependent that cannot start.
 #[test]
 fn i12_dependents_stop_and_start_as_previewed() {
-    follow(Course::Operator(Setup::Requires), [9126, 11_005, 11_062, 11_189]);
+    follow(Course::Operator(Setup::Requires), [9126, 11_005, 11_062, 11_189, 75_005]);
     follow(Course::Operator(Setup::Replicated), [9101]);
     follow(Course::Operator(Setup::Proxy), [9031, 9112, 9143]);
 }
@@ -282,6 +282,7 @@ fn r36_no_group_moves_for_a_state_that_is_about_to_end() {
 #[test]
 fn r42_a_failed_edit_is_reverted_whatever_it_has_left_waiting() {
     follow(Course::Operator(Setup::Plain), [11_020, 20_012]);
+    follow(Course::Operator(Setup::Postgresql), [75_062]);
     follow(Course::Operator(Setup::Proxy), [21_061, 21_198, 31_158]);
 }
 
@@ -307,12 +308,59 @@ fn i12_previews_begin_from_what_the_nodes_run() {
 fn r36_a_move_neither_loops_nor_leaves_a_dependent_down() {
     follow(
         Course::Operator(Setup::Proxy),
-        [20_053, 20_076, 20_155, 21_154, 30_033, 31_064, 32_086, 40_014],
+        [20_053, 20_076, 20_155, 21_154, 30_033, 31_064, 32_086, 40_014, 70_127, 71_030],
     );
     follow(
         Course::Operator(Setup::Replicated),
         [20_071, 21_056, 21_159, 30_074, 31_092, 31_192, 32_196],
     );
+}
+
+#[test]
+fn a_group_with_two_disks_comes_up_after_a_restart() {
+    follow(Course::Operator(Setup::Replicated), [67_035]);
+}
+
+/// In these seeds, the serving node crashes while the next step is being decided.
+#[test]
+fn r44_a_step_of_an_earlier_term_is_checked_again() {
+    follow(Course::Operator(Setup::Proxy), [61_212, 61_246]);
+}
+
+/// The seeds replace two services with one, boot from a record that was never committed, and rename
+/// a group whose edit waits.
+#[test]
+fn r34_nothing_runs_under_two_names() {
+    follow(Course::Operator(Setup::Replicated), [61_036, 61_193]);
+    follow(Course::Operator(Setup::Proxy), [64_198]);
+}
+
+/// In the first seed one of them fails, and in the second a group waits for one.
+#[test]
+fn r35_an_old_service_stays_until_both_possible_successors_work() {
+    follow(Course::Operator(Setup::Proxy), [71_020, 71_059]);
+}
+
+#[test]
+fn r35_the_restart_of_a_service_causes_no_needless_move_or_wait() {
+    follow(Course::Operator(Setup::Proxy), [60_228, 64_249, 67_180, 68_162]);
+    follow(Course::Operator(Setup::Replicated), [63_246]);
+    follow(Course::Operator(Setup::Postgresql), [61_046]);
+}
+
+#[test]
+fn r36_a_failback_of_a_primary_strands_no_group() {
+    follow(Course::Operator(Setup::Postgresql), [61_012, 61_239, 64_072]);
+}
+
+/// The seeds retry a group during a migration, add a disk to a group that is down, join groups
+/// without a common node, start a base during a conflict, hold a base's edit up, add a need
+/// that fails, and leave a standby without its primary.
+#[test]
+fn i12_the_outcome_of_a_command_does_not_depend_on_timing() {
+    follow(Course::Operator(Setup::Replicated), [60_122, 60_179, 66_048, 66_178]);
+    follow(Course::Operator(Setup::Proxy), [50_037, 73_163]);
+    follow(Course::Operator(Setup::Postgresql), [74_051, 74_076]);
 }
 
 /// The seeds reboot the only node with a follower's service, and edit a database that fails back.

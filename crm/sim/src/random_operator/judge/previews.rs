@@ -1,7 +1,7 @@
 //! Compares the preview of a step with what then happened.
 
 use super::{Excuse, Judged, NO_HARM, PREVIEW, Step};
-use crate::random_operator::draft::{Agent, Tie, Unit};
+use crate::random_operator::draft::{Agent, Role, Tie, Unit};
 use crate::random_operator::setup::{PRIMARY, STANDBY};
 use crm_core::data::command::Command;
 use crm_core::data::preview::{GroupChange, Impact, Preview};
@@ -195,8 +195,13 @@ impl Step<'_> {
     /// stop.
     fn quick_restart(&self, group: &Unit) -> Excuse {
         let primary = self.influences(group).into_iter().find(|it| it.id == PRIMARY)?;
-        (self.was_stopped(primary) && self.before.place(primary) == self.after.place(primary))
-            .then_some("the primary was back before the group had to stop")
+        let is_back = self.before.place(primary) == self.after.place(primary);
+        let has_waited_for_dependent = self
+            .units()
+            .any(|it| it.ties.contains(&(Tie::Requires, group.id)) && self.was_stopped(it));
+        let has_standby_now = group.follows == Some(Role::Standby) && has_waited_for_dependent;
+        (self.was_stopped(primary) && (is_back || has_standby_now))
+            .then_some("the server was back before the group had to stop")
     }
 
     fn judge_interruption(&self, group: &Unit, preview: &Preview) -> Judged {
@@ -277,6 +282,14 @@ impl Step<'_> {
             .then_some("it was placed by load while another start failed")
     }
 
+    /// The cluster cannot tell which of two new names is the renamed service, and waits for both.
+    fn failed_rival(&self, old: &Unit, new: &Unit) -> Excuse {
+        let mut added =
+            self.after.draft.services.iter().filter(|it| self.before.draft.unit(it.id).is_none());
+        (old.name != new.name && added.any(|it| self.failed_start(it).is_some()))
+            .then_some("a new service that may replace it has failed")
+    }
+
     /// The copies of a service that ran before the step.
     fn judge_copies(&self, service: &Unit, resource: u64, preview: &Preview) -> Judged {
         let Some(new) = self.after.draft.unit(service.id) else { return Ok(()) };
@@ -292,6 +305,7 @@ impl Step<'_> {
         let was_idle = resource == STANDBY && self.before.place(service).is_none();
         let excuse = self
             .failed_start(service)
+            .or(self.failed_rival(service, new))
             .or(was_idle.then_some("the standby had no primary, and served nobody"))
             .or(has_switched.then_some("a switchover met a rollout, in either order"));
         for node in self.after.draft.nodes().iter().filter(ran) {

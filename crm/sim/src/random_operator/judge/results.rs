@@ -69,12 +69,18 @@ impl Step<'_> {
         Ok(())
     }
 
-    /// R34: a new service does not start beside an old one that it may replace.
+    /// R34: a new service does not start beside an old one that it may replace, and the old one
+    /// stays until each of its possible successors works.
     fn stuck_rollout(&self, service: &Unit) -> Excuse {
         let is_stuck = |other: &Unit| {
             other.is_broken()
                 && other.resources[0].agent == service.resources[0].agent
-                && self.after.status.rollouts.keys().any(|id| id.as_str() == other.name)
+                && self
+                    .after
+                    .status
+                    .rollouts
+                    .keys()
+                    .any(|id| [&other.name, &service.name].iter().any(|it| id.as_str() == *it))
         };
         self.after
             .draft

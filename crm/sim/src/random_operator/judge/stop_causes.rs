@@ -136,6 +136,15 @@ impl Step<'_> {
             return Some("a group that it runs with is down");
         }
 
+        let was_sent_away = |base: &Unit| {
+            let Some(old) = self.before.draft.unit(base.id) else { return false };
+            self.before.place(old).is_some_and(|from| self.has_left(base, from))
+                && self.cause_of_stop(old).is_some()
+        };
+        if self.tied(group, Tie::Requires).any(was_sent_away) {
+            return Some("a failed start called off the move of a group that it requires");
+        }
+
         // The role may be back before that base has had its turn to stop.
         let mut edges = Vec::new();
         for one in &self.after.draft.groups {
