@@ -103,18 +103,12 @@ pub(super) fn can_move_with_dependents(
     node: NodeIndex,
 ) -> bool {
     let names = |one, other| mates(facts, one).any(|mate| mate == other);
-    let is_restarting = |it: GroupIndex| {
-        (facts.groups[it].returns_to.is_some() || facts.groups[it].pauses)
-            && !waits_in_vain(facts, it)
-    };
     let mut core = vec![group];
     while let Some(mate) = facts.groups.indices().find(|other| {
         let is_tied = core.iter().any(|own| names(*own, *other) || names(*other, *own));
         is_tied
             && !core.contains(other)
-            && (facts.is_running(*other)
-                || stays_on(facts, *other).is_some()
-                || is_restarting(*other))
+            && (facts.is_running(*other) || stays_on(facts, *other).is_some())
     }) {
         core.push(mate);
     }
@@ -126,7 +120,19 @@ pub(super) fn can_move_with_dependents(
         let is_maintained = facts.situation.intents.in_maintenance(&spec.id);
         !has_other_role && !is_maintained && beside_role(facts, *mate, node).is_none()
     };
-    core[1..].iter().all(can_follow) && missing_base(facts, &core, core.clone()).is_none()
+
+    // These may have stopped for this very move, so their bases do not count.
+    let is_restarting = |it: GroupIndex| {
+        (facts.groups[it].returns_to.is_some() || facts.groups[it].pauses)
+            && !waits_in_vain(facts, it)
+    };
+    let mut paused = facts
+        .groups
+        .indices()
+        .filter(|other| is_restarting(*other) && core.iter().any(|own| names(*other, *own)));
+    core[1..].iter().all(can_follow)
+        && paused.all(|it| can_follow(&it))
+        && missing_base(facts, &core, core.clone()).is_none()
 }
 
 /// Whether a move would interrupt the unit: it has grants, and none is ending for a move.

@@ -306,6 +306,7 @@ fn i12_previews_begin_from_what_the_nodes_run() {
 /// In these seeds, the stops for a move change the facts on which it was decided.
 #[test]
 fn r36_a_move_neither_loops_nor_leaves_a_dependent_down() {
+    follow(Course::Operator(Setup::Postgresql), [77_143]);
     follow(
         Course::Operator(Setup::Proxy),
         [20_053, 20_076, 20_155, 21_154, 30_033, 31_064, 32_086, 40_014, 70_127, 71_030],
