@@ -31,7 +31,7 @@ fn mysql_conforms() {
         tool("ip link set lo up");
         let data = directory.join("db").display().to_string();
         tool(&format!("install -d -o mysql {data}"));
-        tool(&format!("mariadb-install-db --user=mysql --datadir={data}"));
+        tool(&format!("env TMPDIR={data} mariadb-install-db --user=mysql --datadir={data}"));
         passes(directory, "mysql", &[("datadir", &data), ("port", "3399")]);
     });
 }

@@ -18,8 +18,10 @@ fn databases(directory: &Path) -> [PathBuf; 2] {
         tool(&format!("mount -t tmpfs tmpfs {}", at.display()));
         at
     });
+    // The servers of other tests would remove its temporary tables from a shared directory.
     tool(&format!(
-        "mariadb-install-db --no-defaults --user=mysql --datadir={}/db --skip-test-db",
+        "env TMPDIR={0} mariadb-install-db --no-defaults --user=mysql --datadir={0}/db \
+         --skip-test-db",
         volumes[0].display()
     ));
     tool(&format!("cp -a {0}/db {1}/db", volumes[0].display(), volumes[1].display()));

@@ -36,7 +36,8 @@ fn mariadb() {
     isolated(|directory| {
         let data = directory.join("db").display().to_string();
         tool(&format!(
-            "mariadb-install-db --no-defaults --user=mysql --datadir={data} --skip-test-db"
+            "env TMPDIR={data} mariadb-install-db --no-defaults --user=mysql --datadir={data} \
+             --skip-test-db"
         ));
         fs::copy("/usr/sbin/mariadbd", directory.join("mysqld.bin")).expect("copy");
         let resource = Resource::new("mysql", directory, &[("datadir", &data)]);
