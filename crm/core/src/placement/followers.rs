@@ -8,6 +8,7 @@ use super::needs::unmet;
 use super::obstacle::beside_role;
 use super::optional_moves::{Restraint, can_move_with_dependents, missing_base, stays_on};
 use super::preference::ReadinessRank;
+use super::start_conditions::waits_in_vain;
 use crate::data::status::{NeedState, Obstacle};
 use crm_collections::SortedMap;
 
@@ -85,22 +86,34 @@ pub(super) fn awaits_followers(facts: &Facts<'_>, primary: GroupIndex, node: Nod
 pub(super) fn can_follow_to(facts: &Facts<'_>, core: &[GroupIndex], node: NodeIndex) -> bool {
     let followers = followers(facts, core);
     let has_to_move = |group| stays_on(facts, group).is_some_and(|present| present != node);
-    let is_tied_down = |group| {
-        facts.groups.indices().any(|other| {
-            mates(facts, other).any(|base| base == group)
-                && facts.situation.intents.in_maintenance(facts.group_id(other))
-                && facts.maintained_on(other).is_some_and(|at| at != facts.nodes[node].id)
-        })
-    };
     let is_clear = |follower: &GroupIndex| {
         beside_role(facts, *follower, node).is_none()
             && unmet(facts, *follower, node).is_empty()
-            && !is_tied_down(*follower)
             && (!has_to_move(*follower) || can_move_with_dependents(facts, *follower, node))
     };
     followers.iter().all(is_clear)
-        && !strands_a_reader(facts, core, node)
         && ReadinessRank::of(facts, &followers, node) == ReadinessRank::NoObjection
+}
+
+/// Whether a switchover to the node would cost a group its service. That rules out a failback, but
+/// not the rescue of a follower.
+pub(super) fn strands_a_group(facts: &Facts<'_>, core: &[GroupIndex], node: NodeIndex) -> bool {
+    let followers = followers(facts, core);
+    let is_dependent = |it: &GroupIndex| mates(facts, *it).any(|base| followers.contains(&base));
+    let present = core.iter().find_map(|it| stays_on(facts, *it));
+    let is_stranded = |group| {
+        if facts.situation.intents.in_maintenance(facts.group_id(group)) {
+            return facts.maintained_on(group).is_some_and(|at| at != facts.nodes[node].id);
+        }
+        // It may not have had its turn to start yet.
+        let is_due =
+            !facts.is_stopped(group) && !facts.is_retried(group) && !waits_in_vain(facts, group);
+        is_due
+            && present.is_some_and(|at| beside_role(facts, group, at).is_none())
+            && beside_role(facts, group, node).is_some()
+    };
+    (!followers.is_empty() && facts.groups.indices().filter(is_dependent).any(is_stranded))
+        || strands_a_reader(facts, core, node)
 }
 
 /// Whether a switchover to the node would stop a follower of the standby role that could not start

@@ -5,7 +5,7 @@
 //! binding instead.
 
 use super::colocation::Unit;
-use super::followers::can_follow_to;
+use super::followers::{can_follow_to, strands_a_group};
 use super::index::{GroupIndex, NodeIndex, PerNode};
 use super::indexed_input::{Facts, Hold};
 use crate::data::status::{NeedState, Obstacle, UnmetNeed};
@@ -136,6 +136,7 @@ pub(super) fn fit_for_failback(
         first_unmet(facts, unit, node).is_none()
             && failback_wait(facts, unit, node).is_none()
             && can_follow_to(facts, &unit.core, node)
+            && !strands_a_group(facts, &unit.core, node)
     };
     free.indexed().map(|(node, free)| *free && is_fit(node)).collect()
 }

@@ -204,6 +204,23 @@ impl Step<'_> {
             .then_some("the server was back before the group had to stop")
     }
 
+    /// A reader beside a restarting primary leaves only if its dependent stops before that is back.
+    fn reader_outwaited_restart(&self, group: &Unit) -> Excuse {
+        let influences = self.influences(group);
+        let primary = influences.iter().find(|it| it.id == PRIMARY && self.was_stopped(it))?;
+        let node = self.after.place(primary).filter(|it| self.before.place(primary) == Some(it))?;
+        let has_waited = |reader: &Unit| {
+            let orders = [(Tie::Requires, reader.id), (Tie::StartsAfter, reader.id)];
+            let mut later =
+                self.units().filter(|it| orders.iter().any(|tie| it.ties.contains(tie)));
+            self.after.place(reader) == Some(node) && later.any(|it| self.was_stopped(it))
+        };
+        influences
+            .iter()
+            .any(|it| it.follows == Some(Role::Standby) && has_waited(it))
+            .then_some("the server was back before the group had to stop")
+    }
+
     fn judge_interruption(&self, group: &Unit, preview: &Preview) -> Judged {
         let (name, entry) = (&group.name, entry(preview, group));
         if !self.was_stopped(group) {
@@ -244,7 +261,9 @@ impl Step<'_> {
             self.ensure(
                 PREVIEW,
                 place == expected,
-                self.unpredictable(group, preview).or(excuse),
+                self.unpredictable(group, preview)
+                    .or(excuse)
+                    .or(self.reader_outwaited_restart(group)),
                 detail,
             )?;
         }

@@ -214,7 +214,14 @@ impl Step<'_> {
             self.before.running.iter().any(|it| {
                 it.node != from && self.units().any(|old| old.id == mate.id && old.has(it))
             });
+        // Its owner starts it as soon as the maintenance ends.
+        let resumes_elsewhere = self.before.is_maintained(mate)
+            && self.before.status.groups.iter().any(|it| {
+                let owner = it.owner.as_ref().filter(|owner| owner.as_str() != from);
+                it.id.as_str() == mate.name && owner.is_some()
+            });
         let has_cause = was_elsewhere
+            || resumes_elsewhere
             || (self.cause_to_leave(mate, from).is_some()
                 && (self.has_left(mate, from) || self.maintenance(mate).is_some()));
         // Two resyncs may end a moment apart, and the second one calls the move off.
