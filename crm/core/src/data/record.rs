@@ -68,7 +68,7 @@ pub struct Record {
     /// By the present name of the service.
     #[serde(default)]
     pub rollouts: SortedMap<GroupId, Rollout>,
-    /// By the name of the agent. Groups that only replace its resources wait under a key of their own.
+    /// The keys only tell the entries apart.
     #[serde(default)]
     pub handovers: SortedMap<String, Handover>,
     /// Oldest first. An earlier release may drop them.

@@ -3,11 +3,12 @@
 //! If its parameters change too, nothing shows that it is the same resource. So any resource that a
 //! group gains may be one of the same agent that another group has lost.
 
+use crate::data::config_change::Handover;
 use crate::data::record::Record;
 use crate::model::{Cluster, Group, Resource};
 use crate::placement::removed_resources::{Leftovers, left};
 use crate::types::id::GroupId;
-use crm_collections::SortedMap;
+use crm_collections::{SortedMap, SortedSet};
 use std::sync::Arc;
 
 #[derive(Clone, Copy, Default)]
@@ -50,31 +51,42 @@ pub(super) fn begin_handovers(
         }
     }
 
-    // A group that has had no other to wait for must not inherit those of this edit.
-    for handover in next.handovers.values_mut() {
-        handover.to.retain(|id| handover.from.iter().any(|from| from != id));
-    }
-
     for (kind, groups) in balances {
         let those = |is_meant: fn(&Balance) -> bool| {
-            groups.iter().filter(move |(_, it)| is_meant(it)).map(|(id, _)| (*id).clone())
+            let found = groups.iter().filter(|(_, it)| is_meant(it));
+            SortedSet::from_iter(found.map(|(id, _)| (*id).clone()))
         };
+        let mut wait = |from, to| add_handover(&mut next.handovers, &kind, Handover { from, to });
+
+        wait(those(|it| it.lost > 0), those(|it| it.gained > it.lost.max(it.regained)));
+        wait(
+            those(|it| it.gained == 0),
+            those(|it| it.lost > it.gained && it.gained > it.regained),
+        );
         // A group that loses as many as it gains has probably had them edited, so it waits only
         // if another group ends up with fewer. Such groups do not wait for each other.
-        if those(|it| it.lost > it.gained).next().is_some() {
-            let handover = next.handovers.entry(format!("{kind}, replaced")).or_default();
-            handover.from.extend(those(|it| it.lost > 0 && it.lost != it.gained));
-            handover.to.extend(those(|it| it.lost == it.gained && it.gained > it.regained));
+        if !those(|it| it.lost > it.gained).is_empty() {
+            wait(
+                those(|it| it.lost > 0 && it.lost != it.gained),
+                those(|it| it.lost == it.gained && it.gained > it.regained),
+            );
         }
-        let handover = next.handovers.entry(format!("{kind}, reduced")).or_default();
-        handover.from.extend(those(|it| it.gained == 0));
-        handover.to.extend(those(|it| it.lost > it.gained && it.gained > it.regained));
-
-        let handover = next.handovers.entry(kind).or_default();
-        handover.from.extend(those(|it| it.lost > 0));
-        handover.to.extend(those(|it| it.gained > it.lost.max(it.regained)));
     }
     end_handovers(next);
+}
+
+/// The groups that still wait because of an earlier edit do not wait for those of this one too.
+fn add_handover(handovers: &mut SortedMap<String, Handover>, kind: &str, new: Handover) {
+    if new.from.is_empty() || new.to.is_empty() {
+        return;
+    }
+    let mut key = kind.to_owned();
+    while handovers.get(&key).is_some_and(|it| it.from != new.from) {
+        key.push('+');
+    }
+    let handover = handovers.entry(key).or_default();
+    handover.from = new.from;
+    handover.to.extend(new.to);
 }
 
 pub(super) fn end_handovers(next: &mut Record) {
