@@ -122,7 +122,7 @@ pub(super) fn settle<'a>(facts: &Facts<'a>) -> Settlement<'a> {
             }
         }
     }
-    let pins: PerUnit<_> = units.indices().map(|unit| pins(facts, &units, unit, &board)).collect();
+    let pins = pins(facts, &units, &mut board);
     let pinned: PerUnit<Option<NodeIndex>> = pins.iter().map(|pins| pins.target).collect();
     let (present, whys) = place_units(facts, &units, &mut board, &pinned);
     for (number, unit) in units.indexed() {

@@ -16,13 +16,25 @@ pub(super) struct Pins {
     pub(super) finished: Vec<(GroupIndex, String)>,
 }
 
-/// Judges the pins of a unit's groups; the leading group's pin counts first.
+/// Puts the pinned units on the board. If two that avoid each other are pinned to one node, the
+/// first gets it, whichever of them could start sooner.
 pub(super) fn pins(
     facts: &Facts<'_>,
     units: &PerUnit<Unit>,
-    number: UnitIndex,
-    board: &Occupancy,
-) -> Pins {
+    board: &mut Occupancy,
+) -> PerUnit<Pins> {
+    let judge = |unit| {
+        let pins = pins_of(facts, units, unit, board);
+        if pins.target.is_some() {
+            units[unit].core.iter().for_each(|group| board.put(*group, pins.target));
+        }
+        pins
+    };
+    units.indices().map(judge).collect()
+}
+
+/// Judges the pins of a unit's groups; the leading group's pin counts first.
+fn pins_of(facts: &Facts<'_>, units: &PerUnit<Unit>, number: UnitIndex, board: &Occupancy) -> Pins {
     let mut pins = Pins::default();
     if facts.situation.intents.pins.is_empty() {
         return pins;
