@@ -7,7 +7,7 @@ use crate::queue::Seat;
 use crate::world::World;
 use crm_collections::{SortedMap, SortedSet};
 use crm_core::data::operation::Operation;
-use crm_core::data::record::GrantState;
+use crm_core::data::record::{ConfigText, GrantState, Record};
 use crm_core::model::{Fencing, Group};
 use crm_core::types::id::{GroupId, NodeId, Stamp};
 
@@ -77,7 +77,7 @@ pub(crate) fn judge_start(world: &mut World, seat: Seat, operation: &Operation) 
 
     let definitions = world.ghost.definitions.clone();
     // A group that cannot take an edit on probation goes on by its previous definition.
-    let previous = record.and_then(|it| Some(&it.probation.as_ref()?.previous));
+    let previous = record.and_then(|it| before_failed_edit(world, it));
     let configs = record.map(|it| &it.config).into_iter().chain(previous);
     let groups = configs.filter_map(|it| definitions.config(it)?.group(&operation.group));
     let lacks_base = |group: &&Group| {
@@ -96,6 +96,15 @@ pub(crate) fn judge_start(world: &mut World, seat: Seat, operation: &Operation) 
     resources_start_in_order(world, seat, operation, group);
     nothing_starts_without_a_committed_grant(world, seat, operation, group, applied);
     an_address_starts_only_where_its_role_is(world, seat, group);
+}
+
+/// The configuration before an edit that is on probation, or that failed and could not be reverted.
+fn before_failed_edit<'a>(world: &'a World, record: &'a Record) -> Option<&'a ConfigText> {
+    let mut undecided = record.revisions.iter().rev().take_while(|it| !it.is_revert && !it.ran);
+    let is_unreverted = undecided.any(|it| it.error.is_some());
+    let earlier = world.ghost.records.values().rev().take_while(|_| is_unreverted);
+    let mut records = [record].into_iter().chain(earlier.map(|seen| &*seen.record));
+    records.find_map(|it| Some(&it.probation.as_ref()?.previous))
 }
 
 /// I2, as far as the daemon can know: by the results of its own calls.
