@@ -69,15 +69,16 @@ pub(super) fn stops_after(
         );
         let is_left_alone =
             decisions[group].why == Why::Maintenance && decisions[group].node.is_some();
-        in_order
-            && !is_left_alone
-            && !facts.groups[group].phase.is_stopped()
-            && leaves(facts, decisions, group)
+        in_order && !is_left_alone && leaves(facts, decisions, group)
     };
+    let is_up = |group: GroupIndex| !facts.groups[group].phase.is_stopped();
+    // The owner's report may be older than the grant.
+    let may_be_up = |group| is_up(group) || facts.groups[group].owned_by().is_some();
     let dependents: Vec<GroupIndex> = facts
         .groups
         .indices()
-        .filter(|group| !facts.groups[*group].spec.starts_after.is_empty() && stops(*group))
+        .filter(|group| !facts.groups[*group].spec.starts_after.is_empty())
+        .filter(|group| may_be_up(*group) && stops(*group))
         .collect();
     if dependents.is_empty() {
         return Vec::new();
@@ -95,7 +96,11 @@ pub(super) fn stops_after(
     for dependent in dependents {
         for base in &needs[dependent] {
             // In a cycle, one group has to be first.
-            if place[*base] < place[dependent] && stops(*base) && facts.groups[*base].held {
+            if place[*base] < place[dependent]
+                && is_up(*base)
+                && stops(*base)
+                && facts.groups[*base].held
+            {
                 found.entry(*base).or_insert(dependent);
             }
         }
