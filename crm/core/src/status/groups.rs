@@ -31,7 +31,20 @@ impl Snapshot<'_> {
             return Vec::new();
         };
         let leftovers = Leftovers::default();
-        cluster.groups.iter().map(|spec| self.group_status(spec, record, &leftovers, now)).collect()
+        let status_of = |spec: &Group| self.group_status(spec, record, &leftovers, now);
+
+        let removed = record.retired.values().filter(|spec| {
+            record.intents.maintenance.is_some()
+                && record.owner(&spec.id).is_some()
+                && cluster.group(&spec.id).is_none()
+        });
+        let removed = removed.map(|spec| {
+            let reason =
+                "it is no longer configured, and stops when the maintenance ends".to_owned();
+            let reasons = Reasons(vec![Reason::Other { text: reason.clone() }]);
+            GroupStatus { reason, reasons, readiness: SortedMap::new(), ..status_of(spec) }
+        });
+        cluster.groups.iter().map(status_of).chain(removed).collect()
     }
 
     fn group_status(

@@ -249,6 +249,9 @@ fn maintenance_ends_no_group_that_leaves_the_configuration() {
         record.grants.get(&GroupId::new("web")).map(|grant| grant.state)
     };
     assert_eq!(granted(&lab), Some(GrantState::Held));
+    let listed = lab.status("a").groups.pop().expect("a group");
+    assert_eq!((listed.id.as_str(), listed.owner), ("web", Some("b".into())));
+
     ask(&mut lab, "c", Command::Maintenance { on: false, lasts: None });
     lab.run(Span::secs(3));
     assert_eq!((on(&lab, "web"), granted(&lab)), (String::new(), None), "{:#?}", lab.log);
