@@ -33,8 +33,8 @@ pub fn steps_to_allow(group: &GroupStatus, exclusion: &Exclusion, status: &Statu
         }
         Obstacle::Banned { .. } if group.data.is_empty() && exclusion.colocated.is_none() => {
             format!(
-                "bring the copy on {id} up to date; if {0} no longer has a replicated resource, then \
-             run `crm clear {0} --node {id} --resynced`",
+                "bring the copy on {id} up to date; if {0} no longer has a replicated resource, \
+                 then run `crm clear {0} --node {id} --resynced`",
                 group.id
             )
         }

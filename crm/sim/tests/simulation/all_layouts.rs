@@ -351,7 +351,7 @@ fn r35_the_restart_of_a_service_causes_no_needless_move_or_wait() {
 
 #[test]
 fn r36_a_failback_of_a_primary_strands_no_group() {
-    follow(Course::Operator(Setup::Postgresql), [61_012, 61_239, 64_072]);
+    follow(Course::Operator(Setup::Postgresql), [61_012, 61_239, 64_072, 78_089]);
 }
 
 /// The seeds retry a group during a migration, add a disk to a group that is down, join groups
@@ -362,6 +362,16 @@ fn i12_the_outcome_of_a_command_does_not_depend_on_timing() {
     follow(Course::Operator(Setup::Replicated), [60_122, 60_179, 66_048, 66_178]);
     follow(Course::Operator(Setup::Proxy), [50_037, 73_163]);
     follow(Course::Operator(Setup::Postgresql), [74_051, 74_076]);
+}
+
+#[test]
+fn r42_an_edit_is_reverted_while_other_groups_wait_for_it() {
+    follow(Course::Operator(Setup::Plain), [80_148]);
+}
+
+#[test]
+fn i12_two_renamed_groups_that_avoid_each_other_go_where_the_preview_says() {
+    follow(Course::Operator(Setup::Requires), [82_075]);
 }
 
 /// The seeds reboot the only node with a follower's service, and edit a database that fails back.

@@ -290,3 +290,14 @@ fn the_primary_goes_where_its_address_can_run_unless_all_nodes_share_the_fault()
     lab.run(Span::secs(10));
     assert_eq!([lab.primaries("db"), lab.holders("port")], [["c"], ["c"]], "{:#?}", lab.log);
 }
+
+#[test]
+fn the_primary_goes_where_its_address_can_run_even_if_a_reader_cannot_start_again() {
+    let mut lab = served(&format!(
+        "{WITH_ADDRESS} base:of=b ro@a:of=r:after=base:only:follow=db/standby/primary"
+    ));
+    ask(&mut lab, "b", 2, Command::Stop { group: "base".into() });
+    set_carrier(&mut lab, "a", false);
+    lab.run(Span::secs(60));
+    assert_eq!([lab.primaries("db"), lab.holders("port")], [["c"], ["c"]], "{:#?}", lab.log);
+}

@@ -127,8 +127,14 @@ pub(crate) fn parse(text: &str) -> Result<Cluster, String> {
                     "unsafe" => unsafe_failover = true,
                     "follow" => {
                         let (service, role) = value.split_once('/').expect("SERVICE/ROLE");
-                        let (service, role) = (service.into(), role.to_owned());
-                        follow = Some(Follow { service, role, otherwise: None });
+                        let (role, otherwise) = role
+                            .split_once('/')
+                            .map_or((role, None), |it| (it.0, Some(it.1.to_owned())));
+                        follow = Some(Follow {
+                            service: service.into(),
+                            role: role.to_owned(),
+                            otherwise,
+                        });
                     }
                     other => panic!("unknown option {other}"),
                 }
