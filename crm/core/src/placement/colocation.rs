@@ -145,6 +145,12 @@ fn units_of(facts: &Facts<'_>, mut core: Vec<GroupIndex>) -> Vec<Unit> {
     {
         core.retain(|other| *other != group);
         apart.push((group, why));
+        if matches!(why, Apart::MateStuck(_)) {
+            // The bases may yet come to these.
+            let is_there =
+                |it: &mut GroupIndex| stays_on(facts, *it).is_some_and(|at| possible[at]);
+            apart.extend(core.extract_if(.., is_there).map(|it| (it, why)));
+        }
         set_dependents_apart(facts, &mut core, &mut apart);
         possible = possible_for(facts, &core);
     }
