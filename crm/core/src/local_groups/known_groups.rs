@@ -2,7 +2,7 @@
 
 use super::LocalGroups;
 use crate::consensus::View;
-use crate::data::record::{Record, has_no_place};
+use crate::data::record::Record;
 use crate::model::{Cluster, Group};
 use crate::placement::removed_resources;
 use crate::types::id::NodeId;
@@ -17,7 +17,9 @@ impl LocalGroups {
         let known = known_groups(view, &cluster);
         if let Some(record) = view.record() {
             let mut before = with_leftovers(&known, record);
-            if !view.env.is_witness() && has_no_place(record, &cluster, &view.env.id) {
+            let is_removed = cluster.node(&view.env.id).is_none()
+                && record.grants.values().all(|it| it.owner != view.env.id);
+            if is_removed && !view.env.is_witness() {
                 // The last daemon instance may have ended before it acted on the node's removal.
                 let left = cluster.everywhere.iter().filter(|it| {
                     it.may_run_on(&view.env.id)

@@ -374,6 +374,11 @@ fn i12_two_renamed_groups_that_avoid_each_other_go_where_the_preview_says() {
     follow(Course::Operator(Setup::Requires), [82_075]);
 }
 
+#[test]
+fn a_node_whose_daemon_crashes_during_its_removal_stops_its_services() {
+    follow(Course::Operator(Setup::Plain), [87_053]);
+}
+
 /// The seeds reboot the only node with a follower's service, and edit a database that fails back.
 #[test]
 fn planned_work_on_a_database_spares_its_followers() {
