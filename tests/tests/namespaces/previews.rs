@@ -1,6 +1,8 @@
 //! I12 with real daemons: previews, `--safe`, renames, rollbacks, and the maintenance of one group.
 
-use super::support::{THREE, TWO, bring_back, patient, pids, rest, wait_whole, with_device};
+use super::support::{
+    THREE, TWO, bring_back, bring_home, patient, pids, rest, wait_whole, with_device,
+};
 use crm_api::{Client, Reply, Request};
 use crm_core::data::command::Command;
 use crm_core::data::preview::Scenario;
@@ -213,4 +215,43 @@ fn a_rollback_is_refused_if_only_an_absent_node_knows_the_previous_text() {
     bring_back(&mut lab, "beta");
     lose(&lab, "alpha", "beta");
     assert!(refusal(&lab).contains("no answer from alpha"));
+}
+
+#[test]
+fn r35_the_last_good_copy_stays_while_the_new_definition_keeps_crashing() {
+    let mut lab = Laboratory::new(Options::new(TWO, 1));
+    let groups = format!(
+        "  web:
+    prefer: alpha
+    needs: proxy
+    before_stop: touch /run/lock/leaves; while test -e /run/lock/hold; do sleep 0.1; done
+    resources: [vip: {WEB}/24]
+services:
+  proxy: {{kind: everywhere, agent: process, command: tail -f /dev/null}}
+"
+    );
+    let config = patient(&with_device(&lab, &groups));
+    lab.found(&config);
+    bring_home(&lab, "web", "alpha");
+    let (alpha, good) = (lab.node("alpha"), pids(&lab, "alpha", "tail"));
+
+    alpha.script("rm -f /run/lock/leaves; touch /run/lock/hold");
+    std::fs::write(alpha.etc("cluster.yaml"), config.replace("tail -f", "tail -F"))
+        .expect("an edit");
+    alpha.crm(&["apply", "--yes"]);
+    lab.wait("web leaves", LIMIT, |_| alpha.run("test", &["-e", "/run/lock/leaves"]).code == 0);
+
+    // After the fourth crash, the node pauses before it tries again.
+    for _ in 0..4 {
+        let crashed = pids(&lab, "beta", "tail");
+        lab.node("beta").script(&format!("kill {}", crashed.join(" ")));
+        lab.wait("it is back", LIMIT, |lab| {
+            let running = pids(lab, "beta", "tail");
+            !running.is_empty() && running != crashed
+        });
+        alpha.script("rm -f /run/lock/hold");
+        lab.beats("alpha", 10);
+    }
+    lab.beats("alpha", 20);
+    assert_eq!(pids(&lab, "alpha", "tail"), good, "{}", lab.logs());
 }

@@ -77,6 +77,7 @@ impl GroupState {
         self.restarts.begin(asked);
         self.gave_up = None;
         self.restarted.clear();
+        self.crashes = 0;
         duties.event(EventData::GroupRestarting { group: self.id.clone(), by_operator: true });
     }
 

@@ -48,7 +48,7 @@ impl GroupState {
             wavering,
             phase: Some(phase),
             refused_restart: self.validation.refusal.clone(),
-            restarts: self.restarted.len() as u32,
+            restarts: self.crashes,
         }
     }
 

@@ -60,6 +60,7 @@ impl GroupState {
             resource.verdict = FailureResponse::Recover;
             return;
         }
+        self.crashes = self.crashes.saturating_add(1);
         let may_restart = self.may_restart(now);
         let limit = self.restart;
         let made = self.restarted.len() + 1;
@@ -155,7 +156,9 @@ impl GroupState {
                 self.retry.works(now);
             }
         } else if self.all_stopped_from(0) && self.retry.is_due(now) {
+            let crashes = self.crashes;
             self.clear(now);
+            self.crashes = crashes;
             duties.event(EventData::RetryingHere {
                 group: self.id.clone(),
                 next_in: self.retry.pause(),
@@ -170,6 +173,7 @@ impl GroupState {
             self.edit.decide(Clearance::Undecided);
         }
         self.restarted.clear();
+        self.crashes = 0;
         for resource in &mut self.resources {
             resource.clear(now);
         }

@@ -54,6 +54,8 @@ pub(super) struct GroupState {
     pub(super) alternative: Alternative,
     /// When resources were restarted in place, oldest first; no older than the window.
     pub(super) restarted: VecDeque<Time>,
+    /// The failures after a start, since the last edit, `crm restart` or `crm clear`.
+    pub(super) crashes: u32,
     /// Every resource has been checked once.
     pub(super) looked: bool,
     /// Only what this daemon instance has started can be running (AS6).
@@ -94,6 +96,7 @@ impl GroupState {
             planned: PlannedStop::default(),
             alternative: Alternative::Available,
             restarted: VecDeque::new(),
+            crashes: 0,
             looked: false,
             since_boot,
             announced: GroupPhase::Unknown,

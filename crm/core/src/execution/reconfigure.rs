@@ -27,6 +27,7 @@ impl GroupState {
             duties.failures.retain(|it| it.group != self.id || !it.kind.ends_with_definition());
             (self.gave_up, self.retry) = (None, Backoff::default());
             self.restarted.clear();
+            self.crashes = 0;
         }
 
         self.retiring = false;

@@ -90,6 +90,8 @@ pub(crate) struct Planner {
     /// failing.
     tolerated: SortedMap<GroupId, ResourceId>,
     rollouts: SortedMap<GroupId, RolloutWait>,
+    /// The crashes on each node at the time when a rollout chose the next healthy copy.
+    passed_trials: SortedMap<GroupId, SortedMap<NodeId, u32>>,
     /// When the restarts of services stop waiting for the groups that are under way.
     awaits_groups_until: Option<Time>,
     /// The record in which each group last got other resources.
@@ -103,7 +105,8 @@ pub(crate) struct Planner {
 
 // The placement is derived from the other fields, and the decisions are only displayed.
 hash_by!(Planner: dirty plan_at failing_since waiting needs data_checks retries tolerated rollouts
-    awaits_groups_until redefined awaits_resyncs_until instructed move_checks revision reboot;
+    passed_trials awaits_groups_until redefined awaits_resyncs_until instructed move_checks
+    revision reboot;
     without placement decisions move_log skips_preparations);
 
 /// The effects of planning on the other components.
@@ -137,6 +140,7 @@ impl Planner {
             retries: SortedMap::new(),
             tolerated: SortedMap::new(),
             rollouts: SortedMap::new(),
+            passed_trials: SortedMap::new(),
             awaits_groups_until: None,
             redefined: SortedMap::new(),
             instructed: Stamp::default(),

@@ -256,6 +256,28 @@ fn state_with_successors(
 }
 
 impl Planner {
+    /// A healthy copy is kept if the new definition crashes while the groups leave its node.
+    pub(super) fn recheck_trials(
+        &mut self,
+        view: View<'_>,
+        local: &LocalGroups,
+        next: &mut Record,
+        nodes: &SortedMap<NodeId, NodeSituation>,
+    ) {
+        self.passed_trials.retain(|id, seen| {
+            if next.intents.rolling.get(id).is_none_or(|it| it.step != RestartStep::MoveGroups) {
+                return false;
+            }
+            let online = nodes.iter().filter(|(_, it)| **it == NodeSituation::Online);
+            let now = crashes(view, local, next, id, online.map(|(node, _)| node));
+            let has_crashed = now.iter().any(|(node, count)| Some(count) > seen.get(node));
+            if has_crashed {
+                next.intents.rolling.remove(id);
+            }
+            !has_crashed
+        });
+    }
+
     pub(super) fn advance_rollouts(
         &mut self,
         view: View<'_>,
@@ -302,7 +324,7 @@ impl Planner {
                         let mut own = states.keys().filter(|it| cluster.has_service_on(&id, it));
                         own.all(|it| next.earlier_definition(&id, it).is_some())
                     };
-                    let crashes = crashes(view, local, next, &id, &states);
+                    let crashes = crashes(view, local, next, &id, states.keys());
                     let ends = match waits.get(&id) {
                         Some(RolloutWait::Trial { ends, crashes: seen }) if *seen == crashes => {
                             *ends
@@ -320,6 +342,9 @@ impl Planner {
                     let is_awaited =
                         awaits_groups && need.is_some_and(|it| it.state == NeedState::Pending);
                     if is_due || (states.get(&node) != Some(&CopyState::Healthy) && !is_awaited) {
+                        if states.get(&node) == Some(&CopyState::Healthy) {
+                            self.passed_trials.insert(id.clone(), crashes);
+                        }
                         roll_out_to(next, cluster, &id, node);
                         continue;
                     }
@@ -351,14 +376,14 @@ impl Planner {
 }
 
 /// How often the service was restarted after a failure, on the nodes that have the new definition.
-fn crashes(
+fn crashes<'a>(
     view: View<'_>,
     local: &LocalGroups,
     next: &Record,
     id: &GroupId,
-    states: &SortedMap<NodeId, CopyState>,
+    nodes: impl Iterator<Item = &'a NodeId>,
 ) -> SortedMap<NodeId, u32> {
-    let updated = states.keys().filter(|node| next.earlier_definition(id, node).is_none());
+    let updated = nodes.filter(|node| next.earlier_definition(id, node).is_none());
     let counts = updated.filter_map(|node| {
         Some((node.clone(), local.report_of(view, node)?.needs.get(id.as_str())?.restarts))
     });

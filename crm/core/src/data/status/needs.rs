@@ -35,7 +35,7 @@ pub struct NeedReport {
     /// Why the service did not stop for the last rolling restart.
     #[serde(default)]
     pub refused_restart: Option<String>,
-    /// The recent restarts of the service after failures, under its present definition.
+    /// How often the service has failed after a start, under its present definition.
     #[serde(default)]
     pub restarts: u32,
 }
