@@ -153,7 +153,7 @@ impl Client {
         let reply = decode::<ReplyLine>(&line)?.reply;
         match plain(&line) {
             // A configuration is passed on unchanged, because its digest identifies it.
-            Some(plain) if !matches!(reply, Reply::Config(_)) => {
+            Some(plain) if !matches!(reply, Reply::Config(_) | Reply::RevisionText(_)) => {
                 Ok(decode::<ReplyLine>(&plain)?.reply)
             }
             _ => Ok(reply),

@@ -186,3 +186,43 @@ fn an_edit_in_a_groups_maintenance_is_no_outage_and_passes_no_probation() {
     lab.wait_running("web", "alpha");
     assert!(alpha.has_address(WEB));
 }
+
+#[test]
+fn a_revision_with_a_custom_agent_is_shown_compared_and_restored() {
+    let (lab, config) = pair("");
+    let agent = r#"#!/bin/sh
+case $1 in
+meta-data) echo '{"name": "flag", "parameters": []}' ;;
+start) touch /run/lock/flag ;;
+status) test -e /run/lock/flag || exit 7 ;;
+stop) rm -f /run/lock/flag ;;
+esac
+"#;
+    for node in lab.nodes.values() {
+        let path = node.disk.join("agents/flag").display().to_string();
+        let install = r#"printf %s "$1" >"$0" && chmod +x "$0""#;
+        assert_ends(&node.run("sh", &["-c", install, &path, agent]), 0, "");
+    }
+    let second = config + "      - flag: {}\n";
+    for text in [&second, &second.replace("7001", "7002")] {
+        assert_ends(&apply(&lab, "beta", text, &["--wait"]), 0, "");
+    }
+
+    let beta = lab.node("beta");
+    assert_eq!(beta.crm(&["config", "show", "2"]), second);
+    assert!(beta.crm(&["config", "diff", "2", "3"]).contains("7001 -> sleep 7002"));
+    beta.crm(&["apply", "--yes", "--revision", "2"]);
+    assert_eq!(beta.crm(&["config"]), second);
+}
+
+#[test]
+fn r42_a_stopped_group_that_a_revert_brings_back_is_still_stopped() {
+    let (lab, config) = pair("");
+    let both = format!("{config}  admin: {{resources: [vip: 10.77.0.77/24]}}\n");
+    assert_ends(&apply(&lab, "beta", &both, &["--wait"]), 0, "");
+    lab.node("beta").crm(&["stop", "admin"]);
+
+    let crashes = config.replace("sleep 7001", "sleep x");
+    assert_ends(&apply(&lab, "beta", &crashes, &["--revert-on-failure"]), 1, "was reverted");
+    assert!(lab.node("beta").status().groups[1].stopped_by_operator);
+}
