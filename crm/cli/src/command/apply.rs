@@ -72,11 +72,13 @@ fn apply(
     if let Some(objection) =
         result.prechecks.first(ObjectionKind::CannotStart).filter(|_| !args.force)
     {
-        say(format!(
-            "warning: {}\n  a group that runs keeps its old definition until the new one can start, \
-             but would not survive a move or a takeover",
-            objection.text
-        ));
+        say(format!("warning: {}", objection.text));
+        let old = crm_config::check_in_force(&in_force).cluster;
+        let is_new = |id| old.is_some_and(|old| old.all_groups().all(|it| it.id != id));
+        if !objection.group.clone().is_some_and(is_new) {
+            say("  a group that runs keeps its old definition until the new one can start, \
+                 but would not survive a move or a takeover");
+        }
     }
     let side_effects = result.preview.as_ref().and_then(PreviewResult::summary);
     if let Some(side_effects) = side_effects.as_ref().filter(|_| args.yes) {

@@ -31,7 +31,13 @@ pub(super) fn choice(facts: &Facts<'_>, settlement: &Settlement<'_>, group: Grou
         _ => reasons(facts, &settlement.units[decision.unit], group, decision),
     };
     reasons.extend(without_need(facts, &settlement.units[decision.unit], decision));
-    reasons.extend(decision.shares.map(|other| Reason::SharesNode { group: name(other) }));
+    reasons.extend(decision.shares.map(name).map(|group| {
+        if !settlement.board.free(&settlement.units, decision.unit).any() {
+            return Reason::SharesNode { group };
+        }
+        let text = format!("it shares its node with {group}, which it avoids, until one may move");
+        Reason::Other { text }
+    }));
     reasons.extend(decision.stops_after.map(|first| Reason::StopsAfter { group: name(first) }));
     let unit = &settlement.units[decision.unit];
     let restraint = unit.restraint.filter(|_| unit.core.contains(&group));
