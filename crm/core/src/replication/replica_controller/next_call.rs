@@ -28,6 +28,10 @@ impl ReplicaController {
             (self.pause, self.next_check) = (EAGER, self.next_check.min(orders.now + EAGER));
         }
         self.take_result(orders);
+        // A planned stop of a standby that works is no part of a restart loop.
+        if !orders.wanted && self.tries == 0 {
+            (self.starts, self.retry_at) = (0, self.retry_at.min(orders.now));
+        }
         self.may_reopen |=
             self.server() == Server::Primary || (orders.obeyed.is_some() && !orders.granted);
         let (restart, has_stopped) =
@@ -149,9 +153,7 @@ impl ReplicaController {
         if orders.needs_check_after(copy.under) {
             return Some(Action::Status);
         }
-        // The pause between two starts does not delay the stop of a standby that works.
-        let has_to_stop = !orders.wanted && copy.server == Server::Standby && self.tries == 0;
-        let may_try = (self.retry_at <= orders.now || has_to_stop) && self.asked.is_none();
+        let may_try = self.retry_at <= orders.now && self.asked.is_none();
         let serves = orders.granted && orders.names_own() && copy.server == Server::Primary;
         if serves
             && copy.score.is_none()
