@@ -40,6 +40,11 @@ impl Restraint {
                         "it could not start again before the edit of {base} ends"
                     ));
                 }
+                if !is_down && facts.situation.intents.maintained.contains_key(base) {
+                    return Some(format!(
+                        "a group could not start again while {base} is in maintenance"
+                    ));
+                }
                 is_down.then(|| format!("it could not start again while group {base} is down"))
             }
             Restraint::Maintenance(mate) => {
@@ -73,6 +78,9 @@ pub(super) fn missing_base(
         if let Some(from) = facts.situation.held_up.get(facts.group_id(group)) {
             return Some(facts.group(from).unwrap_or(group));
         }
+        if let Some(base) = maintained_elsewhere(facts, group) {
+            return Some(base);
+        }
         for base in facts.groups[group].spec.starts_after.iter().filter_map(|id| facts.group(id)) {
             // A group that is stopped for this very move will start again after it.
             let previous = facts.situation.previous.groups.get(facts.group_id(base));
@@ -93,6 +101,15 @@ pub(super) fn missing_base(
         at += 1;
     }
     None
+}
+
+/// A group that an edit has tied this one to, and that a maintenance keeps on another node.
+fn maintained_elsewhere(facts: &Facts<'_>, group: GroupIndex) -> Option<GroupIndex> {
+    let here = facts.nodes[facts.groups[group].owned_by()?].id;
+    mates(facts, group).find(|base| {
+        facts.situation.intents.maintained.contains_key(facts.group_id(*base))
+            && facts.maintained_on(*base).is_some_and(|node| node != here)
+    })
 }
 
 /// Whether a group that follows a role would run on the node, together with all that now works

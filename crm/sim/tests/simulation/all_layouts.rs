@@ -346,7 +346,7 @@ fn r35_an_old_service_stays_until_both_possible_successors_work() {
 fn r35_the_restart_of_a_service_causes_no_needless_move_or_wait() {
     follow(Course::Operator(Setup::Proxy), [60_228, 64_249, 67_180, 68_162]);
     follow(Course::Operator(Setup::Replicated), [63_246]);
-    follow(Course::Operator(Setup::Postgresql), [61_046]);
+    follow(Course::Operator(Setup::Postgresql), [61_046, 90_056]);
 }
 
 #[test]
@@ -360,7 +360,7 @@ fn r36_a_failback_of_a_primary_strands_no_group() {
 #[test]
 fn i12_the_outcome_of_a_command_does_not_depend_on_timing() {
     follow(Course::Operator(Setup::Replicated), [60_122, 60_179, 66_048, 66_178]);
-    follow(Course::Operator(Setup::Proxy), [50_037, 73_163, 86_183]);
+    follow(Course::Operator(Setup::Proxy), [50_037, 73_163, 86_183, 90_197]);
     follow(Course::Operator(Setup::Postgresql), [74_051, 74_076]);
 }
 
