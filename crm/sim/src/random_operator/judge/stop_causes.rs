@@ -151,8 +151,9 @@ impl Step<'_> {
             let bases = self.tied(one, Tie::RunsWith).chain(self.tied(one, Tie::Requires));
             edges.extend(bases.map(|base| (one.id, base.id)));
         }
-        let mut bases =
-            reachable(group.id, &edges).into_iter().filter_map(|id| self.before.draft.unit(id));
+        let mut bases = reachable(group.id, &edges)
+            .into_iter()
+            .filter_map(|id| self.units().find(|it| it.id == id));
         bases
             .any(|base| {
                 let started_on = self.calls_of(base).next().map(|it| it.instance.node.as_str());
