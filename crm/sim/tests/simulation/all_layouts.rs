@@ -379,6 +379,11 @@ fn a_node_whose_daemon_crashes_during_its_removal_stops_its_services() {
     follow(Course::Operator(Setup::Plain), [87_053]);
 }
 
+#[test]
+fn the_survivor_of_a_pair_takes_a_group_whose_colocated_base_has_to_wait() {
+    follow(Course::Operator(Setup::Proxy), [92_179]);
+}
+
 /// The seeds reboot the only node with a follower's service, and edit a database that fails back.
 #[test]
 fn planned_work_on_a_database_spares_its_followers() {

@@ -264,19 +264,21 @@ impl LocalGroups {
         let Some((record, cluster)) = view.last_known_state() else { return false };
         // A group may run while one that it runs with still waits for its own start.
         let counts = |id: &&GroupId| record.owner(id).is_some() || record.intents.stops(id);
-        let mut seen = vec![&group.id];
-        let mut open = Vec::from_iter(group.runs_with.iter().filter(counts));
-        open.extend(&group.starts_after);
-        while let Some(id) = open.pop() {
-            let is_here = record.owner(id) == Some(&view.env.id) || self.silence.has_taken(id);
-            let Some(base) = cluster.group(id).filter(|_| !is_here && !seen.contains(&id)) else {
-                continue;
-            };
-            if !record.moves_on_silence(base) || !self.can_run(view, base, record) {
-                return false;
+        let mut open = vec![(group, true)];
+        let mut seen = vec![(&group.id, true)];
+        while let Some((group, must_start)) = open.pop() {
+            let beside = group.runs_with.iter().filter(counts).map(|id| (id, false));
+            let before = group.starts_after.iter().filter(|_| must_start).map(|id| (id, true));
+            for (id, must_start) in beside.chain(before) {
+                let is_here = record.owner(id) == Some(&view.env.id) || self.silence.has_taken(id);
+                let is_open = !is_here && !seen.contains(&(id, must_start));
+                let Some(base) = cluster.group(id).filter(|_| is_open) else { continue };
+                if !record.moves_on_silence(base) || !self.can_run(view, base, record) {
+                    return false;
+                }
+                seen.push((id, must_start));
+                open.push((base, must_start));
             }
-            seen.push(id);
-            open.extend(base.runs_with.iter().filter(counts).chain(&base.starts_after));
         }
         true
     }
