@@ -288,7 +288,9 @@ impl Planner {
         awaits_groups: bool,
     ) {
         let waits = std::mem::take(&mut self.rollouts);
-        for id in Vec::from_iter(next.rollouts.keys().cloned()) {
+        let mut services = Vec::from_iter(next.rollouts.keys().cloned());
+        services.sort_by_key(|id| cluster.managed_by(id).is_some());
+        for id in services {
             if next.intents.in_maintenance(&id) || next.intents.rolling.contains_key(&id) {
                 continue;
             }
@@ -335,7 +337,7 @@ impl Planner {
                     };
                     let is_due = ends <= view.env.now
                         && !awaits_groups
-                        && !self.awaits_other_rollout(next, cluster, &id);
+                        && !self.awaits_other_rollout(next, cluster, &id, &node);
                     // A copy that is coming up is not broken, and a group may be waiting for it.
                     let need =
                         local.report_of(view, &node).and_then(|it| it.needs.get(id.as_str()));
@@ -357,9 +359,19 @@ impl Planner {
     }
 
     /// Services that one group needs take turns. Restarts on different nodes at once would leave it
-    /// no node with both.
-    fn awaits_other_rollout(&self, next: &Record, cluster: &Cluster, id: &GroupId) -> bool {
-        let needs = cluster.dependents(id.as_str()).flat_map(|group| &group.needs);
+    /// no node with both. A primary restarts last, because the groups that start after its
+    /// followers cannot move meanwhile.
+    fn awaits_other_rollout(
+        &self,
+        next: &Record,
+        cluster: &Cluster,
+        id: &GroupId,
+        node: &NodeId,
+    ) -> bool {
+        let is_primary = next.owner(id) == Some(node);
+        let affected =
+            cluster.dependents(id.as_str()).chain(cluster.groups.iter().filter(|_| is_primary));
+        let needs = affected.flat_map(|group| &group.needs);
         needs.map(|need| GroupId::new(need)).any(|other| match self.rollouts.get(&other) {
             Some(RolloutWait::Trial { crashes, .. }) => crashes.is_empty(),
             _ => next.intents.rolling.contains_key(&other) && !next.intents.in_maintenance(&other),

@@ -346,7 +346,7 @@ fn r35_an_old_service_stays_until_both_possible_successors_work() {
 fn r35_the_restart_of_a_service_causes_no_needless_move_or_wait() {
     follow(Course::Operator(Setup::Proxy), [60_228, 64_249, 67_180, 68_162]);
     follow(Course::Operator(Setup::Replicated), [63_246]);
-    follow(Course::Operator(Setup::Postgresql), [61_046, 90_056]);
+    follow(Course::Operator(Setup::Postgresql), [61_046, 90_056, 93_175]);
 }
 
 #[test]
