@@ -73,7 +73,10 @@ pub(super) fn stops_after(
     };
     let is_up = |group: GroupIndex| !facts.groups[group].phase.is_stopped();
     // The owner's report may be older than the grant.
-    let may_be_up = |group| is_up(group) || facts.groups[group].owned_by().is_some();
+    let may_be_up = |group: GroupIndex| {
+        let state = &facts.groups[group];
+        is_up(group) || (state.held && state.owned_by().is_some())
+    };
     let dependents: Vec<GroupIndex> = facts
         .groups
         .indices()

@@ -11,7 +11,7 @@ use super::{Effect, Planner};
 use crate::consensus::View;
 use crate::data::packet::{Eligibility, GroupPhase, Report};
 use crate::data::readiness::Readiness;
-use crate::data::record::Record;
+use crate::data::record::{GrantState, Record};
 use crate::data::status::Reason;
 use crate::local_groups::LocalGroups;
 use crate::membership::peer::Peer;
@@ -298,11 +298,18 @@ fn phases(
         let lacks_role = service.is_some() && !untold && role.is_none();
 
         let lacks_edit = report.zip(redefined.get(group)).is_some_and(|(it, at)| it.obeyed < *at);
+        let lacks_stop_order =
+            grant.state == GrantState::Ending && report.is_some_and(|it| it.obeyed < grant.since);
+        let has_bases = || cluster.group(group).is_some_and(|it| !it.starts_after.is_empty());
 
         let phase = match phase {
             Some(GroupPhase::Running) if untold => None,
             // R36: that says nothing about its new definition.
             Some(GroupPhase::Running) if lacks_edit => Some(GroupPhase::Starting),
+            // R38: it may have started since that report, so its bases have to wait.
+            Some(GroupPhase::Stopped) if lacks_stop_order && has_bases() => {
+                Some(GroupPhase::Stopping)
+            }
             // An owner without the role repairs nothing, so waiting would never end. The group
             // counts as partly started, and is stopped like one that runs.
             Some(GroupPhase::Unknown) if lacks_role => Some(GroupPhase::Starting),

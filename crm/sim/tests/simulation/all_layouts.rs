@@ -360,7 +360,7 @@ fn r36_a_failback_of_a_primary_strands_no_group() {
 #[test]
 fn i12_the_outcome_of_a_command_does_not_depend_on_timing() {
     follow(Course::Operator(Setup::Replicated), [60_122, 60_179, 66_048, 66_178]);
-    follow(Course::Operator(Setup::Proxy), [50_037, 73_163, 86_183, 90_197]);
+    follow(Course::Operator(Setup::Proxy), [50_037, 73_163, 86_183, 90_197, 94_127]);
     follow(Course::Operator(Setup::Postgresql), [74_051, 74_076]);
 }
 
