@@ -23,7 +23,10 @@ pub(super) struct Occupancy {
     /// How many groups each node hosts.
     pub(super) hosts: PerNode<usize>,
     /// What each group adds to `hosts`: nothing for a retry that cannot begin.
-    pub(super) load: PerGroup<usize>,
+    load: PerGroup<usize>,
+    /// The groups that are down until an operator starts their base, and their part of `hosts`.
+    is_waiting: PerGroup<bool>,
+    waiting: PerNode<usize>,
     /// The unit of each group; `None` for groups that are not placed with one.
     pub(super) unit_of: PerGroup<Option<UnitIndex>>,
     /// Groups of other units that a unit avoids, or that avoid it.
@@ -77,7 +80,22 @@ impl Occupancy {
                 }
             }
         }
-        Occupancy { at, hosts, load, unit_of, avoided, has_undecided_conflict: false }
+
+        let waits = |group: &GroupFacts<'_>| {
+            group.hold == Hold::Nobody
+                && group.spec.starts_after.iter().any(|base| facts.situation.intents.stops(base))
+        };
+        let (is_waiting, waiting) = (facts.groups.iter().map(waits).collect(), facts.nodes.each(0));
+        Occupancy {
+            at,
+            hosts,
+            load,
+            is_waiting,
+            waiting,
+            unit_of,
+            avoided,
+            has_undecided_conflict: false,
+        }
     }
 
     pub(super) fn anything_avoided(&self) -> bool {
@@ -107,13 +125,32 @@ impl Occupancy {
         })
     }
 
+    /// How many other groups the unit would find on each node. Those that wait for an operator count
+    /// only among themselves: a new coordinator may choose other nodes for them.
+    pub(super) fn load_beside(&self, unit: &Unit) -> PerNode<usize> {
+        let counts_all = unit.core.iter().all(|group| self.is_waiting[*group]);
+        let mut hosts = self.hosts.clone();
+        for (node, waiting) in self.waiting.indexed().filter(|_| !counts_all) {
+            hosts[node] -= waiting;
+        }
+
+        let own = unit.core.iter().filter(|group| counts_all || !self.is_waiting[**group]);
+        for (group, node) in own.filter_map(|it| Some((*it, self.at[*it]?))) {
+            hosts[node] -= self.load[group];
+        }
+        hosts
+    }
+
     /// Puts a group on a node, or on none.
     pub(super) fn put(&mut self, group: GroupIndex, node: Option<NodeIndex>) {
+        let waiting = if self.is_waiting[group] { self.load[group] } else { 0 };
         if let Some(before) = self.at[group] {
             self.hosts[before] -= self.load[group];
+            self.waiting[before] -= waiting;
         }
         if let Some(node) = node {
             self.hosts[node] += self.load[group];
+            self.waiting[node] += waiting;
         }
         self.at[group] = node;
     }

@@ -364,11 +364,7 @@ fn place_unit(
         return (Some(pinned), Why::Pinned);
     }
     let free = board.free(units, number);
-    // Its own groups do not count in the search for the emptiest node.
-    let mut hosts = board.hosts.clone();
-    for (group, node) in unit.core.iter().filter_map(|it| Some((*it, board.at[*it]?))) {
-        hosts[node] -= board.load[group];
-    }
+    let hosts = board.load_beside(unit);
     let roomy = best(unit, &free, &hosts);
     if let Some(present) = present {
         if unit.restraint.is_some() {

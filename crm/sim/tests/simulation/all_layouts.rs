@@ -370,8 +370,8 @@ fn r42_an_edit_is_reverted_while_other_groups_wait_for_it() {
 }
 
 #[test]
-fn i12_two_renamed_groups_that_avoid_each_other_go_where_the_preview_says() {
-    follow(Course::Operator(Setup::Requires), [82_075]);
+fn i12_groups_go_where_the_preview_says_after_a_rename_or_a_new_coordinator() {
+    follow(Course::Operator(Setup::Requires), [82_075, 95_083]);
 }
 
 #[test]
