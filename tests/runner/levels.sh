@@ -111,7 +111,7 @@ long() {
     simulator --time 300
     # 100,000 steps
     for operator in operator requires replicated postgresql proxy; do
-        simulator --directed "random-$operator" --from "${CRM_SEED:-84000}" --seeds 200
+        simulator --directed "random-$operator" --from "${CRM_SEED:-97000}" --seeds 200
     done
     fuzz 60
 }
