@@ -225,6 +225,10 @@ impl ReplicaController {
             && !self.is_connecting
             && orders.ledger.is_some_and(Ledger::is_served);
         let grace = if has_primary { GRACE } else { self.service.lag_limits().1 };
+        if has_primary && !copy.streams && before.staleness(&self.service).is_none() {
+            // The stream may have broken only now, however long ago the last check was.
+            self.fresh_at = now;
+        }
         match copy.staleness(&self.service) {
             None if orders.ledger.is_some() => {
                 self.fresh_at = now;
