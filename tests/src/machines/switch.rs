@@ -22,6 +22,8 @@ const QUEUE: Duration = Duration::from_millis(1);
 struct Rules {
     cut: SortedSet<(String, String)>,
     loss: SortedMap<(String, String), u8>,
+    /// The bytes at which a path is cut, and how many more frames must contain them.
+    cut_at: SortedMap<(String, String), (Vec<u8>, u32)>,
 }
 
 struct Port {
@@ -116,6 +118,20 @@ impl Switch {
         self.cut(other, one);
     }
 
+    /// Cuts both directions at the `nth` frame from `from` to `to` that contains `bytes`. That
+    /// frame is lost too.
+    pub fn cut_at(&self, from: &str, to: &str, bytes: &[u8], nth: u32) {
+        self.rules(|rules| {
+            rules.cut_at.insert((from.to_owned(), to.to_owned()), (bytes.to_vec(), nth));
+        });
+    }
+
+    /// Whether the frames that `from` sends to `to` are dropped.
+    pub fn is_cut(&self, from: &str, to: &str) -> bool {
+        let rules = self.shared.rules.read().unwrap_or_else(PoisonError::into_inner);
+        rules.cut.contains(&(from.to_owned(), to.to_owned()))
+    }
+
     /// Loses `percent` of the frames that `from` sends to `to`, by lot.
     pub fn lose(&self, from: &str, to: &str, percent: u8) {
         self.rules(|rules| {
@@ -155,6 +171,7 @@ impl Shared {
             let Ok(length) = port.socket.recv(&mut frame) else { continue };
             let ports = self.ports.read().unwrap_or_else(PoisonError::into_inner).clone();
             for to in ports.iter().filter(|to| to.machine != port.machine) {
+                self.cut_if_due(&port.machine, &to.machine, &frame[..length]);
                 // A machine that is off, or whose queue is full, loses the frame, as on a wire.
                 if self.passes(&port.machine, &to.machine)
                     && to.socket.send_to(&frame[..length], &to.remote).is_ok()
@@ -162,6 +179,18 @@ impl Shared {
                     self.delivered.fetch_add(1, Ordering::Relaxed);
                 }
             }
+        }
+    }
+
+    fn cut_if_due(&self, from: &str, to: &str, frame: &[u8]) {
+        let path = (from.to_owned(), to.to_owned());
+        let mut rules = self.rules.write().unwrap_or_else(PoisonError::into_inner);
+        let Some((bytes, left)) = rules.cut_at.get_mut(&path) else { return };
+        if frame.windows(bytes.len()).any(|it| it == bytes.as_slice()) {
+            *left = left.saturating_sub(1);
+        }
+        if *left == 0 {
+            rules.cut.extend([path, (to.to_owned(), from.to_owned())]);
         }
     }
 

@@ -31,6 +31,7 @@ mod random_faults;
 mod reboot;
 mod recorded_pair;
 mod resource_files;
+mod resync_gaps;
 mod sbd;
 mod stalls;
 mod storage;

@@ -163,13 +163,15 @@ pub(crate) fn change_backing(table: &str) -> String {
 
 /// Switches a node on and starts its daemon. Without a table, the backing device is missing.
 pub(crate) fn boot(node: &mut Machine, table: Option<&str>) -> Result<()> {
-    node.power_on()?;
-    node.ok(EARLY_BOOT)?;
-    if let Some(table) = table {
-        node.ok(&create_backing(table))?;
-    }
+    boot_without_daemon(node, table)?;
     minimal_nodes::spawn_daemon(node)?;
     node.until("test -S /run/crm/crm.sock", LONG).map(drop)
+}
+
+pub(crate) fn boot_without_daemon(node: &mut Machine, table: Option<&str>) -> Result<()> {
+    node.power_on()?;
+    node.ok(EARLY_BOOT)?;
+    table.map_or(Ok(()), |table| node.ok(&create_backing(table)).map(drop))
 }
 
 /// Shuts a node down as init would. Returns false if the daemon did not exit in time; the node is off in any case.

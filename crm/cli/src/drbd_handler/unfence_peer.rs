@@ -1,11 +1,12 @@
-//! `crm-unfence-peer`: called by DRBD when a resync has ended. 8.4 calls it on the sync target (`after-resync-target`), just before that copy becomes
-//! UpToDate; 9 calls it as `unfence-peer`.
+//! `crm-unfence-peer`: called by DRBD when a resync has ended. 8.4 calls it on the sync target
+//! (`after-resync-target`), just before that copy becomes UpToDate; 9 calls it as `unfence-peer`.
 //!
-//! DRBD waits for its handlers, so a detached process does the work: it waits until DRBD reports the copy as UpToDate, and then asks the cluster to
-//! lift the ban.
+//! DRBD waits for its handlers, so a detached process does the work: it waits until DRBD reports
+//! the copy as UpToDate, and then asks the cluster to lift the ban. The coordinator takes the word
+//! of the target only during an upgrade, from releases whose owners do not check.
 //!
-//! The daemon of a banned node also calls it periodically (`--once GROUP`). DRBD calls it only once, and the resync may end before the ban is
-//! committed, or while there is no coordinator to lift it.
+//! The owner's daemon therefore calls it periodically (`--once GROUP`), unless the agent reports
+//! the copies itself.
 
 use super::cluster::{ClusterView, HandlerError, commit, connect, retry};
 use super::{Call, log};
@@ -74,6 +75,7 @@ fn lift(call: &Call, group: Option<GroupId>) -> Result<String, HandlerError> {
             "expected DRBD_RESOURCE in the environment, found none".to_owned(),
         ));
     }
+    let is_for_all_copies = group.is_some();
     let (mut client, view) = connect(call, group)?;
     let banned = view.group().map(|group| group.bans.clone()).unwrap_or_default();
     let owner = view.group().and_then(|group| group.owner.as_ref());
@@ -83,21 +85,37 @@ fn lift(call: &Call, group: Option<GroupId>) -> Result<String, HandlerError> {
     let picture =
         crm_agents::agents::drbd::picture(TOOL_TIMEOUT).map_err(HandlerError::Transient)?;
     let stale: SortedSet<NodeId> = banned.keys().cloned().collect();
-    let mut said = Vec::new();
-    for (node, ban) in banned.into_iter().filter(|(node, _)| concerns(call, &view, node)) {
-        // The ban covers the whole group, so all of its DRBD resources must be in sync.
-        for name in &view.copies {
+    // The ban covers the whole group, so all of its DRBD resources must be in sync.
+    let check = |node: &NodeId| {
+        view.copies.iter().try_for_each(|name| {
             let resource = picture.get(name);
             let resource = resource
                 .ok_or_else(|| HandlerError::Transient(format!("{name} is not up here")))?;
-            check_in_sync(&view.by_node(resource), &view.me, &node, &stale, owner)?;
+            let resource = view.by_node(resource);
+            let is_other_node = |peer: &String| view.node(peer).is_ok_and(|it| it != *node);
+            if *node != view.me && resource.peers.keys().all(is_other_node) {
+                return Err(HandlerError::Transient(format!("{name} has no connection to {node}")));
+            }
+            check_in_sync(&resource, &view.me, node, &stale, owner)
+        })
+    };
+
+    let (mut said, mut failure) = (Vec::new(), None);
+    for (node, ban) in banned {
+        let is_checked_here = is_for_all_copies && !view.copies.is_empty();
+        if !is_checked_here && !concerns(call, &view, &node) {
+            continue;
         }
         let group = view.group.clone();
-        said.push(commit(&mut client, Command::LiftBan { group, node, ban })?);
+        match check(&node) {
+            Ok(()) => said.push(commit(&mut client, Command::LiftBan { group, node, ban })?),
+            Err(error) => failure = Some(error),
+        }
     }
-    match said.is_empty() {
-        true => Ok("no copy of this resource is marked as stale".to_owned()),
-        false => Ok(said.join("; ")),
+    match failure {
+        Some(error) => Err(error),
+        None if said.is_empty() => Ok("no copy of this resource is marked as stale".to_owned()),
+        None => Ok(said.join("; ")),
     }
 }
 
@@ -121,11 +139,14 @@ fn check_in_sync(
     if has_no_copy(resource, me, node) {
         return Ok(());
     }
+    let here = node == me;
+    let is_serving = !here && resource.role == Role::Primary && owner == Some(me);
     let answer = crm_drbd::eligibility::eligibility(resource, RecordWord::Silent);
-    if let Eligibility::No(reason) | Eligibility::Unknown(reason) = answer {
+    if let Eligibility::No(reason) | Eligibility::Unknown(reason) = answer
+        && !is_serving
+    {
         return Err(HandlerError::Transient(reason));
     }
-    let here = node == me;
     if !here && stale.contains(me) {
         return Err(HandlerError::Transient(
             "the copy on this node is itself recorded as stale".to_owned(),
@@ -231,6 +252,17 @@ mod tests {
         three.peers.insert("gamma".to_owned(), Peer::default());
         assert!(lifts(&three, &["beta"], Some("alpha")));
         assert!(!lifts(&three, &["beta"], Some("gamma")), "a client that somebody made Primary");
+    }
+
+    #[test]
+    fn h24_an_owner_without_a_disk_confirms_its_peer() {
+        let mut alpha = resource(&[("beta", Disk::UpToDate)]);
+        alpha.volumes.insert(0, Volume { disk: Disk::Diskless, ..Volume::default() });
+        let (me, beta) = (NodeId::new("alpha"), NodeId::new("beta"));
+        let stale = [beta.clone()].into();
+        assert!(check_in_sync(&alpha, &me, &beta, &stale, Some(&me)).is_err(), "a Secondary");
+        alpha.role = Role::Primary;
+        assert!(check_in_sync(&alpha, &me, &beta, &stale, Some(&me)).is_ok());
     }
 
     #[test]

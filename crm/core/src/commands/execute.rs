@@ -41,6 +41,14 @@ impl Commands {
             return None;
         }
 
+        if let Command::LiftBan { group, node, .. } = &command
+            && next.is_stale(group, node)
+            && !stale_marks::may_confirm(view, local, next, group, origin.node(&view.env.id))
+        {
+            let message = format!("the mark of {node} goes when the owner has checked the copy");
+            return Some((origin, message));
+        }
+
         match carry_out(view, local, planner, maintenance, next, command, out) {
             Ok(message) => Some((origin, message)),
             Err(outcome) => {

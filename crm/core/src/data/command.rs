@@ -198,6 +198,16 @@ pub(crate) enum Origin {
     Remote { node: NodeId, incarnation: Incarnation, request: u64 },
 }
 
+impl Origin {
+    /// The node on which the command was given.
+    pub(crate) fn node<'a>(&'a self, own: &'a NodeId) -> &'a NodeId {
+        match self {
+            Origin::Local(_) => own,
+            Origin::Remote { node, .. } => node,
+        }
+    }
+}
+
 pub(crate) fn refused(reason: String, hint: &str) -> Outcome {
     Outcome::Refused { reason, hint: hint.to_owned() }
 }

@@ -42,10 +42,9 @@ use crate::support_report::SupportReports;
 use crate::system::clock;
 use crate::system::systemd_notify::{self, ServiceWatchdog};
 use crate::watches::Watches;
-use crate::watches::resync_check::ResyncCheck;
+use crate::watches::resync_check::{self, ResyncCheck};
 use crate::witness_store::WitnessStoreRequests;
 use crm_collections::{SortedMap, SortedSet};
-use crm_core::data::data_report::DATA_REPORT_MINOR;
 use crm_core::data::operation::{Action, OpOutcome, WATCHED};
 use crm_core::data::readiness::ReadinessInput;
 use crm_core::data::status::event::{Event, EventData};
@@ -252,13 +251,7 @@ impl Daemon {
             self.parts.files.versions(&self.versions);
         }
         let (node, id) = (&self.node, &self.id);
-        self.parts.resync_check.poll(now, || {
-            let groups = node.status(now).groups.into_iter();
-            let stale = groups.filter(|group| group.bans.contains_key(id));
-            // The coordinator removes the mark if the agents report their peers (R33).
-            let is_current = node.all_understand(DATA_REPORT_MINOR);
-            stale.filter(|group| !is_current || group.data.is_empty()).map(|it| it.id).collect()
-        });
+        self.parts.resync_check.poll(now, || resync_check::groups_to_check(node, id, now));
         for hook in self.stale.poll(now, id, || node.status(now)) {
             self.parts.processes.run_hook(Box::new(hook));
         }

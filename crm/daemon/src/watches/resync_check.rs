@@ -1,12 +1,14 @@
-//! A node whose DRBD copy is recorded as stale checks periodically whether it is in sync (H24).
+//! The owner of a group checks periodically whether the stale DRBD copies are in sync again (H24).
 //!
-//! DRBD calls its handler only once, when a resync ends. That may be before the ban that it would
-//! lift is committed, or while there is no quorum. So the handler is called again from here, and it
-//! alone decides.
+//! DRBD calls its handler only once when a resync ends, and DRBD 8.4 only on the target, whose word
+//! does not count. So the handler is called from here, and it alone decides.
 //!
 //! This is needed only where R33 does not apply: with LINBIT's OCF agent, and during an upgrade.
 
-use crm_core::types::id::GroupId;
+use crm_core::Node;
+use crm_core::data::data_report::{DATA_REPORT_MINOR, OWNER_CONFIRMS_MINOR};
+use crm_core::data::status::GroupStatus;
+use crm_core::types::id::{GroupId, NodeId};
 use crm_core::types::time::{Span, Time};
 use crm_linux::spawn::{Child, Spawn};
 use std::ffi::CString;
@@ -19,6 +21,8 @@ use std::path::{Path, PathBuf};
 /// Where the package installs the handler, and where `crm drbd config` points.
 const HANDLER: &str = "/usr/lib/crm/crm-unfence-peer";
 const INTERVAL: Span = Span::secs(15);
+/// While a copy is marked, because its node cannot take over until the check has passed.
+const INTERVAL_WHILE_MARKED: Span = Span::secs(3);
 /// A call that takes longer is killed, because DRBD's tools can block in the kernel.
 const TIMEOUT: Span = Span::secs(60);
 
@@ -46,7 +50,7 @@ impl ResyncCheck {
         self.next
     }
 
-    /// Calls the handler for each group whose local copy is stale. It is reaped like any orphan.
+    /// Calls the handler for each group that needs a check. It is reaped like any orphan.
     pub(crate) fn poll(&mut self, now: Time, banned: impl FnOnce() -> Vec<GroupId>) {
         if now < self.next {
             return;
@@ -61,6 +65,7 @@ impl ResyncCheck {
             return;
         }
         for group in banned() {
+            self.next = now + INTERVAL_WHILE_MARKED;
             match call(&self.handler, &self.socket, &group) {
                 Ok(child) => self.open.push((now, child)),
                 Err(error) => crate::log::debug(format_args!(
@@ -70,6 +75,20 @@ impl ResyncCheck {
             }
         }
     }
+}
+
+/// The groups with a stale mark that a check by this node could remove.
+pub(crate) fn groups_to_check(node: &Node, own: &NodeId, now: Time) -> Vec<GroupId> {
+    let needs_check = |group: &GroupStatus| {
+        // The coordinator removes the mark if the agents report their peers (R33).
+        let is_reported = node.all_understand(DATA_REPORT_MINOR) && !group.data.is_empty();
+        let may_confirm = match group.bans.contains_key(own) {
+            true => !node.all_understand(OWNER_CONFIRMS_MINOR),
+            false => group.owner.as_ref().is_none_or(|owner| owner == own),
+        };
+        !group.bans.is_empty() && may_confirm && !is_reported
+    };
+    node.status(now).groups.into_iter().filter(needs_check).map(|it| it.id).collect()
 }
 
 fn call(handler: &Path, socket: &Path, group: &GroupId) -> io::Result<Child> {

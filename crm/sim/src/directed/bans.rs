@@ -7,9 +7,9 @@ use crate::faults::Kind;
 use crate::queue::Seat;
 use crm_core::data::command::{Command, Outcome};
 
-/// The owner writes alone, so the other copy is banned; then that is whole again, and its handler
-/// says so. Before its report arrives the owner writes alone once more, under a new ban. The report
-/// is late, and the owner dies.
+/// The owner writes alone, so the other copy is banned; then that is whole again, and the owner's
+/// handler says so. Before its report arrives the owner writes alone once more, under a new ban.
+/// The report is late, and the owner dies.
 pub(super) fn late_lift(driver: &mut Driver) -> Option<()> {
     driver.settles()?;
     let owner = owner(&driver.world, 0)?;
@@ -21,7 +21,7 @@ pub(super) fn late_lift(driver: &mut Driver) -> Option<()> {
     driver.world.ghost.lacking.entry(group.clone()).or_default().insert(other);
     driver.waits(300 * MILLI)?;
     let late = Command::LiftBan { group, node, ban: seen };
-    let request = driver.world.handler_says(other, late)?;
+    let request = driver.world.handler_says(owner, late)?;
     driver.until(10 * SECOND, |world| world.operator.answer(request).is_some())?;
     driver.waits(500 * MILLI)?;
     driver.strikes(Kind::Crash { seat: owner }, FOR_LONG);

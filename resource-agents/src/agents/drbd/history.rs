@@ -26,6 +26,8 @@ use crate::shared::state_files;
 const LOST_PEER_GRACE: Duration = Duration::from_secs(2);
 /// How often the file's settings are compared with the kernel's, while they agree.
 const COMPARE_EVERY: Duration = Duration::from_secs(30);
+/// Longer than DRBD needs to notice a dead connection, with the timeouts of `crm drbd config`.
+const CONNECTION_HOLDS_AFTER: Duration = Duration::from_secs(4);
 const FILE: &str = "history";
 
 /// Times count from the boot.
@@ -34,6 +36,9 @@ const FILE: &str = "history";
 pub(super) struct History {
     #[serde(skip)]
     now: Duration,
+    /// No check of this boot has seen the copy yet.
+    #[serde(skip)]
+    is_first_check: bool,
     /// The requests of clients.
     pub(super) io: Stalls,
     /// DRBD's requests to this node's disk.
@@ -42,6 +47,8 @@ pub(super) struct History {
     resync: Progress,
     /// The copy was down or detached, and has not been compared with a peer's since.
     is_unverified: bool,
+    /// Since when an unverified copy has been connected to a Primary that has sent it nothing.
+    met_primary: Option<Duration>,
     /// The volumes that have had readable data.
     used_volumes: SortedSet<u32>,
     in_force: Option<(SafeSettings, Duration)>,
@@ -60,7 +67,8 @@ impl History {
     pub(super) fn load(call: &Call) -> History {
         let text = state_files::path(&call.context, FILE).and_then(|file| state_files::load(&file));
         let stored = text.ok().flatten().and_then(|text| serde_json::from_str(&text).ok());
-        History { now: since_boot(), ..stored.unwrap_or_default() }
+        let is_first_check = stored.is_none();
+        History { now: since_boot(), is_first_check, ..stored.unwrap_or_default() }
     }
 
     /// A full `/run` is no fault of the resource, and the readiness checks report it.
@@ -73,21 +81,45 @@ impl History {
     }
 
     /// Notes whether the local copy may have missed writes without knowing it.
+    ///
+    /// A Primary whose writes are suspended aborts the handshake with a copy that was just
+    /// attached, and completes those writes alone. That copy then calls itself up to date. So a
+    /// Primary verifies a copy only by writing to it, or by keeping the connection.
     pub(super) fn observe_copy(&mut self, resource: Option<&Resource>) {
+        let is_first_check = std::mem::take(&mut self.is_first_check);
         let is_attached =
             |it: &&Resource| it.volumes.values().all(|volume| volume.disk != Disk::Diskless);
         let Some(resource) = resource.filter(is_attached) else {
-            self.is_unverified = true;
+            (self.is_unverified, self.met_primary) = (true, None);
             return;
         };
+
+        // The init system may have brought the resource up before the daemon started.
+        let is_unwritten = resource.volumes.values().all(|it| it.statistics.written_kib == Some(0));
+        self.is_unverified |= is_first_check && is_unwritten;
+
         let has_met_peer =
             resource.peer_copies().any(|it| !matches!(it.disk, Disk::DUnknown | Disk::Diskless));
-        self.is_unverified &= !has_met_peer && resource.role != Role::Primary;
+        let may_be_aborted = has_met_peer && is_unwritten && resource.primary_peer().is_some();
+        self.met_primary = (self.is_unverified && may_be_aborted)
+            .then(|| self.met_primary.unwrap_or(self.now))
+            .filter(|since| self.now < *since + CONNECTION_HOLDS_AFTER);
+        if resource.role == Role::Primary || (has_met_peer && self.met_primary.is_none()) {
+            self.is_unverified = false;
+        }
+    }
+
+    /// Whether the next check may verify the copy, although DRBD reports no change.
+    pub(super) fn awaits_primary(&self) -> bool {
+        self.met_primary.is_some()
     }
 
     /// Without a fencing policy, DRBD calls a disk up to date as soon as it is attached.
     pub(super) fn eligibility(&self, resource: &Resource, record: RecordWord) -> Eligibility {
         match eligibility(resource, record) {
+            Eligibility::Yes if self.awaits_primary() && record != RecordWord::Freshest => {
+                Eligibility::Unknown("it has only just connected to the Primary".to_owned())
+            }
             Eligibility::Yes if self.is_unverified && record != RecordWord::Freshest => Eligibility::No(
                 "its disk has not been compared with the peer's since it was attached; bring the \
                  peer back, or `crm promote --stale` here if it is lost for good".to_owned(),
@@ -179,7 +211,49 @@ impl History {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crm_drbd::state::Volume;
+    use crm_drbd::state::{Connection, Peer, PeerVolume, Volume};
+
+    /// An up-to-date Secondary that has written so much, and the role of its peer if connected.
+    fn secondary(written_kib: u64, peer_role: Option<Role>) -> Resource {
+        let mut volume = Volume { disk: Disk::UpToDate, ..Volume::default() };
+        volume.statistics.written_kib = Some(written_kib);
+        let (connection, role, disk) = match peer_role {
+            Some(role) => (Connection::Connected, role, Disk::UpToDate),
+            None => (Connection::Connecting, Role::Unseen, Disk::DUnknown),
+        };
+        let volumes = [(0, PeerVolume { disk, ..PeerVolume::default() })].into();
+        let peer = Peer { connection, role, volumes, ..Peer::default() };
+        Resource {
+            role: Role::Secondary,
+            volumes: [(0, volume)].into(),
+            peers: [("peer".to_owned(), peer)].into(),
+            ..Resource::default()
+        }
+    }
+
+    #[test]
+    fn i8_a_handshake_that_the_primary_aborts_does_not_verify_a_copy() {
+        let primary = || Some(Role::Primary);
+        for (checks, is_eligible) in [
+            (vec![(0, 0, None)], false),
+            (vec![(0, 0, primary()), (1, 0, None), (60, 0, None)], false),
+            (vec![(0, 0, primary()), (3, 0, primary())], false),
+            (vec![(0, 0, primary()), (4, 0, primary()), (5, 0, None)], true),
+            (vec![(0, 0, None), (1, 4, primary()), (2, 4, None)], true),
+            (vec![(0, 0, Some(Role::Secondary)), (1, 0, primary()), (2, 0, None)], true),
+            (vec![(0, 4, None)], true),
+        ] {
+            let mut history = History { is_first_check: true, ..History::default() };
+            let mut answer = None;
+            for (second, written, peer) in checks.clone() {
+                let resource = secondary(written, peer);
+                history.now = Duration::from_secs(second);
+                history.observe_copy(Some(&resource));
+                answer = Some(history.eligibility(&resource, RecordWord::Silent).is_yes());
+            }
+            assert_eq!(answer, Some(is_eligible), "{checks:?}");
+        }
+    }
 
     #[test]
     fn io_hangs_only_while_requests_are_open_and_nothing_moves() {

@@ -121,7 +121,7 @@ fn check(call: &Call, tools: &Tools, name: &str, history: &mut History) -> Outco
                 .then_some(POLL_OPEN_READ),
             awaits_address,
             is_in_grace.then_some(POLL_LOST_PEER),
-            is_silent.then_some(POLL_SILENT_PEER),
+            (is_silent || history.awaits_primary()).then_some(POLL_SILENT_PEER),
             resync.map(|_| POLL_RESYNC),
         ],
     );

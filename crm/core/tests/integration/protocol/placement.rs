@@ -316,6 +316,8 @@ fn i8_copy_marked_stale_by_the_owner_is_not_used_until_it_is_in_sync() {
     lab.run(Span::secs(20));
     assert_eq!(on(&lab, "db"), "a", "{:#?}", lab.log);
     ask(&mut lab, "b", lift(&first));
+    assert_eq!(banned(&lab), first, "the word of the resync's target does not count");
+    ask(&mut lab, "a", lift(&first));
     assert!(matches!(last(&lab), Outcome::Done { .. }), "{:?}", last(&lab));
     lab.crash(&"a".into());
     lab.run(Span::secs(20));
@@ -390,7 +392,7 @@ fn h24_ban_lift_overtaken_by_a_newer_ban_has_no_effect() {
     ask(&mut lab, "a", ban("a", "b"));
     let newer = banned(&lab);
     assert_ne!(seen, newer, "told apart");
-    ask(&mut lab, "b", lift(&seen));
+    ask(&mut lab, "a", lift(&seen));
     assert!(matches!(last(&lab), Outcome::Refused { .. }), "{:?}", last(&lab));
     assert_eq!(banned(&lab), newer);
     lab.crash(&"a".into());
