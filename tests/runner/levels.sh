@@ -7,6 +7,7 @@ levels=(lints unit simulation namespaces upgrade machines fuzz load standbys sta
 releases=(9ba4d64 b6502a8 52042f8 cbdb01f3 cecd83ba)
 
 mapfile -t slow_tests < <(grep '^[a-z]' tests/runner/slow-unit-tests.txt)
+mapfile -t slow_node_tests < <(grep '^[a-z]' tests/runner/slow-node-tests.txt)
 mapfile -t failover_tests < <(grep '^[a-z]' tests/runner/quick-failovers.txt)
 
 # ---------------------------------------------------------------- lints
@@ -38,7 +39,7 @@ long_lines() {
     [ "$count" -le "$limit" ] || die "$count lines of Rust exceed 100 columns, and the limit is $limit; break the new ones"
 }
 
-lints() {
+source_lints() {
     lint_packages
     cargo fmt --all --check
     long_lines
@@ -46,11 +47,15 @@ lints() {
     cargo clippy --target-dir "$target/lints" --all-targets -- -D warnings
     # --all-targets omits the test programs that run only when named.
     cargo clippy --target-dir "$target/lints" --test '*' -- -D warnings
+    licences
+    scripts
+}
+
+lints() {
+    source_lints
     # The product alone has no breakable rules, so this fails if it tries to break one.
     cargo check --target-dir "$target/lints" -p crm-cli -p crm-daemon
     RUSTDOCFLAGS='-D warnings' cargo doc --target-dir "$target/lints" --quiet --no-deps
-    licences
-    scripts
 }
 
 # ---------------------------------------------------------------- unit tests
@@ -77,8 +82,6 @@ quick_unit_tests() {
     unit_tests "${skipped[@]}"
 }
 
-slow_unit_tests() { unit_tests "${slow_tests[@]}"; }
-
 unit() {
     unit_packages
     lints
@@ -95,8 +98,6 @@ fuzz() {
 simulator() { cargo run --quiet --profile campaign -p crm-sim --bin crm-sim -- "$@"; }
 
 simulator_tests() { cargo test --profile campaign -p crm-sim --test simulation "$@"; }
-
-build_simulator_tests() { simulator_tests --no-run; }
 
 short_simulation() { cargo run --quiet --bin crm-sim -- --seeds 1; }
 
@@ -135,9 +136,16 @@ nodes() { cargo test --test namespaces -- --test-threads=5 "$@"; }
 
 quick_failovers() { nodes --exact "${failover_tests[@]}"; }
 
+landing_nodes() {
+    local name skipped=()
+    for name in "${slow_node_tests[@]}" "${failover_tests[@]}"; do skipped+=(--skip "$name"); done
+    nodes "${skipped[@]}"
+}
+
 namespaces() {
     namespaces_packages
     servers
+    use_optimised_program
     nodes
 }
 
@@ -146,8 +154,10 @@ has_history() { tests/released "${releases[0]}" --there; }
 # `.ci/run` has time only for these.
 outer_releases=("${releases[0]}" "${releases[-1]}")
 
-build_outer_releases() {
+lints_and_outer_releases() {
     local release
+    source_lints
+    has_history || return 0
     for release in "${outer_releases[@]}"; do tests/released "$release"; done
 }
 
