@@ -3,6 +3,7 @@
 use std::net::IpAddr;
 use std::path::{Component, Path, PathBuf};
 
+use super::export_words;
 use crate::contract::{Failure, Outcome, Parameters};
 use crate::supervised::shell_words;
 
@@ -76,11 +77,11 @@ pub(super) fn parse(
 /// Each path begins an entry, so it does not matter if YAML has folded the lines.
 fn parse_exports(text: &str, mounts: &[PathBuf]) -> Result<Vec<Directory>, Failure> {
     let refusal = |text: String| Failure::configured(format!("`exports` {text}"));
-    let words =
-        text.lines().flat_map(|line| line.split_whitespace().take_while(|it| !it.starts_with('#')));
+    let words = export_words::split(text)
+        .ok_or_else(|| refusal("has a quote that is not closed on its line".to_owned()))?;
 
     let (mut all, mut defaults) = (Vec::new(), String::new());
-    for word in words.filter(|it| *it != "\\").map(|it| it.trim_matches('"')) {
+    for word in words.iter().map(String::as_str) {
         if word.starts_with('/') {
             all.push(Directory::new("exports", word, mounts)?);
             DEFAULT_OPTIONS.clone_into(&mut defaults);
@@ -120,12 +121,14 @@ fn parse_exports(text: &str, mounts: &[PathBuf]) -> Result<Vec<Directory>, Failu
 impl Directory {
     fn new(parameter: &str, text: &str, mounts: &[PathBuf]) -> Result<Directory, Failure> {
         let path = Path::new(text);
-        let is_plain = text.chars().all(|c| c.is_ascii_graphic() && !matches!(c, '"' | '\\'))
-            && path.components().all(|part| part != Component::ParentDir);
+        let is_odd =
+            |c: char| c.is_control() || matches!(c, '"' | '\\' | char::REPLACEMENT_CHARACTER);
+        let is_plain =
+            !text.contains(is_odd) && path.components().all(|part| part != Component::ParentDir);
         let Some(mount) = mounts.iter().filter(|it| is_plain && path.starts_with(it)).max() else {
             return Err(Failure::configured(format!(
-                "`{parameter}` must have paths below `mount` or `other_mounts`, without spaces, \
-                 found {text:?}"
+                "`{parameter}` must have paths below `mount` or `other_mounts`, in UTF-8 and \
+                 without quotes, backslashes or control characters, found {text:?}"
             )));
         };
         let (configured, resolved) = (path.to_owned(), path.to_owned());

@@ -4,6 +4,7 @@
 //! exporting has stale entries. Those below the group's mount point must go before a server starts.
 
 use super::export_list::Directory;
+use super::export_words::unescape;
 use std::fs;
 
 use std::path::{Path, PathBuf};
@@ -46,25 +47,6 @@ fn parse(text: &str) -> Vec<Export> {
         })
     };
     text.lines().filter_map(line).collect()
-}
-
-/// Decodes octal escapes, such as `\040` for a space.
-fn unescape(text: &str) -> String {
-    let mut parts = text.split('\\');
-    let mut out = parts.next().unwrap_or_default().as_bytes().to_vec();
-    for part in parts {
-        match part.split_at_checked(3).map(|(digits, rest)| (u8::from_str_radix(digits, 8), rest)) {
-            Some((Ok(byte), rest)) => {
-                out.push(byte);
-                out.extend(rest.bytes());
-            }
-            _ => {
-                out.push(b'\\');
-                out.extend(part.bytes());
-            }
-        }
-    }
-    String::from_utf8_lossy(&out).into_owned()
 }
 
 /// The configured exports that are not in the table.

@@ -7,6 +7,7 @@
 //! - each directory has a fixed `fsid`, derived from its path, so file handles stay valid.
 
 mod export_list;
+mod export_words;
 mod exports;
 mod helper_daemons;
 mod kernel;

@@ -146,7 +146,7 @@ mod tests {
 
     #[test]
     fn exports_have_the_syntax_and_the_defaults_of_etc_exports() {
-        let text = "# comment\n/data/a/ ::1(rw) \\\n  *\n\"/more/c\" -rw one two(ro) # comment";
+        let text = "# comment\n/data/a/ ::1(rw) \\\n  *\n\"/more/c d\" -rw one two(ro) # comment";
         let server = server(&[("exports", text), ("other_mounts", "/more")]).expect("fits");
         let exports = server.directories.iter().flat_map(|directory| {
             let path = directory.configured.display();
@@ -157,8 +157,8 @@ mod tests {
             "/data/a ::1 ro,sync,no_subtree_check,rw",
             "/data/a * ro,sync,no_subtree_check",
             "/data/b 10.0.0.0/24 rw,sync,no_subtree_check",
-            "/more/c one ro,sync,no_subtree_check,rw",
-            "/more/c two ro,sync,no_subtree_check,rw,ro",
+            "/more/c d one ro,sync,no_subtree_check,rw",
+            "/more/c d two ro,sync,no_subtree_check,rw,ro",
         ];
         assert_eq!(Vec::from_iter(exports), expected);
     }
@@ -169,7 +169,10 @@ mod tests {
             ("directories", "/other", "below `mount`"),
             ("directories", "/data/../etc", "below `mount`"),
             ("directories", "/database", "below `mount`"),
-            ("directories", "'/data/a b'", "without spaces"),
+            ("exports", r"/data/a\012b *(ro)", "control characters"),
+            ("exports", r"/data/\377 *(ro)", "UTF-8"),
+            ("exports", r"/data/\056\056/etc *(ro)", "below `mount`"),
+            ("exports", "\"/data/c *(ro)", "not closed"),
             ("directories", "' '", "below `mount`"),
             ("clients", "10.0.0.1(rw)", "`clients`"),
             ("clients", "-a", "`clients`"),
