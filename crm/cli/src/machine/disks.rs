@@ -1,6 +1,6 @@
 //! A block device: its identity, who uses it, and which signatures it carries.
 
-use super::{entries, text_of, tool_output};
+use super::{disk_links, entries, text_of, tool_output};
 use crm_linux::mountinfo::Table;
 use nix::libc;
 use serde::Deserialize;
@@ -71,11 +71,26 @@ impl Disk {
 
     /// A path that leads to the same disk after a reboot, whatever it then contains.
     pub(crate) fn stable_path(&self) -> Option<String> {
-        let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "-_./:+@".contains(letter);
         let directories = ["mapper", "disk/by-id", "disk/by-partuuid", "disk/by-path"];
         let links = directories.into_iter().flat_map(|it| entries(Path::new("/dev").join(it)));
-        let mut links = links.map(|link| link.display().to_string());
-        links.find(|it| it.chars().all(is_plain) && !it.contains("pv-uuid") && self.is_called(it))
+        let links = links.map(|link| link.display().to_string());
+        let own = Vec::from_iter(links.filter(|it| self.is_called(it)));
+        disk_links::best(&own, &self.links_of_others()).cloned()
+    }
+
+    /// The links that udev has recorded for other block devices, wherever they point now.
+    fn links_of_others(&self) -> Vec<String> {
+        let own = format!("b{}:{}", libc::major(self.number), libc::minor(self.number));
+        let mut links = Vec::new();
+        for file in entries("/run/udev/data") {
+            let name = file.file_name().unwrap_or_default().to_string_lossy();
+            if name.starts_with('b') && name != own {
+                let text = text_of(&file);
+                let names = text.lines().filter_map(|line| line.strip_prefix("S:"));
+                links.extend(names.map(|link| format!("/dev/{link}")));
+            }
+        }
+        links
     }
 
     /// Says how it is mounted, now or at boot.

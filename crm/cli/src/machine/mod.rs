@@ -1,5 +1,6 @@
 //! Reads facts about this machine.
 
+mod disk_links;
 pub(crate) mod disks;
 pub(crate) mod networks;
 
