@@ -35,6 +35,7 @@ mod login_fault;
 mod lost_transactions;
 mod managed_settings;
 mod new_copy;
+mod other_slots;
 mod own_files;
 mod peers;
 mod pid_file;

@@ -9,8 +9,8 @@ use super::session::Session;
 use super::side_directory::SideDirectory;
 use super::{
     Instance, archive, cancelled_waits, client_addresses, commit_waits, connection_limit,
-    init_checks, login_fault, managed_settings, replica_report, restore_command, server_log,
-    slot_space, standby_limits, sync, takeover,
+    init_checks, login_fault, managed_settings, other_slots, replica_report, restore_command,
+    server_log, slot_space, standby_limits, sync, takeover,
 };
 use crate::contract::silence::Silent;
 use crate::contract::{Call, Failure, Outcome, Watch};
@@ -68,6 +68,7 @@ pub(super) fn status(call: &Call, instance: &Instance) -> Outcome {
             Some(facts) => {
                 let verdict = match facts.standby {
                     true => {
+                        report_left_slots(&session(call, instance, pid).over(&connection), &facts);
                         connection.close();
                         check_standby(call, instance, pid, &facts, &mut warnings)
                     }
@@ -129,6 +130,14 @@ fn report_stopped_copy(call: &Call, instance: &Instance) -> Outcome {
 /// For one query.
 fn session<'a>(call: &'a Call, instance: &'a Instance, pid: i32) -> Session<'a> {
     Session::new(call, instance, pid, call.context.probe_deadline())
+}
+
+fn report_left_slots(session: &Session<'_>, facts: &ServerState) {
+    if is_managed(session.call)
+        && let Some(warning) = other_slots::left_on_standby(session, facts.primary.is_some())
+    {
+        session.call.channel.attribute("warning", warning);
+    }
 }
 
 fn check_standby(
@@ -195,7 +204,8 @@ fn check_primary(
     }
     match answer {
         Answer::Rows(rows) => {
-            let awaited = sync::report(call, instance, rows.lines().last().unwrap_or_default());
+            let session = session(call, instance, pid).over(&connection);
+            let awaited = sync::report(&session, rows.lines().last().unwrap_or_default());
             let written = rows.split('|').next().and_then(Position::parse);
             let reported = match written.zip(awaited) {
                 Some((written, awaited)) => commit_waits::report(call, pid, written, &awaited),
@@ -206,7 +216,6 @@ fn check_primary(
             }
             client_addresses::report(call, instance);
             replica_report::report_fork(call, instance, facts.timeline);
-            let session = session(call, instance, pid).over(&connection);
             warnings.extend(connection_limit::warning(&session));
             if !instance.peers.is_empty() {
                 warnings.extend(slot_space::guard(&session));

@@ -4,7 +4,7 @@ use super::client::Connection;
 use super::commit_waits::Awaited;
 use super::server_state::Position;
 use super::session::{self, Session};
-use super::{Instance, logical_slots, peers, settings, slots, standby_name};
+use super::{Instance, logical_slots, other_slots, peers, settings, slots, standby_name};
 use crate::contract::deadline::Pause;
 use crate::contract::{Call, Failure, Outcome};
 
@@ -107,7 +107,8 @@ pub(super) fn make_commits_wait(session: &Session<'_>) -> Outcome {
 }
 
 /// Reports the answer to [`QUERY`]. The cluster gets node names, not the names of connections.
-pub(super) fn report(call: &Call, instance: &Instance, line: &str) -> Option<Awaited> {
+pub(super) fn report(session: &Session<'_>, line: &str) -> Option<Awaited> {
+    let Session { call, instance, .. } = *session;
     let fields: Vec<&str> = line.splitn(6, '|').collect();
     let [mode, replicas, replayed, copying, at_risk, value] = *fields.as_slice() else {
         return None;
@@ -116,11 +117,13 @@ pub(super) fn report(call: &Call, instance: &Instance, line: &str) -> Option<Awa
     let names: Vec<_> = nodes.map(|node| (node, standby_name::of(call, node))).collect();
     let (found, awaits) = (Connections::sort(replicas, &names), awaits(mode, value, &names));
     let any = value.starts_with(ANY);
+    let slot_warning =
+        other_slots::missing_on_primary(session).or_else(|| logical_slots::warning(at_risk));
     for (name, value) in [
         ("standbys", found.standbys.join(" ")),
         ("duplicates", found.duplicates.join(" ")),
         ("wrong_replica", found.warnings.join("; ")),
-        ("warning", logical_slots::warning(at_risk).unwrap_or_default()),
+        ("warning", slot_warning.unwrap_or_default()),
         ("copying", copying.to_owned()),
         ("awaits", awaits.clone()),
         ("awaits_any", if any { "yes" } else { "no" }.to_owned()),
