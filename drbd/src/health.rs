@@ -212,8 +212,8 @@ fn redundancy(resource: &Resource) -> Option<String> {
     Some(match resource.data_peers().any(|(_, other)| is_in_sync(resource, other)) {
         true => format!("the copy on {name} is {state}"),
         false if peer.connection == Connection::Connecting => format!(
-            "the peer's copy is {state}: there is no second good one; if its node is up, check \
-             the firewalls for DRBD's TCP port, and run `crm drbd check` there"
+            "the peer's copy is {state}: there is no second good one; if its node is up, run \
+             `crm drbd check` there"
         ),
         false => format!("the peer's copy is {state}: there is no second good one"),
     })

@@ -47,9 +47,9 @@ pub use message::{
 };
 pub use outages::{Interruption, OutageLog, Totals};
 pub use problems::{
-    ClusterProblem, DownSince, Gravity, ProblemInput, ProblemKind, degradations, is_left_broken,
-    is_safe_target, is_served, is_successor, is_wanted_on, lost_quorum, problems, progress,
-    resync_text, resyncs, steps_to_allow,
+    ClusterProblem, DownSince, Gravity, ProblemInput, ProblemKind, degradations, is_copy_cut_off,
+    is_left_broken, is_safe_target, is_served, is_successor, is_wanted_on, lost_quorum, problems,
+    progress, resync_text, resyncs, steps_to_allow,
 };
 pub use snapshot::Snapshot;
 pub use standby_evidence::{LastRun, standby_evidence};

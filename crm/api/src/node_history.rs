@@ -17,6 +17,8 @@ pub struct NodeHistory {
     pub powered_on: bool,
     /// The last thing that it reported which would explain its silence.
     pub last_report: Option<LastReport>,
+    /// When it last reported that it had not run for a while.
+    pub stalled: Option<Duration>,
     /// The faults of its own interfaces, by link.
     pub link_faults: SortedMap<u8, LinkFault>,
     /// What it has found out about the nodes that are silent to it.
@@ -194,6 +196,7 @@ pub(crate) fn update(
             it.started = None;
             it.last_report = Some(LastReport::Exited { by: by.clone() });
         }
+        EventData::Stalled { .. } => it.stalled = Some(at),
         EventData::StoreSlow { .. } => it.last_report = Some(LastReport::DiskStalled),
         EventData::StoreAnswers { .. } => {
             it.last_report.take_if(|last| *last == LastReport::DiskStalled);

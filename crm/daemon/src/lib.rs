@@ -38,7 +38,7 @@ mod watches;
 mod witness;
 mod witness_store;
 
-pub use config::unapplied_config::CONFIG_MODE;
+pub use config::unapplied_config::{CONFIG_MODE, base_of_edit};
 pub use executor::agent_program::AgentProgram;
 pub use fencing::watchdog::unfit as unfit_watchdog;
 pub use keys::{load as load_keys, sync_keys};

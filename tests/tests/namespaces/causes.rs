@@ -177,3 +177,34 @@ fn a_silent_node_is_told_from_a_dead_one_and_from_this_node_s_firewall() {
     shell(&lab, "alpha", "ip link set eth0 down");
     reported(&lab, "beta", "node-silent", "does not answer ping");
 }
+
+#[test]
+fn a_file_that_cannot_be_rewritten_is_reported_and_its_edit_undoes_nothing_in_silence() {
+    let lab = serving(TWO, 1, without_device, "");
+    let file = lab.node("beta").etc("cluster.yaml").display().to_string();
+    let apply = |script: &str| {
+        let edit = format!("crm config | sed '{script}' >/run/lock/new");
+        shell(&lab, "alpha", &format!("{edit}; crm apply --yes /run/lock/new 2>&1"))
+    };
+    shell(&lab, "beta", "mkdir $CRM_STATE/applying");
+    assert!(!apply("s/db: {/db: {restarts: 5, /").contains("undoes"));
+    for node in TWO {
+        assert_eq!(reported(&lab, node, "config-not-written", "")["node"], "beta");
+    }
+    shell(&lab, "beta", "rmdir $CRM_STATE/applying");
+    wait_gone(&lab, "alpha", "config-not-written");
+    shell(&lab, "beta", &format!("grep 'restarts: 5' {file}"));
+
+    // An edit that waits while another one is applied is outdated too.
+    shell(&lab, "beta", &format!("sed -i 's/db: {{/db: {{priority: 7, /' {file}"));
+    apply("s/restarts: 5/restarts: 6/");
+    lab.wait("beta has the edit", LIMIT, |lab| {
+        lab.node("beta").crm(&["config"]).contains("restarts: 6")
+    });
+    let refused = lab.node("beta").run("crm", &["apply", "--yes", "--safe"]);
+    assert!(refused.code == 3 && refused.stderr.contains("db.restarts"), "{refused:?}");
+
+    shell(&lab, "beta", &format!("sed -i 's/restarts: 5/restarts: 6/' {file}"));
+    lab.node("beta").crm(&["apply", "--yes", "--safe"]);
+    assert!(apply("s/priority: 7, //").contains("note: this undoes"));
+}

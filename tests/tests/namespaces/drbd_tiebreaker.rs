@@ -3,11 +3,14 @@
 
 use super::support::{THREE, TWO, bring_home, with_device};
 use crm_tests::namespaces::{Laboratory, Options, crm_program};
+use std::io::{BufRead, BufReader};
+use std::process::Stdio;
 use std::time::Duration;
 
 /// A stand-in: it is not DRBD. The files `beta` and `gamma` hold the connection and disk of each.
 const DRBDSETUP: &str = r#"#!/bin/sh
 cd HERE; me=$(hostname)
+[ ! -e $me.no-module ] || { echo "modprobe: FATAL: Module drbd not found" >&2; exit 20; }
 case $me in gamma) disk="Diskless client:yes";; *) disk="UpToDate client:no";; esac
 echo "exists resource name:r0 role:$(cat $me.role) suspended:no"
 echo "exists device name:r0 volume:0 minor:0 disk:$disk quorum:yes"
@@ -27,6 +30,7 @@ case $* in *--now*) ;; *) exec sleep 300;; esac
 /// A stand-in too.
 const DRBDADM: &str = r#"#!/bin/sh
 cd HERE; me=$(hostname)
+[ ! -e $me.no-module ] || { echo "modprobe: FATAL: Module drbd not found" >&2; exit 20; }
 case $1 in primary) echo Primary;; secondary) echo Secondary;; *) exit 0;; esac >$me.new
 mv $me.new $me.role
 "#;
@@ -50,7 +54,8 @@ fn fence_peer(lab: &Laboratory, id: u8, name: &str) -> Option<i32> {
     handler.output().expect("the handler").status.code()
 }
 
-fn a_tiebreaker_is_no_copy(nodes: &[&str]) {
+/// The group `db` runs on alpha.
+fn serving(nodes: &[&str]) -> Laboratory {
     let mut lab = Laboratory::new(Options::new(nodes, 1));
     let here = lab.directory.join("drbd");
     std::fs::create_dir(&here).expect("directory");
@@ -68,6 +73,11 @@ fn a_tiebreaker_is_no_copy(nodes: &[&str]) {
     let config = with_device(&lab, group);
     lab.found(&config);
     bring_home(&lab, "db", "alpha");
+    lab
+}
+
+fn a_tiebreaker_is_no_copy(nodes: &[&str]) {
+    let lab = serving(nodes);
     let check = |lab: &Laboratory| lab.node("alpha").run("crm", &["status"]).stdout;
     let banned = |lab: &Laboratory| -> Vec<String> {
         let groups = lab.node("alpha").status().groups;
@@ -93,6 +103,8 @@ fn a_tiebreaker_is_no_copy(nodes: &[&str]) {
     write(&lab, "beta", "Connecting DUnknown");
     assert_eq!(fence_peer(&lab, 1, "beta"), Some(4));
     lab.wait("beta is banned", Duration::from_secs(30), |lab| banned(lab) == ["beta"]);
+    let events = lab.node("alpha").crm(&["events"]);
+    assert!(events.contains("DRBD's handler asks to mark the copy of db on beta"), "{events}");
 }
 
 #[test]
@@ -103,4 +115,39 @@ fn a_tiebreaker_that_is_a_node_is_neither_degraded_nor_fenced() {
 #[test]
 fn a_tiebreaker_outside_the_cluster_is_neither_degraded_nor_fenced() {
     a_tiebreaker_is_no_copy(TWO);
+}
+
+#[test]
+fn the_advice_about_a_standby_that_starts_fits_each_step() {
+    let mut lab = serving(TWO);
+    let status = |lab: &Laboratory| lab.node("alpha").run("crm", &["status"]).stdout;
+    let limit = Duration::from_secs(30);
+    lab.node_mut("beta").kill_daemon();
+    // As after a boot, the resource has yet to be brought up.
+    let forget = "find ${CRM_RUN:-/run/crm}/agents -name '*.up' -delete";
+    assert_eq!(lab.node("beta").run("sh", &["-c", forget]).code, 0);
+    write(&lab, "beta.no-module", "");
+    TWO.iter().for_each(|node| write(&lab, node, "Connecting DUnknown"));
+    lab.node_mut("beta").start_daemon(&[]);
+    lab.wait("the missing module is named", limit, |lab| {
+        let status = status(lab);
+        assert!(!status.contains("DRBD's TCP port"), "{status}");
+        status.contains("bring up the copy on beta")
+            && lab.node("alpha").crm(&["why", "db"]).contains("module drbd is not loaded")
+    });
+
+    std::fs::remove_file(lab.directory.join("drbd/beta.no-module")).expect("removed");
+    lab.wait("the network is suspected", limit, |lab| status(lab).contains("DRBD's TCP port"));
+    let refused = lab.node("alpha").run("crm", &["migrate", "--no-wait", "db", "beta"]);
+    assert!(refused.code == 3 && !refused.stderr.contains("--stale"), "{refused:?}");
+
+    let mut migrate = lab.node("alpha").command("crm");
+    migrate.args(["migrate", "db", "beta"]).stdout(Stdio::null()).stderr(Stdio::piped());
+    let mut migrate = migrate.spawn().expect("it starts");
+    let mut lines = BufReader::new(migrate.stderr.take().expect("a pipe")).lines();
+    let first = lines.next().expect("a line").expect("text");
+    assert!(first.contains("beta has just started"), "{first}");
+    TWO.iter().for_each(|node| write(&lab, node, "Connected UpToDate"));
+    let rest = Vec::from_iter(lines.map_while(Result::ok));
+    assert!(migrate.wait().expect("it ends").success(), "{rest:?}\n{}", lab.logs());
 }

@@ -1,7 +1,7 @@
 //! Groups that are not served, and groups that have no other node to go to.
 
 use super::advice::{find_node, obstacles, ways_out};
-use super::replicated_data::{is_safe_target, resyncs};
+use super::replicated_data::{is_safe_target, missing_copy_advice, resyncs};
 use super::{ClusterProblem, NAMED, ProblemInput, ProblemKind, links, quorum};
 use crate::formatting::{left, names};
 use crate::{Annotations, Remark};
@@ -551,7 +551,7 @@ fn degraded(seen: ProblemInput<'_>) -> Vec<ClusterProblem> {
                 Some(Verdict { node, .. }) => format!(
                     "{repair}; if that needs {on} free, first run `crm migrate {id} {node}`"
                 ),
-                None => repair,
+                None => missing_copy_advice(group, seen.status).unwrap_or(repair),
             };
             let mut problem = ClusterProblem::new(kind).next(next).since(since, seen.now);
             problem.what.extend(since.map(|_| ". It has been so"));

@@ -24,6 +24,7 @@ mod replicated_data;
 mod second_copies;
 mod server_settings;
 mod services;
+mod starvation;
 mod witness_store;
 
 pub use advice::steps_to_allow;
@@ -32,7 +33,7 @@ pub use kind::ProblemKind;
 pub use needs::is_wanted_on;
 pub use quorum::lost_quorum;
 pub use readiness::is_successor;
-pub use replicated_data::{is_safe_target, resync_text, resyncs};
+pub use replicated_data::{is_copy_cut_off, is_safe_target, resync_text, resyncs};
 
 use crate::{Annotations, DeviceCheck, formatting};
 use crm_collections::SortedMap;
@@ -131,6 +132,7 @@ pub fn problems(seen: ProblemInput<'_>) -> Vec<ClusterProblem> {
     all.extend(membership::problems(seen.status));
     all.extend(nodes::problems(seen));
     all.extend(readiness::problems(seen.status).into_iter().filter(|it| !links::repeats(it, seen)));
+    all.iter_mut().for_each(|problem| starvation::correct_advice(problem, seen));
     all.extend(devices::problems(seen));
     all.extend(config::problems(seen.status));
     all.extend(warnings.iter().filter(|it| !is_cause(it)).filter_map(|it| warning(it, seen)));
@@ -260,6 +262,12 @@ fn warning(warning: &Warning, seen: ProblemInput<'_>) -> Option<ClusterProblem> 
                 format!("cluster.yaml on node {node} differs from the configuration in force");
             Some(ClusterProblem { what, ..problem }.node(node).why("the edit has no effect").next(format!(
                 "on {node}, either `crm apply` shows the changes and puts them in force, or `crm config > /etc/crm/cluster.yaml` discards them"
+            )))
+        }
+        Warning::ConfigNotWritten { node } => {
+            Some(problem.node(node).why("an edit of it would undo newer changes").next(format!(
+                "on {node}, make sure that /etc/crm and /var/lib/crm are writable and not full; \
+                 `journalctl -u crmd` there has the error, and crmd keeps trying"
             )))
         }
         Warning::RoleDisputed { role, .. } => Some(

@@ -197,7 +197,8 @@ fn silent_node(found: ClusterProblem, node: &NodeStatus, seen: ProblemInput<'_>)
     let answers = finding == Some(SilenceFinding::AnswersPing);
     let why = match history.and_then(NodeHistory::last_words) {
         Some(report) => format!("its last report was that {report}"),
-        None if answers => "its machine still answers ping, so its `crmd` has ended or hangs, or a firewall drops its heartbeats".to_owned(),
+        None if answers => "its machine still answers ping, so it is overloaded, its `crmd` has \
+            ended or hangs, or its heartbeats are lost on the way".to_owned(),
         None if node.fencing_failure().is_some() => "its fencing device fails too, so both may have lost their power or network; this node cannot tell".to_owned(),
         None if finding.is_some() && links::are_own_links_up(seen) => "it does not answer ping either, while this node's own interfaces are up. Most likely it has lost power or crashed; a fault of the network on its side looks the same".to_owned(),
         None if finding.is_some() => "it does not answer ping either, so probably the machine is off or hangs, or the network to it has failed".to_owned(),
@@ -205,7 +206,11 @@ fn silent_node(found: ClusterProblem, node: &NodeStatus, seen: ProblemInput<'_>)
     };
     found.why(why).next(match history.and_then(|it| it.last_report.as_ref()) {
         Some(LastReport::Exited { .. }) => format!("`systemctl start crmd` on {}", node.id),
-        _ if answers => format!("`systemctl status crmd` on {}, and `systemctl restart crmd` if it has ended or hangs; otherwise check the firewalls", node.id),
+        _ if answers => format!(
+            "check the load and `systemctl status crmd` on {}, and `systemctl restart crmd` if it \
+             has ended or hangs; otherwise check that its heartbeats can get here",
+            node.id
+        ),
         _ if quorum::is_minority(seen.status) && seen.devices.iter().any(|it| it.node == node.id && it.checkable) => format!(
             "`crm fence-drill {}` asks its fencing device whether it has power, and switches nothing. If it has, check its `crmd`, the network and the firewalls",
             node.id
@@ -253,7 +258,9 @@ fn off(
         let cause = match report {
             Some(report) => format!("its last report was that {report}"),
             None if history.answered_ping => {
-                "its machine still answered ping, so its `crmd` hung or ended, or a firewall dropped its heartbeats".to_owned()
+                "its machine still answered ping, so it was overloaded, its `crmd` hung or ended, \
+                 or its heartbeats were lost on the way"
+                    .to_owned()
             }
             None => "it hung, crashed, or lost its network or power".to_owned(),
         };

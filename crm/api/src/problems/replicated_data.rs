@@ -6,7 +6,7 @@ use crm_collections::SortedMap;
 use crm_core::data::compat::status::ban_reason;
 use crm_core::data::data_report::{DataFinding, FindingLevel, Resync};
 use crm_core::data::stale_mark::MarkKind;
-use crm_core::data::status::{GroupStatus, Status};
+use crm_core::data::status::{GroupStatus, NodeState, Status};
 use crm_core::types::id::{NodeId, ResourceId};
 use std::time::Duration;
 
@@ -105,6 +105,32 @@ pub fn is_safe_target(group: &GroupStatus, node: &NodeId) -> bool {
 
     group.verdicts.iter().any(|verdict| verdict.node == *node && verdict.possible)
         && (group.data.is_empty() || is_confirmed)
+}
+
+/// Whether the owner and this node both try to connect, and neither sees the other one.
+#[must_use]
+pub fn is_copy_cut_off(group: &GroupStatus, node: &NodeId) -> bool {
+    let misses = |from: &NodeId, to: &NodeId| {
+        group.data.get(from).is_some_and(|it| it.awaits_peer && !it.is_current(to))
+    };
+    group.owner.as_ref().is_some_and(|owner| misses(owner, node) && misses(node, owner))
+}
+
+/// What to do about a reachable node whose copy the owner misses. The owner cannot tell why it has
+/// no connection, but the report of that node can.
+pub(super) fn missing_copy_advice(group: &GroupStatus, status: &Status) -> Option<String> {
+    let of_owner = group.data.get(group.owner.as_ref()?)?;
+    let online = status.nodes.iter().filter(|it| it.state == NodeState::Online);
+    let mut nodes = online.map(|it| &it.id).filter(|it| of_owner.peers.contains_key(*it));
+    let node = nodes.find(|it| !of_owner.is_current(it))?;
+    if is_copy_cut_off(group, node) {
+        return Some(format!(
+            "{node} tries to connect too, so check the network and the firewalls for \
+             DRBD's TCP port"
+        ));
+    }
+    let is_down = group.data.get(node).is_none_or(|it| it.peers.is_empty());
+    is_down.then(|| format!("bring up the copy on {node}; `crm why {}` shows its state", group.id))
 }
 
 /// The resyncs of a group. Both ends report each one; the owner's report is preferred.

@@ -445,3 +445,30 @@ fn a_fencing_from_which_the_node_came_back_does_not_explain_its_next_silence() {
     assert!(names_the_operator(false));
     assert!(!names_the_operator(true));
 }
+
+#[test]
+fn a_one_way_link_is_blamed_on_a_firewall_unless_one_end_has_just_stalled() {
+    use crm_core::data::status::OneWayLink;
+    use crm_core::data::status::event::EventData;
+
+    let link = OneWayLink { from: "alpha".into(), to: "beta".into(), link: None, port: 694 };
+    let status = Status { one_way_links: vec![link], ..status(Vec::new()) };
+    for (node, at, advice) in [
+        ("alpha", 995, "swapping on alpha"),
+        ("beta", 995, "swapping on beta"),
+        ("beta", 900, "firewall on beta"),
+        ("gamma", 995, "firewall on beta"),
+    ] {
+        let mut background = Annotations::default();
+        let (stall, at) = (EventData::Stalled { gap: Span::secs(2) }, Duration::from_secs(at));
+        crate::node_history::update(&mut background.nodes, &node.into(), &stall, at);
+        let found = problems(ProblemInput {
+            status: &status,
+            devices: &[],
+            down_since: &DownSince::new(),
+            background: &background,
+            now: Duration::from_secs(1000),
+        });
+        assert!(found.iter().any(|it| it.next.contains(advice)), "{advice}: {found:?}");
+    }
+}

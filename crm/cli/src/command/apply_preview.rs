@@ -1,5 +1,6 @@
 //! Checks a new configuration and shows what it would change, for `crm plan` and `crm apply`.
 
+use super::outdated_edit;
 use super::precheck::{Objection, ObjectionKind, Prechecks};
 use super::script_result::{PreviewResult, ScriptResult};
 use super::side_effects::Asked;
@@ -184,9 +185,14 @@ pub(super) fn preview(
         result.values.push(serde_json::json!({ "key": key, "old": old, "new": new }));
     }
 
+    let outdated = match source {
+        Source::File(_) => outdated_edit::check(place, session, Path::new(&file), &text, &in_force),
+        Source::Previous | Source::Revision(_) => None,
+    };
     if let Some(found) = found {
         output.text(&draw_preview(&found, &super::plan::pace(place, &found)?))?;
         let mut prechecks = Prechecks::of_edit(place, &status, &found, (&old, &new), &text);
+        prechecks.objections.extend(outdated);
         if matches!(source, Source::Previous) {
             prechecks.objections.extend(undoes_a_revert(session));
         }
@@ -204,6 +210,8 @@ pub(super) fn preview(
             Some(_) if is_edited(change) => Asked::Interruption,
             Some(_) => Asked::Nothing,
         }));
+    } else if let Some(outdated) = outdated {
+        say(format!("warning: {}", outdated.text));
     }
     Ok(Some(Wanted { text, in_force }))
 }

@@ -93,6 +93,9 @@ pub(crate) fn run(place: &NodePaths, change: Change, output: &mut Output) -> Res
         {
             *node = session.node(node.as_str())?;
         }
+        if let (Command::Migrate { group, to }, Some(waiting)) = (&command, waiting) {
+            super::booting_target::await_target(&mut session, group, to.as_ref(), waiting)?;
+        }
 
         side_effects::announce(place, &mut session, (&command, previewing), result, output)?;
         if dry_run {

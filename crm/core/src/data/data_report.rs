@@ -32,6 +32,8 @@ pub struct DataReport {
     pub discarded: bool,
     /// The disk below each of this node's copies completes requests (R45).
     pub disk_answers: bool,
+    /// A copy on this node tries to connect to a peer, which does not answer.
+    pub awaits_peer: bool,
 }
 
 /// Another node could take a frozen group over, and its disk has just completed a request. Only

@@ -65,7 +65,8 @@ pub enum Input {
     /// The result of a [`crate::Output::Precheck`].
     PrecheckEnded { from: NodeId, request: RequestId, answer: PrecheckAnswer },
     /// The configuration file on this node has this digest; `None`: it cannot be read.
-    DraftSeen { digest: Option<Digest> },
+    /// `is_outdated`: it has no edit, but the shell has failed to rewrite it.
+    DraftSeen { digest: Option<Digest>, is_outdated: bool },
     /// This node's shell has a message about keys for another node's shell.
     TellKeys { to: NodeId, change: KeyChange },
     /// The watchdog of this node is armed now, or is not.

@@ -245,6 +245,9 @@ pub struct Heartbeat {
     /// Set between nodes if a group has replicated data (R39).
     #[serde(default)]
     pub counters: Option<Box<CounterReport>>,
+    /// The sender's daemon has failed to rewrite its `cluster.yaml`.
+    #[serde(default)]
+    pub config_outdated: bool,
 }
 
 /// The coordinator's part of a heartbeat.
@@ -501,7 +504,7 @@ impl FailureKind {
 hash_by!(Packet: to echo message; without number seen minor_lowest minor_highest lock refused);
 hash_by!(Heartbeat: sent heard epoch stamp obeyed store config coordinator leading hears taken
     serving miswired receiving_you progress witness_store;
-    without beat writes report report_seen keys duplicate config_differs counters);
+    without beat writes report report_seen keys duplicate config_differs counters config_outdated);
 hash_by!(Report: readiness obeyed refuses groups services needs armed leaving eligible failures
     copies devices_act reboot;
     without number reprobed);

@@ -32,6 +32,7 @@ pub(super) struct DataState {
     discard_command: Option<String>,
     discarded: bool,
     disk_answers: bool,
+    awaits_peer: bool,
 }
 
 impl DataState {
@@ -122,6 +123,7 @@ impl ResourceState {
         self.data.discard_command = result.attributes.get("discard_command").map(|text| cut(text));
         self.data.discarded = result.attributes.get("discarded").is_some_and(|it| it == "yes");
         self.data.disk_answers = result.attributes.contains_key("disk_answers");
+        self.data.awaits_peer = result.attributes.contains_key("awaits_peer");
         let hosts = result.attributes.get("copy_hosts").into_iter();
         self.data.hosts = hosts.flat_map(|text| text.split_whitespace().map(cut)).collect();
         self.data.settings =
@@ -173,6 +175,7 @@ impl GroupState {
             report.findings.extend(data.findings.iter().cloned());
             report.findings.extend(data.unknown_host(id, nodes));
             report.incomplete |= data.incomplete;
+            report.awaits_peer |= data.awaits_peer;
             report.discard_commands.extend(data.discard_command.clone());
             report.resyncs.extend(data.resync.map(|resync| (id.clone(), resync)));
             if !data.settings.is_empty() {

@@ -40,6 +40,7 @@ impl Node {
             progress: self.local.progress(),
             miswired: self.fences.miswired(),
             config_differs: self.draft.differs().is_some(),
+            config_outdated: self.draft.is_outdated(),
             witness_store: self.witness_store.report(),
             counters: self.base.members.counter_report(&self.base.env, to),
             ..self.base.view().heartbeat_for(to)

@@ -71,9 +71,8 @@ impl Node {
             Input::PrecheckEnded { from, request, answer } => {
                 self.answer_precheck(&from, request, answer)
             }
-            Input::DraftSeen { digest } => {
-                self.run(|node, out| node.draft.on_draft(node.base.view(), digest, out))
-            }
+            Input::DraftSeen { digest, is_outdated } => self
+                .run(|node, out| node.draft.on_draft(node.base.view(), digest, is_outdated, out)),
             Input::TellKeys { to, change } => self.send(&to, Message::Keys(change)),
             Input::WatchdogArmed { armed } => {
                 self.watchdog.on_armed(armed);

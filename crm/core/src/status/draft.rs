@@ -13,6 +13,8 @@ pub(crate) struct Draft {
     /// The draft matched the configuration in force, so the shell rewrites it when that changes.
     follows: bool,
     differs: Option<Digest>,
+    /// The shell has failed to rewrite it.
+    is_outdated: bool,
 }
 
 impl Draft {
@@ -20,11 +22,21 @@ impl Draft {
         self.differs
     }
 
-    pub(crate) fn on_draft(&mut self, view: View<'_>, digest: Option<Digest>, out: &mut Outbox) {
-        let differed = self.differs.is_some();
-        *self = Draft { seen: digest, follows: false, differs: None };
+    pub(crate) fn is_outdated(&self) -> bool {
+        self.is_outdated
+    }
+
+    pub(crate) fn on_draft(
+        &mut self,
+        view: View<'_>,
+        digest: Option<Digest>,
+        is_outdated: bool,
+        out: &mut Outbox,
+    ) {
+        let was_edited = self.differs.is_some() && !self.is_outdated;
+        *self = Draft { seen: digest, follows: false, differs: None, is_outdated };
         self.judge_draft(view);
-        if self.differs.is_some() && !differed {
+        if self.differs.is_some() && !is_outdated && !was_edited {
             out.event(EventData::ConfigUnapplied);
         }
     }
@@ -34,7 +46,7 @@ impl Draft {
         let in_force = view.record().map(|record| record.config.file_digest());
         let (Some(seen), Some(in_force)) = (self.seen, in_force) else { return };
         if seen == in_force {
-            *self = Draft { seen: Some(seen), follows: true, differs: None };
+            *self = Draft { seen: Some(seen), follows: true, ..Draft::default() };
         } else if !self.follows {
             self.differs = Some(seen);
         }

@@ -65,13 +65,18 @@ impl Snapshot<'_> {
             status.witness.as_ref(),
         ));
 
-        if self.draft.differs().is_some() {
-            warnings.push(Warning::ConfigNotApplied { node: self.view.env.id.clone() });
-        }
-        let edited = self.view.peers().iter().filter(|(_, peer)| {
-            peer.alive && peer.heartbeat.as_ref().is_some_and(|beat| beat.config_differs)
+        let own = (&self.view.env.id, self.draft.differs().is_some(), self.draft.is_outdated());
+        let others = self.view.peers().iter().filter_map(|(node, peer)| {
+            let beat = peer.heartbeat.as_ref().filter(|_| peer.alive)?;
+            Some((node, beat.config_differs, beat.config_outdated))
         });
-        warnings.extend(edited.map(|(node, _)| Warning::ConfigNotApplied { node: node.clone() }));
+        for (node, differs, is_outdated) in std::iter::once(own).chain(others) {
+            if is_outdated {
+                warnings.push(Warning::ConfigNotWritten { node: node.clone() });
+            } else if differs {
+                warnings.push(Warning::ConfigNotApplied { node: node.clone() });
+            }
+        }
 
         if matches!(status.protection_kind, Some(Protection::None | Protection::WatchdogsNotArmed))
             && self.view.env.config.as_ref().is_some_and(|cluster| cluster.nodes.len() > 1)

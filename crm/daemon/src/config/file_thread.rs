@@ -5,7 +5,7 @@ use super::revision_texts::{RevisionTexts, TextJob};
 use crate::Options;
 use crate::config::config_watch::ConfigWatch;
 use crate::config::revisions::Revisions;
-use crate::config::unapplied_config::ConfigFile;
+use crate::config::unapplied_config::{ConfigFile, FileState};
 use crate::event_loop::loop_event::{LoopEvent, LoopSender};
 use crate::history::{History, HistoryWriter, Reading, keep_renewing};
 use crate::keys::KeyFile;
@@ -20,11 +20,13 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 
 /// Used only where inotify cannot report changes.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// Between two attempts to rewrite `cluster.yaml`.
+const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 /// Enough to parse the most deeply nested configuration that is allowed.
 const STACK_BYTES: usize = 2 * 1024 * 1024;
 
@@ -143,7 +145,7 @@ struct Worker {
 
 impl Worker {
     fn work(&mut self, receiver: &Receiver<FileJob>) {
-        let mut pause = POLL_INTERVAL;
+        let (mut pause, mut retried) = (POLL_INTERVAL, Instant::now());
         loop {
             match receiver.recv_timeout(pause) {
                 Ok(job) => self.handle(job),
@@ -157,12 +159,19 @@ impl Worker {
             // A failure was reported when the configuration came into force.
             let _ = masking::save(&self.state);
             self.send_history();
+            if self.config_file.has_failed() && retried.elapsed() >= RETRY_INTERVAL {
+                self.config_file.retry();
+                retried = Instant::now();
+            }
             // Set the watch before reading the files, or a change in between would be missed.
             let watched = self.config_watch.as_ref().is_some_and(ConfigWatch::watch);
             self.check_files();
             // inotify misses changes on a network file system, so still poll at each summary.
             pause = if watched { self.history.until_due() } else { POLL_INTERVAL };
             pause = pause.min(self.texts.ask_for_missing(&self.to_loop));
+            if self.config_file.has_failed() {
+                pause = pause.min(RETRY_INTERVAL);
+            }
         }
     }
 
@@ -243,8 +252,8 @@ impl Worker {
 
     /// Checks `cluster.yaml` and the key files for changes.
     fn check_files(&mut self) {
-        if let Some(digest) = self.config_file.changed_digest() {
-            self.to_loop.input(Input::DraftSeen { digest });
+        if let Some(FileState { digest, is_outdated }) = self.config_file.changed() {
+            self.to_loop.input(Input::DraftSeen { digest, is_outdated });
         }
         match self.keys.changed() {
             None => {}

@@ -3,7 +3,7 @@
 //! The cluster state is authoritative. An edited file is never overwritten and never acted on: the
 //! core receives its digest and reports that it differs.
 
-use crate::startup::init_cluster::{CONFIG_BYTES_MAX, remember_applied};
+use crate::startup::init_cluster::{CONFIG_BYTES_MAX, read_limited, remember_applied};
 use crate::store::replace_file;
 use crm_core::model::split_committed;
 use crm_core::types::digest::digest;
@@ -11,7 +11,7 @@ use crm_core::types::id::Digest;
 use std::fs;
 use std::io::{self, Read};
 use std::os::unix::fs::PermissionsExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 /// The mode of every new copy of the configuration. Any value may be a secret that crm does not recognise.
@@ -29,26 +29,64 @@ pub(crate) struct ConfigFile {
     /// The text in force, with its agents' meta-data.
     wanted: Option<String>,
     seen: Option<(Option<SystemTime>, u64)>,
-    reported: Option<Option<Digest>>,
+    reported: Option<FileState>,
+    /// The last text in force that the file had. A full disk may keep it from [`APPLIED`].
+    followed: Option<Digest>,
+    /// The last attempt to update the file or its bookkeeping has failed.
+    has_failed: bool,
+}
+
+/// What the core is told about the file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct FileState {
+    /// `None` if the file is unreadable.
+    pub(crate) digest: Option<Digest>,
+    /// No operator has edited the file, and it could not be rewritten.
+    pub(crate) is_outdated: bool,
+}
+
+/// The digest of the last text in force that `cluster.yaml` had. An edit was made to that text.
+#[must_use]
+pub fn base_of_edit(state: &Path) -> Option<Digest> {
+    stored_digest(&state.join(APPLIED))
 }
 
 impl ConfigFile {
     pub(crate) fn new(file: PathBuf, state: PathBuf) -> ConfigFile {
-        ConfigFile { file, state, wanted: None, seen: None, reported: None }
+        ConfigFile {
+            file,
+            state,
+            wanted: None,
+            seen: None,
+            reported: None,
+            followed: None,
+            has_failed: false,
+        }
     }
 
     /// Sets the text in force, and rewrites the file unless an operator has edited it.
     ///
     /// # Errors
-    /// The file cannot be written. The daemon continues, and the file shows as unapplied.
+    /// The file cannot be written. The daemon continues, and calls [`ConfigFile::retry`].
     pub(crate) fn in_force(&mut self, text: &str) -> Result<(), String> {
         let previous = self.wanted.replace(text.to_owned());
-        self.sync_file(previous.as_deref()).map_err(|error| {
+        let synced = self.sync_file(previous.as_deref());
+        self.has_failed = synced.is_err();
+        synced.map_err(|error| {
             format!(
                 "{} cannot be updated to the configuration in force: {error}",
                 self.file.display()
             )
         })
+    }
+
+    pub(crate) fn has_failed(&self) -> bool {
+        self.has_failed
+    }
+
+    /// Repeats the update of the file. Its first failure has been reported.
+    pub(crate) fn retry(&mut self) {
+        self.has_failed = self.sync_file(None).is_err();
     }
 
     /// `previous` was in force until now.
@@ -66,6 +104,11 @@ impl ConfigFile {
             Err(error) => return Err(error),
         };
 
+        let wanted_digest = Some(digest(wanted.as_bytes()));
+        if found.as_ref().map(|(bytes, _)| digest_of(bytes)) == wanted_digest {
+            self.followed = wanted_digest;
+        }
+
         // An edited file no longer has the text that a rollback needs.
         if let Some((previous, (found, _))) = previous.zip(found.as_ref())
             && let (text, _) = split_committed(previous)
@@ -80,7 +123,7 @@ impl ConfigFile {
             Some((found, _)) if !self.is_ours(digest_of(&found)) => return Ok(()),
             Some((found, mode)) => {
                 // After a crash here, the next daemon must recognise both texts as its own.
-                if self.stored_digest(APPLIED) != Some(digest_of(&found)) {
+                if base_of_edit(&self.state) != Some(digest_of(&found)) {
                     remember_applied(&self.state, &crm_text::decode(&found))?;
                 }
                 self.mark_applying(wanted)?;
@@ -97,7 +140,8 @@ impl ConfigFile {
                 replace_file(&self.file, wanted.as_bytes(), CONFIG_MODE)?;
             }
         }
-        if self.stored_digest(APPLIED) != Some(digest(wanted.as_bytes())) {
+        self.followed = wanted_digest;
+        if base_of_edit(&self.state) != wanted_digest {
             remember_applied(&self.state, wanted)?;
         }
         // Usually the file does not exist.
@@ -121,37 +165,39 @@ impl ConfigFile {
 
     /// Whether a daemon wrote this text, as opposed to an operator.
     fn is_ours(&self, text: Digest) -> bool {
-        [APPLIED, APPLYING].into_iter().any(|name| self.stored_digest(name) == Some(text))
+        let is_stored = |name| stored_digest(&self.state.join(name)) == Some(text);
+        self.followed == Some(text) || [APPLIED, APPLYING].into_iter().any(is_stored)
     }
 
-    fn stored_digest(&self, name: &str) -> Option<Digest> {
-        let text = fs::read_to_string(self.state.join(name)).ok()?;
-        u128::from_str_radix(text.trim(), 16).ok().map(Digest)
-    }
-
-    /// The file's digest, if it changed since the last call. `Some(None)`: the file is unreadable.
-    pub(crate) fn changed_digest(&mut self) -> Option<Option<Digest>> {
+    /// The state of the file, if it changed since the last call.
+    pub(crate) fn changed(&mut self) -> Option<FileState> {
         let meta = fs::metadata(&self.file).ok();
         let seen = meta.map(|meta| (meta.modified().ok(), meta.len()));
-        if self.reported.is_some() && seen == self.seen {
-            return None;
+        let before = self.reported.map(|it| it.digest);
+        let is_untouched = std::mem::replace(&mut self.seen, seen) == seen;
+        let now = before
+            .filter(|_| is_untouched)
+            .unwrap_or_else(|| read_limited(&self.file).ok().map(|text| digest(text.as_bytes())));
+
+        if before != Some(now) && self.is_in_force(now) {
+            // An edit was discarded, so the file follows the configuration again.
+            self.retry();
         }
-        self.seen = seen;
-        let now = crate::startup::init_cluster::read_limited(&self.file)
-            .ok()
-            .map(|text| digest(text.as_bytes()));
-        if self.reported == Some(now) {
-            return None;
-        }
-        self.reported = Some(now);
-        let wanted = self.wanted.as_deref().map(|text| digest(split_committed(text).0.as_bytes()));
-        if now.is_some() && now == wanted {
-            // An edit was discarded, so the file follows the configuration again. A failure shows
-            // at the next change.
-            let _ = self.sync_file(None);
-        }
-        Some(now)
+        let is_outdated =
+            self.has_failed && !self.is_in_force(now) && now.is_none_or(|it| self.is_ours(it));
+        let state = FileState { digest: now, is_outdated };
+        (self.reported.replace(state) != Some(state)).then_some(state)
     }
+
+    fn is_in_force(&self, text: Option<Digest>) -> bool {
+        let wanted = self.wanted.as_deref().map(|text| digest(split_committed(text).0.as_bytes()));
+        text.is_some() && text == wanted
+    }
+}
+
+fn stored_digest(file: &Path) -> Option<Digest> {
+    let text = fs::read_to_string(file).ok()?;
+    u128::from_str_radix(text.trim(), 16).ok().map(Digest)
 }
 
 fn has_secrets(text: &str) -> bool {
@@ -233,8 +279,8 @@ mod tests {
         let mut config_file = config_file(&dir);
         fs::write(dir.path().join("cluster.yaml"), "\u{feff}one").expect("edit");
         config_file.in_force("one").expect("the same");
-        config_file.changed_digest();
-        assert_eq!(config_file.reported, Some(Some(digest(b"one"))));
+        config_file.changed();
+        assert_eq!(config_file.reported.and_then(|it| it.digest), Some(digest(b"one")));
         config_file.in_force("two").expect("written");
         assert_eq!(read(&dir, "cluster.yaml").as_deref(), Some("two"));
     }
@@ -262,7 +308,7 @@ mod tests {
         fs::write(dir.path().join("cluster.yaml"), "mine").expect("edit");
         config_file.in_force("two").expect("left alone");
         fs::write(dir.path().join("cluster.yaml"), "two").expect("as `crm config` prints it");
-        config_file.changed_digest();
+        config_file.changed();
         config_file.in_force("three").expect("written");
         assert_eq!(read(&dir, "cluster.yaml").as_deref(), Some("three"));
     }
@@ -277,15 +323,52 @@ mod tests {
     }
 
     #[test]
+    fn a_file_that_could_not_be_rewritten_is_outdated_until_a_retry_succeeds() {
+        let dir = TempDir::new();
+        let mut config_file = config_file(&dir);
+        let is_outdated = |file: &mut ConfigFile| file.changed().map(|it| it.is_outdated);
+        config_file.in_force("one").expect("written");
+        assert_eq!(is_outdated(&mut config_file), Some(false));
+
+        let in_the_way = dir.path().join(APPLYING);
+        fs::create_dir(&in_the_way).expect("a directory");
+        config_file.in_force("two").expect_err("not written");
+        assert_eq!(is_outdated(&mut config_file), Some(true));
+        config_file.retry();
+        assert_eq!(is_outdated(&mut config_file), None);
+
+        fs::remove_dir(&in_the_way).expect("removed");
+        config_file.retry();
+        assert_eq!(is_outdated(&mut config_file), Some(false));
+        assert_eq!(read(&dir, "cluster.yaml").as_deref(), Some("two"));
+    }
+
+    #[test]
+    fn a_retry_leaves_an_edit_alone_and_remembers_its_base() {
+        let dir = TempDir::new();
+        let mut config_file = config_file(&dir);
+        config_file.in_force("one").expect("written");
+        fs::create_dir(dir.path().join(APPLYING)).expect("a directory");
+        config_file.in_force("two").expect_err("not written");
+
+        fs::write(dir.path().join("cluster.yaml"), "mine").expect("edit");
+        assert_eq!(config_file.changed().map(|it| it.is_outdated), Some(false));
+        fs::remove_dir(dir.path().join(APPLYING)).expect("removed");
+        config_file.retry();
+        assert_eq!(read(&dir, "cluster.yaml").as_deref(), Some("mine"));
+        assert_eq!(base_of_edit(dir.path()), Some(digest(b"one")));
+    }
+
+    #[test]
     fn a_change_of_the_file_is_reported_once() {
         let dir = TempDir::new();
         let mut config_file = config_file(&dir);
-        assert_eq!(config_file.changed_digest(), Some(None), "missing is told");
-        assert_eq!(config_file.changed_digest(), None);
+        assert_eq!(config_file.changed().map(|it| it.digest), Some(None), "missing is told");
+        assert_eq!(config_file.changed(), None);
         fs::write(dir.path().join("cluster.yaml"), "a").expect("write");
-        assert_eq!(config_file.changed_digest(), Some(Some(digest(b"a"))));
-        assert_eq!(config_file.changed_digest(), None);
+        assert_eq!(config_file.changed().map(|it| it.digest), Some(Some(digest(b"a"))));
+        assert_eq!(config_file.changed(), None);
         fs::write(dir.path().join("cluster.yaml"), "ab").expect("write");
-        assert_eq!(config_file.changed_digest(), Some(Some(digest(b"ab"))));
+        assert_eq!(config_file.changed().map(|it| it.digest), Some(Some(digest(b"ab"))));
     }
 }

@@ -116,6 +116,17 @@ impl PendingRequests {
     }
 }
 
+/// Only DRBD's handlers send the two commands about stale marks.
+fn command_event(by: String, command: &Command) -> EventData {
+    let text = crm_api::describe_command(command);
+    match command {
+        Command::Ban { group, .. } | Command::LiftBan { group, .. } => {
+            EventData::HandlerRequest { group: group.clone(), request: text }
+        }
+        _ => EventData::Operator { by, command: text, action: OperatorAction::of(command) },
+    }
+}
+
 impl Daemon {
     pub(crate) fn handle_request(&mut self, client_request: ClientRequest) -> Result<Flow, String> {
         let ClientRequest { request, who, answer } = client_request;
@@ -131,11 +142,7 @@ impl Daemon {
                     let options = options.get_or_insert_default();
                     options.user = author(&who, &options.user, &self.id);
                 }
-                self.record(EventData::Operator {
-                    by: who,
-                    command: crm_api::describe_command(&command),
-                    action: OperatorAction::of(&command),
-                });
+                self.record(command_event(who, &command));
                 let request = self.requests.add(answer, COMMAND_TIMEOUT, Awaited::Outcome);
                 let input = Input::Operator { request, command: *command };
                 if self.read_ahead.defers(&input, &self.parts.to_loop) {

@@ -7,7 +7,7 @@ use std::time::Duration;
 use crm_drbd::health::{Condition, Effect, conditions};
 use crm_drbd::peer_copies::PeerCopy;
 use crm_drbd::quorum::Quorum;
-use crm_drbd::state::{Resync, Role};
+use crm_drbd::state::{Connection, Resync, Role};
 use crm_drbd::{Eligibility, Resource, conf};
 
 use super::disk_probe::DiskAnswer;
@@ -238,6 +238,9 @@ fn report_state(call: &Call, resource: &Resource) {
     let peers = resource.data_peers().map(|(_, peer)| peer);
     channel
         .attribute("connection", joined(peers.map(|peer| peer.connection.to_string()).collect()));
+    if resource.data_peers().any(|(_, peer)| peer.connection == Connection::Connecting) {
+        channel.attribute("awaits_peer", "yes");
+    }
     let seen: Vec<_> = resource.peer_copies().collect();
     channel.attribute("peer_disk", joined(seen.iter().map(|v| v.disk.to_string()).collect()));
     let tiebreakers = resource.peers.iter().filter(|(_, peer)| peer.is_diskless_by_design());

@@ -39,6 +39,8 @@ pub(super) enum ObjectionKind {
     RunsAlready,
     /// For a reason that no check on a node shows.
     WouldFail,
+    /// The edit was made to an earlier configuration, and would undo what was applied since.
+    OutdatedFile,
 }
 
 type Questions = SortedMap<NodeId, Precheck>;

@@ -149,6 +149,7 @@ const LATER: &[(&str, &str, usize, u8)] = &[
     ("DataReport", "", 6, 6),
     ("Command", "", 21, 6),
     ("Heartbeat", "", 22, 6),
+    ("Heartbeat", "", 24, 7),
     ("Report", "", 13, 6),
     ("Record", "", 20, 6),
     ("Command", "apply", 2, 6),

@@ -153,6 +153,8 @@ pub enum Warning {
     WitnessStoreNotReached { node: NodeId, location: String },
     #[error("this node waits for the witness store's vote: {}", awaited_vote(.holder.as_ref()))]
     WitnessStoreAwaited { holder: Option<NodeId> },
+    #[error("cluster.yaml on node {node} is outdated, because crmd could not rewrite it")]
+    ConfigNotWritten { node: NodeId },
 }
 
 /// The commands that let the cluster continue without these nodes.

@@ -235,6 +235,7 @@ fn heartbeat(sent: Time) -> Heartbeat {
         keys: Default::default(),
         miswired: Vec::new(),
         config_differs: false,
+        config_outdated: false,
         serving: Vec::new(),
         witness_store: None,
     }

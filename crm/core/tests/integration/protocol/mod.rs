@@ -286,7 +286,8 @@ mod groups {
         let mut lab = Lab::new(old);
         lab.run(Span::secs(4));
         let see = |lab: &mut Lab, text: &str| {
-            lab.handle(&"b".into(), Input::DraftSeen { digest: Some(digest(text.as_bytes())) });
+            let digest = Some(digest(text.as_bytes()));
+            lab.handle(&"b".into(), Input::DraftSeen { digest, is_outdated: false });
             lab.status("b").draft_differs.is_some()
         };
         assert!(!see(&mut lab, old));

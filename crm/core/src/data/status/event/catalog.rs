@@ -118,7 +118,8 @@ events! {
         => "link {link} to node {node} is silent; the others still work";
     Warning "link-one-way" LinkOneWay { node: NodeId, link: u8, sender: NodeId, port: u16 }
         => "link {link} works one way only: node {node} does not receive the heartbeats of node \
-            {sender}, while its own arrive; check the firewall on {node} for UDP port {port}";
+            {sender}, while its own arrive; unless one of them is overloaded, check the firewall \
+            on {node} for UDP port {port}";
     Error "name-in-use" NameInUse
         { node: NodeId, reported_by: NodeId, instance: String, other_instance: String }
         => "node {reported_by} knows another machine as node {node}, so this one runs no groups \
@@ -348,6 +349,8 @@ events! {
         => "group {group} runs, but its clients have been waiting for {lasted}: {reason}";
     Info "group-thawed" GroupThawed { group: GroupId, lasted: Span }
         => "group {group} is no longer frozen, after {lasted}";
+    Info "drbd-handler" HandlerRequest { group: GroupId, request: String }
+        => "DRBD's handler asks to {request}";
     Warning "copy-stale" CopyStale { group: GroupId, node: NodeId, owner: NodeId }
         => "the copy of group {group} on {node} is marked as stale, because {owner} writes without \
             it";
