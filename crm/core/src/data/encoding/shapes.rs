@@ -150,6 +150,7 @@ const LATER: &[(&str, &str, usize, u8)] = &[
     ("Command", "", 21, 6),
     ("Heartbeat", "", 22, 6),
     ("Heartbeat", "", 24, 7),
+    ("Warning", "", 34, 7),
     ("Report", "", 13, 6),
     ("Record", "", 20, 6),
     ("Command", "apply", 2, 6),
