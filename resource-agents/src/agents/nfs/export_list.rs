@@ -77,8 +77,7 @@ pub(super) fn parse(
 /// Each path begins an entry, so it does not matter if YAML has folded the lines.
 fn parse_exports(text: &str, mounts: &[PathBuf]) -> Result<Vec<Directory>, Failure> {
     let refusal = |text: String| Failure::configured(format!("`exports` {text}"));
-    let words = export_words::split(text)
-        .ok_or_else(|| refusal("has a quote that is not closed on its line".to_owned()))?;
+    let words = export_words::split(text);
 
     let (mut all, mut defaults) = (Vec::new(), String::new());
     for word in words.iter().map(String::as_str) {

@@ -1,28 +1,37 @@
 //! The quotes, escapes and comments of exports(5).
 
-/// Splits the text into words, and decodes them. `None` if a quote is not closed on its line.
-pub(super) fn split(text: &str) -> Option<Vec<String>> {
-    let mut words = Vec::new();
-    for line in text.lines() {
-        // A backslash at the end continues the entry.
-        let mut rest = line.strip_suffix('\\').unwrap_or(line).trim_ascii_start();
-        while !rest.is_empty() && !rest.starts_with('#') {
-            let mut is_quoted = false;
-            let end = rest.find(|c: char| {
-                is_quoted ^= c == '"';
-                !is_quoted && c.is_ascii_whitespace()
-            });
-            if is_quoted {
-                return None;
-            }
+/// Splits the text into words, and decodes them. A quote that is not closed joins no words, so
+/// that a configuration in force keeps its meaning.
+pub(super) fn split(text: &str) -> Vec<String> {
+    let words = text.lines().flat_map(|line| {
+        raw_words(line, true).or_else(|| raw_words(line, false)).unwrap_or_default()
+    });
+    // YAML may have folded a continued line.
+    words.filter(|it| *it != "\\").map(|it| unescape(&it.replace('"', ""))).collect()
+}
 
-            let (word, after) = rest.split_at(end.unwrap_or(rest.len()));
-            // YAML may have folded a continued line.
-            if word != "\\" {
-                words.push(unescape(&word.replace('"', "")));
-            }
-            rest = after.trim_ascii_start();
+pub(super) fn has_unclosed_quote(text: &str) -> bool {
+    text.lines().any(|line| raw_words(line, true).is_none())
+}
+
+/// The words before a comment. `None` if quotes count, and one is not closed.
+fn raw_words(line: &str, quotes_count: bool) -> Option<Vec<&str>> {
+    let mut words = Vec::new();
+    // A backslash at the end continues the entry.
+    let mut rest = line.strip_suffix('\\').unwrap_or(line).trim_ascii_start();
+    while !rest.is_empty() && !rest.starts_with('#') {
+        let mut is_quoted = false;
+        let end = rest.find(|c: char| {
+            is_quoted ^= quotes_count && c == '"';
+            !is_quoted && c.is_ascii_whitespace()
+        });
+        if is_quoted {
+            return None;
         }
+
+        let (word, after) = rest.split_at(end.unwrap_or(rest.len()));
+        words.push(word);
+        rest = after.trim_ascii_start();
     }
     Some(words)
 }
@@ -59,8 +68,11 @@ mod tests {
             (r#""/data/room #1" \ host(rw)"#, "/data/room #1"),
             ("/data/b\\303\\274ro\\\n  host(rw)", "/data/b\u{fc}ro"),
         ] {
-            assert_eq!(split(text).expect(text), [path, "host(rw)"], "{text}");
+            assert_eq!(split(text), [path, "host(rw)"], "{text}");
+            assert!(!has_unclosed_quote(text), "{text}");
         }
-        assert_eq!(split("\"/data/a host\n/data/b\" host"), None);
+        let unclosed = "\"/data/a host\n/data/b\" host";
+        assert!(has_unclosed_quote(unclosed));
+        assert_eq!(split(unclosed), ["/data/a", "host", "/data/b", "host"]);
     }
 }

@@ -109,6 +109,11 @@ impl Agent for Nfs {
     }
 
     fn check_parameters(parameters: &Parameters) -> Outcome {
+        if parameters.text("exports").is_some_and(export_words::has_unclosed_quote) {
+            return Err(Failure::configured(
+                "`exports` has a quote that is not closed on its line",
+            ));
+        }
         Server::as_written(parameters).map(|_| ())
     }
 

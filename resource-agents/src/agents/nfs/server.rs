@@ -172,7 +172,6 @@ mod tests {
             ("exports", r"/data/a\012b *(ro)", "control characters"),
             ("exports", r"/data/\377 *(ro)", "UTF-8"),
             ("exports", r"/data/\056\056/etc *(ro)", "below `mount`"),
-            ("exports", "\"/data/c *(ro)", "not closed"),
             ("directories", "' '", "below `mount`"),
             ("clients", "10.0.0.1(rw)", "`clients`"),
             ("clients", "-a", "`clients`"),
