@@ -1,6 +1,6 @@
 //! The copies of a managed service in plain words.
 
-use crm_core::data::replication::{CopyReport, Data, Rollback, Server, Stream, SyncState};
+use crm_core::data::replication::{CopyReport, Data, Ledger, Rollback, Server, Stream, SyncState};
 use crm_core::data::status::ManagedStatus;
 use crm_core::model::SyncMode;
 use crm_core::types::id::{NodeId, ServiceId};
@@ -76,6 +76,9 @@ pub fn blocking_holder(service: &ManagedStatus) -> Option<&NodeId> {
 pub fn rollback(id: &ServiceId, service: &ManagedStatus) -> Option<(String, String)> {
     let ledger = service.ledger.as_ref()?;
     let (Rollback { found, expected, .. }, primary) = (ledger.rollback?, &ledger.primary);
+    if !ledger.data_positions.is_empty() {
+        return Some(older_than_standby(id, service, ledger));
+    }
     let what = format!(
         "the data on {primary} went back in time, as after a restore from a backup: its log ended at {found}, \
          but had reached {expected}"
@@ -98,6 +101,27 @@ pub fn rollback(id: &ServiceId, service: &ManagedStatus) -> Option<(String, Stri
         undo.unwrap_or_default()
     );
     Some((what, choices))
+}
+
+/// Like [`rollback`], for a service whose copies are compared by their data positions.
+fn older_than_standby(
+    id: &ServiceId,
+    service: &ManagedStatus,
+    ledger: &Ledger,
+) -> (String, String) {
+    let reported = |node: &NodeId| service.copies.get(node)?.data_position;
+    let known = ledger.data_positions.iter();
+    let newest = known.max_by_key(|(node, known)| reported(node).unwrap_or(**known));
+    let (primary, other) = (&ledger.primary, newest.map_or("NODE", |(node, _)| node.as_str()));
+    let what = format!(
+        "the data on {primary} are older than those on {other}, as after a restore from a backup \
+         or the loss of its files"
+    );
+    let choices = format!(
+        "`crm service promote {id} {other}` goes on with the newer data; `crm service promote \
+         {id} {primary}` keeps the older data and gives up the later writes"
+    );
+    (what, choices)
 }
 
 /// What the server on this node does, in one clause.

@@ -130,7 +130,12 @@ impl<'a> Instance<'a> {
 
     /// Runs an action that must succeed.
     pub(super) fn act(&self, action: &str) -> Outcome {
-        let finished = self.run(&mut self.command(action))?;
+        self.act_with(action, Vec::new())
+    }
+
+    /// Like `act`, with variables that override the usual ones.
+    pub(super) fn act_with(&self, action: &str, variables: Vec<(String, String)>) -> Outcome {
+        let finished = self.run(self.command(action).envs(variables))?;
         if finished.succeeded() { Ok(()) } else { Err(self.failure(action, &finished)) }
     }
 

@@ -5,8 +5,10 @@ mod database;
 mod environment;
 mod instance;
 mod mysql;
+mod mysql_history;
 pub mod promotable;
 mod redis;
+mod redis_position;
 pub mod service;
 pub(crate) mod tools;
 

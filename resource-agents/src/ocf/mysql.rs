@@ -4,6 +4,7 @@ use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
+use super::clone::meta;
 use super::database::{
     CATCH_UP, Database, Fields, FinalPosition, Replication, SILENCE, parameter, run_client,
 };
@@ -34,6 +35,16 @@ pub(super) const ADDRESS: &str = "mysql_master_IP";
 /// or repeating writes.
 pub(super) fn unknown_position() -> String {
     format!("{}|position-unknown|4", tools::host())
+}
+
+/// With these variables, the agent starts a read-only server and leaves its replication alone.
+pub(super) fn start_detached() -> Vec<(String, String)> {
+    let arguments = parameter("additional_parameters", "") + " --skip-slave-start --read-only";
+    vec![
+        ("OCF_RESKEY_additional_parameters".to_owned(), arguments),
+        (meta("promotable"), "false".to_owned()),
+        (meta("master_max"), "0".to_owned()),
+    ]
 }
 
 pub(super) struct Mysql;
@@ -110,7 +121,7 @@ pub(super) fn end_on_disk(index: &Path) -> Option<u64> {
     position(last, size.checked_sub(STOP_EVENT_BYTES))
 }
 
-fn datadir() -> String {
+pub(super) fn datadir() -> String {
     parameter("datadir", "/var/lib/mysql")
 }
 
@@ -240,7 +251,7 @@ fn position(file: &str, offset: Option<u64>) -> Option<u64> {
 }
 
 /// Runs statements as the agent's replication user, and returns the columns of all results.
-fn query(statements: &str, deadline: Deadline) -> Result<Fields, String> {
+pub(super) fn query(statements: &str, deadline: Deadline) -> Result<Fields, String> {
     let mut client = Command::new(parameter("client_binary", "mysql"));
     client
         .args(["--no-defaults", "--protocol=socket", "--vertical", "--local-infile=0"])

@@ -18,6 +18,14 @@ const REAL_CLIENT: &str = "CRM_OCF_REDIS_CLIENT";
 /// The default of `repl-ping-replica-period`, in seconds.
 const PING_PERIOD: u64 = 10;
 
+/// The agent starts the server as a primary, and demotes it a moment later. A replica that
+/// connects in between would copy data that the cluster has not checked. The agent has no
+/// parameter for the server's arguments, so this Bash function adds one to its call of `su`.
+pub(super) const START_AS_REPLICA: (&str, &str) = (
+    "BASH_FUNC_su%%",
+    r#"() { command su "${@:1:$#-1}" "${@: -1} --slaveof no-such-master 6379"; }"#,
+);
+
 pub(super) struct Redis;
 
 impl Database for Redis {
@@ -149,7 +157,7 @@ fn unquote(value: &str) -> Vec<u8> {
 }
 
 /// The reply to one command. An error reply begins with its code.
-fn ask(words: &[&str], deadline: Deadline) -> Result<String, String> {
+pub(super) fn ask(words: &[&str], deadline: Deadline) -> Result<String, String> {
     let socket = format!(
         "{}/{}",
         parameter("rundir", "/var/run/redis"),
@@ -158,12 +166,12 @@ fn ask(words: &[&str], deadline: Deadline) -> Result<String, String> {
     run_client(client().args(["-s", &socket]).args(words), deadline).map(|it| it.trim().to_owned())
 }
 
-fn info(deadline: Deadline) -> Result<Fields, String> {
+pub(super) fn info(deadline: Deadline) -> Result<Fields, String> {
     ask(&["INFO"], deadline).map(|reply| Fields::parse(&reply))
 }
 
 /// Empty if the server does not reveal it.
-fn setting(name: &str, deadline: Deadline) -> String {
+pub(super) fn setting(name: &str, deadline: Deadline) -> String {
     let reply = ask(&["CONFIG", "GET", name], deadline).unwrap_or_default();
     reply.strip_prefix(name).unwrap_or_default().trim().to_owned()
 }

@@ -9,8 +9,9 @@ use nix::sys::signal::Signal;
 use super::database::{Database, FinalPosition, Replication, parameter, position_text};
 use super::instance::{Instance, Role};
 use super::mysql::{self, Mysql};
+use super::mysql_history::{self, History, Promotion, Resume};
 use super::redis::{self, Redis};
-use super::tools;
+use super::{redis_position, tools};
 use crate::agents::Agent;
 use crate::contract::deadline::Deadline;
 use crate::contract::silence::Silent;
@@ -64,6 +65,8 @@ struct Server<'a> {
     instance: Instance<'a>,
     /// Names the primary that the running replica has been attached to.
     follows: PathBuf,
+    /// Exists from the start of the server until it has been seen connected to its primary.
+    unconnected: PathBuf,
     /// Exists while the last promotion has not succeeded.
     unpromoted: PathBuf,
     /// The attributes that describe where the log ended when the primary was stopped.
@@ -85,9 +88,19 @@ impl<'a> Server<'a> {
                 instance.set_variable(name, &value);
             }
         }
-        let [follows, unpromoted, final_position] =
-            ["follows", "unpromoted", "final-position"].map(|it| instance.directory.join(it));
-        Ok(Server { call, instance, follows, unpromoted, final_position, is_mysql, is_redis })
+        let [follows, unconnected, unpromoted, final_position] =
+            ["follows", "unconnected", "unpromoted", "final-position"]
+                .map(|it| instance.directory.join(it));
+        Ok(Server {
+            call,
+            instance,
+            follows,
+            unconnected,
+            unpromoted,
+            final_position,
+            is_mysql,
+            is_redis,
+        })
     }
 
     /// The server behind the agent, if we know how to query it.
@@ -124,7 +137,9 @@ impl<'a> Server<'a> {
 
     fn is_attached(&self) -> bool {
         let follows = state_files::load(&self.follows).ok().flatten();
-        follows.is_some() && follows.as_deref() == self.instance.other_primary()
+        follows.is_some()
+            && follows.as_deref() == self.instance.other_primary()
+            && self.mysql_promotion().is_none_or(|it| it.is_followed())
     }
 
     fn status(&self) -> Outcome {
@@ -140,7 +155,9 @@ impl<'a> Server<'a> {
             self.unsupported_server().iter().for_each(|why| channel.attribute("unfit", why));
         }
 
-        match role? {
+        let role = role?;
+        let own_writes = self.report_data_position(role);
+        match role {
             Role::Stopped => {
                 // After a failed promotion, `standby` lets the role return to the previous primary.
                 let has_failed =
@@ -162,9 +179,10 @@ impl<'a> Server<'a> {
             Role::Replica => {
                 channel.attribute("data", "standby");
                 if self.is_attached() {
-                    self.report_replica();
+                    self.report_replica(own_writes);
                 } else if self.instance.other_primary().is_some() {
                     channel.attribute("unfit", "it has not been attached to the primary yet");
+                    channel.attribute("needs_restart", "yes");
                 }
             }
         }
@@ -211,17 +229,53 @@ impl<'a> Server<'a> {
         }
     }
 
-    fn report_replica(&self) {
+    /// Returns the fault of a replica that has writes of its own.
+    fn report_data_position(&self, role: Role) -> Option<String> {
+        let context = &self.call.context;
+        let primary = context.roles.primary.as_deref().filter(|_| role != Role::Stopped)?;
+        let (deadline, channel) = (context.deadline.for_probe(), &self.call.channel);
+
+        if self.is_mysql {
+            let (history, promotion) = (History::read(deadline).ok()??, self.mysql_promotion());
+            channel.attribute("data_position", history.data_position(promotion.as_ref()));
+            return history.expect_no_own_writes(&promotion?).err();
+        }
+
+        let position = match role {
+            _ if !self.is_redis => None,
+            Role::Promoted => self.advance_redis_position(deadline),
+            _ if self.is_attached() => redis_position::read(primary, deadline),
+            _ => redis_position::read_detached(primary, deadline),
+        };
+        channel.attribute("data_position", position?);
+        None
+    }
+
+    /// Only the primary that the cluster has named writes a position.
+    fn advance_redis_position(&self, deadline: Deadline) -> Option<u64> {
+        let Context { node, roles, .. } = &self.call.context;
+        let own = roles.primary.as_deref().filter(|primary| self.is_redis && primary == node)?;
+        redis_position::advance(own, &self.instance.directory, deadline)
+    }
+
+    fn report_replica(&self, fault: Option<String>) {
         let channel = &self.call.channel;
         // Other agents offer no way to check the replication.
         let Some(database) = self.database() else { return channel.attribute("streams", "yes") };
         let deadline = self.call.context.deadline.for_probe();
-        let checked = database.check_replica(&self.instance.directory, deadline);
+        let checked =
+            fault.map_or_else(|| database.check_replica(&self.instance.directory, deadline), Err);
         match checked.and_then(|found| self.expect_source(found)) {
             Ok(Replication { connected, position, history, .. }) => {
                 channel.attribute("streams", if connected { "yes" } else { "no" });
                 channel.attribute("position", position_text(position));
                 history.into_iter().for_each(|it| channel.attribute("fork", position_text(it)));
+                if connected {
+                    let _ = state_files::remove(&self.unconnected);
+                } else if self.unconnected.exists() {
+                    // Its data may have been replaced while it was stopped.
+                    channel.attribute("unfit", "it has not reached the primary since its start");
+                }
             }
             Err(why) => {
                 channel.attribute("unfit", "its server has a fault, which `crm status` shows");
@@ -272,30 +326,81 @@ impl<'a> Server<'a> {
 
     fn start_and_attach(&self) -> Outcome {
         // After a crash an agent reports a failure until it has been stopped.
-        let mut role = self.role().or_else(|_| self.stop().map(|()| Role::Stopped))?;
+        let role = self.role().or_else(|_| self.stop().map(|()| Role::Stopped))?;
         if role == Role::Replica && self.is_attached() {
             return Ok(());
-        }
-        // This replica may follow the primary already. `post-promote` would make it apply the
-        // primary's log a second time, whereas `start` keeps its position.
-        if role == Role::Replica && self.is_mysql && !self.follows.exists() {
-            role = self.stop().map(|()| Role::Stopped)?;
         }
 
         record(&self.follows, None)?;
         record(&self.instance.started_file(), Some(""))?;
-        self.supply_repl_info(self.instance.other_primary())?;
+        let primary = self.instance.other_primary();
         if role == Role::Stopped {
-            self.instance.change("start")?;
+            self.start_server()?;
         }
+        let Some(primary) = primary else { return Ok(()) };
 
-        let Some(primary) = self.instance.other_primary() else { return Ok(()) };
-        if role != Role::Stopped {
-            self.instance.announce("pre", PROMOTE, primary)?;
-            self.instance.announce("post", PROMOTE, primary)?;
+        if self.is_mysql {
+            self.attach_mysql(primary)?;
+        } else if role != Role::Stopped {
+            self.announce_primary(primary)?;
+        } else if self.is_redis {
+            // The agent waits for the primary, which may be waiting for this copy's data position.
+            // So a status check comes first, and it asks for another start.
+            return Ok(());
         }
         self.expect_role(Role::Replica, "is no replica after its start")?;
         record(&self.follows, Some(primary))
+    }
+
+    /// A known database starts without following a primary, so that its data can be checked.
+    fn start_server(&self) -> Outcome {
+        let primary = self.instance.other_primary();
+        self.supply_repl_info(primary.filter(|_| self.database().is_none()))?;
+        record(&self.unconnected, Some(""))?;
+
+        if self.is_redis {
+            let (name, function) = redis::START_AS_REPLICA;
+            self.instance.act_with("start", vec![(name.to_owned(), function.to_owned())])
+        } else if self.is_mysql && primary.is_some() {
+            self.instance.act_with("start", mysql::start_detached())?;
+            // The agent's usual start sets this score.
+            record(&tools::file(&self.instance.directory, tools::SCORE), Some("1"))
+        } else {
+            self.instance.change("start")
+        }
+    }
+
+    fn announce_primary(&self, primary: &str) -> Outcome {
+        self.supply_repl_info(Some(primary))?;
+        self.instance.announce("pre", PROMOTE, primary)?;
+        self.instance.announce("post", PROMOTE, primary)
+    }
+
+    fn attach_mysql(&self, primary: &str) -> Outcome {
+        // If the agent knows the primary, its `monitor` starts the replication of a refused copy.
+        self.supply_repl_info(None)?;
+        let deadline = self.call.context.deadline;
+        let promotion = self.mysql_promotion().ok_or_else(|| {
+            Failure::generic(
+                "the primary has not published its log position; see its state in `crm status`",
+            )
+        })?;
+
+        match mysql_history::prepare_replica(&promotion, deadline).map_err(Failure::generic)? {
+            // `post-promote` would make it apply the primary's log a second time.
+            Resume::AtOwnPosition => {
+                self.supply_repl_info(Some(primary))?;
+                mysql::query("START SLAVE", deadline).map_err(Failure::generic)?;
+            }
+            Resume::AtPromotion => self.announce_primary(primary)?,
+        }
+        promotion.note_followed().map_err(Failure::generic)
+    }
+
+    /// What the primary of a MariaDB replica has published.
+    fn mysql_promotion(&self) -> Option<Promotion<'a>> {
+        self.instance.other_primary().filter(|_| self.is_mysql)?;
+        self.call.context.roles.published.as_deref().map(Promotion::parse)
     }
 
     /// Gives the agent the `ID_REPL_INFO` of this primary. `None` is this node.
@@ -309,11 +414,6 @@ impl<'a> Server<'a> {
             Some(_) => self.call.context.roles.published.clone(),
             None => None,
         };
-        if self.is_mysql && primary.is_some() && info.is_none() {
-            return Err(Failure::generic(
-                "the primary has not published its log position; see its state in `crm status`",
-            ));
-        }
         self.set_own_attribute(REPL_INFO, info.as_deref())
     }
 
@@ -338,10 +438,20 @@ impl<'a> Server<'a> {
         record(&self.follows, None)?;
         record(&self.instance.started_file(), Some(""))?;
         record(&self.unpromoted, Some(""))?;
+        let mut history = None;
         if self.is_mysql {
+            let deadline = self.call.context.deadline;
             let own = self.call.context.node.as_str();
             self.set_own_attribute(mysql::ADDRESS, self.link_of(own))?;
-            mysql::apply_relay_log(self.call.context.deadline).map_err(Failure::generic)?;
+            if former.is_none() && self.unconnected.exists() {
+                mysql_history::start_applier(deadline);
+            }
+            mysql::apply_relay_log(deadline).map_err(Failure::generic)?;
+            history = match History::read(deadline) {
+                Err(_) if self.unsupported_server().is_some() => None,
+                read => read.map_err(Failure::generic)?,
+            };
+            record(&mysql_history::followed_file(), None)?;
             // Only `post-demote` of another node makes the replica forget the old primary.
             let other = self.instance.peers().map(|(name, _)| name).find(|name| *name != own);
             if let Some(node) = former.as_deref().or(other) {
@@ -356,6 +466,10 @@ impl<'a> Server<'a> {
         } else {
             self.instance.change(PROMOTE)?;
             self.expect_role(Role::Promoted, "is not the primary after its promotion")?;
+        }
+        let info = self.instance.attribute(&self.instance.own_attribute(REPL_INFO));
+        if let Some((info, fields)) = info.zip(history.and_then(|it| it.promotion_fields())) {
+            self.set_own_attribute(REPL_INFO, Some(&format!("{}{fields}", info.trim_end())))?;
         }
         self.publish();
         record(&self.unpromoted, None)
@@ -385,6 +499,7 @@ impl<'a> Server<'a> {
             self.supply_repl_info(None)?;
             // `post-demote` is left out, because it only prepares a replica, while clients wait.
             hurried.notify("pre", DEMOTE, &[DEMOTE, "stop"]);
+            self.advance_redis_position(deadline.for_probe());
             // The demotion of `redis` would cut off replicas that have not received everything.
             let is_paused = self.is_redis && redis::pause_writes(context.deadline);
             let is_closed = is_paused || hurried.act(DEMOTE).is_ok();

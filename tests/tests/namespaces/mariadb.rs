@@ -177,6 +177,27 @@ pub(crate) fn mount_disk(lab: &Laboratory, node: &str) {
     shell(lab, node, &script);
 }
 
+/// These are the steps of the manual.
+pub(crate) fn make_new_copy(lab: &Laboratory, primary: &str, replica: &str) {
+    let (dump, client) =
+        (lab.directory.join("dump.sql"), "--no-defaults -S /run/lock/mysqld/socket");
+    let (dump, host) = (dump.display(), lab.address(primary, 0));
+    let options = "--single-transaction --master-data=2 --add-drop-database --databases shop";
+    shell(lab, primary, &format!("mariadb-dump {client} {options} >{dump}"));
+
+    let load = format!(
+        "mariadb {client} -e 'STOP SLAVE; RESET SLAVE ALL'; \
+         mariadb {client} --init-command='SET sql_log_bin=0' <{dump}; \
+         position=$(sed -n 's/^-- CHANGE MASTER TO \\(MASTER_LOG_FILE.*\\);/\\1/p' {dump}); \
+         gtid=$(sed -n 's/^-- \\(SET GLOBAL gtid_slave_pos.*\\);/\\1/p' {dump}); \
+         mariadb {client} -e \"RESET MASTER; $gtid; CHANGE MASTER TO MASTER_HOST='{host}', \
+         MASTER_USER='repl', MASTER_PASSWORD='secret', MASTER_CONNECT_RETRY=1, \
+         MASTER_HEARTBEAT_PERIOD=1, $position; START SLAVE\"; \
+         rm -f {AT}/data/crm-primary"
+    );
+    shell(lab, replica, &load);
+}
+
 /// Runs the client under `timeout`. `None` if the statement failed.
 fn answer(mut timeout: Command, login: &[&str], statement: &str) -> Option<String> {
     timeout.args(["5", "mariadb", "--no-defaults", "--connect-timeout=1", "--skip-column-names"]);
@@ -253,19 +274,7 @@ fn a_diverged_former_primary_is_reported_and_counts_again_after_a_new_copy() {
     assert_ne!(pair.lab.node("beta").run("crm", &["migrate", "db", "alpha"]).code, 0);
     assert_eq!(pair.order().as_deref(), Some("beta"));
 
-    // These are the steps of the manual.
-    let (dump, client) =
-        (pair.lab.directory.join("dump.sql"), "--no-defaults -S /run/lock/mysqld/socket");
-    let (dump, primary) = (dump.display(), pair.lab.address("beta", 0));
-    let options = "--single-transaction --master-data=2 --add-drop-database --databases shop";
-    shell(&pair.lab, "beta", &format!("mariadb-dump {client} {options} >{dump}"));
-    let load = format!(
-        "mariadb {client} -e 'STOP SLAVE; RESET SLAVE ALL'; mariadb {client} <{dump}; \
-         position=$(sed -n 's/^-- CHANGE MASTER TO \\(MASTER_LOG_FILE.*\\);/\\1/p' {dump}); \
-         mariadb {client} -e \"CHANGE MASTER TO MASTER_HOST='{primary}', MASTER_USER='repl', \
-         MASTER_PASSWORD='secret', MASTER_CONNECT_RETRY=1, MASTER_HEARTBEAT_PERIOD=1, $position; START SLAVE\""
-    );
-    shell(&pair.lab, "alpha", &load);
+    make_new_copy(&pair.lab, "beta", "alpha");
     pair.wait_standby("alpha");
     pair.fails_over("switchover", "alpha", || {
         pair.lab.node("alpha").crm(&["migrate", "db", "alpha", "--no-wait"]);

@@ -2,6 +2,7 @@
 //! sync.
 
 use super::Effect;
+use super::data_positions::check_data_positions;
 use crate::consensus::View;
 use crate::data::record::{GrantState, Record};
 use crate::data::replication::{CopyReport, Ledger, Progress, Server, Stream, SyncState};
@@ -22,10 +23,12 @@ const KNOWS_PROGRESS: u8 = 4;
 const KNOWS_PUBLISHED: u8 = 5;
 /// The protocol version that knows [`Ledger::interrupted`] and [`Ledger::final_position`].
 const KNOWS_INTERRUPTIONS: u8 = 6;
+/// The protocol version that knows [`Ledger::data_positions`].
+const KNOWS_DATA_POSITIONS: u8 = 7;
 
-type Situations = SortedMap<NodeId, NodeSituation>;
+pub(super) type Situations = SortedMap<NodeId, NodeSituation>;
 /// The online nodes of a service, each with its last report.
-type Copies<'a> = SortedMap<&'a NodeId, Option<&'a CopyReport>>;
+pub(super) type Copies<'a> = SortedMap<&'a NodeId, Option<&'a CopyReport>>;
 
 /// Brings the ledgers up to date, and says for the group of each service which nodes may get it.
 pub(super) fn elect_primaries(
@@ -60,6 +63,9 @@ pub(super) fn elect_primaries(
 
         let upgraded = view.all_understand(KNOWS_PROGRESS);
         let mut notices = Vec::from_iter(note_rollback(next, service, &copies));
+        if view.all_understand(KNOWS_DATA_POSITIONS) {
+            notices.extend(check_data_positions(next, service, &copies, nodes));
+        }
         let reported = note_primary_report(next, service, &copies, nodes, upgraded);
         if reported.is_some() && view.all_understand(KNOWS_PUBLISHED) {
             note_published(next, service, &copies);
@@ -113,7 +119,9 @@ fn forget_dropped_ledgers(
 pub(super) fn ledgers_differ(current: &Record, next: &Record) -> bool {
     let essence = |(id, ledger): (&ServiceId, &Ledger)| {
         let milestone = ledger.progress.as_ref().map(Progress::milestone);
-        (id.clone(), milestone, Ledger { progress: None, ..ledger.clone() })
+        let mut ledger = Ledger { progress: None, ..ledger.clone() };
+        ledger.data_positions.values_mut().for_each(|it| *it = u64::from(*it > 0));
+        (id.clone(), milestone, ledger)
     };
     !current.ledgers.iter().map(essence).eq(next.ledgers.iter().map(essence))
 }
@@ -221,7 +229,9 @@ pub(super) fn note_grants(next: &mut Record, cluster: &Cluster) {
         };
         ledger.vacant = None;
         ledger.failing_back &= grant.state != GrantState::Held;
-        ledger.final_position.take_if(|_| grant.state == GrantState::Held);
+        // Until the primary serves, the check of its data position needs to know of a clean stop.
+        let is_checked = !ledger.data_positions.is_empty();
+        ledger.final_position.take_if(|_| grant.state == GrantState::Held && !is_checked);
         if grant.owner != ledger.primary {
             ledger.hand_to(&grant.owner, service, next.stamp);
         }
@@ -331,7 +341,9 @@ fn note_primary_report(
     let mut streams = primary.standbys.clone();
     for node in service.nodes.iter().filter(|it| primary.score.is_some() && **it != ledger.primary)
     {
-        streams.insert(node.clone(), self_reported(copy_of(node), is_away(ledger, node), service));
+        let has_fallen_back = copy_of(node).is_some_and(|it| ledger.has_fallen_back(node, it));
+        let is_unready = is_away(ledger, node) || has_fallen_back;
+        streams.insert(node.clone(), self_reported(copy_of(node), is_unready, service));
     }
     for (node, stream) in streams.iter().filter(|(node, _)| service.nodes.contains(node)) {
         let replaced = ledger.standbys.keys().any(|other| {

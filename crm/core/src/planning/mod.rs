@@ -3,6 +3,7 @@
 mod adoption;
 pub(crate) mod config_change;
 mod data_checks;
+mod data_positions;
 mod evidence;
 mod external_fault_wait;
 mod failback_backoff;
@@ -26,6 +27,7 @@ pub(crate) mod rollout;
 mod shared_faults;
 mod stale_copies;
 mod stop_proof;
+mod switchovers;
 #[cfg(test)]
 mod tests;
 pub(crate) mod tie_wait;
@@ -37,6 +39,7 @@ use crate::consensus::View;
 use crate::data::data_report::{CheckRequest, Successor};
 use crate::data::packet::Leading;
 use crate::data::record::Record;
+use crate::data::replication::Position;
 use crate::data::status::Decision;
 use crate::env::Env;
 use crate::local_groups::LocalGroups;
@@ -79,6 +82,8 @@ pub(crate) struct Planner {
     needs: NeedTimers,
     data_checks: DataChecks,
     move_checks: DataChecks,
+    /// The position that a successor must receive before a primary leaves a node in standby.
+    switchovers: SortedMap<GroupId, Position>,
     hung_disks: hung_disks::HungDisks,
     revision: RevisionWatch,
     reboot: reboot::StepWatch,
@@ -108,7 +113,7 @@ pub(crate) struct Planner {
 // The placement is derived from the other fields, and the decisions are only displayed.
 hash_by!(Planner: dirty plan_at failing_since waiting needs data_checks retries tolerated rollouts
     passed_trials awaits_groups_until redefined awaits_resyncs_until instructed move_checks
-    revision reboot hung_disks;
+    revision reboot switchovers hung_disks;
     without placement decisions move_log is_dry_run);
 
 /// The effects of planning on the other components.
@@ -136,6 +141,7 @@ impl Planner {
             needs: NeedTimers::default(),
             data_checks: DataChecks::new(epoch),
             move_checks: DataChecks::new(epoch),
+            switchovers: SortedMap::new(),
             hung_disks: Default::default(),
             revision: RevisionWatch::default(),
             reboot: Default::default(),

@@ -90,6 +90,7 @@ impl Planner {
         let of_disks = self.find_successors(view, local, next, cluster, &placement, out);
         let (of_moves, mut delays) =
             self.unconfirmed_moves(view, local, next, &survey.nodes, &placement);
+        delays.extend(self.unconfirmed_switchovers(view, local, next, cluster, &placement));
         delays.extend(self.check_own_moves(view, local, next, cluster, &placement, out));
         delay_moves(view, local, next, cluster, delays, &mut placement);
 

@@ -3,6 +3,7 @@
 
 use super::data_checks::{Purpose, Question};
 use super::move_checks::{Delay, serving_node, tied_to};
+use super::switchovers::{future_successor, stays_for_standby};
 use super::{Effect, Planner};
 use crate::consensus::View;
 use crate::data::data_report::{DataReport, PeerCopy};
@@ -148,8 +149,8 @@ impl Planner {
     }
 }
 
-/// The groups that stay on an owner in standby, because only a resync stands in the way of their
-/// move. Each comes with that reason.
+/// The groups that stay on an owner in standby, because only a resync or a standby that has to
+/// catch up stands in the way of their move. Each comes with that reason.
 pub(super) fn kept_in_standby(
     view: View<'_>,
     local: &LocalGroups,
@@ -178,10 +179,21 @@ pub(super) fn kept_in_standby(
     let mut kept = SortedMap::new();
     for (id, choice) in placement.groups.iter().filter(|(_, it)| it.node.is_none()) {
         let Some((owner, group)) = holder(id).zip(cluster.group(id)) else { continue };
-        let data = local.data_of(view, owner, id);
-        let Some(to) = data.and_then(|data| lacks_only_data(group, choice, data)) else { continue };
-        for tied in tied_to(cluster, id).into_iter().filter(|it| holder(it) == Some(owner)) {
-            kept.entry(tied.clone()).or_insert_with(|| stays_for_copy(owner, id, to));
+        let reason = match cluster.managed_by(id) {
+            Some(service) => future_successor(service, choice)
+                .filter(|to| group.may_run_on(to))
+                .map(|to| stays_for_standby(owner, id, to)),
+            None => local
+                .data_of(view, owner, id)
+                .and_then(|data| lacks_only_data(group, choice, data))
+                .map(|to| stays_for_copy(owner, id, to)),
+        };
+        let Some(reason) = reason else { continue };
+
+        let mut staying = tied_to(cluster, id);
+        staying.extend(cluster.followers(id.as_str()).flat_map(|it| tied_to(cluster, &it.id)));
+        for tied in staying.into_iter().filter(|it| holder(it) == Some(owner)) {
+            kept.entry(tied.clone()).or_insert_with(|| reason.clone());
         }
     }
     kept

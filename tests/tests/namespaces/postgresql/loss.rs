@@ -44,7 +44,7 @@ fn without_sync_the_missing_rows_are_those_that_the_old_primary_exports() {
 #[test]
 #[ignore = "takes a minute: tests/run replicas"]
 fn i8_without_sync_a_planned_move_loses_nothing() {
-    let pair = Pair::new(&["sync: off", "max_lag_age: 10m", "timeouts: {stop: 20s}"]);
+    let mut pair = Pair::new(&["sync: off", "max_lag_age: 10m", "timeouts: {stop: 20s}"]);
     let load = Load::start(&pair.lab, &[WRITERS]);
     let crm = |words: &[&str]| pair.lab.node("alpha").crm(words);
     load.wait_for(&pair.lab, 30);
@@ -58,12 +58,18 @@ fn i8_without_sync_a_planned_move_loses_nothing() {
          iifname != lo meta l4proto tcp drop; }; }");
     load.wait_for(&pair.lab, 30);
     crm(&["standby", "beta", "--yes", "--no-wait"]);
-    pair.lab.wait("the primary has stopped", LIMIT, |_| {
-        pair.service().ledger.is_some_and(|it| it.vacant.is_some() || it.primary.as_str() != "beta")
-    });
+    pair.wait_told("beta", &["why", "pg"], "until the standby of pg on alpha has caught up");
+    pair.lab.beats("alpha", 20);
+    load.wait_for(&pair.lab, 30);
+
+    // A shutdown cannot wait.
+    let daemon = pair.lab.node("beta").daemon_pid().expect("a daemon").to_string();
+    pair.lab.node("beta").run("kill", &[&daemon]);
+    pair.lab.wait("the daemon ends", LIMIT, |lab| lab.node("beta").daemon_pid().is_none());
     pair.lab.beats("alpha", 20);
     nft("delete table ip fault");
     crm(&["online", "beta"]);
+    pair.lab.node_mut("beta").start_daemon(&[]);
     pair.wait_whole();
     assert_eq!(load.end(&pair.lab, WRITERS).1, [0; 0]);
 }

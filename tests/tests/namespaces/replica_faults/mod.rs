@@ -5,16 +5,19 @@
 //! - Only the primary's death may lose rows, and only those that the replica had not shown before.
 //! - A replica that is known to be disconnected is never promoted, and then no row is lost.
 //! - A connected replica does take over.
+//! - A copy that was wiped or restored from a backup costs no row that the other one has shown.
+//! - While the status is clean, both copies have the same rows.
 
 mod servers;
 mod writer;
 
+use super::mariadb::make_new_copy;
 use super::support::{TWO, WEB, holds, pids, say, setting, wait_whole};
 use crm_collections::SortedSet;
 use crm_core::data::status::ManagedStatus;
 use crm_tests::namespaces::Laboratory;
 use crm_tests::random::{Draw, Rng};
-use servers::{Break, Kind};
+use servers::{Break, Damage, Kind};
 use std::time::{Duration, Instant};
 use writer::Writer;
 
@@ -35,9 +38,14 @@ enum Step {
     RollingRestart,
     ReplicaCrash,
     ReplicaPowerCut,
+    /// Both machines lose their power, so that no running replica takes over.
+    DamagePrimary(Damage),
+    DamageReplica(Damage),
 }
 
-const STEPS: [Step; 10] = {
+/// How many of the [`STEPS`] are also drawn while the link is broken.
+const WITH_BROKEN_LINK: usize = 7;
+const STEPS: [Step; 14] = {
     use Step::*;
     [
         Migrate,
@@ -50,6 +58,10 @@ const STEPS: [Step; 10] = {
         RollingRestart,
         ReplicaCrash,
         ReplicaPowerCut,
+        DamagePrimary(Damage::Wipe),
+        DamagePrimary(Damage::Restore),
+        DamageReplica(Damage::Wipe),
+        DamageReplica(Damage::Restore),
     ]
 };
 
@@ -74,7 +86,22 @@ impl Trial {
     fn new(kind: Kind) -> Trial {
         let lab = kind.install();
         lab.node("alpha").crm(&["service", "init", "db"]);
-        Trial { writer: Writer::start(&lab, kind), lab, kind, lost: SortedSet::new() }
+        let trial = Trial { writer: Writer::start(&lab, kind), lab, kind, lost: SortedSet::new() };
+        trial.back_up();
+        trial
+    }
+
+    /// Backs up both copies, and waits until the backups are noticeably old.
+    fn back_up(&self) {
+        let (_, replica) = self.wait_writes();
+        self.wait_replica(replica, LIMIT);
+        TWO.iter().for_each(|node| self.kind.back_up(&self.lab, node));
+
+        let position = || self.service().copies.get(&replica.into())?.data_position;
+        for _ in 0..3 {
+            let before = position();
+            self.wait("the data position rises", LIMIT, |_| position() > before);
+        }
     }
 
     /// Polls slowly, because most conditions start a program.
@@ -122,11 +149,80 @@ impl Trial {
     fn wait_replica(&self, replica: &str, limit: Duration) -> SortedSet<u64> {
         let expected = self.expected();
         self.wait("the replica counts and has every row", limit, |lab| {
+            self.expect_no_extra_rows(replica);
             self.counts(replica) == Some(true)
                 && self.service().copies.get(&replica.into()).is_some_and(|copy| copy.streams)
                 && self.kind.rows(lab, replica).is_some_and(|rows| expected.is_subset(&rows))
         });
         expected
+    }
+
+    /// A replica may lag while the status is clean, but it has no row that the primary lacks.
+    fn expect_no_extra_rows(&self, replica: &str) {
+        let is_clean = || self.counts(replica) == Some(true) && !self.warns_of_standby(replica);
+        if is_clean()
+            && let Some(own) = self.kind.rows(&self.lab, replica)
+            && let Some(all) = self.kind.rows(&self.lab, other_than(replica))
+        {
+            let extra = &own - &all;
+            assert!(extra.is_empty() || !is_clean(), "only on {replica}: {extra:?}");
+        }
+    }
+
+    /// Follows the status if it asks for a new copy, until it is clean and the copies are equal.
+    fn wait_equal_copies(&self, primary: &str, replica: &str, may_differ: bool) {
+        let mut may_copy = may_differ && self.kind == Kind::Mariadb;
+        self.wait("the status is clean", LIMIT, |lab| {
+            let copy = self.service().copies.remove(&replica.into()).unwrap_or_default();
+            if may_copy && copy.problem.is_some_and(|it| it.contains("make a new copy")) {
+                assert!(self.warns_of_standby(primary) && self.counts(replica) != Some(true));
+                say(format!("  {replica} differs, and gets a new copy"));
+                make_new_copy(lab, primary, replica);
+                may_copy = false;
+            }
+            copy.streams && self.counts(replica) == Some(true) && !self.warns_of_standby(primary)
+        });
+
+        let all = self.kind.rows(&self.lab, primary).expect("the rows");
+        self.wait("the replica has every row of the primary", PROMPTLY, |lab| {
+            self.expect_no_extra_rows(replica);
+            self.kind.rows(lab, replica).is_some_and(|rows| all.is_subset(&rows))
+        });
+    }
+
+    /// MariaDB does not start without files. Its operator begins with the last backup.
+    fn replace_wiped_mariadb(&mut self, node: &str) {
+        self.wait("the status warns", LIMIT, |_| self.warns_of_standby(node));
+        self.power_off_replica(node);
+        self.kind.damage(&self.lab, node, Damage::Restore);
+        self.boot(node);
+    }
+
+    fn power_off_replica(&mut self, replica: &str) {
+        self.lab.power_off(replica);
+        self.wait("the replica is given up", LIMIT, |_| self.counts(replica) == Some(false));
+    }
+
+    fn damage_primary(&mut self, primary: &str, replica: &str, how: Damage) {
+        TWO.iter().for_each(|node| self.lab.power_off(node));
+        self.kind.damage(&self.lab, primary, how);
+        for node in TWO {
+            self.lab.power_on(node);
+            self.kind.mount_disk(&self.lab, node);
+        }
+        TWO.iter().for_each(|node| self.lab.node_mut(node).start_daemon(&[]));
+        wait_whole(&self.lab);
+
+        // Redis goes on by itself. MariaDB waits for an operator's choice.
+        self.wait("the replica's data count", LIMIT, |lab| {
+            let Some(ledger) = self.service().ledger else { return false };
+            let is_down = ledger.rollback.is_some() || how == Damage::Wipe;
+            if self.kind == Kind::Mariadb && is_down && ledger.vacant.is_some() {
+                let promote = ["service", "promote", "db", replica, "--yes", "--no-wait"];
+                lab.node(replica).run("crm", &promote);
+            }
+            ledger.primary.as_str() == replica
+        });
     }
 
     /// Waits until the replica has the role, or has had its chance to get it.
@@ -152,7 +248,7 @@ impl Trial {
         self.lab.node(node).run("kill", &["-9", &pids(&self.lab, node, self.kind.program())[0]]);
     }
 
-    fn carry_out(&mut self, step: Step, primary: &str, replica: &str) {
+    fn carry_out(&mut self, step: Step, link: Link, primary: &str, replica: &str) {
         let node = self.lab.node(primary);
         match step {
             // It is refused, or fails, if the replica is disconnected.
@@ -165,7 +261,12 @@ impl Trial {
             }
             Step::Standby => {
                 node.crm(&["standby", primary, "--yes", "--no-wait"]);
-                self.wait_election(replica);
+                if link == Link::Connected {
+                    self.wait_election(replica);
+                } else {
+                    self.lab.beats(primary, 30);
+                    assert_eq!(self.wait_writes().0, primary, "it serves until the link works");
+                }
                 node.crm(&["online", primary, "--no-wait"]);
             }
             Step::Shutdown | Step::PowerCut => {
@@ -183,10 +284,13 @@ impl Trial {
                 self.lab.beats(primary, 10);
             }
             Step::ReplicaPowerCut => {
-                self.lab.power_off(replica);
-                self.wait("the replica is given up", LIMIT, |_| {
-                    self.counts(replica) == Some(false)
-                });
+                self.power_off_replica(replica);
+                self.boot(replica);
+            }
+            Step::DamagePrimary(how) => self.damage_primary(primary, replica, how),
+            Step::DamageReplica(how) => {
+                self.power_off_replica(replica);
+                self.kind.damage(&self.lab, replica, how);
                 self.boot(replica);
             }
         }
@@ -209,11 +313,11 @@ impl Trial {
 
         let what = format!("{:?}: {step:?} with {link:?}", self.kind);
         say(format!("{what}, primary {primary}"));
-        self.carry_out(step, primary, replica);
+        self.carry_out(step, link, primary, replica);
         let ((serving, other), expected) = (self.wait_writes(), self.expected());
         let missing = &expected - &self.kind.rows(&self.lab, serving).expect("the rows");
 
-        let dies = matches!(step, Step::Crash | Step::PowerCut);
+        let dies = matches!(step, Step::Crash | Step::PowerCut | Step::DamagePrimary(_));
         let is_excused = |row| dies && !is_known && serving == replica && !replicated.contains(row);
         assert!(missing.iter().all(is_excused), "{what} lost {missing:?}\n{}", self.lab.logs());
         let moves = dies || matches!(step, Step::Migrate | Step::Standby | Step::Shutdown);
@@ -230,11 +334,27 @@ impl Trial {
         if let Link::JustBroken(how) | Link::KnownBroken(how) = link {
             self.kind.reconnect(&self.lab, replica, how);
         }
-        let is_prompt = (step, link) == (Step::Restart, Link::Connected);
-        self.wait_replica(other, if is_prompt { PROMPTLY } else { LIMIT });
+        let damage = match step {
+            Step::DamagePrimary(how) | Step::DamageReplica(how) => Some(how),
+            _ => None,
+        };
+        if self.kind == Kind::Mariadb && damage == Some(Damage::Wipe) {
+            self.replace_wiped_mariadb(other);
+        }
+        if (step, link) == (Step::Restart, Link::Connected) {
+            self.wait_replica(other, PROMPTLY);
+        }
+        self.wait_equal_copies(serving, other, damage.is_some() || (dies && serving == replica));
+        if damage == Some(Damage::Restore) {
+            self.back_up();
+        }
         let (lost, all, took) = (missing.len(), expected.len(), begun.elapsed());
         say(format!("  {serving} serves, {lost} of {all} rows lost, {took:.0?}"));
     }
+}
+
+fn other_than(node: &str) -> &'static str {
+    if node == TWO[0] { TWO[1] } else { TWO[0] }
 }
 
 fn random_steps(kind: Kind) {
@@ -247,8 +367,7 @@ fn random_steps(kind: Kind) {
             Link::JustBroken(how),
             Link::KnownBroken(how),
         ]);
-        let steps =
-            if link == Link::Connected { &STEPS } else { &STEPS[..Step::RollingRestart as usize] };
+        let steps = if link == Link::Connected { &STEPS } else { &STEPS[..WITH_BROKEN_LINK] };
         trial.take(*rng.pick(steps), link);
     }
 }
@@ -269,6 +388,27 @@ fn i8_random_faults_and_commands_on_redis() {
 #[ignore = "takes a minute: tests/run replicas"]
 fn i8_a_shutdown_does_not_promote_a_replica_whose_link_has_just_broken() {
     Trial::new(Kind::Redis).take(Step::Shutdown, Link::JustBroken(Break::Silent));
+}
+
+#[test]
+#[ignore = "takes minutes: tests/run replicas"]
+fn i8_a_redis_primary_that_has_lost_data_does_not_overwrite_its_replica() {
+    let mut trial = Trial::new(Kind::Redis);
+    trial.take(Step::DamagePrimary(Damage::Restore), Link::Connected);
+    trial.take(Step::DamagePrimary(Damage::Wipe), Link::Connected);
+    trial.take(Step::StopAndStart, Link::Connected);
+    trial.take(Step::Standby, Link::JustBroken(Break::Silent));
+}
+
+#[test]
+#[ignore = "takes minutes: tests/run replicas"]
+fn i8_a_mariadb_copy_that_differs_counts_only_after_a_new_copy() {
+    let mut trial = Trial::new(Kind::Mariadb);
+    trial.take(Step::Crash, Link::JustBroken(Break::Silent));
+    trial.take(Step::Migrate, Link::Connected);
+    trial.take(Step::DamageReplica(Damage::Restore), Link::Connected);
+    trial.take(Step::DamagePrimary(Damage::Restore), Link::Connected);
+    trial.take(Step::StopAndStart, Link::Connected);
 }
 
 #[test]

@@ -1,9 +1,10 @@
 //! The two kinds of servers: how to install them, read their rows and break their replication.
 
 use crate::mariadb::{self, shell};
-use crate::support::{HEARTBEAT, TWO, WEB, patient};
+use crate::support::{HEARTBEAT, TWO, WEB, patient, pids};
 use crm_collections::SortedSet;
 use crm_tests::namespaces::{Laboratory, Options};
+use std::process::Command;
 
 /// Each node mounts its own disk here.
 const REDIS_AT: &str = "/run/lock/redis-data";
@@ -23,6 +24,14 @@ pub(super) enum Break {
     Reconnecting,
     /// An operator has stopped the replication, or has set a wrong password.
     Misconfigured,
+}
+
+/// What happens to the files of a node while it is off.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Damage {
+    Wipe,
+    /// An older backup of the same node replaces them.
+    Restore,
 }
 
 impl Kind {
@@ -57,6 +66,31 @@ impl Kind {
         match self {
             Kind::Mariadb => mariadb::mount_disk(lab, node),
             Kind::Redis => shell(lab, node, &format!("mkdir -p {both}; mount --bind {both}")),
+        }
+    }
+
+    /// Runs a script in the node's data directory, also while the node is off. `$backup` is a
+    /// directory beside it.
+    fn in_data_directory(self, lab: &Laboratory, node: &str, script: &str) {
+        let disk = &lab.node(node).disk;
+        let mut shell = Command::new("sh");
+        shell.current_dir(disk.join(self.either("mysql/data", "redis")));
+        let done = shell.env("backup", disk.join("backup")).args(["-ec", script]).status();
+        assert!(done.expect("a shell").success(), "{script}");
+    }
+
+    /// Copies the files of a running server, as a snapshot of its volume would.
+    pub(super) fn back_up(self, lab: &Laboratory, node: &str) {
+        let server = pids(lab, node, self.program()).remove(0);
+        lab.node(node).run("kill", &["-STOP", &server]);
+        self.in_data_directory(lab, node, "rm -rf $backup; cp -a . $backup");
+        lab.node(node).run("kill", &["-CONT", &server]);
+    }
+
+    pub(super) fn damage(self, lab: &Laboratory, node: &str, how: Damage) {
+        self.in_data_directory(lab, node, "find . -mindepth 1 ! -name redis.conf -delete");
+        if how == Damage::Restore {
+            self.in_data_directory(lab, node, "cp -a $backup/. .");
         }
     }
 

@@ -114,6 +114,9 @@ fn promote(
     if let Some((what, _)) = rollback(&id, &seen) {
         say(what);
         say(match restored {
+            _ if subject.service.is_ocf() => {
+                format!("clients get the data of {node}, and the other copies have to be replaced")
+            }
             true => format!(
                 "clients lose every commit that {node} lacks; the standbys keep their data aside and take a new copy"
             ),

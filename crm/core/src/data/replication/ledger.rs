@@ -64,6 +64,12 @@ pub struct Ledger {
     /// With `sync: off`: where the log of a primary ends that was stopped on purpose. Its successor
     /// must have all of it, also after the primary's node has left.
     pub final_position: Option<LogPoint>,
+    /// For each standby that has followed this primary: the primary's data position in the last
+    /// record in which that standby counted.
+    pub data_positions: SortedMap<NodeId, u64>,
+    /// The data position with which the primary may open after its start, because no standby has
+    /// a later one.
+    pub verified: Option<u64>,
 }
 
 /// One promotion: which node wrote this timeline, and where the timeline left the one before.
@@ -153,6 +159,12 @@ impl Ledger {
             && self.final_position.is_some_and(|end| copy.ends_before(&end))
     }
 
+    /// Whether a standby that no longer counts has yet to regain the data that it once had.
+    pub(crate) fn has_fallen_back(&self, node: &NodeId, copy: &CopyReport) -> bool {
+        let positions = copy.data_position.zip(self.data_positions.get(node));
+        self.standing(node).is_none() && positions.is_some_and(|(found, known)| found < *known)
+    }
+
     /// The name under which each standby connects. PostgreSQL keeps only 63 bytes of it.
     #[must_use]
     pub fn connection_names(&self) -> SortedMap<NodeId, String> {
@@ -198,7 +210,8 @@ impl Ledger {
         self.renew.remove(node);
         self.standbys.clear();
         self.interrupted.clear();
-        (self.quorum, self.final_position) = (None, None);
+        self.data_positions.clear();
+        (self.quorum, self.final_position, self.verified) = (None, None, None);
         self.require_a_standby(service, since);
     }
 

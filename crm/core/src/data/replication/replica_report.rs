@@ -113,6 +113,8 @@ pub struct CopyReport {
     pub score: Option<u64>,
     /// A text that the primary's agent has for the agents of its standbys.
     pub published: Option<String>,
+    /// With a score: a number that is stored with the data, and rises with the primary's writes.
+    pub data_position: Option<u64>,
 }
 
 /// The primary's report about one standby.
@@ -183,6 +185,7 @@ impl CopyReport {
             end: position("end"),
             score: number("score"),
             published: published(result),
+            data_position: number("data_position"),
             settings: SettingsReport::read(&result.attributes),
             ..CopyReport::default()
         }

@@ -1,6 +1,7 @@
 //! Single steps of planning, in states that a whole cluster passes through rarely or only for a
 //! moment.
 
+mod data_positions;
 mod fixture;
 mod grants;
 mod managed_services;

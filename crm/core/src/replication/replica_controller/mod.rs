@@ -3,8 +3,9 @@
 //! The executor treats the role of the primary as a resource. The controller turns its `start` into
 //! a promotion and its `stop` into a demotion. While the node is not the primary, the controller
 //! runs a standby. `next_call` chooses the next call, `outcome` applies its result, and `log_check`
-//! recognises data that went back in time.
+//! and `data_check` recognise data that went back in time.
 
+mod data_check;
 mod log_check;
 mod next_call;
 mod outcome;
@@ -192,6 +193,7 @@ pub(crate) struct ReplicaController {
     rollback: Option<Rollback>,
     /// How many status checks were ordered to confirm the position for the promotion that is due.
     promotion_checks: u32,
+    data_check: Option<data_check::DataCheck>,
     /// When a stopped primary starts even without the positions of its standbys.
     start_due: Option<Time>,
     /// The open request for a restart, once the server has been stopped for it.
@@ -200,7 +202,7 @@ pub(crate) struct ReplicaController {
 }
 
 hash_by!(ReplicaController: asked demoted open copy stale next_check feed follows catching_up role
-    tries retry_at progress restarted rollback promotion_checks;
+    tries retry_at progress restarted rollback promotion_checks data_check;
     without service peers addresses spec pause lead fresh_at stalled failed_checks failure starts
     may_reopen start_due outputs silence unreported is_connecting);
 
@@ -237,6 +239,7 @@ impl ReplicaController {
             progress: None,
             rollback: None,
             promotion_checks: 0,
+            data_check: None,
             start_due: None,
             restarted: None,
             outputs: VecDeque::new(),
@@ -260,7 +263,7 @@ impl ReplicaController {
         // The data may have been replaced since the last check.
         self.stale |= operation.action == Action::Start && self.server() == Server::Stopped;
         (self.asked, self.demoted) = (Some(operation), false);
-        self.promotion_checks = 0;
+        (self.promotion_checks, self.data_check) = (0, None);
     }
 
     /// The executor cancels an operation. False if the controller does not have it.

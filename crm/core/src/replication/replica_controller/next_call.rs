@@ -1,5 +1,6 @@
 //! The controller chooses the next call of the agent.
 
+use super::data_check::DataVerdict;
 use super::{ControllerOutput, EAGER, OpenCall, Orders, ROLLED_BACK, ReplicaController};
 use crate::data::operation::{Action, DataFacts, OpOutcome, OpResult, Operation, RoleOrder};
 use crate::data::packet::GroupPhase;
@@ -40,8 +41,9 @@ impl ReplicaController {
         self.restarted = restart.filter(|_| has_stopped || self.restarted == restart);
         self.update_progress(orders);
         self.confirm_before_promotion(orders);
-        let waits = self.awaits_standby_positions(orders);
-        self.answer_without_a_call(orders);
+        let data = self.judge_data(orders);
+        let waits = self.awaits_standby_positions(orders) || data == DataVerdict::Wait;
+        self.answer_without_a_call(orders, data);
         self.open_to_clients(orders);
         if let Some(open) = &self.open {
             if self.is_overtaken(open, orders) {
@@ -65,7 +67,7 @@ impl ReplicaController {
         self.spec.agent != self.service.agent || self.spec.params != self.service.params
     }
 
-    fn answer_without_a_call(&mut self, orders: &Orders<'_>) {
+    fn answer_without_a_call(&mut self, orders: &Orders<'_>, data: DataVerdict) {
         if self.open.as_ref().is_some_and(|open| open.asked) {
             return;
         }
@@ -96,7 +98,8 @@ impl ReplicaController {
                     (Some(ledger), Some(copy)) if !self.stale => ledger.defect(copy),
                     _ => None,
                 };
-                if let Some(why) = refusal {
+                let of_data = if let DataVerdict::Refuse(why) = data { Some(why) } else { None };
+                if let Some(why) = refusal.or(of_data) {
                     let reason = Some(format!("this node cannot be the primary: {why}"));
                     self.answer(OpResult { reason, ..OpResult::of(OpOutcome::Failed { code: 1 }) });
                 }
@@ -226,6 +229,8 @@ impl ReplicaController {
             return false;
         }
         match copy.server {
+            // The primary opens only after a comparison with this standby's data.
+            Server::Stopped if ledger.data_positions.contains_key(orders.own) => true,
             Server::Stopped => ledger.lets_standby_start(copy),
             Server::Standby => ledger.is_served() && self.follows.as_ref() != Some(&ledger.primary),
             _ => false,

@@ -36,6 +36,7 @@ impl ReplicaController {
             Action::Start if done && call.asked && !call.cancelled => {
                 // The promotion follows.
                 self.confirm_after_start();
+                self.begin_data_check(orders);
                 return self.set_server(Server::Starting);
             }
             Action::Start if done => self.follows = call.lead.map(|lead| lead.primary),
@@ -270,7 +271,7 @@ impl ReplicaController {
         let copy = self.copy.get_or_insert_default();
         (copy.server, copy.streams, copy.timeline, copy.position) = (server, false, None, None);
         (copy.lag_bytes, copy.lag_age, copy.stopped_at) = (None, None, None);
-        copy.settings = None;
+        (copy.settings, copy.data_position) = (None, None);
     }
 
     fn set_role(&mut self, role: Option<&'static str>, why: &str) {

@@ -95,6 +95,29 @@ fn the_primary_leaves_a_node_in_standby() {
 }
 
 #[test]
+fn the_primary_stays_on_a_node_in_standby_until_its_standby_is_in_sync() {
+    let mut lab = served(PAIR);
+    break_server(&mut lab, "c");
+    until(&mut lab, |lab| awaited_by_a(lab).is_empty());
+    ask(&mut lab, "b", 2, Command::Standby { node: "a".into() });
+    lab.run(Span::secs(10));
+    assert_eq!(lab.primaries("db"), ["a"]);
+
+    lab.refuses.clear();
+    lab.run(Span::secs(40));
+    assert_eq!(lab.primaries("db"), ["c"]);
+    once(&lab);
+}
+
+#[test]
+fn the_primary_stops_if_both_of_its_nodes_are_in_standby() {
+    let mut lab = served(PAIR);
+    ask(&mut lab, "b", 2, Command::Standby { node: "c".into() });
+    ask(&mut lab, "b", 3, Command::Standby { node: "a".into() });
+    until(&mut lab, |lab| lab.holders("db").is_empty());
+}
+
+#[test]
 fn a_primary_without_a_standby_starts_again_after_a_stop() {
     let mut lab = served(PAIR);
     lab.crash(&"c".into());

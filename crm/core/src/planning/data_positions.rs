@@ -1,0 +1,127 @@
+//! R30 for services that rank by score: a primary that starts again opens only if no standby has
+//! newer data, because the standbys would otherwise copy its loss.
+//!
+//! Such a server may lose its last writes in any crash, and tells its data position only while it
+//! runs. So the copies are compared with each other, and the position in the ledger stands in only
+//! for a standby that cannot answer.
+
+use super::managed_services::{Copies, Situations, forget_failures};
+use crate::data::record::{GrantState, Record};
+use crate::data::replication::{CopyReport, Ledger, LogPoint, Position, Rollback, Server};
+use crate::data::status::event::EventData;
+use crate::model::Service;
+use crate::placement::NodeSituation;
+use crate::types::id::NodeId;
+
+/// Takes in the data position of the primary. Returns an event if it went back in time.
+pub(super) fn check_data_positions(
+    next: &mut Record,
+    service: &Service,
+    copies: &Copies<'_>,
+    nodes: &Situations,
+) -> Option<EventData> {
+    let ledger = next.ledgers.get_mut(&service.id).filter(|it| it.opened)?;
+    ledger.data_positions.retain(|node, _| service.nodes.contains(node));
+    if ledger.rollback.is_some() {
+        resolve_rollback(next, service, copies);
+        return None;
+    }
+
+    let primary = copies.get(&ledger.primary).copied().flatten();
+    let starting = primary.filter(|it| it.server == Server::Standby);
+    ledger.verified.take_if(|at| starting.is_none_or(|it| it.data_position != Some(*at)));
+
+    let grant = next.grants.get(&service.group_id()).filter(|it| it.state == GrantState::Held)?;
+    let primary = primary.filter(|it| it.under >= grant.since)?;
+    let found = primary.data_position?;
+    if primary.server == Server::Primary {
+        remember(ledger, found);
+    }
+    if primary.server != Server::Standby || ledger.verified.is_some() {
+        return None;
+    }
+
+    let will_answer = |node: &NodeId| match copies.get(node) {
+        Some(copy) => !next.intents.empties(node) && copy.is_none_or(is_about_to_run),
+        None => matches!(nodes.get(node), Some(NodeSituation::Joining | NodeSituation::Awaited)),
+    };
+    if ledger.data_positions.keys().any(will_answer) {
+        return None;
+    }
+
+    let (expected, _) = newest_standby(ledger, copies)?;
+    if found >= expected {
+        ledger.verified = Some(found);
+        return None;
+    }
+    let point = |at| LogPoint { position: Position(at), ..LogPoint::default() };
+    ledger.rollback =
+        Some(Rollback { found: point(found), expected: point(expected), diverged: false });
+    Some(EventData::PrimaryRolledBack {
+        node: ledger.primary.clone(),
+        service: service.id.clone(),
+        found: found.to_string(),
+        expected: expected.to_string(),
+    })
+}
+
+/// Notes the position of a primary that serves for each standby that counts.
+fn remember(ledger: &mut Ledger, position: u64) {
+    // The primary may have opened with less, because no copy had more.
+    ledger.data_positions.values_mut().for_each(|known| *known = position.min(*known));
+    for node in ledger.standbys.keys() {
+        ledger.data_positions.insert(node.clone(), position);
+    }
+    ledger.final_position = None;
+}
+
+fn is_about_to_run(copy: &CopyReport) -> bool {
+    copy.data_position.is_none()
+        && copy.problem.is_none()
+        && matches!(copy.server, Server::Stopped | Server::Starting)
+}
+
+/// Of the standbys that have followed this primary, the one with the newest data.
+fn newest_standby(ledger: &Ledger, copies: &Copies<'_>) -> Option<(u64, NodeId)> {
+    let position = |(node, known): (&NodeId, &u64)| {
+        let reported = copies.get(node).and_then(|copy| (*copy)?.data_position);
+        (reported.unwrap_or(*known), node.clone())
+    };
+    ledger.data_positions.iter().map(position).max()
+}
+
+/// Ends a rollback where no operator has to choose.
+fn resolve_rollback(next: &mut Record, service: &Service, copies: &Copies<'_>) -> Option<()> {
+    let group = service.group_id();
+    let ledger = next.ledgers.get(&service.id)?;
+    let (found, vacant) = (ledger.rollback?.found.position.0, ledger.vacant?);
+    let (newest, node) = newest_standby(ledger, copies)?;
+
+    let has_answered = copies.get(&node).copied().flatten().is_some_and(|copy| {
+        copy.data_position.is_some() && (copy.under >= vacant || copy.server == Server::Starting)
+    });
+    let can_take_over = has_answered
+        && ledger.standing(&node).is_some()
+        && !service.policy.never_promote.contains(&node)
+        && !next.intents.empties(&node)
+        && !next.needs_full_resync(&group, &node);
+    // A clean stop loses nothing, so somebody has put these older data there.
+    let may_be_deliberate = found > 0 && ledger.final_position.is_some();
+
+    // The data of a stopped service may be replaced. Its next start compares them again.
+    let chosen = if newest <= found || next.intents.stops(&group) {
+        ledger.primary.clone()
+    } else if can_take_over && !may_be_deliberate {
+        node
+    } else {
+        return None;
+    };
+
+    let ledger = next.ledgers.get_mut(&service.id)?;
+    ledger.rollback = None;
+    if chosen != ledger.primary {
+        ledger.hand_to(&chosen, service, next.stamp);
+    }
+    forget_failures(next, &group, &chosen);
+    Some(())
+}

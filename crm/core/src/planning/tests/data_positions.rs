@@ -1,0 +1,118 @@
+//! Whether a primary that starts again may open, by its data position and that of its standby.
+
+use super::fixture::{COMMITTED, Case, Scene};
+use crate::data::record::GrantState::Held;
+use crate::data::replication::{CopyReport, Ledger, LogPoint, Server, Standby, SyncState};
+use crate::outbox::Outbox;
+use crate::planning::managed_services::elect_primaries;
+use crate::planning::placement_input::situations;
+
+/// The primary `a` has started with position 100. It was at 200 when its standby `b` last counted.
+fn restarted() -> Scene {
+    let layout = "device a b c | db@a,b:sync=off";
+    let mut scene = Scene::new(layout);
+    // A field that is in use shows that all nodes understand it.
+    scene.commit(layout, |it| it.ledgers.entry("other".into()).or_default().verified = Some(1));
+    scene.grant("db", "a", Held);
+    *ledger(&mut scene) = Ledger {
+        opened: true,
+        standbys: [("b".into(), Standby { standing: SyncState::Near, since: COMMITTED })].into(),
+        data_positions: [("b".into(), 200)].into(),
+        ..Ledger::new("a".into(), "one")
+    };
+    for (name, position) in [("a", 100), ("b", 300)] {
+        *copy(&mut scene, name) = CopyReport {
+            under: COMMITTED,
+            server: Server::Standby,
+            score: Some(1),
+            data_position: Some(position),
+            ..CopyReport::default()
+        };
+    }
+    scene
+}
+
+fn ledger(scene: &mut Scene) -> &mut Ledger {
+    scene.next.ledgers.entry("db".into()).or_default()
+}
+
+fn copy<'a>(scene: &'a mut Scene, name: &str) -> &'a mut CopyReport {
+    scene.report(name).copies.entry("db".into()).or_default()
+}
+
+fn plan(scene: &mut Scene) -> Ledger {
+    let Scene { base, local, next, cluster, .. } = scene;
+    let nodes = situations(base.view(), next, cluster);
+    let to_reboot = Default::default();
+    elect_primaries(base.view(), local, next, cluster, &nodes, &to_reboot, &mut Outbox::new());
+    ledger(scene).clone()
+}
+
+#[test]
+fn r30_a_primary_opens_only_if_no_standby_has_newer_data() {
+    let cases: [(Case, bool, bool); 5] = [
+        (("the standby has more", |_| {}), false, true),
+        (("both have lost the same", |s| copy(s, "b").data_position = Some(100)), true, false),
+        (("a silent standby had more", |s| s.peer("b").alive = false), false, true),
+        (
+            ("a silent standby had no more", |s| {
+                s.peer("b").alive = false;
+                copy(s, "a").data_position = Some(200);
+            }),
+            true,
+            false,
+        ),
+        (
+            ("the standby is starting", |s| {
+                let standby = copy(s, "b");
+                (standby.server, standby.data_position) = (Server::Starting, None);
+            }),
+            false,
+            false,
+        ),
+    ];
+    for ((what, change), opens, is_rolled_back) in cases {
+        let mut scene = restarted();
+        change(&mut scene);
+        let ledger = plan(&mut scene);
+        assert_eq!(ledger.verified.is_some(), opens, "{what}");
+        assert_eq!(ledger.rollback.is_some(), is_rolled_back, "{what}");
+    }
+}
+
+#[test]
+fn r30_the_newer_standby_takes_over_unless_the_restore_may_be_deliberate() {
+    let cases: [(Case, Option<&str>); 5] = [
+        (("after a crash", |_| {}), Some("b")),
+        (("after a clean stop", |s| ledger(s).final_position = Some(LogPoint::default())), None),
+        (("it was disconnected", |s| ledger(s).standbys.clear()), None),
+        (("it is silent", |s| s.peer("b").alive = false), None),
+        (("it returns with less", |s| copy(s, "b").data_position = Some(50)), Some("a")),
+    ];
+    for ((what, change), expected) in cases {
+        let mut scene = restarted();
+        plan(&mut scene);
+        scene.next.grants.clear();
+        ledger(&mut scene).vacant = Some(COMMITTED);
+        change(&mut scene);
+        let ledger = plan(&mut scene);
+        assert_eq!(
+            ledger.rollback.is_none().then_some(ledger.primary.as_str()),
+            expected,
+            "{what}"
+        );
+    }
+}
+
+#[test]
+fn r29_a_restored_standby_counts_again_when_it_has_regained_its_data() {
+    let mut scene = restarted();
+    ledger(&mut scene).standbys.clear();
+    let primary = copy(&mut scene, "a");
+    (primary.server, primary.data_position) = (Server::Primary, Some(400));
+    copy(&mut scene, "b").streams = true;
+    for (position, counts) in [(150, false), (200, true)] {
+        copy(&mut scene, "b").data_position = Some(position);
+        assert_eq!(plan(&mut scene).standing(&"b".into()).is_some(), counts, "{position}");
+    }
+}

@@ -1,0 +1,81 @@
+//! R30 for services that rank by score: between its start and its promotion, a primary waits until
+//! the coordinator has compared its data position with those of its standbys.
+
+use super::{Orders, ROLLED_BACK, ReplicaController};
+use crate::data::operation::Action;
+use crate::data::replication::{Ledger, Server};
+use crate::types::time::Time;
+
+/// How often a started server is asked for its data position before its start fails.
+const CHECKS_MAX: u32 = 3;
+
+/// The check of a primary whose server has started.
+#[derive(Clone, Copy, Debug, Hash)]
+pub(super) struct DataCheck {
+    /// From then on, the positions in the ledger decide.
+    due: Time,
+    failed_checks: u32,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum DataVerdict {
+    Proceed,
+    Wait,
+    Refuse(&'static str),
+}
+
+impl ReplicaController {
+    /// The ledger, if the executor starts a primary that has had standbys with data positions.
+    fn ledger_to_check<'a>(&self, orders: &Orders<'a>) -> Option<&'a Ledger> {
+        let starts = self.asked.as_ref().is_some_and(|asked| asked.action == Action::Start);
+        orders.ledger.filter(|it| starts && orders.names_own() && !it.data_positions.is_empty())
+    }
+
+    /// The server runs, and the next status check reads its data position.
+    pub(super) fn begin_data_check(&mut self, orders: &Orders<'_>) {
+        if self.ledger_to_check(orders).is_some() {
+            let due = orders.now + self.service.timeouts.start;
+            (self.data_check, self.stale) = (Some(DataCheck { due, failed_checks: 0 }), true);
+        }
+    }
+
+    /// Whether the start of the primary may take its next step.
+    pub(super) fn judge_data(&mut self, orders: &Orders<'_>) -> DataVerdict {
+        let Some(ledger) = self.ledger_to_check(orders) else { return DataVerdict::Proceed };
+        if ledger.rollback.is_some() {
+            return DataVerdict::Refuse(ROLLED_BACK);
+        }
+
+        let server = self.server();
+        if self.data_check.is_none() && matches!(server, Server::Standby | Server::Starting) {
+            self.begin_data_check(orders);
+        }
+        let Some(check) = self.data_check.as_mut().filter(|_| server != Server::Primary) else {
+            return DataVerdict::Proceed;
+        };
+        if self.stale || self.open.is_some() {
+            return DataVerdict::Wait;
+        }
+
+        let Some(found) = self.copy.as_ref().and_then(|copy| copy.data_position) else {
+            check.failed_checks += 1;
+            self.stale = check.failed_checks < CHECKS_MAX;
+            return match self.stale {
+                true => DataVerdict::Wait,
+                false => DataVerdict::Refuse("its server does not report its data position"),
+            };
+        };
+
+        // Without a lease, no coordinator answers.
+        let may_wait = orders.may_start && orders.now < check.due;
+        if ledger.verified == Some(found) {
+            DataVerdict::Proceed
+        } else if may_wait {
+            DataVerdict::Wait
+        } else if ledger.data_positions.values().all(|known| found >= *known) {
+            DataVerdict::Proceed
+        } else {
+            DataVerdict::Refuse("a standby that has not answered may have newer data")
+        }
+    }
+}
