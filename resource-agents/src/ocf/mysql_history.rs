@@ -91,12 +91,14 @@ impl History {
         (self.is_read_only && gtids.len() <= GTIDS_MAX).then(|| format!("|{gtids}|{now}"))
     }
 
-    /// Writes that only a replica has do not make its data newer than the primary's.
+    /// Writes that the primary never had, or that an operator has given up, do not make a replica's
+    /// data newer than the primary's.
     pub(super) fn data_position(&self, primary: Option<&Promotion<'_>>) -> u64 {
-        match primary.is_some_and(|it| self.expect_no_own_writes(it).is_err()) {
-            true => self.applied.count(),
-            false => self.all.count(),
-        }
+        let Some((primary, gtids)) = primary.and_then(|it| Some((it, it.gtids.as_ref()?))) else {
+            return self.all.count();
+        };
+        let shared = self.all.count().min(gtids.count());
+        if primary.is_followed() { shared.max(self.applied.count()) } else { shared }
     }
 
     pub(super) fn expect_no_own_writes(&self, primary: &Promotion<'_>) -> Result<(), String> {
@@ -242,9 +244,9 @@ mod tests {
     }
 
     #[test]
-    fn writes_on_a_replica_do_not_raise_its_data_position() {
-        let copy = history("0-1-301", "0-2-300");
-        assert_eq!(copy.data_position(Some(&Promotion::parse("beta|log.1|4|0-1-200|17"))), 300);
-        assert_eq!(copy.data_position(None), 301);
+    fn the_lost_commits_of_a_former_primary_do_not_raise_its_data_position() {
+        let copy = history("0-1-210", "");
+        assert_eq!(copy.data_position(Some(&Promotion::parse("beta|log.1|4|0-1-200|17"))), 200);
+        assert_eq!(copy.data_position(None), 210);
     }
 }

@@ -12,27 +12,34 @@ use crate::shared::state_files;
 const KEY: &str = "crm:position";
 const SERVES_STALE_DATA: &str = "slave-serve-stale-data";
 
-/// The position that `primary` has written into this server's data; 0 if there is none.
-pub(super) fn read(primary: &str, deadline: Deadline) -> Option<u64> {
-    let reply = ask(&["-n", &last_database(deadline), "HGET", KEY, primary], deadline).ok()?;
-    if reply.is_empty() { Some(0) } else { reply.parse().ok() }
+/// The latest position that one of `nodes` has written into this server's data. It is 0 for an
+/// empty server, and for the data of another cluster.
+pub(super) fn read(nodes: &[&str], deadline: Deadline) -> Option<u64> {
+    let database = last_database(deadline);
+    let reply = ask(&[&["-n", &database, "HMGET", KEY], nodes].concat(), deadline).ok()?;
+    reply.split_whitespace().try_fold(0, |latest, it| Some(it.parse::<u64>().ok()?.max(latest)))
 }
 
 /// Like [`read`], for a server that has no clients yet. It may be set to refuse all reads.
-pub(super) fn read_detached(primary: &str, deadline: Deadline) -> Option<u64> {
+pub(super) fn read_detached(nodes: &[&str], deadline: Deadline) -> Option<u64> {
     if setting(SERVES_STALE_DATA, deadline) != "no" {
-        return read(primary, deadline);
+        return read(nodes, deadline);
     }
 
     ask(&["CONFIG", "SET", SERVES_STALE_DATA, "yes"], deadline).ok()?;
-    let position = read(primary, deadline.at_most(deadline.remaining() / 2));
+    let position = read(nodes, deadline.at_most(deadline.remaining() / 2));
     ask(&["CONFIG", "SET", SERVES_STALE_DATA, "no"], deadline).ok().and(position)
 }
 
 /// Raises the position of the primary if its data have changed, and returns it. An idle server is
 /// left alone, because each write brings its next snapshot closer. `directory` keeps the counters.
-pub(super) fn advance(primary: &str, directory: &Path, deadline: Deadline) -> Option<u64> {
-    let (position, info) = (read(primary, deadline)?, info(deadline).ok()?);
+pub(super) fn advance(
+    primary: &str,
+    nodes: &[&str],
+    directory: &Path,
+    deadline: Deadline,
+) -> Option<u64> {
+    let (position, info) = (read(nodes, deadline)?, info(deadline).ok()?);
     let changes = info.number("rdb_changes_since_last_save")?;
     let counters = |changes: u64| {
         format!("{} {} {changes}", info.text("run_id"), info.text("rdb_last_save_time"))

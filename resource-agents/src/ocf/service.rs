@@ -232,7 +232,7 @@ impl<'a> Server<'a> {
     /// Returns the fault of a replica that has writes of its own.
     fn report_data_position(&self, role: Role) -> Option<String> {
         let context = &self.call.context;
-        let primary = context.roles.primary.as_deref().filter(|_| role != Role::Stopped)?;
+        context.roles.primary.as_ref().filter(|_| role != Role::Stopped)?;
         let (deadline, channel) = (context.deadline.for_probe(), &self.call.channel);
 
         if self.is_mysql {
@@ -244,8 +244,8 @@ impl<'a> Server<'a> {
         let position = match role {
             _ if !self.is_redis => None,
             Role::Promoted => self.advance_redis_position(deadline),
-            _ if self.is_attached() => redis_position::read(primary, deadline),
-            _ => redis_position::read_detached(primary, deadline),
+            _ if self.is_attached() => redis_position::read(&self.nodes(), deadline),
+            _ => redis_position::read_detached(&self.nodes(), deadline),
         };
         channel.attribute("data_position", position?);
         None
@@ -255,7 +255,7 @@ impl<'a> Server<'a> {
     fn advance_redis_position(&self, deadline: Deadline) -> Option<u64> {
         let Context { node, roles, .. } = &self.call.context;
         let own = roles.primary.as_deref().filter(|primary| self.is_redis && primary == node)?;
-        redis_position::advance(own, &self.instance.directory, deadline)
+        redis_position::advance(own, &self.nodes(), &self.instance.directory, deadline)
     }
 
     fn report_replica(&self, fault: Option<String>) {
@@ -339,14 +339,13 @@ impl<'a> Server<'a> {
         }
         let Some(primary) = primary else { return Ok(()) };
 
-        if self.is_mysql {
-            self.attach_mysql(primary)?;
-        } else if role != Role::Stopped {
-            self.announce_primary(primary)?;
-        } else if self.is_redis {
-            // The agent waits for the primary, which may be waiting for this copy's data position.
-            // So a status check comes first, and it asks for another start.
-            return Ok(());
+        match role {
+            // The next status check reports the data position, for which the primary may be
+            // waiting, and asks for another start. If that one fails, the server keeps running.
+            Role::Stopped if self.database().is_some() => return Ok(()),
+            Role::Stopped => {}
+            _ if self.is_mysql => self.attach_mysql(primary)?,
+            _ => self.announce_primary(primary)?,
         }
         self.expect_role(Role::Replica, "is no replica after its start")?;
         record(&self.follows, Some(primary))
@@ -427,6 +426,10 @@ impl<'a> Server<'a> {
 
     fn set_own_attribute(&self, suffix: &str, value: Option<&str>) -> Outcome {
         record(&tools::file(&self.instance.directory, &self.instance.own_attribute(suffix)), value)
+    }
+
+    fn nodes(&self) -> Vec<&str> {
+        self.instance.peers().map(|(name, _)| name).collect()
     }
 
     fn link_of(&self, node: &str) -> Option<&str> {

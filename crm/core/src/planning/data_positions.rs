@@ -13,6 +13,10 @@ use crate::model::Service;
 use crate::placement::NodeSituation;
 use crate::types::id::NodeId;
 
+/// Stands for the position of a copy that has not followed this primary yet, such as that of the
+/// former primary. Only an empty primary is known to have less.
+pub(super) const SOME_DATA: u64 = 1;
+
 /// Takes in the data position of the primary. Returns an event if it went back in time.
 pub(super) fn check_data_positions(
     next: &mut Record,
@@ -35,7 +39,7 @@ pub(super) fn check_data_positions(
     let primary = primary.filter(|it| it.under >= grant.since)?;
     let found = primary.data_position?;
     if primary.server == Server::Primary {
-        remember(ledger, found);
+        remember(ledger, service, found);
     }
     if primary.server != Server::Standby || ledger.verified.is_some() {
         return None;
@@ -66,9 +70,12 @@ pub(super) fn check_data_positions(
 }
 
 /// Notes the position of a primary that serves for each standby that counts.
-fn remember(ledger: &mut Ledger, position: u64) {
+fn remember(ledger: &mut Ledger, service: &Service, position: u64) {
     // The primary may have opened with less, because no copy had more.
     ledger.data_positions.values_mut().for_each(|known| *known = position.min(*known));
+    for node in service.nodes.iter().filter(|node| **node != ledger.primary) {
+        ledger.data_positions.entry(node.clone()).or_insert(position.min(SOME_DATA));
+    }
     for node in ledger.standbys.keys() {
         ledger.data_positions.insert(node.clone(), position);
     }
@@ -81,7 +88,7 @@ fn is_about_to_run(copy: &CopyReport) -> bool {
         && matches!(copy.server, Server::Stopped | Server::Starting)
 }
 
-/// Of the standbys that have followed this primary, the one with the newest data.
+/// The standby with the newest data.
 fn newest_standby(ledger: &Ledger, copies: &Copies<'_>) -> Option<(u64, NodeId)> {
     let position = |(node, known): (&NodeId, &u64)| {
         let reported = copies.get(node).and_then(|copy| (*copy)?.data_position);

@@ -2,7 +2,7 @@
 //! sync.
 
 use super::Effect;
-use super::data_positions::check_data_positions;
+use super::data_positions::{SOME_DATA, check_data_positions};
 use crate::consensus::View;
 use crate::data::record::{GrantState, Record};
 use crate::data::replication::{CopyReport, Ledger, Progress, Server, Stream, SyncState};
@@ -120,7 +120,7 @@ pub(super) fn ledgers_differ(current: &Record, next: &Record) -> bool {
     let essence = |(id, ledger): (&ServiceId, &Ledger)| {
         let milestone = ledger.progress.as_ref().map(Progress::milestone);
         let mut ledger = Ledger { progress: None, ..ledger.clone() };
-        ledger.data_positions.values_mut().for_each(|it| *it = u64::from(*it > 0));
+        ledger.data_positions.values_mut().for_each(|it| *it = (*it).min(SOME_DATA + 1));
         (id.clone(), milestone, ledger)
     };
     !current.ledgers.iter().map(essence).eq(next.ledgers.iter().map(essence))

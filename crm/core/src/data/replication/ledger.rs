@@ -64,8 +64,8 @@ pub struct Ledger {
     /// With `sync: off`: where the log of a primary ends that was stopped on purpose. Its successor
     /// must have all of it, also after the primary's node has left.
     pub final_position: Option<LogPoint>,
-    /// For each standby that has followed this primary: the primary's data position in the last
-    /// record in which that standby counted.
+    /// For each other node: the primary's data position in the last record in which that node's
+    /// standby counted. Empty unless the agent reports data positions.
     pub data_positions: SortedMap<NodeId, u64>,
     /// The data position with which the primary may open after its start, because no standby has
     /// a later one.
