@@ -12,7 +12,7 @@ use super::mysql::{apply_relay_log, datadir, query};
 use crate::contract::deadline::Deadline;
 use crate::shared::state_files;
 
-const REPAIR: &str = "make a new copy (docs/layouts/mariadb.md)";
+const REPAIR: &str = "so make a new copy as in docs/layouts/mariadb.md";
 /// The cluster passes on only 512 bytes of `ID_REPL_INFO`.
 const GTIDS_MAX: usize = 300;
 
@@ -104,7 +104,7 @@ impl History {
     pub(super) fn expect_no_own_writes(&self, primary: &Promotion<'_>) -> Result<(), String> {
         match &primary.gtids {
             Some(gtids) if self.own.is_ahead_of(gtids) => Err(format!(
-                "it has transactions that the primary lacks, up to GTID {}; {REPAIR}",
+                "it has transactions that the primary lacks, up to GTID {}, {REPAIR}",
                 self.own
             )),
             _ => Ok(()),
@@ -115,7 +115,7 @@ impl History {
     fn expect_same_data(&self, primary: &Promotion<'_>) -> Result<(), String> {
         match &primary.gtids {
             Some(gtids) if self.all != *gtids => Err(format!(
-                "its data end at GTID '{}', but the primary's log continues from '{gtids}'; \
+                "its data end at GTID '{}', but the primary's log continues from '{gtids}', \
                  {REPAIR}",
                 self.all
             )),

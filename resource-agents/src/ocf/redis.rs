@@ -80,12 +80,28 @@ impl Database for Redis {
 
         // No replica can take over, so even a server without persistence has to keep its data.
         let is_only_copy = !acknowledged(&found).any(|it| it >= end);
-        if is_only_copy && found.text("aof_enabled") == "0" && setting("save", deadline).is_empty()
-        {
+        if is_only_copy && has_unsaved_data(&found, deadline) {
             let _ = ask(&["SAVE"], deadline);
         }
         Ok(FinalPosition { end, log_index: None, history: history(&found) })
     }
+}
+
+/// Whether the server would end without saving its data.
+fn has_unsaved_data(info: &Fields, deadline: Deadline) -> bool {
+    info.text("aof_enabled") == "0" && setting("save", deadline).is_empty()
+}
+
+/// Lets a server without persistence keep its data over a restart, if it can save them in time.
+pub(super) fn save_for_restart(deadline: Deadline) {
+    if !info(deadline).is_ok_and(|it| has_unsaved_data(&it, deadline)) {
+        return;
+    }
+
+    let _ = ask(&["BGSAVE"], deadline);
+    let mut pause = Pause::new();
+    let is_saving = || info(deadline).is_ok_and(|it| it.text("rdb_bgsave_in_progress") == "1");
+    while is_saving() && pause.sleep(deadline) {}
 }
 
 /// Holds back all writes until well after the deadline. False before Redis 6.2.

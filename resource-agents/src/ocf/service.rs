@@ -371,7 +371,10 @@ impl<'a> Server<'a> {
 
     fn announce_primary(&self, primary: &str) -> Outcome {
         self.supply_repl_info(Some(primary))?;
-        self.instance.announce("pre", PROMOTE, primary)?;
+        // The agents of the known databases ignore this one.
+        if self.database().is_none() {
+            self.instance.announce("pre", PROMOTE, primary)?;
+        }
         self.instance.announce("post", PROMOTE, primary)
     }
 
@@ -507,6 +510,9 @@ impl<'a> Server<'a> {
             let is_paused = self.is_redis && redis::pause_writes(context.deadline);
             let is_closed = is_paused || hurried.act(DEMOTE).is_ok();
             drained = self.database().map(|it| it.drain(deadline).ok().filter(|_| is_closed));
+            if self.is_redis && context.roles.resumes {
+                redis::save_for_restart(deadline);
+            }
         } else if code == Some(0) && self.is_mysql && self.instance.other_primary().is_none() {
             // The agent takes a primary that was made read-only for a replica.
             drained = Some(Mysql.drain(deadline).ok());

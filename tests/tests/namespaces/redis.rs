@@ -173,6 +173,7 @@ fn the_service_returns_after_a_restart_a_stop_and_a_boot_of_all_nodes() {
     lab.node("alpha").crm(&["stop", "kv", "--yes"]);
     lab.node("alpha").crm(&["start", "kv"]);
     returns(&lab, "start");
+    assert_eq!(ask(&lab, WEB, &["get", "kept"]), "yes");
 
     TWO.iter().for_each(|node| lab.power_off(node));
     TWO.iter().for_each(|node| lab.power_on(node));

@@ -98,6 +98,8 @@ pub struct RoleOrder {
     pub joining: bool,
     /// The choice of a primary waits for this status check.
     pub urgent: bool,
+    /// A primary that stops now is to start again with its own data.
+    pub resumes: bool,
     /// The request of an operator that this node take a new copy.
     pub renew: Option<Stamp>,
     /// The name under which each node's standby connects to the primary.
@@ -126,6 +128,7 @@ impl RoleOrder {
             ("SYNC_ANY", if self.sync_any { "yes" } else { "" }.to_owned()),
             ("JOINING", if self.joining { "yes" } else { "" }.to_owned()),
             ("URGENT", if self.urgent { "yes" } else { "" }.to_owned()),
+            ("RESUMES", if self.resumes { "yes" } else { "" }.to_owned()),
             ("SETTINGS", settings.collect()),
             ("HBA", self.settings.hba.as_deref().unwrap_or_default().join("\n")),
             ("RENEW", self.renew.map(|stamp| stamp.to_string()).unwrap_or_default()),

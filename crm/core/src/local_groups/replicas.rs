@@ -6,7 +6,7 @@ use crate::consensus::View;
 use crate::data::operation::OpResult;
 use crate::data::output::Output;
 use crate::data::packet::GroupPhase;
-use crate::data::record::Record;
+use crate::data::record::{GrantState, Record};
 use crate::data::replication::{CopyReport, PRIMARY, Progress, STANDBY};
 use crate::env::Env;
 use crate::execution::{ExecuteInput, ExecuteOutput};
@@ -218,6 +218,9 @@ impl LocalGroups {
             ledger,
             obeyed: view.applied().map(|_| record.stamp),
             granted,
+            resumes: intents.stops(group)
+                || (!leaves
+                    && record.grants.get(group).is_some_and(|it| it.state == GrantState::Held)),
             // The executor forgets a dropped group once it has stopped.
             phase: match service.is_some() || granted {
                 true => self.executor.phase(group),
