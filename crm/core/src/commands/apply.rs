@@ -66,7 +66,10 @@ pub(super) fn apply(
         }
     }
 
-    if let Some(cut_off) = cut_off(cluster, &parsed, |node| may_have_joined(view, next, node)) {
+    // A node that is still alone has no contact to lose, so it may replace all of its addresses.
+    let is_alone = !has_company(view, next, cluster);
+    let joined = |node: &NodeId| !is_alone && may_have_joined(view, next, node);
+    if let Some(cut_off) = cut_off(cluster, &parsed, joined) {
         return Err(refuse_to_cut_off(&cut_off));
     }
     // The new configuration is used at once, so the present witness could not vote for it (R31).
@@ -166,6 +169,17 @@ fn may_have_joined(view: View<'_>, record: &Record, node: &NodeId) -> bool {
         || record.old_voters.contains_key(node)
         || view.stored().company.contains_key(node)
         || heard.is_some_and(|beat| beat.stamp != Default::default())
+}
+
+/// Whether another node has joined. One without a vote counts once it has sent a packet.
+fn has_company(view: View<'_>, record: &Record, cluster: &Cluster) -> bool {
+    let mut others = cluster.nodes.iter().filter(|node| node.id != view.env.id);
+    others.any(|node| {
+        may_have_joined(view, record, &node.id)
+            && (node.voter
+                || record.voters.contains_key(&node.id)
+                || view.members.versions().contains_key(&node.id))
+    })
 }
 
 /// Refuses a configuration that some node is known to be too old for. An old coordinator would
