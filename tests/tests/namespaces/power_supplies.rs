@@ -94,18 +94,9 @@ fn safely_until(lab: &Laboratory, what: &str, met: impl Fn(&Laboratory) -> bool)
     });
 }
 
-/// `crm fence alpha`. While alpha coordinates, that only makes it hand the coordination over.
 fn fence_alpha(lab: &Laboratory) -> Finished {
     lab.node("beta").crm(&["standby", "alpha"]);
-    let fence = || lab.node("beta").run("crm", &["fence", "alpha", "--yes"]);
-    lab.wait("another node coordinates", PATIENCE, |lab| {
-        let status = lab.node("beta").status();
-        match status.coordinator.as_ref().map(|node| node.as_str()) {
-            Some("alpha") => fence().code == 0,
-            other => other.is_some() && status.complete,
-        }
-    });
-    fence()
+    lab.node("beta").run("crm", &["fence", "alpha", "--yes"])
 }
 
 fn is_taken_over(lab: &Laboratory) -> bool {

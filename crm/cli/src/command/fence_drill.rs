@@ -13,9 +13,6 @@ use crm_core::data::status::{NodeState, Status};
 use crm_core::types::id::NodeId;
 use std::time::{Duration, Instant};
 
-/// How long a drill waits for another coordinator.
-const ELECTION: Duration = Duration::from_secs(30);
-
 pub(super) fn run(
     place: &NodePaths,
     session: &mut Session,
@@ -70,8 +67,10 @@ pub(super) fn run(
         return Err(Failure::refused("not confirmed", "pass --yes to confirm"));
     }
 
+    // Check again: a group may have moved there while the prompt was open.
+    may_be_cycled(&session.status()?, &target)?;
     let marker = cluster.map(|cluster| DrillMarker::write(place, &cluster, &target));
-    let said = match switch_off(session, &target, output) {
+    let said = match session.change(Command::Fence { node: target.clone() }) {
         Err(failure) if failure.exit == Exit::TimedOut => {
             output.line(format!("waiting for the devices of node {node}"))?;
             wait_until_dead(session, &target)?.ok_or(failure)?
@@ -109,40 +108,6 @@ fn is_switched_on(checks: &[DeviceCheck]) -> bool {
     let mut levels = checks.chunk_by(|one, next| one.level == next.level);
     levels.any(|level| level.iter().all(|check| reports(check, true)))
         && !checks.iter().any(|check| reports(check, false))
-}
-
-/// Fences the node. A coordinator cannot fence itself: it steps down, and the command is repeated for its successor.
-fn switch_off(
-    session: &mut Session,
-    node: &NodeId,
-    output: &mut Output,
-) -> Result<String, Failure> {
-    // Check again: a group may have moved there while the prompt was open.
-    let before = session.status()?;
-    may_be_cycled(&before, node)?;
-    let fence = || Command::Fence { node: node.clone() };
-    let first = session.change(fence());
-    if first.is_ok() || before.coordinator.as_ref() != Some(node) {
-        return first;
-    }
-    output.line(format!(
-        "node {node} is the coordinator; waiting for another node to take over that role"
-    ))?;
-    let until = Instant::now() + ELECTION;
-    while Instant::now() < until {
-        std::thread::sleep(Duration::from_millis(200));
-        let now = session.status()?;
-        may_be_cycled(&now, node)?;
-        if !now.complete {
-            continue;
-        }
-        // It steps down only once a successor has its newest record, so the command may have to be repeated.
-        let answer = session.change(fence());
-        if answer.is_ok() || now.coordinator.as_ref() != Some(node) {
-            return answer;
-        }
-    }
-    first
 }
 
 /// Waits for a fencing that outlasts the command's timeout, as with a cloud or SBD. Returns `None` once the devices' timeouts have passed.

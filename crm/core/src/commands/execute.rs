@@ -6,7 +6,7 @@ use super::promote_stale::promote_stale;
 use super::revisions::apply_with_options;
 use super::service::{change_service, check_copies_again};
 use super::stale_marks;
-use super::{Commands, Effect};
+use super::{Commands, Effect, has_device};
 use crate::consensus::View;
 use crate::data::command::{Command, Origin, Outcome, refused};
 use crate::data::config_change::CHANGES_MINOR;
@@ -60,20 +60,17 @@ impl Commands {
 }
 
 fn may_fence(view: View<'_>, node: &NodeId) -> Result<(), Outcome> {
-    if *node == view.env.id {
-        return Err(refused(
-            format!("node {node} coordinates and cannot fence itself"),
-            &format!(
-                "after `crm standby {node}` it lets another node do that; or power it off by hand"
-            ),
-        ));
-    }
-
-    let known = view.env.config.as_ref().is_some_and(|cluster| cluster.has_device(node));
-    if !known {
+    if !has_device(view, node) {
         return Err(refused(
             format!("node {node} has no fencing device"),
             "name one under `fencing:` in cluster.yaml",
+        ));
+    }
+
+    if *node == view.env.id {
+        return Err(refused(
+            format!("node {node} coordinates and cannot fence itself"),
+            "run this command on another node that has a vote; or power it off by hand",
         ));
     }
 

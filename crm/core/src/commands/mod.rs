@@ -79,6 +79,8 @@ pub(crate) enum Effect {
     /// An operator has confirmed a death to the coordinator.
     ConfirmedDead(NodeId),
     Fence(NodeId, Origin),
+    /// The coordinator is to be fenced, so this node stands for election in its place.
+    ReplaceCoordinator,
     /// This coordinator is to be fenced, so another node has to lead.
     GiveWay,
     /// This owner can neither serve nor stop (R41).
@@ -149,9 +151,15 @@ impl Commands {
             return;
         }
 
+        // The fencing of the coordinator has to wait for an election first.
+        let timing = view.env.timing;
+        let election = match view.coordinator() {
+            Some(leader) if fences(&command, &leader) => timing.deadtime + timing.election,
+            _ => Span::ZERO,
+        };
         let waiting = Waiting {
             command,
-            until: view.env.now + WAIT,
+            until: view.env.now + election + WAIT,
             queued: false,
             forwarded: None,
             again: view.env.now,
@@ -211,8 +219,10 @@ impl Commands {
             if waiting.queued {
                 continue;
             }
-            // The previous coordinator may have written it into a record without answering.
-            let asked = waiting.forwarded.is_some();
+            // The previous coordinator may have written it into a record without answering. But it
+            // has not fenced itself.
+            let asked =
+                waiting.forwarded.as_ref().is_some_and(|(to, _)| !fences(&waiting.command, to));
             let moved_on = leads || (leader.is_some() && waiting.forwarded != leader);
             if asked && moved_on && waiting.command.is_done_twice_if_asked_twice() {
                 unsure.push(*request);
@@ -234,6 +244,10 @@ impl Commands {
             out.push(Effect::Queue(Origin::Local(request), command));
         }
         for (leader, request, command) in forward {
+            if fences(&command, &leader) && has_device(view, &leader) && view.can_replace_leader() {
+                out.push(Effect::ReplaceCoordinator);
+                continue;
+            }
             if let Some(refusal) = is_unknown_to(view, &leader, &command) {
                 self.answer(view, &Origin::Local(request), refusal, out);
                 continue;
@@ -278,14 +292,14 @@ impl Commands {
         command: Command,
         out: &mut Outbox<Effect>,
     ) {
-        if matches!(&command, Command::Fence { node } if *node == view.env.id)
-            && may_yield(view, local)
+        // A node without a vote cannot replace this coordinator. It repeats the command for the
+        // next one.
+        if fences(&command, &view.env.id)
+            && matches!(origin, Origin::Remote { .. })
+            && may_yield(view)
         {
-            let reason = format!(
-                "node {} cannot fence itself, and now lets another node coordinate",
-                view.env.id
-            );
-            self.answer(view, &origin, refused(reason, "ask again in a few seconds"), out);
+            let reason = format!("node {} lets another node coordinate", view.env.id);
+            self.answer(view, &origin, Outcome::NoQuorum { reason }, out);
             out.push(Effect::GiveWay);
             return;
         }
@@ -485,17 +499,23 @@ fn may_go_on(view: View<'_>) -> Result<(), Outcome> {
 
 fn may_switch_off(view: View<'_>, node: &NodeId) -> Result<(), Outcome> {
     may_go_on(view)?;
-    if !view.env.config.as_ref().is_some_and(|cluster| cluster.has_device(node)) {
+    if !has_device(view, node) {
         return Err(refused(format!("node {node} has no fencing device"), "cut its power by hand"));
     }
     view.must_be_silent(node)
 }
 
-/// Whether this coordinator is in standby, runs nothing, and has a successor that could fence it.
-fn may_yield(view: View<'_>, local: &LocalGroups) -> bool {
+/// Whether this coordinator has a successor that could fence it.
+fn may_yield(view: View<'_>) -> bool {
     view.coordinating().is_some()
-        && view.record().is_some_and(|record| record.intents.standby.contains(&view.env.id))
-        && view.env.config.as_ref().is_some_and(|cluster| cluster.has_device(&view.env.id))
-        && local.executor().everything_stopped()
+        && has_device(view, &view.env.id)
         && view.another_can_lead(view.stamp())
+}
+
+fn fences(command: &Command, target: &NodeId) -> bool {
+    matches!(command, Command::Fence { node } if node == target)
+}
+
+fn has_device(view: View<'_>, node: &NodeId) -> bool {
+    view.env.config.as_ref().is_some_and(|cluster| cluster.has_device(node))
 }

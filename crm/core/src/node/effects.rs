@@ -281,6 +281,9 @@ impl Route<commands::Effect> for Node {
                 self.run(|node, out| node.base.members.prove_by_operator(&name, out))
             }
             Effect::Fence(name, origin) => self.fence(&name, Why::Operator(origin)),
+            Effect::ReplaceCoordinator => self.run(|node, out| {
+                node.base.consensus.replace_leader(&node.base.env, &node.base.members, out)
+            }),
             Effect::GiveWay => {
                 self.give_way("an operator wants to fence it", self.base.env.timing.deadtime * 3)
             }

@@ -223,6 +223,18 @@ impl Consensus {
         }
     }
 
+    /// Stands without a pre-vote, because an operator wants the coordinator fenced (R1).
+    pub(crate) fn replace_leader(
+        &mut self,
+        env: &Env,
+        members: &Membership,
+        out: &mut Outbox<Effect>,
+    ) {
+        if self.view(env, members).can_replace_leader() {
+            self.stand(env, members, self.next_epoch(env), out);
+        }
+    }
+
     /// R4: persists a new epoch and this node's own vote before any request or fencing.
     pub(super) fn stand(
         &mut self,
@@ -468,6 +480,14 @@ impl View<'_> {
                     || self.replaced_by_confirmation(record).is_some()
                     || self.may_vote_in_newer_record(record)
             })
+    }
+
+    /// Whether this node follows a coordinator, and could be elected in its place.
+    pub(crate) fn can_replace_leader(self) -> bool {
+        let votes = |record: &Record| record.voters.get(&self.env.id) == Some(&self.stored().store);
+        matches!(self.consensus.election.role, Role::Follower)
+            && self.record().is_some_and(votes)
+            && self.can_stand()
     }
 
     /// The other nodes to ask for a vote: the voters of both sets, nodes that may have become
