@@ -42,9 +42,7 @@ pub fn describe_command(command: &Command) -> String {
         Command::Resynced { group, node } => format!("crm clear {group} --node {node} --resynced"),
         Command::Fence { node } => format!("crm fence {node}"),
         Command::ConfirmDead { node } => format!("crm confirm-dead {node}"),
-        Command::SwitchOff { node } => {
-            format!("crm confirm-dead {node} --override-quorum --switch-off")
-        }
+        Command::SwitchOff { node } => format!("crm confirm-dead {node} --switch-off"),
         Command::OverrideQuorum { node } => format!("crm confirm-dead {node} --override-quorum"),
         Command::Service { group, node, step } => match step {
             ServiceStep::Init => format!("crm service init {group}"),

@@ -129,6 +129,18 @@ impl DeviceCheck {
     pub fn number(&self) -> String {
         crm_core::model::device_number(self.level, self.part)
     }
+
+    #[must_use]
+    pub fn name(&self) -> String {
+        format!("fencing device {} ({}) of node {}", self.number(), self.agent, self.node)
+    }
+
+    /// The finding, if its last answer was "on" and it has not failed since.
+    #[must_use]
+    pub fn reports_on(&self) -> Option<String> {
+        (self.problem.is_none() && self.on == Some(true))
+            .then(|| format!("{} reports that the power is on", self.name()))
+    }
 }
 
 /// The sockets of a node and what it refused.

@@ -62,6 +62,11 @@ pub enum Request {
     Devices,
     /// Ask the devices of a node now; with `on`, switch it on.
     FenceDrill { node: NodeId, on: bool },
+    /// Read the power state of a node now. A device that does not answer soon is given up.
+    ReadPower { node: NodeId },
+    /// A confirmation of a death that holds whatever the node's devices report. As a `Command` it
+    /// is refused while one of them reports "on".
+    ConfirmDespiteDevices { node: NodeId, overrides_quorum: bool },
     /// The configuration in force.
     Config,
     /// A piece of that node's part of `crm report`. A new `report` number with offset 0 has the part collected.
@@ -119,6 +124,8 @@ impl Request {
             | Request::Keep
             | Request::Leave
             | Request::FenceDrill { .. }
+            | Request::ReadPower { .. }
+            | Request::ConfirmDespiteDevices { .. }
             | Request::ReportChunk { .. }
             | Request::Alerted { .. }
             | Request::AlertUndelivered { .. }
@@ -155,6 +162,8 @@ impl Request {
                 Scenario::Without(node) => vec![node.as_str()],
             },
             Request::FenceDrill { node, .. }
+            | Request::ReadPower { node }
+            | Request::ConfirmDespiteDevices { node, .. }
             | Request::Precheck { node, .. }
             | Request::ReportChunk { node, .. }
             | Request::VolumeStep { node, .. }

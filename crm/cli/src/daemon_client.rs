@@ -11,6 +11,8 @@ use crm_core::data::status::Status;
 use crm_core::types::id::NodeId;
 use crm_text::called;
 
+const SAFE_TO_REPEAT: &str = "it is safe to repeat the command";
+
 /// A connection for several requests.
 pub(crate) struct Session {
     client: Client,
@@ -123,10 +125,35 @@ impl Session {
             Command::Restart { .. } | Command::Migrate { to: None, .. } => {
                 "repeating the command may interrupt the service a second time"
             }
-            _ => "it is safe to repeat the command",
+            _ => SAFE_TO_REPEAT,
         };
 
         let reply = self.client.request(Request::Command(Box::new(command)))?;
+        self.outcome(reply, repeating)
+    }
+
+    /// Sends a request that an older daemon does not know, and `older` if that is the case.
+    pub(crate) fn ask_or(&mut self, request: Request, older: Request) -> Result<Reply, Failure> {
+        match self.client.request(request) {
+            Err(ApiError::Problem(it)) if it.kind == Refusal::BadRequest => self.ask(older),
+            reply => Ok(reply?),
+        }
+    }
+
+    /// Confirms a death whatever the node's fencing devices report.
+    pub(crate) fn confirm_despite_devices(
+        &mut self,
+        node: NodeId,
+        overrides_quorum: bool,
+    ) -> Result<String, Failure> {
+        let older = Request::Command(Command::confirm_dead(node.clone(), overrides_quorum).into());
+        let reply =
+            self.ask_or(Request::ConfirmDespiteDevices { node, overrides_quorum }, older)?;
+        self.outcome(reply, SAFE_TO_REPEAT)
+    }
+
+    /// The daemon's message about a committed command, or the failure.
+    fn outcome(&mut self, reply: Reply, repeating: &str) -> Result<String, Failure> {
         let Reply::Outcome(outcome) = reply else { return Err(unexpected(&reply)) };
         let exit = Exit::from(&outcome);
         match outcome {

@@ -191,11 +191,11 @@ pub(crate) struct ConfirmDead {
     /// Go on even with fewer than half of the votes, once every silent node is confirmed this way
     #[arg(long)]
     pub(crate) override_quorum: bool,
-    /// With --override-quorum: power the node off first if a fencing device reports "on"
-    #[arg(long, requires = "override_quorum")]
+    /// Power the node off first if a fencing device reports "on"
+    #[arg(long)]
     pub(crate) switch_off: bool,
-    /// With --override-quorum: do not ask the node's fencing devices, because one wrongly reports "on"
-    #[arg(long, requires = "override_quorum", conflicts_with = "switch_off")]
+    /// Do not ask the node's fencing devices, because one wrongly reports "on"
+    #[arg(long, conflicts_with = "switch_off")]
     pub(crate) ignore_device: bool,
 }
 

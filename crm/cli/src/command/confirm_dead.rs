@@ -1,7 +1,7 @@
 //! `crm confirm-dead`: the operator vouches that a silent node is off.
 
 use super::change::{done, question};
-use super::override_power::{needs_switching_off, reported_on};
+use super::confirm_power::needs_switching_off;
 use crate::args::ConfirmDead;
 use crate::daemon_client::Session;
 use crate::output::{Failure, Output, say};
@@ -19,7 +19,7 @@ pub(super) fn confirm_dead(
 ) -> Result<Exit, Failure> {
     let (node, overrides) = (args.node.as_str(), args.override_quorum);
     let picture = session.picture()?;
-    let Snapshot { status, devices, .. } = &picture;
+    let status = &picture.status;
     let Some(found) =
         status.nodes.iter().chain(&status.witness).find(|found| found.id.as_str() == node)
     else {
@@ -32,12 +32,10 @@ pub(super) fn confirm_dead(
         ));
     }
 
-    let switches_off = overrides && needs_switching_off(session, &found.id, &args)?;
+    let can_go_on = overrides || status.quorum || hears_half_of_the_voters(status);
+    let switches_off = needs_switching_off(session, &found.id, &args, can_go_on)?;
     if !switches_off {
         check_signs_of_life(&picture, &found.id)?;
-    }
-    if !overrides && let Some(finding) = reported_on(devices, &found.id) {
-        say(format!("warning: {finding}"));
     }
 
     say(confirm_dead_risks(node, found.silent_for, status.quorum));
@@ -57,9 +55,11 @@ pub(super) fn confirm_dead(
     if switches_off {
         output.line(session.change(Command::SwitchOff { node: node.clone() })?)?;
     }
-    let command =
-        if overrides { Command::OverrideQuorum { node } } else { Command::ConfirmDead { node } };
-    let message = session.change(command)?;
+    // An outlet stays on after a BMC has switched its machine off.
+    let message = match switches_off || args.ignore_device {
+        true => session.confirm_despite_devices(node, overrides)?,
+        false => session.change(Command::confirm_dead(node, overrides))?,
+    };
     done(output, &message)
 }
 
@@ -110,6 +110,11 @@ fn override_risks(status: &Status) -> String {
          although it counts as in sync. These must stay off: {silent}.\n\
          Switch them on later one at a time, and only while they can reach this node. Together they could start everything a second time."
     )
+}
+
+fn hears_half_of_the_voters(status: &Status) -> bool {
+    let voters = status.nodes.iter().chain(&status.witness).filter(|node| node.voter);
+    voters.clone().filter(|node| is_heard(node)).count() * 2 >= voters.count()
 }
 
 fn is_heard(node: &NodeStatus) -> bool {

@@ -120,8 +120,8 @@ pub enum Command {
         #[serde(default)]
         node: NodeId,
     },
-    /// `Fence` for a silent node before an override. It needs no coordinator, and is never
-    /// forwarded.
+    /// `Fence` for a silent node before it is confirmed dead. It needs no coordinator, and is
+    /// never forwarded.
     SwitchOff {
         #[serde(default)]
         node: NodeId,
@@ -160,6 +160,14 @@ pub enum ServiceStep {
 }
 
 impl Command {
+    #[must_use]
+    pub fn confirm_dead(node: NodeId, overrides_quorum: bool) -> Command {
+        match overrides_quorum {
+            true => Command::OverrideQuorum { node },
+            false => Command::ConfirmDead { node },
+        }
+    }
+
     /// Whether repeating the command has a further effect. A node that asks the next coordinator
     /// does not know whether the last one carried it out. All other commands are idempotent.
     #[must_use]

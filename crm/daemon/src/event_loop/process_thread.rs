@@ -91,6 +91,7 @@ enum Job {
         cluster: Arc<Cluster>,
     },
     Devices(oneshot::Sender<Reply>),
+    ReadPower(NodeId, oneshot::Sender<Reply>),
     Drill {
         node: NodeId,
         on: bool,
@@ -278,6 +279,11 @@ impl ProcessThread {
     /// Replies with the latest status of each device.
     pub(crate) fn devices(&self, answer: oneshot::Sender<Reply>) {
         self.submit(Job::Devices(answer));
+    }
+
+    /// Reads one node's power state now. Replies like [`ProcessThread::devices`].
+    pub(crate) fn read_power(&self, node: NodeId, answer: oneshot::Sender<Reply>) {
+        self.submit(Job::ReadPower(node, answer));
     }
 
     /// Checks one node's devices now, or powers it on. Replies like [`ProcessThread::devices`].
@@ -484,6 +490,12 @@ impl Worker {
             }
             Job::Devices(answer) => {
                 let _ = answer.send(Reply::Devices(self.fencing.borrow().report()));
+            }
+            Job::ReadPower(node, answer) => {
+                let fencing = self.fencing.clone();
+                self.fencing.borrow().read_power(&node, move || {
+                    let _ = answer.send(Reply::Devices(fencing.borrow().report()));
+                });
             }
             Job::Drill { node, on, answer } => {
                 let fencing = self.fencing.clone();

@@ -135,20 +135,21 @@ impl Daemon {
                 let request = self.requests.add(answer, STATUS_TIMEOUT, Awaited::Status);
                 return self.input(Input::StatusWanted { request });
             }
-            Request::Command(mut command) => {
-                if let Command::Apply { options, .. } = &mut *command
-                    && self.node.all_understand(REVISIONS_MINOR)
-                {
-                    let options = options.get_or_insert_default();
-                    options.user = author(&who, &options.user, &self.id);
+            Request::Command(command) => match *command {
+                Command::ConfirmDead { node } => {
+                    return Ok(self.confirm_dead(node, false, who, answer));
                 }
-                self.record(command_event(who, &command));
-                let request = self.requests.add(answer, COMMAND_TIMEOUT, Awaited::Outcome);
-                let input = Input::Operator { request, command: *command };
-                if self.read_ahead.defers(&input, &self.parts.to_loop) {
-                    return Ok(Flow::Continue);
+                Command::OverrideQuorum { node } => {
+                    return Ok(self.confirm_dead(node, true, who, answer));
                 }
-                return self.input(input);
+                command => return self.submit(command, who, answer),
+            },
+            Request::ConfirmDespiteDevices { node, overrides_quorum } => {
+                return self.submit(Command::confirm_dead(node, overrides_quorum), who, answer);
+            }
+            Request::ReadPower { node } => {
+                self.parts.processes.read_power(node, answer);
+                return Ok(Flow::Continue);
             }
             Request::Preview(scenario) => {
                 let awaited = Awaited::Preview(scenario.clone());
@@ -277,6 +278,29 @@ impl Daemon {
         };
         let _ = answer.send(reply);
         Ok(Flow::Continue)
+    }
+
+    /// Logs an operator's command, and gives it to the core.
+    fn submit(
+        &mut self,
+        mut command: Command,
+        who: String,
+        answer: oneshot::Sender<Reply>,
+    ) -> Result<Flow, String> {
+        if let Command::Apply { options, .. } = &mut command
+            && self.node.all_understand(REVISIONS_MINOR)
+        {
+            let options = options.get_or_insert_default();
+            options.user = author(&who, &options.user, &self.id);
+        }
+        self.record(command_event(who, &command));
+
+        let request = self.requests.add(answer, COMMAND_TIMEOUT, Awaited::Outcome);
+        let input = Input::Operator { request, command };
+        if self.read_ahead.defers(&input, &self.parts.to_loop) {
+            return Ok(Flow::Continue);
+        }
+        self.input(input)
     }
 }
 

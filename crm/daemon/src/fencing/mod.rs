@@ -62,6 +62,11 @@ impl Fencing {
         self.checks.drill(node, on, done);
     }
 
+    /// Reads one node's power state now, without waiting long for a device. Then calls `done`.
+    pub(crate) fn read_power(&self, node: &NodeId, done: impl FnOnce() + 'static) {
+        self.checks.read_power(node, done);
+    }
+
     /// Starts a request, which ends with [`Input::Fenced`].
     pub(crate) fn fence(
         &mut self,

@@ -40,6 +40,11 @@ impl CheckIntervals {
 
 /// The longest that `crm fence-drill` waits for one device.
 const DRILL_MAX: Duration = Duration::from_secs(30);
+/// How long `crm confirm-dead` waits for a device: twice its measured time, within these limits.
+const CONFIRM_LEAST: Duration = Duration::from_secs(8);
+const CONFIRM_MOST: Duration = Duration::from_secs(25);
+/// `crm confirm-dead` reads before and after its prompt. It waits for a silent device only once.
+const SILENCE_COUNTS: Duration = Duration::from_secs(2);
 
 /// Schedules the checks of the other nodes' devices and keeps their results.
 #[derive(Debug)]
@@ -245,6 +250,41 @@ impl RoutineChecks {
             tried: self.times.of(&known.node, &known.device).is_some_and(|times| times.is_tried()),
         };
         DevicesReport { devices: self.known.borrow().iter().map(check).collect() }
+    }
+
+    /// Reads all devices of one node at the same time, for an operator who waits to confirm its
+    /// death. They may have lost their power together with the machine.
+    pub(super) fn read_power(&self, node: &NodeId, done: impl FnOnce() + 'static) {
+        let has_just_failed = |one: &DeviceState| {
+            one.problem.is_some() && one.checked_at.is_some_and(|at| at.elapsed() < SILENCE_COUNTS)
+        };
+        let mut devices = self.known.borrow().clone();
+        devices.retain(|it| it.node == *node && it.device.can_be_asked() && !has_just_failed(it));
+
+        self.interrupted();
+        self.busy.set(self.busy.get() + 1);
+        let readings = Vec::from_iter(devices.into_iter().map(|one| {
+            let (context, known) = (self.context.clone(), self.known.clone());
+            let (times, intervals) = (self.times.clone(), self.intervals);
+            let usual = times.of(node, &one.device).and_then(|it| it.status).unwrap_or_default();
+            let limit = (usual * 2).clamp(CONFIRM_LEAST, CONFIRM_MOST).min(duration(&one.device));
+            tokio::task::spawn_local(async move {
+                let ((_keep, cancelled), asked) = (oneshot::channel(), clock::now());
+                let power = device::read_power(&context, &one.node, &one.device, limit, cancelled);
+                let answer = times.note_reading(&one, power.await, asked);
+                record_check(&context, &known, intervals, &one, answer, asked, true);
+            })
+        }));
+
+        let (busy, rescheduled) = (self.busy.clone(), self.rescheduled.clone());
+        tokio::task::spawn_local(async move {
+            for reading in readings {
+                let _ = reading.await;
+            }
+            busy.set(busy.get().saturating_sub(1));
+            rescheduled.notify_one();
+            done();
+        });
     }
 
     /// Checks one node's devices now, or switches all of them on, since a fencing may have used
