@@ -1,7 +1,9 @@
-//! `crm confirm-dead --override-quorum` on a node that is only cut off.
+//! `crm confirm-dead`, with and without `--override-quorum`, for a node that is only cut off.
 
 use super::support::{THREE, WEB, pids, wait_whole, web_group, with_device};
-use crm_core::data::status::Warning;
+use crm_api::{Client, Reply, Request};
+use crm_core::data::command::{Command, Outcome};
+use crm_core::data::status::{NodeState, Warning};
 use crm_tests::namespaces::{Laboratory, Options};
 use std::time::Duration;
 
@@ -42,6 +44,30 @@ fn r37_an_override_is_refused_while_a_device_reports_on_and_can_switch_the_node_
     confirm(&lab, "alpha", &["--switch-off"], 0);
     assert_eq!(lab.fenced(), ["beta", "alpha"]);
     lab.wait("gamma serves", LIMIT, |lab| lab.node("gamma").has_address(WEB));
+}
+
+#[test]
+fn r20_the_daemon_refuses_a_plain_confirmation_while_a_device_reports_on() {
+    let lab = gamma_is_cut_off();
+    let alpha = lab.node("alpha");
+    lab.wait("alpha has lost gamma", LIMIT, |_| {
+        alpha.status().nodes.iter().any(|it| it.state == NodeState::Lost)
+    });
+
+    let mut client = Client::connect(alpha.disk.join("run/crm.sock")).expect("connected");
+    let command = Command::ConfirmDead { node: "gamma".into() };
+    let reply = client.request(Request::Command(command.into())).expect("answered");
+    assert!(matches!(reply, Reply::Outcome(Outcome::Refused { .. })), "{reply:?}");
+
+    // A minority that cannot go on must not switch the serving node off.
+    let words = ["confirm-dead", "alpha", "--i-am-certain", "alpha", "--switch-off"];
+    assert_eq!(lab.node("gamma").run("crm", &words).code, 3);
+    assert!(lab.fenced().is_empty());
+
+    let words = ["confirm-dead", "gamma", "--i-am-certain", "gamma"];
+    let done = alpha.run("crm", &words);
+    assert!(done.code == 3 && done.stderr.contains("the power is on"), "{}", done.stderr);
+    alpha.crm(&[&words[..], &["--ignore-device"]].concat());
 }
 
 #[test]

@@ -74,7 +74,12 @@ fn line(
                 .why(why)
         }
         Some(fault @ ReadinessFault::SecondCopy { resource }) => {
+            let is_lost = status.nodes.iter().any(|it| it.id == *id && it.state == NodeState::Lost);
             let next = match status.maintenance {
+                _ if is_lost => format!(
+                    "bring {id} back. Only if it is dead: cut its power, then \
+                     `crm confirm-dead {id}`"
+                ),
                 Some(_) => format!("stop it on {id}, or `crm maintenance off` does"),
                 None => repair(id, fault),
             };

@@ -493,8 +493,7 @@ fn may_go_on(view: View<'_>) -> Result<(), Outcome> {
     if let Some(outdated @ Warning::Outdated { by }) = &view.outdated_by() {
         return Err(refused(outdated.to_string(), &format!("run this command on node {by}")));
     }
-    let hint = "if the other side is off for good, restart crmd on this node first";
-    view.fork().map_or(Ok(()), |reason| Err(refused(reason.clone(), hint)))
+    Ok(())
 }
 
 fn may_switch_off(view: View<'_>, node: &NodeId) -> Result<(), Outcome> {

@@ -1,7 +1,7 @@
 //! A daemon instance needs three things to act: a committed record, a lease, and a history that has
 //! not diverged. It starts without authority (R16).
 
-use crate::data::record::Record;
+use crate::data::record::{Fork, Record};
 use crate::model::Cluster;
 use crate::types::id::{Epoch, Stamp};
 use crate::types::time::Time;
@@ -83,16 +83,6 @@ impl Authority {
     pub(super) fn reunite(&mut self) -> bool {
         self.fork.take().is_some()
     }
-}
-
-/// Why this node gives way to another side.
-#[derive(Clone, Debug)]
-pub(super) struct Fork {
-    pub(super) reason: String,
-    /// The epoch of the other side's newest known record.
-    pub(super) winner: Epoch,
-    /// That record has arrived, and lacks changes that were committed here.
-    pub(super) refused: bool,
 }
 
 /// A committed record and its configuration.

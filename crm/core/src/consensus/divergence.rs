@@ -4,16 +4,18 @@
 //! A node gives way only to a record that is newer than its own, so the side that was elected last
 //! never gives way as a whole. If some of its nodes have done so before that election, they still
 //! vote for it, and its next record takes them back.
+//!
+//! Neither a restart nor the silence of the other side ends that. Only an operator does, who
+//! empties the state of the other side's nodes or confirms that they are dead.
 
-use super::authority::Fork;
 use super::election::is_after_a_confirmation;
 use super::{Consensus, Effect, View};
 use crate::data::packet::Heartbeat;
-use crate::data::record::Record;
+use crate::data::record::{Fork, Record};
 use crate::data::status::event::EventData;
 use crate::env::Env;
 use crate::membership::Membership;
-use crate::model::Fencing;
+use crate::model::{Fencing, WITNESS};
 use crate::outbox::Outbox;
 use crate::rules::Rule;
 use crate::types::id::{Epoch, GroupId, NodeId, Stamp};
@@ -53,8 +55,8 @@ impl Consensus {
              lacks, so this node stops everything. Decide whose changes to keep, then empty the \
              state directories of the other side and join its nodes again"
         );
-        let fork = Fork { reason, winner: epoch, refused: true };
-        self.give_way_to(env, members, from, record.stamp, fork, out);
+        let fork = Fork { reason, node: from.clone(), winner: epoch, refused: true };
+        self.give_way_to(env, members, record.stamp, fork, out);
         true
     }
 
@@ -89,27 +91,51 @@ impl Consensus {
             "node {from} has continued without this node and runs group {group} too, so this node \
              stops everything. `crm status` on {from} shows what runs"
         );
-        let fork = Fork { reason, winner: beat.stamp.epoch, refused: false };
-        self.give_way_to(env, members, from, beat.stamp, fork, out);
+        let fork = Fork { reason, node: from.clone(), winner: beat.stamp.epoch, refused: false };
+        self.give_way_to(env, members, beat.stamp, fork, out);
     }
 
     fn give_way_to(
         &mut self,
         env: &Env,
         members: &Membership,
-        other: &NodeId,
         theirs: Stamp,
         fork: Fork,
         out: &mut Outbox<Effect>,
     ) {
-        out.push(Effect::Diverged(other.clone()));
+        out.push(Effect::Diverged(fork.node.clone()));
         if self.authority.fork().is_none_or(|known| !known.refused) {
             let (reason, mine) = (&fork.reason, self.stamp());
             let message = format!("{reason} (cluster state version {mine} here, {theirs} there)");
-            out.event(EventData::Fork { node: other.clone(), message });
+            out.event(EventData::Fork { node: fork.node.clone(), message });
         }
         self.authority.part(fork);
         self.step_down(env, members, "the histories have parted", out);
+    }
+
+    /// Stops giving way once no node of the other side is left.
+    pub(crate) fn review_divergence(
+        &mut self,
+        env: &Env,
+        members: &Membership,
+        out: &mut Outbox<Effect>,
+    ) {
+        let Some(fork) = self.authority.fork() else { return };
+        let view = self.view(env, members);
+        let mut nodes = members.peers().iter().filter(|(name, _)| name.as_str() != WITNESS);
+        let is_over = nodes.all(|(name, peer)| {
+            match peer.heartbeat.as_ref().filter(|_| peer.alive).map(|beat| beat.stamp) {
+                // A heartbeat with an older record may have been overtaken by the newer record.
+                Some(stamp) if *name == fork.node => stamp == Stamp::default(),
+                Some(stamp) => stamp.epoch < fork.winner,
+                None => view.operator_confirmed_dead(&[name.clone()].into()),
+            }
+        });
+
+        if is_over && self.authority.reunite() {
+            out.push(Effect::Reunited);
+            out.push(Effect::ReviewGroups);
+        }
     }
 
     /// A node that has given way votes only for the side that has won. That side's only voter needs

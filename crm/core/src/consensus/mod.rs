@@ -114,7 +114,8 @@ pub(crate) enum Effect {
 impl Consensus {
     pub(crate) fn new(stored: Stored, seed: u64) -> Consensus {
         let heard_of = stored.company.values().map(|stamp| stamp.epoch);
-        let highest_epoch = heard_of.fold(stored.epoch, Epoch::max);
+        let winner = stored.fork.as_ref().map(|fork| fork.winner);
+        let highest_epoch = heard_of.chain(winner).fold(stored.epoch, Epoch::max);
         Consensus {
             store: Store::new(stored),
             election: ElectionState::new(highest_epoch),
@@ -174,6 +175,10 @@ impl Consensus {
             out.push(Effect::RecordReplaced { needs: record.needs });
         }
         self.use_newest_config(env, out);
+        if let Some(fork) = self.store.newest.fork.clone() {
+            out.push(Effect::Diverged(fork.node.clone()));
+            self.authority.part(fork);
+        }
     }
 
     /// This node did not run for `gap` before `now`, so its lease is in doubt (R13).

@@ -7,7 +7,7 @@ use super::stored_state::After;
 use super::{Consensus, Effect};
 use crate::data::output::Output;
 use crate::data::packet::Message;
-use crate::data::record::Record;
+use crate::data::record::{LASTING_FAULTS_MINOR, Record};
 use crate::data::status::event::EventData;
 use crate::env::Env;
 use crate::membership::Membership;
@@ -41,6 +41,29 @@ impl Consensus {
         if at_once {
             self.store.believe_too_early();
             self.follow_up(env, members, after, out);
+        }
+    }
+
+    /// Writes why this node must not act, so that a restart does not erase it (H35, R27). Beside
+    /// a node of an earlier release nothing new is written, because a downgrade must stay possible.
+    pub(crate) fn persist_faults(
+        &mut self,
+        env: &Env,
+        members: &Membership,
+        out: &mut Outbox<Effect>,
+    ) {
+        let (fork, refused_for) = (self.authority.fork(), members.refused_for());
+        let stored = &self.store.newest;
+        if (fork, refused_for) == (stored.fork.as_ref(), stored.refused_for) {
+            return;
+        }
+
+        let versions = self.view(env, members).versions_of_members();
+        let is_in_use = stored.fork.is_some() || stored.refused_for.is_some();
+        if is_in_use || versions.values().all(|minor| *minor >= LASTING_FAULTS_MINOR) {
+            self.store.newest.fork = fork.cloned();
+            self.store.newest.refused_for = refused_for;
+            self.persist(env, members, After::Nothing, out);
         }
     }
 

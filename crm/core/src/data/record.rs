@@ -4,7 +4,7 @@
 
 use super::config_change::{Handover, Rollout};
 use super::encoding;
-use super::packet::{MINOR_HIGHEST, MINOR_LOWEST};
+use super::packet::{GroupPhase, MINOR_HIGHEST, MINOR_LOWEST};
 use crate::data::planned_move::PlannedMove;
 use crate::data::reboot::RebootRun;
 use crate::data::replication::Ledger;
@@ -21,6 +21,10 @@ use std::sync::Arc;
 
 /// How many committed (stamp, digest) pairs a record remembers, to find forks (H35).
 pub const HISTORY_MAX: usize = 64;
+
+/// The protocol version that added [`Record::second_copies`], [`Stored::fork`] and
+/// [`Stored::refused_for`].
+pub(crate) const LASTING_FAULTS_MINOR: u8 = 7;
 
 /// Voters, each bound to the store it votes with (H22).
 pub type Voters = SortedMap<NodeId, StoreId>;
@@ -81,6 +85,28 @@ pub struct Record {
     /// It stays for a short time after its end, and until it is acknowledged if it has failed.
     #[serde(default)]
     pub reboot: Option<Box<RebootRun>>,
+    /// The copies that nodes have reported of groups that they do not own (R22).
+    #[serde(default)]
+    pub second_copies: SortedMap<GroupId, SortedMap<NodeId, SecondCopy>>,
+}
+
+/// The last known state of a group on a node that does not own it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum SecondCopy {
+    /// The node stops it, unless it is in maintenance.
+    Running,
+    StopFailed,
+    /// Only a readiness check sees it. It may be the owner's own, seen through a `check`.
+    Reported,
+}
+
+impl SecondCopy {
+    pub(crate) fn phase(self) -> GroupPhase {
+        match self {
+            SecondCopy::Running | SecondCopy::Reported => GroupPhase::Running,
+            SecondCopy::StopFailed => GroupPhase::StopFailed,
+        }
+    }
 }
 
 /// The length of the first turn in a tie (R6). Two nodes that lose contact may hold consecutive
@@ -291,6 +317,25 @@ pub struct Stored {
     /// Configured voters that have ever reported a record of this cluster. The stamp is set if
     /// this node is the only voter and the peer's record is newer than its own (R16).
     pub company: SortedMap<NodeId, Stamp>,
+    /// Set while this node gives way to another side (H35).
+    #[serde(default)]
+    pub fork: Option<Fork>,
+    /// The daemon instance that the cluster has admitted in place of this machine's (R27).
+    #[serde(default)]
+    pub refused_for: Option<Incarnation>,
+}
+
+/// Why a node gives way to another side.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Fork {
+    pub reason: String,
+    /// The node of the other side that showed the divergence.
+    pub node: NodeId,
+    /// The epoch of the other side's newest known record.
+    pub winner: crate::types::id::Epoch,
+    /// That record has arrived, and lacks changes that were committed here.
+    pub refused: bool,
 }
 
 impl Stored {
@@ -305,6 +350,8 @@ impl Stored {
             record: None,
             committed: None,
             company: SortedMap::new(),
+            fork: None,
+            refused_for: None,
         }
     }
 
@@ -372,6 +419,10 @@ impl Record {
         self.grants.get(group).map(|grant| &grant.owner)
     }
 
+    pub(crate) fn second_copy(&self, group: &GroupId, node: &NodeId) -> Option<SecondCopy> {
+        self.second_copies.get(group)?.get(node).copied()
+    }
+
     /// R34: another group, with its owner, that may still run a resource which this one has gained.
     pub(crate) fn awaited_handover(&self, group: &GroupId) -> Option<(&GroupId, &NodeId)> {
         self.awaited_handovers(group).next()
@@ -435,19 +486,22 @@ impl Record {
             && self.intents.maintained == other.intents.maintained
             && self.intents.cluster_stopped == other.intents.cluster_stopped
             && self.failures == other.failures
+            && self.second_copies == other.second_copies
             && owners(self).eq(owners(other))
     }
 }
 
 hash_by!(ConfigText: digest; without text);
 hash_by!(Record: stamp voters old_voters config intents failures failures_counted bans grants roles
-    armed retired tie_wait ledgers rollouts handovers revisions probation moves reboot;
+    armed retired tie_wait ledgers rollouts handovers revisions probation moves reboot
+    second_copies;
     without history needs seal);
 
 /// Fingerprints are left out of the hash: they only show whether histories have diverged.
 impl std::hash::Hash for Stored {
     fn hash<H: std::hash::Hasher>(&self, state: &mut H) {
         (self.store, self.epoch, &self.vote, &self.record, &self.company).hash(state);
+        (self.fork.as_ref().map(|it| (it.winner, it.refused)), self.refused_for).hash(state);
         self.committed.map(|(stamp, _)| stamp).hash(state);
         let one = |record: &Record| self.committed.is_none_or(|known| record.descends_from(known));
         self.record.as_ref().is_none_or(one).hash(state);

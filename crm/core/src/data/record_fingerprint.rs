@@ -43,6 +43,7 @@ impl Record {
             probation: _,
             moves: _,
             reboot: _,
+            second_copies: _,
         } = self;
         let mut all = Fnv::default();
         all.tag(1).stamp(*stamp);

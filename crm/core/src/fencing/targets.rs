@@ -6,6 +6,7 @@ use crate::consensus::fence_slots::Turn;
 use crate::consensus::quorum::{Weight, weigh};
 use crate::data::output::Output;
 use crate::data::packet::{GroupPhase, Report};
+use crate::data::record::{Record, SecondCopy};
 use crate::data::status::event::EventData;
 use crate::env::Env;
 use crate::model::Fencing;
@@ -98,9 +99,9 @@ impl Fences {
                 }
                 continue;
             }
-            let owns = record.grants.values().any(|grant| grant.owner == *name);
+            let may_run = record.groups_run_by(name) > 0 || has_blocking_copy(record, name);
             if peer.alive
-                || !(tied.contains(name) || (owns && !view.members.is_only_lost_to_me(name)))
+                || !(tied.contains(name) || (may_run && !view.members.is_only_lost_to_me(name)))
             {
                 continue;
             }
@@ -187,6 +188,17 @@ impl Fences {
             out.push(Effect::Replan);
         }
     }
+}
+
+/// R22: whether a second copy on that node keeps a group from starting. One that was only reported
+/// does not hold up an owner.
+fn has_blocking_copy(record: &Record, node: &NodeId) -> bool {
+    let intents = &record.intents;
+    record.second_copies.iter().any(|(group, copies)| {
+        let is_wanted = !intents.cluster_stopped && !intents.stopped.contains(group);
+        let blocks = |it: &SecondCopy| *it != SecondCopy::Reported || record.owner(group).is_none();
+        is_wanted && !intents.in_maintenance(group) && copies.get(node).is_some_and(blocks)
+    })
 }
 
 /// A peer that this instance has never reached gets time to come up.

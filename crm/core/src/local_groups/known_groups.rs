@@ -30,6 +30,11 @@ impl LocalGroups {
             }
             self.executor.configure(view.env.now, &Arc::new(before));
             record.retired.values().for_each(|old| self.executor.recall_definition(old));
+            for (group, nodes) in record.failures.iter().filter(|_| !self.first_since_boot) {
+                if nodes.get(&view.env.id).is_some_and(|failures| failures.stop_failed) {
+                    self.executor.recall_failed_stop(group);
+                }
+            }
         }
         self.executor.configure(view.env.now, &known);
         self.controllers.configure(view.env.now, &known);

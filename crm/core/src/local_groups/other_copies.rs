@@ -7,6 +7,7 @@
 use super::{Effect, LocalGroups};
 use crate::consensus::View;
 use crate::data::packet::{GroupPhase, Message, OtherCopy};
+use crate::data::record::SecondCopy;
 use crate::data::status::event::EventData;
 use crate::data::status::{NodeState, Status};
 use crate::env::Env;
@@ -26,8 +27,8 @@ pub(crate) const COPIES_REQUEST: RequestId = RequestId(1 << 62);
 pub(crate) type OtherCopies = SortedMap<GroupId, OtherCopy>;
 
 impl LocalGroups {
-    /// On the coordinator: a reachable node other than `owner` that has not reported the group
-    /// stopped. A known copy is named before an unknown one.
+    /// On the coordinator: a node other than `owner` that has not reported the group stopped, and
+    /// is reachable or has a copy in the record. A known copy is named before an unknown one.
     pub(crate) fn other_copy(
         &self,
         view: View<'_>,
@@ -42,7 +43,11 @@ impl LocalGroups {
                     self.executor.is_in_maintenance(group).then_some(GroupPhase::Unknown);
                 Some(self.executor.phase(group)).filter(|phase| !phase.is_stopped()).or(unchecked)
             } else {
-                self.phase_unless_stopped(view, view.peers().get(node)?, group)
+                let recorded = view.record().and_then(|it| it.second_copy(group, node));
+                let recorded = recorded.filter(|it| *it != SecondCopy::Reported);
+                let reported = self.phase_unless_stopped(view, view.peers().get(node)?, group);
+                let known = reported.filter(|phase| *phase != GroupPhase::Unknown);
+                known.or(recorded.map(SecondCopy::phase)).or(reported)
             };
             phase.map(|phase| OtherCopy { node: node.clone(), phase })
         });

@@ -13,13 +13,20 @@ use crate::types::id::{GroupId, NodeId, ResourceId};
 const COPY_STOPPED_SINCE: u8 = 4;
 
 impl LocalGroups {
+    /// Whether a readiness check has found a copy that the node does not stop.
+    pub(crate) fn has_found_a_copy(&self, view: View<'_>, node: &NodeId, id: &GroupId) -> bool {
+        let report = self.last_report(view, node);
+        let found = report.and_then(|report| report.readiness.as_ref()?.groups.get(id));
+        found.is_some_and(|found| found.faults.iter().any(ReadinessFault::is_copy_left_running))
+    }
+
     /// Checks these resources again, and stops those that run.
     pub(crate) fn stop_copy(&mut self, env: &Env, group: &GroupId, resources: &[ResourceId]) {
         self.executor.recheck(env.now, group, resources);
         self.report_again();
     }
 
-    /// On the coordinator: a reachable node whose reported copy forbids a grant to `successor`.
+    /// On the coordinator: a node whose reported copy forbids a grant to `successor`.
     ///
     /// An owner's restarts do not wait for it, because the supposed copy may be the owner's own,
     /// seen through a `check`. Such a report ends once the group runs nowhere.
@@ -30,6 +37,11 @@ impl LocalGroups {
         successor: &NodeId,
     ) -> Option<OtherCopy> {
         view.env.config.as_ref()?.group(group).filter(|group| !group.is_stateless())?;
+        let mut recorded = view.record()?.second_copies.get(group).into_iter().flatten();
+        if let Some((node, copy)) = recorded.find(|(node, _)| *node != successor) {
+            return Some(OtherCopy { node: node.clone(), phase: copy.phase() });
+        }
+
         let peers = view.peers().iter().filter(|(_, peer)| peer.alive && !peer.is_proved_dead());
         let reports = peers.filter_map(|(node, peer)| Some((node, peer.report.as_ref()?)));
         let (node, _) = reports.chain([(&view.env.id, &self.report)]).find(|(node, report)| {

@@ -20,7 +20,7 @@ use crate::types::time::{Span, Time};
 pub(super) struct OwnInstance {
     pub(super) lock: Option<LockId>,
     /// A peer has admitted that other instance in place of this one. This one stops its groups
-    /// and takes no part in elections until a coordinator admits it.
+    /// and takes no part in elections until a coordinator admits it. A restart does not end that.
     pub(super) refused_for: Option<Incarnation>,
 }
 
@@ -28,6 +28,15 @@ impl Membership {
     /// Whether this daemon instance has lost the right to act as its node.
     pub(crate) fn is_refused(&self) -> bool {
         self.own_instance.refused_for.is_some() || self.is_memory_reverted()
+    }
+
+    pub(crate) fn refused_for(&self) -> Option<Incarnation> {
+        self.own_instance.refused_for
+    }
+
+    /// Takes over the refusal of an earlier daemon instance, or ends it for an operator.
+    pub(crate) fn set_refused_for(&mut self, admitted: Option<Incarnation>) {
+        self.own_instance.refused_for = admitted;
     }
 
     /// Whether an instance that has just answered this node may replace the admitted one.

@@ -124,6 +124,7 @@ impl Node {
     }
 
     fn start(&mut self) {
+        self.base.members.set_refused_for(self.base.view().stored().refused_for);
         self.run(|node, out| node.base.consensus.load(&node.base.env, &node.base.members, out));
         self.local.probe_running_groups(self.base.view());
         self.local.recall_restarts(self.base.view());
@@ -209,6 +210,7 @@ impl Node {
         });
         let has_applied = self.base.view().applied().is_some();
         self.run(|node, out| node.base.members.review_history(&node.base.env, has_applied, out));
+        self.review_own_standing();
         self.note_own_state();
         for target in self.fences.targets() {
             self.run(|node, out| node.fences.advance_attempt(node.base.view(), &target, out));
@@ -255,6 +257,20 @@ impl Node {
                 node.witness_store.request_if_due(node.base.view(), &node.watchdog, out)
             });
         }
+    }
+
+    /// Ends a divergence or a refusal that an operator has settled, and stores one that lasts.
+    fn review_own_standing(&mut self) {
+        if self.base.members.refused_for().is_some() && self.base.view().is_sole_survivor() {
+            self.base.members.set_refused_for(None);
+            self.local.reconsider();
+        }
+        self.run(|node, out| {
+            node.base.consensus.review_divergence(&node.base.env, &node.base.members, out)
+        });
+        self.run(|node, out| {
+            node.base.consensus.persist_faults(&node.base.env, &node.base.members, out)
+        });
     }
 
     /// Collects what decides whether this node waits before it fences (R40).

@@ -164,13 +164,13 @@ fn settled_stops(
     local: &LocalGroups,
     next: &Record,
 ) -> SortedSet<(GroupId, NodeId)> {
-    let reports = local.reports(view);
     let failed = next.failures.iter().flat_map(|(group, nodes)| {
         let failed = nodes.iter().filter(|(_, failures)| failures.stop_failed);
         failed.map(|(node, _)| (group.clone(), node.clone()))
     });
     let says = |(group, node): &(GroupId, NodeId)| {
-        let word = reports.get(node).and_then(|report| report.groups.get(group));
+        // A report from an earlier term of this coordinator may be older than the failure.
+        let word = local.last_report(view, node).and_then(|report| report.groups.get(group));
         word.is_some_and(|state| state.phase.is_stopped())
     };
     failed.filter(says).collect()

@@ -24,6 +24,7 @@ mod retry_backoff;
 mod rolled_back_copies;
 pub(crate) mod rolling_restart;
 pub(crate) mod rollout;
+mod second_copies;
 mod shared_faults;
 mod stale_copies;
 mod stop_proof;
@@ -245,6 +246,7 @@ impl Planner {
         mark_stale_copies(view, local, next, out);
         count_failures(view, local, next, cluster, &self.redefined, out);
         self.forget_what_expired(view, local, next, cluster);
+        second_copies::note_second_copies(view, local, next, cluster);
         self.forget_shared_faults(view, local, next);
         self.try_again(view, local, next, cluster, out);
 
@@ -339,6 +341,7 @@ fn differs(current: &Record, next: &Record) -> bool {
         probation,
         moves,
         reboot,
+        second_copies,
         // Compared below, without the parts that need no new record.
         ledgers: _,
         // These follow from the other fields and from the previous record.
@@ -366,5 +369,6 @@ fn differs(current: &Record, next: &Record) -> bool {
         || current.probation != *probation
         || current.moves != *moves
         || current.reboot != *reboot
+        || current.second_copies != *second_copies
         || managed_services::ledgers_differ(current, next)
 }

@@ -76,6 +76,10 @@ impl Check {
         self.current(now).is_none() && now.since(self.expires) > interval.max(OVERDUE_AFTER)
     }
 
+    fn second_copy(&self) -> Option<&ReadinessFault> {
+        self.last.as_ref()?.faults.iter().find(|fault| fault.is_copy_left_running())
+    }
+
     fn has_failed(&self) -> bool {
         self.last.as_ref().is_some_and(|last| !last.faults.is_empty())
     }
@@ -186,14 +190,13 @@ impl ReadinessChecks {
         }
         if let Subject::Group(id) = subject {
             findings.faults.iter_mut().for_each(|fault| adapt_to_older_nodes(view, fault));
-            findings.faults.extend(on_found_running(
-                view,
-                local,
-                &cluster,
-                id,
-                &findings.running,
-                out,
-            ));
+            let found = on_found_running(view, local, &cluster, id, &findings.running, out);
+            // A status check that hangs or fails does not show that a known copy has stopped.
+            let known = self.checks.get(subject).and_then(Check::second_copy).filter(|fault| {
+                matches!(fault, ReadinessFault::SecondCopy { resource: Some(it) }
+                    if findings.unclear.contains(it))
+            });
+            findings.faults.extend(found.or(known.cloned()));
         }
 
         let interval = cluster.readiness.interval;
@@ -236,10 +239,17 @@ impl ReadinessChecks {
         let former = former.filter(|former| !is_known && **former != *cluster);
         let mut before = std::mem::take(&mut self.checks);
         for subject in subjects(view, &cluster) {
-            let known = before.remove(&subject).filter(|_| {
-                former.as_ref().is_none_or(|former| !differs(&subject, former, &cluster))
-            });
-            let check = known.unwrap_or_else(|| Check::new(view.env.now, &subject));
+            let is_edited = former.as_ref().is_some_and(|it| differs(&subject, it, &cluster));
+            let check = match before.remove(&subject) {
+                Some(known) if !is_edited => known,
+                known => {
+                    // An edit does not stop a second copy, so only the next check ends that fault.
+                    let faults = Vec::from_iter(known.and_then(|it| it.second_copy().cloned()));
+                    let last =
+                        (!faults.is_empty()).then(|| Findings { faults, ..Findings::default() });
+                    Check { last, ..Check::new(view.env.now, &subject) }
+                }
+            };
             self.checks.insert(subject, check);
         }
 

@@ -4,7 +4,7 @@ use super::Snapshot;
 use super::needs::awaited_need;
 use crate::data::compat::status as compat;
 use crate::data::packet::{GroupPhase, GroupReport};
-use crate::data::readiness::{ReadinessFault, service_commands};
+use crate::data::readiness::{Readiness, ReadinessFault, service_commands};
 use crate::data::record::{Grant, GrantState, Record};
 use crate::data::status::{GroupStatus, Reason, Reasons, Status, WithoutQuorum};
 use crate::local_groups::other_node;
@@ -131,7 +131,7 @@ impl Snapshot<'_> {
             change_waits: of_owner.as_ref().is_some_and(|it| it.held_edit().is_some()),
             connections_cut: self.planner.connections_cut(id),
             data: self.data_status(spec),
-            readiness: self.readiness.readiness_for(self.view, self.local, spec, owner.as_ref()),
+            readiness: self.readiness_of(spec, record, owner.as_ref()),
             in_use: of_owner.as_ref().and_then(|report| report.in_use.clone()),
             id: id.clone(),
             ending: grant.is_some_and(|grant| grant.state == GrantState::Ending),
@@ -169,6 +169,22 @@ impl Snapshot<'_> {
         }
     }
 
+    /// The readiness of the reachable nodes, and the second copies of silent ones (R22).
+    fn readiness_of(
+        &self,
+        group: &Group,
+        record: &Record,
+        owner: Option<&NodeId>,
+    ) -> SortedMap<NodeId, Readiness> {
+        let mut readiness = self.readiness.readiness_for(self.view, self.local, group, owner);
+        let silent = self.view.peers().iter().filter(|(_, it)| !it.alive && !it.is_proved_dead());
+        for (node, _) in silent.filter(|(node, _)| record.second_copy(&group.id, node).is_some()) {
+            let faults = vec![ReadinessFault::SecondCopy { resource: None }];
+            readiness.insert(node.clone(), Readiness::NotReady { faults });
+        }
+        readiness
+    }
+
     /// The newest that this node has heard about the group from that node.
     fn group_report(&self, node: &NodeId, id: &GroupId) -> Option<GroupReport> {
         let peer = self.view.peers().get(node).filter(|peer| peer.alive);
@@ -201,18 +217,11 @@ impl Snapshot<'_> {
                 && !report.phase.is_stopped()
             {
                 elsewhere.insert(node.clone(), report.phase);
-            } else if grant.is_none() && self.has_found_a_copy(node, id) {
+            } else if grant.is_none() && self.local.has_found_a_copy(self.view, node, id) {
                 elsewhere.insert(node.clone(), GroupPhase::Running);
             }
         }
         elsewhere
-    }
-
-    /// Whether a readiness check has found a copy that the node does not stop.
-    fn has_found_a_copy(&self, node: &NodeId, id: &GroupId) -> bool {
-        let report = self.local.last_report(self.view, node);
-        let found = report.and_then(|report| report.readiness.as_ref()?.groups.get(id));
-        found.is_some_and(|found| found.faults.iter().any(ReadinessFault::is_copy_left_running))
     }
 
     /// The services whose `validate` commands are part of the group's readiness checks.

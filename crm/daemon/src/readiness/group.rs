@@ -124,7 +124,10 @@ pub(super) async fn check(
             match status.outcome {
                 OpOutcome::Done | OpOutcome::RunningPromoted => findings.running.push(id.clone()),
                 OpOutcome::Cancelled => return None,
-                _ => {
+                outcome => {
+                    if outcome != OpOutcome::NotRunning {
+                        findings.unclear.push(id.clone());
+                    }
                     let fault = mounted_disk::find(calls, &operation, status, cancelled).await;
                     findings.faults.extend(fault);
                 }

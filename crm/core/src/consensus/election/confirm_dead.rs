@@ -15,8 +15,8 @@ use crm_collections::SortedSet;
 use std::sync::Arc;
 
 /// How long a `crm confirm-dead` stays valid. If half of four or more nodes are dead, each needs
-/// its own command.
-const CONFIRMATION_HOLDS: Span = Span::secs(30);
+/// its own command, which may wait for a silent fencing device.
+const CONFIRMATION_HOLDS: Span = Span::secs(120);
 
 #[derive(Clone, Copy, Debug, Hash)]
 pub(in crate::consensus) struct Confirmation {
@@ -80,7 +80,7 @@ impl Consensus {
 
 impl View<'_> {
     /// R20: the operator's confirmations cover every missing voter, and none of them is reachable.
-    pub(super) fn operator_confirmed_dead(self, missing: &SortedSet<NodeId>) -> bool {
+    pub(in crate::consensus) fn operator_confirmed_dead(self, missing: &SortedSet<NodeId>) -> bool {
         let confirmations = &self.consensus.confirmations;
         !missing.is_empty()
             && missing.iter().all(|node| {

@@ -49,6 +49,11 @@ impl View<'_> {
         (is_complete && self.operator_confirmed_dead(&silent)).then_some(silent)
     }
 
+    /// Whether an operator lets this node go on although no other node is reachable.
+    pub(crate) fn is_sole_survivor(self) -> bool {
+        self.record().is_some_and(|it| self.overridden(it) == Some(self.other_nodes(it)))
+    }
+
     /// The silent nodes that an override still lacks.
     pub(crate) fn not_yet_overridden(self) -> Vec<NodeId> {
         let others = self.record().map(|record| self.other_nodes(record)).unwrap_or_default();

@@ -161,6 +161,8 @@ const LATER: &[(&str, &str, usize, u8)] = &[
     ("Status", "", 33, 6),
     ("GroupStatus", "", 30, 6),
     ("ReadinessReport", "", 3, 6),
+    ("Stored", "", 7, 7),
+    ("Record", "", 23, 7),
     ("Leading", "", 7, 7),
     ("DataReport", "", 8, 7),
     ("ReadinessFault", "", 9, 7),

@@ -61,6 +61,8 @@ pub struct Findings {
     pub unverified: SortedMap<ResourceId, String>,
     /// The resources whose `status` has said that they run.
     pub running: Vec<ResourceId>,
+    /// The resources whose `status` has failed or timed out.
+    pub unclear: Vec<ResourceId>,
     pub files: FileDigests,
     /// What would make a stop fail.
     pub in_use: Option<String>,

@@ -173,6 +173,14 @@ impl Executor {
         }
     }
 
+    /// An earlier daemon instance failed to stop the group. A missing agent then does not show that
+    /// nothing runs.
+    pub(crate) fn recall_failed_stop(&mut self, id: &GroupId) {
+        if let Some(group) = self.groups.get_mut(id) {
+            group.resources.iter_mut().for_each(|resource| resource.touched = true);
+        }
+    }
+
     /// Forgets failures and restarts of one group or all: tries again, a failed stop included.
     pub fn clear(&mut self, now: Time, group: Option<&GroupId>) {
         for (id, state) in &mut self.groups {

@@ -502,3 +502,13 @@ fn r36_a_dependent_that_is_migrated_takes_its_slow_base_along() {
     assert_eq!([lab.holders("x"), lab.holders("web")], [["b"], ["b"]], "{:?}", lab.done);
     assert_eq!(lab.done.len(), 8, "each resource stops and starts once: {:?}", lab.done);
 }
+
+#[test]
+fn the_first_node_may_replace_its_only_address_while_it_is_alone() {
+    let mut lab = Lab::founded("none a@10.0.0.11 b c- | web@a");
+    ["b", "c"].into_iter().for_each(|node| lab.crash(&node.into()));
+    lab.run(Span::secs(5));
+    apply(&mut lab, "a", 1, "none a@10.0.0.1 b c- | web@a");
+    lab.run(Span::secs(1));
+    assert!(matches!(lab.replies[..], [(_, _, Outcome::Done { .. })]), "{:?}", lab.replies);
+}

@@ -4,7 +4,8 @@ use crate::protocol::cluster::Lab;
 use crate::protocol::common_steps::{apply, ask};
 use crm_core::data::command::{Command, Outcome};
 use crm_core::data::packet::GroupPhase;
-use crm_core::types::id::NodeId;
+use crm_core::data::record::Stored;
+use crm_core::types::id::{NodeId, StoreId};
 use crm_core::types::time::Span;
 use crm_core::{Input, Shutdown};
 
@@ -49,6 +50,47 @@ fn h35_the_overriding_side_keeps_serving_whichever_daemons_restart() {
             heals_with_owner(&mut lab, "c");
         }
     }
+}
+
+/// Both a and b have given way to c, and have then rebooted out of its reach.
+fn rebooted_after_giving_way() -> Lab {
+    let mut lab = two_owners();
+    heals_with_owner(&mut lab, "c");
+    for node in ["a", "b"] {
+        lab.cut(node, "c");
+        lab.crash(&node.into());
+        lab.boot(&node.into());
+    }
+    lab.run(Span::secs(60));
+    assert_eq!(lab.holders("web"), ["c"], "{:#?}", lab.log);
+    lab
+}
+
+#[test]
+fn h35_a_side_that_has_given_way_stays_stopped_until_the_other_is_confirmed_dead() {
+    let mut lab = rebooted_after_giving_way();
+    lab.crash(&"c".into());
+    lab.run(Span::secs(60));
+    assert!(lab.holders("web").is_empty(), "{:#?}", lab.log);
+
+    for node in ["a", "b"] {
+        ask(&mut lab, node, 9, Command::ConfirmDead { node: "c".into() });
+        lab.run(Span::secs(12));
+    }
+    assert_eq!(lab.holders("web"), ["a"], "{:#?}", lab.log);
+    assert!(["a", "b"].iter().all(|node| lab.machines[&NodeId::new(node)].disk.fork.is_none()));
+}
+
+#[test]
+fn h35_a_side_that_has_given_way_continues_when_the_other_joins_with_an_empty_state() {
+    let mut lab = rebooted_after_giving_way();
+    lab.crash(&"c".into());
+    lab.machines.get_mut(&"c".into()).expect("a machine").disk = Stored::new(StoreId(99));
+    lab.cut.clear();
+    lab.boot(&"c".into());
+    lab.run(Span::secs(20));
+    assert_eq!(lab.holders("web"), ["a"], "{:#?}", lab.log);
+    assert!(lab.status("a").nodes.iter().all(|node| node.voter), "{:#?}", lab.log);
 }
 
 #[test]

@@ -1,6 +1,8 @@
 //! Two daemon instances under one name (R27).
 
 use crate::protocol::cluster::Lab;
+use crate::protocol::common_steps::ask;
+use crm_core::data::command::Command;
 use crm_core::types::id::{LinkId, LockId, NodeId};
 use crm_core::types::time::{Span, Time};
 use crm_core::{Input, Node, Output};
@@ -60,12 +62,30 @@ fn r27_clone_is_not_admitted_when_its_original_is_merely_unreachable() {
     lab.restart_daemon(&"a".into());
     lab.run(Span::secs(30));
     assert!(lab.holders("db").is_empty(), "{:#?}", lab.log);
-    let confirm = crm_core::data::command::Command::ConfirmDead { node: "b".into() };
-    crate::protocol::common_steps::ask(&mut lab, "a", 1, confirm);
+    // It does so after its own restart too.
+    lab.restart_daemon(&"b".into());
+    lab.run(Span::secs(30));
+    assert!(lab.holders("db").is_empty(), "{:#?}", lab.log);
+    ask(&mut lab, "a", 1, Command::ConfirmDead { node: "b".into() });
     lab.run(Span::secs(10));
     assert!(lab.status("a").nodes.iter().all(|node| node.voter), "{:#?}", lab.log);
     assert!(lab.status("b").duplicates.is_empty());
     assert_eq!(lab.holders("db").len(), 1, "{:#?}", lab.log);
+}
+
+#[test]
+fn r27_a_refused_machine_that_is_the_last_one_serves_only_after_an_override() {
+    let mut lab = serving_on_b();
+    let mut original = clone_b(&mut lab);
+    run_beside(&mut lab, &mut original, 5);
+    lab.crash(&"a".into());
+    lab.restart_daemon(&"b".into());
+    lab.run(Span::secs(30));
+    assert_eq!(lab.status("b").duplicates.len(), 1, "{:#?}", lab.log);
+
+    ask(&mut lab, "b", 1, Command::OverrideQuorum { node: "a".into() });
+    lab.run(Span::secs(10));
+    assert_eq!(lab.holders("db"), ["b"], "{:#?}", lab.log);
 }
 
 #[test]

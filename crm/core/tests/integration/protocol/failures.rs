@@ -58,6 +58,22 @@ fn r21_a_failed_stop_does_not_expire_and_ends_when_the_node_finds_the_group_stop
 }
 
 #[test]
+fn r21_a_stop_that_failed_for_a_missing_agent_outlasts_a_restart_of_the_daemon() {
+    let mut lab = settled("none a b c | g@a,c");
+    lab.without_agents = Some("a".into());
+    ask(&mut lab, "b", 1, Command::Standby { node: "a".into() });
+    lab.run(Span::secs(5));
+    lab.restart_daemon(&"a".into());
+    lab.run(Span::secs(30));
+    assert!(failures_on_a(&lab).is_some_and(|failures| failures.stop_failed));
+    assert_eq!(lab.holders("g"), ["a"]);
+
+    lab.crash(&"a".into());
+    lab.boot(&"a".into());
+    until(&mut lab, |lab| lab.holders("g") == ["c"]);
+}
+
+#[test]
 fn a_group_that_the_operator_keeps_down_is_not_tried_again() {
     for command in [
         Command::Stop { group: "g".into() },

@@ -18,6 +18,7 @@ mod evidence;
 mod external_faults;
 mod failed_fencing;
 mod failures;
+mod fence_command;
 mod founded_twice;
 mod handover;
 mod heartbeat_reply;

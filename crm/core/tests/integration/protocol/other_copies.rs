@@ -96,6 +96,35 @@ fn r22_a_restart_in_place_waits_for_a_copy_that_was_started_during_maintenance()
     }
 }
 
+/// Node c cannot stop its copy and falls silent, and then the other daemons restart.
+#[test]
+fn r22_a_known_copy_holds_up_the_start_until_its_silent_node_is_proved_dead() {
+    for fencing in ["none", "device"] {
+        let mut lab = Lab::new(&format!("{fencing} a b c | db@a"));
+        lab.run(Span::secs(5));
+        (lab.stop_fails, lab.fence_fails) = (Some("c".into()), true);
+        boot_all_with_a_copy(&mut lab, "c", &["a", "b", "c"]);
+        lab.run(Span::secs(10));
+        for node in ["a", "b"] {
+            lab.cut(node, "c");
+        }
+        lab.run(Span::secs(10));
+        for node in ["a", "b"] {
+            lab.restart_daemon(&node.into());
+        }
+        lab.run(Span::secs(60));
+        assert_eq!(lab.holders("db"), ["c"], "{}", lab.log.join("\n"));
+
+        lab.fence_fails = false;
+        if fencing == "none" {
+            lab.crash(&"c".into());
+            ask(&mut lab, "a", 1, Command::ConfirmDead { node: "c".into() });
+        }
+        until(&mut lab, |lab| lab.holders("db") == ["a"]);
+        once(&lab);
+    }
+}
+
 #[test]
 fn r22_a_node_that_never_reports_delays_the_first_start_by_initdead_and_no_repair() {
     let mut lab = settled("device a b c | db@a");

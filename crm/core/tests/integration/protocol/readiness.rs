@@ -175,6 +175,49 @@ fn i1_a_takeover_waits_while_a_third_node_reports_a_copy() {
 }
 
 #[test]
+fn i1_a_reported_copy_on_a_silent_node_is_shown_and_gets_it_fenced_before_a_move() {
+    let mut lab = checked("device a b c | db@a,b,c:of=checked", TRIO);
+    start_by_hand(&mut lab, "c", &["checked"]);
+    checking(&mut lab, TRIO, 60);
+    ["a", "b"].into_iter().for_each(|node| lab.cut(node, "c"));
+    checking(&mut lab, PAIR, 30);
+    assert!(lab.fenced.is_empty(), "it holds nothing up yet");
+    assert_eq!(readiness(&lab, "c").faults(), [ReadinessFault::SecondCopy { resource: None }]);
+
+    lab.fence_fails = true;
+    ask(&mut lab, "a", 1, Command::Standby { node: "a".into() });
+    checking(&mut lab, PAIR, 20);
+    assert_eq!(lab.done, ["stop checked on a"]);
+    lab.fence_fails = false;
+    checking(&mut lab, PAIR, 40);
+    assert_eq!(lab.fenced, ["c".into()]);
+    assert_eq!(lab.holders("checked"), ["b"]);
+}
+
+#[test]
+fn a_reported_copy_outlasts_an_edit_and_a_status_check_that_fails() {
+    let mut lab = checked("device a b | db@a:of=checked", PAIR);
+    start_by_hand(&mut lab, "b", &["checked"]);
+    checking(&mut lab, PAIR, 60);
+    apply(&mut lab, "a", 1, "device a b | db@a,b:of=checked");
+    lab.run(Span::secs(3));
+    assert!(readiness(&lab, "b").has_copy());
+
+    let node = lab.machines[&NodeId::new("b")].node.as_ref().expect("its daemon");
+    let order = node.readiness_due(lab.now, |it| matches!(it, Subject::Group(_)));
+    let order = Box::new(order.expect("a check is due"));
+    let findings = Findings { unclear: vec!["checked".into()], ..Findings::default() };
+    lab.handle(&"b".into(), Input::Readiness(ReadinessInput::Checked { order, findings }));
+    lab.run(Span::secs(1));
+    assert!(readiness(&lab, "b").has_copy());
+
+    stop_by_hand(&mut lab, "b", "checked");
+    checking(&mut lab, PAIR, 10);
+    assert!(readiness(&lab, "b").is_ready());
+    assert!(lab.record().second_copies.is_empty());
+}
+
+#[test]
 fn an_owner_restarts_its_group_although_a_standby_reports_a_copy() {
     let mut lab = checked("device a b | db@a:of=checked", PAIR);
     start_by_hand(&mut lab, "b", &["checked"]);

@@ -38,6 +38,7 @@ impl Lab {
             _ => None,
         };
         let outcome = match op.action {
+            _ if self.without_agents.as_ref() == Some(&name) => OpOutcome::Missing,
             _ if outside.is_some() => OpOutcome::Failed { code: 1 },
             Action::Start if self.refuses.contains(&name) => OpOutcome::Failed { code: 1 },
             _ if self.broken.as_ref() == Some(&name) => OpOutcome::Failed { code: 1 },

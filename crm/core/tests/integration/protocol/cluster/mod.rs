@@ -103,6 +103,8 @@ pub(crate) struct Lab {
     pub(crate) agents_know_their_own: bool,
     /// Where every agent answers with exit code 1 and does nothing.
     pub(crate) broken: Option<NodeId>,
+    /// The agents are not installed on this machine.
+    pub(crate) without_agents: Option<NodeId>,
     /// Nodes where every start fails.
     pub(crate) refuses: SortedSet<NodeId>,
     /// Nodes without a carrier: nothing starts there, and what runs is not well, for a cause
@@ -185,6 +187,7 @@ impl Lab {
             stop_fails: None,
             agents_know_their_own: false,
             broken: None,
+            without_agents: None,
             refuses: SortedSet::new(),
             unplugged: SortedSet::new(),
             checks: SortedMap::new(),
