@@ -185,11 +185,13 @@ impl Commands {
         });
     }
 
-    /// R37: the one fencing that needs no quorum.
-    fn switch_off_for_override(&mut self, view: View<'_>, out: &mut Outbox<Effect>) {
+    /// An operator's fencing needs no coordinator before an override (R37), or in a tie with the
+    /// target, which may have been the coordinator.
+    fn fence_without_coordinator(&mut self, view: View<'_>, out: &mut Outbox<Effect>) {
         self.waiting.retain(|request, waiting| {
             let Command::Fence { node } = &waiting.command else { return true };
-            if !waiting.overrides || waiting.queued || view.coordinator().is_some() {
+            let is_allowed = waiting.overrides || view.is_tied_with(node);
+            if !is_allowed || waiting.queued || view.coordinator().is_some() {
                 return true;
             }
             match may_switch_off(view, node) {
@@ -205,7 +207,7 @@ impl Commands {
 
     pub(crate) fn settle(&mut self, view: View<'_>, out: &mut Outbox<Effect>) {
         self.note_confirmations(view, out);
-        self.switch_off_for_override(view, out);
+        self.fence_without_coordinator(view, out);
 
         let now = view.env.now;
         let leads = view.leads();

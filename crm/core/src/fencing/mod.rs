@@ -55,8 +55,8 @@ pub(crate) enum Why {
 }
 
 impl Why {
-    /// R37: an operator switches a node off before overriding its vote. That fencing belongs to no
-    /// term, so it neither uses nor leaves a proof.
+    /// An operator switches a node off while there is no coordinator (R37). That fencing belongs
+    /// to no term, so it neither uses nor leaves a proof.
     fn is_for_override(&self, view: View<'_>) -> bool {
         matches!(self, Why::Operator(_)) && view.coordinating().is_none()
     }

@@ -136,16 +136,30 @@ impl View<'_> {
         silent.then(|| missing.into_iter().collect())
     }
 
-    /// The missing voters of a tie that this node cannot decide by a fencing device.
-    fn tied_without_proof(self, record: &Record) -> Option<SortedSet<NodeId>> {
-        let cluster =
-            self.env.config.as_ref().filter(|_| record.voters.contains_key(&self.env.id))?;
+    /// Whether that node is silent, and belongs to the other half in a tie that this node may
+    /// decide.
+    pub(crate) fn is_tied_with(self, node: &NodeId) -> bool {
+        let missing = self.record().and_then(|record| self.missing_in_tie(record));
+        missing.is_some_and(|it| it.contains(node))
+            && self.tie_authority()
+            && !self.has_diverged()
+            && self.must_be_silent(node).is_ok()
+    }
+
+    /// The silent voters, if exactly half of the voters are reachable and this node is one of them.
+    fn missing_in_tie(self, record: &Record) -> Option<SortedSet<NodeId>> {
         let heard = self.peers().iter().filter(|(_, peer)| peer.alive).map(|(name, _)| name);
         let here: SortedSet<NodeId> =
             heard.chain([&self.env.id]).cloned().chain(self.reachable_store()).collect();
-        let Weight::Tie(missing) = weigh(record, &here, &SortedSet::new(), false) else {
-            return None;
-        };
+        match weigh(record, &here, &SortedSet::new(), false) {
+            Weight::Tie(missing) if record.voters.contains_key(&self.env.id) => Some(missing),
+            _ => None,
+        }
+    }
+
+    /// The missing voters of a tie that this node cannot decide by a fencing device.
+    fn tied_without_proof(self, record: &Record) -> Option<SortedSet<NodeId>> {
+        let (cluster, missing) = (self.env.config.as_ref()?, self.missing_in_tie(record)?);
         let by_device = |node| cluster.has_device(node) || self.silence_proves(node);
         (!self.tie_authority() || !missing.iter().all(by_device) || self.abstains_in_tie(&missing))
             .then_some(missing)

@@ -40,7 +40,7 @@ fn checked(config: &str, nodes: &[&str]) -> Lab {
 
 /// Of the first group.
 fn readiness(lab: &Lab, node: &str) -> Readiness {
-    let coordinator = lab.coordinators().into_iter().next().expect("a coordinator");
+    let coordinator = lab.coordinators().into_iter().find(|it| it != "-").expect("a coordinator");
     lab.status(&coordinator).groups[0].readiness[&NodeId::new(node)].clone()
 }
 
