@@ -124,10 +124,12 @@ impl Consensus {
         let view = self.view(env, members);
         let mut nodes = members.peers().iter().filter(|(name, _)| name.as_str() != WITNESS);
         let is_over = nodes.all(|(name, peer)| {
-            match peer.heartbeat.as_ref().filter(|_| peer.alive).map(|beat| beat.stamp) {
+            match peer.heartbeat.as_ref().filter(|_| peer.alive) {
+                // A daemon that has just started names no record until its first write is done.
+                Some(beat) if beat.writes == 0 => false,
                 // A heartbeat with an older record may have been overtaken by the newer record.
-                Some(stamp) if *name == fork.node => stamp == Stamp::default(),
-                Some(stamp) => stamp.epoch < fork.winner,
+                Some(beat) if *name == fork.node => beat.stamp == Stamp::default(),
+                Some(beat) => beat.stamp.epoch < fork.winner,
                 None => view.operator_confirmed_dead(&[name.clone()].into()),
             }
         });
