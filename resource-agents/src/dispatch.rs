@@ -95,7 +95,7 @@ fn run(args: &[String], channel: &mut Channel) -> Outcome {
     };
     if let (Some(Action::Status), Ok(()), Some(setting)) = (action, &outcome, agent.listen_setting)
     {
-        crate::supervised::listener::report_if_unreachable(&call, setting);
+        crate::supervised::reachability::report(&call, setting);
     }
     *channel = call.channel;
     outcome

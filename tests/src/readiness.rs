@@ -3,6 +3,9 @@
 
 use crate::namespaces::{Laboratory, Node, Options};
 use crm_core::data::readiness::Readiness;
+use crm_core::model::Fencing;
+use crm_core::types::digest::digest;
+use crm_core::types::id::NodeId;
 use serde_json::Value;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
@@ -85,6 +88,9 @@ impl Laboratory {
             };
             for (path, name, validate, stopped) in [
                 ("agents/cache", "cache", "validate", "7"),
+                // A stand-in: only its name matters to the checks of the set-up.
+                ("agents/drbd", "drbd", "validate", "7"),
+                ("agents/store", "store", "validate", "7"),
                 ("opt/ocf/resource.d/lab/queue", "queue", "validate-all", "7"),
                 ("opt/init.d/mailer", "mailer", "configtest", "3"),
             ] {
@@ -121,6 +127,48 @@ impl Laboratory {
             interval.as_secs(),
         )
     }
+
+    /// Prepares the pair for [`SETUP_BREAKAGES`], and returns its configuration. That adds a DRBD
+    /// resource, a volume with a data directory, and fencing devices with plugs and passwords.
+    #[must_use]
+    pub fn prepare_setup(&self, interval: Duration, more: &str) -> String {
+        let mut config = self.software_yaml(interval, more);
+        config = config.replace("cache: {}", &format!("cache: {{spool: {OPT}/spool}}"));
+        config += &format!(
+            "      - drbd: {{drbd_resource: r0}}\n\
+             \x20     - filesystem: {{name: disk, device: {OPT}/disk, at: {OPT}/data, \
+             options: bind}}\n\
+             \x20     - store: {{datadir: {OPT}/db}}\n"
+        );
+        let mut hosts = String::new();
+        for name in self.nodes.keys() {
+            let device = format!("{name}: {{agent: command");
+            let login = format!("plug: id-of-{name}, password_file: {OPT}/password");
+            config = config.replace(&device, &format!("{device}, {login}"));
+            let address = self.address(name, 0);
+            hosts += &format!("on {name} {{\ndisk {OPT}/backing;\naddress {address}:7788;\n}}\n");
+        }
+
+        let cluster = crm_config::parse(&config).expect("a valid configuration");
+        let Fencing::Devices { devices, .. } = &cluster.fencing else { panic!("no devices") };
+        for node in self.nodes.values() {
+            // What `crm fence-drill` leaves behind if it switches its own machine off.
+            let is_other = |(name, _): &(&NodeId, _)| name.as_str() != node.name;
+            let (other, devices) = devices.iter().find(is_other).expect("a pair");
+            let wiring = format!("{:?}", Vec::from_iter(devices.iter().map(|it| &it.params)));
+            let marker = format!("earlier-boot {other} {:x}", digest(wiring.as_bytes()).0);
+            let drbd = format!("resource r0 {{\ndevice minor 0;\nmeta-disk internal;\n{hosts}}}\n");
+
+            node.script(&format!(
+                "cd $OPT; mkdir -p disk/db data class/dmi/id; touch backing; ln -s data/db db
+                 echo secret >password; chmod 600 password; cp -a /sys/class/net class/
+                 echo id-of-{other} >class/dmi/id/product_uuid
+                 echo '{marker}' >marker; echo '{drbd}' | tee drbd.conf >drbd.good"
+            ));
+            node.mount_drbd_conf();
+        }
+        config
+    }
 }
 
 impl Node {
@@ -131,6 +179,16 @@ impl Node {
              mount --bind $OPT/init.d /etc/init.d; mount --bind $OPT/passwd /etc/passwd",
             self.disk.display()
         ));
+    }
+
+    /// After each boot of a node of [`Laboratory::prepare_setup`].
+    pub fn mount_drbd_conf(&self) {
+        // The overlay provides the file on a machine without DRBD. It hides earlier mounts.
+        self.script(
+            "mkdir -p $OPT/etc; touch $OPT/etc/drbd.conf
+             mount -t overlay -o lowerdir=$OPT/etc:/etc none /etc
+             for name in drbd.conf init.d passwd; do mount --bind $OPT/$name /etc/$name; done",
+        );
     }
 }
 
@@ -202,4 +260,45 @@ pub const BREAKAGES: &[Breakage] = &[
         script: "nft 'add table ip f; add chain ip f c { type filter hook output priority 0; }; add rule ip f c udp dport 694 meta length > 1100 drop'",
         repair: "nft delete table ip f" },
     Breakage { name: "second copy", code: "second-copy", fault: "", script: "/etc/init.d/mailer start", repair: "" },
+];
+
+const fn of_fencing(name: &'static str, script: &'static str, repair: &'static str) -> Breakage {
+    Breakage { name, code: "setup-fault", fault: "", script, repair }
+}
+
+const RESTORE_DRBD_CONF: &str = "cat $OPT/drbd.good >$OPT/drbd.conf";
+
+/// These need [`Laboratory::prepare_setup`].
+pub const SETUP_BREAKAGES: &[Breakage] = &[
+    not_ready(
+        "data directory outside the volume",
+        "invalid",
+        "rm $OPT/db; mkdir $OPT/db",
+        "rmdir $OPT/db; ln -s data/db $OPT/db",
+    ),
+    not_ready("path used before its mount", "invalid", "ln -s data $OPT/spool", "rm $OPT/spool"),
+    not_ready(
+        "backing disk mounted instead of DRBD",
+        "invalid",
+        "sed s,/backing,/disk, $OPT/drbd.good >$OPT/drbd.conf",
+        RESTORE_DRBD_CONF,
+    ),
+    not_ready("backing disk removed", "invalid", "rm $OPT/backing", "touch $OPT/backing"),
+    not_ready(
+        "DRBD's address on no interface",
+        "invalid",
+        "sed 's/address [0-9.]*/address 192.0.2.1/' $OPT/drbd.good >$OPT/drbd.conf",
+        RESTORE_DRBD_CONF,
+    ),
+    of_fencing("password file removed", "mv $OPT/password $OPT/gone", "mv $OPT/gone $OPT/password"),
+    of_fencing(
+        "fencing device leads to the standby",
+        "mount --bind $OPT/class /sys/class",
+        "umount -l /sys/class",
+    ),
+    of_fencing(
+        "a drill switched the standby off",
+        "cp $OPT/marker $CRM_STATE/fence-drill",
+        "rm $CRM_STATE/fence-drill",
+    ),
 ];

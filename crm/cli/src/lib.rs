@@ -16,7 +16,6 @@ mod drbd_handler;
 mod fence_timings;
 mod group_state;
 mod local_time;
-mod machine;
 mod multicall;
 mod new_volume;
 mod node_parts;
@@ -25,7 +24,6 @@ mod output;
 mod paths;
 mod render;
 mod resource_checks;
-mod setup_checks;
 mod started_at_boot;
 mod wait;
 
@@ -33,6 +31,7 @@ use args::{Args, Command};
 use clap::Parser;
 use clap::error::{ContextKind, ContextValue};
 use crm_api::Exit;
+use crm_daemon::{machine, setup_checks};
 use output::{Failure, Output};
 use std::process::ExitCode;
 

@@ -11,6 +11,9 @@ const SOCK_DESTROY: u16 = 21;
 /// Sizes of `struct nlmsghdr` and of `struct inet_diag_sockid`.
 const HEADER_BYTES: usize = 16;
 const ID_BYTES: usize = 48;
+/// Size of `struct inet_diag_msg`, which the attributes follow.
+const MESSAGE_BYTES: usize = 72;
+const INET_DIAG_SKV6ONLY: u16 = 11;
 /// The states in which the other end may still wait for data: ESTABLISHED, SYN_RECV, FIN_WAIT1,
 /// CLOSE_WAIT, LAST_ACK and CLOSING.
 pub const OPEN: u32 = 1 << 1 | 1 << 3 | 1 << 4 | 1 << 8 | 1 << 9 | 1 << 11;
@@ -28,6 +31,8 @@ pub struct TcpSocket {
     pub remote: SocketAddr,
     /// Its state is one of [`OPEN`].
     pub is_open: bool,
+    /// It listens for IPv6, and not for IPv4 too.
+    pub is_ipv6_only: bool,
     /// The user that created it.
     pub uid: u32,
     pub inode: u32,
@@ -136,10 +141,24 @@ fn parse(body: &[u8]) -> Option<TcpSocket> {
         local: address(8, 4)?,
         remote: address(24, 6)?,
         is_open: OPEN.checked_shr(u32::from(state))? & 1 == 1,
+        is_ipv6_only: attribute(body, INET_DIAG_SKV6ONLY).is_some_and(|value| value == [1]),
         uid: u32::from_ne_bytes(field(body, 64)?),
         inode: u32::from_ne_bytes(field(body, 68)?),
         id: SocketId { family, bytes: field(body, 4)? },
     })
+}
+
+/// Each attribute begins with its length, which includes these four bytes, and its type.
+fn attribute(body: &[u8], wanted: u16) -> Option<&[u8]> {
+    let mut rest = body.get(MESSAGE_BYTES..)?;
+    loop {
+        let length = usize::from(u16::from_ne_bytes(field(rest, 0)?));
+        let value = rest.get(4..length)?;
+        if u16::from_ne_bytes(field(rest, 2)?) == wanted {
+            return Some(value);
+        }
+        rest = rest.get(length.next_multiple_of(4)..)?;
+    }
 }
 
 fn field<const BYTES: usize>(bytes: &[u8], at: usize) -> Option<[u8; BYTES]> {

@@ -125,6 +125,12 @@ pub fn leads_below(path: &Path, mount_points: &[String]) -> bool {
     !mounts.is_empty() && spellings(path).any(|path| mounts.iter().any(|it| path.starts_with(it)))
 }
 
+/// Where an absolute path leads through symbolic links, even if nothing is there yet.
+#[must_use]
+pub fn destination(path: &Path) -> Option<PathBuf> {
+    spellings(path).last()
+}
+
 /// The path, with one more symbolic link followed each time. The kernel cannot do that here,
 /// because the targets do not exist.
 fn spellings(path: &Path) -> impl Iterator<Item = PathBuf> + use<> {

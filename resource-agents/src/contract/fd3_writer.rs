@@ -12,11 +12,16 @@ use crate::contract::fd3_line::{Line, Watch};
 pub(crate) struct Channel {
     out: RefCell<Option<File>>,
     watched_process: Cell<Option<i32>>,
+    is_degraded: Cell<bool>,
 }
 
 impl Channel {
     pub(crate) fn new(out: Option<File>) -> Channel {
-        Channel { out: RefCell::new(out), watched_process: Cell::new(None) }
+        Channel {
+            out: RefCell::new(out),
+            watched_process: Cell::new(None),
+            is_degraded: Cell::new(false),
+        }
     }
 
     /// A duplicate of the channel, for one part of the resource.
@@ -39,7 +44,15 @@ impl Channel {
 
     /// A fact about the resource.
     pub(crate) fn attribute(&self, name: &str, value: impl Display) {
+        if name == "degraded" {
+            self.is_degraded.set(true);
+        }
         self.send(&Line::Attribute { name: name.to_owned(), value: value.to_string() });
+    }
+
+    /// Whether the agent has reported the attribute `degraded`.
+    pub(crate) fn is_degraded(&self) -> bool {
+        self.is_degraded.get()
     }
 
     pub(crate) fn watch(&self, watch: Watch) {

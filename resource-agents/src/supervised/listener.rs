@@ -9,7 +9,6 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs};
 use crm_linux::sock_diag;
 use nix::libc;
 
-use crate::contract::Call;
 use crate::shared::procfs;
 
 /// A listening socket.
@@ -18,6 +17,8 @@ pub(crate) struct Listener {
     inode: u64,
     /// The user that created it.
     uid: u32,
+    /// `/proc/net/tcp6` does not show this.
+    is_ipv6_only: bool,
 }
 
 /// The sockets that could receive a connection to this address. There are several only with
@@ -47,7 +48,8 @@ fn from_netlink() -> io::Result<Vec<(SocketAddr, Listener)>> {
     let mut found = Vec::new();
     for family in [libc::AF_INET, libc::AF_INET6] {
         sock_diag::dump(family, sock_diag::LISTENING, |socket| {
-            found.push((socket.local, Listener { inode: socket.inode.into(), uid: socket.uid }));
+            let sock_diag::TcpSocket { local, inode, uid, is_ipv6_only, .. } = socket;
+            found.push((local, Listener { inode: inode.into(), uid, is_ipv6_only }));
         })?;
     }
     Ok(found)
@@ -77,31 +79,6 @@ pub(crate) fn first(text: &str) -> Option<(SocketAddr, Vec<Listener>)> {
     })
 }
 
-/// Reports a running server as frozen if it listens at none of its clients' addresses. Neither a
-/// restart nor a move would help.
-pub(crate) fn report_if_unreachable(call: &Call, setting: &str) {
-    let wanted = &call.context.client_addresses;
-    let (Some(first), Some(pid)) = (wanted.first(), call.channel.watched_process()) else { return };
-    let Ok(all) = all() else { return };
-
-    let own = all.iter().filter(|(_, listener)| listener.is_held_by(pid));
-    let own = Vec::from_iter(own.map(|(local, _)| *local));
-    // A port is also served if something else forwards it.
-    let is_served = |port: u16| {
-        let serves = |local, ip: &IpAddr| rank(local, SocketAddr::new(*ip, port)).is_some();
-        all.iter().any(|(local, _)| wanted.iter().any(|ip| serves(*local, ip)))
-    };
-    if !own.iter().any(|local| is_served(local.port())) {
-        let why = match own.iter().min() {
-            Some(local) => format!("the server listens at {local}, not at {first}; see {setting}"),
-            // Only a database answers its check without TCP. Any other process is a wrapper.
-            None if call.parameters.text("datadir").is_none() => return,
-            None => format!("the server has no TCP port, so it refuses its clients at {first}"),
-        };
-        call.channel.attribute("frozen", why);
-    }
-}
-
 /// Names the processes that hold these sockets, for messages.
 pub(crate) fn describe(listeners: &[Listener]) -> String {
     let mut pids = procfs::pids().unwrap_or_default();
@@ -114,6 +91,12 @@ pub(crate) fn describe(listeners: &[Listener]) -> String {
 }
 
 impl Listener {
+    /// Whether it would get a connection to `ip`, given that it is bound to `local`.
+    pub(crate) fn accepts(&self, local: SocketAddr, ip: IpAddr) -> bool {
+        rank(local, SocketAddr::new(ip, local.port())).is_some()
+            && !(self.is_ipv6_only && ip.is_ipv4())
+    }
+
     pub(crate) fn is_held_by(&self, pid: i32) -> bool {
         let directory = format!("/proc/{pid}/fd");
         let wanted = format!("socket:[{}]", self.inode);
@@ -149,7 +132,7 @@ fn parse(line: &str) -> Option<(SocketAddr, Listener)> {
     let port = u16::from_str_radix(port, 16).ok()?;
     let uid = fields.nth(3)?.parse().ok()?;
     let inode = fields.nth(1)?.parse().ok()?;
-    Some((SocketAddr::new(ip, port), Listener { inode, uid }))
+    Some((SocketAddr::new(ip, port), Listener { inode, uid, is_ipv6_only: false }))
 }
 
 /// Ranks a listener as the kernel does: an exact address first, then the same address family.
@@ -170,10 +153,10 @@ mod tests {
     #[test]
     fn lines_of_the_kernel_are_read() {
         let line = "   0: 0100007F:0050 00000000:0000 0A 00000000:00000000 00:00000000 00000000    33        0 4711 1 0 100";
-        let listener = Listener { inode: 4711, uid: 33 };
+        let listener = Listener { inode: 4711, uid: 33, is_ipv6_only: false };
         assert_eq!(parse(line), Some(("127.0.0.1:80".parse().expect("address"), listener)));
         let line = "1: 00000000000000000000000001000000:01BB 00000000000000000000000000000000:0000 0A 0:0 00:0 0 0 0 5 1";
-        let listener = Listener { inode: 5, uid: 0 };
+        let listener = Listener { inode: 5, uid: 0, is_ipv6_only: false };
         assert_eq!(parse(line), Some(("[::1]:443".parse().expect("address"), listener)));
         for other in
             ["", "0: x", "0: 0100007F:0050 0200007F:0050 01 0:0 00:0 0 0 0 5 1", "0: 1:2:3 4 0A"]
@@ -208,7 +191,8 @@ mod tests {
         for socket in sockets.iter().flatten() {
             let address = socket.local_addr().expect("its address");
             let [quick, slow] = [all(), from_tables()]
-                .map(|found| found.expect("seen").into_iter().find(|(at, _)| *at == address));
+                .map(|found| found.expect("seen").into_iter().find(|(at, _)| *at == address))
+                .map(|found| found.map(|(_, listener)| (listener.inode, listener.uid)));
             assert!(quick.is_some() && quick == slow, "{quick:?}, {slow:?}");
         }
     }

@@ -14,6 +14,7 @@ pub(crate) mod open_handles;
 mod other_resources;
 pub(crate) mod output;
 mod outside_supervisor;
+pub(crate) mod reachability;
 pub(crate) mod ready_marker;
 pub(crate) mod record;
 pub(crate) mod server_identity;

@@ -31,6 +31,10 @@ impl common::Resource {
     /// Whether its status finds that clients can connect at this address.
     fn serves_at(&self, address: &str) -> bool {
         let status = self.clone().with("client_addresses", address).run("status").ok();
-        !status.lines.iter().any(|line| line.starts_with("attribute frozen"))
+        let is_doubt = |line: &String| {
+            line.starts_with("attribute frozen")
+                || (line.starts_with("attribute degraded") && line.contains(address))
+        };
+        !status.lines.iter().any(is_doubt)
     }
 }

@@ -9,7 +9,7 @@
 use crm_collections::SortedMap;
 use crm_tests::namespaces::Laboratory;
 use crm_tests::random::Rng;
-use crm_tests::readiness::{ADDRESS, BREAKAGES, Breakage};
+use crm_tests::readiness::{ADDRESS, BREAKAGES, Breakage, SETUP_BREAKAGES};
 use serde_json::Value;
 use std::io::Write;
 use std::process::ExitCode;
@@ -71,15 +71,16 @@ fn run(plan: &Plan) {
     let (server, crm) = (own.with_file_name("lab-web"), own.with_file_name("crm"));
     let mut lab = Laboratory::with_software(&NODES, &server, Some(&crm));
     let interval = Duration::from_secs(if plan.short { 6 } else { 60 });
-    lab.found(&lab.software_yaml(interval, "prefer: [alpha, beta]"));
+    lab.found(&lab.prepare_setup(interval, "prefer: [alpha, beta]"));
     let period = if plan.short { interval + CONFIRMATION } else { interval };
     let mut run = Run { lab, period, broken: SortedMap::new(), takeovers: 0 };
     let (begun, mut rng, mut deck) = (Instant::now(), Rng::with_seed(plan.seed), Vec::new());
+    let breakages = [BREAKAGES, SETUP_BREAKAGES].concat();
     run.wait_clean();
-    while begun.elapsed() < plan.time || run.broken.len() < BREAKAGES.len() {
+    while begun.elapsed() < plan.time || run.broken.len() < breakages.len() {
         for _ in 0..rng.u64(2..=7) {
             if deck.is_empty() {
-                deck = BREAKAGES.to_vec();
+                deck.clone_from(&breakages);
             }
             let drawn = rng.u64(..deck.len() as u64);
             run.break_and_repair(deck.swap_remove(drawn as usize));
@@ -163,6 +164,7 @@ impl Run {
         say(&format!("{owner} killed; {standby} serves after {:.1?}", begun.elapsed()));
         self.lab.power_on(owner);
         self.lab.node(owner).mount_software();
+        self.lab.node(owner).mount_drbd_conf();
         self.lab.node_mut(owner).start_daemon(&[]);
         self.wait_clean();
     }

@@ -4,7 +4,7 @@ use super::support::{A_WHILE, THREE, TWO, bring_home, patient, say, wait_whole, 
 use crm_core::data::readiness::{Readiness, ReadinessFault};
 use crm_tests::namespaces::{Laboratory, Options, crm_program};
 use crm_tests::postgresql::Pair;
-use crm_tests::readiness::{ADDRESS, BREAKAGES, Breakage};
+use crm_tests::readiness::{ADDRESS, BREAKAGES, Breakage, SETUP_BREAKAGES};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -270,7 +270,7 @@ fn i11_a_healthy_postgresql_pair_is_ready_and_its_standby_is_no_second_copy() {
 }
 
 #[test]
-#[ignore = "takes four minutes; tests/run standbys"]
+#[ignore = "takes six minutes; tests/run standbys"]
 fn i11_soak_of_broken_standbys_takes_over_whenever_the_status_was_clean() {
     assert!(crm_program().exists());
     let mut soak = Command::new(env!("CARGO_BIN_EXE_soak-standbys"));
@@ -278,7 +278,8 @@ fn i11_soak_of_broken_standbys_takes_over_whenever_the_status_was_clean() {
     let summary: serde_json::Value = serde_json::from_slice(&done.stdout).unwrap_or_default();
     assert!(done.status.success(), "{}", String::from_utf8_lossy(&done.stderr));
     say(&summary);
-    assert_eq!(summary["broken"].as_object().map(|all| all.len()), Some(BREAKAGES.len()));
+    let broken = summary["broken"].as_object().map(|all| all.len());
+    assert_eq!(broken, Some(BREAKAGES.len() + SETUP_BREAKAGES.len()));
     assert!(summary["takeovers"].as_u64() >= Some(3));
 }
 

@@ -61,17 +61,66 @@ fn a_volume_is_reported_before_it_is_full() {
 }
 
 #[test]
-fn a_database_that_listens_only_on_loopback_is_down() {
+fn data_outside_the_volume_are_a_risk_and_refuse_a_move_until_that_is_repaired() {
+    let mut lab = Laboratory::new(Options::new(TWO, 1));
+    for node in lab.nodes.values() {
+        node.script(
+            "cd /run/lock; mkdir -p disk/db db $CRM_AGENTS_DIR; agent=$CRM_AGENTS_DIR/store
+             printf '%s\\n' '#!/bin/sh' 'cd /run/lock; case $1 in start) touch runs;;' \\
+                 'stop) rm -f runs;; status) [ -e runs ] || exit 7;; *) exit 3;; esac' >$agent
+             chmod +x $agent",
+        );
+    }
+    let volume = "filesystem: {device: /run/lock/disk, at: /run/lock/d, options: bind}";
+    found(&mut lab, &format!("{volume}, store: {{datadir: /run/lock/db}}"));
+
+    let finding = "/run/lock/db is on no volume";
+    wait_problem(&lab, "setup-fault", Some(finding));
+    wait_problem(&lab, "not-ready", Some(finding));
+    let moved = lab.node("alpha").run("crm", &["migrate", "db", "beta", "--safe"]);
+    assert!(moved.code != 0 && moved.stderr.contains(finding), "{}", moved.stderr);
+
+    for (node, code) in [("alpha", "setup-fault"), ("beta", "not-ready")] {
+        lab.node(node).script("rmdir /run/lock/db; ln -s d/db /run/lock/db");
+        wait_problem(&lab, code, None);
+    }
+    lab.node("alpha").crm(&["migrate", "db", "beta", "--safe"]);
+}
+
+#[test]
+fn a_database_that_listens_only_on_loopback_is_down_unless_it_may_have_a_proxy() {
     let mut lab = Laboratory::new(Options::new(TWO, 1));
     let (data, small) = ("/run/lock/db", "--innodb-log-file-size=8M");
     shell(&lab, &format!("mkdir {data}; mount -t tmpfs -o size=200m db {data}; touch {data}/cnf"));
     shell(&lab, &format!("mariadb-install-db --no-defaults --user=root --datadir={data} {small}"));
     let server = format!("datadir: {data}, config: {data}/cnf, user: root, options: {small}");
-    found(&mut lab, &format!("mysql: {{{server}, bind_address: 127.0.0.1}}, vip: {WEB}/24"));
+    let server = format!("{server}, interval: 500ms, bind_address: 127.0.0.1");
+    found(&mut lab, &format!("mysql: {{{server}}}, vip: {WEB}/24"));
 
+    // Neither SSH nor a socket that takes only IPv6 can be its proxy.
+    let listen = |address: &str| {
+        let program = env!("CARGO_BIN_EXE_lab-web");
+        shell(&lab, &format!("{program} '{address}' >/dev/null 2>&1 & echo $! >/run/lock/pid"));
+    };
+    shell(&lab, "echo 1 >/proc/sys/net/ipv6/bindv6only");
+    listen("0.0.0.0:22");
+    listen("[::]:3306");
     wait_problem(&lab, "group-frozen", Some("listens at 127.0.0.1:3306"));
+
+    listen("0.0.0.0:6033");
+    wait_problem(&lab, "group-degraded", Some(&format!("a proxy at {WEB}:6033")));
+    wait_problem(&lab, "group-frozen", None);
+    shell(&lab, "kill $(cat /run/lock/pid)");
+    wait_problem(&lab, "group-frozen", Some("listens at 127.0.0.1:3306"));
+
+    let rule = "add table ip t; add chain ip t c { type nat hook output priority -100; }; \
+                add rule ip t c tcp dport 3306 dnat to 127.0.0.1";
+    shell(&lab, &format!("nft '{rule}'"));
+    wait_problem(&lab, "group-degraded", Some("a firewall rule"));
+
     edit(&lab, "s/bind_address: 127.0.0.1/bind_address: 0.0.0.0/");
     let connect = format!(": </dev/tcp/{WEB}/3306");
     lab.wait("a client", PATIENCE, |lab| lab.node("beta").run("bash", &["-c", &connect]).code == 0);
     wait_problem(&lab, "group-frozen", None);
+    wait_problem(&lab, "group-degraded", None);
 }

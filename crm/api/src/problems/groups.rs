@@ -2,7 +2,7 @@
 
 use super::advice::{find_node, obstacles, ways_out};
 use super::replicated_data::{is_safe_target, missing_copy_advice, resyncs};
-use super::{ClusterProblem, NAMED, ProblemInput, ProblemKind, links, quorum};
+use super::{ClusterProblem, Gravity, NAMED, ProblemInput, ProblemKind, links, quorum};
 use crate::formatting::{left, names};
 use crate::{Annotations, Remark};
 use crm_core::data::compat::status::last_failure;
@@ -25,13 +25,15 @@ struct Finding {
     awaits: Option<String>,
     /// The operator should begin with `crm why`.
     see_why: bool,
+    /// Its clients are served in spite of it.
+    is_served: bool,
     /// GROUP stands for its name, GROUPS for the names of all that share the line.
     next: String,
 }
 
 impl Finding {
     fn new(kind: fn(Vec<GroupId>) -> ProblemKind, why: String) -> Finding {
-        Finding { kind, why, awaits: None, see_why: false, next: String::new() }
+        Finding { kind, why, awaits: None, see_why: false, is_served: false, next: String::new() }
     }
 
     fn next(self, next: impl Into<String>) -> Finding {
@@ -53,9 +55,11 @@ pub(super) fn problems(seen: ProblemInput<'_>) -> Vec<ClusterProblem> {
         let retry = group.tries_again_in.filter(|_| group.phase != GroupPhase::Running);
         let retry = retry.map(|span| format!("tries again in {}", left(span.as_micros())));
         found.awaits = found.awaits.or(retry);
+        found.is_served = is_served(group, status);
         let same = lines.iter_mut().find(|(first, _)| {
             (first.kind)(Vec::new()) == (found.kind)(Vec::new())
                 && (&first.why, &first.next) == (&found.why, &found.next)
+                && first.is_served == found.is_served
         });
         match same {
             Some((_, groups)) => groups.push(group.id.clone()),
@@ -70,6 +74,9 @@ fn line(finding: Finding, groups: Vec<GroupId>, seen: ProblemInput<'_>) -> Clust
     let first = groups.first().map_or("", GroupId::as_str);
     let next = finding.next.replace("GROUPS", &names(&groups, NAMED)).replace("GROUP", first);
     let mut problem = ClusterProblem::new((finding.kind)(groups.clone())).why(finding.why);
+    if finding.is_served && problem.gravity == Gravity::Down {
+        problem.gravity = Gravity::Risk;
+    }
     if finding.see_why {
         let separator = if next.is_empty() { "" } else { "; " };
         problem.next = format!("`crm why {first}`{separator}{next}");
@@ -84,7 +91,7 @@ fn line(finding: Finding, groups: Vec<GroupId>, seen: ProblemInput<'_>) -> Clust
             | ProblemKind::NoOtherNode(_)
             | ProblemKind::FailedOnNode(_)
     );
-    let since = since.filter(|_| !runs);
+    let since = since.filter(|_| !runs && !finding.is_served);
     ClusterProblem { awaits: finding.awaits, groups, ..problem }.since(since, seen.now)
 }
 
@@ -113,7 +120,12 @@ fn finding(group: &GroupStatus, seen: ProblemInput<'_>) -> Option<Finding> {
         let found = Finding { awaits, ..Finding::new(ProblemKind::GroupMaybeDown, why) };
         return Some(found.next("wait, or bring the other node up"));
     }
-    if let Some(owner) = owner.filter(|owner| is_silent(owner)) {
+    // A node that has left in order has reported its stop.
+    let has_stopped = |node: &NodeStatus| {
+        node.state == NodeState::Left
+            && (group.phase.is_stopped() || group.phase == GroupPhase::StopFailed)
+    };
+    if let Some(owner) = owner.filter(|owner| is_silent(owner) && !has_stopped(owner)) {
         return Some(on_silent_node(owner, group, seen));
     }
     let on = owner.map_or("its node", |owner| owner.id.as_str());
@@ -232,11 +244,17 @@ pub fn is_left_broken(group: &GroupStatus) -> bool {
 pub fn is_served(group: &GroupStatus, status: &Status) -> bool {
     let owner = |node: &&NodeStatus| Some(&node.id) == group.owner.as_ref();
     let heard = status.nodes.iter().find(owner).is_some_and(|node| !is_silent(node));
-    group.phase == GroupPhase::Running && heard && !is_left_broken(group) && group.frozen.is_none()
+    let runs = group.phase == GroupPhase::Running || group.starts_additions;
+    runs && heard && !is_left_broken(group) && group.frozen.is_none()
 }
 
 fn is_silent(node: &NodeStatus) -> bool {
-    matches!(node.state, NodeState::Lost | NodeState::Dead | NodeState::Unseen)
+    !matches!(node.state, NodeState::Online | NodeState::Joining)
+}
+
+/// Whether a node may be running groups without this node's knowledge.
+fn is_out_of_sight(node: &NodeStatus) -> bool {
+    matches!(node.state, NodeState::Lost | NodeState::Unseen)
 }
 
 /// What the agent of a group that starts or stops is doing: `disk: checking /dev/drbd0`.
@@ -282,7 +300,11 @@ fn on_silent_node(owner: &NodeStatus, group: &GroupStatus, seen: ProblemInput<'_
         }
         _ => format!("{node} ran it and is silent"),
     };
-    if quorum::is_own_fault(seen) || links::is_isolated(seen) || links::is_running(node, seen) {
+    // If every silent node is off or has left, no fault of this node can hide a running group.
+    let is_blind = quorum::is_own_fault(seen) || links::is_isolated(seen);
+    if (is_blind && status.nodes.iter().any(is_out_of_sight))
+        || (is_out_of_sight(owner) && links::is_running(node, seen))
+    {
         let why = match links::is_running(node, seen) {
             true => format!("{node} is alive, and it last ran there"),
             false => format!("it last ran on {node}, and the fault is on this node"),
@@ -357,8 +379,7 @@ fn successor(group: &GroupStatus, owner: &NodeStatus, status: &Status) -> String
 /// It runs on no node.
 fn nowhere(group: &GroupStatus, status: &Status) -> Finding {
     if !status.quorum && group.without_quorum.is_none() {
-        let may_run = |node: &NodeStatus| is_silent(node) && node.state != NodeState::Dead;
-        let found = match status.nodes.iter().any(may_run) {
+        let found = match status.nodes.iter().any(is_out_of_sight) {
             true => Finding::new(
                 ProblemKind::GroupMaybeDown,
                 "it does not run here, and without a quorum this node cannot tell whether it runs elsewhere".to_owned(),

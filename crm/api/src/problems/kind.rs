@@ -89,6 +89,8 @@ pub enum ProblemKind {
     SecondCopy { groups: Vec<GroupId>, node: NodeId, resource: Option<ResourceId> },
     #[error("node {node} has a fault")]
     NodeUnfit { node: NodeId, fault: ReadinessFault },
+    #[error("{} on {node} is set up wrongly", .group.as_ref().map_or("fencing", GroupId::as_str))]
+    SetupFault { node: NodeId, group: Option<GroupId>, finding: String },
     #[error("link {link} loses large datagrams from {from} to {to}")]
     LargeDatagramsLost { from: NodeId, to: NodeId, link: u8 },
     #[error("the clock of {ahead} is {seconds} s ahead of that of {behind}")]

@@ -1,4 +1,4 @@
-//! A lost quorum. It is an outage unless this node serves and repairs every group on its own.
+//! A lost quorum. It is an outage unless every group is known to be served.
 
 use super::{ClusterProblem, ProblemInput, ProblemKind, is_served, links};
 use crate::formatting::names;
@@ -16,7 +16,7 @@ pub fn lost_quorum(status: &Status) -> ProblemKind {
     ProblemKind::NoQuorum {
         acts_alone: status.node.clone().filter(|_| acts_alone),
         running: status.groups.iter().filter(is_maintained).map(|it| it.id.clone()).collect(),
-        all_served: wanted.peek().is_some() && wanted.all(|group| is_maintained(&group)),
+        all_served: wanted.peek().is_some() && wanted.all(|group| is_served(group, status)),
     }
 }
 

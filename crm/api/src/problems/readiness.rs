@@ -37,7 +37,26 @@ pub(super) fn problems(status: &Status) -> Vec<ClusterProblem> {
         groups: groups.clone(),
         ..line(node, fault, groups, status).node(node)
     }));
+    all.extend(setup_faults(status));
     all.extend(links(status));
+    all
+}
+
+fn setup_faults(status: &Status) -> Vec<ClusterProblem> {
+    let mut all = Vec::new();
+    for (node, findings) in &status.readiness {
+        for fault in &findings.setup {
+            let group = fault.resource.as_ref().map(|(group, _)| group.clone());
+            let groups = Vec::from_iter(group.clone());
+            let kind = ProblemKind::SetupFault {
+                node: node.clone(),
+                group,
+                finding: fault.reason.clone(),
+            };
+            let problem = ClusterProblem::new(kind).node(node).why(&fault.reason).next(&fault.help);
+            all.push(ClusterProblem { groups, ..problem });
+        }
+    }
     all
 }
 

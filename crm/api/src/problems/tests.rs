@@ -204,7 +204,7 @@ fn without_a_quorum_the_word_that_helps_is_the_next_command() {
 }
 
 #[test]
-fn a_lost_quorum_is_an_outage_unless_this_node_maintains_every_group() {
+fn a_lost_quorum_is_an_outage_unless_this_node_serves_every_group() {
     use crm_core::data::status::WithoutQuorum;
     let maintained = |id| GroupStatus {
         without_quorum: Some(WithoutQuorum::Maintained),
@@ -225,7 +225,41 @@ fn a_lost_quorum_is_an_outage_unless_this_node_maintains_every_group() {
     assert_eq!(gravity(&status), Some(Gravity::Down));
     assert!(lines(&status)[1].contains("it failed on alpha"), "{:?}", lines(&status));
     status.groups[1] = GroupStatus { without_quorum: None, ..maintained("mail") };
-    assert_eq!(gravity(&status), Some(Gravity::Down));
+    assert_eq!(gravity(&status), Some(Gravity::Risk));
+}
+
+#[test]
+fn a_group_that_runs_nowhere_is_down_in_every_state_of_its_last_node() {
+    use GroupPhase::{Running, Stopped, Unknown};
+    use NodeState::{Dead, Left, Lost, Unseen};
+    let is_down = |status: &Status| {
+        let is_it = |it: &ClusterProblem| it.gravity == Gravity::Down && !it.groups.is_empty();
+        found(status).iter().any(is_it) && !is_served(&status.groups[0], status)
+    };
+    for state in [Lost, Dead, Unseen, Left] {
+        for phase in [Unknown, Stopped, Running] {
+            let group = GroupStatus { phase, ..running("web", "beta", able("alpha")) };
+            let mut status = status(vec![group]);
+            status.nodes[1].state = state;
+            assert!(is_down(&status), "{state:?}, {phase:?}");
+
+            // This node's own fault leaves a doubt only if the other one may be running.
+            status.quorum = false;
+            status.warn(Warning::DiskStalled { waited: Span::secs(9), limit: Span::secs(60) });
+            assert_eq!(is_down(&status), matches!(state, Dead | Left), "{state:?}, {phase:?}");
+        }
+    }
+}
+
+#[test]
+fn a_group_is_not_down_while_only_added_resources_start() {
+    let group =
+        GroupStatus { phase: GroupPhase::Starting, ..running("web", "alpha", able("beta")) };
+    let mut status = status(vec![group]);
+    assert_eq!(found(&status)[0].gravity, Gravity::Down);
+    status.groups[0].starts_additions = true;
+    assert_eq!(found(&status)[0].gravity, Gravity::Risk);
+    assert!(is_served(&status.groups[0], &status));
 }
 
 #[test]

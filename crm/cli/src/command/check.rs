@@ -119,17 +119,23 @@ fn is_virtual() -> bool {
 
 /// What the readiness checks of the running cluster have found, if the file describes that cluster.
 fn not_ready(place: &NodePaths, cluster: Option<&Cluster>) -> Vec<String> {
-    use ProblemKind::{DataRisk, LargeDatagramsLost, NodeUnfit, NotReady, SecondCopy};
+    use ProblemKind::{DataRisk, LargeDatagramsLost, NodeUnfit, NotReady, SecondCopy, SetupFault};
     let picture = Session::open(place).and_then(|mut session| session.picture()).ok();
     let picture = picture.filter(|it| cluster.is_some_and(|own| own.name == it.status.cluster));
-    let problems = picture.map(|picture| picture.problems()).unwrap_or_default();
+    let problems = picture.as_ref().map(|picture| picture.problems()).unwrap_or_default();
+    let own_node = picture.as_ref().and_then(|picture| picture.status.node.as_ref());
     let found = problems.iter().filter(|it| {
+        // This command has just made these checks itself.
+        if matches!(&it.kind, SetupFault { node, .. } if Some(node) == own_node) {
+            return false;
+        }
         matches!(
             it.kind,
             NotReady { .. }
                 | DataRisk { .. }
                 | NodeUnfit { .. }
                 | SecondCopy { .. }
+                | SetupFault { .. }
                 | LargeDatagramsLost { .. }
         )
     });
@@ -159,7 +165,7 @@ pub(super) fn this_machine(
     let own = OwnName::new(name.or(std::env::var("CRM_NODE").ok().as_deref()));
     here.node =
         own.ok().and_then(|name| name.in_cluster(&cluster)).filter(|id| cluster.node(id).is_some());
-    here.mismatches = crate::setup_checks::mismatches(place, &cluster, here.node.as_ref());
+    here.mismatches = crate::setup_checks::mismatches(&place.state, &cluster, here.node.as_ref());
     if here.node.is_some() {
         here.started_at_boot = started_at_boot(Path::new("/"), &cluster);
     }

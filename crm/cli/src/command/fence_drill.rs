@@ -51,7 +51,7 @@ pub(super) fn run(
     }
     let cluster = session.config()?.and_then(|text| crm_config::parse(&text).ok());
     if let Some((cluster, me)) = cluster.as_ref().zip(status.node.as_ref())
-        && let Some((what, help)) = miswiring(place, cluster, me, &target)
+        && let Some((what, help)) = miswiring(&place.state, cluster, me, &target)
     {
         return Err(Failure::new(Exit::Failed, what, help));
     }
@@ -69,7 +69,7 @@ pub(super) fn run(
 
     // Check again: a group may have moved there while the prompt was open.
     may_be_cycled(&session.status()?, &target)?;
-    let marker = cluster.map(|cluster| DrillMarker::write(place, &cluster, &target));
+    let marker = cluster.map(|cluster| DrillMarker::write(&place.state, &cluster, &target));
     let said = match session.change(Command::Fence { node: target.clone() }) {
         Err(failure) if failure.exit == Exit::TimedOut => {
             output.line(format!("waiting for the devices of node {node}"))?;

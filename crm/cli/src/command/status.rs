@@ -2,9 +2,8 @@
 
 use crate::args::{NodePaths, Status as Args};
 use crate::daemon_client::Session;
-use crate::output::{Failure, Output, say};
+use crate::output::{Failure, Output};
 use crate::render;
-use crate::setup_checks::fence_wiring::{ended_drill, marker_file};
 use crm_api::{Availability, ClusterProblem, DeviceCheck, Exit, LinksReport, Reply, Request};
 use crm_collections::SortedMap;
 use crm_core::data::status::Status;
@@ -32,7 +31,6 @@ pub(crate) fn run(place: &NodePaths, args: Args, output: &mut Output) -> Result<
         return check(place, output);
     }
     let mut session = Session::open(place)?;
-    warn_of_ended_drill(place, &mut session);
     loop {
         let picture = session.picture()?;
         let problems = picture.problems();
@@ -71,15 +69,6 @@ pub(crate) fn run(place: &NodePaths, args: Args, output: &mut Output) -> Result<
             return Ok(if status.quorum { Exit::Done } else { Exit::NoQuorum });
         }
         std::thread::sleep(REFRESH);
-    }
-}
-
-/// Only this machine's disk knows that a drill has switched it off.
-fn warn_of_ended_drill(place: &NodePaths, session: &mut Session) {
-    let text = marker_file(place).exists().then(|| session.config().ok()?).flatten();
-    let Some(cluster) = text.and_then(|text| crm_config::parse(&text).ok()) else { return };
-    for (what, help) in cluster.nodes.iter().filter_map(|it| ended_drill(place, &cluster, &it.id)) {
-        say(format!("warning: {what}: {help}"));
     }
 }
 

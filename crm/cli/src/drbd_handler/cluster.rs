@@ -4,8 +4,9 @@ use super::Call;
 use crm_api::{Client, Reply, Request};
 use crm_core::data::command::{Command, Outcome};
 use crm_core::data::status::{GroupStatus, Status};
-use crm_core::model::{AgentClass, Cluster, Resource};
+use crm_core::model::{Cluster, Resource};
 use crm_core::types::id::{GroupId, NodeId};
+use crm_daemon::setup_checks::drbd_host::promoted_by;
 use crm_text::called;
 use std::time::{Duration, Instant};
 
@@ -119,14 +120,6 @@ pub(crate) fn copies_of(text: &str, group: &GroupId) -> Vec<String> {
     let cluster = crm_config::parse(text).ok();
     let group = cluster.as_ref().and_then(|cluster| cluster.group(group));
     group.into_iter().flat_map(|group| &group.resources).filter_map(promoted_by).cloned().collect()
-}
-
-/// The DRBD resource that this cluster resource promotes, if any.
-pub(crate) fn promoted_by(resource: &Resource) -> Option<&String> {
-    let linbit = resource.agent.name == crm_agents::ocf::promotable::NAME
-        && resource.params.get("agent").is_some_and(|agent| agent == "ocf:linbit:drbd");
-    let drbd = resource.agent.class == AgentClass::Own && (resource.agent.name == "drbd" || linbit);
-    resource.params.get("drbd_resource").filter(|_| drbd)
 }
 
 /// The group that promotes a DRBD resource.

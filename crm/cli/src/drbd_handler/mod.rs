@@ -4,7 +4,7 @@
 //! stale.
 
 mod cluster;
-pub(crate) use cluster::{copies_of, promoted_by};
+pub(crate) use cluster::copies_of;
 mod fence_peer;
 mod shutdown;
 mod unfence_peer;

@@ -47,6 +47,10 @@ impl Edit<'_> {
         let env = self.view.env;
         let mut order = ReadinessOrder::of_group(env.now, self.new, group, &env.id, false);
         order.subject = Subject::Start(group.id.clone());
+        if !Arc::ptr_eq(self.old, self.new) {
+            // `crm apply` warns about the set-up itself, and an edit does not wait for its repair.
+            order.setup_of = SortedSet::new();
+        }
         let running = self.running(&group.id);
         let kept = group.keeps(running.iter().copied());
 

@@ -16,7 +16,7 @@ use crate::local_groups::LocalGroups;
 use crate::local_groups::known_groups::groups_of;
 use crate::model::{Cluster, Group};
 use crate::outbox::Outbox;
-use crate::types::id::ResourceId;
+use crate::types::id::{GroupId, ResourceId};
 use crate::types::time::{Span, Time};
 use crm_collections::{SortedMap, SortedSet};
 use std::sync::Arc;
@@ -48,6 +48,8 @@ pub(crate) struct ReadinessChecks {
     pub(super) other_files: OtherFiles,
     pub(super) shared_owners: SharedOwners,
     pub(super) moves: MoveChecks,
+    /// The groups that this node owned at the last review.
+    owned: SortedSet<GroupId>,
     review_at: Time,
 }
 
@@ -121,7 +123,8 @@ impl ReadinessChecks {
             .min_by_key(|(_, check)| check.due)?;
         let mut order = ReadinessOrder::new(subject.clone(), now, cluster);
         match subject {
-            Subject::Node | Subject::Start(_) | Subject::Stop(_) => {}
+            Subject::Node => order.setup_of = self.owned.clone(),
+            Subject::Start(_) | Subject::Stop(_) => {}
             Subject::Files => {
                 let groups = cluster.groups.iter().filter(|group| group.may_run_on(&view.env.id));
                 order.files = groups.flat_map(|it| compared_files(cluster, it)).cloned().collect();
@@ -208,9 +211,13 @@ impl ReadinessChecks {
         }
 
         let mut due = order.at + pause;
-        if !findings.faults.is_empty() {
+        if !findings.faults.is_empty() || !findings.setup.is_empty() {
             let failed = self.checks.values().filter(|check| check.has_failed()).count();
             due = view.env.now + pause.min(RETRY + RETRY_FOR_EACH * failed as u64);
+        }
+        let is_outdated = order.setup_of != self.owned || !Arc::ptr_eq(&order.cluster, &cluster);
+        if *subject == Subject::Node && is_outdated {
+            due = view.env.now;
         }
         let check = Check {
             due,
@@ -252,6 +259,16 @@ impl ReadinessChecks {
             };
             self.checks.insert(subject, check);
         }
+
+        // The set-up of a group is checked as soon as the group has come here, or was edited.
+        let ids = cluster.groups.iter().map(|group| &group.id);
+        let owned = SortedSet::from_iter(ids.filter(|id| view.owns(id)).cloned());
+        if (former.is_some() || owned != self.owned)
+            && let Some(check) = self.checks.get_mut(&Subject::Node)
+        {
+            check.due = check.due.min(view.env.now + SETTLE);
+        }
+        self.owned = owned;
 
         self.shared_owners.send_if_due(view, local, out);
         self.note_file_owners(view, &cluster);
@@ -308,11 +325,14 @@ impl ReadinessChecks {
                 .then(|| (group.id.clone(), GroupFindings { faults, unverified }))
         });
 
+        let last_of_node = self.checks.get(&Subject::Node).and_then(|check| check.last.as_ref());
         ReadinessReport {
             node: NodeFindings {
                 faults,
                 links: self.links.clone(),
                 watchdog: self.watchdog_fault(env, cluster),
+                // A fault counts until a check has passed.
+                setup: last_of_node.map(|last| last.setup.clone()).unwrap_or_default(),
             },
             node_checked: node.is_some(),
             groups: groups.collect(),

@@ -129,6 +129,7 @@ impl Snapshot<'_> {
                 .chain(self.validated_services(spec))
                 .collect(),
             change_waits: of_owner.as_ref().is_some_and(|it| it.held_edit().is_some()),
+            starts_additions: of_owner.as_ref().is_some_and(|it| it.extended_from.is_some()),
             connections_cut: self.planner.connections_cut(id),
             data: self.data_status(spec),
             readiness: self.readiness_of(spec, record, owner.as_ref()),

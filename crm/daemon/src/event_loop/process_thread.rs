@@ -15,7 +15,7 @@ use crate::fencing::Fencing;
 use crate::planned_work::held_addresses::HeldAddresses;
 use crate::planned_work::move_steps;
 use crate::planned_work::reboot_commands::RebootCommands;
-use crate::readiness::machine::Machine;
+use crate::readiness::machine::{BmcSettings, Machine};
 use crate::services::Services;
 use crate::system::realtime;
 use crm_api::Reply;
@@ -146,7 +146,8 @@ impl ProcessThread {
             },
             machine: Machine {
                 node: id.clone(),
-                directories: vec![options.state.clone(), options.run.clone()],
+                state: options.state.clone(),
+                run: options.run.clone(),
             },
             cgroups: format!(
                 "crm-{}",
@@ -361,6 +362,7 @@ struct Worker {
     checks: Checks,
     reaper: Reaper,
     machine: Machine,
+    bmc: Rc<BmcSettings>,
     held: Rc<HeldAddresses>,
     reboot: RebootCommands,
 }
@@ -401,6 +403,7 @@ impl Worker {
                 services,
                 reaper,
                 machine: setup.machine,
+                bmc: Rc::default(),
             },
             events,
         ))
@@ -454,7 +457,10 @@ impl Worker {
             Job::Reprobe(run, request) => self.checks.reprobe(run, request),
             Job::CheckReadiness(order) => match order.subject.group().cloned() {
                 Some(group) => self.executor.check_readiness(group, order),
-                None => self.machine.check(order, &self.context.to_loop),
+                None => {
+                    let (context, bmc) = (self.context.clone(), self.bmc.clone());
+                    tokio::task::spawn_local(self.machine.clone().check(order, context, bmc));
+                }
             },
             Job::MoveStep(order) => {
                 let held = self.held.clone();

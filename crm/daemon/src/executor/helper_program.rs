@@ -6,13 +6,17 @@ use std::time::Duration;
 
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The error is the first line of its output.
-pub(crate) async fn run(context: &CallContext, name: &str, argument: String) -> Result<(), String> {
+/// Returns its output. The error is the first line of that.
+pub(crate) async fn run(
+    context: &CallContext,
+    name: &str,
+    arguments: &[&str],
+) -> Result<String, String> {
     let token = format!("{}.{name}", context.run);
     let launch = Launch {
         program: "/usr/bin/env".into(),
         own_name: None,
-        arguments: vec![name.to_owned(), argument],
+        arguments: [name].iter().chain(arguments).map(|word| (*word).to_owned()).collect(),
         environment: environment::clean(&token),
         input: None,
         token,
@@ -21,7 +25,9 @@ pub(crate) async fn run(context: &CallContext, name: &str, argument: String) -> 
     };
     let mut running = launch.start(&context.awaited).map_err(|error| error.to_string())?;
     match running.wait(TIMEOUT, std::future::pending()).await {
-        Ok(ended) if matches!(ended.end, ExitReason::Exited(status) if status.success()) => Ok(()),
+        Ok(ended) if matches!(ended.end, ExitReason::Exited(status) if status.success()) => {
+            Ok(running.output.tail.text())
+        }
         _ => Err(running.output.tail.text().lines().next().unwrap_or("it has failed").to_owned()),
     }
 }

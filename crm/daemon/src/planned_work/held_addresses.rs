@@ -88,7 +88,7 @@ impl HeldAddresses {
         }
 
         *installed = None;
-        helper_program::run(&self.context, "nft", rules(&wanted)).await.map_err(|error| {
+        helper_program::run(&self.context, "nft", &[&rules(&wanted)]).await.map_err(|error| {
             format!("`drain` cannot hold new connections back without nftables: {error}")
         })?;
         *installed = Some((wanted, now));

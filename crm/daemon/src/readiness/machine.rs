@@ -1,49 +1,96 @@
-//! The readiness checks that need no agent: directories, link addresses and `same_files`.
+//! The readiness checks that need no agent: directories, link addresses, the set-up and
+//! `same_files`.
 
-use crate::event_loop::loop_event::{LoopEvent, LoopSender};
+use crate::event_loop::loop_event::LoopEvent;
+use crate::executor::{CallContext, helper_program};
 use crate::links::parse_address;
+use crate::setup_checks::fence_wiring::{BMC_QUERY, has_bmc};
+use crate::setup_checks::{fencing_faults, group_faults};
 use crm_core::data::readiness::{FileState, Findings, ReadinessFault, ReadinessOrder, Subject};
 use crm_core::types::id::{Digest, NodeId};
 use nix::ifaddrs::getifaddrs;
 use ring::digest::{Context, SHA256};
+use std::cell::RefCell;
 use std::fs::{self, OpenOptions};
 use std::io::{self, Read, Write};
 use std::net::{IpAddr, UdpSocket};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
+use std::rc::Rc;
+use std::time::Duration;
+use tokio::time::Instant;
 
 /// The file that is written and removed again in each directory.
 const TEST_FILE: &str = "write-test";
 /// Each file is read every few seconds.
 const FILE_BYTES_MAX: u64 = 16 << 20;
+/// A BMC answers slowly, and its address rarely changes.
+const BMC_INTERVAL: Duration = Duration::from_secs(300);
 
 /// This node, and the directories that its daemon must be able to write.
 #[derive(Clone, Debug)]
 pub(crate) struct Machine {
     pub(crate) node: NodeId,
-    pub(crate) directories: Vec<PathBuf>,
+    pub(crate) state: PathBuf,
+    pub(crate) run: PathBuf,
+}
+
+/// The network settings of this machine's BMC, and when they were read.
+#[derive(Debug, Default)]
+pub(crate) struct BmcSettings(RefCell<Option<(Instant, String)>>);
+
+impl BmcSettings {
+    /// Empty if there is no BMC, or if it has never answered.
+    async fn read(&self, context: &CallContext) -> String {
+        let known = self.0.borrow().clone();
+        let is_recent = known.as_ref().is_some_and(|(at, _)| at.elapsed() < BMC_INTERVAL);
+        let known = known.map(|(_, settings)| settings).unwrap_or_default();
+        if is_recent || !has_bmc() {
+            return known;
+        }
+
+        let (tool, arguments) = BMC_QUERY;
+        let settings = helper_program::run(context, tool, &arguments).await.unwrap_or(known);
+        self.0.replace(Some((Instant::now(), settings.clone())));
+        settings
+    }
 }
 
 impl Machine {
     /// Runs on a thread of its own, because a disk may hang. The core then finds the check overdue.
-    pub(crate) fn check(&self, order: Box<ReadinessOrder>, to_loop: &LoopSender) {
-        let (machine, answer, unchecked) = (self.clone(), to_loop.clone(), order.clone());
+    pub(crate) async fn check(
+        self,
+        order: Box<ReadinessOrder>,
+        context: Rc<CallContext>,
+        bmc: Rc<BmcSettings>,
+    ) {
+        let bmc = match order.subject {
+            Subject::Node => bmc.read(&context).await,
+            _ => String::new(),
+        };
+
+        let (answer, unchecked) = (context.to_loop.clone(), order.clone());
         let thread = std::thread::Builder::new().name("crmd-readiness".to_owned());
         let started = crate::system::realtime::spawn(thread, move || {
-            let findings = Some(machine.findings(&order));
+            let findings = Some(self.findings(&order, &bmc));
             answer.send(LoopEvent::ReadinessChecked { order, findings });
         });
         if started.is_err() {
-            to_loop.send(LoopEvent::ReadinessChecked { order: unchecked, findings: None });
+            context.to_loop.send(LoopEvent::ReadinessChecked { order: unchecked, findings: None });
         }
     }
 
-    fn findings(&self, order: &ReadinessOrder) -> Findings {
+    fn findings(&self, order: &ReadinessOrder, bmc: &str) -> Findings {
         let mut findings = Findings::default();
         if order.subject == Subject::Node {
-            findings.faults.extend(self.directories.iter().filter_map(|it| unwritable(it)));
+            findings.faults.extend([&self.state, &self.run].iter().filter_map(|it| unwritable(it)));
             let links = order.cluster.node(&self.node).map(|node| node.links.as_slice());
             findings.faults.extend(missing_addresses(links.unwrap_or_default()));
+
+            let cluster = &order.cluster;
+            let groups = cluster.groups.iter().filter(|it| order.setup_of.contains(&it.id));
+            findings.setup = group_faults(cluster, groups);
+            findings.setup.extend(fencing_faults(&self.state, cluster, &self.node, bmc));
         }
         for path in &order.files {
             let state = digest(Path::new(path))

@@ -1,7 +1,8 @@
 //! Carries out a readiness order that is about a group, whoever has asked for it.
 
 use super::group::{self, GroupCheck};
-use crate::executor::{CallContext, ReadOnlyCalls};
+use crate::executor::{CallContext, ReadOnlyCalls, cancellation};
+use crate::setup_checks::group_faults;
 use crm_agents::metadata::ClaimKind;
 use crm_core::data::checks::{CheckSubject, Health};
 use crm_core::data::operation::{INVALID, OpOutcome, OpResult, Operation};
@@ -23,6 +24,10 @@ pub(crate) async fn carry_out(
     }
 
     let mut findings = group::check(context, check, cancelled).await?;
+    findings.faults.extend(tokio::select! {
+        () = cancellation(cancelled) => return None,
+        fault = setup_fault(order) => fault,
+    });
     for (resource, check) in &order.health_checks {
         let subject = CheckSubject::Resource { group: group.clone(), resource: resource.clone() };
         let health = crate::checks::try_once(context, subject, check, cancelled).await?;
@@ -32,6 +37,20 @@ pub(crate) async fn carry_out(
         }
     }
     Some(findings)
+}
+
+/// Looks on a thread of its own, because a filesystem may hang.
+async fn setup_fault(order: &ReadinessOrder) -> Option<ReadinessFault> {
+    let (cluster, id) = (order.cluster.clone(), order.setup_of.iter().next()?.clone());
+    let (answer, found) = oneshot::channel();
+    let thread = std::thread::Builder::new().name("crmd-readiness".to_owned());
+    let _ = crate::system::realtime::spawn(thread, move || {
+        let _ = answer.send(group_faults(&cluster, cluster.group(&id)).pop());
+    });
+
+    let fault = found.await.ok()??;
+    let (_, resource) = fault.resource?;
+    Some(ReadinessFault::Invalid { resource, reason: format!("{}; {}", fault.reason, fault.help) })
 }
 
 async fn stop_blocker(

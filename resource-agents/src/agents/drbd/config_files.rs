@@ -46,6 +46,16 @@ pub fn this_machine() -> Context {
     Context { loaded: loaded(), machine: Some((host_name(), exists)), ..Context::default() }
 }
 
+/// What is wrong and what to do, if the resource has no section for this machine.
+#[must_use]
+pub fn missing_host(resource: &conf::Resource) -> Option<(String, String)> {
+    let host = host_name();
+    let is_floating = resource.hosts.iter().any(|other| other.names.is_empty());
+    let what = format!("there is no `on {host}`, so drbdadm ignores {} here", resource.name);
+    (resource.host(&host).is_none() && !is_floating)
+        .then(|| (what, "correct the file or the host name".to_owned()))
+}
+
 pub(super) fn host_name() -> String {
     nix::unistd::gethostname().unwrap_or_default().to_string_lossy().into_owned()
 }

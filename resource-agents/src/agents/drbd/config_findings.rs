@@ -25,12 +25,8 @@ pub(super) fn check(tools: &Tools, name: &str) -> (Option<conf::Resource>, Vec<C
         .retain(|it| (it.resource == name || it.resource.is_empty()) && !whole.faults.contains(it));
     let (minor, mut serious): (Vec<_>, Vec<_>) =
         findings.iter().map(condition).partition(|it| it.effect == Effect::Note);
-    let host = config_files::host_name();
-    if resource.host(&host).is_none() && resource.hosts.iter().all(|it| !it.names.is_empty()) {
-        serious.push(Effect::Unfit.because(format!(
-            "{}: there is no `on {host}`, so drbdadm ignores {name} here; correct the file or the host name",
-            resource.place
-        )));
+    if let Some((what, help)) = config_files::missing_host(resource) {
+        serious.push(Effect::Unfit.because(format!("{}: {what}; {help}", resource.place)));
     }
 
     if resource.settings.find("handlers", "fence-peer").is_some() {

@@ -31,7 +31,7 @@ use std::time::Duration;
 use crm_drbd::{DrbdState, RecordWord};
 
 pub use config_check::judgement;
-pub use config_files::{Files, main_file, this_machine};
+pub use config_files::{Files, main_file, missing_host, this_machine};
 pub use shutdown::disconnect_secondaries;
 
 use crate::agents::Agent;

@@ -214,7 +214,7 @@ fn check_primary(
             if let Err(error) = reported {
                 warnings.push(format!("it is not known whether commits wait: {error}"));
             }
-            client_addresses::report(call, instance);
+            warnings.extend(client_addresses::report(call, instance));
             replica_report::report_fork(call, instance, facts.timeline);
             warnings.extend(connection_limit::warning(&session));
             if !instance.peers.is_empty() {

@@ -1,10 +1,9 @@
 //! `crm drbd check`: finds unsafe settings in DRBD's configuration.
 
 use crate::args;
-use crate::drbd_handler::promoted_by;
 use crate::machine::networks::common_bits;
 use crate::output::{Failure, Output, Tone, counted};
-use crate::setup_checks::drbd_host;
+use crate::setup_checks::drbd_host::{self, promoted_by};
 use crm_agents::agents::drbd::{Files, judgement, main_file, this_machine};
 use crm_api::Exit;
 use crm_collections::SortedSet;

@@ -2,7 +2,7 @@
 
 use crate::args::NodePaths;
 use crate::daemon_client::Session;
-use crate::drbd_handler::promoted_by;
+use crate::setup_checks::drbd_host::promoted_by;
 use crm_collections::SortedMap;
 use crm_core::data::compat::status::ban_reason;
 use crm_drbd::eligibility::eligibility;

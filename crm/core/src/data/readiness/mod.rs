@@ -10,7 +10,7 @@ pub use order::{Findings, ReadinessInput, ReadinessOrder, Subject};
 pub use precheck::{PRECHECK_LIMIT, PRECHECK_MINOR, Precheck, PrecheckAnswer, PrecheckFindings};
 pub use report::{
     FileState, GroupFindings, LinkFinding, NodeFindings, Readiness, ReadinessFault,
-    ReadinessReport, WatchdogFault,
+    ReadinessReport, SetupFault, WatchdogFault,
 };
 pub use resource_order::{AbsentParts, ResourceOrder};
 pub(crate) use resource_order::{compared_files, resource_orders};

@@ -1,7 +1,7 @@
 //! One readiness check, as the shell gets it, and its result.
 
 use super::resource_order::{ResourceOrder, resource_orders};
-use super::{FileDigests, LinkFinding, ReadinessFault};
+use super::{FileDigests, LinkFinding, ReadinessFault, SetupFault};
 use crate::data::operation::{DataFacts, RoleOrder};
 use crate::model::{Check, Cluster, Group, Resource};
 use crate::types::id::{GroupId, NodeId, ResourceId};
@@ -12,7 +12,7 @@ use std::sync::Arc;
 /// What one check is about.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Subject {
-    /// The directories and link addresses of this node.
+    /// The directories, link addresses and set-up of this node.
     Node,
     /// The files under `same_files`.
     Files,
@@ -51,6 +51,8 @@ pub struct ReadinessOrder {
     pub files: SortedSet<String>,
     /// New health checks of what runs here. Each has to pass once.
     pub health_checks: Vec<(ResourceId, Arc<Check>)>,
+    /// The groups whose set-up is compared with this machine.
+    pub setup_of: SortedSet<GroupId>,
 }
 
 /// The result of one check. The default is a pass.
@@ -66,6 +68,8 @@ pub struct Findings {
     pub files: FileDigests,
     /// What would make a stop fail.
     pub in_use: Option<String>,
+    /// Only the check of the node has these. For a standby they are among the `faults`.
+    pub setup: Vec<SetupFault>,
 }
 
 /// What a shell reports about readiness.
@@ -94,6 +98,7 @@ impl ReadinessOrder {
             data_owners: SortedMap::new(),
             files: SortedSet::new(),
             health_checks: Vec::new(),
+            setup_of: SortedSet::new(),
         }
     }
 
@@ -125,6 +130,9 @@ impl ReadinessOrder {
         let commands = service_commands(cluster, group, node)
             .map(|it| ResourceOrder { may_run: group.may_run_on(node), ..ResourceOrder::new(&it) });
         order.resources.extend(commands);
+        if group.may_run_on(node) {
+            order.setup_of.insert(group.id.clone());
+        }
         order
     }
 }

@@ -142,6 +142,16 @@ pub enum WatchdogFault {
     TooFewVotes,
 }
 
+/// A slip in a node's set-up that loses data or makes a takeover fail.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(default)]
+pub struct SetupFault {
+    /// `None` if it is about fencing.
+    pub resource: Option<(GroupId, ResourceId)>,
+    pub reason: String,
+    pub help: String,
+}
+
 /// The findings that concern a node as a whole.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(default)]
@@ -150,6 +160,8 @@ pub struct NodeFindings {
     pub links: SortedSet<LinkFinding>,
     /// It is not among the `faults`, because the node can still run groups.
     pub watchdog: Option<WatchdogFault>,
+    /// About its fencing and the groups that it owns. These do not make it unfit either.
+    pub setup: Vec<SetupFault>,
 }
 
 /// A node's findings about one group that it does not own.

@@ -392,6 +392,9 @@ pub struct GroupStatus {
     /// How many connections were left when its last stop had drained it, if this coordinator knows.
     #[serde(default)]
     pub connections_cut: Option<u32>,
+    /// All that ran before an edit still runs, and only the added resources are starting.
+    #[serde(default)]
+    pub starts_additions: bool,
 }
 
 /// A change of a group's placement.

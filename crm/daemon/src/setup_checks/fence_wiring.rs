@@ -2,7 +2,6 @@
 //! instead of their own.
 
 use super::{Slip, at};
-use crate::args::NodePaths;
 use crate::machine::{text_of, tool_output};
 use crm_config::Mismatch;
 use crm_core::model::{Cluster, FenceDevice, Fencing};
@@ -16,10 +15,24 @@ use std::path::{Path, PathBuf};
 const SWAPPED: &str = "the entry of a node names the device that switches that node off; \
     correct `fencing`, and run `crm apply`";
 
-pub(super) fn check(place: &NodePaths, cluster: &Cluster, me: &NodeId) -> Vec<Mismatch> {
-    let (mut all, names) = (Vec::new(), own_names(me));
+/// The command that prints the network settings of this machine's BMC.
+pub(crate) const BMC_QUERY: (&str, [&str; 2]) = ("ipmitool", ["lan", "print"]);
+
+pub(crate) fn has_bmc() -> bool {
+    Path::new("/dev/ipmi0").exists()
+}
+
+/// The output of [`BMC_QUERY`]. The daemon cannot use this, because it reaps all its children.
+pub(super) fn bmc_settings() -> String {
+    let (tool, arguments) = BMC_QUERY;
+    if has_bmc() { tool_output(tool, &arguments).unwrap_or_default() } else { String::new() }
+}
+
+/// `state` is the daemon's state directory, and `bmc` the output of [`BMC_QUERY`].
+pub(super) fn check(state: &Path, cluster: &Cluster, me: &NodeId, bmc: &str) -> Vec<Mismatch> {
+    let (mut all, names) = (Vec::new(), own_names(me, bmc));
     for node in cluster.nodes.iter().map(|it| &it.id).filter(|it| *it != me) {
-        all.extend(at(format!("fencing/{node}"), ended_drill(place, cluster, node)));
+        all.extend(at(format!("fencing/{node}"), ended_drill(state, cluster, node)));
         for (index, device) in devices(cluster, node).iter().enumerate() {
             let slip = leads_here(device, node, &names).or_else(|| password_file(device));
             all.extend(at(format!("fencing/{node}/{index}"), slip));
@@ -29,15 +42,10 @@ pub(super) fn check(place: &NodePaths, cluster: &Cluster, me: &NodeId) -> Vec<Mi
 }
 
 /// Why a drill of `node` would switch this machine off.
-pub(crate) fn miswiring(
-    place: &NodePaths,
-    cluster: &Cluster,
-    me: &NodeId,
-    node: &NodeId,
-) -> Option<Slip> {
-    let names = own_names(me);
+pub fn miswiring(state: &Path, cluster: &Cluster, me: &NodeId, node: &NodeId) -> Option<Slip> {
+    let names = own_names(me, &bmc_settings());
     let known = devices(cluster, node).iter().find_map(|it| leads_here(it, node, &names));
-    known.or_else(|| ended_drill(place, cluster, node))
+    known.or_else(|| ended_drill(state, cluster, node))
 }
 
 fn devices<'a>(cluster: &'a Cluster, node: &NodeId) -> &'a [FenceDevice] {
@@ -48,19 +56,16 @@ fn devices<'a>(cluster: &'a Cluster, node: &NodeId) -> &'a [FenceDevice] {
 }
 
 /// The parameters of fence agents, with the values by which they would select this machine.
-fn own_names(me: &NodeId) -> Vec<([&'static str; 2], String)> {
+fn own_names(me: &NodeId, bmc: &str) -> Vec<([&'static str; 2], String)> {
     let firmware = |name: &str| text_of(Path::new("/sys/class/dmi/id").join(name));
     // EC2 puts the instance's id into the asset tag.
     let instance = Some(firmware("board_asset_tag")).filter(|it| it.starts_with("i-"));
     let machines = [me.to_string(), firmware("product_uuid")].into_iter().chain(instance);
     let mut names = Vec::from_iter(machines.map(|name| (["plug", "port"], name)));
 
-    if Path::new("/dev/ipmi0").exists() {
-        let settings = tool_output("ipmitool", &["lan", "print"]).unwrap_or_default();
-        let mut lines = settings.lines().filter_map(|line| line.split_once(':'));
-        let address = lines.find(|(name, _)| name.trim() == "IP Address");
-        names.extend(address.map(|(_, it)| (["ip", "ipaddr"], it.trim().to_owned())));
-    }
+    let mut lines = bmc.lines().filter_map(|line| line.split_once(':'));
+    let address = lines.find(|(name, _)| name.trim() == "IP Address");
+    names.extend(address.map(|(_, it)| (["ip", "ipaddr"], it.trim().to_owned())));
     names.retain(|(_, name)| !name.is_empty());
     names
 }
@@ -88,16 +93,16 @@ fn password_file(device: &FenceDevice) -> Option<Slip> {
 
 /// Exists on the disk while a drill switches a node off. If it is still there after a boot, this
 /// machine went down at that moment.
-pub(crate) struct DrillMarker(PathBuf);
+pub struct DrillMarker(PathBuf);
 
 impl DrillMarker {
     /// An operator who is not root cannot write it, and drills without it.
-    pub(crate) fn write(place: &NodePaths, cluster: &Cluster, node: &NodeId) -> DrillMarker {
+    pub fn write(state: &Path, cluster: &Cluster, node: &NodeId) -> DrillMarker {
         // An interrupted command must not leave it behind.
         let _ = interruptions().thread_block();
         let text = format!("{} {}", boot_id(), wiring(cluster, node));
-        let _ = crm_daemon::replace_file(&marker_file(place), text.as_bytes(), 0o600);
-        DrillMarker(marker_file(place))
+        let _ = crate::replace_file(&marker_file(state), text.as_bytes(), 0o600);
+        DrillMarker(marker_file(state))
     }
 }
 
@@ -110,8 +115,8 @@ impl Drop for DrillMarker {
 }
 
 /// Whether this machine went down during a drill of the devices that `node` still has.
-pub(crate) fn ended_drill(place: &NodePaths, cluster: &Cluster, node: &NodeId) -> Option<Slip> {
-    let file = marker_file(place);
+fn ended_drill(state: &Path, cluster: &Cluster, node: &NodeId) -> Option<Slip> {
+    let file = marker_file(state);
     let text = text_of(&file);
     let (boot, drilled) = text.split_once(' ')?;
     let what = format!("the fencing device of `{node}` switched this machine off in a drill");
@@ -119,8 +124,8 @@ pub(crate) fn ended_drill(place: &NodePaths, cluster: &Cluster, node: &NodeId) -
     (boot != boot_id() && drilled == wiring(cluster, node)).then_some((what, help))
 }
 
-pub(crate) fn marker_file(place: &NodePaths) -> PathBuf {
-    place.state.join("fence-drill")
+fn marker_file(state: &Path) -> PathBuf {
+    state.join("fence-drill")
 }
 
 fn interruptions() -> SigSet {
@@ -135,4 +140,24 @@ fn boot_id() -> String {
 fn wiring(cluster: &Cluster, node: &NodeId) -> String {
     let parameters = Vec::from_iter(devices(cluster, node).iter().map(|it| &it.params));
     format!("{node} {:x}", digest(format!("{parameters:?}").as_bytes()).0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crm_test_support::TempDir;
+
+    #[test]
+    fn a_device_with_the_address_of_the_own_bmc_is_found() {
+        let text = "cluster: x\nnodes: {a: {links: [10.0.0.1]}, b: {links: [10.0.0.2]}}\n\
+            fencing:\n  a: {agent: fence_ipmilan, ip: 10.1.0.1}\n  \
+            b: {agent: fence_ipmilan, ip: 10.1.0.2}\n";
+        let (cluster, state) = (crm_config::parse(text).expect("valid"), TempDir::new());
+
+        for (own, expected) in [("10.1.0.1", None), ("10.1.0.2", Some("fencing/b/0"))] {
+            let bmc = format!("IP Address Source : Static Address\nIP Address : {own}\n");
+            let found = check(state.path(), &cluster, &"a".into(), &bmc);
+            assert_eq!(found.first().map(|slip| slip.path.as_str()), expected);
+        }
+    }
 }

@@ -5,19 +5,19 @@ use serde::{Deserialize, Serialize};
 use std::net::IpAddr;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct OwnAddress {
-    pub(crate) ip: IpAddr,
-    pub(crate) prefix: u32,
-    pub(crate) interface: String,
+pub struct OwnAddress {
+    pub ip: IpAddr,
+    pub prefix: u32,
+    pub interface: String,
 }
 
 impl OwnAddress {
-    pub(crate) fn is_neighbour(&self, ip: IpAddr) -> bool {
+    pub fn is_neighbour(&self, ip: IpAddr) -> bool {
         common_bits(self.ip, ip) >= Some(self.prefix)
     }
 }
 
-pub(crate) fn own_addresses() -> Vec<OwnAddress> {
+pub fn own_addresses() -> Vec<OwnAddress> {
     let ip_of = |address: SockaddrStorage| {
         let four = address.as_sockaddr_in().map(|it| IpAddr::from(it.ip()));
         four.or_else(|| address.as_sockaddr_in6().map(|it| IpAddr::from(it.ip())))
@@ -34,7 +34,7 @@ pub(crate) fn own_addresses() -> Vec<OwnAddress> {
 }
 
 /// The addresses that another machine could use, for a message.
-pub(crate) fn listed(addresses: &[OwnAddress]) -> String {
+pub fn listed(addresses: &[OwnAddress]) -> String {
     let usable = addresses.iter().filter(|it| match it.ip {
         IpAddr::V4(ip) => !ip.is_loopback(),
         IpAddr::V6(ip) => !ip.is_loopback() && !ip.is_unicast_link_local(),
@@ -44,7 +44,7 @@ pub(crate) fn listed(addresses: &[OwnAddress]) -> String {
 }
 
 /// The interface of the default route for IPv4.
-pub(crate) fn default_interface() -> Option<String> {
+pub fn default_interface() -> Option<String> {
     super::text_of("/proc/net/route").lines().find_map(|line| {
         let mut words = line.split_whitespace();
         words.next().filter(|_| words.next() == Some("00000000")).map(str::to_owned)
@@ -52,7 +52,7 @@ pub(crate) fn default_interface() -> Option<String> {
 }
 
 /// The length of the common prefix. `None` for different families.
-pub(crate) fn common_bits(one: IpAddr, other: IpAddr) -> Option<u32> {
+pub fn common_bits(one: IpAddr, other: IpAddr) -> Option<u32> {
     match (one, other) {
         (IpAddr::V4(a), IpAddr::V4(b)) => Some((a.to_bits() ^ b.to_bits()).leading_zeros()),
         (IpAddr::V6(a), IpAddr::V6(b)) => Some((a.to_bits() ^ b.to_bits()).leading_zeros()),

@@ -14,7 +14,7 @@ const DRBD_MAGIC_AT: u64 = 60;
 const DRBD_MAGIC: [u8; 3] = [0x83, 0x74, 0x02];
 const BLOCK: u64 = 4096;
 
-pub(crate) struct Disk {
+pub struct Disk {
     path: String,
     number: u64,
     /// Its directory below `/sys`.
@@ -22,14 +22,14 @@ pub(crate) struct Disk {
 }
 
 #[derive(Debug, Deserialize)]
-pub(crate) struct Signature {
+pub struct Signature {
     #[serde(rename = "type")]
-    pub(crate) kind: String,
-    pub(crate) uuid: Option<String>,
+    pub kind: String,
+    pub uuid: Option<String>,
 }
 
 impl Disk {
-    pub(crate) fn find(path: &str) -> Result<Disk, String> {
+    pub fn find(path: &str) -> Result<Disk, String> {
         let found = fs::metadata(path).map_err(|error| format!("{path}: {error}"))?;
         if !found.file_type().is_block_device() {
             return Err(format!("{path} is not a block device"));
@@ -41,7 +41,7 @@ impl Disk {
     }
 
     /// Whether this is a name of the disk: a path, or a tag such as `UUID=…`.
-    pub(crate) fn is_called(&self, name: &str) -> bool {
+    pub fn is_called(&self, name: &str) -> bool {
         let path = match name.split_once('=').filter(|_| !name.starts_with('/')) {
             Some((tag, it)) => {
                 format!("/dev/disk/by-{}/{}", tag.to_lowercase(), it.trim_matches('"'))
@@ -52,12 +52,12 @@ impl Disk {
         path.starts_with("/dev/") && Disk::find(&path).is_ok_and(|it| it.number == self.number)
     }
 
-    pub(crate) fn bytes(&self) -> u64 {
+    pub fn bytes(&self) -> u64 {
         text_of(self.sys.join("size")).parse().map_or(0, |sectors: u64| sectors * 512)
     }
 
     /// For a partition, that of its disk. Empty if there is none.
-    pub(crate) fn serial(&self) -> String {
+    pub fn serial(&self) -> String {
         let whole = self.sys.join(if self.sys.join("partition").exists() { ".." } else { "." });
         let mut all = ["serial", "device/serial", "device/vpd_pg80", "device/wwid", "dm/uuid"]
             .into_iter()
@@ -70,7 +70,7 @@ impl Disk {
     }
 
     /// A path that leads to the same disk after a reboot, whatever it then contains.
-    pub(crate) fn stable_path(&self) -> Option<String> {
+    pub fn stable_path(&self) -> Option<String> {
         let directories = ["mapper", "disk/by-id", "disk/by-partuuid", "disk/by-path"];
         let links = directories.into_iter().flat_map(|it| entries(Path::new("/dev").join(it)));
         let links = links.map(|link| link.display().to_string());
@@ -94,7 +94,7 @@ impl Disk {
     }
 
     /// Says how it is mounted, now or at boot.
-    pub(crate) fn mounted(&self) -> Option<String> {
+    pub fn mounted(&self) -> Option<String> {
         let device = (libc::major(self.number), libc::minor(self.number));
         let mounts = Table::read().unwrap_or_default().mounts;
         let mount = mounts.iter().find(|it| it.device == device || self.is_called(&it.source));
@@ -103,7 +103,7 @@ impl Disk {
     }
 
     /// Says why nothing else may have it. Its contents do not count here.
-    pub(crate) fn user(&self) -> Option<String> {
+    pub fn user(&self) -> Option<String> {
         let name = |path: &Path| path.file_name().unwrap_or_default().display().to_string();
         let holder = || entries(self.sys.join("holders")).pop();
         let partition = || entries(&self.sys).into_iter().find(|it| it.join("partition").exists());
@@ -143,7 +143,7 @@ impl Disk {
         })
     }
 
-    pub(crate) fn signatures(&self) -> Result<Vec<Signature>, String> {
+    pub fn signatures(&self) -> Result<Vec<Signature>, String> {
         #[derive(Default, Deserialize)]
         struct Listing {
             signatures: Vec<Signature>,
@@ -170,7 +170,7 @@ impl Disk {
     }
 
     /// Whether its first mebibyte has only zeros.
-    pub(crate) fn looks_unused(&self) -> bool {
+    pub fn looks_unused(&self) -> bool {
         self.read(0, 1 << 20).is_ok_and(|bytes| bytes.iter().all(|byte| *byte == 0))
     }
 

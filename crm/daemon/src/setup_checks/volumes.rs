@@ -1,23 +1,30 @@
 //! Follows each group from its DRBD resource through its mount to its database.
 
-use super::drbd_host::own_volumes;
+use super::drbd_host::{own_volumes, promoted_by};
 use super::{Slip, at};
-use crate::drbd_handler::promoted_by;
 use crate::machine::disks::Disk;
 use crm_agents::confinement::apparmor_denial;
+use crm_agents::contract::absent_parts::destination;
 use crm_agents::metadata::ClaimKind;
 use crm_config::Mismatch;
 use crm_core::model::{Cluster, Group, Resource};
 use crm_drbd::conf::{Configuration, Volume};
 use crm_linux::child::find_tool;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 /// `drbd` is empty on a machine that is no node.
 pub(super) fn check(cluster: &Cluster, drbd: &Configuration) -> Vec<Mismatch> {
-    each_resource(cluster, |group, index, resource| {
-        let layer = Layer { cluster, group, index, resource };
-        layer.device(drbd).or_else(|| layer.before_its_mount()).or_else(|| layer.data_directory())
-    })
+    each_resource(cluster, |group, index, _| of_resource(cluster, group, index, drbd))
+}
+
+pub(super) fn of_resource(
+    cluster: &Cluster,
+    group: &Group,
+    index: usize,
+    drbd: &Configuration,
+) -> Option<Slip> {
+    let layer = Layer { cluster, group, index, resource: group.resources.get(index)? };
+    layer.device(drbd).or_else(|| layer.before_its_mount()).or_else(|| layer.data_directory())
 }
 
 /// The databases that AppArmor keeps out of their directories on this machine.
@@ -68,7 +75,9 @@ impl Layer<'_> {
         let device =
             self.resource.params.get("device").filter(|_| mount_point(self.resource).is_some())?;
         let is_backing = |disk: &String| {
-            disk == device || Disk::find(disk).is_ok_and(|disk| disk.is_called(device))
+            // That is both the disk of a diskless node and the device of a `tmpfs`.
+            disk != "none"
+                && (disk == device || Disk::find(disk).is_ok_and(|disk| disk.is_called(device)))
         };
         if let Some((name, it)) = own_volumes(drbd).find(|(_, it)| it.disk.iter().any(is_backing)) {
             return Some((
@@ -106,9 +115,9 @@ impl Layer<'_> {
     }
 
     fn before_its_mount(&self) -> Option<Slip> {
-        let paths = || self.resource.params.values().map(Path::new);
+        let paths = || self.resource.params.values();
         let mut mounts = self.later().filter_map(mount_point);
-        let mount = mounts.find(|mount| paths().any(|path| path.starts_with(mount)))?;
+        let mount = mounts.find(|mount| paths().any(|path| is_below(path, mount)))?;
         Some((
             format!("{} uses {mount} before that is mounted", self.resource.id),
             "resources start from top to bottom: move the mount up".to_owned(),
@@ -118,20 +127,23 @@ impl Layer<'_> {
     fn data_directory(&self) -> Option<Slip> {
         let directory = self.resource.params.get("datadir")?;
         let all = self.cluster.groups.iter().flat_map(|it| &it.resources);
-        let (paths, mut mounts) =
-            (spellings(directory), all.filter_map(mount_point).flat_map(|it| spellings(&it)));
-        if mounts.any(|mount| paths.iter().any(|it| it.starts_with(&mount))) {
+        if all.filter_map(mount_point).any(|mount| is_below(directory, &mount)) {
             return None;
         }
 
         let own = || self.group.resources.iter();
-        let is_shared = self.resource.params.contains_key("mount") || self.cluster.nodes.len() == 1;
+        let shared_mount = self.resource.params.get("mount");
+        let is_shared = shared_mount.is_some_and(|mount| is_below(directory, mount));
+        let nodes = self.cluster.nodes.iter().filter(|node| self.group.may_run_on(&node.id));
+        let needs_no_volume = is_shared || nodes.count() == 1 || self.resource.stateless;
         let help = match (own().find_map(mount_point), own().find_map(promoted_by)) {
+            // The group's own volume is for something else.
+            (Some(_), _) if is_shared => return None,
             (Some(mount), _) => format!("put the data below {mount}"),
             // A unit may mount it.
             _ if self.earlier().any(Resource::may_be_unit) => return None,
             (None, Some(name)) => format!("add a `filesystem` after `drbd: {name}`"),
-            (None, None) if is_shared => return None,
+            (None, None) if needs_no_volume => return None,
             (None, None) => {
                 "`crm drbd create` makes a volume; on shared storage, set `mount`".into()
             }
@@ -145,13 +157,10 @@ fn mount_point(resource: &Resource) -> Option<String> {
     claims.find(|it| it.kind == Some(ClaimKind::MountPoint)).map(|it| it.value)
 }
 
-/// The path, and where each link in it leads. The targets may be on a volume that is not mounted.
-fn spellings(path: &str) -> Vec<PathBuf> {
-    let path = Path::new(path);
-    let resolved = path.ancestors().filter_map(|link| {
-        Some(link.parent()?.join(link.read_link().ok()?).join(path.strip_prefix(link).ok()?))
-    });
-    resolved.chain([path.to_owned()]).collect()
+/// Only the end of a chain of links counts: one may lead into a volume, or out of it.
+fn is_below(path: &str, mount: &str) -> bool {
+    let ends = destination(Path::new(path)).zip(destination(Path::new(mount)));
+    ends.is_some_and(|(path, mount)| path.starts_with(mount))
 }
 
 fn device_of(volume: &Volume) -> String {
@@ -178,6 +187,7 @@ mod tests {
             ("drbd: r0, DB, MOUNT", "drbd0", "before that is mounted"),
             ("drbd: r0, DB", "", "is on no volume"),
             ("drbd: r0, MOUNT, mysql: {datadir: /database}", "drbd0", "is on no volume"),
+            ("drbd: r0, MOUNT, mysql: {datadir: /san/m, mount: /san}", "drbd0", ""),
         ] {
             let mount = format!("filesystem: {{device: /dev/{device}, at: /data, type: ext4}}");
             let resources =
@@ -190,5 +200,19 @@ mod tests {
             assert_eq!(found.len(), usize::from(!expected.is_empty()), "{resources}: {found:?}");
             assert!(found.iter().all(|it| it.what.contains(expected)), "{resources}: {found:?}");
         }
+    }
+
+    #[test]
+    fn a_link_may_lead_into_a_volume_or_out_of_it() {
+        let root = crm_test_support::TempDir::new();
+        let path = |name: &str| root.path().join(name).display().to_string();
+        std::fs::create_dir(path("volume")).expect("a directory");
+        for (link, target) in [("in", "volume/db"), ("volume/out", "local")] {
+            std::os::unix::fs::symlink(path(target), path(link)).expect("a link");
+        }
+
+        assert!(is_below(&path("in/data"), &path("volume")));
+        assert!(!is_below(&path("volume/out/data"), &path("volume")));
+        assert!(!is_below(&path("volume/../local"), &path("volume")));
     }
 }

@@ -1,0 +1,82 @@
+//! Finds the slips of a set-up that a valid file can still have. `crm check` warns about all of
+//! them. Those that lose data or make a takeover fail are readiness checks too.
+
+mod addresses;
+pub mod drbd_host;
+pub mod fence_wiring;
+mod volumes;
+
+use crate::machine::networks::own_addresses;
+use crm_config::Mismatch;
+use crm_core::data::readiness::SetupFault;
+use crm_core::model::{Cluster, Group};
+use crm_core::types::id::NodeId;
+use crm_drbd::conf::Configuration;
+use std::path::Path;
+
+/// `me` is the node that this machine is, if it is one. `state` is its daemon's state directory.
+pub fn mismatches(state: &Path, cluster: &Cluster, me: Option<&NodeId>) -> Vec<Mismatch> {
+    let drbd = me.and_then(|_| drbd_host::configuration().ok()).unwrap_or_default();
+    let mut all = volumes::check(cluster, &drbd);
+    all.extend(addresses::check(cluster, me, &own_addresses()));
+    if let Some(me) = me {
+        all.extend(volumes::confined(cluster));
+        all.extend(lacks_nftables(cluster));
+        all.extend(fence_wiring::check(state, cluster, me, &fence_wiring::bmc_settings()));
+    }
+    all
+}
+
+/// The first fault of each of these groups on this machine. It may block on a filesystem that
+/// hangs.
+pub(crate) fn group_faults<'a>(
+    cluster: &Cluster,
+    groups: impl IntoIterator<Item = &'a Group>,
+) -> Vec<SetupFault> {
+    let drbd = drbd_host::configuration().unwrap_or_default();
+    groups.into_iter().filter_map(|group| first_fault(cluster, group, &drbd)).collect()
+}
+
+fn first_fault(cluster: &Cluster, group: &Group, drbd: &Configuration) -> Option<SetupFault> {
+    // Each node has its own copy of a managed service.
+    if cluster.managed_by(&group.id).is_some() {
+        return None;
+    }
+    group.resources.iter().enumerate().find_map(|(index, resource)| {
+        let name = (group.id.clone(), resource.id.clone());
+        if cluster.readiness.no_validate.contains(&name) {
+            return None;
+        }
+        let (reason, help) = volumes::of_resource(cluster, group, index, drbd)
+            .or_else(|| drbd_host::of_promoted(drbd, resource))?;
+        Some(SetupFault { resource: Some(name), reason, help })
+    })
+}
+
+/// Why this node could not fence another one. `bmc` is the output of [`fence_wiring::BMC_QUERY`].
+pub(crate) fn fencing_faults(
+    state: &Path,
+    cluster: &Cluster,
+    me: &NodeId,
+    bmc: &str,
+) -> Vec<SetupFault> {
+    let found = fence_wiring::check(state, cluster, me, bmc).into_iter();
+    found.map(|slip| SetupFault { resource: None, reason: slip.what, help: slip.help }).collect()
+}
+
+fn lacks_nftables(cluster: &Cluster) -> Option<Mismatch> {
+    let group = cluster.planned.drains.keys().next()?;
+    let slip =
+        ("`drain` needs `nft`, which is missing".into(), "install nftables on every node".into());
+    at(
+        format!("groups/{group}/drain"),
+        crm_linux::child::find_tool("nft").is_none().then_some(slip),
+    )
+}
+
+/// What is wrong, and what to do.
+pub type Slip = (String, String);
+
+fn at(path: String, slip: Option<Slip>) -> Option<Mismatch> {
+    slip.map(|(what, help)| Mismatch { path, what, help })
+}
