@@ -27,6 +27,18 @@ VALIDATE) grep -qx good /run/lock/opt/NAME.conf || { echo "NAME.conf is damaged"
 esac
 "#;
 
+/// A stand-in, whose copies are always current.
+const DRBD_AGENT: &str = r#"#!/bin/sh
+printf 'attribute %s\n' 'eligible yes' 'peers alpha=current beta=current' >&3
+case "$1" in
+start) : >/run/lock/drbd.runs ;;
+stop) rm -f /run/lock/drbd.runs ;;
+status) [ -e /run/lock/drbd.runs ] || exit 7 ;;
+validate) ;;
+*) exit 3 ;;
+esac
+"#;
+
 impl Node {
     /// The problems that `crm status` lists here; `None` if the daemon does not answer.
     #[must_use]
@@ -88,8 +100,6 @@ impl Laboratory {
             };
             for (path, name, validate, stopped) in [
                 ("agents/cache", "cache", "validate", "7"),
-                // A stand-in: only its name matters to the checks of the set-up.
-                ("agents/drbd", "drbd", "validate", "7"),
                 ("agents/store", "store", "validate", "7"),
                 ("opt/ocf/resource.d/lab/queue", "queue", "validate-all", "7"),
                 ("opt/init.d/mailer", "mailer", "configtest", "3"),
@@ -98,6 +108,7 @@ impl Laboratory {
                 install(path, &agent.replace("STOPPED", stopped));
                 install(&format!("opt/{name}.conf"), "good\n");
             }
+            install("agents/drbd", DRBD_AGENT);
             install("opt/server", &format!("#!/bin/sh\nexec {} \"$@\"\n", server.display()));
             install("opt/environment", "MODE=live\n");
             install("opt/work/certificate", "first\n");
@@ -287,7 +298,7 @@ pub const SETUP_BREAKAGES: &[Breakage] = &[
     not_ready(
         "DRBD's address on no interface",
         "invalid",
-        "sed 's/address [0-9.]*/address 192.0.2.1/' $OPT/drbd.good >$OPT/drbd.conf",
+        "sed 's/[0-9]*:7788/250:7788/' $OPT/drbd.good >$OPT/drbd.conf",
         RESTORE_DRBD_CONF,
     ),
     of_fencing("password file removed", "mv $OPT/password $OPT/gone", "mv $OPT/gone $OPT/password"),

@@ -3,7 +3,7 @@
 //! connections, it is only a risk.
 
 use std::io::{self, ErrorKind};
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
 use socket2::{Domain, Socket, Type};
@@ -94,14 +94,12 @@ fn is_refused(address: SocketAddr) -> bool {
     connect(address).is_err_and(|error| error.kind() == ErrorKind::ConnectionRefused)
 }
 
-/// Connects from the loopback address, which MariaDB never blocks.
 fn connect(address: SocketAddr) -> io::Result<()> {
-    let source = match address {
-        SocketAddr::V4(_) => IpAddr::from(Ipv4Addr::LOCALHOST),
-        SocketAddr::V6(_) => IpAddr::from(Ipv6Addr::LOCALHOST),
-    };
     let socket = Socket::new(Domain::for_address(address), Type::STREAM, None)?;
-    socket.bind(&SocketAddr::new(source, 0).into())?;
+    // MariaDB never blocks the loopback address. With IPv6, no answer would get back to it.
+    if address.is_ipv4() {
+        socket.bind(&SocketAddr::from((Ipv4Addr::LOCALHOST, 0)).into())?;
+    }
     socket.connect_timeout(&address.into(), TIMEOUT)
 }
 

@@ -105,6 +105,7 @@ fn a_database_that_listens_only_on_loopback_is_down_unless_it_may_have_a_proxy()
     shell(&lab, "echo 1 >/proc/sys/net/ipv6/bindv6only");
     listen("0.0.0.0:22");
     listen("[::]:3306");
+    shell(&lab, "cp /run/lock/pid /run/lock/pid6");
     wait_problem(&lab, "group-frozen", Some("listens at 127.0.0.1:3306"));
 
     listen("0.0.0.0:6033");
@@ -123,4 +124,13 @@ fn a_database_that_listens_only_on_loopback_is_down_unless_it_may_have_a_proxy()
     lab.wait("a client", PATIENCE, |lab| lab.node("beta").run("bash", &["-c", &connect]).code == 0);
     wait_problem(&lab, "group-frozen", None);
     wait_problem(&lab, "group-degraded", None);
+
+    // An address of another family is not served by that, whatever listens for IPv4.
+    for (node, own) in [("alpha", "fd77::1/64"), ("beta", "fd77::2/64")] {
+        lab.node(node).script(&format!("ip address add {own} dev eth0 nodad"));
+    }
+    edit(&lab, &format!("s,vip: {WEB}/24,vip: \"fd77::9/64\",; s/interval:/port: 3307, &/"));
+    wait_problem(&lab, "group-degraded", Some("a proxy at [fd77::9]:3306"));
+    shell(&lab, "kill $(cat /run/lock/pid6)");
+    wait_problem(&lab, "group-frozen", Some("not at fd77::9"));
 }

@@ -263,7 +263,9 @@ impl ReadinessChecks {
         // The set-up of a group is checked as soon as the group has come here, or was edited.
         let ids = cluster.groups.iter().map(|group| &group.id);
         let owned = SortedSet::from_iter(ids.filter(|id| view.owns(id)).cloned());
-        if (former.is_some() || owned != self.owned)
+        let is_edited =
+            former.is_some_and(|old| !owned.is_empty() || old.fencing != cluster.fencing);
+        if (is_edited || owned != self.owned)
             && let Some(check) = self.checks.get_mut(&Subject::Node)
         {
             check.due = check.due.min(view.env.now + SETTLE);

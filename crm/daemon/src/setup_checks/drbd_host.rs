@@ -3,7 +3,7 @@
 use super::Slip;
 use crate::machine::disks::Disk;
 use crate::machine::host_name;
-use crate::machine::networks::{listed, own_addresses};
+use crate::machine::networks::{OwnAddress, listed, own_addresses};
 use crm_agents::agents::drbd::{Files, main_file, missing_host, this_machine};
 use crm_agents::confinement::selinux_denial;
 use crm_core::model::{AgentClass, Resource};
@@ -37,7 +37,10 @@ pub fn check(all: &Configuration, must_be_here: impl Fn(&String) -> bool) -> Vec
     let mut findings = Vec::new();
     for resource in &all.resources {
         let (place, mut slips) = match resource.host(&name) {
-            Some(host) if host.on_top_of.is_none() => (&host.place, of_host(all, host)),
+            Some(host) if host.on_top_of.is_none() => {
+                let address = missing_address(host, &own_addresses());
+                (&host.place, Vec::from_iter(address.into_iter().chain(of_host(all, host))))
+            }
             None if must_be_here(&resource.name) => match missing_host(resource) {
                 Some(slip) => (&resource.place, vec![slip]),
                 None => continue,
@@ -70,18 +73,26 @@ pub(super) fn of_promoted(all: &Configuration, resource: &Resource) -> Option<Sl
     }
 
     let host = configured.host(&host_name()).filter(|host| host.on_top_of.is_none())?;
-    let (what, help) = of_host(all, host).into_iter().next()?;
+
+    // If the whole network is gone, the agent reports the lost connection. An address that is wrong
+    // within its network may go unnoticed until DRBD reads its files again.
+    let own = own_addresses();
+    let ip = host.address.as_ref().map(|address| address.ip);
+    let has_network = ip.is_some_and(|ip| own.iter().any(|address| address.is_neighbour(ip)));
+    let address = missing_address(host, &own).filter(|_| has_network);
+    let (what, help) = address.or_else(|| of_host(all, host).into_iter().next())?;
     Some((format!("{}: {what}", host.place), help))
 }
 
-fn of_host(all: &Configuration, host: &Host) -> Vec<Slip> {
-    let (mut slips, own) = (Vec::new(), own_addresses());
-    let ip = host.address.as_ref().map(|it| it.ip).filter(|ip| !ip.is_unspecified());
-    if let Some(ip) = ip.filter(|ip| own.iter().all(|it| it.ip != *ip)) {
-        let what = format!("no interface of this machine has the address {ip}");
-        slips.push((what, format!("it has {}", listed(&own))));
-    }
+fn missing_address(host: &Host, own: &[OwnAddress]) -> Option<Slip> {
+    let ip = host.address.as_ref()?.ip;
+    let what = format!("no interface of this machine has the address {ip}");
+    (!ip.is_unspecified() && own.iter().all(|address| address.ip != ip))
+        .then(|| (what, format!("it has {}", listed(own))))
+}
 
+fn of_host(all: &Configuration, host: &Host) -> Vec<Slip> {
+    let mut slips = Vec::new();
     for path in host.volumes.values().filter_map(|it| it.disk.as_ref()).filter(|it| *it != "none") {
         if !Path::new(path).exists() {
             slips.push((format!("there is no {path} here"), "`lsblk` lists the disks".to_owned()));
