@@ -2,8 +2,8 @@
 
 use super::fixture::{Case, DISK, EPOCH, TICK, Voter};
 use crate::consensus::Effect;
-use crate::consensus::authority::Fork;
 use crate::data::packet::Heartbeat;
+use crate::data::record::Fork;
 use crate::data::record::Record;
 use crate::outbox::{Item, Outbox};
 use crate::types::time::Span;
@@ -112,7 +112,7 @@ fn r20_a_confirmation_is_advised_only_for_a_silent_node_without_a_device() {
         a.peer("b").instances.last_packet = sends.then_some(a.env.now);
         assert_eq!(a.view().useful_confirmations().is_some(), advised, "{config}, {sends}");
         let (reason, winner) = ("another history".to_owned(), Default::default());
-        a.consensus.authority.part(Fork { reason, winner, refused: true });
+        a.consensus.authority.part(Fork { reason, node: "b".into(), winner, refused: true });
         assert_eq!(a.view().useful_confirmations(), None);
     }
 }
