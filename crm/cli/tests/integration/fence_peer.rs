@@ -280,7 +280,7 @@ fn a_ban_is_lifted_once_drbd_says_that_the_copy_is_good() {
     assert_eq!(daemon.changes().len(), 1);
 }
 
-/// The daemon of a banned node asks for its group: what came before the ban ends it as well.
+/// The daemon asks for a whole group: what came before the ban ends it as well.
 #[test]
 fn h24_a_ban_that_came_after_the_resync_is_lifted_when_the_daemon_asks() {
     let stand_in = StandIn::new().found_in("05-syncing-b-target.b");
