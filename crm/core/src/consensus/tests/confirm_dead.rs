@@ -18,9 +18,9 @@ fn becomes_a_proof(change: fn(&mut Voter)) -> bool {
 }
 
 #[test]
-fn r20_a_confirmation_ends_after_30_seconds_or_when_its_node_returns() {
-    assert!(becomes_a_proof(|a| a.env.now = a.env.now + Span::secs(30) - TICK));
-    assert!(!becomes_a_proof(|a| a.env.now += Span::secs(30)));
+fn r20_a_confirmation_ends_after_120_seconds_or_when_its_node_returns() {
+    assert!(becomes_a_proof(|a| a.env.now = a.env.now + Span::secs(120) - TICK));
+    assert!(!becomes_a_proof(|a| a.env.now += Span::secs(120)));
     assert!(!becomes_a_proof(|a| a.peer("b").alive = true));
     assert!(!becomes_a_proof(|a| a.consensus.forget_confirmation(Some(&"b".into()))));
     assert!(becomes_a_proof(|a| a.consensus.forget_confirmation(Some(&"c".into()))));
