@@ -97,7 +97,7 @@ fuzz() {
 # simulator ARGUMENT...   optimised, and with the core's assertions and overflow checks
 simulator() { cargo run --quiet --profile campaign -p crm-sim --bin crm-sim -- "$@"; }
 
-simulator_tests() { cargo test --profile campaign -p crm-sim --test simulation; }
+simulator_tests() { cargo test -p crm-sim --test simulation --profile campaign; }
 
 short_simulation() { cargo run --quiet --bin crm-sim -- --seeds 1; }
 
