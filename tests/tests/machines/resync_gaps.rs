@@ -130,7 +130,7 @@ fn mark_of_beta(pair: &mut RecordedPair) -> Option<String> {
 
 /// Alpha is off, and its copy has writes that beta's lacks. Then it returns.
 fn assert_beta_waits_for_alpha(pair: &mut RecordedPair) {
-    let waits = "crm status | grep 'crm promote.* --stale' || grep ro:Primary /proc/drbd";
+    let waits = "crm status | grep '^DOWN.*proved dead and' || grep ro:Primary /proc/drbd";
     let is_dead = r#"crm status --json | grep -q '"state": *"dead"'"#;
     pair.nodes[BETA].until(is_dead, LONG).unwrap();
     println!("{}", pair.nodes[BETA].until(waits, LONG).unwrap());
