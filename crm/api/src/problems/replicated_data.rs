@@ -121,7 +121,7 @@ pub fn is_copy_cut_off(group: &GroupStatus, node: &NodeId) -> bool {
 pub(super) fn missing_copy_advice(group: &GroupStatus, status: &Status) -> Option<String> {
     let of_owner = group.data.get(group.owner.as_ref()?)?;
     let online = status.nodes.iter().filter(|it| it.state == NodeState::Online);
-    let mut nodes = online.map(|it| &it.id).filter(|it| of_owner.peers.contains_key(*it));
+    let mut nodes = online.map(|node| &node.id).filter(|id| of_owner.peers.contains_key(*id));
     let node = nodes.find(|it| !of_owner.is_current(it))?;
     if is_copy_cut_off(group, node) {
         return Some(format!(

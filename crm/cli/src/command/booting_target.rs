@@ -38,7 +38,7 @@ pub(super) fn await_target(
             return Ok(());
         }
 
-        let mut late = targets.filter(|it| may_catch_up(found, it)).map(|it| &it.node);
+        let mut late = targets.filter(|target| may_catch_up(found, target)).map(|it| &it.node);
         let background = session.background();
         let booting = late.clone().find(|node| has_just_started(&background, node));
         let Some(node) = booting.filter(|_| began.elapsed() < patience) else {

@@ -2,8 +2,8 @@
 //! (`after-resync-target`), just before that copy becomes UpToDate; 9 calls it as `unfence-peer`.
 //!
 //! DRBD waits for its handlers, so a detached process does the work: it waits until DRBD reports
-//! the copy as UpToDate, and then asks the cluster to lift the ban. The coordinator takes the word
-//! of the target only during an upgrade, from releases whose owners do not check.
+//! the copy as UpToDate, and then asks the cluster to lift the ban. The coordinator accepts the
+//! target's check only during an upgrade, from releases whose owners do not check.
 //!
 //! The owner's daemon therefore calls it periodically (`--once GROUP`), unless the agent reports
 //! the copies itself.

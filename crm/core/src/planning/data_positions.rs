@@ -112,7 +112,7 @@ fn resolve_rollback(next: &mut Record, service: &Service, copies: &Copies<'_>) -
         && !service.policy.never_promote.contains(&node)
         && !next.intents.empties(&node)
         && !next.needs_full_resync(&group, &node);
-    // A clean stop loses nothing, so somebody has put these older data there.
+    // A clean stop loses nothing, so an operator may have restored these older data.
     let may_be_deliberate = found > 0 && ledger.final_position.is_some();
 
     // The data of a stopped service may be replaced. Its next start compares them again.

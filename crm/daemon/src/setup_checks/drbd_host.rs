@@ -93,7 +93,8 @@ fn missing_address(host: &Host, own: &[OwnAddress]) -> Option<Slip> {
 
 fn of_host(all: &Configuration, host: &Host) -> Vec<Slip> {
     let mut slips = Vec::new();
-    for path in host.volumes.values().filter_map(|it| it.disk.as_ref()).filter(|it| *it != "none") {
+    let disks = host.volumes.values().filter_map(|volume| volume.disk.as_ref());
+    for path in disks.filter(|path| *path != "none") {
         if !Path::new(path).exists() {
             slips.push((format!("there is no {path} here"), "`lsblk` lists the disks".to_owned()));
         } else if let Some(mounted) = Disk::find(path).ok().and_then(|disk| disk.mounted()) {

@@ -1,7 +1,7 @@
 //! The owner of a group checks periodically whether the stale DRBD copies are in sync again (H24).
 //!
-//! DRBD calls its handler only once when a resync ends, and DRBD 8.4 only on the target, whose word
-//! does not count. So the handler is called from here, and it alone decides.
+//! DRBD calls its handler only once when a resync ends, and DRBD 8.4 only on the target, whose
+//! check does not count. So the handler is called from here, and it alone decides.
 //!
 //! This is needed only where R33 does not apply: with LINBIT's OCF agent, and during an upgrade.
 

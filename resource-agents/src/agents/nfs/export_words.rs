@@ -7,7 +7,7 @@ pub(super) fn split(text: &str) -> Vec<String> {
         raw_words(line, true).or_else(|| raw_words(line, false)).unwrap_or_default()
     });
     // YAML may have folded a continued line.
-    words.filter(|it| *it != "\\").map(|it| unescape(&it.replace('"', ""))).collect()
+    words.filter(|word| *word != "\\").map(|word| unescape(&word.replace('"', ""))).collect()
 }
 
 pub(super) fn has_unclosed_quote(text: &str) -> bool {

@@ -316,7 +316,7 @@ fn i8_copy_marked_stale_by_the_owner_is_not_used_until_it_is_in_sync() {
     lab.run(Span::secs(20));
     assert_eq!(on(&lab, "db"), "a", "{:#?}", lab.log);
     ask(&mut lab, "b", lift(&first));
-    assert_eq!(banned(&lab), first, "the word of the resync's target does not count");
+    assert_eq!(banned(&lab), first, "the check by the resync's target does not count");
     ask(&mut lab, "a", lift(&first));
     assert!(matches!(last(&lab), Outcome::Done { .. }), "{:?}", last(&lab));
     lab.crash(&"a".into());
