@@ -15,6 +15,7 @@ use crate::local_groups::LocalGroups;
 use crate::maintenance::MaintenanceTimer;
 use crate::model::{Cluster, WITNESS};
 use crate::outbox::Outbox;
+use crate::placement::{Refusal, why_not_move};
 use crate::planning::Planner;
 use crate::planning::rollout::update_node;
 use crate::types::id::{GroupId, NodeId};
@@ -269,51 +270,48 @@ fn migrate(
         return Ok(format!("group {group} is already there"));
     }
 
-    let choice = planner.choice(&group);
-    if let Some(why) = choice.and_then(|choice| choice.cannot_move.as_ref()) {
-        let hint = format!("change that first; to take it down anyway, use `crm stop {group}`");
-        return Err(refused(format!("group {group} does not move: {why}"), &hint));
-    }
-    let verdicts = choice.map(|choice| choice.verdicts.as_slice()).unwrap_or_default();
-    let avoided_on = |node: &NodeId| choice?.avoided.get(node);
+    let verdicts = planner.choice(&group).map(|it| it.verdicts.as_slice()).unwrap_or_default();
+    let situation = planner.situation(next, cluster);
+    let refusal = |node: &NodeId| why_not_move(situation.as_ref()?, &group, node);
+    let hint = format!("`crm why {group}` shows every node");
     let target = match to {
         Some(node) => {
-            let verdict = verdicts.iter().find(|verdict| verdict.node == node);
-            if let Some(verdict) = verdict
-                && !verdict.possible
-            {
-                return Err(refused(
-                    format!("group {group} cannot run on node {node}: {}", verdict.reason),
-                    &format!("`crm why {group}` shows every node"),
-                ));
+            if let Some(verdict) = verdicts.iter().find(|it| it.node == node && !it.possible) {
+                let why = format!("group {group} cannot run on node {node}: {}", verdict.reason);
+                return Err(refused(why, &hint));
             }
             node
         }
         None => {
-            let other = verdicts
-                .iter()
-                .filter(|verdict| verdict.possible && Some(&verdict.node) != owner.as_ref())
-                .min_by_key(|verdict| avoided_on(&verdict.node).is_some());
-            let Some(other) = other else {
-                let others = verdicts.iter().filter(|one| Some(&one.node) != owner.as_ref());
+            let others = verdicts.iter().filter(|it| Some(&it.node) != owner.as_ref());
+            let mut possible = others.clone().filter(|it| it.possible).map(|it| &it.node);
+            let admitted = possible.clone().find(|node| refusal(node).is_none());
+            let Some(other) = admitted.or(possible.next()) else {
                 let why: String = others
                     .filter(|_| cluster.managed_by(&group).is_some())
                     .filter_map(|one| Some(format!("; node {}", one.exclusion.as_ref()?)))
                     .collect();
-                return Err(refused(
-                    format!("no other node can run group {group}{why}"),
-                    &format!("`crm why {group}` shows every node"),
-                ));
+                return Err(refused(format!("no other node can run group {group}{why}"), &hint));
             };
-            other.node.clone()
+            other.clone()
         }
     };
 
-    if let Some(other) = avoided_on(&target) {
-        return Err(refused(
-            format!("group {group} cannot go to node {target}: {other}, which it avoids, is there"),
-            &format!("move or stop {other} first, or empty a node with `crm standby`"),
-        ));
+    match refusal(&target) {
+        None => {}
+        Some(why @ Refusal::Excluded(_)) => {
+            return Err(refused(format!("group {group} does not move: {why}"), &hint));
+        }
+        Some(ref why @ Refusal::Avoids { group: ref other }) => {
+            return Err(refused(
+                format!("group {group} cannot go to node {target}: {why}"),
+                &format!("move or stop {other} first, or empty a node with `crm standby`"),
+            ));
+        }
+        Some(why) => {
+            let hint = format!("change that first; to take it down anyway, use `crm stop {group}`");
+            return Err(refused(format!("group {group} does not move: {why}"), &hint));
+        }
     }
     next.intents.pins.insert(group.clone(), target.clone());
     Ok(format!("group {group} is to move to node {target}"))

@@ -1,179 +1,246 @@
 //! Explains each choice: why the group is on that node, or on none.
 
-use super::Choice;
-use super::choose::{Decision, Settlement, Why, goes_home, lost_its_copy};
-use super::colocation::Unit;
-use super::followers::awaits_followers;
-use super::index::{GroupIndex, NodeIndex, UnitIndex};
-use super::indexed_input::{Facts, Hold, Stuck};
-use super::needs::{failback_wait, first_unmet};
-use super::node_reasons::{unit_obstacle, verdicts};
-use super::obstacle::{exclusion, obstacle};
-use super::optional_moves::is_undecided;
-use super::preference::better_than;
-use super::start_conditions::waits_in_vain;
-use crate::data::status::{Exclusion, NeedState, Obstacle, Reason, Reasons};
+use super::admission::{Party, Refusal};
+use super::facts::{Control, Facts, Hold, Stuck};
+use super::families::colocated;
+use super::index::{GroupIndex, NodeIndex};
+use super::layout::Scope;
+use super::migrations::Pin;
+use super::node_reasons::Subject;
+use super::obstacle::exclusion;
+use super::optional_moves::{Wish, failbacks, grant};
+use super::roles::Roles;
+use super::situation::StepCause;
+use super::steps::Plan;
+use crate::data::status::{Exclusion, NeedState, Obstacle, Reason};
 use crate::types::id::{GroupId, NodeId};
-use crm_collections::SortedMap;
 
-/// The choice of one group, with its reasons.
-pub(super) fn choice(facts: &Facts<'_>, settlement: &Settlement<'_>, group: GroupIndex) -> Choice {
-    let decision = &settlement.decisions[group];
-    let name = |group| facts.group_id(group).clone();
-    let mut reasons = match (decision.stops_for, &decision.waits_for) {
-        (Some(base), _) if decision.node.is_some() => {
-            let text = format!("it cannot run without group {}, which stops", name(base));
-            vec![Reason::Other { text }]
+impl Subject<'_, '_> {
+    /// Which rule has decided.
+    pub(super) fn reasons(&self, scope: Scope<'_, '_>, plan: &Plan) -> Vec<Reason> {
+        let Subject { facts, now, group, .. } = *self;
+        let state = &facts.groups[group];
+        let owner = || facts.fixed_on(group).cloned().unwrap_or_default();
+        let fixed_base = state.bases.iter().find(|base| facts.fixed_on(**base).is_some());
+
+        let reason = match (state.control, fixed_base, now.next.node(group)) {
+            (Control::Maintenance, ..) => Reason::Maintenance,
+            (Control::Stopped, ..) => return stopped(facts, group),
+            (Control::Stuck(Stuck::Joining), ..) => Reason::OwnerJoining { node: owner() },
+            (Control::Stuck(Stuck::StopFailed), ..) => Reason::StopFailed { node: owner() },
+            (Control::Stuck(Stuck::Silent), ..) => {
+                Reason::OwnerNotProvedDead { node: owner(), state: Obstacle::Silent }
+            }
+            (Control::Stuck(Stuck::Unconfigured), ..) => {
+                let state = Obstacle::Unconfigured;
+                let confirm = Reason::ConfirmDead { nodes: vec![owner()] };
+                return vec![Reason::OwnerNotProvedDead { node: owner(), state }, confirm];
+            }
+            (_, Some(base), _) => Reason::ColocatedCannotMove { group: self.name(*base) },
+            (_, _, None) => return self.without_node(),
+            (_, _, Some(node)) => return self.with_node(scope, plan, node),
+        };
+        vec![reason]
+    }
+
+    fn name(&self, group: GroupIndex) -> GroupId {
+        self.facts.group_id(group).clone()
+    }
+
+    fn node_name(&self, node: NodeIndex) -> NodeId {
+        self.facts.nodes[node].id.clone()
+    }
+
+    fn without_node(&self) -> Vec<Reason> {
+        let Subject { facts, now, group, .. } = *self;
+        let state = &facts.groups[group];
+        if let Some(absent) = now.next.awaited.get(&group) {
+            return vec![Reason::AwaitsPreferred { node: self.node_name(*absent) }];
         }
-        (_, Some(waits)) => {
-            vec![Reason::StartsAfter { group: waits.group.clone(), state: waits.because.into() }]
+        let is_off = |base: &&GroupIndex| facts.groups[**base].control != Control::Placement;
+        if let Some(base) = state.bases.iter().find(is_off) {
+            return vec![Reason::ColocatedDown { group: self.name(*base) }];
         }
-        _ => reasons(facts, &settlement.units[decision.unit], group, decision),
-    };
-    reasons.extend(without_need(facts, &settlement.units[decision.unit], decision));
-    reasons.extend(decision.shares.map(name).map(|group| {
-        if !settlement.board.free(&settlement.units, decision.unit).any() {
+
+        // Each node's obstacle to the group, or else to a base or to a group that is beside those.
+        let counts = |other| state.bases.contains(&other) || now.served.contains(&other);
+        let groups = colocated(facts, group, counts);
+        let excluded = Vec::from_iter(facts.nodes.indices().filter_map(|node| {
+            let obstacle =
+                |it: &GroupIndex| Some((*it, Roles::default().obstacle(facts, *it, node)?));
+            Some(exclusion(facts, group, node, groups.iter().find_map(obstacle)?))
+        }));
+
+        let advice = advice(&excluded);
+        let reason = match state.hold {
+            Hold::Silence(node) => Reason::NoSuccessor { node: self.node_name(node), excluded },
+            _ if state.bases.is_empty() => Reason::NoNode { excluded },
+            _ => Reason::NoCommonNode { excluded },
+        };
+        [reason].into_iter().chain(advice).collect()
+    }
+
+    fn with_node(&self, scope: Scope<'_, '_>, plan: &Plan, node: NodeIndex) -> Vec<Reason> {
+        let Subject { facts, now, group, party } = *self;
+        let state = &facts.groups[group];
+        let is_home = state.owned_by().or(facts.returns_to(group)) == Some(node);
+        let cause = plan.step.targets().get(&group).filter(|(to, _)| *to == node && !is_home);
+        let is_pinned = |it: &&GroupIndex| {
+            matches!(plan.pins.get(*it), Some(Pin::Holds))
+                && facts.pin(**it) == Some(facts.nodes[node].id)
+        };
+        let pinned = [group].iter().chain(&party.unit.groups).find(is_pinned).copied();
+
+        let mut reasons = match (pinned, cause.map(|(_, cause)| cause)) {
+            (Some(pinned), _) => {
+                // The pin outlasts the move if `failback: auto` would undo it.
+                let lasts = state.owned_by() == Some(node) && party.unit.fails_back(facts);
+                let asked =
+                    Reason::Migrated { group: self.name(pinned), node: self.node_name(node) };
+                let lasting = lasts.then(|| Reason::Pinned { group: self.name(pinned) });
+                [asked].into_iter().chain(lasting).collect()
+            }
+            (_, Some(StepCause::Failback))
+                if state.primary.is_none() || party.unit.fails_back(facts) =>
+            {
+                vec![Reason::Failback { node: self.node_name(node) }]
+            }
+            (_, Some(StepCause::GivesWay(other))) if state.primary.is_none() => {
+                let from = state.owner().map_or(NodeId::new("its node"), |it| self.node_name(it));
+                vec![Reason::Yields { node: from, group: other.clone() }]
+            }
+            _ if is_home => self.staying(scope, plan, node),
+            _ => self.moving(node),
+        };
+
+        let mut needs = party.unit.groups.iter().flat_map(|it| facts.unmet(*it, node));
+        if let Some(unmet) = needs.find(|unmet| unmet.state == NeedState::Failed) {
+            reasons.push(Reason::NoBetterNode { node: self.node_name(node), unmet: unmet.clone() });
+        }
+        if let Some(other) = now.avoided_on(facts, &party.unit, node).next() {
+            reasons.push(self.sharing(self.name(other)));
+        }
+        if facts.is_paused(node) {
+            let text =
+                format!("it waits for node {}, which may only be paused", self.node_name(node));
+            reasons.push(Reason::Other { text });
+        }
+        if let Some(Pin::Waits(Some(other))) = plan.pins.get(&group) {
+            reasons.push(self.waiting_for(*other));
+        }
+        reasons
+    }
+
+    fn staying(&self, scope: Scope<'_, '_>, plan: &Plan, node: NodeIndex) -> Vec<Reason> {
+        let Subject { facts, now, group, party } = *self;
+        let state = &facts.groups[group];
+        if let Some(fault) = facts.waits_at_owner(group) {
+            return vec![Reason::AwaitsExternalFault { fault: fault.to_owned() }];
+        }
+        if let Some(base) = state.bases.iter().find(|base| now.next.node(**base) != Some(node)) {
+            return vec![Reason::ColocatedCannotMove { group: self.name(*base) }];
+        }
+        if state.owned_by().is_none() {
+            let text = "it starts again after the group that it requires".to_owned();
+            return vec![Reason::Other { text }];
+        }
+
+        let mut better = party.unit.better_than(facts, node).iter().copied();
+        let better =
+            better.find(|it| self.objection(*it).is_none() && party.is_ready_on(facts, *it));
+        let delay = better.and_then(|better| party.unit.failback_wait(facts, better));
+        let mut reasons = vec![match (better.map(|it| self.node_name(it)), delay) {
+            (Some(node), Some(delay)) if party.unit.fails_back(facts) => {
+                Reason::FailbackDelayed { node, delay }
+            }
+            (Some(preferred), _) => Reason::StaysAway { preferred },
+            (None, _) => Reason::Stays,
+        }];
+
+        let failback = failbacks(facts, now, &party.unit, node).next();
+        let refusal = failback.and_then(|node| {
+            let party = Party::around(facts, now, party.unit.clone());
+            grant(scope, &plan.step, &Wish { party, node, cause: StepCause::Failback }).err()
+        });
+        let missing = now.missing_base(facts, group).filter(|base| !now.served.contains(base));
+        let refusal =
+            refusal
+                .or(missing
+                    .map(|base| Refusal::BaseDown { group: "it".into(), base: self.name(base) }));
+        match (refusal, failback.and(plan.under_way)) {
+            (Some(refusal), _) => reasons.push(Reason::Other { text: refusal.to_string() }),
+            (None, Some(other)) if other != group => reasons.push(self.waiting_for(other)),
+            (None, _) => {}
+        }
+        reasons
+    }
+
+    /// Why the group leaves its owner, and why it goes to this node.
+    fn moving(&self, to: NodeIndex) -> Vec<Reason> {
+        let Subject { facts, group, party, .. } = *self;
+        let state = &facts.groups[group];
+        let node = self.node_name(to);
+        let leaves = |from, found| Reason::Leaves(exclusion(facts, group, from, found));
+
+        let mut left = None;
+        if let Hold::Silence(from) = state.hold {
+            left = Some(Reason::MovesUnfenced { node: self.node_name(from) });
+        } else if let Some(from) = state.owned_by() {
+            let mut here = party.groups().filter(|it| facts.groups[*it].owned_by() == Some(from));
+            let lost = here.clone().find_map(|it| Some((it, facts.lost_copy(it)?)));
+            let fault = here.find_map(|it| facts.waits_at_owner(it));
+            left = match (self.objection(from), lost, fault) {
+                (Some(found), ..) => Some(leaves(from, found)),
+                (_, Some((of, reason)), _) => {
+                    let found = (of, Obstacle::BadCopy { reason: reason.to_owned() });
+                    return vec![leaves(from, found), Reason::GoodCopy { node }];
+                }
+                (.., Some(fault)) => {
+                    return vec![leaves(
+                        from,
+                        (group, Obstacle::ExternalFault { fault: fault.into() }),
+                    )];
+                }
+                _ if state.spec.follow.is_some() => None,
+                _ => Some(Reason::LeavesForColocated { node: self.node_name(from) }),
+            };
+        }
+        if party.unit.groups.iter().any(|it| facts.groups[*it].held_on() == Some(to)) {
+            return vec![Reason::JoinsColocated];
+        }
+
+        let role = state.spec.follow.as_ref().zip(Roles::default().wanted(facts, group));
+        let is_only = || facts.nodes.indices().all(|it| it == to || self.objection(it).is_some());
+        let chosen = match (role, party.unit.prefer.iter().position(|it| *it == to)) {
+            (Some((follow, role)), _) => {
+                Reason::FollowsRole { node, service: follow.service.clone(), role: role.into() }
+            }
+            (None, Some(0)) => Reason::FirstChoice { node },
+            (None, Some(_)) => Reason::BestPreferred { node },
+            _ if is_only() => Reason::OnlyNode { node },
+            _ if party.unit.prefer.is_empty() => Reason::FewestGroups { node },
+            _ => Reason::NoPreferredNode { node },
+        };
+        left.into_iter().chain([chosen]).collect()
+    }
+
+    fn sharing(&self, group: GroupId) -> Reason {
+        let Subject { facts, now, party, .. } = *self;
+        let is_free = |node: NodeIndex| {
+            self.objection(node).is_none()
+                && now.avoided_on(facts, &party.unit, node).next().is_none()
+        };
+        if !facts.nodes.indices().any(is_free) {
             return Reason::SharesNode { group };
         }
         let text = format!("it shares its node with {group}, which it avoids, until one may move");
         Reason::Other { text }
-    }));
-    reasons.extend(decision.stops_after.map(|first| Reason::StopsAfter { group: name(first) }));
-    let unit = &settlement.units[decision.unit];
-    let restraint = unit.restraint.filter(|_| unit.core.contains(&group));
-    let cannot_move = restraint.and_then(|it| it.lasting(facts));
-    reasons.extend(cannot_move.clone().map(|text| Reason::Other { text }));
-    let excluded_by = facts.groups[group].owned_by().and_then(|owner| unit.lacking.get(&owner));
-    let returns = decision.stops_for.is_some() || facts.groups[group].returns_to.is_some();
-    // R36: the rest of its unit would move for nothing.
-    let is_futile =
-        unit.core.iter().any(|it| facts.groups[*it].held) && waits_in_vain(facts, group);
-    Choice {
-        move_is_delayed: restraint.is_some() && cannot_move.is_none(),
-        is_undecided: facts.nodes.indices().any(|node| {
-            is_undecided(facts, &[group], node) || awaits_followers(facts, group, node)
-        }),
-        leaves_for_followers: excluded_by.is_some_and(|(other, _)| !unit.core.contains(other)),
-        gives_way: matches!(decision.why, Why::GivesWay(_)),
-        avoided: avoided_nodes(facts, settlement, decision.unit),
-        cannot_move: cannot_move
-            .or(is_futile.then(|| "a group that it waits for is down".to_owned())),
-        node: decision.node.cloned(),
-        reason: Reasons(reasons),
-        verdicts: verdicts(facts, settlement, group),
-        pin_finished: decision.pin_finished.clone(),
-        wait: decision.wait || decision.waits_for.is_some(),
-        stops_after: decision.stops_after.map(name),
-        stops_for: decision.stops_for.map(name),
-        returns_to: decision.node.filter(|_| returns).cloned(),
     }
-}
 
-fn avoided_nodes(
-    facts: &Facts<'_>,
-    settlement: &Settlement<'_>,
-    unit: UnitIndex,
-) -> SortedMap<NodeId, GroupId> {
-    let Settlement { board, units, .. } = settlement;
-    let nodes = facts.nodes.indexed().filter_map(|(at, node)| {
-        let other = board.avoided_on(unit, at).filter(|_| board.free(units, unit).any())?;
-        Some((node.id.clone(), facts.group_id(other).clone()))
-    });
-    nodes.collect()
-}
-
-fn reasons(
-    facts: &Facts<'_>,
-    unit: &Unit,
-    group: GroupIndex,
-    decision: &Decision<'_>,
-) -> Vec<Reason> {
-    let node = decision.node.cloned().unwrap_or_default();
-    let chosen = decision.node.and_then(|node| facts.node(node));
-    let name = |group| facts.group_id(group).clone();
-    let node_name = |node: NodeIndex| facts.nodes[node].id.clone();
-    let reason = match decision.why {
-        Why::Maintenance => Reason::Maintenance,
-        Why::Stopped => return stopped(facts, group),
-        Why::Stuck(Stuck::Silent) => Reason::OwnerNotProvedDead { node, state: Obstacle::Silent },
-        Why::Stuck(Stuck::Joining) => Reason::OwnerJoining { node },
-        Why::Stuck(Stuck::StopFailed) => Reason::StopFailed { node },
-        Why::Stuck(Stuck::Unconfigured) => {
-            let confirm = Reason::ConfirmDead { nodes: vec![node.clone()] };
-            return vec![
-                Reason::OwnerNotProvedDead { node, state: Obstacle::Unconfigured },
-                confirm,
-            ];
-        }
-        Why::MateStuck(mate) => Reason::ColocatedCannotMove { group: name(mate) },
-        Why::MateDown(mate) => Reason::ColocatedDown { group: name(mate) },
-        Why::NoCommonNode => {
-            return nowhere(facts, &[group], unit, |excluded| Reason::NoCommonNode { excluded });
-        }
-        Why::NobodyTakesOver => {
-            let reason = |excluded| Reason::NoSuccessor { node, excluded };
-            return nowhere(facts, &unit.core, unit, reason);
-        }
-        Why::Blocked => {
-            return nowhere(facts, &unit.core, unit, |excluded| Reason::NoNode { excluded });
-        }
-        Why::Awaits(absent) => Reason::AwaitsPreferred { node: node_name(absent) },
-        Why::Pinned => {
-            // The pin outlasts the move if `failback: auto` would undo it.
-            let pins = &facts.situation.intents.pins;
-            let pinned = unit.core.iter().find(|group| pins.contains_key(facts.group_id(**group)));
-            let mut all = std::iter::once(&group).chain(&unit.core);
-            let named = all.find(|group| pins.get(facts.group_id(**group)) == Some(&node));
-            let migrated = Reason::Migrated { group: name(*named.unwrap_or(&group)), node };
-            let arrived = chosen.is_some() && facts.groups[group].owned_by() == chosen;
-            let pinned = pinned.filter(|_| arrived && goes_home(facts, unit));
-            let pinned = pinned.map(|group| Reason::Pinned { group: name(*group) });
-            return [migrated].into_iter().chain(pinned).collect();
-        }
-        Why::Stays if facts.groups[group].returns_to == chosen && unit.core == [group] => {
-            Reason::Other { text: "it starts again after the group that it requires".to_owned() }
-        }
-        Why::Stays if facts.groups[group].owner() != chosen => Reason::JoinsColocated,
-        Why::Stays => {
-            let better = chosen.and_then(|node| better_than(facts, unit, node, &unit.possible));
-            match (facts.waits_at_owner(group), better) {
-                (Some(fault), _) => Reason::AwaitsExternalFault { fault: fault.to_owned() },
-                (None, Some(better)) => match failback_wait(facts, unit, better) {
-                    Some(delay) if goes_home(facts, unit) => {
-                        Reason::FailbackDelayed { node: node_name(better), delay }
-                    }
-                    _ => Reason::StaysAway { preferred: node_name(better) },
-                },
-                (None, None) => Reason::Stays,
-            }
-        }
-        Why::Best => return chosen.map(|to| best(facts, unit, group, to)).unwrap_or_default(),
-        Why::Failback => Reason::Failback { node },
-        Why::BetterCopy(from) => {
-            let (of, reason) = lost_its_copy(facts, unit, from).unwrap_or((group, ""));
-            let found = (of, Obstacle::BadCopy { reason: reason.to_owned() });
-            let leaves = Reason::Leaves(exclusion(facts, group, from, found));
-            return vec![leaves, Reason::GoodCopy { node }];
-        }
-        Why::WorksHere(from) => {
-            let fault = unit.core.iter().find_map(|group| facts.waits_at_owner(*group));
-            let found = Obstacle::ExternalFault { fault: fault.unwrap_or_default().to_owned() };
-            Reason::Leaves(exclusion(facts, group, from, (group, found)))
-        }
-        Why::GivesWay(other) => {
-            let from = facts.groups[group].owner().map_or(NodeId::new("its node"), node_name);
-            Reason::Yields { node: from, group: name(other) }
-        }
-    };
-    vec![reason]
-}
-
-/// Says so if the group was placed on a node where one of its needs fails.
-fn without_need(facts: &Facts<'_>, unit: &Unit, decision: &Decision<'_>) -> Option<Reason> {
-    let node = decision.node.filter(|_| matches!(decision.why, Why::Stays | Why::Best))?;
-    let unmet = first_unmet(facts, unit, facts.node(node)?)?;
-    (unmet.state == NeedState::Failed)
-        .then(|| Reason::NoBetterNode { node: node.clone(), unmet: unmet.clone() })
+    fn waiting_for(&self, other: GroupIndex) -> Reason {
+        let text = format!("its move waits while group {} starts or stops", self.name(other));
+        Reason::Other { text }
+    }
 }
 
 fn stopped(facts: &Facts<'_>, group: GroupIndex) -> Vec<Reason> {
@@ -190,49 +257,12 @@ fn stopped(facts: &Facts<'_>, group: GroupIndex) -> Vec<Reason> {
     vec![stopped, Reason::MayStillRun { node: owner.clone(), state }]
 }
 
-/// A group that goes to the best available node: why it leaves its owner, and why it goes there.
-fn best(facts: &Facts<'_>, unit: &Unit, group: GroupIndex, to: NodeIndex) -> Vec<Reason> {
-    let here = &facts.groups[group];
-    let left = match here.hold {
-        Hold::Silence(from) => Some(Reason::MovesUnfenced { node: facts.nodes[from].id.clone() }),
-        Hold::Owned(from) if from != to => Some(match unit_obstacle(facts, unit, from) {
-            Some(found) => Reason::Leaves(exclusion(facts, group, from, found)),
-            None => Reason::LeavesForColocated { node: facts.nodes[from].id.clone() },
-        }),
-        _ => None,
-    };
-    let node = facts.nodes[to].id.clone();
-    let chosen = match (&here.followed, unit.prefer.iter().position(|preferred| *preferred == to)) {
-        (Some(follow), _) => {
-            Reason::FollowsRole { node, service: follow.service.clone(), role: follow.role.into() }
-        }
-        (None, Some(0)) => Reason::FirstChoice { node },
-        (None, Some(_)) => Reason::BestPreferred { node },
-        _ if unit.possible.iter().filter(|it| **it).count() == 1 => Reason::OnlyNode { node },
-        _ if unit.prefer.is_empty() => Reason::FewestGroups { node },
-        _ => Reason::NoPreferredNode { node },
-    };
-    left.into_iter().chain([chosen]).collect()
-}
-
-/// Each node's obstacle to these groups or to their unit, and the commands that help.
-fn nowhere(
-    facts: &Facts<'_>,
-    groups: &[GroupIndex],
-    unit: &Unit,
-    reason: impl FnOnce(Vec<Exclusion>) -> Reason,
-) -> Vec<Reason> {
-    let excluded = facts.nodes.indices().filter_map(|node| {
-        let mut all = groups.iter().chain(&unit.core);
-        let found = all.find_map(|group| Some((*group, obstacle(facts, *group, node)?)))?;
-        Some(exclusion(facts, *groups.first()?, node, found))
-    });
-    let excluded: Vec<Exclusion> = excluded.collect();
+/// The commands that help a group for which no node is left.
+fn advice(excluded: &[Exclusion]) -> Vec<Reason> {
     let retried = excluded.iter().rev().find_map(|found| match &found.obstacle {
         Obstacle::Failed { group, .. } => Some(Reason::RetriedLater { group: group.clone() }),
         _ => None,
     });
     let banned = excluded.iter().any(|found| matches!(found.obstacle, Obstacle::Banned { .. }));
-    let advice = retried.into_iter().chain(banned.then_some(Reason::OnlyStaleCopies));
-    [reason(excluded)].into_iter().chain(advice).collect()
+    retried.into_iter().chain(banned.then_some(Reason::OnlyStaleCopies)).collect()
 }

@@ -1,5 +1,6 @@
-//! The positions of nodes, groups and units. Each has its own type, and fits only its own tables.
+//! The positions of nodes and groups. Each has its own type, and fits only its own tables.
 
+use crm_collections::SortedMap;
 use std::marker::PhantomData;
 use std::ops::{Index, IndexMut};
 
@@ -27,19 +28,18 @@ macro_rules! positions {
     )+};
 }
 
-positions!(NodeIndex PerNode, GroupIndex PerGroup, UnitIndex PerUnit);
+positions!(NodeIndex PerNode, GroupIndex PerGroup);
 
-/// One value for each node, group or unit.
+/// A node for some of the groups.
+pub(super) type Places = SortedMap<GroupIndex, NodeIndex>;
+
+/// One value for each node or group.
 #[derive(Clone)]
 pub(super) struct Table<I, T>(Vec<T>, PhantomData<I>);
 
 impl<I: Position, T> Table<I, T> {
     pub(super) fn len(&self) -> usize {
         self.0.len()
-    }
-
-    pub(super) fn iter(&self) -> std::slice::Iter<'_, T> {
-        self.0.iter()
     }
 
     pub(super) fn indices(&self) -> impl Iterator<Item = I> + use<I, T> {
@@ -56,24 +56,9 @@ impl<I: Position, T> Table<I, T> {
     }
 }
 
-impl<I> Table<I, bool> {
-    pub(super) fn any(&self) -> bool {
-        self.0.contains(&true)
-    }
-}
-
 impl<I, T> FromIterator<T> for Table<I, T> {
     fn from_iter<A: IntoIterator<Item = T>>(values: A) -> Self {
         Table(Vec::from_iter(values), PhantomData)
-    }
-}
-
-impl<I, T> IntoIterator for Table<I, T> {
-    type Item = T;
-    type IntoIter = std::vec::IntoIter<T>;
-
-    fn into_iter(self) -> Self::IntoIter {
-        self.0.into_iter()
     }
 }
 

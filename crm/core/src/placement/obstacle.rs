@@ -1,12 +1,11 @@
 //! The obstacles that keep a group off a node, regardless of where other groups are placed.
 
-use super::NodeSituation;
+use super::facts::{Facts, Hold};
 use super::index::{GroupIndex, NodeIndex};
-use super::indexed_input::Facts;
-use super::needs::binding_need;
+use super::situation::NodeSituation;
 use crate::data::compat::status::ban_reason;
 use crate::data::readiness::ReadinessFault;
-use crate::data::status::{Exclusion, NeedState, Obstacle};
+use crate::data::status::{Exclusion, NeedState, Obstacle, UnmetNeed};
 
 impl Obstacle {
     /// Nothing is known against the node: its report has not come yet.
@@ -33,17 +32,7 @@ pub(super) fn exclusion(
     Exclusion { node: facts.nodes[node].id.clone(), obstacle, colocated }
 }
 
-/// The most serious obstacle. `None` if this group may be on this node.
-pub(super) fn obstacle(facts: &Facts<'_>, group: GroupIndex, node: NodeIndex) -> Option<Obstacle> {
-    beside_role(facts, group, node).or_else(|| {
-        facts.groups[group]
-            .followed
-            .as_ref()
-            .and_then(|followed| followed.obstacle(facts, group, node))
-    })
-}
-
-/// The same, leaving out the role that the group follows.
+/// The most serious obstacle, leaving out the role that the group follows.
 pub(super) fn beside_role(
     facts: &Facts<'_>,
     group: GroupIndex,
@@ -66,7 +55,7 @@ pub(super) fn beside_role(
 /// The obstacles that stay when a silent node comes back.
 pub(super) fn lasting(facts: &Facts<'_>, group: GroupIndex, node: NodeIndex) -> Option<Obstacle> {
     let here = &facts.nodes[node];
-    let refusal = || facts.unsuitable_nodes(group, node);
+    let refusal = || facts.bad_copy(group, node);
     let group = &facts.groups[group];
     let is_kept =
         || group.owned_by() == Some(node) && facts.situation.kept.contains(&group.spec.id);
@@ -111,17 +100,17 @@ fn mounted_disk(facts: &Facts<'_>, group: GroupIndex, node: NodeIndex) -> Option
 }
 
 fn eligibility(facts: &Facts<'_>, group: GroupIndex, node: NodeIndex) -> Option<Obstacle> {
-    let word = facts.word(group, node);
+    let report = facts.eligibility(group, node);
     let group = &facts.groups[group];
     // An owner is judged only by its own report, and only while it is proved not to run the group.
     // A running group keeps serving, and the owner keeps a group that it has not checked yet.
     let owns = group.owned_by() == Some(node) && (group.held || !group.phase.is_stopped());
     if !group.observed {
         // A group can wait on its present node for an external cause to end.
-        let no = word.filter(|word| word.eligible == Some(false) && !owns);
-        return no.map(|word| Obstacle::ExternalFault { fault: word.reason.clone() });
+        let no = report.filter(|report| report.eligible == Some(false) && !owns);
+        return no.map(|report| Obstacle::ExternalFault { fault: report.reason.clone() });
     }
-    match word.map(|word| (word.eligible, word.reason.as_str())) {
+    match report.map(|report| (report.eligible, report.reason.as_str())) {
         Some((Some(true), _)) => None,
         Some((Some(false), reason)) => (!owns || group.phase.is_stopped())
             .then(|| Obstacle::NotEligible { reason: reason.to_owned() }),
@@ -130,4 +119,32 @@ fn eligibility(facts: &Facts<'_>, group: GroupIndex, node: NodeIndex) -> Option<
         }
         None => (!owns).then_some(Obstacle::EligibilityNotReported),
     }
+}
+
+/// The needs that count against the node. Only a failure takes a group from its node, so a daemon
+/// that has just restarted keeps its groups. A group without a node, or on its way, may go to one
+/// whose first result is still to come. So the order in which services come up does not overrule
+/// `prefer`.
+pub(super) fn lacking_needs<'a>(
+    facts: &Facts<'a>,
+    group: GroupIndex,
+    node: NodeIndex,
+) -> impl Iterator<Item = &'a UnmetNeed> + use<'a> {
+    let (state, unmet) = (&facts.groups[group], facts.unmet(group, node));
+    let is_there = state.owned_by() == Some(node);
+    let may_wait = state.hold == Hold::Nobody || facts.destination(group) == Some(node);
+    unmet.iter().filter(move |unmet| match unmet.state {
+        NeedState::Pending => !is_there && !may_wait,
+        NeedState::Unknown => !is_there,
+        NeedState::Failed | NeedState::Healthy => true,
+    })
+}
+
+/// The need that keeps a group with `on_need_failure: stop` off a node.
+fn binding_need(facts: &Facts<'_>, group: GroupIndex, node: NodeIndex) -> Option<Obstacle> {
+    if !facts.groups[group].spec.stops_on_need_failure {
+        return None;
+    }
+    let unmet = lacking_needs(facts, group, node).next()?;
+    Some(Obstacle::Need { unmet: unmet.clone(), binding: true })
 }

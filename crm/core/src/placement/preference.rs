@@ -2,10 +2,12 @@
 //! groups comes first. A node that is not ready comes last in either case, and one that already
 //! runs a copy comes first.
 
-use super::colocation::Unit;
+use super::facts::Facts;
 use super::index::{GroupIndex, NodeIndex, PerNode, Position};
-use super::indexed_input::Facts;
 use crate::data::readiness::Readiness;
+use crate::model::Failback;
+use crate::types::time::Span;
+use std::cmp::Reverse;
 
 /// How a node's readiness counts, from best to worst.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -43,44 +45,77 @@ pub(super) fn has_copy(facts: &Facts<'_>, group: GroupIndex, node: NodeIndex) ->
         && !facts.groups[group].spec.is_stateless()
 }
 
-/// A node's rank for a unit. Lower is better, and equal means no preference.
-pub(super) fn rank(unit: &Unit, node: NodeIndex) -> (bool, usize) {
-    let is_unready = unit.readiness[node] == ReadinessRank::NotReady;
-    if unit.prefer.is_empty() {
-        return (is_unready, 0);
+/// Groups that are placed together.
+#[derive(Clone)]
+pub(super) struct Unit {
+    /// Never empty. The first one leads: it supplies `failback` for all.
+    pub(super) groups: Vec<GroupIndex>,
+    /// The preference of the first group that has one.
+    pub(super) prefer: Vec<NodeIndex>,
+}
+
+impl Unit {
+    pub(super) fn of(facts: &Facts<'_>, mut groups: Vec<GroupIndex>) -> Unit {
+        groups.sort_by_key(|group| {
+            let state = &facts.groups[*group];
+            (
+                facts.is_retried(*group),
+                Reverse(state.spec.priority),
+                !state.bases.is_empty(),
+                *group,
+            )
+        });
+        let mut lists = groups.iter().map(|group| &facts.groups[*group].prefer);
+        let prefer = lists.find(|prefer| !prefer.is_empty()).cloned().unwrap_or_default();
+        Unit { groups, prefer }
     }
-    let position = unit.prefer.iter().position(|preferred| *preferred == node);
-    (is_unready, position.unwrap_or(unit.prefer.len() + node.number()))
-}
 
-/// The best of the candidates: a copy, then rank, then the node that the unit is on its way to, then
-/// fewest groups hosted, then file order.
-pub(super) fn best(
-    unit: &Unit,
-    candidates: &PerNode<bool>,
-    hosts: &PerNode<usize>,
-) -> Option<NodeIndex> {
-    candidates.indices().filter(|node| candidates[*node]).min_by_key(|node| {
-        let is_detour = unit.destination != Some(*node);
-        (!unit.has_copy[*node], rank(unit, *node), is_detour, hosts[*node], *node)
-    })
-}
+    pub(super) fn leader(&self) -> GroupIndex {
+        self.groups[0]
+    }
 
-/// The best candidate that is preferred over `present`. This is where `failback: auto` leads.
-pub(super) fn better_than(
-    facts: &Facts<'_>,
-    unit: &Unit,
-    present: NodeIndex,
-    candidates: &PerNode<bool>,
-) -> Option<NodeIndex> {
-    // The group of a managed service lists all its nodes, after those that the service prefers.
-    let service =
-        unit.core.first().and_then(|it| facts.situation.cluster.managed_by(facts.group_id(*it)));
-    let listed = service.map(|service| service.policy.prefer.len()).filter(|count| *count > 0);
-    unit.prefer
-        .iter()
-        .copied()
-        .take(listed.unwrap_or(usize::MAX))
-        .take_while(|node| *node != present)
-        .find(|node| candidates[*node] && unit.readiness[*node] == ReadinessRank::NoObjection)
+    pub(super) fn fails_back(&self, facts: &Facts<'_>) -> bool {
+        facts.groups[self.leader()].spec.failback == Failback::Auto
+    }
+
+    /// Lower is better, and equal means no preference.
+    pub(super) fn rank(&self, facts: &Facts<'_>, node: NodeIndex) -> (bool, usize) {
+        let is_unready = ReadinessRank::of(facts, &self.groups, node) == ReadinessRank::NotReady;
+        if self.prefer.is_empty() {
+            return (is_unready, 0);
+        }
+        let position = self.prefer.iter().position(|preferred| *preferred == node);
+        (is_unready, position.unwrap_or(self.prefer.len() + node.number()))
+    }
+
+    /// The order of the nodes that can run the unit equally well: a second copy, then the rank,
+    /// then the node that it is on its way to, then the fewest groups, then the file.
+    pub(super) fn order(
+        &self,
+        facts: &Facts<'_>,
+        node: NodeIndex,
+        load: &PerNode<usize>,
+    ) -> impl Ord + use<> {
+        let has_copy = self.groups.iter().any(|group| has_copy(facts, *group, node));
+        let is_destination =
+            self.groups.iter().any(|group| facts.destination(*group) == Some(node));
+        (!has_copy, self.rank(facts, node), !is_destination, load[node], node)
+    }
+
+    /// The nodes to which `failback: auto` could lead from `present`, the best one first.
+    pub(super) fn better_than(&self, facts: &Facts<'_>, present: NodeIndex) -> &[NodeIndex] {
+        // The group of a managed service lists all its nodes, after those that the service prefers.
+        let service = facts.situation.cluster.managed_by(facts.group_id(self.leader()));
+        let listed = service.map(|service| service.policy.prefer.len()).filter(|count| *count > 0);
+        let before = self.prefer.iter().take_while(|node| **node != present).count();
+        &self.prefer[..before.min(listed.unwrap_or(usize::MAX))]
+    }
+
+    /// The `failback_delay` of the leading group, if the node has not been fit for so long.
+    pub(super) fn failback_wait(&self, facts: &Facts<'_>, node: NodeIndex) -> Option<Span> {
+        let (leader, node) = (facts.groups[self.leader()].spec, facts.nodes[node].id);
+        let needs = facts.situation.needs;
+        let is_due = || needs.failback_due.contains(&(leader.id.clone(), node.clone()));
+        Some(needs.failback_delay(leader, node)).filter(|delay| *delay > Span::ZERO && !is_due())
+    }
 }

@@ -2,17 +2,16 @@
 //!
 //! A node that has both groups restarts them in order by itself (`execution/order.rs`).
 
-use super::choose::{Decision, Why, leaves};
+use super::decision::{Decision, is_left_alone, leaves};
+use super::facts::Facts;
 use super::index::PerGroup;
-use super::indexed_input::Facts;
 use crate::data::packet::GroupPhase;
 
 /// Sets `stops_for` of every granted group that loses a base, directly or through other groups.
 pub(super) fn stop_dependents(facts: &Facts<'_>, decisions: &mut PerGroup<Decision<'_>>) {
     let mut bases = Vec::from_iter(decisions.indices());
     while let Some(base) = bases.pop() {
-        let is_left_alone = |it: &Decision<'_>| it.why == Why::Maintenance && it.node.is_some();
-        if is_left_alone(&decisions[base]) {
+        if is_left_alone(facts, base) {
             continue;
         }
 
@@ -24,7 +23,7 @@ pub(super) fn stop_dependents(facts: &Facts<'_>, decisions: &mut PerGroup<Decisi
             let owner = facts.groups[dependent].owned_by();
             if owner.is_some()
                 && (goes || (restarts && owner != state.owned_by()))
-                && !is_left_alone(&decisions[dependent])
+                && !is_left_alone(facts, dependent)
                 && decisions[dependent].stops_for.is_none()
             {
                 decisions[dependent].stops_for = decisions[base].stops_for.or(Some(base));

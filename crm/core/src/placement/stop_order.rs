@@ -1,9 +1,9 @@
 //! The order in which groups stop when several have to: a group that starts after another stops
 //! before it.
 
-use super::choose::{Decision, Why, leaves};
+use super::decision::{Decision, is_left_alone, leaves};
+use super::facts::{Facts, Hold, Stuck};
 use super::index::{GroupIndex, PerGroup};
-use super::indexed_input::{Facts, Hold, Stuck};
 use crate::model::Cluster;
 use crate::types::id::GroupId;
 use crm_collections::SortedMap;
@@ -67,9 +67,7 @@ pub(super) fn stops_after(
             facts.groups[group].hold,
             Hold::Owned(_) | Hold::Removed | Hold::Stuck { why: Stuck::Joining, .. }
         );
-        let is_left_alone =
-            decisions[group].why == Why::Maintenance && decisions[group].node.is_some();
-        in_order && !is_left_alone && leaves(facts, decisions, group)
+        in_order && !is_left_alone(facts, group) && leaves(facts, decisions, group)
     };
     let is_up = |group: GroupIndex| !facts.groups[group].phase.is_stopped();
     // The owner's report may be older than the grant.
@@ -86,11 +84,8 @@ pub(super) fn stops_after(
     if dependents.is_empty() {
         return Vec::new();
     }
-    let needs: PerGroup<Vec<GroupIndex>> = facts
-        .groups
-        .iter()
-        .map(|group| group.spec.starts_after.iter().filter_map(|id| facts.group(id)).collect())
-        .collect();
+    let needs: PerGroup<Vec<GroupIndex>> =
+        facts.groups.indexed().map(|(_, group)| group.starts_after.clone()).collect();
     let mut place = needs.each(0);
     for (at, group) in start_order(&needs).into_iter().enumerate() {
         place[group] = at;

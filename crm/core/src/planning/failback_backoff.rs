@@ -7,10 +7,9 @@
 use super::Planner;
 use crate::consensus::View;
 use crate::data::record::Record;
-use crate::data::status::Reason;
 use crate::data::status::event::GrantChange;
 use crate::model::Cluster;
-use crate::placement::Placement;
+use crate::placement::{Placement, StepCause};
 use crate::types::id::{GroupId, NodeId};
 use crate::types::time::Span;
 use crm_collections::SortedMap;
@@ -71,13 +70,11 @@ impl Planner {
             else {
                 continue;
             };
-            ledger.failing_back |= choice.leaves_for_followers;
-            for reason in &choice.reason.0 {
-                if let Reason::Failback { node } = reason {
-                    let count = ledger.failbacks.entry(node.clone()).or_default();
-                    *count = count.saturating_add(1);
-                    ledger.failing_back = true;
-                }
+            // Without this, the old primary would be elected again. A migration has its pin.
+            ledger.failing_back |= !matches!(choice.step, None | Some(StepCause::Migration(_)));
+            if let (Some(StepCause::Failback), Some(node)) = (&choice.step, &choice.node) {
+                let count = ledger.failbacks.entry(node.clone()).or_default();
+                *count = count.saturating_add(1);
             }
         }
     }

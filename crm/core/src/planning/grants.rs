@@ -45,7 +45,7 @@ impl Planner {
         self.count_failbacks(view, next, cluster, &placement, &decided);
         managed_services::note_chosen_positions(view, local, next);
         managed_services::note_grants(next, cluster);
-        let awaits_groups = self.awaits_groups(view, local, next, cluster, &nodes, &placement);
+        let awaits_groups = self.awaits_groups(view.env.now, next, &placement);
         self.recheck_trials(view, local, next, &nodes);
         advance_restarts(view, local, next, cluster, &nodes, &placement, awaits_groups, out);
         self.advance_rollouts(view, local, next, cluster, &nodes, awaits_groups);

@@ -8,6 +8,7 @@ mod evidence;
 mod external_fault_wait;
 mod failback_backoff;
 mod failures;
+mod given_up_moves;
 mod grants;
 mod groups_under_way;
 mod handovers;
@@ -48,7 +49,6 @@ use crate::model::Cluster;
 use crate::outbox::Outbox;
 use crate::placement::{Choice, Placement, removed_resources};
 use crate::rules::invariant;
-use crate::types::backoff::Backoff;
 use crate::types::hashing::hash_by;
 use crate::types::id::{Epoch, GroupId, NodeId, ResourceId, Stamp};
 use crate::types::time::Time;
@@ -59,7 +59,9 @@ use external_fault_wait::ExternalFaultTimers;
 use failures::{answer_cleared, count_failures};
 use grants::reconcile_taken;
 use needs::NeedTimers;
+use placement_input::Inputs;
 use probation::RevisionWatch;
+use retry_backoff::Retry;
 use rolled_back_copies::mark_rolled_back_copies;
 use rollout::RolloutWait;
 use stale_copies::mark_stale_copies;
@@ -76,6 +78,9 @@ pub(crate) struct Planner {
     /// An input of the placement has changed.
     dirty: bool,
     placement: Placement,
+    inputs: Option<Arc<Inputs>>,
+    /// Why the last move of a group was given up, and until when its status says so.
+    given_up: SortedMap<GroupId, (String, Time)>,
     /// When each failure was first seen by this coordinator, for its expiry.
     failing_since: SortedMap<(GroupId, NodeId), Time>,
     /// Groups that wait on their owner for an external fault to end.
@@ -90,10 +95,8 @@ pub(crate) struct Planner {
     reboot: reboot::StepWatch,
     move_log: planned_moves::MoveLog,
     is_dry_run: bool,
-    /// Until then, optional moves wait for the other resyncs to end too.
-    awaits_resyncs_until: Option<Time>,
     /// Groups that have failed, now or recently, on every node where they could run.
-    retries: SortedMap<GroupId, Backoff>,
+    retries: SortedMap<GroupId, Retry>,
     /// Groups that have failed on some node and are left running with this resource's check
     /// failing.
     tolerated: SortedMap<GroupId, ResourceId>,
@@ -113,9 +116,9 @@ pub(crate) struct Planner {
 
 // The placement is derived from the other fields, and the decisions are only displayed.
 hash_by!(Planner: dirty plan_at failing_since waiting needs data_checks retries tolerated rollouts
-    passed_trials awaits_groups_until redefined awaits_resyncs_until instructed move_checks
+    passed_trials awaits_groups_until redefined instructed move_checks
     revision reboot switchovers hung_disks;
-    without placement decisions move_log is_dry_run);
+    without placement inputs given_up decisions move_log is_dry_run);
 
 /// The effects of planning on the other components.
 #[derive(Debug)]
@@ -137,6 +140,8 @@ impl Planner {
         Planner {
             dirty: true,
             placement: Placement::default(),
+            inputs: None,
+            given_up: SortedMap::new(),
             failing_since: SortedMap::new(),
             waiting: SortedMap::new(),
             needs: NeedTimers::default(),
@@ -148,7 +153,6 @@ impl Planner {
             reboot: Default::default(),
             move_log: Default::default(),
             is_dry_run: false,
-            awaits_resyncs_until: None,
             retries: SortedMap::new(),
             tolerated: SortedMap::new(),
             rollouts: SortedMap::new(),

@@ -11,7 +11,7 @@ use crate::data::status::{Reason, Reasons};
 use crate::local_groups::LocalGroups;
 use crate::model::{Cluster, Group};
 use crate::outbox::Outbox;
-use crate::placement::Placement;
+use crate::placement::{Choice, Placement, StepCause};
 use crate::types::id::{GroupId, NodeId};
 use crm_collections::SortedSet;
 
@@ -33,7 +33,7 @@ impl Planner {
         let rebooted = next.reboot.as_ref().filter(|it| it.owns_standby).and_then(|it| it.node());
         let rebooted = rebooted.filter(|it| !next.intents.leaving.contains(*it));
         for (id, choice) in &placement.groups {
-            let fails_back = choice.reason.0.iter().any(|it| matches!(it, Reason::Failback { .. }));
+            let fails_back = choice.step == Some(StepCause::Failback);
             let is_rebooted = rebooted.is_some() && next.owner(id) == rebooted;
             if !fails_back && !is_rebooted {
                 continue;
@@ -53,15 +53,8 @@ impl Planner {
                 placement.groups.get(*it).is_some_and(|it| it.node == choice.node)
                     && next.owner(it) != Some(to)
             });
-            // Waiting must not prolong an outage, or hold up a move that has another cause.
-            let can_stay = |it: &&GroupId| {
-                let verdicts = placement.groups.get(*it).into_iter().flat_map(|it| &it.verdicts);
-                next.owner(it) != Some(owner)
-                    || verdicts.filter(|it| it.node == *owner).all(|it| it.possible)
-            };
-            if moving.iter().any(|it| serving_node(view, local, next, it).is_none())
-                || !(is_rebooted || tied_to(cluster, id).iter().all(can_stay))
-            {
+            // Waiting must not prolong an outage.
+            if moving.iter().any(|it| serving_node(view, local, next, it).is_none()) {
                 continue;
             }
             for group in moving.into_iter().filter(|it| next.owner(it) == Some(owner)) {
@@ -113,7 +106,7 @@ fn makes_prechecks(view: View<'_>, local: &LocalGroups, node: &NodeId) -> bool {
         && local.last_report(view, node).is_some_and(|it| it.readiness.is_some())
 }
 
-/// Keeps these groups, and those that are tied to them, where they run.
+/// Keeps these groups where they run, with those that are tied to them or share their step.
 pub(super) fn delay_moves(
     view: View<'_>,
     local: &LocalGroups,
@@ -130,16 +123,25 @@ pub(super) fn delay_moves(
             // They have nowhere to go until their primary has moved.
             all.extend(cluster.followers(group.as_str()).flat_map(|it| tied_to(cluster, &it.id)));
         }
-        for tied in all {
-            if let Some(choice) = placement.groups.get_mut(tied)
-                && choice.node.as_ref() != owner
-                && serving_node(view, local, next, tied) == owner
+        all.retain(|tied| serving_node(view, local, next, tied) == owner);
+        let mut all = SortedSet::from_iter(all.into_iter().cloned());
+        if let Some(delayed) = placement.groups.get(&group).filter(|it| it.step.is_some()) {
+            let is_in_step =
+                |other: &Choice| other.step.is_some() && other.family == delayed.family;
+            let in_step = placement.groups.iter().filter(|(_, other)| is_in_step(other));
+            all.extend(in_step.map(|(id, _)| id.clone()));
+        }
+
+        for id in all {
+            if let Some(owner) = serving_node(view, local, next, &id)
+                && let Some(choice) = placement.groups.get_mut(&id)
+                && choice.node.as_ref() != Some(owner)
             {
-                choice.node = owner.cloned();
+                choice.node = Some(owner.clone());
                 choice.reason = reason.clone();
                 // A service that it needs is not restarted under it meanwhile (R35).
-                (choice.move_is_delayed, choice.is_undecided) = (true, true);
-                kept.insert(tied);
+                (choice.move_is_delayed, choice.is_unsettled) = (true, true);
+                kept.insert(id);
             }
         }
     }

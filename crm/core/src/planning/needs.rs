@@ -15,7 +15,7 @@ use crate::env::Env;
 use crate::local_groups::LocalGroups;
 use crate::model::{Cluster, Failback, Group};
 use crate::outbox::Outbox;
-use crate::placement::{NeedsSituation, NodeSituation, Placement, is_exclusive};
+use crate::placement::{NeedsSituation, NodeSituation, Placement};
 use crate::rules::Rule;
 use crate::types::id::{CheckId, GroupId, NodeId, Stamp};
 use crate::types::time::{Span, Time};
@@ -71,8 +71,6 @@ pub(super) struct NeedTimers {
     pub(super) since: SortedMap<(String, NodeId), (NeedState, Time)>,
     /// The present requests for probes: see [`crate::data::packet::Leading::reprobe`].
     pub(super) reprobe: SortedMap<String, Time>,
-    /// The failed needs of each group on its owner.
-    pub(super) failed_on_owner: SortedMap<GroupId, Vec<UnmetNeed>>,
     /// Since when a node has been fit for a group with a `failback_delay`.
     pub(super) fit_since: SortedMap<(GroupId, NodeId), Time>,
 }
@@ -104,7 +102,6 @@ impl Planner {
         };
         let timers = &mut self.needs;
         timers.note_states(&reports, now);
-        let failed_before = std::mem::take(&mut timers.failed_on_owner);
         let (mut wake_ups, mut requests) = (Vec::new(), SortedMap::new());
 
         for group in cluster.groups.iter().filter(|group| !group.needs.is_empty()) {
@@ -145,28 +142,19 @@ impl Planner {
                     unmet.entry((*node).clone()).or_default().extend(report.unmet(need).or(doubt));
                 }
             }
-            if let Some(on_owner) = grant.and_then(|grant| unmet.get_mut(&grant.owner)) {
-                // A move that has begun is finished, even if the owner has restarted its service by
-                // now.
-                if let Some(before) = failed_before.get(&group.id).filter(|_| held.is_none()) {
-                    on_owner.retain(|unmet| before.iter().all(|it| it.need != unmet.need));
-                    on_owner.splice(..0, before.iter().cloned());
-                }
-                if let Some(grant) = held.filter(|_| !group.stops_on_need_failure) {
-                    for unmet in on_owner.iter_mut().filter(|it| it.state == NeedState::Failed) {
-                        let id = GroupId::new(&unmet.need);
-                        let rollout_waits = self
-                            .rollouts
-                            .get(&id)
-                            .is_some_and(|it| !it.is_over(view, local, next, &id));
-                        if is_coming_back(view, local, next, (&id, &grant.owner), rollout_waits) {
-                            unmet.state = NeedState::Pending;
-                            wake_ups.push(now + view.env.timing.keepalive);
-                        }
+            let holder = held.filter(|_| !group.stops_on_need_failure).map(|grant| &grant.owner);
+            if let Some((owner, on_owner)) = holder.zip(holder.and_then(|it| unmet.get_mut(it))) {
+                for unmet in on_owner.iter_mut().filter(|it| it.state == NeedState::Failed) {
+                    let id = GroupId::new(&unmet.need);
+                    let rollout_waits = self
+                        .rollouts
+                        .get(&id)
+                        .is_some_and(|it| !it.is_over(view, local, next, &id));
+                    if is_coming_back(view, local, next, (&id, owner), rollout_waits) {
+                        unmet.state = NeedState::Pending;
+                        wake_ups.push(now + view.env.timing.keepalive);
                     }
                 }
-                let failed = on_owner.iter().filter(|unmet| is_cause_to_leave(next, group, unmet));
-                timers.failed_on_owner.insert(group.id.clone(), failed.cloned().collect());
             }
             if Rule::NeedsAreHeeded.holds() {
                 situation.unmet.insert(group.id.clone(), unmet);
@@ -243,13 +231,6 @@ fn is_coming_back(
         // A new rollout begins with the copies that are down.
         None => is_down && !rollout_waits && next.earlier_definition(id, node).is_some(),
     }
-}
-
-/// A group that follows a primary does not leave for a planned restart of a service.
-fn is_cause_to_leave(next: &Record, group: &Group, unmet: &UnmetNeed) -> bool {
-    let follows_primary = group.follow.as_ref().is_some_and(|it| is_exclusive(&it.role));
-    unmet.state == NeedState::Failed
-        && !(follows_primary && next.intents.rolling.contains_key(&GroupId::new(&unmet.need)))
 }
 
 /// What an operator has ordered counts before the nodes report it, because they carry it out a

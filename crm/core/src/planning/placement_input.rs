@@ -5,6 +5,7 @@ use super::handovers::held_up_by_maintenance;
 use super::hung_disks::{kept_until_reboot, nodes_to_reboot};
 use super::managed_services::elect_primaries;
 use super::move_checks::delay_moves;
+use super::rollout::RolloutWait;
 use super::stale_copies::kept_in_standby;
 use super::stop_proof::{MayRun, may_run};
 use super::watchdog_proof::is_proved_reset;
@@ -18,12 +19,15 @@ use crate::local_groups::LocalGroups;
 use crate::membership::peer::Peer;
 use crate::model::Cluster;
 use crate::outbox::Outbox;
-use crate::placement::{Hindered, NeedsSituation, NodeSituation, Placement, Situation, place};
+use crate::placement::{
+    Hindered, NeedsSituation, NodeSituation, Placement, Situation, Steps, place,
+};
 use crate::readiness::schedule::ReadinessChecks;
 use crate::replication::primary_candidates::Election;
 use crate::rules::Rule;
-use crate::types::id::{GroupId, NodeId, Stamp};
+use crate::types::id::{GroupId, NodeId, ServiceId, Stamp};
 use crm_collections::{SortedMap, SortedSet};
+use std::sync::Arc;
 
 /// What the coordinator knows at the beginning of one plan.
 pub(crate) struct Survey {
@@ -32,9 +36,59 @@ pub(crate) struct Survey {
     elections: SortedMap<GroupId, Election>,
     hindered: SortedMap<GroupId, Hindered>,
     needs: NeedsSituation,
-    retried: SortedSet<GroupId>,
     to_reboot: SortedMap<NodeId, String>,
     questions: Vec<Question>,
+}
+
+/// The parts of placement's [`Situation`] that are not in the record. Commands use the last ones.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Inputs {
+    nodes: SortedMap<NodeId, NodeSituation>,
+    paused: SortedSet<NodeId>,
+    held_up: SortedMap<GroupId, GroupId>,
+    phases: SortedMap<GroupId, GroupPhase>,
+    eligible: SortedMap<GroupId, SortedMap<NodeId, Eligibility>>,
+    hindered: SortedMap<GroupId, Hindered>,
+    retried: SortedMap<GroupId, SortedSet<NodeId>>,
+    restarting: SortedSet<GroupId>,
+    to_reboot: SortedMap<NodeId, String>,
+    kept: SortedSet<GroupId>,
+    needs: NeedsSituation,
+    unready: SortedMap<GroupId, SortedMap<NodeId, Readiness>>,
+    roles: SortedMap<ServiceId, SortedMap<NodeId, String>>,
+}
+
+impl Inputs {
+    fn situation<'a>(
+        &'a self,
+        record: &'a Record,
+        cluster: &'a Cluster,
+        steps: &'a Steps,
+    ) -> Situation<'a> {
+        static NO_BANS: SortedMap<GroupId, SortedMap<NodeId, String>> = SortedMap::new();
+        Situation {
+            cluster,
+            intents: &record.intents,
+            failures: &record.failures,
+            bans: if Rule::BanIsHeeded.holds() { &record.bans } else { &NO_BANS },
+            grants: &record.grants,
+            retired: &record.retired,
+            nodes: &self.nodes,
+            paused: &self.paused,
+            held_up: &self.held_up,
+            phases: &self.phases,
+            eligible: &self.eligible,
+            hindered: &self.hindered,
+            retried: &self.retried,
+            restarting: &self.restarting,
+            to_reboot: &self.to_reboot,
+            kept: &self.kept,
+            needs: &self.needs,
+            unready: &self.unready,
+            roles: &self.roles,
+            steps,
+        }
+    }
 }
 
 impl Planner {
@@ -55,8 +109,16 @@ impl Planner {
         let hindered = self.hindered(view, local, next);
         let may_run = may_run(view, local, &nodes, cluster);
         let needs = self.needs_situation(view, local, next, cluster, &nodes, out);
-        let retried = self.retried(view.env.now);
-        Survey { nodes, may_run, elections, hindered, needs, retried, to_reboot, questions }
+        Survey { nodes, may_run, elections, hindered, needs, to_reboot, questions }
+    }
+
+    /// The situation of the last placement, with this record. `None` before the first one.
+    pub(crate) fn situation<'a>(
+        &'a self,
+        record: &'a Record,
+        cluster: &'a Cluster,
+    ) -> Option<Situation<'a>> {
+        Some(self.inputs.as_ref()?.situation(record, cluster, &self.placement.steps))
     }
 
     /// Where each group should be, without the moves that still need a check of the data.
@@ -70,14 +132,23 @@ impl Planner {
         survey: &Survey,
         out: &mut Outbox<Effect>,
     ) -> Placement {
-        let place = |kept: &SortedSet<GroupId>| {
-            placement(view, local, readiness, next, cluster, survey, self, kept)
-        };
-        let mut placement = place(&SortedSet::new());
+        let reports = local.reports(view);
+        let unchecked = unchecked_copies(&reports, next, cluster, &survey.nodes, &self.redefined);
+        let mut inputs = self.inputs(view, local, readiness, next, cluster, survey);
+
+        // The order of the nodes' first answers must not decide where a group starts. No grant is
+        // given before all of them have come (R22).
+        for (group, node) in &unchecked {
+            let assumed = Eligibility { eligible: Some(true), reason: String::new() };
+            inputs.eligible.entry((*group).clone()).or_default().insert((*node).clone(), assumed);
+        }
+
+        let mut placement = place(&inputs.situation(next, cluster, &self.placement.steps));
         let mut kept = kept_until_reboot(next, &survey.to_reboot, &placement);
         kept.extend(kept_in_standby(view, local, next, cluster, &survey.nodes, &placement));
         if !kept.is_empty() {
-            placement = place(&kept.keys().cloned().collect());
+            inputs.kept = kept.keys().cloned().collect();
+            placement = place(&inputs.situation(next, cluster, &self.placement.steps));
             for (id, reason) in kept {
                 let choice = placement.groups.get_mut(&id);
                 if let Some(choice) = choice.filter(|it| it.node.as_ref() == next.owner(&id)) {
@@ -85,6 +156,19 @@ impl Planner {
                 }
             }
         }
+        self.inputs = Some(Arc::new(inputs));
+
+        for (group, choice) in &mut placement.groups {
+            choice.wait |= survey.elections.get(group).is_some_and(|election| !election.is_final);
+            if let Some(node) = choice.node.as_ref().filter(|it| unchecked.contains(&(group, it)))
+                && !choice.wait
+            {
+                let text = format!("it waits until node {node} has checked its copy of the data");
+                choice.reason.0.push(Reason::Other { text });
+                (choice.wait, choice.move_is_delayed) = (true, true);
+            }
+        }
+        self.explain_given_up_moves(view, local, next, &mut placement);
         self.time_failbacks(view.env, cluster, &survey.needs, &placement);
 
         let of_disks = self.find_successors(view, local, next, cluster, &placement, out);
@@ -97,6 +181,94 @@ impl Planner {
         let questions = [survey.questions.clone(), of_disks, of_moves].concat();
         self.request_data_checks(view.env, questions, out);
         placement
+    }
+
+    fn inputs(
+        &mut self,
+        view: View<'_>,
+        local: &LocalGroups,
+        readiness: &ReadinessChecks,
+        next: &Record,
+        cluster: &Cluster,
+        survey: &Survey,
+    ) -> Inputs {
+        let reports = local.reports(view);
+        let mut eligible: SortedMap<GroupId, SortedMap<NodeId, Eligibility>> = SortedMap::new();
+        let mut roles: SortedMap<_, SortedMap<NodeId, String>> = SortedMap::new();
+        for (name, report) in &reports {
+            for (group, answer) in &report.eligible {
+                eligible.entry(group.clone()).or_default().insert((*name).clone(), answer.clone());
+            }
+            for (service, state) in &report.services {
+                // The readers leave a standby before a rollout restarts it.
+                let restart = next.intents.rolling.get(&GroupId::new(service.as_str()));
+                let restarts = restart.is_some_and(|it| it.nodes.first() == Some(*name));
+                if let Some(role) = state.role.as_ref().filter(|_| !restarts) {
+                    roles.entry(service.clone()).or_default().insert((*name).clone(), role.clone());
+                }
+            }
+        }
+        for (question, objection) in self.disk_prechecks() {
+            if let Some(reason) = objection.cloned() {
+                let refusal = Eligibility { eligible: Some(false), reason };
+                eligible.entry(question.group).or_default().insert(question.asked, refusal);
+            }
+        }
+        eligible
+            .extend(survey.elections.iter().map(|(id, one)| (id.clone(), one.eligible.clone())));
+
+        // A node that has not applied the last edit or command vouches for nothing yet.
+        let mut unready = readiness.unready_nodes(view, local, cluster, next);
+        for (node, _) in reports.iter().filter(|(_, report)| report.obeyed < self.instructed) {
+            for group in cluster.groups.iter().filter(|it| next.owner(&it.id) != Some(node)) {
+                let nodes = unready.entry(group.id.clone()).or_default();
+                nodes.entry((*node).clone()).or_insert(Readiness::Pending);
+            }
+        }
+
+        let on_trial = self.rollouts.iter().filter(|it| matches!(it.1, RolloutWait::Trial { .. }));
+        let restarting = next.intents.rolling.keys().chain(on_trial.map(|(id, _)| id));
+        Inputs {
+            restarting: restarting.cloned().collect(),
+            nodes: survey.nodes.clone(),
+            paused: self.paused_nodes(view, next, &survey.nodes),
+            held_up: held_up_by_maintenance(next, cluster),
+            phases: phases(view, local, next, cluster, &self.redefined),
+            eligible,
+            hindered: survey.hindered.clone(),
+            retried: self.retried(view.env.now),
+            to_reboot: survey.to_reboot.clone(),
+            kept: SortedSet::new(),
+            needs: survey.needs.clone(),
+            unready,
+            roles,
+        }
+    }
+
+    /// R40: the nodes that are silent for less than the tolerated pause, and those that have not
+    /// had the time to join a new coordinator.
+    fn paused_nodes(
+        &mut self,
+        view: View<'_>,
+        next: &Record,
+        nodes: &SortedMap<NodeId, NodeSituation>,
+    ) -> SortedSet<NodeId> {
+        let (deadtime, mut paused) = (view.env.timing.deadtime, SortedSet::new());
+        for (name, peer) in view.peers().iter().filter(|it| !next.intents.leaving.contains(it.0)) {
+            let until = match nodes.get(name) {
+                None | Some(NodeSituation::Online | NodeSituation::Gone) => None,
+                Some(_) if peer.alive => {
+                    let elected = view.coordinating().map(|term| term.elected);
+                    elected.map(|at| at.max(peer.alive_since) + deadtime)
+                }
+                Some(_) => peer.heard.map(|heard| heard + deadtime + view.pause_of(name)),
+            };
+            if until > Some(view.env.now) {
+                paused.insert(name.clone());
+                self.plan_again_at(until);
+            }
+        }
+        paused
     }
 }
 
@@ -161,96 +333,6 @@ fn situation_of(view: View<'_>, name: &NodeId, peer: &Peer, record: &Record) -> 
     } else {
         NodeSituation::Lost
     }
-}
-
-/// Where each group should be.
-fn placement(
-    view: View<'_>,
-    local: &LocalGroups,
-    readiness: &ReadinessChecks,
-    next: &Record,
-    cluster: &Cluster,
-    survey: &Survey,
-    planner: &Planner,
-    kept: &SortedSet<GroupId>,
-) -> Placement {
-    let Survey { nodes, elections, hindered, needs, retried, to_reboot, .. } = survey;
-    let (reports, phases) =
-        (local.reports(view), phases(view, local, next, cluster, &planner.redefined));
-
-    let mut eligible: SortedMap<GroupId, SortedMap<NodeId, Eligibility>> = SortedMap::new();
-    let mut roles: SortedMap<_, SortedMap<NodeId, String>> = SortedMap::new();
-    for (name, report) in &reports {
-        for (group, word) in &report.eligible {
-            eligible.entry(group.clone()).or_default().insert((*name).clone(), word.clone());
-        }
-        for (service, word) in &report.services {
-            // The readers leave a standby before a rollout restarts it.
-            let restart = next.intents.rolling.get(&GroupId::new(service.as_str()));
-            let restarts = restart.is_some_and(|it| it.nodes.first() == Some(*name));
-            if let Some(role) = word.role.as_ref().filter(|_| !restarts) {
-                roles.entry(service.clone()).or_default().insert((*name).clone(), role.clone());
-            }
-        }
-    }
-    for (question, objection) in planner.disk_prechecks() {
-        let refusal = objection.map(|it| Eligibility { eligible: Some(false), reason: it.clone() });
-        eligible.entry(question.group).or_default().extend(refusal.map(|it| (question.asked, it)));
-    }
-    eligible.extend(elections.iter().map(|(id, one)| (id.clone(), one.eligible.clone())));
-
-    // The order of the nodes' first answers must not decide where a group starts. No grant is given
-    // before all of them have come (R22).
-    let unchecked = unchecked_copies(&reports, next, cluster, nodes, &planner.redefined);
-    for (group, node) in &unchecked {
-        let assumed = Eligibility { eligible: Some(true), reason: String::new() };
-        eligible.entry((*group).clone()).or_default().insert((*node).clone(), assumed);
-    }
-
-    // A node that has not applied the last edit or command vouches for nothing yet.
-    let mut unready = readiness.unready_nodes(view, local, cluster, next);
-    let is_pending =
-        |it: &Report| it.obeyed < planner.instructed || planner.awaits_resyncs_until.is_some();
-    for (node, _) in reports.iter().filter(|(_, report)| is_pending(report)) {
-        for group in cluster.groups.iter().filter(|it| next.owner(&it.id) != Some(node)) {
-            let nodes = unready.entry(group.id.clone()).or_default();
-            nodes.entry((*node).clone()).or_insert(Readiness::Pending);
-        }
-    }
-
-    let empty = SortedMap::new();
-    let mut placement = place(&Situation {
-        cluster,
-        nodes,
-        intents: &next.intents,
-        failures: &next.failures,
-        bans: if Rule::BanIsHeeded.holds() { &next.bans } else { &empty },
-        grants: &next.grants,
-        retired: &next.retired,
-        held_up: &held_up_by_maintenance(next, cluster),
-        phases: &phases,
-        eligible: &eligible,
-        hindered,
-        retried,
-        to_reboot,
-        kept,
-        needs,
-        roles: &roles,
-        previous: &planner.placement,
-        unready: &unready,
-    });
-
-    for (group, choice) in &mut placement.groups {
-        choice.wait |= elections.get(group).is_some_and(|election| !election.is_final);
-        if let Some(node) = choice.node.as_ref().filter(|node| unchecked.contains(&(group, node)))
-            && !choice.wait
-        {
-            let text = format!("it waits until node {node} has checked its copy of the data");
-            choice.reason.0.push(Reason::Other { text });
-            (choice.wait, choice.move_is_delayed) = (true, true);
-        }
-    }
-    placement
 }
 
 /// The replicated groups without an owner, each with the online nodes that have yet to check it.

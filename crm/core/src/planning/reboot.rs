@@ -1,7 +1,6 @@
 //! Takes a run of `crm reboot` from step to step (R44).
 
 use super::Planner;
-use super::move_checks::tied_to;
 use super::placement_input::situations;
 use super::planned_moves::{Scene, holder};
 use crate::consensus::View;
@@ -11,8 +10,8 @@ use crate::data::record::Record;
 use crate::data::status::Status;
 use crate::data::status::event::EventData;
 use crate::local_groups::LocalGroups;
-use crate::model::{Cluster, Group, SyncMode};
-use crate::placement::{NodeSituation, is_exclusive};
+use crate::model::{Cluster, SyncMode};
+use crate::placement::{NodeSituation, Refusal, why_not_empty};
 use crate::types::id::{GroupId, NodeId, Stamp};
 use crate::types::time::{Span, Time};
 
@@ -183,44 +182,26 @@ impl Planner {
         record: &Record,
         node: &NodeId,
     ) -> Option<String> {
-        let is_usable = |other: &NodeId| other != node && !record.intents.standby.contains(other);
-        let mut strict = cluster
-            .managed()
-            .filter(|it| it.sync == SyncMode::Required && record.owner(&it.group_id()).is_some());
-        if let Some(service) =
-            strict.find(|it| it.nodes.iter().filter(|it| is_usable(it)).count() < 2)
-        {
-            return Some(format!(
-                "{} has `sync: required`, and would have no standby without {node}",
-                service.id
-            ));
+        let is_usable =
+            |other: &&NodeId| *other != node && !record.intents.standby.contains(*other);
+        for service in cluster.managed() {
+            let has_primary = record.owner(&service.group_id()).is_some();
+            let usable_nodes = service.nodes.iter().filter(is_usable).count();
+
+            // With `sync: required`, a primary without a standby blocks every commit.
+            if has_primary && service.sync == SyncMode::Required && usable_nodes < 2 {
+                let id = &service.id;
+                return Some(format!(
+                    "{id} has `sync: required`, and would have no standby without {node}"
+                ));
+            }
         }
 
-        let goes_with_primary = |group: &Group| {
-            let mut roles =
-                group.follow.iter().flat_map(|it| it.otherwise.iter().chain([&it.role]));
-            cluster.followed_primary(group).is_some() && roles.any(|it| is_exclusive(it))
-        };
-        let can_leave = |id: &GroupId| {
-            let follows = tied_to(cluster, id)
-                .into_iter()
-                .filter_map(|it| cluster.group(it))
-                .any(goes_with_primary);
-            let verdicts = self.choice(id).into_iter().flat_map(|it| &it.verdicts);
-            verdicts.filter(|it| is_usable(&it.node)).any(|it| {
-                let is_allowed = |group: &Group| {
-                    group.may_run_on(&it.node)
-                        && cluster.service_missing_on(group, &it.node).is_none()
-                };
-                it.possible || (follows && cluster.group(id).is_some_and(is_allowed))
-            })
-        };
-        let mut here = cluster.groups.iter().filter(|it| holder(record, &it.id) == Some(node));
-        here.find_map(|Group { id, starts_after, .. }| {
-            match starts_after.iter().find(|it| holder(record, it).is_none()) {
-                Some(base) => Some(format!("{id} could not start again while {base} is down")),
-                None => (!can_leave(id)).then(|| format!("only {node} can run {id}")),
+        Some(match why_not_empty(&self.situation(record, cluster)?, node)? {
+            Refusal::NoNode { group } if holder(record, &group) == Some(node) => {
+                format!("only {node} can run {group}")
             }
+            refusal => format!("without {node}, {refusal}"),
         })
     }
 }

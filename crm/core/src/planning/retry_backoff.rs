@@ -11,11 +11,18 @@ use crate::data::status::event::EventData;
 use crate::local_groups::LocalGroups;
 use crate::model::Cluster;
 use crate::outbox::Outbox;
-use crate::placement::is_exclusive;
 use crate::rules::Rule;
-use crate::types::id::GroupId;
+use crate::types::backoff::Backoff;
+use crate::types::id::{GroupId, NodeId};
 use crate::types::time::Time;
-use crm_collections::SortedSet;
+use crm_collections::{SortedMap, SortedSet};
+
+#[derive(Clone, Debug, Default, Hash)]
+pub(super) struct Retry {
+    backoff: Backoff,
+    /// Where the group had failed while it ran nowhere, since it last worked for a while.
+    failed_on: SortedSet<NodeId>,
+}
 
 impl Planner {
     /// Forgets the failures of groups whose pause is over.
@@ -45,26 +52,28 @@ impl Planner {
             let choice = self.placement.groups.get(group);
             let nowhere = choice.is_some_and(|choice| choice.node.is_none() && !choice.wait);
             let wanted = !intents.in_maintenance(group) && !intents.stops(group);
-            let failed = next.failures.get(group).is_some_and(|nodes| nodes.values().any(passes));
-            if nowhere && wanted && failed && !next.grants.contains_key(group) {
+            let failures = next.failures.get(group).into_iter().flatten();
+            let failed_on =
+                Vec::from_iter(failures.filter(|it| passes(it.1)).map(|it| it.0.clone()));
+            if nowhere && wanted && !failed_on.is_empty() && !next.grants.contains_key(group) {
                 let retry = self.retries.entry(group.clone()).or_default();
-                if retry.is_due(now) {
-                    tried.push((group.clone(), retry.pause()));
+                if retry.backoff.trusted_at().is_some_and(|at| at <= now) {
+                    retry.failed_on.clear();
                 }
-            } else if let Some(retry) = self.retries.get_mut(group) {
-                if runs { retry.works(now) } else { retry.rests() }
+                retry.failed_on.extend(failed_on);
+                if retry.backoff.is_due(now) {
+                    tried.push((group.clone(), retry.backoff.pause()));
+                }
+            } else if let Some(Retry { backoff, .. }) = self.retries.get_mut(group) {
+                if runs { backoff.works(now) } else { backoff.rests() }
             }
         }
 
-        let times = self.retries.values().flat_map(|retry| [retry.at, retry.trusted_at()]);
+        let times = self.retries.values().flat_map(|it| [it.backoff.at, it.backoff.trusted_at()]);
         let look_again = times.flatten().filter(|at| *at > now).min();
         for (group, pause) in tried {
-            // A follower is tried where the primary is. Its other failures keep the primary there.
-            let follow = cluster.group(&group).and_then(|it| it.follow.as_ref());
-            let ledger = follow.filter(|it| is_exclusive(&it.role));
-            let primary = ledger.and_then(|it| next.ledgers.get(&it.service)).map(|it| &it.primary);
             if let Some(nodes) = next.failures.get_mut(&group) {
-                nodes.retain(|node, it| !passes(it) || primary.is_some_and(|it| it != node));
+                nodes.retain(|_, failures| !passes(failures));
             }
             next.failures.retain(|_, nodes| !nodes.is_empty());
             out.event(EventData::Retrying { group, next_in: pause });
@@ -72,28 +81,30 @@ impl Planner {
         self.plan_again_at(look_again);
     }
 
-    /// The groups that have failed wherever they could run, and have not worked for long since.
-    pub(super) fn retried(&self, now: Time) -> SortedSet<GroupId> {
-        let retried =
-            self.retries.iter().filter(|(_, it)| it.trusted_at().is_none_or(|at| now < at));
-        retried.filter(|_| Rule::RetryMovesNothing.holds()).map(|(id, _)| id.clone()).collect()
+    /// [`crate::placement::Situation::retried`].
+    pub(super) fn retried(&self, now: Time) -> SortedMap<GroupId, SortedSet<NodeId>> {
+        let is_doubted = |retry: &Retry| {
+            retry.backoff.trusted_at().is_none_or(|at| now < at) && Rule::RetryMovesNothing.holds()
+        };
+        let retried = self.retries.iter().filter(|(_, retry)| is_doubted(retry));
+        retried.map(|(id, retry)| (id.clone(), retry.failed_on.clone())).collect()
     }
 
     /// Begins every pause anew. A dry run would assume that a retry succeeds.
     pub(crate) fn postpone_retries(&mut self) {
-        self.retries.values_mut().for_each(|retry| retry.rests());
+        self.retries.values_mut().for_each(|retry| retry.backoff.rests());
     }
 
     /// When a group that has failed everywhere is tried again.
     pub(crate) fn retry_at(&self, group: &GroupId) -> Option<Time> {
-        self.retries.get(group)?.at
+        self.retries.get(group)?.backoff.at
     }
 
     /// `crm clear` resets the pause of one group, or of all. It is no proof of a repair, so the next
     /// attempt displaces no more than a retry does.
     pub(crate) fn reset_retries(&mut self, group: Option<&GroupId>) {
         let named = self.retries.iter_mut().filter(|(id, _)| group.is_none_or(|it| it == *id));
-        named.for_each(|(_, retry)| retry.shorten());
+        named.for_each(|(_, retry)| retry.backoff.shorten());
     }
 }
 

@@ -18,12 +18,7 @@ use crate::model::{Cluster, Group};
 use crate::outbox::Outbox;
 use crate::placement::{Choice, NodeSituation, Placement};
 use crate::types::id::{GroupId, NodeId};
-use crate::types::time::Span;
 use crm_collections::{SortedMap, SortedSet};
-
-/// After a short interruption, the resyncs of several volumes end about together. A move that the
-/// first one allows might be called off by the second.
-const RESYNCS_END_WITHIN: Span = Span::secs(2);
 
 impl Planner {
     /// Removes the marks of the copies that a new check has found current. The owner makes that
@@ -62,15 +57,7 @@ impl Planner {
         for (group, node) in current {
             next.unmark(&group, &node);
             out.event(EventData::CopyCurrent { group, node });
-            self.awaits_resyncs_until = Some(view.env.now + RESYNCS_END_WITHIN);
         }
-        self.awaits_resyncs_until.take_if(|until| {
-            // The target of a resync may notice its end later than the source.
-            let mut answers = local.reports(view).into_values().flat_map(|it| it.eligible.values());
-            let have_ended = next.bans.is_empty() && answers.all(|it| it.eligible != Some(false));
-            *until <= view.env.now || have_ended
-        });
-        self.plan_again_at(self.awaits_resyncs_until);
         questions
     }
 
@@ -84,7 +71,6 @@ impl Planner {
         placement: &Placement,
     ) -> (Vec<Question>, Vec<Delay>) {
         let (mut questions, mut delayed) = (Vec::new(), Vec::new());
-        let mut awaited = None;
         for (group, choice) in &placement.groups {
             let Some(owner) = serving_node(view, local, next, group) else { continue };
             let Some(data) = local.data_of(view, owner, group).filter(|it| !it.peers.is_empty())
@@ -103,21 +89,7 @@ impl Planner {
                 if !(self.is_answered(&question, data) && data.is_current(to)) {
                     delayed.push((group.clone(), stays_for_copy(owner, group, to)));
                 }
-                if !self.is_answered(&question, data) {
-                    awaited = Some(group);
-                }
                 questions.push(question);
-            }
-        }
-
-        // The order of the answers must not decide which group gives way to which.
-        for (group, _) in placement.groups.iter().filter(|(_, choice)| choice.gives_way) {
-            if let Some(awaited) = awaited
-                && let Some(owner) = serving_node(view, local, next, group)
-                && self.choice(group).is_some_and(|it| it.node.as_ref() == Some(owner))
-            {
-                let text = format!("it stays on {owner} until the copies of {awaited} are checked");
-                delayed.push((group.clone(), Reasons(vec![Reason::Other { text }])));
             }
         }
         (questions, delayed)

@@ -8,7 +8,7 @@ use super::{Planner, differs};
 use crate::consensus::View;
 use crate::data::record::Record;
 use crate::placement::{Choice, NodeSituation, Placement};
-use crate::types::id::NodeId;
+use crate::types::id::{GroupId, NodeId};
 use crm_collections::SortedMap;
 
 impl Planner {
@@ -35,17 +35,14 @@ impl Planner {
     /// Retries and placement itself read the previous placement, so a change needs another plan.
     /// If the record changes too, its commit causes that plan.
     pub(super) fn keep_placement(&mut self, view: View<'_>, next: &Record, placement: Placement) {
-        let has_changed = placement.groups.iter().any(|(group, choice)| {
-            self.choice(group).is_none_or(|before| !decide_the_same(before, choice))
-        });
+        let is_new = |(group, choice): (&GroupId, &Choice)| {
+            self.choice(group).is_none_or(|it| (&it.node, it.wait) != (&choice.node, choice.wait))
+        };
+        let has_changed =
+            placement.steps != self.placement.steps || placement.groups.iter().any(is_new);
         if has_changed && view.record().is_some_and(|current| !differs(current, next)) {
             self.plan_again_at(Some(view.env.now + view.env.timing.keepalive));
         }
         self.placement = placement;
     }
-}
-
-fn decide_the_same(one: &Choice, other: &Choice) -> bool {
-    (&one.node, one.wait, &one.stops_for, &one.returns_to)
-        == (&other.node, other.wait, &other.stops_for, &other.returns_to)
 }

@@ -12,7 +12,9 @@ use crm_core::data::readiness::{Readiness, ReadinessFault};
 use crm_core::data::record::{Failures, Grant, GrantState, Intents, Maintenance};
 use crm_core::data::status::{NeedState, UnmetNeed};
 use crm_core::model::*;
-use crm_core::placement::{Hindered, NeedsSituation, NodeSituation, Placement, Situation, place};
+use crm_core::placement::{
+    Hindered, NeedsSituation, NodeSituation, Placement, Situation, Steps, place,
+};
 use crm_core::types::id::{Epoch, GroupId, NodeId, ServiceId, Stamp};
 use crm_core::types::time::Span;
 use crm_test_support::assert_file;
@@ -35,10 +37,11 @@ struct World {
     eligible: SortedMap<GroupId, SortedMap<NodeId, Eligibility>>,
     hindered: SortedMap<GroupId, Hindered>,
     unready: SortedMap<GroupId, SortedMap<NodeId, Readiness>>,
-    retried: SortedSet<GroupId>,
+    retried: SortedMap<GroupId, SortedSet<NodeId>>,
+    paused: SortedSet<NodeId>,
     needs: NeedsSituation,
     roles: SortedMap<ServiceId, SortedMap<NodeId, String>>,
-    previous: Placement,
+    steps: Steps,
     /// The case says `fencing none`.
     unfenced: bool,
 }
@@ -109,8 +112,18 @@ impl World {
                     roles.insert(words[2].into(), words[3].to_owned());
                 }
                 // The lines so far are the situation of the previous placement.
-                "later" => world.previous = world.place(),
-                "retried" => drop(world.retried.insert(words[1].into())),
+                "later" => world.steps = world.place().steps,
+                // Without a list of nodes, it had failed on all.
+                "retried" => {
+                    let nodes = match words.get(2) {
+                        Some(nodes) => nodes.split(',').map(NodeId::new).collect(),
+                        None => world.situations.keys().cloned().collect(),
+                    };
+                    world.retried.insert(words[1].into(), nodes);
+                }
+                "paused" => drop(world.paused.insert(words[1].into())),
+                "released" => drop(world.grants.remove(&GroupId::new(words[1]))),
+                "node-is" => drop(world.situations.insert(words[1].into(), situation(words[2]))),
                 "standby" => drop(world.intents.standby.insert(words[1].into())),
                 "leaving" => drop(world.intents.leaving.insert(words[1].into())),
                 "stopped" => drop(world.intents.stopped.insert(words[1].into())),
@@ -230,7 +243,9 @@ impl World {
             to_reboot: &Default::default(),
             kept: &Default::default(),
             held_up: &Default::default(),
-            previous: &self.previous,
+            steps: &self.steps,
+            paused: &self.paused,
+            restarting: &Default::default(),
             needs: &self.needs,
             cluster: &cluster,
             nodes: &self.situations,
@@ -249,6 +264,7 @@ impl World {
 
     /// Carries the choices out at once, as if every stop and start succeeded.
     fn follow_placement(&mut self, placement: &Placement) {
+        self.steps = placement.steps.clone();
         for (group, choice) in &placement.groups {
             match &choice.node {
                 _ if choice.stops_after.is_some() => {}
@@ -311,6 +327,9 @@ fn draw(placement: &Placement) -> String {
         }
         if let Some(finished) = &choice.pin_finished {
             writeln!(text, "    the migrate is over: {finished}").expect("a string");
+        }
+        if let Some(given_up) = choice.given_up.as_ref().filter(|_| choice.pin_finished.is_none()) {
+            writeln!(text, "    {given_up}").expect("a string");
         }
         if let Some(first) = &choice.stops_after {
             writeln!(text, "    stays until {first} has stopped").expect("a string");

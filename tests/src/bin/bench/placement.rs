@@ -69,7 +69,9 @@ pub(crate) fn measure(_rounds: usize, table: &mut Table) {
     let grants = owned.clone().map(|at| (group(at), grant(at))).collect();
     let phases = owned.map(|at| (group(at), GroupPhase::Running)).collect();
     let situation = Situation {
-        previous: &Default::default(),
+        steps: &Default::default(),
+        paused: &Default::default(),
+        restarting: &Default::default(),
         retried: &Default::default(),
         to_reboot: &Default::default(),
         kept: &Default::default(),

@@ -21,7 +21,7 @@ fn try_again(scene: &mut Scene) {
 fn next_try(scene: &mut Scene) -> Option<Span> {
     scene.change_grants();
     try_again(scene);
-    let at = scene.planner.retries.get(&"g".into())?.at?;
+    let at = scene.planner.retry_at(&"g".into())?;
     let pause = at.since(scene.base.env.now);
     scene.base.env.now = at;
     try_again(scene);

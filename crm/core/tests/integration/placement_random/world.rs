@@ -4,7 +4,7 @@ use crm_collections::SortedMap;
 use crm_core::data::packet::{Eligibility, GroupPhase};
 use crm_core::data::record::{Failures, Grant, GrantState, Intents, Maintenance};
 use crm_core::model::*;
-use crm_core::placement::{Choice, Hindered, NodeSituation, Placement, Situation, place};
+use crm_core::placement::{Choice, Hindered, NodeSituation, Placement, Situation, Steps, place};
 use crm_core::types::id::{Epoch, GroupId, NodeId, ServiceId, Stamp};
 use crm_core::types::time::Span;
 use fastrand::Rng;
@@ -44,6 +44,7 @@ pub(crate) struct World {
     patience: Hindered,
     pub(crate) roles: SortedMap<ServiceId, SortedMap<NodeId, String>>,
     version: u64,
+    steps: Steps,
 }
 
 impl World {
@@ -107,6 +108,7 @@ impl World {
             patience: if seed.is_multiple_of(2) { Hindered::Awhile } else { Hindered::Long },
             roles: SortedMap::new(),
             version: 100,
+            steps: Steps::default(),
         };
         // A node that the configuration no longer has.
         let mut owners = names.clone();
@@ -188,7 +190,9 @@ impl World {
             to_reboot: &Default::default(),
             kept: &Default::default(),
             held_up: &Default::default(),
-            previous: &Default::default(),
+            steps: &self.steps,
+            paused: &Default::default(),
+            restarting: &Default::default(),
             needs: &Default::default(),
             cluster: &self.cluster,
             nodes: &self.nodes,
@@ -216,7 +220,9 @@ impl World {
     /// Returns whether anything changed.
     pub(crate) fn step(&mut self) -> bool {
         let before = (self.grants.clone(), self.phases.clone(), self.intents.pins.clone());
-        for (group, choice) in &self.place().groups {
+        let placement = self.place();
+        self.steps = placement.steps;
+        for (group, choice) in &placement.groups {
             self.step_one(group, choice);
             if choice.pin_finished.is_some() {
                 self.intents.pins.remove(group);

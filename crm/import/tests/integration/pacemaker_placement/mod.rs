@@ -100,13 +100,16 @@ fn settle(cluster: &Cluster, grants: &mut Grants, fault: Option<Fault<'_>>) -> P
         }
     }
     grants.retain(|_, grant| !is_down(grant.owner.as_str()));
+    let mut steps = Default::default();
     for _ in 0..20 {
         let placement = place(&Situation {
             retried: &Default::default(),
             to_reboot: &Default::default(),
             kept: &Default::default(),
             held_up: &Default::default(),
-            previous: &Default::default(),
+            steps: &steps,
+            paused: &Default::default(),
+            restarting: &Default::default(),
             cluster,
             nodes: &nodes,
             intents: &Intents::default(),
@@ -121,6 +124,7 @@ fn settle(cluster: &Cluster, grants: &mut Grants, fault: Option<Fault<'_>>) -> P
             unready: &SortedMap::new(),
             roles: &SortedMap::new(),
         });
+        steps = placement.steps;
         for (group, choice) in
             placement.groups.into_iter().filter(|(_, it)| it.stops_after.is_none())
         {

@@ -1,11 +1,11 @@
 //! The situation, indexed by position, so that each rule reads it cheaply.
 
-use super::follow_role::{Followed, followed};
 use super::index::{GroupIndex, NodeIndex, PerGroup, PerNode};
-use super::{Hindered, NodeSituation, Situation};
+use super::situation::{Hindered, NodeSituation, Situation, Target};
 use crate::data::packet::{Eligibility, GroupPhase};
 use crate::data::record::{Failures, GrantState};
-use crate::model::{Fencing, Group};
+use crate::data::status::UnmetNeed;
+use crate::model::{Fencing, Group, OnDiskError};
 use crate::types::id::{GroupId, NodeId, Stamp};
 use crm_collections::SortedMap;
 
@@ -28,6 +28,7 @@ pub(super) struct NodeFacts<'a> {
 pub(super) struct GroupFacts<'a> {
     pub(super) spec: &'a Group,
     pub(super) hold: Hold<'a>,
+    pub(super) control: Control,
     /// The grant is `Held`, not `Ending`.
     pub(super) held: bool,
     /// The record that granted it, or ended the grant.
@@ -43,15 +44,32 @@ pub(super) struct GroupFacts<'a> {
     /// none.
     pub(super) observed: bool,
     pub(super) hindered: Option<Hindered>,
-    pub(super) followed: Option<Followed<'a>>,
-    /// Where the last placement sent it, if it has not been granted there yet.
-    pub(super) destination: Option<NodeIndex>,
-    /// Where it ran before it lost its grant for a group that it requires.
-    pub(super) returns_to: Option<NodeIndex>,
-    /// It stops only for a group that it requires, and is to start again on the same node.
-    pub(super) pauses: bool,
+    pub(super) target: Option<&'a Target>,
+    /// The groups that it names in `runs_with`.
+    pub(super) bases: Vec<GroupIndex>,
+    pub(super) starts_after: Vec<GroupIndex>,
+    pub(super) requires: Vec<GroupIndex>,
+    /// The group of the managed service that it follows.
+    pub(super) primary: Option<GroupIndex>,
+    /// The groups that name it in `runs_with`.
+    pub(super) dependents: Vec<GroupIndex>,
     /// The groups that name it in `requires`.
     pub(super) required_by: Vec<GroupIndex>,
+    /// The groups that it avoids, and those that avoid it.
+    pub(super) avoided: Vec<GroupIndex>,
+    /// The groups that follow one of its roles.
+    pub(super) followers: Vec<GroupIndex>,
+}
+
+/// Who decides where a group is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Control {
+    Placement,
+    Maintenance,
+    /// Stopped by an operator, alone or with the whole cluster (R15).
+    Stopped,
+    /// Its owner keeps it.
+    Stuck(Stuck),
 }
 
 /// The owner of a group, and whether it can be taken from there.
@@ -110,17 +128,30 @@ impl<'a> Facts<'a> {
             group_positions,
         };
         facts.groups = cluster.groups.iter().map(|group| facts.group_facts(group)).collect();
-        for group in facts.groups.indices() {
-            for base in &facts.groups[group].spec.requires {
-                if let Some(base) = facts.group(base) {
-                    facts.groups[base].required_by.push(group);
-                }
+        facts.groups.indices().for_each(|group| facts.note_reverse_ties(group));
+        facts
+    }
+
+    fn note_reverse_ties(&mut self, group: GroupIndex) {
+        for base in self.groups[group].bases.clone() {
+            self.groups[base].dependents.push(group);
+        }
+        for base in self.groups[group].requires.clone() {
+            self.groups[base].required_by.push(group);
+        }
+        for other in self.positions(&self.groups[group].spec.avoids) {
+            if !self.groups[group].avoided.contains(&other) {
+                self.groups[group].avoided.push(other);
+                self.groups[other].avoided.push(group);
             }
         }
-        for group in facts.groups.indices() {
-            facts.groups[group].followed = followed(&facts, group);
+        if let Some(primary) = self.groups[group].primary {
+            self.groups[primary].followers.push(group);
         }
-        facts
+    }
+
+    fn positions(&self, ids: &[GroupId]) -> Vec<GroupIndex> {
+        ids.iter().filter_map(|id| self.group(id)).collect()
     }
 
     pub(super) fn node(&self, id: &NodeId) -> Option<NodeIndex> {
@@ -135,24 +166,54 @@ impl<'a> Facts<'a> {
         &self.groups[group].spec.id
     }
 
-    /// Stopped by an operator, alone or with the whole cluster (R15).
-    pub(super) fn is_stopped(&self, group: GroupIndex) -> bool {
-        self.situation.intents.stops(self.group_id(group))
-    }
-
     pub(super) fn is_retried(&self, group: GroupIndex) -> bool {
-        self.situation.retried.contains(self.group_id(group))
+        self.situation.retried.contains_key(self.group_id(group))
     }
 
-    /// The node on which a group in maintenance stays. It is stopped on a node that shuts down, and
-    /// taken from a dead one.
-    pub(super) fn maintained_on(&self, group: GroupIndex) -> Option<&'a NodeId> {
-        match self.groups[group].hold {
-            Hold::Owned(node) if self.nodes[node].leaving => None,
-            Hold::Owned(node) | Hold::Silence(node) => Some(self.nodes[node].id),
-            Hold::Stuck { owner, .. } => Some(owner),
-            Hold::Nobody | Hold::Gone(_) | Hold::Removed => None,
-        }
+    /// R36: whether a start on this node would only be a retry, which justifies no other stop.
+    pub(super) fn has_failed_on(&self, group: GroupIndex, node: NodeIndex) -> bool {
+        let (state, id) = (&self.groups[group], self.nodes[node].id);
+        let failed_on = self.situation.retried.get(&state.spec.id);
+        let is_sent_there = self.pin(group) == Some(id)
+            || state.target.is_some_and(|target| target.step.is_some() && target.node == *id);
+        failed_on.is_some_and(|nodes| nodes.contains(id))
+            && !self.is_running(group)
+            && state.held_on() != Some(node)
+            && !is_sent_there
+    }
+
+    pub(super) fn pin(&self, group: GroupIndex) -> Option<&'a NodeId> {
+        self.situation.intents.pins.get(self.group_id(group))
+    }
+
+    pub(super) fn is_paused(&self, node: NodeIndex) -> bool {
+        self.situation.paused.contains(self.nodes[node].id)
+    }
+
+    /// The node to which the last placement sent the group.
+    pub(super) fn destination(&self, group: GroupIndex) -> Option<NodeIndex> {
+        self.node(&self.groups[group].target?.node)
+    }
+
+    /// The node on which the group has stopped, and is to start again.
+    pub(super) fn returns_to(&self, group: GroupIndex) -> Option<NodeIndex> {
+        let state = &self.groups[group];
+        let target = state.target.filter(|target| target.from.as_ref() == Some(&target.node))?;
+        self.node(&target.node).filter(|_| !state.held)
+    }
+
+    /// The owner from which placement cannot take the group. A group in maintenance is stopped on a
+    /// node that shuts down, and taken from a dead one, unless the whole cluster is in maintenance.
+    pub(super) fn fixed_on(&self, group: GroupIndex) -> Option<&'a NodeId> {
+        let state = &self.groups[group];
+        let is_fixed = match (state.control, state.hold) {
+            (Control::Placement | Control::Stopped, _) => false,
+            (Control::Stuck(_), _) => true,
+            _ if self.situation.intents.maintenance.is_some() => true,
+            (_, Hold::Owned(node)) => !self.nodes[node].leaving,
+            (_, hold) => matches!(hold, Hold::Silence(_) | Hold::Stuck { .. }),
+        };
+        self.situation.grants.get(&state.spec.id).filter(|_| is_fixed).map(|grant| &grant.owner)
     }
 
     /// Whether the group is known to run: granted, held and reported running.
@@ -161,35 +222,70 @@ impl<'a> Facts<'a> {
         facts.held && facts.phase == GroupPhase::Running
     }
 
+    /// Whether the group is granted, and its owner cannot start it until something else changes.
+    pub(super) fn is_blocked(&self, group: GroupIndex) -> bool {
+        let state = &self.groups[group];
+        let Some(owner) = state.held_on().filter(|_| !self.is_running(group)) else { return false };
+        let failures = state.failures.and_then(|nodes| nodes.get(self.nodes[owner].id));
+        self.waits_at_owner(group).is_some()
+            || failures.is_some_and(Failures::is_blocked)
+            || self.situation.held_up.contains_key(&state.spec.id)
+            || (state.phase.is_stopped() && !self.unmet(group, owner).is_empty())
+            || state.starts_after.iter().any(|base| !self.is_running(*base))
+    }
+
+    /// The group's needs that are not known to be healthy on the node.
+    pub(super) fn unmet(&self, group: GroupIndex, node: NodeIndex) -> &'a [UnmetNeed] {
+        let nodes = self.situation.needs.unmet.get(self.group_id(group));
+        nodes.and_then(|nodes| nodes.get(self.nodes[node].id)).map_or(&[], Vec::as_slice)
+    }
+
+    /// The owner's report that the group's data have gone bad, if the group should move for that. A
+    /// copy that was not checked yet does not count as bad.
+    pub(super) fn lost_copy(&self, group: GroupIndex) -> Option<&'a str> {
+        let state = &self.groups[group];
+        let moves = state.spec.on_disk_error == OnDiskError::Move
+            && !matches!(state.phase, GroupPhase::Unknown | GroupPhase::Starting);
+        self.bad_copy(group, state.owned_by()?).filter(|_| moves)
+    }
+
     /// A node's report on whether it could run a group.
-    pub(super) fn word(&self, group: GroupIndex, node: NodeIndex) -> Option<&'a Eligibility> {
+    pub(super) fn eligibility(
+        &self,
+        group: GroupIndex,
+        node: NodeIndex,
+    ) -> Option<&'a Eligibility> {
         self.groups[group].eligible?.get(self.nodes[node].id)
     }
 
     /// Why a node says that it could not serve the data of a group, if it says so.
-    pub(super) fn unsuitable_nodes(&self, group: GroupIndex, node: NodeIndex) -> Option<&'a str> {
-        let word = self.word(group, node).filter(|_| self.groups[group].observed)?;
-        (word.eligible == Some(false)).then_some(word.reason.as_str())
+    pub(super) fn bad_copy(&self, group: GroupIndex, node: NodeIndex) -> Option<&'a str> {
+        let report = self.eligibility(group, node).filter(|_| self.groups[group].observed)?;
+        (report.eligible == Some(false)).then_some(report.reason.as_str())
     }
 
     /// Why the owner of a group cannot run it now, though nothing failed there.
     pub(super) fn waits_at_owner(&self, group: GroupIndex) -> Option<&'a str> {
-        let word = self.word(group, self.groups[group].owned_by()?)?;
+        let report = self.eligibility(group, self.groups[group].owned_by()?)?;
         let waits = self.groups[group].phase == GroupPhase::Starting;
-        (waits && word.eligible == Some(false)).then_some(word.reason.as_str())
+        (waits && report.eligible == Some(false)).then_some(report.reason.as_str())
     }
 
     fn group_facts(&self, spec: &'a Group) -> GroupFacts<'a> {
         let situation = self.situation;
         let phase = situation.phases.get(&spec.id).copied().unwrap_or(GroupPhase::Unknown);
         let grant = situation.grants.get(&spec.id);
-        let previous = situation.previous.groups.get(&spec.id);
-        let returns_to = previous.and_then(|it| it.returns_to.as_ref()).filter(|_| grant.is_none());
-        let destination = previous.and_then(|it| it.node.as_ref());
-        let destination = destination.filter(|node| grant.is_none_or(|it| it.owner != **node));
+        let hold = grant.map_or(Hold::Nobody, |grant| self.hold(spec, &grant.owner, phase));
+        let control = match hold {
+            _ if situation.intents.in_maintenance(&spec.id) => Control::Maintenance,
+            _ if situation.intents.stops(&spec.id) => Control::Stopped,
+            Hold::Stuck { why, .. } => Control::Stuck(why),
+            _ => Control::Placement,
+        };
         GroupFacts {
             spec,
-            hold: grant.map_or(Hold::Nobody, |grant| self.hold(spec, &grant.owner, phase)),
+            hold,
+            control,
             held: grant.is_some_and(|grant| grant.state == GrantState::Held),
             since: grant.map(|grant| grant.since),
             phase,
@@ -199,11 +295,15 @@ impl<'a> Facts<'a> {
             eligible: situation.eligible.get(&spec.id),
             observed: spec.has_copies() || situation.cluster.managed_by(&spec.id).is_some(),
             hindered: situation.hindered.get(&spec.id).copied(),
-            followed: None,
-            returns_to: returns_to.and_then(|node| self.node(node)),
-            pauses: destination.is_none() && previous.is_some_and(|it| it.stops_for.is_some()),
+            target: situation.steps.0.get(&spec.id),
+            bases: self.positions(&spec.runs_with),
+            starts_after: self.positions(&spec.starts_after),
+            requires: self.positions(&spec.requires),
+            primary: situation.cluster.followed_primary(spec).and_then(|it| self.group(&it.id)),
+            dependents: Vec::new(),
             required_by: Vec::new(),
-            destination: destination.and_then(|node| self.node(node)),
+            avoided: Vec::new(),
+            followers: Vec::new(),
         }
     }
 
@@ -250,9 +350,9 @@ impl GroupFacts<'_> {
         }
     }
 
-    /// The online node that owns it, or to which it returns after a stop for its base.
-    pub(super) fn home(&self) -> Option<NodeIndex> {
-        self.owned_by().or(self.returns_to)
+    /// The same, unless its grant is ending.
+    pub(super) fn held_on(&self) -> Option<NodeIndex> {
+        self.owned_by().filter(|_| self.held)
     }
 
     /// The node it is granted to, whatever that node's state.

@@ -1,0 +1,236 @@
+//! R36: a move enters a family's step only if it leaves every served group served.
+
+use super::facts::Facts;
+use super::families::reachable;
+use super::index::{GroupIndex, NodeIndex, Places};
+use super::layout::Scope;
+use super::obstacle::{beside_role, exclusion, lacking_needs};
+use super::outcome::{Outcome, Unserved, outcome};
+use super::preference::{ReadinessRank, Unit};
+use super::roles::followed_primary;
+use super::situation::StepCause;
+use crate::data::status::{Exclusion, Obstacle};
+use crate::types::id::GroupId;
+use crm_collections::SortedMap;
+use thiserror::Error;
+
+/// Why a move is not made.
+#[derive(Clone, Debug, PartialEq, Eq, Error)]
+pub enum Refusal {
+    #[error("{0}")]
+    Excluded(Exclusion),
+    #[error("{group}, which it avoids, is there")]
+    Avoids { group: GroupId },
+    #[error("group {group} would have no node")]
+    NoNode { group: GroupId },
+    #[error("group {group} has failed there, and has not worked since")]
+    FailedThere { group: GroupId },
+    #[error("{group} could not start again while group {base} is down")]
+    BaseDown { group: GroupId, base: GroupId },
+    #[error("{group} could not start again while {base} is in maintenance")]
+    BaseInMaintenance { group: GroupId, base: GroupId },
+    #[error("{group} could not start again before the edit of {edited} ends")]
+    HeldUp { group: GroupId, edited: GroupId },
+    #[error("group {group} runs with it, and is in maintenance")]
+    Maintenance { group: GroupId },
+    #[error("group {group} runs with it, and cannot be moved now")]
+    Stuck { group: GroupId },
+}
+
+impl Refusal {
+    /// Why the group is not served in this outcome.
+    pub(super) fn unserved(facts: &Facts<'_>, outcome: &Outcome, group: GroupIndex) -> Refusal {
+        let (why, intents) = (outcome.why_unserved(facts, group), facts.situation.intents);
+        let group = facts.group_id(group).clone();
+        match why.unwrap_or(Unserved::NoNode) {
+            Unserved::NoNode => Refusal::NoNode { group },
+            Unserved::FailedThere => Refusal::FailedThere { group },
+            Unserved::HeldUp => {
+                let edited = facts.situation.held_up.get(&group).unwrap_or(&group).clone();
+                Refusal::HeldUp { group, edited }
+            }
+            Unserved::Lacks(base) if intents.in_maintenance(facts.group_id(base)) => {
+                Refusal::BaseInMaintenance { group, base: facts.group_id(base).clone() }
+            }
+            Unserved::Lacks(base) => {
+                Refusal::BaseDown { group, base: facts.group_id(base).clone() }
+            }
+            Unserved::LeftBehind if intents.in_maintenance(&group) => {
+                Refusal::Maintenance { group }
+            }
+            Unserved::LeftBehind => Refusal::Stuck { group },
+        }
+    }
+
+    /// Names one of the groups that lose their service: one that is not just waiting for another.
+    pub(super) fn stranded(
+        facts: &Facts<'_>,
+        after: &Outcome,
+        groups: &[GroupIndex],
+    ) -> Option<Refusal> {
+        let is_consequence = |group: &&GroupIndex| match after.why_unserved(facts, **group) {
+            Some(Unserved::Lacks(base)) => groups.contains(&base),
+            Some(Unserved::NoNode) => {
+                facts.groups[**group].bases.iter().any(|it| groups.contains(it))
+            }
+            _ => false,
+        };
+        groups.iter().min_by_key(is_consequence).map(|it| Refusal::unserved(facts, after, *it))
+    }
+}
+
+/// Groups that go to one node together.
+pub(super) struct Party {
+    pub(super) unit: Unit,
+    /// The units of the groups that follow a primary of `unit`.
+    pub(super) followers: Vec<GroupIndex>,
+}
+
+impl Party {
+    /// The group, and all that would have to move with it.
+    pub(super) fn of(facts: &Facts<'_>, now: &Outcome, group: GroupIndex) -> Party {
+        Party::around(facts, now, now.unit_of(facts, group))
+    }
+
+    pub(super) fn around(facts: &Facts<'_>, now: &Outcome, unit: Unit) -> Party {
+        let mut followers = Vec::new();
+        for follower in unit.groups.iter().flat_map(|group| &facts.groups[*group].followers) {
+            if followed_primary(facts, *follower).is_some() && now.served.contains(follower) {
+                followers.extend(now.unit_of(facts, *follower).groups);
+            }
+        }
+        followers.retain(|group| !unit.groups.contains(group) && facts.fixed_on(*group).is_none());
+        Party { unit, followers }
+    }
+
+    pub(super) fn groups(&self) -> impl Iterator<Item = GroupIndex> + Clone + '_ {
+        self.unit.groups.iter().chain(&self.followers).copied()
+    }
+
+    pub(super) fn is_ready_on(&self, facts: &Facts<'_>, node: NodeIndex) -> bool {
+        ReadinessRank::of(facts, &Vec::from_iter(self.groups()), node) == ReadinessRank::NoObjection
+    }
+
+    /// What keeps one of the groups off the node, and which group. A primary brings its role along.
+    pub(super) fn obstacle(
+        &self,
+        facts: &Facts<'_>,
+        now: &Outcome,
+        node: NodeIndex,
+    ) -> Option<(GroupIndex, Obstacle)> {
+        self.groups().find_map(|group| {
+            let primary = followed_primary(facts, group);
+            let obstacle = match primary.is_some_and(|it| self.unit.groups.contains(&it)) {
+                true => beside_role(facts, group, node),
+                false => now.roles.obstacle(facts, group, node),
+            };
+            Some((group, obstacle?))
+        })
+    }
+
+    /// The same, or a need that makes the node worse than the party's present one. A follower's
+    /// dependents do not count: an operator may switch a primary over without them.
+    pub(super) fn objection(
+        &self,
+        facts: &Facts<'_>,
+        now: &Outcome,
+        node: NodeIndex,
+    ) -> Option<(GroupIndex, Obstacle)> {
+        let mut followers = self.followers.clone();
+        followers.retain(|group| followed_primary(facts, *group).is_some());
+        let party = Party { unit: self.unit.clone(), followers };
+        party.obstacle(facts, now, node).or_else(|| party.worse_need(facts, now, node))
+    }
+
+    fn worse_need(
+        &self,
+        facts: &Facts<'_>,
+        now: &Outcome,
+        node: NodeIndex,
+    ) -> Option<(GroupIndex, Obstacle)> {
+        let present = self.groups().find_map(|group| now.end.node(group))?;
+        let lacking = |node: NodeIndex| {
+            let needs = move |group| lacking_needs(facts, group, node).map(move |it| (group, it));
+            self.groups().flat_map(needs)
+        };
+        if lacking(node).count() <= lacking(present).count() {
+            return None;
+        }
+        let (group, unmet) =
+            lacking(node).find(|(_, new)| lacking(present).all(|(_, old)| old.need != new.need))?;
+        Some((group, Obstacle::Need { unmet: unmet.clone(), binding: false }))
+    }
+}
+
+/// The moves that a family makes together, and their result.
+#[derive(Clone)]
+pub(super) struct Step {
+    targets: SortedMap<GroupIndex, (NodeIndex, StepCause)>,
+    pub(super) outcome: Outcome,
+}
+
+impl Step {
+    /// For a step that was admitted earlier, or none.
+    pub(super) fn resume(
+        scope: Scope<'_, '_>,
+        targets: SortedMap<GroupIndex, (NodeIndex, StepCause)>,
+    ) -> Step {
+        let places: Places = targets.iter().map(|(group, (node, _))| (*group, *node)).collect();
+        Step { targets, outcome: outcome(scope, &places) }
+    }
+
+    pub(super) fn targets(&self) -> &SortedMap<GroupIndex, (NodeIndex, StepCause)> {
+        &self.targets
+    }
+
+    /// This step with one more move, unless that would cost a group its service.
+    pub(super) fn admit(
+        &self,
+        scope: Scope<'_, '_>,
+        party: &Party,
+        node: NodeIndex,
+        cause: StepCause,
+    ) -> Result<Step, Refusal> {
+        let (facts, now) = (scope.facts, &self.outcome);
+        let mut targets = self.targets.clone();
+        targets.extend(party.groups().map(|group| (group, (node, cause.clone()))));
+        let mut step = Step::resume(scope, targets);
+        let after = &step.outcome;
+
+        let mut stranded = Vec::from_iter(now.served.difference(&after.served).copied());
+        if matches!(cause, StepCause::Migration(_)) {
+            let announced = stopped_by_switchover(facts, party);
+            stranded.retain(|group| !announced.contains(group));
+        }
+        stranded.extend(party.unit.groups.iter().filter(|it| after.end.node(**it) != Some(node)));
+        if let Some(refusal) = Refusal::stranded(facts, after, &stranded) {
+            let excluded = |found| exclusion(facts, party.unit.leader(), node, found);
+            return Err(party
+                .obstacle(facts, now, node)
+                .map(excluded)
+                .map_or(refusal, Refusal::Excluded));
+        }
+
+        // A group that only stops for its base is to start again on the same node.
+        for group in after.interrupted(now) {
+            if let Some(own) = facts.groups[group].held_on()
+                && after.end.node(group) == Some(own)
+            {
+                step.targets.entry(group).or_insert((own, cause.clone()));
+            }
+        }
+        Ok(step)
+    }
+}
+
+/// The groups that an operator's switchover may leave down. The preview announces that.
+fn stopped_by_switchover(facts: &Facts<'_>, party: &Party) -> Vec<GroupIndex> {
+    let followers = party.unit.groups.iter().flat_map(|group| &facts.groups[*group].followers);
+    let with_dependents = followers.flat_map(|follower| {
+        reachable(*follower, |group| {
+            let state = &facts.groups[group];
+            state.dependents.iter().chain(&state.required_by).copied()
+        })
+    });
+    with_dependents.filter(|group| followed_primary(facts, *group).is_none()).collect()
+}

@@ -1,0 +1,124 @@
+//! Moves working groups for one that is down, has lost its data, or lacks a need on their node.
+
+use super::admission::{Party, Step};
+use super::facts::{Control, Facts};
+use super::index::{GroupIndex, NodeIndex};
+use super::layout::Scope;
+use super::obstacle::lacking_needs;
+use super::outcome::{Outcome, Unserved};
+use super::rest::AtRest;
+use super::roles::followed_primary;
+use super::situation::{Hindered, StepCause};
+use crate::data::status::NeedState;
+use crate::types::id::GroupId;
+
+/// Adds every rescue that is admitted. It does not wait for the family to rest.
+pub(super) fn rescue(scope: Scope<'_, '_>, step: Step) -> Step {
+    improve(scope, step, &StepCause::Rescue)
+}
+
+/// R35: the groups leave a node before a service that they need restarts there.
+pub(super) fn clear_restarting_nodes(_: &AtRest, scope: Scope<'_, '_>, step: Step) -> Step {
+    improve(scope, step, &StepCause::ServiceRestart)
+}
+
+fn improve(scope: Scope<'_, '_>, mut step: Step, cause: &StepCause) -> Step {
+    loop {
+        let mut has_changed = false;
+        for group in scope.family.members.iter().copied() {
+            if trouble(scope.facts, &step.outcome, group).as_ref() == Some(cause)
+                && let Some(better) = best_rescue(scope, &step, group, cause)
+            {
+                (step, has_changed) = (better, true);
+            }
+        }
+        if !has_changed {
+            return step;
+        }
+    }
+}
+
+/// The kind of step that could help this group.
+pub(super) fn trouble(facts: &Facts<'_>, now: &Outcome, group: GroupIndex) -> Option<StepCause> {
+    let state = &facts.groups[group];
+    if state.control != Control::Placement {
+        return None;
+    }
+
+    if let Some(why) = now.why_unserved(facts, group) {
+        // No move helps a group that waits for another one, except that it may stay where it runs.
+        let may_help = matches!(why, Unserved::NoNode | Unserved::FailedThere) || state.held;
+        let has_bases = state.bases.iter().all(|base| now.served.contains(base));
+        return (may_help && has_bases).then_some(StepCause::Rescue);
+    }
+
+    let is_planned = |need: &str| facts.situation.intents.rolling.contains_key(&GroupId::new(need));
+    let lacking = lacking_needs(facts, group, now.end.node(group)?);
+    let failed = Vec::from_iter(lacking.filter(|unmet| unmet.state == NeedState::Failed));
+    if now.faults_of(facts, group).impaired > 0 || failed.iter().any(|it| !is_planned(&it.need)) {
+        return Some(StepCause::Rescue);
+    }
+    // A switchover would interrupt the clients for longer than the restart of a service does.
+    (!failed.is_empty() && followed_primary(facts, group).is_none())
+        .then_some(StepCause::ServiceRestart)
+}
+
+/// The step with the move that helps the group most.
+fn best_rescue(
+    scope: Scope<'_, '_>,
+    step: &Step,
+    group: GroupIndex,
+    cause: &StepCause,
+) -> Option<Step> {
+    let (facts, now) = (scope.facts, &step.outcome);
+    let primary = followed_primary(facts, group);
+    let mut party = Party::of(facts, now, primary.unwrap_or(group));
+    if primary.is_some() {
+        party.followers.extend(now.unit_of(facts, group).groups);
+    }
+
+    // The targets of a step change only for a fault that shows after the group has got there.
+    let is_on_its_way = |group: GroupIndex| {
+        let target = step.targets().get(&group);
+        target.is_some_and(|(node, _)| facts.groups[group].held_on() != Some(*node))
+    };
+    if !now.untouched.contains(&group) && party.groups().any(is_on_its_way) {
+        return None;
+    }
+
+    let faults = now.faults_of(facts, group);
+    let mut nodes = Vec::from_iter(facts.nodes.indices().filter(|node| {
+        let is_elsewhere = party.groups().any(|it| now.end.node(it) != Some(*node));
+        is_elsewhere
+            && may_work_on(facts, group, *node)
+            && party.obstacle(facts, now, *node).is_none()
+            && (faults.unserved + faults.impaired > 0
+                || lacking_needs(facts, group, *node).count() < faults.unmet_needs)
+    }));
+    if nodes.is_empty() {
+        return None;
+    }
+    let (load, before) = (now.end.load(scope), now.cost(scope));
+    nodes.sort_by_cached_key(|node| party.unit.order(facts, *node, &load));
+
+    // A group that has no fault of its own is stopped only for a node that is known to be ready.
+    let needs_ready_node = faults.unserved > 0 || primary.is_some();
+    let admitted = nodes.into_iter().filter_map(|node| {
+        let next = step.admit(scope, &party, node, cause.clone()).ok()?;
+        let (after, cost) = (&next.outcome, next.outcome.cost(scope));
+        let is_safe = !needs_ready_node
+            || party.is_ready_on(facts, node)
+            || after.interrupted(now).next().is_none();
+        let helps = after.faults_of(facts, group) < faults && cost.faults < before.faults;
+        let meets_avoided = after.avoided_on(facts, &party.unit, node).next().is_some();
+        (is_safe && helps).then_some(((cost.faults, meets_avoided), next))
+    });
+    admitted.min_by_key(|(rank, _)| *rank).map(|(_, next)| next)
+}
+
+/// A group that an external fault hinders first tries only the nodes that report no such fault.
+fn may_work_on(facts: &Facts<'_>, group: GroupIndex, node: NodeIndex) -> bool {
+    let report = facts.eligibility(group, node).and_then(|report| report.eligible);
+    !facts.has_failed_on(group, node)
+        && (facts.groups[group].hindered != Some(Hindered::Awhile) || report == Some(true))
+}
