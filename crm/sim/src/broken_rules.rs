@@ -466,7 +466,7 @@ pub fn all() -> Vec<Broken> {
                 &[PreviewSettles],
                 Course::Operator(Setup::Plain),
                 20,
-                &["the_preview_equals_what_happens"],
+                &["the_preview_names_what_is_interrupted"],
             )
         },
         Broken {

@@ -31,6 +31,9 @@ use judge::Step;
 use moment::Moment;
 use std::cell::RefCell;
 
+/// Of a thousand commands, so many are followed by another one before the cluster rests.
+const HURRIED: u64 = 150;
+
 /// A resource on a node, as its agent knows it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Instance {
@@ -69,6 +72,8 @@ pub trait Operated {
     /// Switches a node off for a while, if it can. Returns the preview of that, and what ran
     /// meanwhile.
     fn lose(&mut self, node: &str) -> Option<(Preview, Vec<Instance>)>;
+    /// Lets a moment pass, which may end in the middle of a change.
+    fn hesitate(&mut self, dice: &mut Random);
     /// Gives the cluster time for its retries.
     fn idle(&mut self);
     /// Waits until [`is_at_rest`] has held for a while. `None` if that does not happen.
@@ -107,9 +112,9 @@ pub fn operate(
     steps: usize,
     faults: u64,
 ) -> (Coverage, Result<(), Finding>) {
-    use judge::{NO_HARM, ONLY_ONCE, PREVIEW, REQUIRES, RETRY, ROLLOUT, RUNS, SHOWN};
+    use judge::{FEW_STOPS, NO_HARM, ONLY_ONCE, PREVIEW, REQUIRES, RETRY, ROLLOUT, RUNS, SHOWN};
     let mut coverage = Coverage::default();
-    coverage.expect(&[NO_HARM, ONLY_ONCE, PREVIEW, RETRY, ROLLOUT, RUNS, SHOWN]);
+    coverage.expect(&[FEW_STOPS, NO_HARM, ONLY_ONCE, PREVIEW, RETRY, ROLLOUT, RUNS, SHOWN]);
     if setup == Setup::Requires {
         coverage.expect(&[REQUIRES]);
     }
@@ -166,13 +171,16 @@ impl<C: Operated> Operator<'_, C> {
         let is_accepted = self.cluster.execute(node, command);
         let dice = &mut self.editor.dice;
         let has_fault = dice.chance(self.faults);
-        if has_fault {
-            let machines = NODES.len() - usize::from(draft.setup.is_pair());
-            self.cluster.disturb(NODES[dice.index(machines)], dice);
+        let machines = NODES.len() - usize::from(draft.setup.is_pair());
+        let victim = has_fault.then(|| NODES[dice.index(machines)]);
+        if let Some(victim) = victim {
+            self.cluster.disturb(victim, dice);
             // An interrupted call counts as a failure.
             self.cluster.settle();
             self.cluster.execute(node, &Command::Clear { group: None, node: None });
         }
+        let is_hurried = is_accepted && !has_fault && dice.chance(HURRIED);
+        let second = is_hurried.then(|| self.interrupt(before, node, draft)).flatten();
 
         let mut after = observe(self.cluster, &[&before.draft, draft])?.following(before);
         // After an interrupted start, a rollout tries the new definition for a minute.
@@ -195,16 +203,23 @@ impl<C: Operated> Operator<'_, C> {
             }
         }
 
-        if let Command::Migrate { group, .. } | Command::Restart { group } = command {
-            let named = draft.placed().find(|it| is_accepted && it.name == group.as_str());
-            after.requested.extend(named.map(|it| it.id));
+        let accepted = is_accepted.then_some(command);
+        for command in accepted.into_iter().chain(second.as_ref().map(|(command, _)| command)) {
+            if let Command::Migrate { group, .. } | Command::Restart { group } = command {
+                let named = draft.placed().find(|it| it.name == group.as_str());
+                after.requested.extend(named.map(|it| it.id));
+            }
         }
         if after.draft.database_version != before.draft.database_version {
             after.requested.insert(setup::PRIMARY);
         }
 
         let step = self.step(before, &after, has_fault)?;
-        step.judge_command(command, preview.as_ref(), is_accepted)?;
+        match (victim, preview.as_ref(), &second) {
+            (Some(victim), ..) => step.judge_bystanders(victim)?,
+            (_, Some(first), Some((_, next))) => step.judge_overlapping_commands(&[first, next])?,
+            (_, preview, _) => step.judge_command(command, preview, is_accepted)?,
+        }
         let done = Vec::from_iter(draft.placed().filter(|it| step.was_stopped(it)).map(|it| it.id));
         // A primary that has moved may still have to restart for an earlier edit.
         let is_outdated = |id: &u64| {
@@ -213,6 +228,20 @@ impl<C: Operated> Operator<'_, C> {
         };
         after.requested.retain(|id| !done.contains(id) || is_outdated(id));
         Ok(after)
+    }
+
+    /// Gives another command while the last one may still be carried out. Returns it with its
+    /// preview, if it was accepted.
+    fn interrupt(
+        &mut self,
+        before: &Moment,
+        node: &str,
+        draft: &Draft,
+    ) -> Option<(Command, Preview)> {
+        self.cluster.hesitate(&mut self.editor.dice);
+        let command = self.editor.command(draft, &before.status)?;
+        let preview = self.cluster.preview(node, &command)?;
+        self.cluster.execute(node, &command).then_some((command, preview))
     }
 
     /// A primary's repeated failback is delayed. It must not fall into the step of another command.

@@ -1,5 +1,5 @@
 //! The cluster at rest between two steps. The status only says what operators have asked for,
-//! whether a failback is pending, and which stale marks have outlived their disk.
+//! whether a failback is pending, and which stale marks no check can lift.
 
 use super::Instance;
 use super::draft::{Agent, Draft, Role, Tie, Unit};
@@ -101,13 +101,15 @@ impl Moment {
 
     pub(super) fn is_stale(&self, group: &Unit, node: &str) -> bool {
         self.stale.iter().any(|it| it.node == node && group.has(it))
-            || self.has_mark_of_removed_disk(group, node)
+            || self.has_lasting_mark(group, node)
     }
 
-    /// Only `crm clear --resynced` removes such a mark, and this operator never runs that.
-    fn has_mark_of_removed_disk(&self, group: &Unit, node: &str) -> bool {
+    /// A mark is lifted only by a check of the disk while its link works. For a disk that is no
+    /// longer configured it takes `crm clear --resynced`, which this operator never runs.
+    fn has_lasting_mark(&self, group: &Unit, node: &str) -> bool {
         let status = self.status.groups.iter().find(|it| it.id.as_str() == group.name);
-        group.resources.iter().all(|it| it.agent != Agent::Disk)
+        let has_disk = group.resources.iter().any(|it| it.agent == Agent::Disk);
+        (!has_disk || self.bad_link.is_some())
             && status.is_some_and(|it| it.bans.keys().any(|id| id.as_str() == node))
     }
 

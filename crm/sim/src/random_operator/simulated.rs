@@ -147,6 +147,10 @@ impl Operated for Simulated<'_> {
         Some((preview, self.running()))
     }
 
+    fn hesitate(&mut self, dice: &mut Random) {
+        self.pass(dice.spread(MILLI, 2 * SECOND));
+    }
+
     fn idle(&mut self) {
         self.pass(45 * SECOND);
     }

@@ -241,6 +241,10 @@ impl Operated for RealCluster {
         Some((preview, self.running()))
     }
 
+    fn hesitate(&mut self, dice: &mut Random) {
+        sleep(Duration::from_millis(dice.spread(1, 1000)));
+    }
+
     fn idle(&mut self) {
         self.agents.note("# idle");
         sleep(IDLE);

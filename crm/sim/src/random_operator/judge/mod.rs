@@ -14,8 +14,9 @@ use crm_collections::SortedSet;
 use std::cell::RefCell;
 use std::fmt::Arguments;
 
-pub(super) const PREVIEW: &str = "the_preview_equals_what_happens";
+pub(super) const PREVIEW: &str = "the_preview_names_what_is_interrupted";
 pub(super) const NO_HARM: &str = "a_healthy_group_is_left_alone";
+pub(super) const FEW_STOPS: &str = "one_command_stops_a_group_at_most_twice";
 pub(super) const REQUIRES: &str = "a_dependent_stops_before_its_base";
 pub(super) const ROLLOUT: &str = "a_service_changes_one_node_at_a_time";
 pub(super) const ONLY_ONCE: &str = "a_resource_runs_only_once";
@@ -56,7 +57,8 @@ impl Step<'_> {
         excuse: Excuse,
         detail: Arguments<'_>,
     ) -> Judged {
-        if self.coverage.borrow_mut().count(promise, excuse) && !holds {
+        // An excuse counts only if the check needs it.
+        if self.coverage.borrow_mut().count(promise, excuse.filter(|_| !holds)) && !holds {
             return Err(Finding::new(promise, detail.to_string()));
         }
         Ok(())
@@ -100,6 +102,15 @@ impl Step<'_> {
     fn failed_start(&self, unit: &Unit) -> Excuse {
         let mut calls = self.influences(unit).into_iter().flat_map(|it| self.calls_of(it));
         calls.any(|call| call.fails).then_some("a start that it depends on has failed")
+    }
+
+    /// The same, if that start came before the unit was first stopped.
+    fn stopped_after_failed_start(&self, unit: &Unit) -> Excuse {
+        let influences = self.influences(unit);
+        let mut earlier = self.calls.iter().take_while(|it| it.starts || !unit.has(&it.instance));
+        earlier
+            .any(|call| call.fails && influences.iter().any(|other| other.has(&call.instance)))
+            .then_some("it was stopped after a start that it depends on had failed")
     }
 
     /// The other definitions under which its resources may run, because of a maintenance.

@@ -1,7 +1,8 @@
 //! I12: each stop of a healthy group has a cause. It is found from the configuration, the commands
 //! and the agents' calls, never from the cluster's own reasons.
 
-use super::{Excuse, Judged, NO_HARM, RETRY, Step, reachable};
+use super::{Excuse, FEW_STOPS, Judged, NO_HARM, RETRY, Step, reachable};
+use crate::random_operator::Call;
 use crate::random_operator::draft::{Agent, Role, Tie, Unit};
 use crate::random_operator::setup::{PRIMARY, STANDBY};
 use crm_core::data::command::Command;
@@ -42,6 +43,51 @@ impl Step<'_> {
                     detail,
                 )?;
             }
+        }
+        Ok(())
+    }
+
+    /// A machine has failed during the step. A group that had nothing to do with it still needs a
+    /// cause to stop.
+    pub(crate) fn judge_bystanders(&self, victim: &str) -> Judged {
+        let was_there = |unit: &&Unit| {
+            let called = self.calls.iter().map(|call| &call.instance);
+            let mut instances = self.before.running.iter().chain(called);
+            instances.any(|instance| instance.node == victim && unit.has(instance))
+        };
+        let is_service = |unit: &Unit| self.after.draft.services.iter().any(|it| it.id == unit.id);
+
+        for group in self.healthy_groups() {
+            let mut tied = self.influences(group).into_iter().filter(|unit| !is_service(unit));
+            let excuse = tied.find(was_there).map(|_| "a tied group was on a machine that failed");
+            let holds = !self.was_stopped(group) || self.cause_of_stop(group).is_some();
+            let detail = format_args!("{} was stopped while {victim} failed", group.name);
+            self.ensure(NO_HARM, holds, excuse, detail)?;
+        }
+        Ok(())
+    }
+
+    /// A command may force a stop, and then make one optional move possible. Each stop of a server
+    /// that the group depends on can cost it one more.
+    pub(super) fn judge_stop_counts(&self, commands: usize) -> Judged {
+        const COUNTS: [&str; 4] = ["not stopped", "stopped once", "stopped twice", "more often"];
+        for group in self.healthy_groups() {
+            let first = group.resources[0].id;
+            let stops = self.stops(group).filter(|call| call.instance.resource == first).count();
+
+            let influences = self.influences(group);
+            let is_database_used = influences.iter().any(|unit| unit.id == PRIMARY);
+            let is_server = |call: &&Call| {
+                let mut services = self.before.draft.services.iter();
+                services.any(|it| it.has(&call.instance) && influences.contains(&it))
+                    || (is_database_used && call.instance.resource == STANDBY)
+            };
+            let server_stops = self.calls.iter().filter(|it| !it.starts).filter(is_server).count();
+
+            self.coverage.borrow_mut().count_cause(FEW_STOPS, COUNTS[stops.min(3)]);
+            let holds = stops <= 2 * commands + server_stops;
+            let detail = format_args!("{} was stopped {stops} times", group.name);
+            self.ensure(FEW_STOPS, holds, self.failed_start(group), detail)?;
         }
         Ok(())
     }
