@@ -76,3 +76,22 @@ fn imports_point_only_to_lower_layers() {
     assert!(upward.is_empty(), "{upward:#?}");
     assert!(downward > 100, "only {downward} imports were recognised");
 }
+
+/// The paragraphs of `placement/mod.rs` are layers too, so placement has no import cycle.
+#[test]
+fn placement_imports_in_one_direction() {
+    let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/placement");
+    let root = std::fs::read_to_string(source.join("mod.rs")).unwrap().replace("pub(crate) ", "");
+    let layers = layers(&root);
+
+    let mut downward = 0;
+    for file in rust_files(&source).iter().filter(|file| !file.ends_with("mod.rs")) {
+        let own = file.file_stem().unwrap().to_str().unwrap();
+        let text = std::fs::read_to_string(file).unwrap();
+        for name in names_after(&text, "use super::") {
+            assert!(layers[name] < layers[own], "{own} uses {name}");
+            downward += 1;
+        }
+    }
+    assert!(downward > 50, "only {downward} imports were recognised");
+}
