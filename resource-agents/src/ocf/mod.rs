@@ -6,6 +6,7 @@ mod environment;
 mod instance;
 mod mysql;
 mod mysql_history;
+mod mysql_log;
 pub mod promotable;
 mod redis;
 mod redis_position;

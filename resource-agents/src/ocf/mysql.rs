@@ -24,6 +24,7 @@ const TOO_MANY_CONNECTIONS: u32 = 1040;
 /// The fields that [`expect_writable`] needs.
 const SERVER_FACTS: &str = "SELECT @@version AS version, @@innodb_read_only AS innodb_read_only";
 
+pub(super) const REPAIR: &str = "make a new copy as in docs/layouts/mariadb.md";
 /// At level 0, `monitor` ignores the replication, and takes a server that refuses its login for a
 /// primary.
 pub(super) const CHECK_LEVEL: &str = "10";
@@ -214,6 +215,11 @@ fn expect_thread(fields: &Fields, thread: &str) -> Result<(), String> {
     }
     Err(match fields.text(&format!("Last_{thread}_Errno")) {
         "0" => format!("its {thread} thread is stopped; run `START SLAVE`"),
+        // The primary cannot send the log at that position, or the replica cannot store it.
+        number @ ("1236" | "1595") => format!(
+            "replication has failed with error {number}; see `SHOW SLAVE STATUS`, and if the \
+             primary's log was purged or reset, {REPAIR}"
+        ),
         number => format!("replication has failed with error {number}; see `SHOW SLAVE STATUS`"),
     })
 }

@@ -8,11 +8,12 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use super::mysql::{apply_relay_log, datadir, query};
+use super::mysql::{REPAIR, apply_relay_log, datadir, query};
 use crate::contract::deadline::Deadline;
 use crate::shared::state_files;
 
-const REPAIR: &str = "so make a new copy as in docs/layouts/mariadb.md";
+/// Stands in `ID_REPL_INFO` for the file of a promotion whose log no longer exists.
+const LOG_RESET: &str = "log-reset";
 /// The cluster passes on only 512 bytes of `ID_REPL_INFO`.
 const GTIDS_MAX: usize = 300;
 
@@ -104,7 +105,7 @@ impl History {
     pub(super) fn expect_no_own_writes(&self, primary: &Promotion<'_>) -> Result<(), String> {
         match &primary.gtids {
             Some(gtids) if self.own.is_ahead_of(gtids) => Err(format!(
-                "it has transactions that the primary lacks, up to GTID {}, {REPAIR}",
+                "it has transactions that the primary lacks, up to GTID {}, so {REPAIR}",
                 self.own
             )),
             _ => Ok(()),
@@ -116,7 +117,7 @@ impl History {
         match &primary.gtids {
             Some(gtids) if self.all != *gtids => Err(format!(
                 "its data end at GTID '{}', but the primary's log continues from '{gtids}', \
-                 {REPAIR}",
+                 so {REPAIR}",
                 self.all
             )),
             _ => Ok(()),
@@ -136,6 +137,20 @@ impl<'a> Promotion<'a> {
         Promotion { text, gtids: text.split('|').nth(3).map(|it| Gtids::parse(it, None)) }
     }
 
+    /// The text that replaces this one after a reset of the primary's log. No copy has followed it,
+    /// and none can begin there.
+    pub(super) fn after_reset(&self, reset: u32) -> String {
+        format!("{}|{LOG_RESET}|4||{reset}", self.host())
+    }
+
+    fn host(&self) -> &str {
+        self.text.split('|').next().unwrap_or_default()
+    }
+
+    fn is_reset(&self) -> bool {
+        self.text.split('|').nth(1) == Some(LOG_RESET)
+    }
+
     /// Whether this copy has been attached since this promotion, as far as that can be known.
     pub(super) fn is_followed(&self) -> bool {
         self.gtids.is_none() || followed().as_deref() == Some(self.text)
@@ -153,7 +168,7 @@ pub(super) fn followed_file() -> PathBuf {
     Path::new(&datadir()).join("crm-primary")
 }
 
-fn followed() -> Option<String> {
+pub(super) fn followed() -> Option<String> {
     state_files::load(&followed_file()).ok().flatten().filter(|it| !it.is_empty())
 }
 
@@ -172,9 +187,13 @@ pub(super) fn prepare_replica(
 ) -> Result<Resume, String> {
     let status = query("SHOW SLAVE STATUS", deadline)?;
     // A position from before the promotion may point into a log that a restore has replaced.
-    let has_position = primary.text.split('|').next() == Some(status.text("Master_Host"))
+    let has_position = primary.host() == status.text("Master_Host")
         && !status.text("Master_Log_File").is_empty()
         && (primary.is_followed() || followed().is_none());
+    if !has_position && primary.is_reset() {
+        query("STOP SLAVE", deadline)?;
+        return Err(format!("the primary's binary log was reset, so {REPAIR}"));
+    }
     if !has_position && status.text("Slave_SQL_Running") == "Yes" {
         query("STOP SLAVE IO_THREAD", deadline)?;
         apply_relay_log(deadline)?;
@@ -248,5 +267,13 @@ mod tests {
         let copy = history("0-1-210", "");
         assert_eq!(copy.data_position(Some(&Promotion::parse("beta|log.1|4|0-1-200|17"))), 200);
         assert_eq!(copy.data_position(None), 210);
+    }
+
+    #[test]
+    fn a_copy_from_before_a_reset_of_the_log_is_not_newer_than_the_primary() {
+        let text = Promotion::parse("beta|position-unknown|4").after_reset(17);
+        let primary = Promotion::parse(&text);
+        assert!(primary.is_reset() && !primary.is_followed() && primary.host() == "beta");
+        assert_eq!(history("", "0-2-200").data_position(Some(&primary)), 0);
     }
 }

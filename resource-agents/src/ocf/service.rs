@@ -11,7 +11,7 @@ use super::instance::{Instance, Role};
 use super::mysql::{self, Mysql};
 use super::mysql_history::{self, History, Promotion, Resume};
 use super::redis::{self, Redis};
-use super::{redis_position, tools};
+use super::{mysql_log, redis_position, tools};
 use crate::agents::Agent;
 use crate::contract::deadline::Deadline;
 use crate::contract::silence::Silent;
@@ -24,6 +24,8 @@ pub const NAME: &str = "ocf-service";
 /// Under Pacemaker, the agent on the primary writes the cluster property `ID_REPL_INFO`, and the
 /// agents on the replicas read it.
 const REPL_INFO: &str = "REPL_INFO";
+/// The attribute that replaces the `ID_REPL_INFO` which the cluster has recorded.
+const REPUBLISHED: &str = "republished";
 
 pub(crate) struct OcfService;
 
@@ -156,6 +158,8 @@ impl<'a> Server<'a> {
         }
 
         let role = role?;
+        // A reset of the log changes the data position.
+        let republished = if role == Role::Promoted { self.check_mysql_log() } else { Ok(None) };
         let own_writes = self.report_data_position(role);
         match role {
             Role::Stopped => {
@@ -174,7 +178,8 @@ impl<'a> Server<'a> {
             Role::Promoted => {
                 channel.attribute("data", "primary");
                 self.publish();
-                self.report_primary();
+                republished.iter().flatten().for_each(|it| channel.attribute(REPUBLISHED, it));
+                self.report_primary(republished.err());
             }
             Role::Replica => {
                 channel.attribute("data", "standby");
@@ -221,9 +226,28 @@ impl<'a> Server<'a> {
         }
     }
 
-    fn report_primary(&self) {
+    /// The text that a MariaDB primary has to publish anew, because its log was reset.
+    fn check_mysql_log(&self) -> Result<Option<String>, String> {
+        let Context { node, roles, deadline, .. } = &self.call.context;
+        if !self.is_mysql || roles.primary.as_ref() != Some(node) {
+            return Ok(None);
+        }
+        let published = roles.published.as_deref();
+        if published.is_none() {
+            // No replica has a position in this log yet.
+            let _ = state_files::remove(&mysql_log::mark_file());
+        }
+
+        let reset = mysql_log::last_reset(deadline.for_probe())?;
+        let text =
+            published.zip(reset).map(|(old, reset)| Promotion::parse(old).after_reset(reset));
+        Ok(text.filter(|text| Some(text.as_str()) != published))
+    }
+
+    fn report_primary(&self, fault: Option<String>) {
         let (Some(database), channel) = (self.database(), &self.call.channel) else { return };
-        match database.check_primary(self.call.context.deadline.for_probe()) {
+        let deadline = self.call.context.deadline.for_probe();
+        match fault.map_or_else(|| database.check_primary(deadline), Err) {
             Ok(position) => channel.attribute("position", position_text(position)),
             Err(why) => channel.attribute("degraded", why),
         }
@@ -262,6 +286,13 @@ impl<'a> Server<'a> {
         let channel = &self.call.channel;
         // Other agents offer no way to check the replication.
         let Some(database) = self.database() else { return channel.attribute("streams", "yes") };
+        // An earlier release may have attached it. Without the note, it would pass for a new copy.
+        if let Some(promotion) = self.mysql_promotion()
+            && mysql_history::followed().is_none()
+        {
+            let _ = promotion.note_followed();
+        }
+
         let deadline = self.call.context.deadline.for_probe();
         let checked =
             fault.map_or_else(|| database.check_replica(&self.instance.directory, deadline), Err);
@@ -458,6 +489,8 @@ impl<'a> Server<'a> {
                 read => read.map_err(Failure::generic)?,
             };
             record(&mysql_history::followed_file(), None)?;
+            // This marks the log of a new primary. The status checks report the result.
+            let _ = self.check_mysql_log();
             // Only `post-demote` of another node makes the replica forget the old primary.
             let other = self.instance.peers().map(|(name, _)| name).find(|name| *name != own);
             if let Some(node) = former.as_deref().or(other) {
@@ -518,6 +551,10 @@ impl<'a> Server<'a> {
             drained = Some(Mysql.drain(deadline).ok());
         }
 
+        // The replicas' positions say nothing about a log that was reset since the last check.
+        let republished = drained.as_ref().map_or(Ok(None), |_| self.check_mysql_log());
+        let drained = drained.map(|found| found.filter(|_| republished == Ok(None)));
+
         if code == Some(Exit::NotRunning.code()) {
             // The agent may still have to clean up.
             self.instance.act("stop")?;
@@ -526,13 +563,15 @@ impl<'a> Server<'a> {
             self.instance.act("stop")?;
             self.expect_role(Role::Stopped, "still runs after its stop")?;
         }
-        drained.into_iter().for_each(|found| self.record_final_position(found));
+        if let Some(found) = drained {
+            self.record_final_position(found, republished.ok().flatten());
+        }
         record(&self.instance.started_file(), None)
     }
 
     /// Stores what a successor must have, for later status checks.
-    fn record_final_position(&self, found: Option<FinalPosition>) {
-        let attributes = match found {
+    fn record_final_position(&self, found: Option<FinalPosition>, republished: Option<String>) {
+        let mut attributes = match found {
             Some(FinalPosition { end, log_index, history }) => {
                 let end = log_index.and_then(|it| mysql::end_on_disk(&it)).unwrap_or(0).max(end);
                 let fork = history.map(|it| format!("fork {}", position_text(it)));
@@ -543,6 +582,7 @@ impl<'a> Server<'a> {
             // The end is unknown, so no replica can show that it has reached it.
             None => format!("end {}", position_text(u64::MAX)),
         };
+        attributes.extend(republished.map(|text| format!("\n{REPUBLISHED} {text}")));
         // A failed stop would get the node fenced.
         let _ = record(&self.final_position, Some(&attributes));
     }

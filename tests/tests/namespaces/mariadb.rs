@@ -145,6 +145,43 @@ impl Pair {
         assert_eq!(self.missing_on(node), [0; 0], "{what}\n{}", self.lab.logs());
     }
 
+    /// Begins a new file of the binary log, and returns its name.
+    fn rotate_log(&self, node: &str) -> String {
+        let row = self.ask_node(node, "FLUSH BINARY LOGS; SHOW MASTER STATUS").expect("a log");
+        row.split('\t').next().expect("a file").to_owned()
+    }
+
+    /// Removes all but a new file. The server keeps those that it or a replica still needs.
+    fn purge_logs(&self, node: &str) {
+        let purge = format!("PURGE BINARY LOGS TO '{}'; SHOW BINARY LOGS", self.rotate_log(node));
+        self.lab.wait("the logs are purged", LIMIT, |_| {
+            self.ask_node(node, &purge).is_some_and(|files| files.lines().count() == 1)
+        });
+    }
+
+    /// The status must name the repair, no move may promote the standby, and the repair must work.
+    fn needs_new_copy(&self, primary: &str, standby: &str, cause: &str) {
+        let node = self.lab.node(primary);
+        self.lab.wait("the status names the repair", LIMIT, |_| {
+            node.problem_list().into_iter().flatten().any(|problem| {
+                let text = problem.to_string();
+                problem["gravity"] == "risk" && text.contains(cause) && text.contains("a new copy")
+            })
+        });
+        assert_ne!(node.run("crm", &["migrate", "db", standby]).code, 0);
+        self.fails_over("refused move", primary, || ());
+
+        make_new_copy(&self.lab, primary, standby);
+        self.wait_standby(standby);
+    }
+
+    fn switch_over(&self, to: &str, from: &str) {
+        self.fails_over("switchover", to, || {
+            self.lab.node(to).crm(&["migrate", "db", to, "--no-wait"]);
+        });
+        self.wait_standby(from);
+    }
+
     fn crash(&self, node: &str) {
         self.lab.node(node).run("kill", &["-9", &pids(&self.lab, node, "mariadbd")[0]]);
     }
@@ -279,6 +316,50 @@ fn a_diverged_former_primary_is_reported_and_counts_again_after_a_new_copy() {
     pair.fails_over("switchover", "alpha", || {
         pair.lab.node("alpha").crm(&["migrate", "db", "alpha", "--no-wait"]);
     });
+}
+
+#[test]
+#[ignore = "takes minutes: tests/run imports"]
+fn i8_a_standby_that_was_away_during_a_reset_of_the_log_needs_a_new_copy() {
+    let mut pair = Pair::serving();
+    pair.purge_logs("alpha");
+    pair.fails_over("restart", "alpha", || _ = pair.lab.node("alpha").crm(&["restart", "db"]));
+    pair.wait_standby("beta");
+    pair.switch_over("beta", "alpha");
+
+    // The standby stops at the start of a file, which the new log then has too.
+    let file = pair.rotate_log("beta");
+    pair.lab.wait("alpha has reached that file", LIMIT, |_| {
+        pair.ask_node("alpha", "SHOW SLAVE STATUS").is_some_and(|row| row.contains(&file))
+    });
+    pair.lab.power_off("alpha");
+    pair.lab.wait("alpha is fenced", LIMIT, |lab| !lab.fenced().is_empty());
+    pair.fails_over("the standby's absence", "beta", || ());
+    pair.ask_node("beta", "RESET MASTER").expect("a reset");
+    while pair.rotate_log("beta") < file {}
+    assert_eq!(pair.order().as_deref(), Some("beta"));
+
+    pair.boot("alpha");
+    pair.needs_new_copy("beta", "alpha", "binary log was reset");
+    pair.switch_over("alpha", "beta");
+}
+
+#[test]
+#[ignore = "takes minutes: tests/run imports"]
+fn i8_a_move_right_after_a_reset_of_the_log_loses_nothing_and_a_purge_is_reported() {
+    let pair = Pair::serving();
+    pair.fails_over("move after a reset", "alpha", || {
+        pair.ask_node("alpha", "RESET MASTER").expect("a reset");
+        assert_eq!(pair.order().as_deref(), Some("alpha"));
+        assert_ne!(pair.lab.node("alpha").run("crm", &["migrate", "db", "beta"]).code, 0);
+    });
+    pair.needs_new_copy("alpha", "beta", "binary log was reset");
+
+    pair.ask_node("beta", "STOP SLAVE IO_THREAD").expect("a pause");
+    assert_eq!(pair.order().as_deref(), Some("alpha"));
+    pair.purge_logs("alpha");
+    pair.ask_node("beta", "START SLAVE").expect("a start");
+    pair.needs_new_copy("alpha", "beta", "error 1236");
 }
 
 #[test]

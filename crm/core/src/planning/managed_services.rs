@@ -23,7 +23,7 @@ const KNOWS_PROGRESS: u8 = 4;
 const KNOWS_PUBLISHED: u8 = 5;
 /// The protocol version that knows [`Ledger::interrupted`] and [`Ledger::final_position`].
 const KNOWS_INTERRUPTIONS: u8 = 6;
-/// The protocol version that knows [`Ledger::data_positions`].
+/// The protocol version that knows [`Ledger::data_positions`] and [`CopyReport::republished`].
 const KNOWS_DATA_POSITIONS: u8 = 7;
 
 pub(super) type Situations = SortedMap<NodeId, NodeSituation>;
@@ -64,6 +64,7 @@ pub(super) fn elect_primaries(
         let upgraded = view.all_understand(KNOWS_PROGRESS);
         let mut notices = Vec::from_iter(note_rollback(next, service, &copies));
         if view.all_understand(KNOWS_DATA_POSITIONS) {
+            note_republished(next, service, &copies);
             notices.extend(check_data_positions(next, service, &copies, nodes));
         }
         let reported = note_primary_report(next, service, &copies, nodes, upgraded);
@@ -165,6 +166,17 @@ fn note_rollback(next: &mut Record, service: &Service, copies: &Copies<'_>) -> O
 fn note_published(next: &mut Record, service: &Service, copies: &Copies<'_>) {
     if let Some(ledger) = next.ledgers.get_mut(&service.id).filter(|it| it.published.is_none()) {
         ledger.published = copies.get(&ledger.primary).and_then(|copy| (*copy)?.published.clone());
+    }
+}
+
+/// Records the text of a primary that has begun a new log. The data positions in the old log can no
+/// longer be compared with its own.
+fn note_republished(next: &mut Record, service: &Service, copies: &Copies<'_>) {
+    let Some(ledger) = next.ledgers.get_mut(&service.id) else { return };
+    let text = copies.get(&ledger.primary).and_then(|copy| (*copy)?.republished.as_ref());
+    if text.zip(ledger.published.as_ref()).is_some_and(|(new, old)| new != old) {
+        ledger.published = text.cloned();
+        ledger.data_positions.clear();
     }
 }
 

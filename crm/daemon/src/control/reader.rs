@@ -69,7 +69,7 @@ impl Reader {
 
 /// The cluster decides on an agent's attributes, so they reach the status unmasked.
 fn is_attribute(keys: &[&str]) -> bool {
-    matches!(keys, [.., "attributes", _] | [.., "lag" | "published"])
+    matches!(keys, [.., "attributes", _] | [.., "lag" | "published" | "republished"])
 }
 
 fn is_message(keys: &[&str], value: &str) -> bool {

@@ -57,6 +57,7 @@ pub struct Ledger {
     pub restart: SortedMap<NodeId, Stamp>,
     /// The first text that this primary's agent has published for its standbys. A restart of the
     /// primary does not replace it: a standby that was away must still begin where the primary did.
+    /// Only [`CopyReport::republished`] does.
     pub published: Option<String>,
     /// With `sync: off`: standbys that count but have stopped streaming, each with the record that
     /// noted it. The cause may be the primary's death, until the primary passes a later check.

@@ -115,6 +115,8 @@ pub struct CopyReport {
     pub published: Option<String>,
     /// With a score: a number that is stored with the data, and rises with the primary's writes.
     pub data_position: Option<u64>,
+    /// A text that replaces the recorded one, because that no longer describes the primary's log.
+    pub republished: Option<String>,
 }
 
 /// The primary's report about one standby.
@@ -186,6 +188,7 @@ impl CopyReport {
             score: number("score"),
             published: published(result),
             data_position: number("data_position"),
+            republished: text("republished").filter(|it| it.len() <= PUBLISHED_MAX).map(Into::into),
             settings: SettingsReport::read(&result.attributes),
             ..CopyReport::default()
         }

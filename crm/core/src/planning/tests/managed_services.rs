@@ -292,6 +292,23 @@ fn the_first_text_that_a_primary_publishes_stays_until_another_node_has_the_role
 }
 
 #[test]
+fn i8_only_the_primary_replaces_its_text_when_it_has_begun_a_new_log() {
+    let mut scene = served();
+    scene.commit(SERVED, |record| {
+        record.ledgers.entry("other".into()).or_default().verified = Some(1);
+    });
+    ledger(&mut scene).published = Some("first".to_owned());
+    ledger(&mut scene).data_positions.insert("b".into(), 200);
+
+    for (name, recorded, positions) in [("b", "first", 1), ("a", "reset", 0)] {
+        copy(&mut scene, name).republished = Some("reset".to_owned());
+        elect(&mut scene);
+        assert_eq!(ledger(&mut scene).published.as_deref(), Some(recorded));
+        assert_eq!(ledger(&mut scene).data_positions.len(), positions);
+    }
+}
+
+#[test]
 fn only_a_reused_timeline_number_makes_the_copies_on_that_timeline_start_over() {
     for (timeline, renewed) in [(2, vec!["b"]), (3, vec![])] {
         let mut scene = served();

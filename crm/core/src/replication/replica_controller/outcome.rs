@@ -271,7 +271,7 @@ impl ReplicaController {
         let copy = self.copy.get_or_insert_default();
         (copy.server, copy.streams, copy.timeline, copy.position) = (server, false, None, None);
         (copy.lag_bytes, copy.lag_age, copy.stopped_at) = (None, None, None);
-        (copy.settings, copy.data_position) = (None, None);
+        (copy.settings, copy.data_position, copy.republished) = (None, None, None);
     }
 
     fn set_role(&mut self, role: Option<&'static str>, why: &str) {
