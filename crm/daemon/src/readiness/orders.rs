@@ -6,7 +6,9 @@ use crate::setup_checks::group_faults;
 use crm_agents::metadata::ClaimKind;
 use crm_core::data::checks::{CheckSubject, Health};
 use crm_core::data::operation::{INVALID, OpOutcome, OpResult, Operation};
-use crm_core::data::readiness::{Findings, ReadinessFault, ReadinessOrder, ResourceOrder, Subject};
+use crm_core::data::readiness::{
+    Findings, ReadinessFault, ReadinessOrder, ResourceOrder, SetupFault, Subject,
+};
 use tokio::sync::oneshot;
 
 /// `None` if it was cancelled.
@@ -39,7 +41,8 @@ pub(crate) async fn carry_out(
     Some(findings)
 }
 
-/// Looks on a thread of its own, because a filesystem may hang.
+/// Looks on a thread of its own, because a filesystem may hang. A check that gives no answer, for
+/// example because its thread cannot start, has not passed.
 async fn setup_fault(order: &ReadinessOrder) -> Option<ReadinessFault> {
     let (cluster, id) = (order.cluster.clone(), order.setup_of.iter().next()?.clone());
     let (answer, found) = oneshot::channel();
@@ -48,9 +51,9 @@ async fn setup_fault(order: &ReadinessOrder) -> Option<ReadinessFault> {
         let _ = answer.send(group_faults(&cluster, cluster.group(&id)).pop());
     });
 
-    let fault = found.await.ok()??;
-    let (_, resource) = fault.resource?;
-    Some(ReadinessFault::Invalid { resource, reason: format!("{}; {}", fault.reason, fault.help) })
+    let Ok(fault) = found.await else { return Some(ReadinessFault::Overdue) };
+    let SetupFault { resource, reason, help } = fault?;
+    Some(ReadinessFault::Invalid { resource: resource?.1, reason: format!("{reason}; {help}") })
 }
 
 async fn stop_blocker(
