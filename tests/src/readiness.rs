@@ -1,7 +1,7 @@
 //! What the status says of the standbys' readiness (I11), and a pair whose standby can be broken
 //! in many ways.
 
-use crate::namespaces::{Laboratory, Node, Options};
+use crate::namespaces::{Disk, Laboratory, Node, Options};
 use crm_core::data::readiness::Readiness;
 use crm_core::model::Fencing;
 use crm_core::types::digest::digest;
@@ -141,12 +141,15 @@ impl Laboratory {
 
     /// Prepares the pair for [`SETUP_BREAKAGES`], and returns its configuration. That adds a DRBD
     /// resource, a volume with a data directory, and fencing devices with plugs and passwords.
+    /// `spare` needs a filesystem.
     #[must_use]
-    pub fn prepare_setup(&self, interval: Duration, more: &str) -> String {
+    pub fn prepare_setup(&self, interval: Duration, more: &str, spare: &Disk) -> String {
         let mut config = self.software_yaml(interval, more);
         config = config.replace("cache: {}", &format!("cache: {{spool: {OPT}/spool}}"));
         config += &format!(
             "      - drbd: {{drbd_resource: r0}}\n\
+             \x20     - ocf:heartbeat:Filesystem: {{device: /dev/drbd0, directory: {OPT}/shared, \
+             fstype: ext4}}\n\
              \x20     - filesystem: {{name: disk, device: {OPT}/disk, at: {OPT}/data, \
              options: bind}}\n\
              \x20     - store: {{datadir: {OPT}/db}}\n"
@@ -175,6 +178,13 @@ impl Laboratory {
                  echo secret >password; chmod 600 password; cp -a /sys/class/net class/
                  echo id-of-{other} >class/dmi/id/product_uuid
                  echo '{marker}' >marker; echo '{drbd}' | tee drbd.conf >drbd.good"
+            ));
+            // DRBD's device does not exist, so a stand-in mounts it.
+            node.script(&format!(
+                "cd $OPT; mkdir look; ln -s {} spare; cd ocf/resource.d; mkdir heartbeat
+                 sed s/queue.runs/shared.runs/ lab/queue >heartbeat/Filesystem
+                 chmod +x heartbeat/Filesystem",
+                spare.device.display()
             ));
             node.mount_drbd_conf();
         }
@@ -295,6 +305,18 @@ pub const SETUP_BREAKAGES: &[Breakage] = &[
         RESTORE_DRBD_CONF,
     ),
     not_ready("backing disk removed", "invalid", "rm $OPT/backing", "touch $OPT/backing"),
+    not_ready(
+        "backing disk mounted by hand",
+        "invalid",
+        "ln -sf spare $OPT/backing; mount $OPT/spare $OPT/look",
+        "umount $OPT/look",
+    ),
+    not_ready(
+        "DRBD's device is not the mounted one",
+        "invalid",
+        "sed 's/minor 0/minor 1/' $OPT/drbd.good >$OPT/drbd.conf",
+        RESTORE_DRBD_CONF,
+    ),
     not_ready(
         "DRBD's address on no interface",
         "invalid",

@@ -7,7 +7,7 @@
 //! instead of every minute. The course goes to standard error, and a summary as JSON to standard output.
 
 use crm_collections::SortedMap;
-use crm_tests::namespaces::Laboratory;
+use crm_tests::namespaces::{Disk, Laboratory};
 use crm_tests::random::Rng;
 use crm_tests::readiness::{ADDRESS, BREAKAGES, Breakage, SETUP_BREAKAGES};
 use serde_json::Value;
@@ -71,7 +71,8 @@ fn run(plan: &Plan) {
     let (server, crm) = (own.with_file_name("lab-web"), own.with_file_name("crm"));
     let mut lab = Laboratory::with_software(&NODES, &server, Some(&crm));
     let interval = Duration::from_secs(if plan.short { 6 } else { 60 });
-    lab.found(&lab.prepare_setup(interval, "prefer: [alpha, beta]"));
+    let spare = Disk::ext4(&lab.directory, 16);
+    lab.found(&lab.prepare_setup(interval, "prefer: [alpha, beta]", &spare));
     let period = if plan.short { interval + CONFIRMATION } else { interval };
     let mut run = Run { lab, period, broken: SortedMap::new(), takeovers: 0 };
     let (begun, mut rng, mut deck) = (Instant::now(), Rng::with_seed(plan.seed), Vec::new());
