@@ -107,10 +107,7 @@ fn copy(resource: &Resource, number: u32, volume: &Volume, record: RecordWord) -
     let verdict = match &volume.disk {
         Disk::UpToDate => Eligibility::Yes,
         Disk::Consistent if record == RecordWord::Freshest => Eligibility::Yes,
-        Disk::Consistent => {
-            no("the peer may have newer data; bring the peer back, or `crm promote --stale` \
-             here if it is lost for good")
-        }
+        Disk::Consistent => no("the peer may have newer data, and is not connected yet"),
         Disk::Inconsistent => match resource.incoming(number) {
             Some((peer, seen)) => match seen.resync {
                 Some(resync) => no(&format!("resync from {peer} is {resync}")),

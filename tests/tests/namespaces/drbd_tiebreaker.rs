@@ -12,6 +12,7 @@ const DRBDSETUP: &str = r#"#!/bin/sh
 cd HERE; me=$(hostname)
 [ ! -e $me.no-module ] || { echo "modprobe: FATAL: Module drbd not found" >&2; exit 20; }
 case $me in gamma) disk="Diskless client:yes";; *) disk="UpToDate client:no";; esac
+[ ! -e $me.consistent ] || disk="Consistent client:no"
 echo "exists resource name:r0 role:$(cat $me.role) suspended:no"
 echo "exists device name:r0 volume:0 minor:0 disk:$disk quorum:yes"
 id=0
@@ -115,6 +116,27 @@ fn a_tiebreaker_that_is_a_node_is_neither_degraded_nor_fenced() {
 #[test]
 fn a_tiebreaker_outside_the_cluster_is_neither_degraded_nor_fenced() {
     a_tiebreaker_is_no_copy(TWO);
+}
+
+#[test]
+fn a_stale_promotion_is_advised_only_while_the_newer_copy_is_absent() {
+    let mut lab = serving(TWO);
+    let said = |lab: &Laboratory, words: &[&str]| lab.node("beta").run("crm", words).stdout;
+    let limit = Duration::from_secs(30);
+    lab.node_mut("beta").kill_daemon();
+    write(&lab, "beta.consistent", "");
+    write(&lab, "beta", "Connecting DUnknown");
+    lab.node_mut("beta").start_daemon(&[]);
+    lab.wait("the copy on beta is in doubt", limit, |lab| {
+        let all = said(lab, &["status"]) + &said(lab, &["why", "db"]);
+        assert!(!all.contains("--stale"), "{all}");
+        all.contains("its disk is Consistent")
+    });
+
+    lab.power_off("alpha");
+    lab.wait("the way out is named", limit, |lab| {
+        said(lab, &["why", "db"]).contains("crm promote --stale")
+    });
 }
 
 #[test]

@@ -403,7 +403,11 @@ fn nowhere(group: &GroupStatus, status: &Status) -> Finding {
     if !excluded.is_empty() && excluded.len() == group.verdicts.len() {
         let found = down(obstacles(&excluded, status));
         return match group.bans.is_empty() {
-            true => found.next(ways_out(group, &excluded, status)),
+            true => {
+                let stale = group.reasons.0.iter().find(|it| **it == Reason::OnlyStaleCopies);
+                let stale = after("; ", stale.map(Reason::to_string).as_deref());
+                found.next(ways_out(group, &excluded, status) + &stale)
+            }
             false => {
                 found.next("bring the node with the newer copy back; `crm why GROUP` names it")
             }

@@ -3,10 +3,13 @@
 use super::Snapshot;
 use super::needs::awaited_need;
 use crate::data::compat::status as compat;
+use crate::data::data_report::DataReport;
 use crate::data::packet::{GroupPhase, GroupReport};
 use crate::data::readiness::{Readiness, ReadinessFault, service_commands};
 use crate::data::record::{Grant, GrantState, Record};
-use crate::data::status::{GroupStatus, Reason, Reasons, Status, WithoutQuorum};
+use crate::data::status::{
+    Exclusion, GroupStatus, Obstacle, Reason, Reasons, Status, WithoutQuorum,
+};
 use crate::local_groups::other_node;
 use crate::model::{Fencing, Group};
 use crate::placement::removed_resources::Leftovers;
@@ -114,6 +117,11 @@ impl Snapshot<'_> {
             reasons.extend(confirm.map(|nodes| Reason::ConfirmDead { nodes }));
         }
 
+        let data = self.data_status(spec);
+        if self.awaits_absent_copy(&reasons, &data) && !reasons.contains(&Reason::OnlyStaleCopies) {
+            reasons.push(Reason::OnlyStaleCopies);
+        }
+
         let reasons = Reasons(reasons);
         let decisions = self.planner.decisions(id);
         let failures = record.failures.get(id).cloned().unwrap_or_default();
@@ -131,7 +139,7 @@ impl Snapshot<'_> {
             change_waits: of_owner.as_ref().is_some_and(|it| it.held_edit().is_some()),
             starts_additions: of_owner.as_ref().is_some_and(|it| it.extended_from.is_some()),
             connections_cut: self.planner.connections_cut(id),
-            data: self.data_status(spec),
+            data,
             readiness: self.readiness_of(spec, record, owner.as_ref()),
             in_use: of_owner.as_ref().and_then(|report| report.in_use.clone()),
             id: id.clone(),
@@ -168,6 +176,24 @@ impl Snapshot<'_> {
             unmet_needs,
             without_quorum: self.without_quorum(spec, now),
         }
+    }
+
+    /// Whether no node can run the group, one refuses its own copy, and another one is absent. The
+    /// refusal alone is usual after a boot, until the copies have connected.
+    fn awaits_absent_copy(&self, reasons: &[Reason], data: &SortedMap<NodeId, DataReport>) -> bool {
+        let Some(
+            Reason::NoNode { excluded }
+            | Reason::NoCommonNode { excluded }
+            | Reason::NoSuccessor { excluded, .. },
+        ) = reasons.first()
+        else {
+            return false;
+        };
+        let refuses = |it: &Exclusion| {
+            matches!(it.obstacle, Obstacle::NotEligible { .. }) && data.contains_key(&it.node)
+        };
+        let is_absent = |it: &Exclusion| !self.view.members.is_reachable(self.view.env, &it.node);
+        excluded.iter().any(refuses) && excluded.iter().any(is_absent)
     }
 
     /// The readiness of the reachable nodes, and the second copies of silent ones (R22).

@@ -120,10 +120,12 @@ impl History {
             Eligibility::Yes if self.awaits_primary() && record != RecordWord::Freshest => {
                 Eligibility::Unknown("it has only just connected to the Primary".to_owned())
             }
-            Eligibility::Yes if self.is_unverified && record != RecordWord::Freshest => Eligibility::No(
-                "its disk has not been compared with the peer's since it was attached; bring the \
-                 peer back, or `crm promote --stale` here if it is lost for good".to_owned(),
-            ),
+            Eligibility::Yes if self.is_unverified && record != RecordWord::Freshest => {
+                Eligibility::No(
+                    "its disk has not been compared with the peer's since it was attached"
+                        .to_owned(),
+                )
+            }
             answer => answer,
         }
     }
