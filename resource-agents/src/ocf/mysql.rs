@@ -217,8 +217,8 @@ fn expect_thread(fields: &Fields, thread: &str) -> Result<(), String> {
         "0" => format!("its {thread} thread is stopped; run `START SLAVE`"),
         // The primary cannot send the log at that position, or the replica cannot store it.
         number @ ("1236" | "1595") => format!(
-            "replication has failed with error {number}; see `SHOW SLAVE STATUS`, and if the \
-             primary's log was purged or reset, {REPAIR}"
+            "replication has failed with error {number}, and if the primary's log was purged or \
+             reset, {REPAIR}; see `SHOW SLAVE STATUS`"
         ),
         number => format!("replication has failed with error {number}; see `SHOW SLAVE STATUS`"),
     })
