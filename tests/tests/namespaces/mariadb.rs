@@ -3,6 +3,7 @@
 use super::support::{HEARTBEAT, TWO, WEB, holds, patient, pids, say, wait_whole};
 use crm_collections::SortedSet;
 use crm_core::data::replication::{CopyReport, Server};
+use crm_core::data::status::NodeState;
 use crm_tests::namespaces::{Laboratory, Options};
 use std::cell::RefCell;
 use std::process::Command;
@@ -333,7 +334,9 @@ fn i8_a_standby_that_was_away_during_a_reset_of_the_log_needs_a_new_copy() {
         pair.ask_node("alpha", "SHOW SLAVE STATUS").is_some_and(|row| row.contains(&file))
     });
     pair.lab.power_off("alpha");
-    pair.lab.wait("alpha is fenced", LIMIT, |lab| !lab.fenced().is_empty());
+    pair.lab.wait("alpha is proved dead", LIMIT, |lab| {
+        lab.view().is_some_and(|status| status.nodes[0].state == NodeState::Dead)
+    });
     pair.fails_over("the standby's absence", "beta", || ());
     pair.ask_node("beta", "RESET MASTER").expect("a reset");
     while pair.rotate_log("beta") < file {}
