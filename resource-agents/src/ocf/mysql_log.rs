@@ -95,16 +95,16 @@ mod tests {
     fn i8_only_a_log_that_was_begun_anew_counts_as_reset() {
         let last = LogMark { number: 2, created: 20, reset: None };
         for (what, files, reset) in [
-            ("no change", &[(1, 10), (2, 20)][..], None),
-            ("a rotation or a restart", &[(1, 10), (2, 20), (3, 30)], None),
-            ("a purge", &[(4, 40)], None),
-            ("a reset", &[(1, 50)], Some(50)),
-            ("a reset that has reached the same file", &[(1, 50), (2, 60)], Some(60)),
-            ("a reset that has passed it", &[(2, 60), (3, 70)], Some(70)),
+            ("no change", vec![(1, 10), (2, 20)], None),
+            ("a rotation or a restart", vec![(1, 10), (2, 20), (3, 30)], None),
+            ("a purge", vec![(4, 40)], None),
+            ("a reset", vec![(1, 50)], Some(50)),
+            ("a reset that has reached the same file", vec![(1, 50), (2, 60)], Some(60)),
+            ("a reset that has passed it", vec![(2, 60), (3, 70)], Some(70)),
         ] {
             let directory = TempDir::new();
             let base = directory.join("binlog").display().to_string();
-            for (number, created) in files {
+            for (number, created) in &files {
                 let header = [*b"\xfebin", u32::to_le_bytes(*created)].concat();
                 std::fs::write(format!("{base}.{number:06}"), header).expect("written");
             }
