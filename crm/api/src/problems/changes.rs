@@ -41,8 +41,8 @@ pub(super) fn problems(status: &Status) -> impl Iterator<Item = ClusterProblem> 
         let node = group.owner.as_ref()?;
         let kind = ProblemKind::ChangeWaits { group: group.id.clone(), node: node.clone() };
         let problem = refused(ClusterProblem::new(kind), node, refusal).next(format!(
-            "a takeover would use the new definition, so undo it with `crm apply --rollback`; or \
-             repair that on {node}, and run `crm clear {}`",
+            "undo the change with `crm apply --rollback`; or repair that on {node}, and run \
+             `crm clear {}`",
             group.id
         ));
         Some(ClusterProblem { groups: vec![group.id.clone()], ..problem })

@@ -1,5 +1,7 @@
 //! What the record keeps while a change of the configuration is carried out.
 
+use super::packet::GroupReport;
+use super::record::Record;
 use crate::model::Group;
 use crate::types::id::{GroupId, NodeId};
 use crm_collections::{SortedMap, SortedSet};
@@ -8,6 +10,8 @@ use std::sync::Arc;
 
 /// The protocol version that knows these types, previews, and maintenance of single groups.
 pub const CHANGES_MINOR: u8 = 5;
+/// The protocol version that added [`Handover::is_mutual`] and [`Record::last_ran`].
+pub(crate) const EDIT_ORDER_MINOR: u8 = 7;
 
 /// The attribute of a role that was found by an earlier definition of an observed service. Its value
 /// says why the new definition fails, and is empty until that has been tried.
@@ -33,4 +37,27 @@ pub struct Handover {
     pub from: SortedSet<GroupId>,
     /// These have gained one, and start nothing until then.
     pub to: SortedSet<GroupId>,
+    /// These groups both lose and gain, so they stop their old resources while they wait.
+    pub is_mutual: bool,
+}
+
+/// The definition by which the node runs the configured `group`.
+pub(crate) fn running_definition(group: &Group, state: &GroupReport, record: &Record) -> Group {
+    let earlier = record.retired.get(&group.id).filter(|_| state.redefining);
+    let mut definition = earlier.map_or(group, Arc::as_ref).clone();
+    let Some(change) = &state.deferred else {
+        // The edit is under way, or the node has an earlier release.
+        definition.resources.truncate(state.extended_from.map_or(usize::MAX, |it| it as usize));
+        return definition;
+    };
+
+    // Of several definitions with one name, the record has the oldest first.
+    let mut known = std::mem::take(&mut definition.resources);
+    known.extend_from_slice(&group.resources);
+    let outgoing = change.outgoing.iter().filter_map(|name| {
+        let position = known.iter().position(|it| it.id == *name)?;
+        Some(known.remove(position))
+    });
+    let kept = group.resources.iter().take(change.kept as usize).cloned();
+    Group { resources: kept.chain(outgoing).collect(), ..definition }
 }

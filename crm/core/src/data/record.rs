@@ -88,6 +88,9 @@ pub struct Record {
     /// The copies that nodes have reported of groups that they do not own (R22).
     #[serde(default)]
     pub second_copies: SortedMap<GroupId, SortedMap<NodeId, SecondCopy>>,
+    /// The last definition that ran, for each group whose edit has failed its checks.
+    #[serde(default)]
+    pub last_ran: SortedMap<GroupId, Arc<Group>>,
 }
 
 /// The last known state of a group on a node that does not own it.
@@ -432,15 +435,46 @@ impl Record {
         &self,
         group: &GroupId,
     ) -> impl Iterator<Item = (&GroupId, &NodeId)> {
-        let awaited = self.handovers.values().filter(|it| it.to.contains(group));
+        self.awaited_groups(group, false)
+    }
+
+    /// R34: another group, with its owner, that has to stop its old resources before this one
+    /// starts anything. This one does not wait with its own stops.
+    pub(crate) fn awaited_stop(&self, group: &GroupId) -> Option<(&GroupId, &NodeId)> {
+        self.awaited_groups(group, true).next()
+    }
+
+    fn awaited_groups(
+        &self,
+        group: &GroupId,
+        is_mutual: bool,
+    ) -> impl Iterator<Item = (&GroupId, &NodeId)> {
+        let handovers = self.handovers.values().filter(move |it| it.is_mutual == is_mutual);
+        let awaited = handovers.filter(|it| it.to.contains(group));
         let from = awaited.flat_map(|it| &it.from).filter(move |from| *from != group);
         from.filter_map(|from| Some((from, self.owner(from)?)))
     }
 
-    /// R34: whether this node still has a removed service that may be the same as this new one.
+    /// R34: whether this node still has a removed service that this added one has to wait for.
     pub(crate) fn awaits_former_service(&self, service: &GroupId, node: &NodeId) -> bool {
-        let awaited = self.handovers.values().filter(|it| it.to.contains(service));
-        awaited.flat_map(|it| &it.from).any(|from| self.earlier_definition(from, node).is_some())
+        let is_outdated = |id: &GroupId| self.earlier_definition(id, node).is_some();
+        let mut awaited = self.handovers.values().filter(|it| it.to.contains(service));
+        awaited.any(|handover| {
+            // Until its rollout reaches the node, its name stands for the service that it replaces.
+            let stands_for_former = handover.from.contains(service) && is_outdated(service);
+            !stands_for_former && handover.from.iter().any(is_outdated)
+        })
+    }
+
+    /// R35: whether a removed service stays on this node, because the rollout of a service that
+    /// may replace it has not reached the node yet.
+    pub(crate) fn awaits_replacement(&self, service: &GroupId, node: &NodeId) -> bool {
+        let handovers = self.handovers.values().filter(|it| it.from.contains(service));
+        let mut rollouts = handovers
+            .flat_map(|handover| handover.to.iter().filter(|id| handover.from.contains(*id)))
+            .peekable();
+        rollouts.peek().is_some()
+            && rollouts.all(|id| id != service && self.earlier_definition(id, node).is_some())
     }
 
     /// R35: the definition of a service that this node uses in place of the configured one.
@@ -494,7 +528,7 @@ impl Record {
 hash_by!(ConfigText: digest; without text);
 hash_by!(Record: stamp voters old_voters config intents failures failures_counted bans grants roles
     armed retired tie_wait ledgers rollouts handovers revisions probation moves reboot
-    second_copies;
+    second_copies last_ran;
     without history needs seal);
 
 /// Fingerprints are left out of the hash: they only show whether histories have diverged.

@@ -44,6 +44,7 @@ impl Record {
             moves: _,
             reboot: _,
             second_copies: _,
+            last_ran: _,
         } = self;
         let mut all = Fnv::default();
         all.tag(1).stamp(*stamp);

@@ -34,7 +34,10 @@ impl GroupState {
         self.review_disks(now);
         // Each step starts, cancels or decides one thing, so the bound is never reached.
         for _ in 0..16 + 8 * self.resources.len() {
-            let allowed = self.allowed(now, next_step::act(self));
+            self.review_fallback(now, duties);
+            let may_start = !self.awaits_other_stops && !self.awaits_fallback();
+            let step = next_step::act(self).filter(|it| may_start || !matches!(it, Step::Start(_)));
+            let allowed = self.allowed(now, step);
             let allowed = allowed.filter(|step| !self.drains_before(now, *step, rules, duties));
             let Some(step) = allowed.or_else(|| next_step::check(self, now)) else { break };
             self.take_step(now, step, duties);

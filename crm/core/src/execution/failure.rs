@@ -137,6 +137,9 @@ impl GroupState {
             return;
         }
         let (group, resource) = (self.id.clone(), self.resources[i].spec.id.clone());
+        if self.abandon_fallback(i) {
+            return duties.event(EventData::StartFailed { group, resource, reason });
+        }
         duties.failure(&group, &resource, kind, &reason);
         self.gave_up = Some(reason.clone());
         self.fatal_check =

@@ -3,6 +3,7 @@
 use super::Want;
 use super::change::{GroupOrders, Present};
 use super::edit::{Clearance, Edit};
+use super::fallback::Fallback;
 use super::frozen::Frozen;
 use super::health_check::Alternative;
 use super::order::Order;
@@ -48,6 +49,9 @@ pub(super) struct GroupState {
     /// When it is retried if no coordinator moves it.
     pub(super) retry: Backoff,
     pub(super) edit: Edit,
+    pub(super) fallback: Fallback,
+    /// R34: it starts nothing until other edited groups have stopped their old resources.
+    pub(super) awaits_other_stops: bool,
     pub(super) restarts: Restarts,
     pub(super) validation: Validation,
     pub(super) planned: PlannedStop,
@@ -91,6 +95,8 @@ impl GroupState {
             fatal_check: None,
             retry: Backoff::default(),
             edit: Edit::default(),
+            fallback: Fallback::default(),
+            awaits_other_stops: false,
             restarts: Restarts::new(restarts_done),
             validation: Validation::default(),
             planned: PlannedStop::default(),

@@ -16,6 +16,7 @@ mod executor;
 mod external_fault;
 mod failure;
 mod failure_time;
+mod fallback;
 mod frozen;
 mod group;
 mod health_check;

@@ -62,7 +62,7 @@ impl GroupState {
         self.replace_from(same, &group.resources);
     }
 
-    fn replace_from(&mut self, from: usize, new: &[Resource]) {
+    pub(super) fn replace_from(&mut self, from: usize, new: &[Resource]) {
         let had_edit = self.edit.incoming().is_some();
         self.edit.begin(from, self.resources.len(), new);
         if had_edit || self.edit.incoming().is_some() {

@@ -72,7 +72,7 @@ impl GroupState {
             phase,
             reason: self.reason(phase),
             restarts_done: self.restarts.done(),
-            redefining: self.edit.incoming().is_some(),
+            redefining: self.edit.incoming().is_some() || self.awaits_fallback(),
             in_use: self.in_use(),
             awaits_disk: self.awaits_disk(),
             check_fault: match self.want {

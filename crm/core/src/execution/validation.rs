@@ -180,7 +180,7 @@ impl GroupState {
         else {
             return;
         };
-        if self.maintenance || !may_restart {
+        if self.maintenance || !may_restart || self.fallback.is_starting() {
             return;
         }
 

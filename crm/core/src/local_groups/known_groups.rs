@@ -52,6 +52,7 @@ impl LocalGroups {
         let Some(applied) = view.applied() else { return };
         self.silence.settle(&view.env.id, &applied.record);
         self.executor.force_edits(applied.record.is_edit_forced());
+        self.executor.follow_edits(&applied.record);
         if new_config {
             // The executor acts on a new definition at once, so it must know what has to wait.
             let waiting = applied.record.handovers.values().flat_map(|it| &it.to);

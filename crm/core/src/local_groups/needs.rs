@@ -79,6 +79,7 @@ impl LocalGroups {
 
         let is_removed = |name: &GroupId| {
             earlier_names.iter().any(|(id, it)| *it == name && cluster.service_group(id).is_none())
+                && !record.awaits_replacement(name, &view.env.id)
         };
         for id in self.executor.services_awaiting_a_stop(is_removed) {
             if let Some(want @ Want::Run) = services.get_mut(id) {

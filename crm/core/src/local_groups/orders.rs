@@ -75,7 +75,8 @@ pub(crate) fn service_want(
     if is_left_alone && !facts.node_leaves {
         Want::Hold
     } else if facts.is_removed {
-        after_its_users
+        let stays = !facts.node_leaves && record.awaits_replacement(id, node);
+        if stays { Want::Hold } else { after_its_users }
     } else if facts.stops_for_restart || intents.stopped.contains(id) {
         Want::Stop
     } else if facts.node_leaves || intents.cluster_stopped || intents.standby.contains(node) {

@@ -13,7 +13,7 @@ use crate::data::status::event::{EventData, GrantChange};
 use crate::local_groups::{LocalGroups, is_pair};
 use crate::model::Fencing;
 use crate::planning::finish_plan;
-use crate::planning::rollout::TRIAL;
+use crate::planning::probation::{SHORT_TRIAL, TRIAL};
 use crate::preview::IdealCluster;
 use crate::rules::Rule;
 use crate::types::id::{GroupId, NodeId, RequestId};
@@ -102,7 +102,8 @@ impl Node {
             // The coordinator's short waits are part of the change. Longer ones are not.
             has_waited = !has_changed;
             if has_waited {
-                self.base.env.now += self.base.env.timing.deadtime.max(TRIAL);
+                let wait = if record.rollouts.is_empty() { SHORT_TRIAL } else { TRIAL };
+                self.base.env.now += self.base.env.timing.deadtime.max(wait);
                 ideal.pass_time(&record);
             }
             record = next;

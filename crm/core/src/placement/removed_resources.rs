@@ -28,8 +28,9 @@ pub(crate) fn keep(next: &mut Record, before: &Cluster, after: &Cluster) {
 /// Without what is not encoded, because the other nodes read its defaults.
 pub(crate) fn as_recorded(mut group: Group) -> Arc<Group> {
     group.requires.clear();
+    group.standby_hooks = None;
     for resource in &mut group.resources {
-        (resource.may_rest, resource.options) = (false, Default::default());
+        (resource.may_rest, resource.check, resource.options) = (false, None, Default::default());
     }
     Arc::new(group)
 }

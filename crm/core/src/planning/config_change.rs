@@ -1,16 +1,20 @@
 //! Carries the cluster's state over from one configuration to the next.
 
 use super::handovers::{begin_handovers, mutual_wait};
+use super::last_ran;
 use super::renames::{carry_grant, carry_intents, renamed_groups};
 use super::rollout::{begin_rollouts, name_in_use, replaced_database};
 use crate::consensus::View;
 use crate::data::command::{Outcome, refused};
-use crate::data::config_change::CHANGES_MINOR;
+use crate::data::config_change::{CHANGES_MINOR, EDIT_ORDER_MINOR};
 use crate::data::record::Record;
 use crate::model::Cluster;
 use crate::placement::removed_resources;
 use crate::rules::Rule;
 use crate::types::id::GroupId;
+
+/// How many stops of groups that earlier edits have removed are kept for a rollback (I10).
+const REMOVED_STOPS_MAX: usize = 64;
 
 /// Refuses a change that cannot be carried out in the present state.
 pub(crate) fn check_change(
@@ -50,6 +54,7 @@ pub(crate) fn check_change(
     let would_stop = |id: &&GroupId| {
         after.all_groups().all(|it| it.id != **id)
             && (next.retired.contains_key(*id) || next.rollouts.contains_key(*id))
+            && !after.nodes.iter().any(|node| next.awaits_replacement(id, &node.id))
     };
     match record.intents.maintained.keys().find(would_stop) {
         Some(id) => Err(refused(
@@ -69,6 +74,11 @@ pub(super) fn carry_over(
 ) -> Vec<GroupId> {
     let is_upgraded = view.all_understand(CHANGES_MINOR);
     carry_stale_marks(next, before, after);
+    carry_stops(next, before, after);
+
+    // Without an owner, nothing would keep the edit from giving those resources to another group.
+    let Record { last_ran, grants, .. } = next;
+    last_ran.retain(|id, earlier| grants.contains_key(id) && last_ran::may_start(earlier, after));
 
     // For the rest of this function, a group that keeps its grant has always had its new name.
     let mut renamed = before.clone();
@@ -87,7 +97,7 @@ pub(super) fn carry_over(
         begin_rollouts(next, before, after);
     }
     if is_upgraded && Rule::HandoverIsAwaited.holds() {
-        begin_handovers(next, &unfinished, before, after);
+        begin_handovers(next, &unfinished, (before, after), view.all_understand(EDIT_ORDER_MINOR));
     }
     forget_what_is_gone(next, before, after);
 
@@ -101,6 +111,23 @@ pub(super) fn carry_over(
     }
     next.failures.retain(|_, nodes| !nodes.is_empty());
     changed
+}
+
+/// An operator's stop outlasts the removal of a group or service, because an earlier revision may
+/// bring it back. In any other configuration, the same name is a new group.
+fn carry_stops(next: &mut Record, before: &Cluster, after: &Cluster) {
+    let mut earlier_revisions = next.revisions.iter().rev().skip(1);
+    let is_restored = earlier_revisions.any(|revision| revision.digest == next.config.digest);
+    let has = |cluster: &Cluster, id: &GroupId| cluster.all_groups().any(|it| it.id == *id);
+    let mut removed = 0;
+    next.intents.stopped.retain(|id| match (has(before, id), has(after, id)) {
+        (true, _) => true,
+        (false, true) => is_restored,
+        (false, false) => {
+            removed += 1;
+            removed <= REMOVED_STOPS_MAX
+        }
+    });
 }
 
 /// Data may pass to another group while its stale copy is on a node that may not run it (R33).

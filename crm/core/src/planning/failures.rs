@@ -89,11 +89,6 @@ impl Planner {
         }
 
         next.intents.pins.retain(|group, _| cluster.group(group).is_some());
-        // R42: a revert may bring a removed group back.
-        next.intents.stopped.retain(|id| {
-            next.probation.is_some()
-                || cluster.group(id).or_else(|| cluster.everywhere_service(id.as_str())).is_some()
-        });
         next.intents.restarts.retain(|group, _| cluster.group(group).is_some());
 
         self.plan_again_at(look_again);

@@ -1,78 +1,86 @@
-//! R34: orders the stop and the start of a resource that an edit may have moved to another group.
+//! R34: an added resource or service starts only when the removed ones of its agent have stopped.
 //!
-//! If its parameters change too, nothing shows that it is the same resource. So any resource that a
-//! group gains may be one of the same agent that another group has lost.
+//! Nothing shows whether they are the same thing, so a change counts as a removal and an addition.
 
+use crate::consensus::View;
 use crate::data::config_change::Handover;
 use crate::data::record::Record;
+use crate::local_groups::LocalGroups;
 use crate::model::{Cluster, Group, Resource};
 use crate::placement::removed_resources::{Leftovers, left};
 use crate::types::id::GroupId;
 use crm_collections::{SortedMap, SortedSet};
 use std::sync::Arc;
 
-#[derive(Clone, Copy, Default)]
-struct Balance {
-    lost: usize,
-    gained: usize,
-    /// Those of the gained ones that an unfinished edit was to hand over. No other group can have
-    /// started them meanwhile.
-    regained: usize,
-}
-
 /// Call it once `next.retired` is up to date. `unfinished` is its value before this edit.
 pub(super) fn begin_handovers(
     next: &mut Record,
     unfinished: &SortedMap<GroupId, Arc<Group>>,
-    before: &Cluster,
-    after: &Cluster,
+    (before, after): (&Cluster, &Cluster),
+    allows_mutual: bool,
 ) {
-    let mut balances: SortedMap<String, SortedMap<&GroupId, Balance>> = SortedMap::new();
     // Two copies of a stateless program may still compete for a port. An address has an identity.
     let counts = |resource: &&Resource| !resource.is_like_an_address() && !resource.is_hook();
-    // A name that passes from one group to another counts even if both keep their sizes.
+    // The wait for a name that passes from one group to another is never skipped.
     let kinds = |it: &Resource| [it.agent.to_string(), format!("{} {}", it.agent, it.id)];
+    let mut losers: SortedMap<String, SortedSet<GroupId>> = SortedMap::new();
     for (id, old) in &next.retired {
         for kind in left(old, after.group(id)).filter(counts).flat_map(kinds) {
-            balances.entry(kind).or_default().entry(id).or_default().lost += 1;
+            losers.entry(kind).or_default().insert(id.clone());
         }
     }
+
+    // For each kind, the groups that gain one, and whether they have to wait for that.
+    let mut gainers: SortedMap<String, SortedMap<&GroupId, bool>> = SortedMap::new();
     for new in &after.groups {
-        let is_awaited = next.handovers.values().any(|it| it.from.contains(&new.id));
-        let handed_over = unfinished.get(&new.id).filter(|_| is_awaited);
         for resource in left(new, before.group(&new.id)).filter(counts) {
-            for kind in kinds(resource) {
-                let Some(groups) = balances.get_mut(&kind) else { continue };
-                let mut earlier = handed_over.into_iter().flat_map(|it| &it.resources);
-                let balance = groups.entry(&new.id).or_default();
-                balance.gained += 1;
-                balance.regained += usize::from(earlier.any(|it| it.is_same_thing(resource)));
+            // If the group gets back what it has not stopped yet, no other one has started that.
+            let mut kept = unfinished.get(&new.id).into_iter().flat_map(|old| &old.resources);
+            let waits = !kept.any(|old| old.is_same_thing(resource));
+            for kind in kinds(resource).into_iter().filter(|kind| losers.contains_key(kind)) {
+                *gainers.entry(kind).or_default().entry(&new.id).or_default() |= waits;
             }
         }
     }
 
-    for (kind, groups) in balances {
-        let those = |is_meant: fn(&Balance) -> bool| {
-            let found = groups.iter().filter(|(_, it)| is_meant(it));
-            SortedSet::from_iter(found.map(|(id, _)| (*id).clone()))
-        };
-        let mut wait = |from, to| add_handover(&mut next.handovers, &kind, Handover { from, to });
+    for (kind, losers) in losers {
+        let Some(gainers) = gainers.get(&kind) else { continue };
+        let waiting = gainers.iter().filter(|(_, waits)| **waits).map(|(id, _)| (*id).clone());
+        let (both, only_gain): (SortedSet<_>, _) = waiting.partition(|id| losers.contains(id));
+        let only_lose = losers.iter().filter(|id| !gainers.contains_key(id)).cloned().collect();
 
-        wait(those(|it| it.lost > 0), those(|it| it.gained > it.lost.max(it.regained)));
-        wait(
-            those(|it| it.gained == 0),
-            those(|it| it.lost > it.gained && it.gained > it.regained),
-        );
-        // A group that loses as many as it gains has probably had them edited, so it waits only
-        // if another group ends up with fewer. Such groups do not wait for each other.
-        if !those(|it| it.lost > it.gained).is_empty() {
-            wait(
-                those(|it| it.lost > 0 && it.lost != it.gained),
-                those(|it| it.lost == it.gained && it.gained > it.regained),
-            );
+        let mut wait = |from, to, is_mutual| {
+            add_handover(&mut next.handovers, &kind, Handover { from, to, is_mutual });
+        };
+        wait(losers, only_gain, false);
+        wait(only_lose, both.clone(), false);
+        if allows_mutual && both.len() > 1 {
+            wait(both.clone(), both, true);
         }
     }
     end_handovers(next);
+}
+
+/// Makes an added service wait, on each node, for the removed services of its agent.
+pub(super) fn await_removed_services(next: &mut Record, after: &Cluster, added: &Group) {
+    let is_awaited = |id: &GroupId, old: &Group| {
+        let is_renamed =
+            after.service_group(id).is_some_and(|new| new.consists_of(old.resources.iter()));
+        after.service_group(&old.id).is_none() && !is_renamed && have_same_agent(old, added)
+    };
+    let rollouts = next.rollouts.iter();
+    let awaited = rollouts.filter(|(id, it)| it.earlier.values().any(|old| is_awaited(id, old)));
+    let from = SortedSet::from_iter(awaited.map(|(id, _)| id.clone()));
+
+    // Its own rollout already stops the service that it replaces.
+    if from.iter().any(|id| *id != added.id) {
+        let handover = Handover { from, to: [added.id.clone()].into(), is_mutual: false };
+        add_handover(&mut next.handovers, "services", handover);
+    }
+}
+
+pub(super) fn have_same_agent(one: &Group, other: &Group) -> bool {
+    one.resources.iter().zip(&other.resources).all(|(a, b)| a.agent == b.agent)
 }
 
 /// The groups that still wait because of an earlier edit do not wait for those of this one too.
@@ -81,39 +89,83 @@ fn add_handover(handovers: &mut SortedMap<String, Handover>, kind: &str, new: Ha
         return;
     }
     let mut key = kind.to_owned();
-    while handovers.get(&key).is_some_and(|it| it.from != new.from) {
+    let differs = |old: &Handover| old.from != new.from || old.is_mutual != new.is_mutual;
+    while handovers.get(&key).is_some_and(differs) {
         key.push('+');
     }
     let handover = handovers.entry(key).or_default();
-    handover.from = new.from;
+    (handover.from, handover.is_mutual) = (new.from, new.is_mutual);
     handover.to.extend(new.to);
 }
 
+/// The groups of a mutual handover are down while they wait. So they wait only for the stops that
+/// are about to happen.
+pub(super) fn skip_deferred_stops(
+    view: View<'_>,
+    local: &LocalGroups,
+    current: &Record,
+    next: &mut Record,
+) {
+    let waits = |id: &GroupId| current.awaited_handover(id).is_some();
+    for Handover { from, to, .. } in next.handovers.values_mut().filter(|it| it.is_mutual) {
+        let all_wait = to.iter().all(waits);
+        from.retain(|id| {
+            let Some(owner) = current.owner(id) else { return false };
+            let report = local.report_of(view, owner).filter(|it| it.obeyed == current.stamp);
+            let is_deferred = current.intents.maintained.contains_key(id)
+                || has_failed_stop(current, id)
+                || report.and_then(|report| report.groups.get(id)?.held_edit()).is_some()
+                || (waits(id) && !all_wait);
+            !is_deferred && view.members.is_reachable(view.env, owner)
+        });
+    }
+}
+
+fn has_failed_stop(record: &Record, id: &GroupId) -> bool {
+    let failures = record.owner(id).and_then(|owner| record.failures.get(id)?.get(owner));
+    failures.is_some_and(|failures| failures.stop_failed)
+}
+
 pub(super) fn end_handovers(next: &mut Record) {
-    let Record { handovers, retired, rollouts, .. } = next;
-    let has_former_name = |id: &GroupId| {
-        rollouts.get(id).is_some_and(|it| it.earlier.values().any(|old| old.id != *id))
-    };
+    let Record { handovers, retired, rollouts, grants, .. } = next;
+    let is_service = |id: &GroupId| rollouts.contains_key(id) && !grants.contains_key(id);
     handovers.retain(|_, handover| {
-        handover.from.retain(|id| retired.contains_key(id) || has_former_name(id));
+        handover.from.retain(|id| retired.contains_key(id) || is_service(id));
         !handover.from.is_empty() && !handover.to.is_empty()
     });
 }
 
-/// The groups that cannot start before a maintenance ends, each with the group that it waits for.
-pub(super) fn held_up_by_maintenance(
-    next: &Record,
-    cluster: &Cluster,
-) -> SortedMap<GroupId, GroupId> {
-    let (mut held_up, leftovers) = (SortedMap::new(), Leftovers::default());
-    while let Some((group, from)) = cluster.groups.iter().find_map(|group| {
-        let is_held = |id: &GroupId| next.intents.in_maintenance(id) || held_up.contains_key(id);
-        let first = leftovers.waits_for(cluster, group, next)?;
-        let (from, _) =
-            next.awaited_handovers(&group.id).chain([first]).find(|it| is_held(it.0))?;
-        (!held_up.contains_key(&group.id)).then_some((&group.id, from))
-    }) {
-        held_up.insert(group.clone(), from.clone());
+/// The groups that wait for a stop that needs an operator, each with the group that it waits for.
+/// The cause is a maintenance, a failed stop, or an edit that has failed its checks.
+pub(super) fn held_up(next: &Record, cluster: &Cluster) -> SortedMap<GroupId, GroupId> {
+    let is_stuck = |id: &&GroupId| {
+        let has_cause = next.intents.in_maintenance(id) || next.last_ran.contains_key(*id);
+        next.owner(id).is_some() && (has_cause || has_failed_stop(next, id))
+    };
+    let mut stuck = Vec::from_iter(next.retired.keys().filter(is_stuck));
+    let mut held_up = SortedMap::new();
+    if stuck.is_empty() {
+        return held_up;
+    }
+
+    let leftovers = Leftovers::default();
+    let mut waiting: SortedMap<&GroupId, Vec<&GroupId>> = SortedMap::new();
+    for group in &cluster.groups {
+        if let Some((from, _)) = leftovers.waits_for(cluster, group, next) {
+            waiting.entry(from).or_default().push(&group.id);
+        }
+    }
+
+    // Each handover is followed once, however many of its groups are stuck.
+    let mut handovers = Vec::from_iter(next.handovers.values().filter(|it| !it.is_mutual));
+    while let Some(from) = stuck.pop() {
+        let reached = handovers.extract_if(.., |it| it.from.contains(from)).flat_map(|it| &it.to);
+        for id in reached.chain(waiting.remove(from).unwrap_or_default()) {
+            if id != from && !held_up.contains_key(id) && cluster.group(id).is_some() {
+                held_up.insert(id.clone(), from.clone());
+                stuck.extend(next.owner(id).map(|_| id));
+            }
+        }
     }
     held_up
 }

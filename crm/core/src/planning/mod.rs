@@ -13,6 +13,7 @@ mod grants;
 mod groups_under_way;
 mod handovers;
 mod hung_disks;
+mod last_ran;
 pub(crate) mod managed_services;
 mod move_checks;
 mod needs;
@@ -274,10 +275,11 @@ fn planned_cluster(env: &Env, current: &Record, next: &Record) -> Option<Arc<Clu
 
 /// Completes `next`. Returns whether it has to be proposed even if no command waits for it.
 pub(crate) fn finish_plan(view: View<'_>, next: &mut Record) -> bool {
+    last_ran::reserve_resources(view, next);
     let Record { retired, grants, .. } = next;
     retired.retain(|group, _| grants.contains_key(group));
-    handovers::end_handovers(next);
     rollout::end_rollouts(next);
+    handovers::end_handovers(next);
 
     invariant!(!next.voters.is_empty(), "the next record has no voter");
     invariant!(
@@ -301,28 +303,26 @@ fn forget_what_ended(
         return;
     }
     let reports = local.reports(view);
-    let Record { retired, grants, .. } = next;
-    retired.retain(|id, _| {
-        let Some(grant) = grants.get(id).filter(|_| cluster.group(id).is_some()) else {
-            return true;
-        };
+    for (id, grant) in &current.grants {
         let report = reports.get(&grant.owner).filter(|report| report.obeyed == current.stamp);
-        report.and_then(|report| report.groups.get(id)).is_none_or(|group| group.redefining)
-    });
+        let Some(state) = report.and_then(|report| report.groups.get(id)) else { continue };
+        if !state.redefining && !next.retired.contains_key(id) {
+            continue;
+        }
+        let Some(group) = cluster.group(id) else { continue };
 
-    // An edit that only adds resources retires nothing. If it has to wait, the next daemon instance
-    // must still know which definition runs.
-    for (id, grant) in grants.iter() {
-        let report = reports.get(&grant.owner).filter(|report| report.obeyed == current.stamp);
-        let state = report.and_then(|it| it.groups.get(id)).filter(|it| it.held_edit().is_some());
-        if let Some(state) = state.filter(|it| !it.withheld.is_empty())
-            && let Some(mut running) =
-                retired.get(id).map(Arc::as_ref).or(cluster.group(id)).cloned()
-        {
+        last_ran::note_report(view, next, cluster, group, state);
+        if !state.redefining && !next.last_ran.contains_key(id) {
+            next.retired.remove(id);
+        } else if state.held_edit().is_some() && !state.withheld.is_empty() {
+            // An edit that only adds resources retires nothing. If it has to wait, the next daemon
+            // instance must still know which definition runs.
+            let mut running = next.retired.get(id).map_or(group, Arc::as_ref).clone();
             running.resources.retain(|it| !state.withheld.contains(&it.id));
-            retired.insert(id.clone(), removed_resources::as_recorded(running));
+            next.retired.insert(id.clone(), removed_resources::as_recorded(running));
         }
     }
+    handovers::skip_deferred_stops(view, local, current, next);
 }
 
 /// Whether two records differ in more than their stamps and history.
@@ -346,6 +346,7 @@ fn differs(current: &Record, next: &Record) -> bool {
         moves,
         reboot,
         second_copies,
+        last_ran,
         // Compared below, without the parts that need no new record.
         ledgers: _,
         // These follow from the other fields and from the previous record.
@@ -374,5 +375,6 @@ fn differs(current: &Record, next: &Record) -> bool {
         || current.moves != *moves
         || current.reboot != *reboot
         || current.second_copies != *second_copies
+        || current.last_ran != *last_ran
         || managed_services::ledgers_differ(current, next)
 }

@@ -1,7 +1,7 @@
 //! The coordinator's input to placement: the state of each node, and the nodes' reports.
 
 use super::data_checks::Question;
-use super::handovers::held_up_by_maintenance;
+use super::handovers::held_up;
 use super::hung_disks::{kept_until_reboot, nodes_to_reboot};
 use super::managed_services::elect_primaries;
 use super::move_checks::delay_moves;
@@ -232,7 +232,7 @@ impl Planner {
             restarting: restarting.cloned().collect(),
             nodes: survey.nodes.clone(),
             paused: self.paused_nodes(view, next, &survey.nodes),
-            held_up: held_up_by_maintenance(next, cluster),
+            held_up: held_up(next, cluster),
             phases: phases(view, local, next, cluster, &self.redefined),
             eligible,
             hindered: survey.hindered.clone(),

@@ -2,7 +2,6 @@
 //! has failed (R42).
 
 use super::Planner;
-use super::rollout::TRIAL;
 use crate::consensus::View;
 use crate::data::packet::GroupPhase;
 use crate::data::record::{GrantState, Record};
@@ -14,9 +13,16 @@ use crate::types::id::{GroupId, Stamp};
 use crate::types::time::{Span, Time};
 use crm_collections::SortedSet;
 
-/// How long the groups must be served without a break to pass a probation, unless its limit is
-/// short.
-const STABLE: Span = Span::secs(10);
+/// How long a new definition must work without a break, to pass a probation or the first node of a
+/// rollout.
+pub(crate) const TRIAL: Span = Span::secs(10);
+/// The same where less depends on it. A program with a wrong option often exits within this time.
+pub(crate) const SHORT_TRIAL: Span = Span::secs(2);
+
+/// A probation with a short limit shortens the trial, so that the edit can pass in time.
+pub(super) fn trial(record: &Record) -> Span {
+    record.probation.as_ref().map_or(TRIAL, |probation| TRIAL.min(Span(probation.limit.0 / 3)))
+}
 
 /// What this coordinator has seen of the newest revision.
 #[derive(Clone, Debug, Default, Hash)]
@@ -60,7 +66,7 @@ impl Planner {
         let probation = next.probation.as_deref();
         let shortfall = self.shortfall(view, local, next, cluster, probation);
         let Some(shortfall) = shortfall else {
-            let stable = probation.map_or(TRIAL, |it| STABLE.min(Span(it.limit.0 / 3)));
+            let stable = if probation.is_some() { trial(next) } else { SHORT_TRIAL };
             let due = *self.revision.served_since.get_or_insert(now) + stable;
             if now < due {
                 self.plan_again_at(Some(due));

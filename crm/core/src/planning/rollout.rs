@@ -5,7 +5,9 @@
 //! rollout stops at the first node that fails, and a rollback touches only that node.
 
 use super::Planner;
-use super::renames::{carry_intents, is_ambiguous, pair_up};
+use super::handovers::{await_removed_services, have_same_agent};
+use super::probation::{SHORT_TRIAL, trial};
+use super::renames::{carry_intents, pair_up, rename_in};
 use crate::consensus::View;
 use crate::data::config_change::Rollout;
 use crate::data::packet::{GroupPhase, Report};
@@ -15,15 +17,12 @@ use crate::data::status::NeedState;
 use crate::local_groups::LocalGroups;
 use crate::model::{Cluster, Group, Service};
 use crate::placement::NodeSituation;
+use crate::placement::removed_resources::as_recorded;
 use crate::types::id::{GroupId, NodeId, ServiceId};
 use crate::types::time::{Span, Time};
 use crm_collections::SortedMap;
-use std::sync::Arc;
 
-/// How long the new definition must have worked before the next node gets it. A program with a wrong
-/// option often exits a moment after its start.
-pub(crate) const TRIAL: Span = Span::secs(2);
-/// The same, once a copy with the new definition has had to be restarted.
+/// How long the new definition must work once a copy with it has had to be restarted.
 const TRIAL_AFTER_A_CRASH: Span = Span::secs(60);
 
 /// Why a rollout does not restart the next node yet.
@@ -66,26 +65,16 @@ pub(super) enum CopyState {
 pub(super) fn begin_rollouts(next: &mut Record, before: &Cluster, after: &Cluster) {
     let is_managed = |id: &GroupId| before.managed_by(id).or(after.managed_by(id)).is_some();
     let removed = before.service_groups().filter(|it| after.service_group(&it.id).is_none());
-    let added = after
-        .service_groups()
-        .filter(|it| before.service_group(&it.id).is_none() && !next.rollouts.contains_key(&it.id));
-    let added = Vec::from_iter(added);
-    // The same agent with other parameters may be another database, which must not get the ledger.
-    let renames = pair_up(removed.collect(), added.clone(), |old, new| {
-        let mut both = old.resources.iter().zip(&new.resources);
-        !is_managed(&old.id) && !is_managed(&new.id) && both.all(|(a, b)| a.agent == b.agent)
-    });
-
-    // R34: if either of two new services may be the old one, neither starts beside it.
-    let unpaired = added
-        .iter()
-        .filter(|it| !is_managed(&it.id) && renames.iter().all(|(_, new)| new.id != it.id));
-    for other in unpaired {
-        for (_, new) in renames.iter().filter(|(old, new)| is_ambiguous(old, new, other)) {
-            let handover = next.handovers.entry(format!("service {}", new.id)).or_default();
-            handover.from.insert(new.id.clone());
-            handover.to.insert(other.id.clone());
-        }
+    let added = after.service_groups().filter(|it| before.service_group(&it.id).is_none());
+    let mut added = Vec::from_iter(added);
+    let unknown = added.iter().copied().filter(|it| !next.rollouts.contains_key(&it.id));
+    let mut renames = pair_up(removed.collect(), unknown.collect());
+    added.retain(|it| !is_managed(&it.id) && renames.iter().all(|(_, new)| new.id != it.id));
+    for new in &added {
+        // One rollout for each agent is enough. The other services follow it from node to node.
+        let is_first = added.iter().find(|it| have_same_agent(it, new)) == Some(new);
+        let pair = is_first.then(|| replacement(next, before, after, &renames, new));
+        renames.extend(pair.flatten());
     }
 
     let mut rollouts = std::mem::take(&mut next.rollouts);
@@ -94,6 +83,10 @@ pub(super) fn begin_rollouts(next: &mut Record, before: &Cluster, after: &Cluste
         let id = new_name.unwrap_or(&old.id);
         let mut rollout = rollouts.remove(&old.id).unwrap_or_default();
         carry_intents(next, &old.id, id);
+        for handover in next.handovers.values_mut().filter(|_| !is_managed(&old.id)) {
+            rename_in(&mut handover.from, &old.id, id);
+            rename_in(&mut handover.to, &old.id, id);
+        }
 
         if is_managed(&old.id) {
             let has_ledger = next.ledgers.contains_key(&ServiceId::new(old.id.as_str()));
@@ -107,7 +100,7 @@ pub(super) fn begin_rollouts(next: &mut Record, before: &Cluster, after: &Cluste
             }
         }
 
-        let recorded = as_recorded(old);
+        let recorded = as_recorded(old.clone());
         for node in before.nodes.iter().filter(|it| before.has_service_on(&old.id, &it.id)) {
             rollout.earlier.entry(node.id.clone()).or_insert_with(|| recorded.clone());
         }
@@ -143,6 +136,36 @@ pub(super) fn begin_rollouts(next: &mut Record, before: &Cluster, after: &Cluste
         next.rollouts.insert(id, rollout);
     }
     end_rollouts(next);
+    for service in added {
+        await_removed_services(next, after, service);
+    }
+}
+
+/// Chooses a removed and an added service with the agent of `sample`, and makes no claim that they
+/// are the same. The added one's rollout stops the removed one, so those are preferred that most
+/// groups need. A rollback has to continue the rollout that it undoes.
+fn replacement<'a>(
+    next: &Record,
+    before: &'a Cluster,
+    after: &'a Cluster,
+    renames: &[(&Group, &Group)],
+    sample: &Group,
+) -> Option<(&'a Group, &'a Group)> {
+    let only_in = |one: &'a Cluster, other: &'a Cluster| {
+        one.everywhere.iter().filter(move |service| {
+            other.service_group(&service.id).is_none()
+                && have_same_agent(service, sample)
+                && renames.iter().all(|(old, new)| old.id != service.id && new.id != service.id)
+        })
+    };
+    let added = || only_in(after, before).filter(|new| !next.rollouts.contains_key(&new.id));
+    let pairs = only_in(before, after).flat_map(|old| added().map(move |new| (old, new)));
+    pairs.max_by_key(|(old, new)| {
+        let rollout = next.rollouts.get(&old.id);
+        let is_rollback = rollout.is_some_and(|it| it.earlier.values().any(|it| it.id == new.id));
+        let users = before.dependents(old.id.as_str()).chain(after.dependents(new.id.as_str()));
+        (is_rollback, next.intents.in_maintenance(&old.id), users.count())
+    })
 }
 
 /// Whether a copy that runs by the definition `old` can take the configured one as it is.
@@ -152,16 +175,6 @@ fn needs_no_restart(cluster: &Cluster, id: &GroupId, node: &NodeId, old: &Group)
             && new.consists_of(old.resources.iter())
             && (new.id == old.id || new.survives_rename())
     })
-}
-
-/// Without the fields that are not encoded, so that the record is the same on all nodes.
-fn as_recorded(service: &Group) -> Arc<Group> {
-    let mut service = Group { standby_hooks: None, ..service.clone() };
-    for resource in &mut service.resources {
-        (resource.may_rest, resource.check) = (false, None);
-        resource.options.short_status_timeout = false;
-    }
-    Arc::new(service)
 }
 
 pub(super) fn end_rollouts(next: &mut Record) {
@@ -231,29 +244,21 @@ pub(super) fn copy_state(next: &Record, id: &GroupId, node: &NodeId, report: &Re
     }
 }
 
-/// If another new service may be the true successor of the old one (R34), both have to work.
-fn state_with_successors(
+/// Whether a service that has waited for this rollout on the node does not work there.
+fn fails_added_service(
     next: &Record,
     cluster: &Cluster,
     id: &GroupId,
-    node: &NodeId,
-    report: &Report,
-) -> CopyState {
-    let others = next.handovers.values().filter(|it| it.from.contains(id)).flat_map(|it| &it.to);
-    let mut wanted = others.filter(|other| {
-        cluster.has_service_on(other, node)
-            && !next.intents.stops(other)
-            && !next.intents.in_maintenance(other)
-            && !next.awaits_former_service(other, node)
-    });
-    match copy_state(next, id, node, report) {
-        CopyState::Healthy
-            if wanted.any(|it| copy_state(next, it, node, report) != CopyState::Healthy) =>
-        {
-            CopyState::Unhealthy
-        }
-        state => state,
-    }
+    (node, report): (&NodeId, &Report),
+) -> bool {
+    let handovers = next.handovers.values().filter(|handover| handover.from.contains(id));
+    handovers.flat_map(|handover| &handover.to).any(|added| {
+        cluster.has_service_on(added, node)
+            && !next.intents.stops(added)
+            && !next.intents.in_maintenance(added)
+            && !next.awaits_former_service(added, node)
+            && copy_state(next, added, node, report) != CopyState::Healthy
+    })
 }
 
 impl Planner {
@@ -301,13 +306,14 @@ impl Planner {
 
             let state_on = |(node, situation): (&NodeId, &NodeSituation)| {
                 let state = match situation {
-                    NodeSituation::Online => state_with_successors(
-                        next,
-                        cluster,
-                        &id,
-                        node,
-                        local.report_of(view, node)?,
-                    ),
+                    NodeSituation::Online => {
+                        let report = local.report_of(view, node)?;
+                        let is_held_up = fails_added_service(next, cluster, &id, (node, report));
+                        match copy_state(next, &id, node, report) {
+                            CopyState::Healthy if is_held_up => CopyState::Unhealthy,
+                            state => state,
+                        }
+                    }
                     NodeSituation::Joining => CopyState::Unknown,
                     _ => return None,
                 };
@@ -323,18 +329,19 @@ impl Planner {
                 Err(node) => RolloutWait::Node(node),
                 Ok(Some(node)) if refuses(&node) => RolloutWait::Node(node),
                 Ok(Some(node)) => {
-                    let is_first = || {
-                        let mut own = states.keys().filter(|it| cluster.has_service_on(&id, it));
-                        own.all(|it| next.earlier_definition(&id, it).is_some())
-                    };
+                    let own = states.iter().filter(|(node, _)| cluster.has_service_on(&id, node));
+                    let updated = own.filter(|(it, _)| next.earlier_definition(&id, it).is_none());
+                    let working =
+                        updated.filter(|(_, state)| **state == CopyState::Healthy).count();
                     let crashes = crashes(view, local, next, &id, states.keys());
                     let ends = match waits.get(&id) {
                         Some(RolloutWait::Trial { ends, crashes: seen }) if *seen == crashes => {
                             *ends
                         }
-                        _ if is_first() => view.env.now,
-                        _ if crashes.is_empty() => view.env.now + TRIAL,
-                        _ => view.env.now + TRIAL_AFTER_A_CRASH,
+                        _ if working == 0 => view.env.now,
+                        _ if !crashes.is_empty() => view.env.now + TRIAL_AFTER_A_CRASH,
+                        _ if working == 1 => view.env.now + trial(next),
+                        _ => view.env.now + SHORT_TRIAL,
                     };
                     let is_due = ends <= view.env.now
                         && !awaits_groups

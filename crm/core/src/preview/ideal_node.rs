@@ -2,8 +2,9 @@
 //! has it tried again.
 
 use super::ideal_agents::{Calls, carry_out};
-use super::reported_state::{Gap, gap, running_definition};
+use super::reported_state::{Gap, gap};
 use super::{Log, Step};
+use crate::data::config_change::running_definition;
 use crate::data::data_report::{CheckRequest, PeerCopy};
 use crate::data::packet::{Eligibility, GroupPhase, GroupReport, Report};
 use crate::data::record::{GrantState, Record};

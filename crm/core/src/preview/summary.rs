@@ -100,7 +100,7 @@ impl IdealCluster {
         let old = dropped.map(AsRef::as_ref).chain(&self.first_config.groups);
         let removed = old.filter(|it| cluster.group(&it.id).is_none()).collect();
         let added = cluster.groups.iter().filter(|it| !grants.contains_key(&it.id)).collect();
-        let pairs = pair_up(removed, added, |_, _| false).into_iter();
+        let pairs = pair_up(removed, added).into_iter();
         pairs.map(|(old, new)| (&new.id, &old.id)).collect()
     }
 

@@ -94,7 +94,8 @@ impl Snapshot<'_> {
         }
         let unowned = self.view.env.config.as_ref().filter(|_| owner.is_none());
         let former = unowned.and_then(|it| leftovers.waits_for(it, spec, record));
-        if let Some((group, node)) = former.or_else(|| record.awaited_handover(id)) {
+        let former = former.or_else(|| record.awaited_handover(id));
+        if let Some((group, node)) = former.or_else(|| record.awaited_stop(id).filter(|_| !runs)) {
             reasons = vec![Reason::AwaitsFormerGroup { node: node.clone(), group: group.clone() }];
         }
         if let Some(removal) = self.view.removal() {

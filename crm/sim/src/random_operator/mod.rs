@@ -103,6 +103,14 @@ pub fn is_at_rest(status: &Status) -> bool {
         && status.groups.iter().all(|it| !is_busy(it.phase) || status.in_maintenance(&it.id))
 }
 
+/// How much longer than usual the cluster may be quiet before it goes on. A rollout tries a new
+/// definition on its first node for 10 seconds.
+#[must_use]
+pub fn trial_seconds(status: &Status) -> u64 {
+    let mut rollouts = status.rollouts.iter().filter(|(id, _)| !status.in_maintenance(id));
+    if rollouts.any(|(_, rollout)| rollout.waits_for.is_none()) { 10 } else { 0 }
+}
+
 /// Takes this many steps. `faults` of a thousand are followed at once by a fault.
 /// Returns how much was judged, and the first broken promise.
 pub fn operate(
@@ -351,6 +359,7 @@ fn observe(cluster: &mut impl Operated, drafts: &[&Draft]) -> Result<Moment, Fin
         stale: cluster.stale_copies(),
         bad_link: None,
         earlier: Vec::new(),
+        edited: SortedSet::new(),
         requested: SortedSet::new(),
     })
 }

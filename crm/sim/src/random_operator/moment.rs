@@ -24,6 +24,8 @@ pub(super) struct Moment {
     pub(super) bad_link: Option<&'static str>,
     /// The units of earlier configurations, as which resources may still run in a maintenance.
     pub(super) earlier: Vec<Unit>,
+    /// The units that have got another name or other resources during a maintenance.
+    pub(super) edited: SortedSet<u64>,
     /// The units whose move or restart was accepted, and has not happened yet.
     pub(super) requested: SortedSet<u64>,
 }
@@ -38,6 +40,13 @@ impl Moment {
             let changed =
                 before.draft.units().filter(|it| self.draft.units().all(|new| new != *it));
             self.earlier.extend(changed.cloned());
+
+            self.edited.clone_from(&before.edited);
+            let edited = self.draft.units().filter(|new| {
+                let old = before.draft.unit(new.id);
+                old.is_none_or(|old| old.name != new.name || old.resources != new.resources)
+            });
+            self.edited.extend(edited.map(|unit| unit.id));
         }
         self
     }

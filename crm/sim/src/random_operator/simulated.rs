@@ -1,7 +1,7 @@
 //! The random operator's cluster in the simulator.
 
 use super::agent_log::AgentLog;
-use super::{Call, Instance, NODES, Operated, Setup, is_at_rest, operate};
+use super::{Call, Instance, NODES, Operated, Setup, is_at_rest, operate, trial_seconds};
 use crate::clock::{MILLI, Micros, SECOND};
 use crate::faults::{Fault, Kind};
 use crate::invariants::groups::{GRANTED, IN_ORDER, NOT_STALE, ONE_NODE};
@@ -173,7 +173,11 @@ impl Operated for Simulated<'_> {
                 since = self.world.now;
             } else if self.world.now >= since + QUIET && !is_writing {
                 match self.status().filter(is_at_rest) {
-                    Some(status) => return Some(status),
+                    Some(status) => {
+                        if self.world.now >= since + QUIET + trial_seconds(&status) * SECOND {
+                            return Some(status);
+                        }
+                    }
                     None => since = self.world.now,
                 }
             }

@@ -7,7 +7,7 @@ use crm_core::data::packet::GroupPhase;
 use crm_core::data::preview::Preview;
 use crm_core::data::status::{NodeState, Status};
 use crm_sim::random::Random;
-use crm_sim::random_operator::{Call, Instance, NODES, Operated, is_at_rest};
+use crm_sim::random_operator::{Call, Instance, NODES, Operated, is_at_rest, trial_seconds};
 use crm_tests::namespaces::{Laboratory, Options};
 use serde_json::Value;
 use std::thread::sleep;
@@ -151,9 +151,10 @@ impl RealCluster {
             };
             let activity =
                 status.as_ref().map(|it| (it.stamp, phases(it), self.agents.log().len()));
+            let trial = Duration::from_secs(status.as_ref().map_or(0, trial_seconds));
             if !is_ready(self, status.as_ref()) || activity != seen {
                 (since, seen) = (Instant::now(), activity);
-            } else if since.elapsed() >= QUIET {
+            } else if since.elapsed() >= QUIET + trial {
                 return status;
             }
             sleep(Duration::from_millis(300));

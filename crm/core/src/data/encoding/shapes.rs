@@ -165,6 +165,7 @@ const LATER: &[(&str, &str, usize, u8)] = &[
     ("ReadinessReport", "", 3, 6),
     ("Stored", "", 7, 7),
     ("Record", "", 23, 7),
+    ("Handover", "", 2, 7),
     ("Leading", "", 7, 7),
     ("DataReport", "", 8, 7),
     ("ReadinessFault", "", 9, 7),

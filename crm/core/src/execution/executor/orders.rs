@@ -2,6 +2,7 @@
 
 use super::Executor;
 use crate::data::operation::DataFacts;
+use crate::data::record::Record;
 use crate::execution::{Ties, Want};
 use crate::types::id::GroupId;
 use crate::types::time::Time;
@@ -51,6 +52,16 @@ impl Executor {
             group.set_want(wants.get(id).copied().unwrap_or(Want::Stop));
         }
         self.settle(now);
+    }
+
+    /// Takes from the record what the groups need to know about unfinished edits. It takes effect
+    /// with the next [`Executor::configure`] or [`Executor::apply`].
+    pub(crate) fn follow_edits(&mut self, record: &Record) {
+        let is_forced = record.is_edit_forced();
+        for (id, group) in &mut self.groups {
+            group.awaits_other_stops = record.awaited_stop(id).is_some();
+            group.fallback.definition = record.last_ran.get(id).filter(|_| !is_forced).cloned();
+        }
     }
 
     /// Starts nothing of these groups until the next call of [`Executor::apply`].

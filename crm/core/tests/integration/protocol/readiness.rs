@@ -31,7 +31,7 @@ pub(super) fn checking(lab: &mut Lab, nodes: &[&str], seconds: u64) {
     }
 }
 
-fn checked(config: &str, nodes: &[&str]) -> Lab {
+pub(super) fn checked(config: &str, nodes: &[&str]) -> Lab {
     let mut lab = settled(config);
     enable(&mut lab, nodes);
     checking(&mut lab, nodes, 4);

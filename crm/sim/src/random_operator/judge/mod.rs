@@ -124,13 +124,42 @@ impl Step<'_> {
         self.deferred_edits(unit).next().map(|_| "its resources were edited in a maintenance")
     }
 
-    /// An edit may also wait for the maintenance of another group (R34).
     fn maintenance(&self, unit: &Unit) -> Excuse {
-        let is_held = self.influences(unit).iter().any(|it| self.after.is_maintained(it));
-        let may_wait = !self.after.earlier.is_empty();
-        is_held
-            .then_some("it depends on something that is in maintenance")
-            .or(may_wait.then_some("an edit may wait for the end of a maintenance"))
+        let influences = self.influences(unit);
+        if influences.iter().any(|it| self.after.is_maintained(it)) {
+            return Some("it depends on something that is in maintenance");
+        }
+        let waiting = self.waiting_for_maintenance();
+        let waits = influences.iter().any(|it| waiting.contains(&it.id));
+        waits.then_some("it waits for a resource that a maintained group has lost")
+    }
+
+    /// R34: the edited units that have a resource of an agent, while a unit that is maintained or
+    /// waits itself has lost one of that agent.
+    fn waiting_for_maintenance(&self) -> SortedSet<u64> {
+        let after = self.after;
+        let is_deferred = |old: &Unit, waiting: &SortedSet<u64>| match after.draft.unit(old.id) {
+            Some(unit) => after.is_maintained(unit) || waiting.contains(&unit.id),
+            // The service that replaces it has inherited its maintenance.
+            None => after.draft.services.iter().any(|service| after.is_maintained(service)),
+        };
+        let waits_for = |unit: &Unit, old: &Unit| {
+            let now = after.draft.unit(old.id).filter(|now| now.name == old.name);
+            let is_kept = |resource| now.is_some_and(|now| now.resources.contains(resource));
+            let mut lost = old.resources.iter().filter(|resource| !is_kept(resource));
+            lost.any(|lost| unit.resources.iter().any(|own| own.has_agent_of(lost)))
+        };
+
+        let mut waiting = SortedSet::new();
+        while let Some(unit) = after.draft.units().find(|unit| {
+            let mut others = after.earlier.iter().filter(|old| old.id != unit.id);
+            !waiting.contains(&unit.id)
+                && after.edited.contains(&unit.id)
+                && others.any(|old| is_deferred(old, &waiting) && waits_for(unit, old))
+        }) {
+            waiting.insert(unit.id);
+        }
+        waiting
     }
 }
 

@@ -39,8 +39,8 @@ impl Step<'_> {
                 continue;
             };
             let lacked_uplink = old.needs_uplink && self.before.place(old) == self.before.bad_link;
-            let excuse = is_stuck
-                .then_some("the previous configuration is refused")
+            let excuse = (is_stuck && self.forbids_revert())
+                .then_some("a revert would remove a node that is in use, or lose a stale mark")
                 .or(lacked_uplink.then_some("it had no uplink before the edit"));
             self.ensure(
                 REVERT,
@@ -50,5 +50,20 @@ impl Step<'_> {
             )?;
         }
         Ok(())
+    }
+
+    /// Whether the edit has added a node, or has changed a group that now has a stale copy.
+    fn forbids_revert(&self) -> bool {
+        let (before, after) = (&self.before.draft, self.after);
+        let has_new_node = after.draft.nodes().len() > before.nodes().len();
+        let mut marked = after.status.groups.iter().filter(|group| !group.bans.is_empty());
+        has_new_node
+            || marked.any(|group| {
+                let find = |draft: &Draft| {
+                    let unit = draft.placed().find(|unit| unit.name == group.id.as_str());
+                    unit.cloned()
+                };
+                find(before) != find(&after.draft)
+            })
     }
 }

@@ -4,7 +4,7 @@ use super::{Excuse, Judged, ONLY_ONCE, REQUIRES, ROLLOUT, RUNS, SHOWN, Step};
 use crate::invariants::groups::UNFENCED;
 use crate::random_operator::draft::Unit;
 use crate::random_operator::setup::STANDBY;
-use crate::random_operator::{Call, Setup};
+use crate::random_operator::{Call, Instance, Setup};
 
 impl Step<'_> {
     /// What holds after every step, even with a fault.
@@ -50,14 +50,11 @@ impl Step<'_> {
         let after = self.after;
         for service in after.draft.services.iter().filter(|service| !service.is_broken()) {
             let places = after.places(service);
-            let is_done = after.allowed(service).iter().all(|node| places.contains(node));
-            let detail = format_args!("{} is only on {places:?}", service.name);
-            self.ensure(
-                RUNS,
-                is_done,
-                self.maintenance(service).or(self.stuck_rollout(service)),
-                detail,
-            )?;
+            for node in after.allowed(service) {
+                let excuse = self.maintenance(service).or(self.stuck_rollout(service, node));
+                let detail = format_args!("{} is only on {places:?}", service.name);
+                self.ensure(RUNS, places.contains(&node), excuse, detail)?;
+            }
         }
 
         let Some(database) = &after.draft.database else { return Ok(()) };
@@ -69,25 +66,20 @@ impl Step<'_> {
         Ok(())
     }
 
-    /// R34: a new service does not start beside an old one that it may replace, and the old one
-    /// stays until each of its possible successors works.
-    fn stuck_rollout(&self, service: &Unit) -> Excuse {
-        let is_stuck = |other: &Unit| {
-            other.is_broken()
-                && other.resources[0].agent == service.resources[0].agent
-                && self
-                    .after
-                    .status
-                    .rollouts
-                    .keys()
-                    .any(|id| [&other.name, &service.name].iter().any(|it| id.as_str() == *it))
+    /// R34: an added service does not start beside a removed one of its agent. The removed one
+    /// stays on the nodes that the rollout has not reached, while another added one is broken.
+    fn stuck_rollout(&self, service: &Unit, node: &str) -> Excuse {
+        let after = self.after;
+        let mut outdated = after.status.rollouts.values().flat_map(|rollout| &rollout.outdated);
+        let mut broken = after.draft.services.iter().filter(|other| other.is_broken());
+        let is_removed = |instance: &Instance| {
+            let mut configured = after.draft.units().flat_map(|unit| &unit.resources);
+            !configured.any(|it| (it.id, it.version) == (instance.resource, instance.version))
         };
-        self.after
-            .draft
-            .services
-            .iter()
-            .any(is_stuck)
-            .then_some("it may replace a service whose rollout is stuck")
+        let is_stuck = outdated.any(|outdated| outdated.as_str() == node)
+            && broken.any(|other| other.resources[0].has_agent_of(&service.resources[0]))
+            && after.running.iter().any(|instance| instance.node == node && is_removed(instance));
+        is_stuck.then_some("a stuck rollout keeps a removed service of its agent on that node")
     }
 
     fn judge_old_definitions(&self) -> Judged {

@@ -37,8 +37,12 @@ impl Lab {
             Action::Status if unplugged && runs => Some("no carrier"),
             _ => None,
         };
+        // A resource named `typo` fails its checks and its start.
+        let is_typo = op.validates.iter().any(|it| it.spec.id.as_str() == "typo")
+            || (op.action == Action::Start && key == "typo");
         let outcome = match op.action {
             _ if self.without_agents.as_ref() == Some(&name) => OpOutcome::Missing,
+            _ if is_typo => OpOutcome::Failed { code: 1 },
             _ if outside.is_some() => OpOutcome::Failed { code: 1 },
             Action::Start if self.refuses.contains(&name) => OpOutcome::Failed { code: 1 },
             _ if self.broken.as_ref() == Some(&name) => OpOutcome::Failed { code: 1 },

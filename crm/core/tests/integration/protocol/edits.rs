@@ -1,0 +1,118 @@
+//! The order of an edit's stops and starts (R34), edits that wait, and rollbacks.
+
+use crate::protocol::cluster::Lab;
+use crate::protocol::common_steps::{apply, ask, once, settled};
+use crate::protocol::readiness::{checked, checking};
+use crm_core::data::command::{Command, Outcome};
+use crm_core::types::time::Span;
+use crm_core::{Input, Shutdown};
+
+const NODES: [&str; 3] = ["a", "b", "c"];
+
+/// Group `g` runs `x` and `old` on node a, and its edit to `x` and `typo` waits.
+fn waiting_edit() -> Lab {
+    let mut lab = checked("device a b c | g@a,b:of=x,old", &NODES);
+    apply(&mut lab, "b", 1, "device a b c | g@a,b:of=x,typo");
+    checking(&mut lab, &NODES, 4);
+    assert_eq!(lab.holders("old"), ["a"]);
+    assert_eq!(lab.record().last_ran.len(), 1);
+    lab
+}
+
+#[test]
+fn a_group_whose_edit_waits_survives_a_takeover_and_then_takes_the_repair() {
+    let mut lab = waiting_edit();
+    lab.crash(&"a".into());
+    checking(&mut lab, &NODES[1..], 20);
+    assert_eq!([lab.holders("x"), lab.holders("old")], [["b"], ["b"]], "{:#?}", lab.log);
+    assert!(lab.status("b").groups[0].change_waits);
+
+    apply(&mut lab, "b", 2, "device a b c | g@a,b:of=x,new");
+    checking(&mut lab, &NODES[1..], 4);
+    assert_eq!(lab.holders("new"), ["b"]);
+    assert!(lab.holders("old").is_empty());
+    assert!(lab.record().last_ran.is_empty() && lab.record().retired.is_empty());
+    once(&lab);
+}
+
+#[test]
+fn a_group_whose_edit_waits_survives_a_clean_shutdown() {
+    let mut lab = waiting_edit();
+    lab.handle(&"a".into(), Input::Shutdown { how: Shutdown::Leave });
+    checking(&mut lab, &NODES[1..], 10);
+    assert_eq!(lab.holders("old"), ["b"], "{:#?}", lab.log);
+    once(&lab);
+}
+
+#[test]
+fn a_group_whose_edit_waits_survives_a_stop_and_a_start() {
+    let mut lab = waiting_edit();
+    ask(&mut lab, "b", 2, Command::Stop { group: "g".into() });
+    checking(&mut lab, &NODES, 4);
+    assert!(lab.holders("old").is_empty());
+    ask(&mut lab, "b", 3, Command::Start { group: "g".into() });
+    checking(&mut lab, &NODES, 4);
+    assert_eq!(lab.holders("old").len(), 1, "{:#?}", lab.log);
+}
+
+#[test]
+fn i1_the_last_definition_is_given_up_when_another_group_gets_its_resource() {
+    let mut lab = waiting_edit();
+    apply(&mut lab, "b", 2, "device a b c | g@a,b:of=x,typo h@c:of=old");
+    checking(&mut lab, &NODES, 4);
+    assert_eq!(lab.holders("old"), ["a"]);
+
+    ask(&mut lab, "b", 3, Command::Stop { group: "g".into() });
+    checking(&mut lab, &NODES, 4);
+    ask(&mut lab, "b", 4, Command::Start { group: "g".into() });
+    checking(&mut lab, &NODES, 10);
+    assert_eq!(lab.holders("old"), ["c"], "{:#?}", lab.log);
+    once(&lab);
+}
+
+#[test]
+fn r34_groups_that_both_lose_and_gain_stop_before_either_starts() {
+    let mut lab = settled("device a b c | g@a:of=x h@b:of=y,top");
+    lab.stop_takes = Span::secs(2);
+    lab.done.clear();
+    apply(&mut lab, "b", 1, "device a b c | g@a:of=v h@b:of=w,top");
+    lab.run(Span::secs(10));
+
+    let actions = Vec::from_iter(lab.done.iter().filter_map(|call| call.split(' ').next()));
+    assert_eq!(actions, ["stop", "stop", "stop", "start", "start", "start"], "{:?}", lab.done);
+    assert!(lab.record().handovers.is_empty());
+}
+
+#[test]
+fn r34_a_group_does_not_stay_down_for_an_edit_that_waits() {
+    let mut lab = checked("device a b c | g@a:of=x h@b:of=y", &NODES);
+    apply(&mut lab, "b", 1, "device a b c | g@a:of=typo h@b:of=w");
+    checking(&mut lab, &NODES, 4);
+    assert_eq!([lab.holders("x"), lab.holders("w")], [["a"], ["b"]], "{:#?}", lab.log);
+}
+
+#[test]
+fn r34_a_group_does_not_stay_down_for_the_maintenance_of_another() {
+    let mut lab = settled("device a b c | g@a:of=x h@b:of=y");
+    ask(&mut lab, "b", 1, Command::Maintain { group: "g".into(), on: true, lasts: None });
+    lab.run(Span::secs(1));
+    apply(&mut lab, "b", 2, "device a b c | g@a:of=v h@b:of=w");
+    lab.run(Span::secs(4));
+    assert_eq!([lab.holders("x"), lab.holders("w")], [["a"], ["b"]], "{:#?}", lab.log);
+}
+
+#[test]
+fn a_stop_returns_with_an_earlier_revision_but_not_with_the_name_alone() {
+    let first = "device a b c | g@a web@b";
+    for (last, copies) in [(first, 0), ("device a b c | g@c web@b", 1)] {
+        let mut lab = settled(first);
+        ask(&mut lab, "b", 1, Command::Stop { group: "g".into() });
+        for (number, text) in (2..).zip(["device a b c | web@b", "device a b c | web@c", last]) {
+            lab.run(Span::secs(4));
+            apply(&mut lab, "b", number, text);
+        }
+        lab.run(Span::secs(4));
+        assert!(lab.replies.iter().all(|reply| matches!(reply.2, Outcome::Done { .. })));
+        assert_eq!(lab.holders("g").len(), copies, "{last}");
+    }
+}
