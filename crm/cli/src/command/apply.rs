@@ -76,8 +76,7 @@ fn apply(
         let old = crm_config::check_in_force(&in_force).cluster;
         let is_new = |id| old.is_some_and(|old| old.all_groups().all(|it| it.id != id));
         if !objection.group.clone().is_some_and(is_new) {
-            say("  a group that runs keeps its old definition until the new one can start, \
-                 but would not survive a move or a takeover");
+            say("  a group that runs keeps its old definition until the new one can start");
         }
     }
     let side_effects = result.preview.as_ref().and_then(PreviewResult::summary);
