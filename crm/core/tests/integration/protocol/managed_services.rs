@@ -205,8 +205,9 @@ fn r35_the_status_shows_a_rollout_until_the_primary_has_stopped_its_earlier_defi
     };
     apply(&mut lab, "b", 2, &format!("{PAIR}:edited"));
     until(&mut lab, |lab| outdated(lab) == ["a".into()]);
-    let trial = until(&mut lab, |lab| outdated(lab).is_empty());
-    assert!(trial >= Span::secs(10), "the standby has tried it for only {trial}");
+    lab.run(Span::secs(10));
+    assert_eq!(outdated(&lab), ["a".into()], "the standby tries the change first");
+    until(&mut lab, |lab| outdated(lab).is_empty());
     assert!(lab.primaries("db").is_empty(), "{:#?}", lab.log);
     until(&mut lab, |lab| lab.primaries("db") == ["a"]);
 }
