@@ -11,7 +11,7 @@ pub(crate) mod environment;
 pub(crate) mod environment_marker;
 pub(crate) mod listener;
 pub(crate) mod open_handles;
-mod other_resources;
+pub(crate) mod other_resources;
 pub(crate) mod output;
 mod outside_supervisor;
 pub(crate) mod reachability;

@@ -18,7 +18,7 @@ use crate::shared::procfs::{self, Stat};
 
 /// Sorted by pid.
 #[derive(Debug)]
-pub(super) struct OtherResources(Vec<Entry>);
+pub(crate) struct OtherResources(Vec<Entry>);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Entry {
@@ -48,7 +48,7 @@ impl Entry {
 }
 
 impl OtherResources {
-    pub(super) fn of(context: &Context) -> OtherResources {
+    pub(crate) fn of(context: &Context) -> OtherResources {
         let boot = procfs::boot_id().ok().map(|id| environment_marker::hash(id.as_bytes()));
         let own = owner(context);
         let mut entries = entries(context);
@@ -67,7 +67,7 @@ impl OtherResources {
     ///
     /// # Errors
     /// The processes cannot be listed.
-    pub(super) fn all_others(&self) -> Result<Vec<Stat>, Failure> {
+    pub(crate) fn all_others(&self) -> Result<Vec<Stat>, Failure> {
         Ok(procfs::living_except(|pid, inode| self.has(pid, inode))?)
     }
 

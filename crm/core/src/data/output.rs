@@ -9,7 +9,7 @@ use crate::data::command::Outcome;
 use crate::data::operation::Operation;
 use crate::data::packet::{KeyChange, Packet};
 use crate::data::preview::{Preview, Scenario};
-use crate::data::readiness::{PrecheckAnswer, ReadinessOrder};
+use crate::data::readiness::{PrecheckAnswer, PrecheckTask};
 use crate::data::record::Stored;
 use crate::data::rollback::DiskCounters;
 use crate::data::status::Status;
@@ -125,7 +125,7 @@ pub enum Output {
     Precheck {
         from: NodeId,
         request: RequestId,
-        orders: Vec<ReadinessOrder>,
+        tasks: Vec<PrecheckTask>,
     },
     Prechecked {
         request: RequestId,

@@ -3,7 +3,7 @@
 use super::Node;
 use crate::Output;
 use crate::data::packet::Message;
-use crate::data::readiness::{Precheck, PrecheckAnswer};
+use crate::data::readiness::{Precheck, PrecheckAnswer, PrecheckTask, ReadinessOrder};
 use crate::readiness::precheck;
 use crate::types::id::{NodeId, RequestId};
 
@@ -22,8 +22,14 @@ impl Node {
     }
 
     pub(super) fn begin_precheck(&mut self, from: NodeId, request: RequestId, question: &Precheck) {
-        let orders = precheck::orders(self.base.view(), &self.local, question);
-        self.outputs.push_back(Output::Precheck { from, request, orders });
+        let tasks = precheck::tasks(self.base.view(), question);
+        self.outputs.push_back(Output::Precheck { from, request, tasks });
+    }
+
+    /// The checks of one task of an [`Output::Precheck`]. `None` if its group is gone.
+    #[must_use]
+    pub fn precheck_order(&self, task: &PrecheckTask) -> Option<ReadinessOrder> {
+        precheck::order(self.base.view(), &self.local, task)
     }
 
     pub(super) fn answer_precheck(

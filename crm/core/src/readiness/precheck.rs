@@ -1,31 +1,55 @@
 //! Turns the question of a precheck into this node's readiness checks.
 
 use crate::consensus::View;
-use crate::data::readiness::{Precheck, ReadinessOrder, ResourceOrder, Subject, resource_orders};
+use crate::data::readiness::{
+    Precheck, PrecheckTask, ReadinessOrder, ResourceOrder, Subject, resource_orders,
+};
 use crate::local_groups::LocalGroups;
 use crate::model::{Cluster, Group, Resource};
 use crate::types::id::{GroupId, ResourceId};
 use crm_collections::SortedSet;
 use crm_metadata::ClaimKind;
+use std::cell::OnceCell;
 use std::sync::Arc;
 
-/// A group gets no order if this node cannot read its definition.
 pub(crate) fn orders(
     view: View<'_>,
     local: &LocalGroups,
     precheck: &Precheck,
 ) -> Vec<ReadinessOrder> {
-    let parsed = precheck.text.as_ref().map(|text| view.env.parser.parse(text)).transpose();
-    let (Ok(new), Some(old)) = (parsed, &view.env.config) else { return Vec::new() };
-    let active = Vec::from_iter(local.executor().active_resources());
-    let claims = SortedSet::from_iter(
-        old.all_groups().flat_map(|it| &it.resources).flat_map(|it| it.claimed(ClaimKind::Address)),
-    );
-    let edit = Edit { view, old, new: new.as_ref().unwrap_or(old), active, addresses: claims };
+    tasks(view, precheck).iter().filter_map(|task| order(view, local, task)).collect()
+}
 
-    let started = edit.new.all_groups().filter(|it| precheck.starts.contains(&it.id));
-    let stops = precheck.stops.iter().map(|id| edit.stop_order(id, precheck.starts.contains(id)));
-    started.map(|group| edit.start_order(group)).chain(stops).collect()
+/// A group gets no task if this node cannot read its definition.
+pub(crate) fn tasks(view: View<'_>, precheck: &Precheck) -> Vec<PrecheckTask> {
+    let parsed = precheck.text.as_ref().map(|text| view.env.parser.parse(text)).transpose();
+    let (Ok(edited), Some(old)) = (parsed, &view.env.config) else { return Vec::new() };
+
+    let groups = edited.as_ref().unwrap_or(old).all_groups().map(|it| &it.id);
+    let starts = groups.filter(|id| precheck.starts.contains(*id)).cloned().map(Subject::Start);
+    let stops = precheck.stops.iter().cloned().map(Subject::Stop);
+    let task = |subject: Subject| PrecheckTask {
+        stays: subject.group().is_some_and(|id| precheck.starts.contains(id)),
+        subject,
+        edited: edited.clone(),
+    };
+    starts.chain(stops).map(task).collect()
+}
+
+/// `None` if the group has left the configuration since.
+pub(crate) fn order(
+    view: View<'_>,
+    local: &LocalGroups,
+    task: &PrecheckTask,
+) -> Option<ReadinessOrder> {
+    let (old, id) = view.env.config.as_ref().zip(task.subject.group())?;
+    let active = Vec::from_iter(local.executor().active_resources());
+    let new = task.edited.as_ref().unwrap_or(old);
+    let edit = Edit { view, old, new, active, addresses: OnceCell::new() };
+    match task.subject {
+        Subject::Stop(_) => Some(edit.stop_order(id, task.stays)),
+        _ => new.all_groups().find(|it| it.id == *id).map(|group| edit.start_order(group)),
+    }
 }
 
 /// The two configurations are the same for a move.
@@ -34,13 +58,19 @@ struct Edit<'a> {
     old: &'a Arc<Cluster>,
     new: &'a Arc<Cluster>,
     active: Vec<(&'a GroupId, &'a Resource)>,
-    /// Those of the old configuration.
-    addresses: SortedSet<String>,
+    /// Those of the old configuration. Few orders need them.
+    addresses: OnceCell<SortedSet<String>>,
 }
 
 impl Edit<'_> {
     fn running(&self, id: &GroupId) -> Vec<&Resource> {
         self.active.iter().filter(|it| it.0 == id).map(|it| it.1).collect()
+    }
+
+    fn has_address(&self, address: &str) -> bool {
+        let resources = self.old.all_groups().flat_map(|it| &it.resources);
+        let all = || resources.flat_map(|it| it.claimed(ClaimKind::Address)).collect();
+        self.addresses.get_or_init(all).contains(address)
     }
 
     fn start_order(&self, group: &Group) -> ReadinessOrder {
@@ -60,8 +90,8 @@ impl Edit<'_> {
             let is_unknown = !known.any(|old| old.acts_alike(&it.spec));
             it.may_run = group.may_run_on(&env.id);
             it.is_edited |= is_unknown;
-            it.is_new = is_unknown
-                && it.spec.claimed(ClaimKind::Address).all(|it| !self.addresses.contains(&it));
+            it.is_new =
+                is_unknown && it.spec.claimed(ClaimKind::Address).all(|it| !self.has_address(&it));
             it.probe = it.is_new && order.word.roles.is_none() && self.can_be_probed(&it.spec);
         }
         // The commands of the services that it needs stay.

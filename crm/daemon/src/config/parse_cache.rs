@@ -52,7 +52,7 @@ impl ReadAhead {
         }
         if self.0.as_ref().is_some_and(|thread| !thread.is_finished()) {
             // Usually this is the same packet, arriving on another link.
-            return matches!(input, Input::Packet { .. });
+            return matches!(input, Input::Packet { .. } | Input::PrecheckWanted { .. });
         }
         let (input, to_loop) = (input.clone(), to_loop.clone());
         let thread = std::thread::Builder::new().name("crmd-read".to_owned());

@@ -266,7 +266,7 @@ impl Daemon {
         self.parts.maintenance.update(self.node.maintenance_seen());
         self.requests.expire(now, &self.node);
         if let Some(again) = self.requests.question_to_repeat(now)
-            && self.input(again)? == Flow::End
+            && self.ask(again)? == Flow::End
         {
             return Ok(Flow::End);
         }

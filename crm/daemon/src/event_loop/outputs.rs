@@ -124,8 +124,8 @@ impl Daemon {
                 Output::Preview { request, preview } => {
                     self.requests.answer(request, Reply::Preview(preview));
                 }
-                Output::Precheck { from, request, orders } => {
-                    self.readiness.begin_precheck(clock::now(), (from, request), orders);
+                Output::Precheck { from, request, tasks } => {
+                    self.readiness.begin_precheck(clock::now(), (from, request), tasks);
                 }
                 Output::Prechecked { request, answer } => {
                     self.requests.answer(request, Reply::Precheck(answer))

@@ -159,11 +159,7 @@ impl Daemon {
             Request::Precheck { node, precheck } => {
                 let awaited = Awaited::Precheck(node.clone(), precheck.clone());
                 let request = self.requests.add(answer, PRECHECK_LIMIT + REPEAT * 3, awaited);
-                let input = Input::PrecheckWanted { request, node, precheck };
-                if self.read_ahead.defers(&input, &self.parts.to_loop) {
-                    return Ok(Flow::Continue);
-                }
-                return self.input(input);
+                return self.ask(Input::PrecheckWanted { request, node, precheck });
             }
             Request::Revisions => Reply::Revisions(self.node.newest_known_record().map_or_else(
                 Default::default,
@@ -301,6 +297,15 @@ impl Daemon {
             return Ok(Flow::Continue);
         }
         self.input(input)
+    }
+
+    /// Hands a preview or a precheck to the core. Only the node that is asked parses the text.
+    pub(super) fn ask(&mut self, question: Input) -> Result<Flow, String> {
+        let is_own = matches!(&question, Input::PrecheckWanted { node, .. } if *node == self.id);
+        if is_own && self.read_ahead.defers(&question, &self.parts.to_loop) {
+            return Ok(Flow::Continue);
+        }
+        self.input(question)
     }
 }
 

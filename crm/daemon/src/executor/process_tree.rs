@@ -12,6 +12,7 @@ use crm_linux::cgroup::Cgroup;
 use crm_linux::procfs::{Process, Stat, nonblocking as procfs};
 use std::cell::RefCell;
 use std::io;
+use std::os::unix::fs::MetadataExt;
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -37,8 +38,19 @@ pub(crate) struct ProcessTree {
 thread_local! {
     /// The leaders of all calls, by pid and start time. A leader never belongs to another call.
     static LEADERS: RefCell<SortedSet<(i32, u64)>> = const { RefCell::new(SortedSet::new()) };
-    /// The start times of this daemon's other children, cached until they are reaped.
-    static ADOPTED: RefCell<SortedMap<i32, u64>> = const { RefCell::new(SortedMap::new()) };
+    /// This daemon's other children, cached until they are reaped.
+    static ADOPTED: RefCell<SortedMap<i32, Adopted>> = const { RefCell::new(SortedMap::new()) };
+}
+
+#[derive(Clone, Copy)]
+struct Adopted {
+    started: u64,
+    /// That of `/proc/PID`, which changes when the pid is reused.
+    inode: u64,
+}
+
+fn inode_of(pid: i32) -> Option<u64> {
+    std::fs::metadata(format!("/proc/{pid}")).ok().map(|found| found.ino())
 }
 
 /// Call this when a child was reaped, because its pid may now be reused.
@@ -172,12 +184,21 @@ impl ProcessTree {
         for pid in procfs::children(std::process::id().cast_signed())? {
             // Hundreds of services may be children of the daemon, so cache their start times.
             let known = ADOPTED.with_borrow(|all| all.get(&pid).copied());
-            if self.cgroup.is_some() && known.is_some_and(|started| Some(started) < self.since) {
+            let older = known.filter(|known| Some(known.started) < self.since);
+            if older.is_some() && self.cgroup.is_some() {
                 continue;
             }
+            // Another thread may have reaped that child, and without a cgroup nothing else would
+            // find a process that has its pid now.
+            let inode = inode_of(pid);
+            if older.is_some_and(|known| Some(known.inode) == inode) {
+                continue;
+            }
+
             let stat = procfs::stat(pid)?;
-            if let Some(stat) = stat.as_ref().filter(|stat| !pid_leads(stat)) {
-                ADOPTED.with_borrow_mut(|all| all.insert(pid, stat.started));
+            if let Some((stat, inode)) = stat.as_ref().filter(|stat| !pid_leads(stat)).zip(inode) {
+                let adopted = Adopted { started: stat.started, inode };
+                ADOPTED.with_borrow_mut(|all| all.insert(pid, adopted));
             }
             found.extend(stat.filter(|stat| self.may_have(stat)));
         }
@@ -328,6 +349,24 @@ mod tests {
             matches!(own[..], [own] if own.pid == stat.pid) && other.is_empty(),
             "{own:?} {other:?}"
         );
+    }
+
+    #[test]
+    fn a_cached_start_time_does_not_hide_a_later_process_with_the_same_pid() {
+        let mut child = Command::new("sleep").arg("300").spawn().expect("child");
+        let pid = child.id().cast_signed();
+        // The kernel keeps an inode that is open.
+        let _kept = std::fs::File::open(format!("/proc/{pid}")).expect("a directory");
+        let tree = ProcessTree::new(0, Some(1), "none of these".to_owned(), None);
+        let is_examined = |inode| {
+            ADOPTED.with_borrow_mut(|all| all.insert(pid, Adopted { started: 0, inode }));
+            tree.orphans().expect("seen").iter().any(|stat| stat.pid == pid)
+        };
+        let inode = inode_of(pid).expect("it sleeps");
+        let examined = [inode, inode - 1].map(is_examined);
+        let _ = child.kill();
+        let _ = child.wait();
+        assert_eq!(examined, [false, true]);
     }
 
     #[test]

@@ -49,7 +49,7 @@ impl Daemon {
             return Ok(Flow::Continue);
         }
         open.next_poll = now + POLL;
-        while let Some(order) = open.next_precheck_order() {
+        while let Some(order) = open.next_precheck_order(&self.node) {
             self.parts.processes.check_readiness(Box::new(order));
         }
         while let Some(answer) = open.take_ended_precheck(now) {

@@ -1,10 +1,12 @@
 //! Works through the orders of the prechecks that nodes have asked this one for.
 
 use super::{GROUPS_AT_ONCE, OpenChecks};
-use crm_core::Input;
-use crm_core::data::readiness::{Findings, PRECHECK_LIMIT, PrecheckAnswer, ReadinessOrder};
+use crm_core::data::readiness::{
+    Findings, PRECHECK_LIMIT, PrecheckAnswer, PrecheckTask, ReadinessOrder,
+};
 use crm_core::types::id::{NodeId, RequestId};
 use crm_core::types::time::Time;
+use crm_core::{Input, Node};
 
 /// Further questions are dropped, and asked again.
 const PRECHECKS_MAX: usize = 8;
@@ -12,8 +14,8 @@ const PRECHECKS_MAX: usize = 8;
 #[derive(Debug)]
 pub(super) struct OpenPrecheck {
     asker: (NodeId, RequestId),
-    waiting: Vec<ReadinessOrder>,
-    running: Vec<ReadinessOrder>,
+    waiting: Vec<PrecheckTask>,
+    running: Vec<(PrecheckTask, ReadinessOrder)>,
     answer: PrecheckAnswer,
     until: Time,
 }
@@ -23,7 +25,7 @@ impl OpenChecks {
         &mut self,
         now: Time,
         asker: (NodeId, RequestId),
-        waiting: Vec<ReadinessOrder>,
+        waiting: Vec<PrecheckTask>,
     ) {
         if self.prechecks.len() < PRECHECKS_MAX && self.prechecks.iter().all(|it| it.asker != asker)
         {
@@ -35,11 +37,12 @@ impl OpenChecks {
     }
 
     /// An operator waits for these, so the routine checks of other groups do not hold them up.
-    pub(super) fn next_precheck_order(&mut self) -> Option<ReadinessOrder> {
+    pub(super) fn next_precheck_order(&mut self, node: &Node) -> Option<ReadinessOrder> {
         let has_room = |it: &&mut OpenPrecheck| it.running.len() < GROUPS_AT_ONCE;
         self.prechecks.iter_mut().filter(has_room).find_map(|precheck| {
-            let order = precheck.waiting.pop()?;
-            precheck.running.push(order.clone());
+            let mut waiting = std::iter::from_fn(|| precheck.waiting.pop());
+            let (order, task) = waiting.find_map(|it| Some((node.precheck_order(&it)?, it)))?;
+            precheck.running.push((task, order.clone()));
             Some(order)
         })
     }
@@ -50,14 +53,16 @@ impl OpenChecks {
         order: &ReadinessOrder,
         findings: Option<&Findings>,
     ) -> bool {
-        let is_it = |it: &ReadinessOrder| (it.at, &it.subject) == (order.at, &order.subject);
+        let is_it = |(_, it): &(PrecheckTask, ReadinessOrder)| {
+            (it.at, &it.subject) == (order.at, &order.subject)
+        };
         let found =
             self.prechecks.iter_mut().find_map(|it| Some((it.running.iter().position(is_it)?, it)));
         let Some(((at, precheck), group)) = found.zip(order.subject.group()) else { return false };
 
-        let order = precheck.running.swap_remove(at);
+        let (task, _) = precheck.running.swap_remove(at);
         match findings.cloned() {
-            None => precheck.waiting.insert(0, order),
+            None => precheck.waiting.insert(0, task),
             Some(Findings { faults, unverified, running, in_use, .. }) => {
                 let all = precheck.answer.entry(group.clone()).or_default();
                 all.faults.extend(faults);
@@ -76,7 +81,8 @@ impl OpenChecks {
         let at = self.prechecks.iter().position(has_ended)?;
         let OpenPrecheck { asker: (from, request), waiting, running, mut answer, .. } =
             self.prechecks.remove(at);
-        for group in waiting.iter().chain(&running).filter_map(|it| it.subject.group()) {
+        let unfinished = waiting.iter().chain(running.iter().map(|(task, _)| task));
+        for group in unfinished.filter_map(PrecheckTask::group) {
             answer.remove(group);
         }
         Some(Input::PrecheckEnded { from, request, answer })

@@ -10,6 +10,7 @@ use crate::contract::{Call, Failure, Outcome};
 use crate::shared::child;
 use crate::shared::procfs::{self, Stat};
 use crate::supervised::environment_marker::Environ;
+use crate::supervised::other_resources::OtherResources;
 use crate::supervised::server_identity::arguments_of;
 
 pub(super) fn validate(call: &Call) -> Outcome {
@@ -48,7 +49,8 @@ pub(super) fn validate(call: &Call) -> Outcome {
             && Environ::of(stat).any_mark().is_none()
             && is_outside_containers(stat)
     };
-    let Some(copy) = procfs::living()?.into_iter().find(is_copy) else { return Ok(()) };
+    let processes = OtherResources::of(&call.context).all_others()?;
+    let Some(copy) = processes.into_iter().find(is_copy) else { return Ok(()) };
     call.channel.attribute(MAY_START, "yes");
     Err(Failure::generic(format!(
         "process {} runs the same command, and crm did not start it; stop it by hand",

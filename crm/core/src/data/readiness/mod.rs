@@ -7,7 +7,9 @@ mod resource_order;
 
 pub(crate) use order::service_commands;
 pub use order::{Findings, ReadinessInput, ReadinessOrder, Subject};
-pub use precheck::{PRECHECK_LIMIT, PRECHECK_MINOR, Precheck, PrecheckAnswer, PrecheckFindings};
+pub use precheck::{
+    PRECHECK_LIMIT, PRECHECK_MINOR, Precheck, PrecheckAnswer, PrecheckFindings, PrecheckTask,
+};
 pub use report::{
     FileState, GroupFindings, LinkFinding, NodeFindings, Readiness, ReadinessFault,
     ReadinessReport, SetupFault, WatchdogFault,

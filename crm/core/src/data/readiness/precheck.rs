@@ -1,10 +1,12 @@
 //! A precheck: the readiness checks, made on demand before an edit or a move.
 
-use super::ReadinessFault;
+use super::{ReadinessFault, Subject};
+use crate::model::Cluster;
 use crate::types::id::{GroupId, ResourceId};
 use crate::types::time::Span;
 use crm_collections::{SortedMap, SortedSet};
 use serde::{Deserialize, Serialize};
+use std::sync::Arc;
 
 /// The protocol version that knows prechecks.
 pub const PRECHECK_MINOR: u8 = 6;
@@ -21,6 +23,24 @@ pub struct Precheck {
     pub starts: SortedSet<GroupId>,
     /// Could these groups stop there?
     pub stops: SortedSet<GroupId>,
+}
+
+/// One start or stop of a precheck. [`crate::Node::precheck_order`] makes its order when its turn
+/// comes, because to make hundreds of them at once would delay the heartbeats.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PrecheckTask {
+    pub(crate) subject: Subject,
+    /// The parsed [`Precheck::text`].
+    pub(crate) edited: Option<Arc<Cluster>>,
+    /// The group is to run on this node afterwards.
+    pub(crate) stays: bool,
+}
+
+impl PrecheckTask {
+    #[must_use]
+    pub fn group(&self) -> Option<&GroupId> {
+        self.subject.group()
+    }
 }
 
 /// A group is missing if its checks have not ended.
