@@ -42,6 +42,7 @@ mod replication;
 mod local_groups;
 
 mod readiness;
+mod under_way;
 
 mod planning;
 
@@ -53,6 +54,7 @@ mod leaving;
 
 mod node;
 
+pub use commands::maintenance_wait::MAINTENANCE_WAIT;
 pub use data::dropped_packets::DroppedPackets;
 pub use data::input::{FenceResult, Input, Shutdown};
 pub use data::output::{Destination, Order, Output, WatchdogDuty};

@@ -74,13 +74,13 @@ fn refused(problem: ClusterProblem, node: &NodeId, refusal: &str) -> ClusterProb
     ))
 }
 
-/// Whether all groups and services that a problem is about are in maintenance.
+/// Whether all groups and services that a problem is about are in maintenance. The outage of a
+/// group that the maintenance has interrupted is not intended.
 pub(super) fn is_in_maintenance(problem: &ClusterProblem, status: &Status) -> bool {
+    let is_excused = |id: &GroupId| status.in_maintenance(id) && !status.interrupted.contains(id);
     match problem.kind.service() {
-        Some(service) => status.in_maintenance(&GroupId::new(service.as_str())),
+        Some(service) => is_excused(&GroupId::new(service.as_str())),
         None if matches!(problem.kind, ProblemKind::NoQuorum { .. }) => false,
-        None => {
-            !problem.groups.is_empty() && problem.groups.iter().all(|id| status.in_maintenance(id))
-        }
+        None => !problem.groups.is_empty() && problem.groups.iter().all(is_excused),
     }
 }

@@ -159,6 +159,11 @@ fn finding(group: &GroupStatus, seen: ProblemInput<'_>) -> Option<Finding> {
         GroupPhase::Running if !is_left_broken(group) => {
             return without_another_node(group, status);
         }
+        _ if status.interrupted.contains(&group.id) => {
+            let of = if status.maintenance.is_some() { "" } else { " GROUP" };
+            down("the maintenance began before its start or move was complete".to_owned())
+                .next(format!("`crm maintenance off{of}` lets the cluster start it"))
+        }
         _ if status.in_maintenance(&group.id) => {
             let failure =
                 group.failed_last.as_ref().and_then(|node| group.failure_details.get(node));

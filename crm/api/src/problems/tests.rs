@@ -96,6 +96,17 @@ fn a_maintenance_is_no_risk_for_the_groups_that_depend_on_it() {
 }
 
 #[test]
+fn a_maintenance_does_not_excuse_a_group_that_it_has_interrupted() {
+    let down = |id: &str| GroupStatus::new(id.into());
+    let mut status = status(vec![down("db"), down("web")]);
+    status.maintenance = Some("on".to_owned());
+    status.interrupted.insert("db".into());
+    let urgent = found(&status).into_iter().filter(|it| it.urgency() != Gravity::Note);
+    let kinds = Vec::from_iter(urgent.map(|it| it.kind));
+    assert_eq!(kinds, [ProblemKind::GroupDown(vec!["db".into()])]);
+}
+
+#[test]
 fn what_is_down_comes_first_with_its_cause_its_age_and_what_to_do() {
     let mut down = GroupStatus::new("db".into());
     let reason = "pg: start of pg (ocf:heartbeat:pgsql) failed with exit code 1: no space";

@@ -96,6 +96,9 @@ pub(crate) fn run(place: &NodePaths, change: Change, output: &mut Output) -> Res
         if let (Command::Migrate { group, to }, Some(waiting)) = (&command, waiting) {
             super::booting_target::await_target(&mut session, group, to.as_ref(), waiting)?;
         }
+        if command.begins_maintenance() && !dry_run {
+            super::maintenance::await_steps(&mut session, &command, previewing.safe)?;
+        }
 
         side_effects::announce(place, &mut session, (&command, previewing), result, output)?;
         if dry_run {

@@ -26,6 +26,7 @@ pub(crate) mod import;
 pub(crate) mod init;
 pub(crate) mod join;
 pub(crate) mod keygen;
+mod maintenance;
 mod outdated_edit;
 pub(crate) mod plan;
 mod precheck;

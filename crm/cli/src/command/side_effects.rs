@@ -116,7 +116,11 @@ pub(super) fn announce(
     }
 
     let status = session.status()?;
-    let prechecks = Prechecks::of_moves(place, &status, &preview);
+    // The moves before a maintenance are already under way.
+    let prechecks = match command.begins_maintenance() {
+        true => Prechecks::default(),
+        false => Prechecks::of_moves(place, &status, &preview),
+    };
     if options.dry_run {
         result.show_prechecks(prechecks, output)?;
     } else {

@@ -2,6 +2,7 @@
 
 use super::clear::clear;
 use super::everywhere::command_for_service;
+use super::maintenance_wait::{maintained_with, note_interrupted};
 use super::promote_stale::promote_stale;
 use super::revisions::apply_with_options;
 use super::service::{change_service, check_copies_again};
@@ -19,6 +20,7 @@ use crate::placement::{Refusal, why_not_move};
 use crate::planning::Planner;
 use crate::planning::rollout::update_node;
 use crate::types::id::{GroupId, NodeId};
+use crate::under_way::Progress;
 
 impl Commands {
     /// Applies a command to the next record. A refusal is answered at once. Otherwise returns the
@@ -50,8 +52,17 @@ impl Commands {
             return Some((origin, message));
         }
 
+        let interrupted = match view.env.config.as_deref() {
+            Some(cluster) => {
+                let placement = planner.placement();
+                let progress = Progress { view, local, record: next, cluster, placement };
+                self.hold_maintenance(progress, &origin, &command)?
+            }
+            None => Default::default(),
+        };
+
         match carry_out(view, local, planner, maintenance, next, command, out) {
-            Ok(message) => Some((origin, message)),
+            Ok(message) => Some((origin, note_interrupted(view, next, interrupted, message))),
             Err(outcome) => {
                 self.answer(view, &origin, outcome, out);
                 None
@@ -328,8 +339,6 @@ fn not_in_maintenance(next: &Record, id: &GroupId, what: &str) -> Result<(), Out
     Err(refused(format!("maintenance is on: {what}"), &hint))
 }
 
-/// The groups that follow a service's roles share its maintenance, or work on the service would
-/// stop them.
 fn maintain(
     timer: &MaintenanceTimer,
     next: &mut Record,
@@ -341,7 +350,7 @@ fn maintain(
         known_group(cluster, id)?;
     }
     let mut names = Vec::new();
-    for id in [id].into_iter().chain(cluster.followers(id.as_str()).map(|group| &group.id)) {
+    for id in maintained_with(cluster, id) {
         match setting.map(|it| timer.begin_maintenance(Some(id), it.lasts)) {
             Some(setting) => next.intents.maintained.insert(id.clone(), setting),
             None => next.intents.maintained.remove(id),

@@ -7,6 +7,7 @@ mod clear;
 mod cut_off_owner;
 mod everywhere;
 pub(crate) mod execute;
+pub(crate) mod maintenance_wait;
 mod promote_stale;
 mod reachability;
 mod reboot;
@@ -25,6 +26,7 @@ use crate::types::id::{Epoch, GroupId, Incarnation, NodeId, RequestId};
 use crate::types::time::{Span, Time};
 use apply::{is_surely_too_new, is_unknown_to};
 use crm_collections::SortedMap;
+use maintenance_wait::{HeldMaintenance, MAINTENANCE_WAIT};
 use std::collections::VecDeque;
 use std::hash::Hash;
 
@@ -49,6 +51,8 @@ pub(crate) struct Commands {
     answered: VecDeque<(NodeId, Incarnation, u64, Option<Outcome>)>,
     /// On the coordinator: the commands that wait for the next record.
     queue: VecDeque<(Origin, Command)>,
+    /// On the coordinator: the maintenance commands that wait for a step to end.
+    held: Vec<HeldMaintenance>,
     /// The first and the last time that a stale mark of each group had to wait (R41).
     withheld: SortedMap<GroupId, (Time, Time)>,
 }
@@ -65,6 +69,14 @@ struct Waiting {
     overrides: bool,
     /// This node has taken that confirmation for its own candidacy.
     is_noted: bool,
+}
+
+impl Waiting {
+    /// The coordinator may hold a maintenance back before it answers.
+    fn expires(&self) -> Time {
+        let may_be_held = self.command.begins_maintenance() && self.forwarded.is_some();
+        if may_be_held { self.until + MAINTENANCE_WAIT } else { self.until }
+    }
 }
 
 /// The effects of commands on the other components.
@@ -119,7 +131,7 @@ impl Commands {
             .waiting
             .values()
             .filter(|waiting| !waiting.queued)
-            .map(|waiting| waiting.again.min(waiting.until));
+            .map(|waiting| waiting.again.min(waiting.expires()));
         commands.chain(self.statuses.values().copied()).min()
     }
 
@@ -231,7 +243,9 @@ impl Commands {
             } else if leads {
                 waiting.queued = true;
                 queue.push((*request, waiting.command.clone()));
-            } else if now >= waiting.until {
+            } else if now >= waiting.until
+                && (waiting.forwarded != leader || now >= waiting.expires())
+            {
                 expired.push((*request, asked));
             } else if now >= waiting.again {
                 waiting.again = now + RESEND;
@@ -442,6 +456,8 @@ impl Commands {
 
     /// The coordinator has stepped down before it proposed the queued commands.
     pub(crate) fn drop_queue(&mut self, view: View<'_>, why: &str, out: &mut Outbox<Effect>) {
+        self.queue_held_commands();
+        self.held.clear();
         while let Some((origin, _)) = self.next_queued() {
             self.answer(view, &origin, Outcome::NoQuorum { reason: why.to_owned() }, out);
         }

@@ -168,6 +168,11 @@ impl Command {
         }
     }
 
+    #[must_use]
+    pub fn begins_maintenance(&self) -> bool {
+        matches!(self, Command::Maintenance { on: true, .. } | Command::Maintain { on: true, .. })
+    }
+
     /// Whether repeating the command has a further effect. A node that asks the next coordinator
     /// does not know whether the last one carried it out. All other commands are idempotent.
     #[must_use]

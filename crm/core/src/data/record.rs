@@ -26,6 +26,9 @@ pub const HISTORY_MAX: usize = 64;
 /// [`Stored::refused_for`].
 pub(crate) const LASTING_FAULTS_MINOR: u8 = 7;
 
+/// The protocol version that added [`Intents::interrupted`].
+pub(crate) const INTERRUPTED_MINOR: u8 = 7;
+
 /// Voters, each bound to the store it votes with (H22).
 pub type Voters = SortedMap<NodeId, StoreId>;
 
@@ -186,6 +189,9 @@ pub struct Intents {
     /// The groups and services that are in a maintenance of their own.
     #[serde(default)]
     pub maintained: SortedMap<GroupId, Maintenance>,
+    /// The groups that are down because a maintenance began during their start or move.
+    #[serde(default)]
+    pub interrupted: SortedSet<GroupId>,
 }
 
 impl Intents {

@@ -139,6 +139,7 @@ impl Fnv {
             forget,
             rolling,
             maintained,
+            interrupted: _,
         } = intents;
         self.names(stopped);
         self.names(standby);

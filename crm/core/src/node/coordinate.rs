@@ -2,6 +2,7 @@
 
 use super::Node;
 use crate::Output;
+use crate::commands::maintenance_wait::still_interrupted;
 use crate::commands::revisions;
 use crate::data::packet::GroupPhase;
 use crate::data::reboot::RebootStep;
@@ -10,6 +11,7 @@ use crate::model::Cluster;
 use crate::planning::finish_plan;
 use crate::types::id::NodeId;
 use crate::types::time::Span;
+use crate::under_way::Progress;
 
 impl Node {
     /// One pass of the coordinator's control loop.
@@ -74,6 +76,7 @@ impl Node {
         let mut next = current.successor(term.epoch);
 
         let mut replies = Vec::new();
+        self.commands.queue_held_commands();
         while let Some((origin, command)) = self.commands.next_queued() {
             let reply = self.run(|node, out| {
                 node.commands.execute(
@@ -89,6 +92,7 @@ impl Node {
             });
             replies.extend(reply);
         }
+        self.planner.plan_again_at(self.commands.held_commands_due(self.base.env.now));
 
         if let Some(failure) = self.planner.watch_revision(self.base.view(), &self.local, &mut next)
         {
@@ -123,6 +127,7 @@ impl Node {
     pub(super) fn plan_into(&mut self, next: &mut Record) {
         let maintenance_ends = self.maintenance.end_maintenance(self.base.view(), next);
         self.planner.plan_again_at(maintenance_ends);
+        next.intents.interrupted = self.progress(next).map(still_interrupted).unwrap_or_default();
         self.planner.plan_again_at(self.fences.next_retry(self.base.env.now));
 
         let in_force = self.run(|node, out| {
@@ -137,6 +142,12 @@ impl Node {
         if let Some(cluster) = in_force {
             self.plan_grants(next, &cluster);
         }
+    }
+
+    pub(super) fn progress<'a>(&'a self, record: &'a Record) -> Option<Progress<'a>> {
+        let (view, placement) = (self.base.view(), self.planner.placement());
+        let cluster = view.env.config.as_deref()?;
+        Some(Progress { view, local: &self.local, record, cluster, placement })
     }
 
     /// The first two steps may send heartbeats, which can spend a proof (R12). The last one must

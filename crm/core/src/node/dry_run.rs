@@ -3,6 +3,7 @@
 
 use super::Node;
 use crate::commands::execute::carry_out;
+use crate::commands::maintenance_wait::awaited_by;
 use crate::data::command::{Command, Outcome, refused};
 use crate::data::config_change::CHANGES_MINOR;
 use crate::data::output::Output;
@@ -60,7 +61,12 @@ impl Node {
         self.outputs.clear();
         self.planner.begin_dry_run();
         self.assume_committed(&record);
+        let mut held = None;
         match scenario {
+            Scenario::Command(command) if self.waits_for_a_step(&record, &command) => {
+                held = Some((self.record_after(&record, command.clone())?.intents, command));
+                self.become_an_observer();
+            }
             Scenario::Command(command) => {
                 record = self.carry_out_alone(&record, command)?;
                 self.become_an_observer();
@@ -86,6 +92,12 @@ impl Node {
 
             let mut next = record.successor(record.stamp.epoch);
             next.history.clear();
+            if let Some((intents, _)) =
+                held.take_if(|(_, it)| has_waited || !self.waits_for_a_step(&record, it))
+            {
+                next.intents.maintenance = intents.maintenance;
+                next.intents.maintained = intents.maintained;
+            }
             let checks_asked = self.planner.data_checks_asked();
             self.plan_into(&mut next);
             // Votes move no group, and an observer would judge them wrongly.
@@ -113,13 +125,25 @@ impl Node {
         })
     }
 
-    /// The record that this command leads to.
-    fn carry_out_alone(&mut self, record: &Record, command: Command) -> Result<Record, Outcome> {
+    /// Whether this is a maintenance that the coordinator would hold back.
+    fn waits_for_a_step(&self, record: &Record, command: &Command) -> bool {
+        command.begins_maintenance()
+            && self.progress(record).is_some_and(|it| !awaited_by(it, command).is_empty())
+    }
+
+    /// The next record with this command, before any plan.
+    fn record_after(&mut self, record: &Record, command: Command) -> Result<Record, Outcome> {
         let mut next = record.successor(record.stamp.epoch);
         self.run(|node, out| {
             let Node { base, local, planner, maintenance, .. } = node;
             carry_out(base.view(), local, planner, maintenance, &mut next, command, out)
         })?;
+        Ok(next)
+    }
+
+    /// The record that this command leads to.
+    fn carry_out_alone(&mut self, record: &Record, command: Command) -> Result<Record, Outcome> {
+        let mut next = self.record_after(record, command)?;
         self.plan_into(&mut next);
         finish_plan(self.base.view(), &mut next);
 

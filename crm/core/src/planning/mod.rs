@@ -171,6 +171,10 @@ impl Planner {
         self.placement.groups.get(group)
     }
 
+    pub(crate) fn placement(&self) -> &Placement {
+        &self.placement
+    }
+
     pub(crate) fn decisions(&self, group: &GroupId) -> Vec<Decision> {
         self.decisions.get(group).into_iter().flatten().cloned().collect()
     }

@@ -19,9 +19,12 @@ use crate::planning::Planner;
 use crate::planning::tie_wait::fencing_times;
 use crate::readiness::assess::node_findings;
 use crate::readiness::schedule::ReadinessChecks;
+use crate::types::id::GroupId;
 use crate::types::time::Time;
+use crate::under_way::Progress;
 use crate::watchdog::Watchdog;
 use crate::witness_store::client::StoreClient;
+use crm_collections::SortedSet;
 use draft::Draft;
 use service_roles::RoleChanges;
 
@@ -79,6 +82,8 @@ impl Snapshot<'_> {
             maintained: self.maintenance.maintained(self.view, now),
             rollouts: self.rollout_statuses(),
             reboot: record.and_then(|it| self.planner.reboot_status(it)),
+            under_way: self.under_way().unwrap_or_default(),
+            interrupted: record.map(|it| it.intents.interrupted.clone()).unwrap_or_default(),
             fencing_times: fencing_times(self.view, self.local),
             duplicates: self.view.members.duplicates(self.view.env, now),
             one_way_links: self.view.members.one_way_links(self.view.env, now),
@@ -96,6 +101,13 @@ impl Snapshot<'_> {
         groups::doubt_stopped_groups(&mut status);
         self.warnings(&status).into_iter().for_each(|warning| status.warn(warning));
         status
+    }
+
+    /// Only the coordinator knows that.
+    fn under_way(&self) -> Option<SortedSet<GroupId>> {
+        let (view, local, placement) = (self.view, self.local, self.planner.placement());
+        let (record, cluster) = view.record().zip(view.env.config.as_deref())?;
+        view.leads().then(|| Progress { view, local, record, cluster, placement }.under_way())
     }
 
     /// The coordinator's view with the facts that only this node knows: its links and its draft.

@@ -30,7 +30,7 @@ use crate::model::{ConfigRisk, Follow, SyncMode, WaitFor};
 use crate::types::hashing::hash_by;
 use crate::types::id::{Digest, Epoch, GroupId, Incarnation, NodeId, ResourceId, ServiceId, Stamp};
 use crate::types::time::Span;
-use crm_collections::SortedMap;
+use crm_collections::{SortedMap, SortedSet};
 use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -107,6 +107,12 @@ pub struct Status {
     pub rollouts: SortedMap<GroupId, RolloutStatus>,
     #[serde(default)]
     pub reboot: Option<Box<crate::data::reboot::RebootRun>>,
+    /// The groups and services that are starting, stopping or moving.
+    #[serde(default)]
+    pub under_way: SortedSet<GroupId>,
+    /// The groups that are down because a maintenance began during their start or move.
+    #[serde(default)]
+    pub interrupted: SortedSet<GroupId>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -531,7 +537,7 @@ hash_by!(Status: epoch stamp;
     without reboot cluster node incarnation complete quorum coordinator obeyed config draft_differs
     protection warnings maintenance cluster_stopped nodes witness groups services versions
     maintenance_left fencing_times config_risks miswired duplicates one_way_links protection_kind
-    warning_details checks everywhere readiness maintained rollouts);
+    warning_details checks everywhere readiness maintained rollouts under_way interrupted);
 
 /// How a silent node is proved dead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
