@@ -77,8 +77,10 @@ impl Draft<'_, '_> {
 
         let lacks_base = |draft: &Self, group: GroupIndex, node: NodeIndex| {
             let state = &facts.groups[group];
-            state.control == Control::Placement
-                && !state.bases.iter().all(|base| draft.allows(*base, group, node))
+            let is_allowed = |base: &GroupIndex| {
+                draft.allows(*base, group, node) || draft.waits_to_meet(*base, group, node)
+            };
+            state.control == Control::Placement && !state.bases.iter().all(is_allowed)
         };
         loop {
             let places = self.layout.places.iter();
@@ -97,23 +99,25 @@ impl Draft<'_, '_> {
 
     /// Whether the place of `base` lets a group that runs with it be on this node.
     fn allows(&self, base: GroupIndex, group: GroupIndex, node: NodeIndex) -> bool {
-        let Scope { facts, family, .. } = self.scope;
-        let is_there = facts.groups[group].held_on() == Some(node);
-        let base_node = self.layout.node(base);
-
-        // Beside a base that cannot be moved, a dependent stays as it is.
-        if facts.fixed_on(base).is_some() {
-            return is_there || (facts.returns_to(group) == Some(node) && base_node == Some(node));
+        let facts = self.scope.facts;
+        let is_beside = self.layout.node(base) == Some(node);
+        if facts.fixed_on(base).is_none() {
+            return is_beside;
         }
-        // An edit has tied two groups on different nodes. Either may turn out to be the one to move.
-        let waits_to_meet = || {
-            is_there
-                && base_node.is_some()
-                && base_node == facts.groups[base].held_on()
-                && facts.destination(group).is_none_or(|destination| destination == node)
-                && family.is_undecided(facts)
-        };
-        base_node == Some(node) || waits_to_meet()
+        // With a base that cannot be moved, a dependent stays as it is.
+        facts.groups[group].held_on() == Some(node)
+            || (is_beside && facts.returns_to(group) == Some(node))
+    }
+
+    /// An edit has tied two groups on different nodes. Both stay until it is known which can move.
+    fn waits_to_meet(&self, base: GroupIndex, group: GroupIndex, node: NodeIndex) -> bool {
+        let Scope { facts, family, .. } = self.scope;
+        let base_node = self.layout.node(base);
+        facts.groups[group].held_on() == Some(node)
+            && base_node.is_some()
+            && base_node == facts.groups[base].held_on()
+            && facts.destination(group).is_none_or(|destination| destination == node)
+            && family.is_undecided(facts)
     }
 
     /// Those of the groups that could be on this node together with their bases.
