@@ -1,11 +1,11 @@
 //! R36: a move enters a family's step only if it leaves every served group served.
 
 use super::facts::Facts;
-use super::families::reachable;
+use super::families::with_dependents;
 use super::index::{GroupIndex, NodeIndex, Places};
 use super::layout::Scope;
 use super::obstacle::{beside_role, exclusion, lacking_needs};
-use super::outcome::{Outcome, Unserved, outcome};
+use super::outcome::{Outcome, Unserved, outcome, readers};
 use super::preference::{ReadinessRank, Unit};
 use super::roles::followed_primary;
 use super::situation::StepCause;
@@ -198,10 +198,8 @@ impl Step {
         let after = &step.outcome;
 
         let mut stranded = Vec::from_iter(now.served.difference(&after.served).copied());
-        if matches!(cause, StepCause::Migration(_)) {
-            let announced = stopped_by_switchover(facts, party);
-            stranded.retain(|group| !announced.contains(group));
-        }
+        let accepted = may_stop_in_switchover(facts, party, &cause);
+        stranded.retain(|group| !accepted.contains(group));
         stranded.extend(party.unit.groups.iter().filter(|it| after.end.node(**it) != Some(node)));
         if let Some(refusal) = Refusal::stranded(facts, after, &stranded) {
             let excluded = |found| exclusion(facts, party.unit.leader(), node, found);
@@ -223,14 +221,17 @@ impl Step {
     }
 }
 
-/// The groups that an operator's switchover may leave down. The preview announces that.
-fn stopped_by_switchover(facts: &Facts<'_>, party: &Party) -> Vec<GroupIndex> {
-    let followers = party.unit.groups.iter().flat_map(|group| &facts.groups[*group].followers);
-    let with_dependents = followers.flat_map(|follower| {
-        reachable(*follower, |group| {
-            let state = &facts.groups[group];
-            state.dependents.iter().chain(&state.required_by).copied()
-        })
-    });
-    with_dependents.filter(|group| followed_primary(facts, *group).is_none()).collect()
+/// The only groups that a step may leave down. A primary that has to move does not stay for its
+/// readers. An operator's switchover does not stay for the dependents of any follower either, and
+/// its preview announces that.
+fn may_stop_in_switchover(facts: &Facts<'_>, party: &Party, cause: &StepCause) -> Vec<GroupIndex> {
+    match cause {
+        StepCause::Rescue => readers(facts, &party.unit.groups),
+        StepCause::Migration(_) => {
+            let followers = party.unit.groups.iter().flat_map(|it| &facts.groups[*it].followers);
+            let groups = followers.flat_map(|follower| with_dependents(facts, *follower));
+            groups.filter(|group| followed_primary(facts, *group).is_none()).collect()
+        }
+        _ => Vec::new(),
+    }
 }

@@ -201,8 +201,7 @@ impl Subject<'_, '_> {
                         (group, Obstacle::ExternalFault { fault: fault.into() }),
                     )];
                 }
-                _ if state.spec.follow.is_some() => None,
-                _ => Some(Reason::LeavesForColocated { node: self.node_name(from) }),
+                _ => self.other_cause_to_leave(from),
             };
         }
         if party.unit.groups.iter().any(|it| facts.groups[*it].held_on() == Some(to)) {
@@ -222,6 +221,19 @@ impl Subject<'_, '_> {
             _ => Reason::NoPreferredNode { node },
         };
         left.into_iter().chain([chosen]).collect()
+    }
+
+    fn other_cause_to_leave(&self, from: NodeIndex) -> Option<Reason> {
+        let Subject { facts, now, party, .. } = *self;
+        let node = self.node_name(from);
+        if let Some(failed) = party.groups().find(|group| facts.has_failed_on(*group, from)) {
+            let text = format!("it leaves {node}, where {} has failed", self.name(failed));
+            return Some(Reason::Other { text });
+        }
+        match now.avoided_on(facts, &party.unit, from).next() {
+            Some(other) => Some(Reason::Yields { node, group: self.name(other) }),
+            None => (party.unit.groups.len() > 1).then_some(Reason::LeavesForColocated { node }),
+        }
     }
 
     fn sharing(&self, group: GroupId) -> Reason {

@@ -43,7 +43,7 @@ pub(super) fn families(facts: &Facts<'_>) -> Vec<Family> {
 }
 
 /// `first`, and every group to which `next` leads from there.
-pub(super) fn reachable<I: Iterator<Item = GroupIndex>>(
+fn reachable<I: Iterator<Item = GroupIndex>>(
     first: GroupIndex,
     next: impl Fn(GroupIndex) -> I,
 ) -> Vec<GroupIndex> {
@@ -65,6 +65,14 @@ pub(super) fn colocated(
     reachable(first, |group| {
         let state = &facts.groups[group];
         state.bases.iter().chain(&state.dependents).copied().filter(|other| counts(*other))
+    })
+}
+
+/// The group, and all that stop when it does.
+pub(super) fn with_dependents(facts: &Facts<'_>, first: GroupIndex) -> Vec<GroupIndex> {
+    reachable(first, |group| {
+        let state = &facts.groups[group];
+        state.dependents.iter().chain(&state.required_by).copied()
     })
 }
 

@@ -11,6 +11,7 @@ use super::outcome::Outcome;
 use super::preference::Unit;
 use super::rest::at_rest;
 use super::situation::StepCause;
+use crate::data::packet::GroupPhase;
 use crm_collections::SortedMap;
 
 /// What has become of a pin.
@@ -65,7 +66,9 @@ fn follow_pin(
     if state.held_on() == Some(node) {
         let is_first_choice = party.unit.prefer.first().is_none_or(|first| *first == node);
         let would_fail_back = party.unit.fails_back(facts) && !is_first_choice;
-        if facts.is_running(group) && !(stays && would_fail_back) {
+        let is_all_there =
+            party.unit.groups.iter().all(|it| facts.groups[*it].held_on() == Some(node));
+        if facts.is_running(group) && is_all_there && !(stays && would_fail_back) {
             return Pin::Arrived;
         }
         if state.hindered.is_some() {
@@ -83,8 +86,13 @@ fn follow_pin(
         return Pin::Waits(None);
     }
 
+    // A move that stops no working group needs no rest, so it can end a start that hangs.
+    let is_harmless = |next: &Step| {
+        let mut phases = next.outcome.interrupted(now).map(|group| facts.groups[group].phase);
+        phases.all(|phase| !matches!(phase, GroupPhase::Running | GroupPhase::Unknown))
+    };
     match (with_migration(scope, step, group, node), at_rest(scope, step)) {
-        (Ok(next), rest) if rest.is_ok() || next.outcome.interrupted(now).next().is_none() => {
+        (Ok(next), rest) if rest.is_ok() || is_harmless(&next) => {
             *step = next;
             Pin::Holds
         }

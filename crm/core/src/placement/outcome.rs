@@ -2,12 +2,12 @@
 //! cost. Every rule that may stop a working group asks this, and predicts nothing itself.
 
 use super::facts::{Control, Facts};
-use super::families::{colocated, keep_while};
+use super::families::{colocated, keep_while, with_dependents};
 use super::index::{GroupIndex, NodeIndex, Places};
 use super::layout::{Layout, Scope, arrange};
 use super::obstacle::lacking_needs;
 use super::preference::Unit;
-use super::roles::Roles;
+use super::roles::{Roles, followed_primary};
 use crate::data::packet::GroupPhase;
 use crm_collections::SortedSet;
 
@@ -35,7 +35,9 @@ pub(super) struct Faults {
 /// Compared field by field. Each step that placement chooses by itself lowers it, so steps end.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Cost {
-    pub(super) faults: Faults,
+    faults: Faults,
+    /// A primary and its address come before the readers.
+    faults_of_readers: Faults,
     with_otherwise_role: usize,
     shared_nodes: usize,
     /// How far the units with `failback: auto` are from their first choice.
@@ -45,6 +47,10 @@ pub(super) struct Cost {
 }
 
 impl Cost {
+    pub(super) fn faults(self) -> [Faults; 2] {
+        [self.faults, self.faults_of_readers]
+    }
+
     pub(super) fn without_ranks(self) -> Cost {
         Cost { rank: 0, rank_of_followers: 0, ..self }
     }
@@ -203,11 +209,16 @@ impl Outcome {
 
     pub(super) fn cost(&self, scope: Scope<'_, '_>) -> Cost {
         let (facts, mut cost) = (scope.facts, Cost::default());
+        let readers = readers(facts, &scope.family.members);
         for group in scope.family.members.iter().copied() {
             let faults = self.faults_of(facts, group);
-            cost.faults.unserved += faults.unserved;
-            cost.faults.impaired += faults.impaired;
-            cost.faults.unmet_needs += faults.unmet_needs;
+            let sum = match readers.contains(&group) {
+                true => &mut cost.faults_of_readers,
+                false => &mut cost.faults,
+            };
+            sum.unserved += faults.unserved;
+            sum.impaired += faults.impaired;
+            sum.unmet_needs += faults.unmet_needs;
         }
 
         for (unit, node) in self.units(scope) {
@@ -225,4 +236,12 @@ impl Outcome {
         }
         cost
     }
+}
+
+/// The groups that follow another role of these primaries, and the groups that depend on those.
+pub(super) fn readers(facts: &Facts<'_>, primaries: &[GroupIndex]) -> Vec<GroupIndex> {
+    let is_reader = |group: &GroupIndex| followed_primary(facts, *group).is_none();
+    let followers = primaries.iter().flat_map(|group| &facts.groups[*group].followers);
+    let readers = followers.copied().filter(is_reader);
+    readers.flat_map(|reader| with_dependents(facts, reader)).filter(is_reader).collect()
 }

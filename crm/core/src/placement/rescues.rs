@@ -41,7 +41,7 @@ fn improve(scope: Scope<'_, '_>, mut step: Step, cause: &StepCause) -> Step {
 /// The kind of step that could help this group.
 pub(super) fn trouble(facts: &Facts<'_>, now: &Outcome, group: GroupIndex) -> Option<StepCause> {
     let state = &facts.groups[group];
-    if state.control != Control::Placement {
+    if state.control != Control::Placement || now.next.awaited.contains_key(&group) {
         return None;
     }
 
@@ -109,9 +109,9 @@ fn best_rescue(
         let is_safe = !needs_ready_node
             || party.is_ready_on(facts, node)
             || after.interrupted(now).next().is_none();
-        let helps = after.faults_of(facts, group) < faults && cost.faults < before.faults;
+        let helps = after.faults_of(facts, group) < faults && cost.faults() < before.faults();
         let meets_avoided = after.avoided_on(facts, &party.unit, node).next().is_some();
-        (is_safe && helps).then_some(((cost.faults, meets_avoided), next))
+        (is_safe && helps).then_some(((cost.faults(), meets_avoided), next))
     });
     admitted.min_by_key(|(rank, _)| *rank).map(|(_, next)| next)
 }

@@ -1,5 +1,6 @@
 //! Maintenance: when it ends, and what is refused meanwhile.
 
+use super::managed_services::served;
 use crate::protocol::cluster::Lab;
 use crate::protocol::common_steps::{apply, ask, settled, until};
 use crm_core::MAINTENANCE_WAIT;
@@ -196,8 +197,7 @@ fn maintenance_lets_every_kind_of_step_end_whenever_it_comes() {
 
 #[test]
 fn maintenance_lets_a_switchover_end_whenever_it_comes() {
-    let mut start = settled("device a b c | db@a,b:sync=on writer@a,b:follow=db/primary");
-    start.run(Span::secs(10));
+    let mut start = served("device a b c | db@a,b:sync=on writer@a,b:follow=db/primary");
     assert_eq!(not_running(&start), [""; 0]);
     ask(&mut start, "c", 1, Command::Migrate { group: "db".into(), to: Some("b".into()) });
     for _ in 0..60 {

@@ -16,7 +16,7 @@ fn step(node: &str, step: ServiceStep) -> Command {
 }
 
 /// Node a is the primary, and node b coordinates.
-fn served(config: &str) -> Lab {
+pub(super) fn served(config: &str) -> Lab {
     let mut lab = settled(config);
     assert!(lab.holders("db").is_empty(), "nothing starts before the first primary is named");
     ask(&mut lab, "b", 1, step("a", ServiceStep::Init));
