@@ -3,5 +3,6 @@
 mod encoding;
 mod layers;
 mod placement;
+mod placement_enumeration;
 mod placement_random;
 mod protocol;
