@@ -177,7 +177,6 @@ impl<'a> Facts<'a> {
         let is_sent_there = self.pin(group) == Some(id)
             || state.target.is_some_and(|target| target.step.is_some() && target.node == *id);
         failed_on.is_some_and(|nodes| nodes.contains(id))
-            && !self.is_running(group)
             && state.held_on() != Some(node)
             && !is_sent_there
     }
