@@ -71,7 +71,10 @@ fn best_rescue(
     cause: &StepCause,
 ) -> Option<Step> {
     let (facts, now) = (scope.facts, &step.outcome);
-    let primary = followed_primary(facts, group);
+    // A group that is down takes the primary along if one of its bases follows that.
+    let is_down = !now.served.contains(&group);
+    let movers = if is_down { now.unit_of(facts, group).groups } else { vec![group] };
+    let primary = movers.into_iter().find_map(|it| followed_primary(facts, it));
     let mut party = Party::of(facts, now, primary.unwrap_or(group));
     if primary.is_some() {
         party.followers.extend(now.unit_of(facts, group).groups);
