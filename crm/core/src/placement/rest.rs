@@ -5,7 +5,7 @@ use super::admission::Step;
 use super::facts::{Control, Hold};
 use super::index::GroupIndex;
 use super::layout::Scope;
-use super::outcome::Outcome;
+use super::outcome::{Outcome, Unserved};
 
 /// Proof that no member of the family starts, stops or is about to. Only [`at_rest`] makes one.
 pub(super) struct AtRest(());
@@ -37,7 +37,11 @@ fn is_under_way(scope: Scope<'_, '_>, now: &Outcome, group: GroupIndex) -> bool 
         None => {
             let stops =
                 matches!(state.hold, Hold::Owned(_) | Hold::Removed) && !state.phase.is_stopped();
-            stops || now.served.contains(&group)
+            // A retry does not count as served, but it starts like any other group.
+            let is_retried_now = now.why_unserved(facts, group) == Some(Unserved::FailedThere)
+                && now.missing_base(facts, group).is_none()
+                && !facts.situation.held_up.contains_key(&state.spec.id);
+            stops || now.served.contains(&group) || is_retried_now
         }
     }
 }
