@@ -82,6 +82,9 @@ quick_unit_tests() {
     unit_tests "${skipped[@]}"
 }
 
+# Every state of two groups on two nodes, under every command.
+placement_enumeration() { cargo test --test integration -- two_groups_on_two_nodes; }
+
 unit() {
     unit_packages
     lints
@@ -110,6 +113,7 @@ simulation() {
 long() {
     local operator
     simulator --time 300
+    cargo test --profile campaign -p crm-core --test integration -- --ignored --nocapture --test-threads=1 placement_enumeration::
     # 100,000 steps
     for operator in operator requires replicated postgresql proxy; do
         simulator --directed "random-$operator" --from "${CRM_SEED:-97000}" --seeds 200
@@ -157,6 +161,7 @@ outer_releases=("${releases[0]}" "${releases[-1]}")
 lints_and_outer_releases() {
     local release
     source_lints
+    placement_enumeration
     has_history || return 0
     for release in "${outer_releases[@]}"; do tests/released "$release"; done
 }

@@ -23,7 +23,7 @@ pub enum Refusal {
     Avoids { group: GroupId },
     #[error("group {group} would have no node")]
     NoNode { group: GroupId },
-    #[error("group {group} has failed there, and has not worked since")]
+    #[error("group {group} has failed there, and has not worked for a minute since")]
     FailedThere { group: GroupId },
     #[error("{group} could not start again while group {base} is down")]
     BaseDown { group: GroupId, base: GroupId },

@@ -174,11 +174,15 @@ impl<'a> Facts<'a> {
     pub(super) fn has_failed_on(&self, group: GroupIndex, node: NodeIndex) -> bool {
         let (state, id) = (&self.groups[group], self.nodes[node].id);
         let failed_on = self.situation.retried.get(&state.spec.id);
+        // An operator's migration may take along a group that has only just begun to work.
+        let is_taken_along =
+            || self.is_running(group) && self.situation.intents.pins.values().any(|to| to == id);
         let is_sent_there = self.pin(group) == Some(id)
             || state.target.is_some_and(|target| target.step.is_some() && target.node == *id);
         failed_on.is_some_and(|nodes| nodes.contains(id))
             && state.held_on() != Some(node)
             && !is_sent_there
+            && !is_taken_along()
     }
 
     pub(super) fn pin(&self, group: GroupIndex) -> Option<&'a NodeId> {

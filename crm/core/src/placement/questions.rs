@@ -32,7 +32,9 @@ pub fn why_not_move(situation: &Situation<'_>, group: &GroupId, node: &NodeId) -
 pub fn why_not_empty(situation: &Situation<'_>, node: &NodeId) -> Option<Refusal> {
     let mut intents = situation.intents.clone();
     intents.standby.insert(node.clone());
-    let emptied = Situation { intents: &intents, ..situation.clone() };
+    // A group that has to leave is also tried where it has failed before.
+    let emptied =
+        Situation { intents: &intents, retried: &Default::default(), ..situation.clone() };
     let (facts, without) = (&Facts::new(situation), &Facts::new(&emptied));
 
     families(facts).iter().zip(&families(without)).find_map(|(family, same)| {

@@ -46,8 +46,13 @@ pub(super) fn trouble(facts: &Facts<'_>, now: &Outcome, group: GroupIndex) -> Op
     }
 
     if let Some(why) = now.why_unserved(facts, group) {
-        // No move helps a group that waits for another one, except that it may stay where it runs.
-        let may_help = matches!(why, Unserved::NoNode | Unserved::FailedThere) || state.held;
+        let may_help = match why {
+            Unserved::NoNode => true,
+            // While it still runs, the move that it has to make is not known to fail.
+            Unserved::FailedThere => !state.held,
+            // No move helps a group that waits for another one, except one that lets it stay.
+            _ => state.held,
+        };
         let has_bases = state.bases.iter().all(|base| now.served.contains(base));
         return (may_help && has_bases).then_some(StepCause::Rescue);
     }

@@ -102,11 +102,21 @@ impl<'a> Scene<'a> {
     }
 
     /// The groups that the move may leave down. An operator's switchover has to keep only the
-    /// followers of the primary.
+    /// followers of the primary, and a primary that is rescued does not stay for its readers.
     pub(super) fn may_be_stranded(&self) -> Set {
         let pin = self.state.groups[PRIMARY].pin.filter(|_| self.layout.has_primary);
+        let is_reader = |group: usize| {
+            self.layout.groups[group].follows.is_some_and(|role| role != Follows::Primary)
+        };
+        let is_rescued = self.layout.has_primary
+            && self.state.home(PRIMARY).is_some_and(|home| self.answer[PRIMARY].node != Some(home))
+            && self.cause(PRIMARY) == Some(Cause::Rescue);
         self.layout.all().filter(|group| {
             let spec = &self.layout.groups[group];
+            if is_rescued && (spec.runs_with | spec.requires | Set::of(group)).iter().any(is_reader)
+            {
+                return true;
+            }
             let is_kept = group == PRIMARY || spec.follows == Some(Follows::Primary);
             let is_dependent = !(spec.runs_with | spec.requires).is_empty();
             pin.is_some() && pin != self.state.home(PRIMARY) && (!is_kept || is_dependent)

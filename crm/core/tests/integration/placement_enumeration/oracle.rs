@@ -84,7 +84,7 @@ impl Oracle {
 
         for group in stopped {
             self.stops[group] = (self.stops[group] + 1).min(STOPS_MAX + 2);
-            if self.stops[group] > STOPS_MAX {
+            if self.stops[group] > STOPS_MAX + u8::from(returns_to_role(layout, group)) {
                 findings.push((Fault::StoppedTooOften, group));
             }
             // The target of a follower is its role, wherever that is.
@@ -168,6 +168,12 @@ impl Oracle {
         let stranded = self.promised.filter(|group| !state.runs(group));
         stranded.iter().map(|group| (Fault::Stranded, group)).collect()
     }
+}
+
+/// After a switchover, a reader starts beside the primary, and moves again when there is a standby.
+fn returns_to_role(layout: &Layout, group: usize) -> bool {
+    let tied = layout.unit(group, layout.all()) | layout.groups[group].requires;
+    tied.iter().any(|it| layout.groups[it].follows == Some(Follows::StandbyOtherwisePrimary))
 }
 
 /// Whether the group starts or stops. One that has stopped and waits for a base does neither.
