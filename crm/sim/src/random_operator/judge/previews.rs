@@ -127,7 +127,9 @@ impl Step<'_> {
     }
 
     fn judge_interruption(&self, group: &Unit, previews: &[&Preview]) -> Judged {
-        let mut definitions = self.deferred_edits(group).chain([group]);
+        // The second of two previews knows a renamed group only by its new name.
+        let new = self.after.draft.unit(group.id);
+        let mut definitions = self.deferred_edits(group).chain([group]).chain(new);
         let is_announced =
             definitions.any(|unit| previews.iter().any(|preview| interrupts(preview, unit)));
         if is_announced && !self.was_stopped(group) {
