@@ -1,4 +1,4 @@
-//! Starts a group by the last definition that ran, while its edit waits.
+//! R42: starts a group by the last definition that ran, while its edit waits.
 //!
 //! The group is then in the same state as on its previous owner: it works, and the edit goes ahead
 //! as soon as its checks pass on this node.

@@ -1,5 +1,5 @@
-//! Keeps the last definition that ran of each group whose edit waits, so that any node can start
-//! the group by it. While the group has an owner, `retired` reserves those resources for it (I1).
+//! R42: keeps the last definition that ran of each group whose edit waits, so that any node can
+//! start the group by it. While it has an owner, `retired` reserves those resources for it (I1).
 
 use crate::consensus::View;
 use crate::data::config_change::{EDIT_ORDER_MINOR, running_definition};

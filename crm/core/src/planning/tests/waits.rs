@@ -14,6 +14,12 @@ fn the_end_of_initdead_wakes_the_coordinator_only_if_a_node_is_awaited() {
     assert_eq!(scene.planner.plan_at, None);
     scene.peer("b").report = None;
     scene.change_grants();
+
+    // At first it is also expected back as the target of a step.
+    let pause_ends = scene.planner.plan_at.take().expect("another plan is scheduled");
+    assert_eq!(pause_ends, START + scene.cluster.timing.deadtime);
+    scene.base.env.now = pause_ends;
+    scene.change_grants();
     let over = START + scene.cluster.timing.initdead;
     assert_eq!(scene.planner.plan_at, Some(over));
 }
