@@ -295,7 +295,8 @@ fn migrate(
         }
         None => {
             let others = verdicts.iter().filter(|it| Some(&it.node) != owner.as_ref());
-            let mut possible = others.clone().filter(|it| it.possible).map(|it| &it.node);
+            let possible = others.clone().filter(|verdict| verdict.possible);
+            let mut possible = possible.map(|verdict| &verdict.node);
             let admitted = possible.clone().find(|node| refusal(node).is_none());
             let Some(other) = admitted.or(possible.next()) else {
                 let why: String = others

@@ -87,17 +87,19 @@ pub(super) fn outcome(scope: Scope<'_, '_>, targets: &Places) -> Outcome {
 
     let mut served = SortedSet::from_iter(end.places.keys().copied());
     let mut outcome = Outcome { next, end, roles, untouched, served: SortedSet::new() };
-    keep_while(&mut served, |group, served| outcome.hindrance(facts, group, served).is_none());
+    keep_while(&mut served, |group, served| {
+        outcome.why_unserved_among(facts, group, served).is_none()
+    });
     outcome.served = served;
     outcome
 }
 
 impl Outcome {
     pub(super) fn why_unserved(&self, facts: &Facts<'_>, group: GroupIndex) -> Option<Unserved> {
-        self.hindrance(facts, group, &self.served)
+        self.why_unserved_among(facts, group, &self.served)
     }
 
-    fn hindrance(
+    fn why_unserved_among(
         &self,
         facts: &Facts<'_>,
         group: GroupIndex,

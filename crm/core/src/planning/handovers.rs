@@ -159,7 +159,9 @@ pub(super) fn held_up(next: &Record, cluster: &Cluster) -> SortedMap<GroupId, Gr
     // Each handover is followed once, however many of its groups are stuck.
     let mut handovers = Vec::from_iter(next.handovers.values().filter(|it| !it.is_mutual));
     while let Some(from) = stuck.pop() {
-        let reached = handovers.extract_if(.., |it| it.from.contains(from)).flat_map(|it| &it.to);
+        let reached = handovers
+            .extract_if(.., |handover| handover.from.contains(from))
+            .flat_map(|handover| &handover.to);
         for id in reached.chain(waiting.remove(from).unwrap_or_default()) {
             if id != from && !held_up.contains_key(id) && cluster.group(id).is_some() {
                 held_up.insert(id.clone(), from.clone());

@@ -53,8 +53,9 @@ impl Planner {
             let nowhere = choice.is_some_and(|choice| choice.node.is_none() && !choice.wait);
             let wanted = !intents.in_maintenance(group) && !intents.stops(group);
             let failures = next.failures.get(group).into_iter().flatten();
-            let failed_on =
-                Vec::from_iter(failures.filter(|it| passes(it.1)).map(|it| it.0.clone()));
+            let failed_on = Vec::from_iter(
+                failures.filter(|(_, failure)| passes(failure)).map(|(node, _)| node.clone()),
+            );
             if nowhere && wanted && !failed_on.is_empty() && !next.grants.contains_key(group) {
                 let retry = self.retries.entry(group.clone()).or_default();
                 if retry.backoff.trusted_at().is_some_and(|at| at <= now) {

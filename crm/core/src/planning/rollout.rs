@@ -162,7 +162,8 @@ fn replacement<'a>(
     let pairs = only_in(before, after).flat_map(|old| added().map(move |new| (old, new)));
     pairs.max_by_key(|(old, new)| {
         let rollout = next.rollouts.get(&old.id);
-        let is_rollback = rollout.is_some_and(|it| it.earlier.values().any(|it| it.id == new.id));
+        let is_rollback =
+            rollout.is_some_and(|rollout| rollout.earlier.values().any(|old| old.id == new.id));
         let users = before.dependents(old.id.as_str()).chain(after.dependents(new.id.as_str()));
         (is_rollback, next.intents.in_maintenance(&old.id), users.count())
     })

@@ -1,4 +1,4 @@
-//! What a cluster does by itself: the coordinator turns choices into grants, and the nodes obey.
+//! What a cluster does by itself: the coordinator turns choices into grants, and nodes apply them.
 //! Every start and every stop succeeds.
 
 use super::layout::{Layout, MAX, PRIMARY};
