@@ -21,6 +21,8 @@ pub(crate) struct Env {
     /// The configuration in the newest record.
     pub(crate) config: Option<Arc<Cluster>>,
     pub(crate) timing: Timing,
+    /// Whether that configuration has any. Each heartbeat asks for this.
+    pub(crate) has_replicated_groups: bool,
 }
 
 /// Remembers its last result. One edit is checked, planned and stored, and parsing a large text for
@@ -56,11 +58,13 @@ impl Env {
             date: 0,
             config: None,
             timing: Timing::default(),
+            has_replicated_groups: false,
         }
     }
 
     pub(crate) fn configure(&mut self, cluster: Arc<Cluster>) {
         self.timing = cluster.timing;
+        self.has_replicated_groups = cluster.replicated_groups().next().is_some();
         self.config = Some(cluster);
     }
 

@@ -13,6 +13,7 @@ pub(crate) struct Channel {
     out: RefCell<Option<File>>,
     watched_process: Cell<Option<i32>>,
     is_degraded: Cell<bool>,
+    has_sent: Cell<bool>,
 }
 
 impl Channel {
@@ -21,6 +22,7 @@ impl Channel {
             out: RefCell::new(out),
             watched_process: Cell::new(None),
             is_degraded: Cell::new(false),
+            has_sent: Cell::new(false),
         }
     }
 
@@ -55,6 +57,11 @@ impl Channel {
         self.is_degraded.get()
     }
 
+    /// Whether the agent has reported anything at all.
+    pub(crate) fn has_sent(&self) -> bool {
+        self.has_sent.get()
+    }
+
     pub(crate) fn watch(&self, watch: Watch) {
         if let Watch::Process(pid) = watch {
             self.watched_process.set(Some(pid));
@@ -80,6 +87,7 @@ impl Channel {
 
     /// One write per line, so that lines of several writers cannot mix.
     fn send(&self, line: &Line) {
+        self.has_sent.set(true);
         if let Some(out) = self.out.borrow_mut().as_mut() {
             // The action continues even if the daemon no longer listens.
             let _ = out.write_all(format!("{line}\n").as_bytes());

@@ -50,8 +50,8 @@ impl Membership {
     }
 
     pub(crate) fn counter_report(&self, env: &Env, to: &NodeId) -> Option<Box<CounterReport>> {
-        let counters = self.rollback.counters.as_ref().filter(|_| to.as_str() != WITNESS)?;
-        env.config.as_ref()?.replicated_groups().next()?;
+        let is_wanted = env.has_replicated_groups && to.as_str() != WITNESS;
+        let counters = self.rollback.counters.as_ref().filter(|_| is_wanted)?;
         Some(Box::new(CounterReport {
             own: self.rollback.durable,
             yours: counters.peers.get(to).cloned().unwrap_or_default(),

@@ -1,11 +1,13 @@
-//! Probes of `process` resources that would have to queue share one agent call, because most of
+//! Many probes or `validate` calls of `process` resources share one agent call, because most of
 //! them find nothing.
 //!
-//! The shared call starts after each of its probes was requested, so its answer is as fresh as a
-//! `status`. It can only prove a resource absent; in any other case the resource gets its own call.
+//! The shared call starts after each of its questions was asked, so its answer is as fresh as that
+//! of a single one. It can only prove a resource absent or valid; in any other case the resource
+//! gets its own call.
 
 use super::{CallContext, command_line, one_call, with_reason};
-use crm_agents::batch_probe::{ABSENT, NAME, NOT_STARTED, RESOURCES, covers};
+use crm_agents::batch_probe::{CLEAR, NAME, NOT_STARTED, RESOURCES, covers};
+use crm_collections::SortedMap;
 use crm_core::data::operation::{Action, OpOutcome, OpResult, Operation};
 use crm_core::model::{AgentClass, AgentRef, Resource};
 use crm_core::types::time::Span;
@@ -13,14 +15,21 @@ use std::cell::RefCell;
 use std::sync::Arc;
 use tokio::sync::{Mutex, oneshot};
 
-/// The answer is one line with a digit for each resource.
-const PROBES_MAX: usize = 200;
+/// The questions are in one environment variable, and the answer is a line with a digit for each.
+const QUESTIONS_MAX: usize = 200;
+const QUESTION_BYTES_MAX: usize = 100_000;
 /// A hanging batch delays its probes by this time.
 const TIMEOUT: Span = Span::secs(2);
 
 #[derive(Debug, Default)]
 pub(crate) struct BatchProbe {
-    /// For each waiting probe: its line for the agent, and a channel that signals "absent".
+    probes: Queue,
+    validations: Queue,
+}
+
+#[derive(Debug, Default)]
+struct Queue {
+    /// For each waiting question: its line for the agent, and a channel that signals a 1.
     waiting: RefCell<Vec<(String, oneshot::Sender<()>)>>,
     one_at_a_time: Mutex<()>,
 }
@@ -31,27 +40,64 @@ pub(super) async fn answer(
     probe: &Operation,
     token: &str,
 ) -> Option<OpResult> {
-    let BatchProbe { waiting, one_at_a_time } = &context.batch_probe;
-    let would_queue = context.slots.checks_must_queue() || one_at_a_time.try_lock().is_err();
+    let queue = &context.batch_probe.probes;
+    let would_queue = context.slots.checks_must_queue() || queue.one_at_a_time.try_lock().is_err();
     if !would_queue || !is_covered(context, probe, token) {
         return None;
     }
-    let (absent, mut absent_signal) = oneshot::channel();
-    waiting.borrow_mut().push((format!("{}/{}", probe.group, probe.resource), absent));
-    // The lock is fair, so a probe that gets it without an answer is first in the queue.
-    let _lock = one_at_a_time.lock().await;
-    let mut signalled = absent_signal.try_recv();
-    if signalled == Err(oneshot::error::TryRecvError::Empty) {
-        let count = waiting.borrow().len().min(PROBES_MAX);
-        let (lines, probes): (Vec<_>, Vec<_>) = waiting.borrow_mut().drain(..count).unzip();
-        let digits = run_batch(context, probe, &lines, token).await.unwrap_or_default();
-        for (absent, _) in probes.into_iter().zip(digits.chars()).filter(|(_, digit)| *digit == '1')
-        {
-            let _ = absent.send(());
-        }
-        signalled = absent_signal.try_recv();
+    let line = format!("{}/{}", probe.group, probe.resource);
+    let is_absent = queue.ask(context, probe, line, token).await;
+    is_absent.then(|| with_reason(OpOutcome::NotRunning, NOT_STARTED.to_owned()))
+}
+
+/// Whether a batch has found that `validate` with this environment passes without a remark.
+pub(super) async fn is_valid(
+    context: &CallContext,
+    probe: &Operation,
+    environment: &SortedMap<String, String>,
+    token: &str,
+) -> bool {
+    let line = serde_json::to_string(environment).ok();
+    match line.filter(|line| line.len() < QUESTION_BYTES_MAX && is_covered(context, probe, token)) {
+        Some(line) => context.batch_probe.validations.ask(context, probe, line, token).await,
+        None => false,
     }
-    signalled.ok().map(|()| with_reason(OpOutcome::NotRunning, NOT_STARTED.to_owned()))
+}
+
+impl Queue {
+    async fn ask(
+        &self,
+        context: &CallContext,
+        probe: &Operation,
+        line: String,
+        token: &str,
+    ) -> bool {
+        let (signal, mut answer) = oneshot::channel();
+        self.waiting.borrow_mut().push((line, signal));
+
+        // The lock is fair, so a question that gets it without an answer is first in the queue.
+        let _lock = self.one_at_a_time.lock().await;
+        let mut answered = answer.try_recv();
+        if answered == Err(oneshot::error::TryRecvError::Empty) {
+            let (lines, signals): (Vec<_>, Vec<_>) = self.take_batch().into_iter().unzip();
+            let digits = run_batch(context, probe, &lines, token).await.unwrap_or_default();
+            for (signal, _) in signals.into_iter().zip(digits.chars()).filter(|it| it.1 == '1') {
+                let _ = signal.send(());
+            }
+            answered = answer.try_recv();
+        }
+        answered.is_ok()
+    }
+
+    fn take_batch(&self) -> Vec<(String, oneshot::Sender<()>)> {
+        let (mut waiting, mut bytes) = (self.waiting.borrow_mut(), 0);
+        let fitting = waiting.iter().take(QUESTIONS_MAX).take_while(|(line, _)| {
+            bytes += line.len() + 1;
+            bytes <= QUESTION_BYTES_MAX
+        });
+        let count = fitting.count();
+        waiting.drain(..count).collect()
+    }
 }
 
 fn is_covered(context: &CallContext, probe: &Operation, token: &str) -> bool {
@@ -89,6 +135,6 @@ async fn run_batch(
     let (_nobody, mut cancelled) = oneshot::channel();
     let token = format!("{token}.survey");
     let mut result = one_call(context, &batch_probe, &token, &mut cancelled).await.result;
-    let digits = result.attributes.remove(ABSENT)?;
+    let digits = result.attributes.remove(CLEAR)?;
     (result.outcome == OpOutcome::Done && digits.len() == lines.len()).then_some(digits)
 }

@@ -3,7 +3,7 @@
 
 use super::command_line::{self, Call};
 use super::exit_status::Convention;
-use super::{CallContext, cancellation, concurrency_limit, launch_call};
+use super::{CallContext, batch_probe, cancellation, concurrency_limit, launch_call};
 use crm_agents::contract::absent_parts::{
     ABSENT_DEVICE, ABSENT_MOUNTS, DATA_OWNERS, LATER_SERVERS, NEW_RESOURCE, VOLUMES_PRESENT,
 };
@@ -131,10 +131,16 @@ impl ReadOnlyCalls<'_> {
         if absent.device {
             call.environment.insert(ABSENT_DEVICE.to_owned(), "yes".to_owned());
         }
-        Validated::Called {
-            result: self.run(&operation, call, &token, cancelled).await,
-            is_built_in,
-        }
+
+        // The routine checks come a few at a time, and would gain nothing.
+        let is_valid = !order.is_routine
+            && network == Network::Own
+            && batch_probe::is_valid(self.0, &operation, &call.environment, &token).await;
+        let result = match is_valid {
+            true => OpResult::of(OpOutcome::Done),
+            false => self.run(&operation, call, &token, cancelled).await,
+        };
+        Validated::Called { result, is_built_in }
     }
 
     /// What would make the stop of a built-in agent fail, if it can tell.
@@ -182,6 +188,9 @@ impl ReadOnlyCalls<'_> {
         let can_tell = command_line::knows_status(paths, &operation.spec)
             && command_line::missing_dependency(paths, operation).is_none()
             && self.0.unkillable.refuse_call(&self.0.journal, operation).await.is_none();
+        if can_tell && let Some(absent) = batch_probe::answer(self.0, operation, &token).await {
+            return absent;
+        }
         match command_line::call(paths, operation, &token) {
             Ok(call) if can_tell => self.run(operation, call, &token, cancelled).await,
             _ => OpResult::of(OpOutcome::Missing),

@@ -124,7 +124,7 @@ impl Agent for Process {
     fn run(call: &Call) -> Outcome {
         match call.action {
             Action::MetaData => Ok(()),
-            Action::Validate => validate::validate(call),
+            Action::Validate => validate::validate(call, &Default::default()),
             Action::Start => {
                 let environment_file = call.parameters.text("environment_file");
                 let (program, ready) = configured_program(&call.parameters, environment_file)?;

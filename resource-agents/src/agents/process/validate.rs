@@ -2,6 +2,7 @@
 //! without the cluster.
 
 use crate::contract::absent_parts::MAY_START;
+use std::cell::OnceCell;
 use std::path::Path;
 
 use super::adopt_pid_file::{self, interpreter};
@@ -13,7 +14,10 @@ use crate::supervised::environment_marker::Environ;
 use crate::supervised::other_resources::OtherResources;
 use crate::supervised::server_identity::arguments_of;
 
-pub(super) fn validate(call: &Call) -> Outcome {
+/// The processes that are not known to be resources. A batch of calls lists them once.
+pub(super) type OtherProcesses = OnceCell<Result<Vec<Stat>, Failure>>;
+
+pub(super) fn validate(call: &Call, processes: &OtherProcesses) -> Outcome {
     let environment_file = call.checkable_file("environment_file");
     let (program, _) = configured_program(&call.parameters, environment_file)?;
     if call.can_check(&program.directory) && !program.directory.is_dir() {
@@ -49,8 +53,9 @@ pub(super) fn validate(call: &Call) -> Outcome {
             && Environ::of(stat).any_mark().is_none()
             && is_outside_containers(stat)
     };
-    let processes = OtherResources::of(&call.context).all_others()?;
-    let Some(copy) = processes.into_iter().find(is_copy) else { return Ok(()) };
+    let processes = processes.get_or_init(|| OtherResources::of(&call.context).all_others());
+    let mut processes = processes.as_ref().map_err(Failure::clone)?.iter();
+    let Some(copy) = processes.find(|stat| is_copy(stat)) else { return Ok(()) };
     call.channel.attribute(MAY_START, "yes");
     Err(Failure::generic(format!(
         "process {} runs the same command, and crm did not start it; stop it by hand",
