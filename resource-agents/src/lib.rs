@@ -28,7 +28,7 @@ mod parameter_fault;
 mod supervised;
 
 pub use agents::vip::{announce_own_address, answer_for};
-pub use shared::idle_sessions::clients_of;
+pub use shared::idle_sessions::OPEN_SESSIONS;
 
 pub use agents::process::batch_probe;
 pub use agents::{builtin_names, is_builtin, meta_data};

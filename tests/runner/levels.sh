@@ -209,7 +209,9 @@ imports() {
 replicas() {
     namespaces_packages
     need resource-agents /usr/lib/ocf/resource.d/heartbeat redis-server redis-server mariadb-server mariadbd nftables nft
-    nodes --ignored --nocapture replica_faults:: a_planned_move_loses_nothing
+    CRM_MYSQLD=$(conda_program mysql-server 8.0 mysqld)
+    export CRM_MYSQLD
+    nodes --ignored --nocapture replica_faults:: a_planned_move_loses_nothing mysql_sessions::
 }
 
 page() {
@@ -229,9 +231,9 @@ postgresql() {
 
 stores() {
     namespaces_packages
-    CRM_MINIO=$(minio 2025.01.20.14.49.07)
+    CRM_MINIO=$(conda_program minio-server 2025.01.20.14.49.07 minio)
     # This one ignores a condition, and must be refused.
-    CRM_OLD_MINIO=$(minio 2023.08.23.10.07.06)
+    CRM_OLD_MINIO=$(conda_program minio-server 2023.08.23.10.07.06 minio)
     export CRM_MINIO CRM_OLD_MINIO
     nodes --include-ignored --nocapture witness_store
 }

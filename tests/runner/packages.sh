@@ -58,13 +58,13 @@ landing_packages() {
     machine_packages
 }
 
-# minio VERSION   installs conda-forge's build once, and prints where it is
-minio() {
+# conda_program PACKAGE VERSION PROGRAM   prints its path
+conda_program() {
     local prefix
-    prefix=$(realpath -m "$target/tools/minio-$1")
-    if [ ! -x "$prefix/bin/minio" ]; then
-        command -v micromamba >/dev/null || die "install micromamba, or put MinIO $1 into $prefix/bin"
-        micromamba create --quiet --yes --prefix "$prefix" --override-channels --channel conda-forge "minio-server=$1" >&2 || exit
+    prefix=$(realpath -m "$target/tools/$1-$2")
+    if [ ! -x "$prefix/bin/$3" ]; then
+        command -v micromamba >/dev/null || die "install micromamba, or put $3 $2 into $prefix/bin"
+        micromamba create --quiet --yes --prefix "$prefix" --override-channels --channel conda-forge "$1=$2" >&2 || exit
     fi
-    echo "$prefix/bin/minio"
+    echo "$prefix/bin/$3"
 }

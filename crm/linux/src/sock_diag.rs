@@ -13,6 +13,7 @@ const HEADER_BYTES: usize = 16;
 const ID_BYTES: usize = 48;
 /// Size of `struct inet_diag_msg`, which the attributes follow.
 const MESSAGE_BYTES: usize = 72;
+const INET_DIAG_INFO: u16 = 2;
 const INET_DIAG_SKV6ONLY: u16 = 11;
 /// The states in which the other end may still wait for data: ESTABLISHED, SYN_RECV, FIN_WAIT1,
 /// CLOSE_WAIT, LAST_ACK and CLOSING.
@@ -37,6 +38,57 @@ pub struct TcpSocket {
     pub uid: u32,
     pub inode: u32,
     pub id: SocketId,
+    pub traffic: Traffic,
+}
+
+/// When data last went over a connection. The times count from its beginning if none has, and are
+/// only as exact as the kernel's tick.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Traffic {
+    pub since_received: Duration,
+    pub since_sent: Duration,
+    /// Since the last segment of any kind came.
+    pub since_acknowledged: Duration,
+    /// Only the segments with data count.
+    pub segments_received: u32,
+    pub segments_sent: u32,
+    pub bytes_acknowledged: u64,
+    /// What the local program has not read, and what the other end has not acknowledged.
+    pub queued_bytes: u32,
+}
+
+impl Traffic {
+    #[must_use]
+    pub fn quiet_for(&self) -> Duration {
+        self.since_received.min(self.since_sent)
+    }
+
+    /// Whether the other end has sent the last data.
+    #[must_use]
+    pub fn awaits_answer(&self) -> bool {
+        if self.since_received != self.since_sent {
+            return self.segments_received > 0 && self.since_received < self.since_sent;
+        }
+        // Both came within one tick. An acknowledgement after that is for an answer.
+        self.since_acknowledged >= self.since_received
+            && self.segments_received > self.segments_sent
+    }
+
+    /// Reads a `struct inet_diag_msg` and its `struct tcp_info`.
+    fn parse(body: &[u8]) -> Option<Traffic> {
+        let number = |bytes, at| field(bytes, at).map(u32::from_ne_bytes);
+        let info = attribute(body, INET_DIAG_INFO)?;
+        let time = |at| number(info, at).map(|millis| Duration::from_millis(millis.into()));
+        Some(Traffic {
+            since_sent: time(44)?,
+            since_received: time(52)?,
+            since_acknowledged: time(56)?,
+            segments_received: number(info, 152)?,
+            segments_sent: number(info, 156)?,
+            bytes_acknowledged: u64::from_ne_bytes(field(info, 120)?),
+            queued_bytes: number(body, 56)?.saturating_add(number(body, 60)?),
+        })
+    }
 }
 
 /// It includes a cookie, so it never matches a later socket with the same ports.
@@ -80,7 +132,7 @@ fn request(kind: u16, flags: i32, family: u8, states: u32, id: &[u8; ID_BYTES]) 
     bytes.extend(kind.to_ne_bytes());
     bytes.extend(((libc::NLM_F_REQUEST | flags) as u16).to_ne_bytes());
     bytes.extend([0; 8]);
-    bytes.extend([family, libc::IPPROTO_TCP as u8, 0, 0]);
+    bytes.extend([family, libc::IPPROTO_TCP as u8, 1 << (INET_DIAG_INFO - 1), 0]);
     bytes.extend(states.to_ne_bytes());
     bytes.extend(id);
     bytes
@@ -123,6 +175,28 @@ pub fn dump(family: i32, states: u32, mut each: impl FnMut(TcpSocket)) -> io::Re
     }
 }
 
+/// The open connections of these local addresses.
+///
+/// # Errors
+/// The kernel does not support the query.
+pub fn connections_of(addresses: &[IpAddr]) -> io::Result<Vec<TcpSocket>> {
+    let mut sockets = all(OPEN)?;
+    sockets.retain(|socket| addresses.contains(&socket.local.ip().to_canonical()));
+    Ok(sockets)
+}
+
+/// The sockets of both address families that are in one of `states`.
+///
+/// # Errors
+/// The kernel does not support the query.
+pub fn all(states: u32) -> io::Result<Vec<TcpSocket>> {
+    let mut sockets = Vec::new();
+    for family in [libc::AF_INET, libc::AF_INET6] {
+        dump(family, states, |socket| sockets.push(socket))?;
+    }
+    Ok(sockets)
+}
+
 fn error_number(body: &[u8]) -> i32 {
     body.first_chunk().map_or(0, |bytes| i32::from_ne_bytes(*bytes).wrapping_neg())
 }
@@ -145,6 +219,8 @@ fn parse(body: &[u8]) -> Option<TcpSocket> {
         uid: u32::from_ne_bytes(field(body, 64)?),
         inode: u32::from_ne_bytes(field(body, 68)?),
         id: SocketId { family, bytes: field(body, 4)? },
+        // A connection that is still being opened has none.
+        traffic: Traffic::parse(body).unwrap_or_default(),
     })
 }
 

@@ -50,6 +50,8 @@ pub const RELEASE_NFS: &str = "release-nfs";
 pub const PREPARE: &str = "prepare";
 pub const UNPREPARE: &str = "unprepare";
 pub const DRAIN: &str = "drain";
+/// The attribute in which `status` says why `prepare` or `drain` would fail.
+pub const MOVE_FAULT: &str = "move_fault";
 
 /// The optional action that keeps running and reports each change of role.
 pub const EVENTS: &str = "events";

@@ -41,11 +41,13 @@ impl World {
                     Input::Finished { op: order.op, result: OpResult::of(OpOutcome::Done) },
                 ),
             },
-            Output::Reboot(order) => {
-                if let Some(work) = &mut self.planned_work {
-                    work.push((seat, Work::Reboot(order)));
+            Output::Reboot(order) => match &mut self.planned_work {
+                Some(work) => work.push((seat, Work::Reboot(order))),
+                None => {
+                    let ended = Input::RebootCommandEnded { since: order.since, error: None };
+                    self.give_later(seat, ended);
                 }
-            }
+            },
             Output::Precheck { .. } | Output::Prechecked { .. } => {}
             Output::Run(operation) => self.begin(seat, &operation),
             // A hook touches no resource, and here it takes no time.

@@ -8,11 +8,15 @@ use std::time::Duration;
 /// A connection attempt at an address that nobody has is given up soon, because the kernel tries again only after a second.
 const CONNECT: Duration = Duration::from_millis(100);
 
-pub(super) struct Connection(BufReader<TcpStream>);
+#[derive(Debug)]
+pub struct Connection(BufReader<TcpStream>);
 
 impl Connection {
     /// Logs in as `client`. Each answer may take `patience`.
-    pub(super) fn open(address: &str, patience: Duration) -> io::Result<Connection> {
+    ///
+    /// # Errors
+    /// No server answers in time, or it refuses.
+    pub fn open(address: &str, patience: Duration) -> io::Result<Connection> {
         let address = SocketAddr::new(address.parse().map_err(io::Error::other)?, 5432);
         let stream = TcpStream::connect_timeout(&address, CONNECT)?;
         stream.set_read_timeout(Some(patience))?;
@@ -22,7 +26,10 @@ impl Connection {
     }
 
     /// The rows of a statement with one column.
-    pub(super) fn query(&mut self, statement: &str) -> io::Result<Vec<String>> {
+    ///
+    /// # Errors
+    /// The statement fails, or the connection breaks.
+    pub fn query(&mut self, statement: &str) -> io::Result<Vec<String>> {
         self.exchange(b"Q", statement)
     }
 

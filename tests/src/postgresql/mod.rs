@@ -7,6 +7,7 @@ mod pair;
 mod servers;
 
 pub use clients::{Asker, Load, Written, ask};
+pub use connection::Connection;
 pub use large::LargePair;
 pub use pair::{LIMIT, Pair, READERS, WRITERS};
 pub use servers::{PASSWORD, Servers};

@@ -17,7 +17,6 @@ heartbeat: {keepalive: 1s, deadtime: 15s, initdead: 60s}
 fencing:
   alpha: {agent: command, command: /usr/local/sbin/lab-fence off alpha, timeout: 10s}
   beta: {agent: command, command: /usr/local/sbin/lab-fence off beta, timeout: 10s}
-reboot: {update: sh /root/update, command: sh /root/reboot, timeout: 10m}
 services:
   proxy: {agent: 'systemd:haproxy', kind: everywhere}
 groups:
@@ -36,6 +35,30 @@ groups:
     on_drain: systemctl reload haproxy
     resources: [vip: 10.9.0.101/24]
 ";
+
+const OWN_COMMANDS: &str =
+    "reboot: {update: sh /root/update, command: sh /root/reboot, timeout: 10m}";
+const MANUAL: &str = include_str!("../../../docs/how-to/planned-work.md");
+
+/// A repository with a new version of a package whose configuration file was changed here, and with
+/// a new kernel. That is a package of its own, as in Debian. It stands in for a real one, because
+/// the machines get their kernel from the emulator.
+const UPDATES: &str = r#"set -e; mkdir -p /srv/repository; cd /srv/repository
+package() {
+    mkdir -p $1-$2/DEBIAN $1-$2/etc; echo $2 >$1-$2/etc/$1; echo /etc/$1 >$1-$2/DEBIAN/conffiles
+    printf 'Package: %s\nVersion: %s\nArchitecture: all\nMaintainer: root\nDescription: test\n' \
+        $1 $2 >$1-$2/DEBIAN/control
+    [ -z "$3" ] || echo Depends: $3 >>$1-$2/DEBIAN/control
+    dpkg-deb -Znone -b $1-$2
+    { cat $1-$2/DEBIAN/control; echo Filename: ./$1-$2.deb; echo Size: $(stat -c %s $1-$2.deb)
+      echo SHA256: $(sha256sum <$1-$2.deb | cut -c 1-64); echo; } >>Packages
+}
+for version in 1 2; do
+    package image-$version 1; package image $version image-$version; package tool $version
+done
+dpkg --install image-1-1.deb image-1.deb tool-1.deb; echo changed >/etc/tool
+rm -f /etc/apt/sources.list.d/*
+echo 'deb [trusted=yes] file:/srv/repository ./' >/etc/apt/sources.list"#;
 
 /// The update installs crm again, which replaces the daemon. Emulated machines stall for longer
 /// than DRBD usually waits.
@@ -78,7 +101,8 @@ struct Site {
 #[test]
 #[ignore = "long: about twenty minutes; tests/run machines-long"]
 fn r44_reboots_fail_no_request_and_stop_at_the_first_failure() {
-    let mut site = Site::new();
+    let mut site = Site::new(OWN_COMMANDS);
+    site.start_clients();
     site.busy.spawn("echo $$ >/run/holder; exec sleep 600 </dev/drbd0").unwrap();
     site.busy
         .until("crm reboot --all --dry-run 2>&1 | grep 'could not be stopped.*sleep'", LONG)
@@ -86,15 +110,8 @@ fn r44_reboots_fail_no_request_and_stop_at_the_first_failure() {
     site.busy.ok("pkill -f '^sleep 600' || kill $(cat /run/holder)").unwrap();
 
     for _ in 0..3 {
-        site.begin();
-        for node in [&mut site.idle, &mut site.busy] {
-            node.wait_reset(LONG).unwrap();
-        }
-        site.idle.wait_booted().unwrap();
-        std::mem::swap(&mut site.busy, &mut site.idle);
-        let summary = site.ends_with("the reboot is complete");
+        let summary = site.reboot_all();
         assert_eq!(summary.matches("0 connections cut").count(), 2, "{summary}");
-        site.idle.wait_booted().unwrap();
     }
     assert_eq!(site.lab.power().requests(), []);
 
@@ -118,8 +135,41 @@ fn r44_reboots_fail_no_request_and_stop_at_the_first_failure() {
     site.await_redundancy();
 }
 
+#[test]
+#[ignore = "long: about ten minutes; tests/run machines-long"]
+fn r44_the_manuals_update_installs_a_new_kernel_while_root_has_a_password() {
+    let update = MANUAL.lines().find(|line| line.trim().starts_with("update: apt-get")).unwrap();
+    let mut site = Site::new(&format!("reboot:\n{update}"));
+    for node in [&mut site.busy, &mut site.idle] {
+        assert_eq!(node.run_within(UPDATES, LONG).unwrap().code, 0);
+        node.ok("umask 077; printf '[client]\\nuser=root\\npassword=secret\\n' >/root/db.cnf")
+            .unwrap();
+    }
+
+    let login = "mariadb --no-defaults -S /srv/db/mysql/mysqld.sock -u root";
+    site.busy
+        .ok(&format!("{login} -e \"ALTER USER root@localhost IDENTIFIED BY 'secret'\""))
+        .unwrap();
+    site.busy.until("crm reboot --all --dry-run 2>&1 | grep client_options", LONG).unwrap();
+    let edit = "sed -i 's|user: root|&, client_options: /root/db.cnf|' /etc/crm/cluster.yaml";
+    site.busy.run_within(&format!("{edit} && crm apply --yes --wait"), LONG).unwrap();
+    site.await_redundancy();
+    site.start_clients();
+
+    let summary = site.reboot_all();
+    assert_eq!(summary.matches("0 connections cut").count(), 2, "{summary}");
+    for node in [&mut site.busy, &mut site.idle] {
+        assert_eq!(
+            node.ok("cat /etc/image-2 /etc/tool; dpkg --audit").unwrap().trim(),
+            "1\nchanged"
+        );
+        node.ok("dpkg-query -W tool | grep 2$").unwrap();
+    }
+}
+
 impl Site {
-    fn new() -> Site {
+    /// `reboot` is that section of the configuration.
+    fn new(reboot: &str) -> Site {
         let mut lab = Laboratory::new().unwrap();
         let package = Package::built(&lab).unwrap();
         let tree = lab.directory().join("tree");
@@ -143,7 +193,7 @@ impl Site {
 
         busy.until("drbdadm cstate r0 | grep -x Connected", LONG).unwrap();
         assert_eq!(busy.run_within(FILL, LONG).unwrap().code, 0);
-        busy.write_file("/etc/crm/cluster.yaml", CLUSTER).unwrap();
+        busy.write_file("/etc/crm/cluster.yaml", &format!("{CLUSTER}{reboot}\n")).unwrap();
         busy.ok("crm init && systemctl start crmd").unwrap();
         idle.write_file("/etc/crm/authkeys", &busy.ok("cat /etc/crm/authkeys").unwrap()).unwrap();
         idle.ok("chmod 600 /etc/crm/authkeys && crm join 10.9.0.1 && systemctl start crmd")
@@ -154,9 +204,25 @@ impl Site {
         site.busy.ok("crm migrate db alpha && crm migrate front alpha").unwrap();
         site.client.wait_booted().unwrap();
         site.client.write_file("/root/clients", CLIENTS).unwrap();
-        site.client.spawn("sh /root/clients").unwrap();
-        SHOP.wait_rows(&mut site.client, 2);
         site
+    }
+
+    fn start_clients(&mut self) {
+        self.client.spawn("sh /root/clients").unwrap();
+        SHOP.wait_rows(&mut self.client, 2);
+    }
+
+    /// Returns the summary.
+    fn reboot_all(&mut self) -> String {
+        self.begin();
+        for node in [&mut self.idle, &mut self.busy] {
+            node.wait_reset(LONG).unwrap();
+        }
+        self.idle.wait_booted().unwrap();
+        std::mem::swap(&mut self.busy, &mut self.idle);
+        let summary = self.ends_with("the reboot is complete");
+        self.idle.wait_booted().unwrap();
+        summary
     }
 
     fn await_redundancy(&mut self) {

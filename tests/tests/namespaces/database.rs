@@ -20,12 +20,17 @@ const OPTIONS: &str = "[mysqld]\\ntmpdir=/run/lock/data/tmp\\ninit-file=/run/loc
 
 /// Puts an empty database on the disk, as an administrator would before the cluster manages it.
 pub(crate) fn install(disk: &Disk) {
+    let options = "--skip-test-db --auth-root-authentication-method=normal";
+    install_with(disk, &format!("mariadb-install-db --no-defaults {options}"));
+}
+
+/// The same with this command, which gets the user and the data directory.
+pub(crate) fn install_with(disk: &Disk, command: &str) {
     let admin = NamespaceHolder::start("admin").expect("a place to mount the disk");
     // Its temporary files are named after its process number, which two namespaces may share.
     let steps = format!(
         "set -e; mkdir -p {AT}; mount {} {AT}; mkdir {AT}/tmp; export TMPDIR={AT}/tmp; \
-         mariadb-install-db --no-defaults --user=root --datadir={AT}/db --skip-test-db \
-         --auth-root-authentication-method=normal >&2; \
+         {command} --user=root --datadir={AT}/db >&2; \
          cat >{AT}/accounts.sql; printf '{OPTIONS}' >{AT}/my.cnf; umount {AT}",
         disk.device.display()
     );

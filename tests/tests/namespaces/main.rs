@@ -30,6 +30,7 @@ mod mariadb;
 mod missing_watchdog;
 mod mounted_disk;
 mod move_order;
+mod mysql_sessions;
 mod needs;
 mod network_outages;
 mod observed_roles;

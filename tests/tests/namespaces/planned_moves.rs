@@ -1,8 +1,9 @@
 //! What happens before a planned stop, and not before any other.
 
 use super::support::{TWO, WEB, bring_home, patient, with_device};
+use crm_core::data::status::NeedState;
 use crm_tests::namespaces::{Disk, Laboratory, Options, in_network_of};
-use crm_tests::postgresql::Pair;
+use crm_tests::postgresql::{Connection, Pair};
 use std::io::{Read, Write};
 use std::net::{IpAddr, TcpStream};
 use std::time::Duration;
@@ -10,11 +11,12 @@ use std::time::Duration;
 const LIMIT: Duration = Duration::from_secs(60);
 const WEB6: &str = "fd77::100";
 
-/// It starts more slowly than a client gives ARP up, and answers each byte with its node's initial.
+/// It starts more slowly than a client gives ARP up, and answers each `?` with its node's initial.
 const SERVER: &str = "import socket, socketserver, time
 class Handler(socketserver.BaseRequestHandler):
     def handle(self):
-        while self.request.recv(1): self.request.send(socket.gethostname()[0].encode())
+        while byte := self.request.recv(1):
+            if byte == b'?': self.request.send(socket.gethostname()[0].encode())
 class Server(socketserver.ThreadingTCPServer):
     address_family, allow_reuse_address = socket.AF_INET6, True
 time.sleep(4)
@@ -63,9 +65,16 @@ fn wait_for(lab: &Laboratory, node: &str, test: &str) {
     lab.wait(test, LIMIT, |lab| lab.node(node).run("sh", &["-c", test]).code == 0);
 }
 
+/// A connection with a request that gets no answer.
+fn begin_request(lab: &Laboratory, address: &str) -> TcpStream {
+    let mut stream = connect(lab.client_process(), address);
+    stream.write_all(b".").expect("a request");
+    stream
+}
+
 /// Returns a connection that keeps the drain from ending.
 fn begin_drain(lab: &Laboratory) -> TcpStream {
-    let open = connect(lab.client_process(), WEB);
+    let open = begin_request(lab, WEB);
     lab.node("beta").crm(&["migrate", "web", "beta", "--no-wait"]);
     wait_for(lab, "alpha", "test -e /run/lock/draining");
     open
@@ -93,14 +102,83 @@ fn r43_open_connections_finish_and_new_ones_wait_for_the_next_node() {
 
 #[test]
 fn the_command_counts_what_it_cuts_and_hooks_learn_whether_a_stop_is_planned() {
-    let lab = pair("1s");
-    let _open = [WEB, WEB6].map(|it| connect(lab.client_process(), it));
+    let lab = pair("2s");
+    let _open = [WEB, WEB6].map(|address| begin_request(&lab, address));
+    let idle = connect(lab.client_process(), WEB);
+    assert_eq!(ask(&idle), 'a');
     let said = lab.node("beta").crm(&["migrate", "web", "beta"]);
     assert!(said.contains("2 connections were cut"), "{said}");
     lab.node("alpha").script("grep -x yes /run/lock/stops");
 
     lab.node("beta").script("rm -f /run/lock/draining; pkill -9 python3");
     wait_for(&lab, "beta", "grep -x no /run/lock/stops && ! test -e /run/lock/draining");
+}
+
+#[test]
+fn r43_an_idle_connection_holds_no_move_up() {
+    // The command would give up before this drain has ended.
+    let lab = pair("120s");
+    let idle = connect(lab.client_process(), WEB);
+    assert_eq!(ask(&idle), 'a');
+    let said = lab.node("beta").crm(&["migrate", "web", "beta", "--timeout", "60s"]);
+    assert!(said.contains("0 connections were cut"), "{said}");
+}
+
+/// As a proxy does with TLS 1.3 or HTTP/2, it sends a few bytes before its backend has answered.
+const PROXY: &str = "import socket
+front, backend = socket.create_server(('', 81)), socket.create_server(('127.0.0.1', 82))
+client = front.accept()[0]; client.recv(1)
+call = socket.create_connection(('127.0.0.1', 82)); call.send(b'?'); client.send(b'.')
+client.recv(1)
+";
+
+#[test]
+fn r43_a_request_that_waits_for_a_backend_is_in_progress_whatever_the_proxy_has_sent() {
+    let lab = pair("4s");
+    let mut proxy = lab.node("alpha").command("timeout");
+    let mut proxy = proxy.args(["60", "python3", "-c", PROXY]).spawn().expect("python3");
+    wait_for(&lab, "alpha", "ss -Hltn sport 82 | grep .");
+    let client = in_network_of(lab.client_process(), || TcpStream::connect((WEB, 81)));
+    assert_eq!(ask(client.as_ref().expect("a connection")), '.');
+
+    let said = lab.node("beta").crm(&["migrate", "web", "beta"]);
+    assert!(said.contains("1 connection was cut"), "{said}");
+    lab.power_off("alpha");
+    proxy.wait().expect("the proxy");
+}
+
+#[test]
+fn r43_a_move_that_is_called_off_during_its_drain_stops_nothing() {
+    let lab = pair("120s");
+    let open = begin_drain(&lab);
+    lab.node("beta").crm(&["migrate", "web", "alpha"]);
+    assert_eq!(ask(&connect(lab.client_process(), WEB)), 'a');
+    assert_eq!(ask(&open), 'a');
+}
+
+#[test]
+fn r43_a_drain_fails_no_check_of_its_address_and_hides_no_other_failure() {
+    let lab = pair("120s");
+    let (alpha, beta) = (lab.node("alpha"), lab.node("beta"));
+    let quick = "interval: 200ms, timeout: 200ms";
+    let text = alpha.crm(&["config"])
+        + &format!(
+            "checks:\n  site: {{tcp: '{WEB}:80', {quick}}}\n  \
+             file: {{command: test ! -e /run/lock/broken, {quick}}}\n"
+        );
+    std::fs::write(alpha.etc("cluster.yaml"), text).expect("an edit");
+    alpha.crm(&["apply", "--yes"]);
+    let state = |lab: &Laboratory, name: &str| {
+        let check = lab.view()?.checks.into_iter().find(|check| check.name == name)?;
+        Some(check.nodes.get(&"beta".into())?.state)
+    };
+    lab.wait("the check passes", LIMIT, |lab| state(lab, "site") == Some(NeedState::Healthy));
+
+    let _open = begin_drain(&lab);
+    lab.beats("alpha", 20);
+    beta.script("touch /run/lock/broken");
+    lab.wait("the other check fails", LIMIT, |lab| state(lab, "file") == Some(NeedState::Failed));
+    assert_eq!(state(&lab, "site"), Some(NeedState::Healthy));
 }
 
 #[test]
@@ -166,4 +244,32 @@ fn r43_a_primary_serves_until_the_hook_of_its_address_has_ended() {
 
     node.crm(&["migrate", "pg", standby]);
     node.script("test -e /run/lock/served");
+}
+
+#[test]
+fn r43_a_switchover_waits_for_a_lock_and_can_be_called_off_meanwhile() {
+    let pair = Pair::new(&[]);
+    let (primary, standby) = pair.wait_whole();
+    let node = pair.lab.node(primary);
+    let keys = "pg primary, drain: 120s, on_drain: touch /run/lock/draining,";
+    let text = node.crm(&["config"]).replace("pg primary,", keys);
+    std::fs::write(node.etc("cluster.yaml"), text).expect("an edit");
+    node.crm(&["apply", "--yes", "--wait"]);
+
+    let open = || in_network_of(pair.lab.client_process(), || Connection::open(WEB, LIMIT));
+    let [mut idle, mut holder] = [open(), open()].map(|session| session.expect("a session"));
+    idle.query("SELECT 1").expect("an answer");
+    holder.query("SELECT pg_advisory_lock(1)").expect("a lock");
+    let sessions = "SELECT count(*) FROM pg_stat_activity WHERE client_addr = '10.77.0.250'";
+
+    node.crm(&["migrate", "pg", standby, "--no-wait"]);
+    pair.lab.wait("the idle session ends", LIMIT, |_| pair.sql(primary, sessions).trim() == "1");
+    assert!(idle.query("SELECT 1").is_err());
+    pair.lab.beats(primary, 30);
+    node.crm(&["migrate", "pg", primary]);
+    pair.lab.wait("a new client is served", LIMIT, |_| open().is_ok());
+    holder.query("SELECT pg_advisory_unlock(1)").expect("the session has survived");
+
+    let said = node.crm(&["migrate", "pg", standby, "--timeout", "60s"]);
+    assert!(said.contains("0 connections were cut"), "{said}");
 }

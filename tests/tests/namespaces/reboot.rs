@@ -4,9 +4,11 @@ use super::support::{TWO, WEB, bring_home, patient, with_device};
 use crm_core::data::reboot::RebootStep;
 use crm_tests::namespaces::{Laboratory, Options};
 use crm_tests::postgresql::Pair;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 const LIMIT: Duration = Duration::from_secs(90);
+/// It ends when the directory is removed.
+const SLOW_UPDATE: &str = "mkdir /run/lock/busy && while test -e /run/lock/busy; do sleep .1; done";
 
 fn pair(update: &str, timeout: &str) -> Laboratory {
     let mut lab = Laboratory::new(Options::new(TWO, 1));
@@ -22,6 +24,13 @@ reboot: {{update: '{update}', command: pkill -x crmd, timeout: {timeout}}}\n"
 
 fn begin(lab: &Laboratory, what: &str) {
     lab.node("alpha").crm(&["reboot", what, "--yes", "--no-wait"]);
+}
+
+fn begin_update_of_beta(lab: &Laboratory) {
+    begin(lab, "--all");
+    lab.wait("the update runs", LIMIT, |lab| {
+        lab.node("beta").run("test", &["-e", "/run/lock/busy"]).code == 0
+    });
 }
 
 fn await_shutdown(lab: &Laboratory, node: &str) {
@@ -81,16 +90,13 @@ fn a_failed_update_ends_the_run_and_an_operators_standby_stays() {
     assert!(lab.node("alpha").run("crm", &["status"]).stdout.contains("reboot-failed"));
     lab.node("alpha").crm(&["reboot", "--cancel"]);
     assert_eq!(lab.node("alpha").status().reboot, None);
+    assert_ends(&lab, 1, "exited with 100", 1);
 }
 
 #[test]
 fn an_update_runs_once_and_to_its_end_despite_a_new_daemon_and_a_cancellation() {
-    let mut lab =
-        pair("mkdir /run/lock/busy && while test -e /run/lock/busy; do sleep .1; done", "2m");
-    begin(&lab, "--all");
-    lab.wait("the update runs", LIMIT, |lab| {
-        lab.node("beta").run("test", &["-e", "/run/lock/busy"]).code == 0
-    });
+    let mut lab = pair(SLOW_UPDATE, "2m");
+    begin_update_of_beta(&lab);
     lab.node_mut("beta").kill_daemon();
     lab.node_mut("beta").start_daemon(&[]);
     lab.node("alpha").crm(&["reboot", "--cancel"]);
@@ -99,6 +105,61 @@ fn an_update_runs_once_and_to_its_end_despite_a_new_daemon_and_a_cancellation() 
 
     lab.node("beta").script("rmdir /run/lock/busy");
     assert_ends(&lab, 1, "was cancelled", 0);
+}
+
+#[test]
+fn r44_a_node_gets_no_group_until_its_update_has_ended_also_after_a_timeout() {
+    let mut lab = pair(SLOW_UPDATE, "10s");
+    begin_update_of_beta(&lab);
+    assert_ends(&lab, 1, "it was still updating beta", 0);
+    let is_refused = |lab: &Laboratory| {
+        let done = lab.node("alpha").run("crm", &["migrate", "web", "beta", "--dry-run"]);
+        done.code != 0 && done.stderr.contains("its update is still running")
+    };
+    assert!(is_refused(&lab));
+
+    lab.node_mut("beta").kill_daemon();
+    lab.node_mut("beta").start_daemon(&[]);
+    lab.wait("the next daemon has joined", LIMIT, |lab| {
+        lab.node("beta").log().matches("kind=\"obeying\"").count() >= 2 && is_refused(lab)
+    });
+
+    lab.node("beta").script("rmdir /run/lock/busy");
+    lab.wait("it may run groups again", LIMIT, |lab| !is_refused(lab));
+    lab.node("alpha").crm(&["migrate", "web", "beta"]);
+}
+
+#[test]
+fn r44_a_node_stands_in_for_a_peer_that_hangs_as_soon_as_its_update_has_ended() {
+    let lab = pair(SLOW_UPDATE, "2m");
+    begin_update_of_beta(&lab);
+    lab.node("alpha").script("pkill -STOP -x crmd");
+    lab.wait("the peer is lost", LIMIT, |lab| lab.node("beta").log().contains("peer-lost"));
+    let until = Instant::now() + Duration::from_secs(10);
+    lab.wait("its turns have passed", LIMIT, |_| Instant::now() > until);
+    assert_eq!(lab.fence_requests(), Vec::<String>::new());
+
+    lab.node("beta").script("rmdir /run/lock/busy");
+    lab.wait("it serves", LIMIT, |lab| lab.node("beta").has_address(WEB));
+    assert_eq!(lab.fenced(), ["alpha"]);
+}
+
+#[test]
+fn r44_a_sick_node_is_rebooted_first_and_its_failures_end_with_that() {
+    let mut lab = Laboratory::new(Options::new(TWO, 1));
+    let text = "  web: {prefer: alpha, resources: [process: \
+        {command: sh -c 'test ! -e /run/lock/sick && exec sleep 7002'}]}
+reboot: {command: pkill -x crmd}\n";
+    lab.found(&patient(&with_device(&lab, text)));
+    bring_home(&lab, "web", "alpha");
+    lab.node("alpha").script("touch /run/lock/sick; pkill -x sleep");
+    lab.wait("the group moves", LIMIT, |lab| lab.place("web") == Some(("beta".into(), true)));
+    lab.node("alpha").script("rm /run/lock/sick");
+
+    begin(&lab, "--all");
+    boot(&mut lab, "alpha");
+    boot(&mut lab, "beta");
+    assert_ends(&lab, 0, "rebooted: alpha, beta", 0);
 }
 
 #[test]

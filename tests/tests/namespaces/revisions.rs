@@ -59,6 +59,39 @@ fn an_edit_that_cannot_start_is_refused_or_waits_until_it_is_forced() {
 }
 
 #[test]
+fn a_new_check_may_ask_a_service_that_the_same_edit_adds() {
+    let (lab, config) = pair("");
+    let checked = config.replace("    prefer:", "    needs: [api]\n    prefer:")
+        + "checks: {api: {tcp: '127.0.0.1:8081'}}\n";
+    assert_ends(&apply(&lab, "beta", &checked, &["--safe", "--dry-run"]), 3, "its new check");
+
+    let server = "{kind: everywhere, agent: process, command: python3 -m http.server 8081}";
+    let served = format!("{checked}services: {{server: {server}}}\n");
+    assert_ends(&apply(&lab, "beta", &served, &["--safe", "--dry-run"]), 0, "");
+}
+
+#[test]
+fn r42_the_failure_of_an_unrelated_group_reverts_no_edit() {
+    let (lab, config) = pair("");
+    let command = "sh -c 'test ! -e /run/lock/sick && exec tail -f /dev/null'";
+    let config = format!("{config}  other: {{resources: [process: {{command: {command}}}]}}\n");
+    assert_ends(&apply(&lab, "beta", &config, &["--wait"]), 0, "");
+
+    let edit = config.replace("sleep 7001", "sleep 7002");
+    std::thread::scope(|scope| {
+        let applied = scope.spawn(|| apply(&lab, "beta", &edit, &["--revert-on-failure"]));
+        lab.wait("the edit is in force", LIMIT, |lab| {
+            lab.node("alpha").crm(&["config"]).contains("7002")
+        });
+        for node in TWO {
+            lab.node(node).script("touch /run/lock/sick; pkill -x tail || true");
+        }
+        assert_ends(&applied.join().expect("the command"), 0, "");
+    });
+    assert_ne!(lab.place("other").map(|(_, runs)| runs), Some(true));
+}
+
+#[test]
 fn a_new_resource_that_keeps_crashing_leaves_its_group_alone_also_under_the_next_daemon() {
     let (mut lab, config) = pair("");
     let server = pids(&lab, "alpha", "sleep");

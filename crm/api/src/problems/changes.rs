@@ -2,9 +2,9 @@
 
 use super::{ClusterProblem, ProblemKind, WHY_CHARS};
 use crate::formatting;
-use crm_core::data::packet::RestartValidation;
+use crm_core::data::packet::{GroupPhase, RestartValidation};
 use crm_core::data::reboot::RebootStep;
-use crm_core::data::status::Status;
+use crm_core::data::status::{GroupStatus, Status};
 use crm_core::types::id::{GroupId, NodeId, ServiceId};
 
 pub(super) fn problems(status: &Status) -> impl Iterator<Item = ClusterProblem> {
@@ -47,7 +47,28 @@ pub(super) fn problems(status: &Status) -> impl Iterator<Item = ClusterProblem> 
         ));
         Some(ClusterProblem { groups: vec![group.id.clone()], ..problem })
     });
-    maintained.chain(rollouts).chain(edits).chain(reboot(status))
+    let moves =
+        status.groups.iter().flat_map(|it| waiting_move(it).into_iter().chain(move_fault(it)));
+    maintained.chain(rollouts).chain(edits).chain(moves).chain(reboot(status))
+}
+
+/// A migration waits until the related groups rest, and has no time limit.
+fn waiting_move(group: &GroupStatus) -> Option<ClusterProblem> {
+    let (id, node) = (&group.id, group.pinned_to.clone()?);
+    let stays = group.phase == GroupPhase::Running && !group.ending;
+    let problem =
+        ClusterProblem::new(ProblemKind::MoveWaits { group: id.clone(), node: node.clone() })
+            .why(formatting::clause(&group.reason, WHY_CHARS))
+            .next(format!("`crm clear {id}` calls it off"));
+    (stays && group.owner != Some(node))
+        .then(|| ClusterProblem { groups: vec![id.clone()], ..problem })
+}
+
+fn move_fault(group: &GroupStatus) -> Option<ClusterProblem> {
+    let problem = ClusterProblem::new(ProblemKind::MoveFault { group: group.id.clone() })
+        .why(formatting::clause(group.move_fault.as_ref()?, WHY_CHARS))
+        .next("repair that, or its clients may wait longer and lose requests in a move");
+    Some(ClusterProblem { groups: vec![group.id.clone()], ..problem })
 }
 
 fn reboot(status: &Status) -> Option<ClusterProblem> {

@@ -164,6 +164,10 @@ pub enum ProblemKind {
     ServiceOutdated { service: ServiceId, nodes: Vec<NodeId>, waits_for: Option<NodeId> },
     #[error("{group} still runs by its earlier definition on {node}")]
     ChangeWaits { group: GroupId, node: NodeId },
+    #[error("the move of {group} to {node} has not begun")]
+    MoveWaits { group: GroupId, node: NodeId },
+    #[error("a planned move of {group} would not be prepared or drained")]
+    MoveFault { group: GroupId },
     #[error("`crm reboot` is under way")]
     Rebooting,
     #[error("`crm reboot` has failed")]
@@ -200,6 +204,8 @@ impl ProblemKind {
             | Self::GroupMaintenance(_)
             | Self::ServiceOutdated { waits_for: None, .. }
             | Self::NodeStandby(_)
+            | Self::MoveWaits { .. }
+            | Self::MoveFault { .. }
             | Self::Rebooting
             | Self::ReadinessUnknown { .. }
             | Self::ClockSkew { .. }

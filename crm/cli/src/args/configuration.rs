@@ -45,9 +45,9 @@ pub(crate) struct Apply {
     /// Wait until every group runs that is not stopped on purpose, and fail if one does not start
     #[arg(long, conflicts_with = "dry_run", group = "waits")]
     pub(crate) wait: bool,
-    /// How long to wait; without --revert-on-failure, the change continues after a timeout
-    #[arg(long, value_name = "TIME", default_value = "2m", value_parser = duration::time, requires = "waits")]
-    pub(crate) timeout: Duration,
+    /// How long to wait [default: 2m; with --revert-on-failure, what the start timeouts allow]
+    #[arg(long, value_name = "TIME", value_parser = duration::time, requires = "waits")]
+    pub(crate) timeout: Option<Duration>,
     #[command(flatten)]
     pub(crate) scripts: ForScripts,
 }

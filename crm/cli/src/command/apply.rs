@@ -16,6 +16,10 @@ use crm_core::types::digest::digest;
 use crm_core::types::time::Span;
 use std::time::Duration;
 
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(120);
+const TIMEOUT_MIN: Duration = Duration::from_secs(1);
+const TIMEOUT_MAX: Duration = Duration::from_secs(86_400);
+
 pub(crate) fn run(place: &NodePaths, args: Apply, output: &mut Output) -> Result<Exit, Failure> {
     script_result::run(args.scripts, output, |result, output| {
         let mut session = Session::open(place)?;
@@ -30,7 +34,7 @@ pub(crate) fn run(place: &NodePaths, args: Apply, output: &mut Output) -> Result
         if !args.wait {
             return Ok(());
         }
-        super::apply_wait::until_running(&mut session, args.timeout)?;
+        super::apply_wait::until_running(&mut session, args.timeout.unwrap_or(DEFAULT_TIMEOUT))?;
         output.line("every group runs that should")
     })
 }
@@ -47,13 +51,13 @@ fn apply(
         None if args.rollback => Source::Previous,
         None => Source::File(args.file.as_deref()),
     };
-    let limit = args.timeout.clamp(Duration::from_secs(1), Duration::from_secs(86_400));
+    let mut limit = args.timeout.unwrap_or(DEFAULT_TIMEOUT).clamp(TIMEOUT_MIN, TIMEOUT_MAX);
     let options = ApplyOptions {
         user: String::new(),
         force: args.force,
         revert_after: args.revert_on_failure.then(|| Span::millis(limit.as_millis() as u64)),
     };
-    let options = (options != ApplyOptions::default()).then(|| Box::new(options));
+    let mut options = (options != ApplyOptions::default()).then(|| Box::new(options));
     // An older daemon would ignore the options, but refuses this question.
     let history = options.as_ref().map(|_| session.revisions()).transpose()?.unwrap_or_default();
 
@@ -91,6 +95,13 @@ fn apply(
     let keys = crm_config::parse(&in_force).ok().zip(crm_config::parse(&text).ok());
     let edit = (digest(text.as_bytes()), history.revisions.last().map_or(0, |it| it.number));
     let is_new = text != in_force;
+    if let Some(((old, new), options)) = keys.as_ref().zip(options.as_mut())
+        && args.revert_on_failure
+        && args.timeout.is_none()
+    {
+        limit = super::probation::time_to_start(old, new).clamp(DEFAULT_TIMEOUT, TIMEOUT_MAX);
+        options.revert_after = Some(Span::millis(limit.as_millis() as u64));
+    }
     let options = with_sudo_user(session, options)?;
     let said = session.change(Command::Apply { text, base, options })?;
     result.applied = true;

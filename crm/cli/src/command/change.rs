@@ -281,7 +281,15 @@ fn stop(
     if waiting.no_wait {
         return done(output, &message);
     }
-    wait(session, limit(waiting), &why(group), |status| is_stopped(status, group))?;
+    let mut was_ordered = false;
+    wait(session, limit(waiting), &why(group), |status| {
+        let is_ordered = find(status, group).is_none_or(|found| found.stopped_by_operator);
+        was_ordered |= is_ordered;
+        match was_ordered && !is_ordered {
+            true => Progress::Failed(format!("`crm start {group}` has called the stop off")),
+            false => is_stopped(status, group),
+        }
+    })?;
     done(output, &format!("group {group} is stopped"))
 }
 

@@ -1,10 +1,28 @@
-//! Says how many connections a command has cut in the groups with `drain`.
+//! Says before a move what keeps it from sparing the clients, and afterwards how many connections
+//! it has cut.
 
 use super::change::find;
 use super::script_result::PreviewResult;
 use crate::daemon_client::Session;
-use crate::output::{Failure, Output};
-use crm_core::data::preview::Impact;
+use crate::output::{Failure, Output, say};
+use crm_core::data::preview::{Impact, Preview};
+use crm_core::data::status::Status;
+
+pub(super) fn warn_of_faults(status: &Status, preview: &Preview) {
+    for change in preview.groups.iter().filter(|change| change.effect.interrupts()) {
+        let id = &change.group;
+        if let Some(fault) = find(status, id).and_then(|group| group.move_fault.as_ref()) {
+            say(format!("warning: {id} cannot be prepared or drained: {fault}"));
+        }
+
+        let Some(node) = &change.from else { continue };
+        for fault in status.readiness.get(node).into_iter().flat_map(|found| &found.setup) {
+            if fault.resource.as_ref().is_some_and(|(group, _)| group == id) {
+                say(format!("warning: {id} on {node}: {}; {}", fault.reason, fault.help));
+            }
+        }
+    }
+}
 
 pub(super) fn report(
     session: &mut Session,

@@ -55,10 +55,19 @@ fn show_steps(
     let updates = cluster.is_some_and(|it| it.planned.reboot.update.is_some());
     let mut nodes =
         only.map_or_else(|| status.nodes.iter().map(|it| it.id.clone()).collect(), |it| vec![it]);
-    nodes.sort_by_key(|it| status.reboot_rank(it));
+    let has_owner = |id: &_| super::change::find(&status, id).is_some_and(|it| it.owner.is_some());
+    let first = status.next_to_reboot(&nodes, has_owner);
+    let chosen = first.clone().ok().flatten();
+    nodes.sort_by_key(|node| (Some(node) != chosen.as_ref(), status.reboot_rank(node)));
 
+    let is_sick = first.is_ok() && status.missing_redundancy(has_owner).is_some();
     let mut arrivals = Vec::new();
     for (number, node) in (1..).zip(nodes) {
+        // The reboot of a sick node may cure it, so later moves to it cannot be judged yet.
+        if number > 1 && is_sick {
+            output.line(format!("{number}. {node}: the same, once the redundancy is full"))?;
+            continue;
+        }
         let preview =
             session.preview(Scenario::Command(Command::Standby { node: node.clone() }))?;
         let hint = "nothing was changed; repair that, or run `crm stop` for that group first";
@@ -71,6 +80,7 @@ fn show_steps(
         if let Some(objection) = Prechecks::of_moves(place, &status, &preview).objections.pop() {
             return Err(Failure::refused(objection.text, hint));
         }
+        super::drained::warn_of_faults(&status, &preview);
 
         let again = arrivals.iter().filter(|(_, to)| *to == node);
         let mut steps = Vec::from_iter(again.map(|(group, _)| format!("move {group} again")));
@@ -84,8 +94,7 @@ fn show_steps(
         output.line(format!("{number}. {node}: {}", steps.join(", ")))?;
     }
 
-    let has_owner = |id: &_| super::change::find(&status, id).is_some_and(|it| it.owner.is_some());
-    if let Some(missing) = status.missing_redundancy(has_owner) {
+    if let Err(missing) = first {
         say(format!("warning: {missing}; the first step waits for that"));
     }
     Ok(())
@@ -97,11 +106,8 @@ fn follow(place: &NodePaths, output: &mut Output) -> Result<Exit, Failure> {
         std::thread::sleep(POLL);
         let status = Session::open(place).and_then(|mut it| it.status());
         let Some(status) = status.ok().filter(|it| it.complete) else { continue };
-        let Some(run) = status.reboot else {
-            return done(
-                output,
-                "no reboot is under way; `crm events` shows how the last one ended",
-            );
+        let Some(run) = status.reboot.or(status.last_reboot) else {
+            return done(output, "no reboot is under way, and no earlier one is known");
         };
         seen = Instant::now();
 

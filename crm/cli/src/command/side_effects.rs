@@ -116,6 +116,7 @@ pub(super) fn announce(
     }
 
     let status = session.status()?;
+    super::drained::warn_of_faults(&status, &preview);
     // The moves before a maintenance are already under way.
     let prechecks = match command.begins_maintenance() {
         true => Prechecks::default(),

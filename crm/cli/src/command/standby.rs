@@ -63,7 +63,15 @@ pub(super) fn begin(
     if waiting.no_wait {
         return done(output, &said);
     }
-    wait(session, limit(waiting), "`crm status` shows what is left there", is_empty)?;
+    let mut was_in_standby = false;
+    wait(session, limit(waiting), "`crm status` shows what is left there", |status| {
+        let is_in_standby = status.nodes.iter().any(|node| node.id == *id && node.standby);
+        was_in_standby |= is_in_standby;
+        match was_in_standby && !is_in_standby {
+            true => Progress::Failed(format!("`crm online {id}` has called the standby off")),
+            false => is_empty(status),
+        }
+    })?;
     done(output, &format!("node {id} runs nothing"))
 }
 

@@ -227,7 +227,7 @@ pub(crate) fn carry_out(
             node.iter().try_for_each(|it| known_node(&cluster, it))?;
             super::reboot::begin(view, planner, next, &cluster, node)
         }
-        Command::CancelReboot => Ok(super::reboot::cancel(next, out).to_owned()),
+        Command::CancelReboot => Ok(super::reboot::cancel(view, next, out).to_owned()),
         Command::StopCluster => {
             next.intents.cluster_stopped = true;
             Ok("every group is to stop; the cluster stays down until it is started".to_owned())
@@ -325,6 +325,10 @@ fn migrate(
             return Err(refused(format!("group {group} does not move: {why}"), &hint));
         }
     }
+
+    // The newest request counts for all groups that must share a node.
+    let colocated = cluster.colocated(&group);
+    next.intents.pins.retain(|other, node| *node == target || !colocated.contains(other));
     next.intents.pins.insert(group.clone(), target.clone());
     Ok(format!("group {group} is to move to node {target}"))
 }

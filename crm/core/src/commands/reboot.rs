@@ -10,7 +10,7 @@ use crate::model::Cluster;
 use crate::outbox::Outbox;
 use crate::planning::Planner;
 use crate::planning::planned_moves::holder;
-use crate::planning::reboot::begin_step;
+use crate::planning::reboot::{begin_step, dismiss};
 use crate::types::id::NodeId;
 
 pub(super) fn begin(
@@ -37,8 +37,13 @@ pub(super) fn begin(
     }
 
     let remaining = only.map_or_else(|| all().cloned().collect(), |node| vec![node]);
-    if let Some(why) = remaining.iter().find_map(|it| planner.why_indispensable(cluster, next, it))
-    {
+    // A node may be needed only because another one is sick, which that one's reboot may cure.
+    let is_sick = |node: &NodeId| {
+        next.groups_run_by(node) == 0 && next.failures.values().any(|on| on.contains_key(node))
+    };
+    let begins_with_cure = remaining.iter().any(is_sick);
+    let mut judged = remaining.iter().filter(|node| !begins_with_cure || is_sick(node));
+    if let Some(why) = judged.find_map(|node| planner.why_indispensable(cluster, next, node)) {
         return Err(refused(
             why,
             "see `crm why`; if it may be down meanwhile, run `crm stop` for it first",
@@ -50,8 +55,9 @@ pub(super) fn begin(
     Ok("the reboot has begun".to_owned())
 }
 
-pub(super) fn cancel(next: &mut Record, out: &mut Outbox<Effect>) -> &'static str {
-    let Some(mut run) = next.reboot.take().filter(|it| !it.has_ended()) else {
+pub(super) fn cancel(view: View<'_>, next: &mut Record, out: &mut Outbox<Effect>) -> &'static str {
+    let Some(mut run) = next.reboot.take_if(|it| !it.has_ended()) else {
+        dismiss(view, next);
         return "no reboot is under way";
     };
     // A node that is about to go down must not get groups, or count as redundancy.

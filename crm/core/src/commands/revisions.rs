@@ -181,12 +181,14 @@ fn groups_to_watch(
 ) -> SortedSet<GroupId> {
     let served = old.groups.iter().filter(|it| why_unserved(view, local, next, it).is_none());
     let mut groups = SortedSet::from_iter(served.map(|it| it.id.clone()));
-    if let Ok(new) = view.env.parser.parse(&next.config.text)
-        && groups.iter().any(|id| new.group(id).is_none())
-    {
-        groups
-            .extend(new.groups.iter().map(|it| it.id.clone()).filter(|id| old.group(id).is_none()));
+    let Ok(new) = view.env.parser.parse(&next.config.text) else { return groups };
+    if groups.iter().any(|id| new.group(id).is_none()) {
+        let added = new.groups.iter().filter(|group| old.group(&group.id).is_none());
+        groups.extend(added.map(|group| group.id.clone()));
     }
+
+    let affected = new.affected_since(old);
+    groups.retain(|id| affected.contains(id.as_str()));
     groups
 }
 

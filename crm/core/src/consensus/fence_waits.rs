@@ -2,6 +2,7 @@
 //! power-down, or hold nothing up (R40). These rules only delay a fencing. They prove nothing.
 
 use super::{Consensus, View};
+use crate::data::reboot::KEPT_RUN_MINOR;
 use crate::data::record::Record;
 use crate::env::Env;
 use crate::membership::Membership;
@@ -25,6 +26,8 @@ pub(crate) struct OwnState {
     pub(crate) lacks_network: bool,
     /// One of its groups needs a change of the record.
     pub(crate) needs_decision: bool,
+    /// Its update runs, or it is about to reboot.
+    pub(crate) is_out_of_service: bool,
     pub(crate) has_command: bool,
     /// That command is `crm start --all`.
     pub(crate) starts_cluster: bool,
@@ -194,6 +197,12 @@ impl View<'_> {
             && self.all_wait_alike()
     }
 
+    /// R44: such a node stands in for a silent peer, as soon as its update has ended.
+    fn is_idle_for_reboot(self, node: &NodeId) -> bool {
+        let run = self.record().and_then(|record| record.reboot.as_ref());
+        run.is_some_and(|run| run.owns_standby_of(node))
+    }
+
     fn has_applied_newest(self) -> bool {
         self.applied().is_some_and(|applied| applied.record.stamp == self.stamp())
     }
@@ -206,7 +215,10 @@ impl View<'_> {
             return false;
         };
         if !missing.iter().all(|node| self.is_idle(node)) {
-            return self.is_idle(&self.env.id);
+            let stands_in = self.is_idle_for_reboot(&self.env.id)
+                && !self.consensus.waits.own.is_out_of_service
+                && self.versions_of_members().values().all(|minor| *minor >= KEPT_RUN_MINOR);
+            return self.is_idle(&self.env.id) && !stands_in;
         }
 
         let waits = &self.consensus.waits;
@@ -219,7 +231,7 @@ impl View<'_> {
 
     /// Whether the other side is known to abstain, so that every turn is this node's.
     pub(super) fn has_no_rival(self, missing: &SortedSet<NodeId>) -> bool {
-        missing.first().is_some_and(|node| self.is_idle(node))
+        missing.first().is_some_and(|node| self.is_idle(node) && !self.is_idle_for_reboot(node))
             && !self.is_idle(&self.env.id)
             && self.has_applied_newest()
     }

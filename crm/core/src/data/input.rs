@@ -81,6 +81,8 @@ pub enum Input {
     Shutdown { how: Shutdown },
     /// The command of an `Output::Reboot` has ended.
     RebootCommandEnded { since: crate::types::id::Stamp, error: Option<String> },
+    /// An update command that this daemon instance has not been asked for runs, or has ended.
+    Updating(bool),
 }
 
 /// How a daemon is told to end.

@@ -126,6 +126,7 @@ pub enum Output {
         from: NodeId,
         request: RequestId,
         tasks: Vec<PrecheckTask>,
+        limit: Span,
     },
     Prechecked {
         request: RequestId,

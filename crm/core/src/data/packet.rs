@@ -329,6 +329,12 @@ pub struct Report {
     /// Only during `crm reboot`.
     #[serde(default)]
     pub reboot: Option<Box<crate::data::reboot::RebootReport>>,
+    /// The update command of `crm reboot` runs on the sender.
+    #[serde(default)]
+    pub is_updating: bool,
+    /// The sender is the first daemon instance since its machine booted.
+    #[serde(default)]
+    pub is_first_since_boot: bool,
 }
 
 impl Report {
@@ -389,6 +395,12 @@ pub struct GroupReport {
     pub awaits_disk: bool,
     #[serde(default)]
     pub deferred: Option<Box<DeferredChange>>,
+    /// Its planned stop waits for a drain, and no resource has stopped yet.
+    #[serde(default)]
+    pub can_resume: bool,
+    /// Why an agent could not prepare or drain it in a planned move.
+    #[serde(default)]
+    pub move_fault: Option<String>,
 }
 
 /// The resources of a group whose edit or repair has to wait. A preview begins from these.
@@ -506,7 +518,7 @@ hash_by!(Heartbeat: sent heard epoch stamp obeyed store config coordinator leadi
     serving miswired receiving_you progress witness_store;
     without beat writes report report_seen keys duplicate config_differs counters config_outdated);
 hash_by!(Report: readiness obeyed refuses groups services needs armed leaving eligible failures
-    copies devices_act reboot;
+    copies devices_act reboot is_updating is_first_since_boot;
     without number reprobed);
 
 impl OtherCopy {

@@ -2,9 +2,13 @@
 
 use crate::data::planned_move::FinishedMove;
 use crate::types::id::{GroupId, NodeId, Stamp};
-use crm_collections::SortedSet;
+use crate::types::time::Span;
+use crm_collections::{SortedMap, SortedSet};
 use serde::{Deserialize, Serialize};
 use std::fmt;
+
+/// The protocol version in which a run outlasts its end, and its standby is not an operator's.
+pub(crate) const KEPT_RUN_MINOR: u8 = 7;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(default)]
@@ -26,6 +30,10 @@ pub struct RebootRun {
     pub moves: Vec<FinishedMove>,
     /// Why it has failed. In a status, also what the step waits for.
     pub reason: Option<String>,
+    /// It has ended, and is kept only for `crm reboot --wait`.
+    pub is_dismissed: bool,
+    /// For how long each group ran and held its writes back, as far as a coordinator saw it.
+    pub writes_waited: SortedMap<GroupId, Span>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -73,14 +81,26 @@ impl RebootRun {
             .filter(|_| !self.has_ended() && self.step != RebootStep::AwaitingRedundancy)
     }
 
-    /// The nodes, and then each move.
+    /// Whether the node is in standby only because it is its turn.
+    #[must_use]
+    pub fn owns_standby_of(&self, node: &NodeId) -> bool {
+        self.owns_standby && self.node() == Some(node)
+    }
+
+    /// The nodes, each move, and the time for which writes waited apart from the moves.
     #[must_use]
     pub fn summary(&self) -> Vec<String> {
         let lists = [("rebooted", &self.rebooted), ("not rebooted", &self.remaining)];
         let lines = lists.into_iter().filter(|it| !it.1.is_empty()).map(|(what, nodes)| {
             format!("{what}: {}", Vec::from_iter(nodes.iter().map(NodeId::as_str)).join(", "))
         });
-        lines.chain(self.moves.iter().map(ToString::to_string)).collect()
+        let waits = self.writes_waited.iter().map(|(group, time)| {
+            format!("the writes of {group} waited for {:.1} s", time.as_millis() as f64 / 1000.0)
+        });
+        let no_waits = (self.writes_waited.is_empty() && !self.rebooted.is_empty())
+            .then(|| "no writes waited apart from the moves".to_owned());
+        let moves = self.moves.iter().map(ToString::to_string);
+        lines.chain(moves).chain(waits).chain(no_waits).collect()
     }
 }
 

@@ -22,6 +22,8 @@ use std::sync::Arc;
 pub(super) struct PlannedStop {
     open: Option<OpenStep>,
     can_prepare: bool,
+    /// A planned move may call `prepare` or `drain` of its agents.
+    pub(super) calls_agents: bool,
     has_begun_to_prepare: bool,
     has_begun_to_drain: bool,
     /// Nothing had failed when the present stop began, and nothing has since.
@@ -78,6 +80,12 @@ impl GroupState {
             && (!has_begun_to_prepare || open.is_some())
     }
 
+    /// Whether its planned stop only waits so far: for its own drain, or for its followers.
+    pub(super) fn can_resume(&self) -> bool {
+        let waits = self.planned.is_draining() || self.order.waits_until().is_some();
+        waits && self.stage() == Some(MoveStage::Stopping) && self.is_serving()
+    }
+
     /// Whether a connection that came to this node now would be served to its end.
     pub(super) fn takes_connections(&self) -> bool {
         self.is_serving() && !(self.planned.has_begun_to_drain && self.goal() == Want::Stop)
@@ -93,6 +101,7 @@ impl GroupState {
         let Some(cluster) = rules.cluster.as_ref().filter(|_| rules.asks_agents) else { return };
         self.planned.can_prepare =
             self.resources.iter().any(|it| cluster.planned.prepares(&self.id, &it.spec));
+        self.planned.calls_agents = self.planned.can_prepare || !cluster.planned.drains.is_empty();
         let (stage, stays) = (self.stage(), self.goal() != Want::Stop && self.is_serving());
         if self.word.stage != Some(MoveStage::Stopping) || stays {
             (self.planned.has_begun_to_drain, self.planned.connections_cut) = (false, None);

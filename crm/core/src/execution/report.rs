@@ -73,7 +73,7 @@ impl GroupState {
             reason: self.reason(phase),
             restarts_done: self.restarts.done(),
             redefining: self.edit.incoming().is_some() || self.awaits_fallback(),
-            in_use: self.in_use(),
+            in_use: self.attribute(IN_USE),
             awaits_disk: self.awaits_disk(),
             check_fault: match self.want {
                 Want::Stop if phase.is_stopped() => self.fatal_check.clone(),
@@ -94,6 +94,10 @@ impl GroupState {
             connections_cut: self.planned.connections_cut,
             address_unusable: self.resources.iter().any(ResourceState::is_unusable_address),
             deferred: self.deferred_change(phase).map(Box::new),
+            can_resume: self.can_resume(),
+            move_fault: self
+                .attribute(crm_metadata::MOVE_FAULT)
+                .filter(|_| self.planned.calls_agents),
         }
     }
 
@@ -116,9 +120,10 @@ impl GroupState {
         })
     }
 
-    fn in_use(&self) -> Option<String> {
+    /// The attribute of the first running resource that has it.
+    fn attribute(&self, name: &str) -> Option<String> {
         let running = self.resources.iter().filter(|one| one.phase == ResourcePhase::Running);
-        running.filter_map(|resource| resource.attributes.get(IN_USE).cloned()).next()
+        running.filter_map(|resource| resource.attributes.get(name).cloned()).next()
     }
 
     /// Which resource keeps the group from simply running or being stopped, and why.

@@ -9,7 +9,7 @@ pub(crate) mod node_checks;
 pub(crate) mod orders;
 pub(crate) mod other_copies;
 mod own_state;
-mod planned_moves;
+pub(crate) mod planned_moves;
 mod reannounce;
 mod reboot;
 mod repair_without_quorum;

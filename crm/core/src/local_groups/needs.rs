@@ -72,6 +72,7 @@ impl LocalGroups {
                 is_removed: true,
                 stops_for_restart: false,
                 is_in_use: self.is_in_use(id, record, cluster),
+                ignores_standby: false,
             };
             let want = want.copied().unwrap_or(service_want(record, id, &view.env.id, removed));
             services.insert(earlier.clone(), want);
@@ -139,6 +140,7 @@ impl LocalGroups {
                 && self.stops_for_restart(record, cluster, id, &view.env.id),
             is_in_use: self.is_in_use(id, record, cluster)
                 || is_kept_for_a_user(view, id, record, cluster),
+            ignores_standby: self.ignores_standby(view),
         };
         service_want(record, id, &view.env.id, facts)
     }

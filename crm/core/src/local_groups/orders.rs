@@ -49,6 +49,8 @@ pub(crate) struct ServiceFacts {
     pub(crate) stops_for_restart: bool,
     /// A group that needs it may run on the node.
     pub(crate) is_in_use: bool,
+    /// R44: the node is in standby only for `crm reboot`, and has to stand in for its peer.
+    pub(crate) ignores_standby: bool,
 }
 
 /// The groups that need the service, including those that were removed and have yet to stop.
@@ -70,6 +72,7 @@ pub(crate) fn service_want(
 ) -> Want {
     let intents = &record.intents;
     let after_its_users = if facts.is_in_use { Want::Hold } else { Want::Stop };
+    let is_in_standby = intents.standby.contains(node) && !facts.ignores_standby;
     let is_left_alone = facts.is_uninformed || intents.in_maintenance(id);
 
     if is_left_alone && !facts.node_leaves {
@@ -79,7 +82,7 @@ pub(crate) fn service_want(
         if stays { Want::Hold } else { after_its_users }
     } else if facts.stops_for_restart || intents.stopped.contains(id) {
         Want::Stop
-    } else if facts.node_leaves || intents.cluster_stopped || intents.standby.contains(node) {
+    } else if facts.node_leaves || intents.cluster_stopped || is_in_standby {
         after_its_users
     } else if record.awaits_former_service(id, node) {
         Want::Hold

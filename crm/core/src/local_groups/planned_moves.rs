@@ -69,6 +69,16 @@ impl LocalGroups {
     }
 }
 
+/// See [`crate::Node::drained_addresses`].
+pub(crate) fn drained_addresses(view: View<'_>) -> Vec<String> {
+    let Some(applied) = view.applied().filter(|_| has_authority(view)) else { return Vec::new() };
+    let (record, cluster) = (&applied.record, &applied.cluster);
+    let moves = record.moves.iter().filter(|(_, planned)| planned.has_begun);
+    let groups = moves.filter_map(|(id, _)| cluster.planned.drains.get(id).and(cluster.group(id)));
+    let resources = groups.flat_map(|group| &group.resources);
+    resources.flat_map(|resource| resource.claimed(ClaimKind::Address)).collect()
+}
+
 fn has_authority(view: View<'_>) -> bool {
     view.lease_holds() && view.fork().is_none() && !view.members.is_refused()
 }

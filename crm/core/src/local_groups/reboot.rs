@@ -16,6 +16,7 @@ const REVIEW: Span = Span::secs(3);
 pub(super) struct LocalReboot {
     report: RebootReport,
     ordered: Option<Stamp>,
+    is_updating: bool,
     /// The term in which such a step was last seen, and the end of the wait.
     review: Option<(Epoch, Time)>,
 }
@@ -26,8 +27,12 @@ impl LocalReboot {
         step.epoch == term || self.review.get_or_insert((term, now + REVIEW)).1 <= now
     }
 
+    pub(super) fn is_updating(&self) -> bool {
+        self.is_updating
+    }
+
     pub(super) fn report(&self, view: View<'_>) -> Option<Box<RebootReport>> {
-        view.applied()?.record.reboot.as_ref()?;
+        view.applied()?.record.reboot.as_ref().filter(|run| !run.is_dismissed)?;
         (!self.report.boot_id.is_empty()).then(|| Box::new(self.report.clone()))
     }
 }
@@ -35,6 +40,30 @@ impl LocalReboot {
 impl LocalGroups {
     pub(crate) fn set_boot_id(&mut self, id: String) {
         self.reboot.report.boot_id = id;
+    }
+
+    pub(crate) fn set_updating(&mut self, is_updating: bool) {
+        self.reboot.is_updating = is_updating;
+        self.report_again();
+    }
+
+    /// Whether its update runs, or it has been told to reboot. It then takes nothing over.
+    pub(crate) fn is_out_of_service(&self, view: View<'_>) -> bool {
+        let run = view.record().and_then(|record| record.reboot.as_ref());
+        let goes_down = run.is_some_and(|run| {
+            run.step == RebootStep::Rebooting && self.reboot.ordered == Some(run.since)
+        });
+        self.reboot.is_updating || goes_down
+    }
+
+    /// Whether this node acts as if it were not in standby: no operator has asked for that, and its
+    /// peer cannot end it.
+    pub(super) fn ignores_standby(&self, view: View<'_>) -> bool {
+        let run = view.record().and_then(|record| record.reboot.as_ref());
+        run.is_some_and(|run| run.owns_standby_of(&view.env.id))
+            && !view.lease_holds()
+            && !view.peers().values().any(|peer| peer.alive)
+            && !self.is_out_of_service(view)
     }
 
     pub(crate) fn run_reboot_command(&mut self, view: View<'_>, out: &mut Outbox<Effect>) {
@@ -63,13 +92,16 @@ impl LocalGroups {
             let order =
                 RebootOrder { since: run.since, step: run.step, command: command.to_owned() };
             out.output(Output::Reboot(Box::new(order)));
+            if run.step == RebootStep::Updating {
+                self.set_updating(true);
+            }
         }
     }
 
     pub(crate) fn on_reboot_command_ended(&mut self, since: Stamp, error: Option<String>) {
         if self.reboot.ordered == Some(since) {
             (self.reboot.report.ended, self.reboot.report.error) = (Some(since), error);
-            self.report_again();
+            self.set_updating(false);
         }
     }
 }

@@ -104,11 +104,12 @@ pub(super) fn is_banned(view: View<'_>, group: &Group, record: &Record) -> bool 
 /// Whether an operator has asked that this node does not start the group.
 pub(super) fn operator_forbids(env: &Env, group: &GroupId, record: &Record) -> bool {
     let intents = &record.intents;
+    let is_rebooted = record.reboot.as_ref().is_some_and(|run| run.owns_standby_of(&env.id));
     intents.stopped.contains(group)
         || intents.cluster_stopped
         || intents.in_maintenance(group)
         || record.awaited_handover(group).is_some()
-        || intents.standby.contains(&env.id)
+        || (intents.standby.contains(&env.id) && !is_rebooted)
 }
 
 /// An operator may have stopped the group in that record, or confirmed this node dead.

@@ -42,6 +42,8 @@ impl LocalGroups {
             readiness: findings.cloned(),
             refuses: view.refused_epoch(),
             reboot: self.reboot.report(view),
+            is_updating: self.reboot.is_updating(),
+            is_first_since_boot: self.first_since_boot,
         };
         if report == self.report {
             return;

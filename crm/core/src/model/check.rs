@@ -47,6 +47,24 @@ pub enum Probe {
     },
 }
 
+impl Probe {
+    /// Whether it connects to this address, as far as its definition shows.
+    #[must_use]
+    pub fn connects_to(&self, ip: IpAddr) -> bool {
+        match self {
+            Probe::Tcp { address } | Probe::Http(HttpProbe { address, .. }) => address.ip() == ip,
+            Probe::Ping { .. } => false,
+            Probe::Command { command, .. } => {
+                let is_part = |c: char| match ip {
+                    IpAddr::V4(_) => c.is_ascii_digit() || c == '.',
+                    IpAddr::V6(_) => c.is_ascii_hexdigit() || c == ':',
+                };
+                command.split(|c| !is_part(c)).any(|part| part.parse() == Ok(ip))
+            }
+        }
+    }
+}
+
 /// A `GET` request. It never goes through a proxy and follows no redirect.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HttpProbe {

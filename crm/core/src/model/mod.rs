@@ -3,6 +3,7 @@
 //! Every default is already filled in. `crm-config` makes it from text; the core receives that
 //! function from its shell and never parses anything itself.
 
+mod affected_groups;
 mod check;
 mod committed_text;
 mod exclusive_claims;

@@ -100,7 +100,8 @@ impl Node {
             self.outputs.extend(event.map(|it| Output::Event(it.into())));
         }
         self.plan_into(&mut next);
-        if next.reboot.as_ref().is_some_and(|it| it.step != RebootStep::Failed) {
+        if next.reboot.as_ref().is_some_and(|it| it.step != RebootStep::Failed && !it.is_dismissed)
+        {
             let status = self.snapshot().status(self.base.env.now);
             let event =
                 self.planner.advance_reboot(self.base.view(), &self.local, &status, &mut next);

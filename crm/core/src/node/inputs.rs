@@ -43,6 +43,7 @@ impl Node {
             Input::MiswiredRecalled { target, device } => {
                 self.fences.on_miswired_recalled(&self.base.env, target, device)
             }
+            Input::Updating(is_updating) => self.local.set_updating(is_updating),
             Input::RebootCommandEnded { since, error } => {
                 self.local.on_reboot_command_ended(since, error)
             }

@@ -280,6 +280,7 @@ impl Node {
         let own = view.peers().iter().any(is_silent).then(|| OwnState {
             lacks_network: self.local.lacks_network(view),
             needs_decision: self.local.needs_decision(view),
+            is_out_of_service: self.local.is_out_of_service(view),
             has_command: self.commands.waiting().any(|it| !matches!(it, Command::Leave { .. })),
             starts_cluster: self.commands.waiting().any(|it| *it == Command::StartCluster),
         });

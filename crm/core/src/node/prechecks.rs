@@ -3,9 +3,12 @@
 use super::Node;
 use crate::Output;
 use crate::data::packet::Message;
-use crate::data::readiness::{Precheck, PrecheckAnswer, PrecheckTask, ReadinessOrder};
+use crate::data::readiness::{
+    Precheck, PrecheckAnswer, PrecheckTask, ReadinessOrder, precheck_limit,
+};
 use crate::readiness::precheck;
 use crate::types::id::{NodeId, RequestId};
+use crate::types::time::Span;
 
 impl Node {
     pub(super) fn ask_for_precheck(
@@ -23,7 +26,13 @@ impl Node {
 
     pub(super) fn begin_precheck(&mut self, from: NodeId, request: RequestId, question: &Precheck) {
         let tasks = precheck::tasks(self.base.view(), question);
-        self.outputs.push_back(Output::Precheck { from, request, tasks });
+        self.outputs.push_back(Output::Precheck { from, request, tasks, limit: question.limit() });
+    }
+
+    /// The time that a precheck needs for the configuration in force.
+    #[must_use]
+    pub fn precheck_limit(&self) -> Span {
+        self.base.env.config.as_deref().map(precheck_limit).unwrap_or_default()
     }
 
     /// The checks of one task of an [`Output::Precheck`]. `None` if its group is gone.

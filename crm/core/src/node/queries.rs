@@ -26,6 +26,13 @@ impl Node {
         self.local.held_addresses(self.base.view())
     }
 
+    /// The addresses that any node holds back for a planned move. A failed probe of one of them
+    /// shows no fault (R43).
+    #[must_use]
+    pub fn drained_addresses(&self) -> Vec<String> {
+        crate::local_groups::planned_moves::drained_addresses(self.base.view())
+    }
+
     /// This node's own view; complete if it coordinates.
     #[must_use]
     pub fn status(&self, now: Time) -> Status {

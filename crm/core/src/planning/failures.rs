@@ -123,6 +123,11 @@ pub(super) fn count_failures(
         let Some(incarnation) = incarnation else { continue };
         let counted = match next.failures_counted.get(name) {
             Some((run, number)) if *run == incarnation => *number,
+            Some(_) if report.is_first_since_boot => {
+                forget_failures_on(next, name);
+                next.failures_counted.remove(name);
+                0
+            }
             _ => 0,
         };
         for failure in report.failures.iter().filter(|failure| failure.number > counted) {
@@ -150,6 +155,14 @@ pub(super) fn count_failures(
     for (node, group, reason) in lines {
         out.event(EventData::FailureCounted { node, group, reason });
     }
+}
+
+/// A reboot is the usual cure for a sick node. A failed stop needs its own proof.
+fn forget_failures_on(next: &mut Record, node: &NodeId) {
+    for nodes in next.failures.values_mut() {
+        nodes.retain(|on, failures| on != node || failures.stop_failed);
+    }
+    next.failures.retain(|_, nodes| !nodes.is_empty());
 }
 
 /// Failed stops whose node has since checked again, perhaps after a boot, and reports the group

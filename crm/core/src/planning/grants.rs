@@ -249,6 +249,18 @@ fn change_grant(
             && !may_run.elsewhere_but(group, node, owner)
     };
 
+    // R43: a move that is called off during its drain stops nothing. The owner stays the same.
+    let report = local.report_of(view, owner).filter(|report| report.obeyed >= grant.since);
+    if grant.state == GrantState::Ending
+        && wanted.as_ref() == Some(owner)
+        && report.and_then(|it| it.groups.get(group)).is_some_and(|state| state.can_resume)
+        && free.is_none()
+        && !next.intents.in_maintenance(group)
+    {
+        next.grants.insert(group.clone(), Grant::held(owner.clone(), stamp));
+        return Some(GrantChange::Returned { to: from });
+    }
+
     // A primary is chosen only while no node has the role, so a stopped one gives it up even if it
     // is wanted back.
     let vacates = grant.state == GrantState::Ending

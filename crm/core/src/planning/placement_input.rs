@@ -20,7 +20,7 @@ use crate::membership::peer::Peer;
 use crate::model::Cluster;
 use crate::outbox::Outbox;
 use crate::placement::{
-    Hindered, NeedsSituation, NodeSituation, Placement, Situation, Steps, place,
+    Hindered, NeedsSituation, NodeSituation, Placement, Situation, Steps, is_exclusive, place,
 };
 use crate::readiness::schedule::ReadinessChecks;
 use crate::replication::primary_candidates::Election;
@@ -104,7 +104,8 @@ impl Planner {
         let questions = self.unmark_current_copies(view, local, next, cluster, out);
 
         let nodes = situations(view, next, cluster);
-        let to_reboot = nodes_to_reboot(view, local);
+        let mut to_reboot = nodes_to_reboot(view, local);
+        to_reboot.extend(updating_nodes(view, local));
         let elections = elect_primaries(view, local, next, cluster, &nodes, &to_reboot, out);
         let hindered = self.hindered(view, local, next);
         let may_run = may_run(view, local, &nodes, cluster);
@@ -225,6 +226,10 @@ impl Planner {
                 nodes.entry((*node).clone()).or_insert(Readiness::Pending);
             }
         }
+        for (group, node) in awaited_standbys(&reports, next, cluster) {
+            let nodes = unready.entry(group.clone()).or_default();
+            nodes.entry(node.clone()).or_insert(Readiness::Pending);
+        }
 
         let on_trial = self.rollouts.iter().filter(|it| matches!(it.1, RolloutWait::Trial { .. }));
         let restarting = next.intents.rolling.keys().chain(on_trial.map(|(id, _)| id));
@@ -270,6 +275,12 @@ impl Planner {
         }
         paused
     }
+}
+
+/// R44: the nodes whose update command still runs, even if its run has ended.
+fn updating_nodes(view: View<'_>, local: &LocalGroups) -> Vec<(NodeId, String)> {
+    let nodes = local.reports(view).into_iter().filter(|(_, report)| report.is_updating);
+    nodes.map(|(node, _)| (node.clone(), "its update is still running".to_owned())).collect()
 }
 
 /// The state of every configured node, and of every other one that still owns a group.
@@ -360,6 +371,28 @@ fn unchecked_copies<'a>(
         }
     }
     unchecked
+}
+
+/// The groups that follow a standby, each with the nodes on which one is just coming up.
+fn awaited_standbys<'a>(
+    reports: &SortedMap<&'a NodeId, &Report>,
+    next: &Record,
+    cluster: &'a Cluster,
+) -> Vec<(&'a GroupId, &'a NodeId)> {
+    let mut awaited = Vec::new();
+    for service in cluster.managed() {
+        let Some(primary) = next.owner(&service.group_id()) else { continue };
+        for (node, report) in reports.iter().filter(|(node, _)| **node != primary) {
+            let copy = report.copies.get(&service.id);
+            if copy.is_some_and(|copy| !copy.streams && copy.problem.is_none()) {
+                let readers = cluster.followers(service.id.as_str()).filter(|group| {
+                    group.follow.as_ref().is_some_and(|follow| !is_exclusive(&follow.role))
+                });
+                awaited.extend(readers.map(|group| (&group.id, *node)));
+            }
+        }
+    }
+    awaited
 }
 
 /// The phase of each granted group on its owner.

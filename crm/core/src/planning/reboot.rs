@@ -5,7 +5,7 @@ use super::placement_input::situations;
 use super::planned_moves::{Scene, holder};
 use crate::consensus::View;
 use crate::data::packet::GroupPhase;
-use crate::data::reboot::{RebootRun, RebootStep};
+use crate::data::reboot::{KEPT_RUN_MINOR, RebootRun, RebootStep};
 use crate::data::record::Record;
 use crate::data::status::Status;
 use crate::data::status::event::EventData;
@@ -14,11 +14,12 @@ use crate::model::{Cluster, SyncMode};
 use crate::placement::{NodeSituation, Refusal, why_not_empty};
 use crate::types::id::{GroupId, NodeId, Stamp};
 use crate::types::time::{Span, Time};
+use crm_collections::SortedMap;
 
 const POLL: Span = Span::millis(500);
 /// How long the groups must be served, or the redundancy be full, before the next step.
 const STABLE: Span = Span::secs(3);
-/// How long a run stays in the record after its end, so that `crm reboot` can show the result.
+/// How long the status shows a run after its end, unless it has failed.
 const SHOWN_FOR: Span = Span::secs(30);
 
 /// What this coordinator has seen of the present step.
@@ -28,6 +29,8 @@ pub(super) struct StepWatch {
     began: Time,
     fulfilled_since: Option<Time>,
     waits_for: Option<String>,
+    /// The groups that hold their writes back, each since when.
+    frozen_since: SortedMap<GroupId, Time>,
 }
 
 enum Progress {
@@ -38,7 +41,7 @@ enum Progress {
 
 impl Planner {
     pub(crate) fn reboot_status(&self, record: &Record) -> Option<Box<RebootRun>> {
-        let mut run = record.reboot.clone()?;
+        let mut run = record.reboot.clone().filter(|run| !run.is_dismissed)?;
         let waits_for = self.reboot.waits_for.clone().filter(|_| self.reboot.since == run.since);
         run.reason = run.reason.or(waits_for);
         Some(run)
@@ -53,14 +56,21 @@ impl Planner {
         next: &mut Record,
     ) -> Option<EventData> {
         let (now, cluster) = (view.env.now, view.env.config.as_ref()?);
-        let mut run = next.reboot.clone().filter(|it| it.step != RebootStep::Failed)?;
+        if view.all_understand(KEPT_RUN_MINOR) {
+            self.reboot.measure_waiting_writes(now, status, next.reboot.as_mut()?);
+        }
+        let mut run = next.reboot.clone()?;
         if self.reboot.since != run.since {
-            self.reboot = StepWatch { since: run.since, began: now, ..StepWatch::default() };
+            let frozen_since = std::mem::take(&mut self.reboot.frozen_since);
+            self.reboot =
+                StepWatch { since: run.since, began: now, frozen_since, ..StepWatch::default() };
         }
         self.plan_again_at(Some(now + POLL));
         let (lasted, limit) = (now.since(self.reboot.began), cluster.planned.reboot.timeout);
         if run.has_ended() {
-            next.reboot.take_if(|_| lasted >= SHOWN_FOR);
+            if lasted >= SHOWN_FOR {
+                dismiss(view, next);
+            }
             return None;
         }
 
@@ -85,6 +95,9 @@ impl Planner {
 
         self.instructed = next.stamp;
         run.reason = reason;
+        if matches!(step, RebootStep::Done | RebootStep::Cancelled | RebootStep::Failed) {
+            self.reboot.end_waits(now, &mut run, |_| true);
+        }
         Some(begin_step(next, run, step))
     }
 
@@ -146,7 +159,7 @@ impl Planner {
         }
     }
 
-    /// Once the redundancy is full, puts the node with the least work first.
+    /// Puts the node with the least work first, among those without which all would be served.
     fn choose_node(
         &mut self,
         scene: Scene<'_>,
@@ -158,12 +171,13 @@ impl Planner {
         if run.is_cancelled {
             return Progress::Next(RebootStep::Cancelled);
         }
-        let missing = status.missing_redundancy(|id| run.groups.contains(id));
-        if !self.reboot.is_stable(view.env.now, missing.is_none()) {
-            return Progress::Waits(missing);
+        let next_node = status.next_to_reboot(&run.remaining, |id| run.groups.contains(id));
+        if !self.reboot.is_stable(view.env.now, next_node.is_ok()) {
+            return Progress::Waits(next_node.err());
         }
 
-        run.remaining.sort_by_key(|node| status.reboot_rank(node));
+        let chosen = next_node.ok().flatten();
+        run.remaining.sort_by_key(|node| (Some(node) != chosen.as_ref(), status.reboot_rank(node)));
         let Some(node) = run.remaining.first() else { return Progress::Next(RebootStep::Done) };
         if let Some(why) = self.why_indispensable(cluster, next, node) {
             return Progress::Failed(why);
@@ -207,6 +221,23 @@ impl Planner {
 }
 
 impl StepWatch {
+    /// Adds each wait to the run when it has ended, so that it costs one record.
+    fn measure_waiting_writes(&mut self, now: Time, status: &Status, run: &mut RebootRun) {
+        let frozen = status.groups.iter().filter(|it| it.frozen.is_some() && !run.has_ended());
+        let frozen = Vec::from_iter(frozen.map(|group| &group.id));
+        for id in &frozen {
+            self.frozen_since.entry((*id).clone()).or_insert(now);
+        }
+        self.end_waits(now, run, |id| !frozen.contains(&id));
+    }
+
+    fn end_waits(&mut self, now: Time, run: &mut RebootRun, has_ended: impl Fn(&GroupId) -> bool) {
+        for (id, since) in self.frozen_since.extract_if(.., |id, _| has_ended(id)) {
+            let total = run.writes_waited.entry(id).or_default();
+            *total = *total + now.since(since);
+        }
+    }
+
     fn is_stable(&mut self, now: Time, is_fulfilled: bool) -> bool {
         self.fulfilled_since = self.fulfilled_since.or(Some(now)).filter(|_| is_fulfilled);
         self.fulfilled_since.is_some_and(|since| now.since(since) >= STABLE)
@@ -243,6 +274,14 @@ fn interruption(scene: Scene<'_>, next: &Record, run: &RebootRun) -> Option<Stri
             .find(|(node, now)| before.get(id).and_then(|it| it.get(*node)) != Some(now))?;
         Some(format!("{id} has failed on {node}"))
     })
+}
+
+/// Takes a run that has ended out of the status. Its result stays in the record.
+pub(crate) fn dismiss(view: View<'_>, next: &mut Record) {
+    next.reboot.take_if(|_| !view.all_understand(KEPT_RUN_MINOR));
+    if let Some(run) = &mut next.reboot {
+        run.is_dismissed = true;
+    }
 }
 
 /// Also begins and ends the standby of the node whose turn it is.

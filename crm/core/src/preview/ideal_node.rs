@@ -400,6 +400,7 @@ impl IdealNode {
             is_removed: !cluster.has_service_on(id, &self.id),
             stops_for_restart: intents.rolling.get(id).is_some_and(|it| it.stops(&self.id)),
             is_in_use: !users.is_empty(),
+            ignores_standby: false,
         };
         let orders = GroupOrders {
             want: service_want(record, id, &self.id, facts),
@@ -418,7 +419,10 @@ impl IdealNode {
             state.state = NeedState::Pending;
         } else if let Some(Calls { stops, starts }) = carry_out(orders, present, 1) {
             if stops {
-                log.services.push(self.step(id, true));
+                // Only a service with the same resources is the same one under a new name.
+                let new = cluster.service_group(id);
+                let is_renamed = new.is_some_and(|new| new.consists_of(service.resources.iter()));
+                log.services.push(self.step(if is_renamed { id } else { &service.id }, true));
                 let risk = format!("{id}, which it needs, is stopped on {}", self.id);
                 log.risks.extend(users.iter().map(|group| (group.id.clone(), risk.clone())));
             }

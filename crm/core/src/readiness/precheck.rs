@@ -5,11 +5,12 @@ use crate::data::readiness::{
     Precheck, PrecheckTask, ReadinessOrder, ResourceOrder, Subject, resource_orders,
 };
 use crate::local_groups::LocalGroups;
-use crate::model::{Cluster, Group, Resource};
+use crate::model::{Cluster, Group, HttpProbe, Probe, Resource};
 use crate::types::id::{GroupId, ResourceId};
 use crm_collections::SortedSet;
 use crm_metadata::ClaimKind;
 use std::cell::OnceCell;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 pub(crate) fn orders(
@@ -107,12 +108,47 @@ impl Edit<'_> {
             .health_checks
             .extend(changed.filter_map(|(new, _)| Some((new.id.clone(), new.check.clone()?))));
         let named = self.new.checks.iter().filter(|it| {
-            group.needs.iter().any(|need| need == it.id.as_str()) && !self.old.checks.contains(it)
+            group.needs.iter().any(|need| need == it.id.as_str())
+                && !self.old.checks.contains(it)
+                && !self.may_start_target_of(&it.check.probe)
         });
         order
             .health_checks
             .extend(named.map(|it| (ResourceId::new(it.id.as_str()), it.check.clone())));
         order
+    }
+
+    /// Whether the edit starts what this probe may ask, so that a failure now would show nothing.
+    fn may_start_target_of(&self, probe: &Probe) -> bool {
+        let target = match probe {
+            Probe::Tcp { address } | Probe::Http(HttpProbe { address, .. }) => vec![address.ip()],
+            Probe::Ping { addresses } => addresses.clone(),
+            Probe::Command { .. } => Vec::new(),
+        };
+        let is_at = |address: &str| target.iter().any(|ip| is_same_host(address, *ip));
+        let addresses = |group: &Group| {
+            let claims = group.resources.iter().flat_map(|it| it.claimed(ClaimKind::Address));
+            Vec::from_iter(claims)
+        };
+
+        let mut links = self.new.nodes.iter().flat_map(|node| &node.links);
+        let mut floating = self.new.groups.iter().flat_map(addresses);
+        let is_of_cluster = target.iter().all(IpAddr::is_loopback)
+            || links.any(|link| is_at(link))
+            || floating.any(|address| is_at(&address));
+
+        let is_known = |new: &Resource| {
+            let mut known = self.old.all_groups().flat_map(|group| &group.resources);
+            known.any(|old| old.acts_alike(new))
+        };
+        let mut changed = self.new.all_groups().filter(|it| !it.resources.iter().all(is_known));
+        is_of_cluster
+            && changed.any(|group| {
+                self.new.service_group(&group.id).is_some()
+                    || addresses(group).iter().any(|it| {
+                        it.parse().is_ok_and(|ip| target.contains(&ip) || probe.connects_to(ip))
+                    })
+            })
     }
 
     /// Whether a new resource that is found running cannot be one of the cluster's. The status
@@ -145,4 +181,9 @@ impl Edit<'_> {
         order.resources.extend(running[kept..].iter().map(|it| ResourceOrder::new(it)));
         order
     }
+}
+
+/// A link may have a port.
+fn is_same_host(address: &str, ip: IpAddr) -> bool {
+    address.parse() == Ok(ip) || address.parse().is_ok_and(|it: SocketAddr| it.ip() == ip)
 }

@@ -142,6 +142,7 @@ impl Snapshot<'_> {
             connections_cut: self.planner.connections_cut(id),
             data,
             readiness: self.readiness_of(spec, record, owner.as_ref()),
+            move_fault: of_owner.as_ref().and_then(|report| report.move_fault.clone()),
             in_use: of_owner.as_ref().and_then(|report| report.in_use.clone()),
             id: id.clone(),
             ending: grant.is_some_and(|grant| grant.state == GrantState::Ending),

@@ -82,6 +82,7 @@ impl Snapshot<'_> {
             maintained: self.maintenance.maintained(self.view, now),
             rollouts: self.rollout_statuses(),
             reboot: record.and_then(|it| self.planner.reboot_status(it)),
+            last_reboot: record.and_then(|it| it.reboot.clone()).filter(|run| run.is_dismissed),
             under_way: self.under_way().unwrap_or_default(),
             interrupted: record.map(|it| it.intents.interrupted.clone()).unwrap_or_default(),
             fencing_times: fencing_times(self.view, self.local),

@@ -9,9 +9,13 @@ use self::http_child::HttpChild;
 use crate::executor::{CallContext, CheckCommand, cancellation};
 use crm_collections::SortedMap;
 use crm_core::Input;
-use crm_core::data::checks::{CheckOrder, CheckRun, CheckSubject, Health, RiseAndFall};
+use crm_core::data::checks::{
+    CheckFailure, CheckOrder, CheckRun, CheckSubject, Health, RiseAndFall,
+};
 use crm_core::model::{Check, Probe};
 use crm_core::types::time::Time;
+use std::cell::RefCell;
+use std::net::IpAddr;
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -29,6 +33,8 @@ pub(crate) struct Checks {
     running: SortedMap<CheckRun, TaskHandle>,
     /// The HTTP checks own it, so it ends with the last of them.
     http: Weak<HttpChild>,
+    /// The addresses that a planned move holds back.
+    drained: Rc<RefCell<Vec<IpAddr>>>,
 }
 
 #[derive(Debug)]
@@ -40,7 +46,11 @@ struct TaskHandle {
 
 impl Checks {
     pub(crate) fn new(context: Rc<CallContext>) -> Checks {
-        Checks { context, running: SortedMap::new(), http: Weak::new() }
+        Checks { context, running: SortedMap::new(), http: Weak::new(), drained: Rc::default() }
+    }
+
+    pub(crate) fn note_drained(&self, addresses: &[String]) {
+        self.drained.replace(addresses.iter().flat_map(|address| address.parse()).collect());
     }
 
     pub(crate) fn start(&mut self, order: CheckOrder) {
@@ -48,10 +58,10 @@ impl Checks {
         let (reprobe, requests) = watch::channel(None);
         self.running.insert(order.run, TaskHandle { stop, reprobe });
         let (context, check) = (self.context.clone(), order.check.clone());
-        let timeout = check.timeout;
+        let (timeout, drained) = (check.timeout, self.drained.clone());
         let http = matches!(check.probe, Probe::Http(_)).then(|| self.http_child());
         tokio::task::spawn_local(async move {
-            let task = Task { context: &context, order: &order, stopped, requests };
+            let task = Task { context: &context, order: &order, drained, stopped, requests };
             match (&check.probe, http) {
                 (Probe::Command { command, user }, _) => {
                     let mut command = CheckCommand::new(&context, &order, command, user.as_deref());
@@ -121,9 +131,20 @@ pub(crate) async fn try_once(
     }
 }
 
+/// R43: a drain is no fault of any node. A command may use a name for the address, so its timeout
+/// is excused too.
+fn is_due_to_drain(order: &CheckOrder, result: &Health, drained: &[IpAddr]) -> bool {
+    let probe = &order.check.probe;
+    let Health::Failing(failure) = result else { return false };
+    let may_be_held =
+        matches!((probe, failure), (Probe::Command { .. }, CheckFailure::TimedOut { .. }));
+    drained.iter().any(|address| may_be_held || probe.connects_to(*address))
+}
+
 struct Task<'a> {
     context: &'a CallContext,
     order: &'a CheckOrder,
+    drained: Rc<RefCell<Vec<IpAddr>>>,
     stopped: oneshot::Receiver<()>,
     requests: watch::Receiver<Option<Time>>,
 }
@@ -136,11 +157,15 @@ impl Task<'_> {
     ) {
         let interval = Duration::from_micros(self.order.check.interval.as_micros());
         let (mut verdict, first) = (RiseAndFall::new(self.order), Instant::now());
-        let mut request = None;
+        let (mut request, mut has_passed) = (None, false);
         loop {
-            let begun = Instant::now();
+            let (begun, drained_before) = (Instant::now(), self.drained.borrow().clone());
             let Some(result) = probe(&mut self.stopped).await else { return };
-            if let Some(input) = verdict.count(result) {
+
+            let drained = [drained_before, self.drained.borrow().clone()].concat();
+            let is_excused = has_passed && is_due_to_drain(self.order, &result, &drained);
+            has_passed |= result == Health::Passing;
+            if let Some(input) = (!is_excused).then(|| verdict.count(result)).flatten() {
                 self.context.to_loop.input(input);
             }
             if let Some(request) = request.take() {

@@ -47,6 +47,7 @@ impl Daemon {
         }));
 
         self.parts.processes.hold(self.node.held_addresses());
+        self.parts.processes.note_drained(self.node.drained_addresses());
         while let Some(output) = self.node.poll_output() {
             match output {
                 Output::Send { to, mut packet, minor } => {
@@ -124,8 +125,8 @@ impl Daemon {
                 Output::Preview { request, preview } => {
                     self.requests.answer(request, Reply::Preview(preview));
                 }
-                Output::Precheck { from, request, tasks } => {
-                    self.readiness.begin_precheck(clock::now(), (from, request), tasks);
+                Output::Precheck { from, request, tasks, limit } => {
+                    self.readiness.begin_precheck(clock::now(), (from, request), tasks, limit);
                 }
                 Output::Prechecked { request, answer } => {
                     self.requests.answer(request, Reply::Precheck(answer))

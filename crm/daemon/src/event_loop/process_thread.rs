@@ -59,6 +59,7 @@ enum Job {
     CheckSuccessor,
     MoveStep(Box<MoveOrder>),
     Hold(Vec<HeldAddress>),
+    Drained(Vec<String>),
     Reboot(Box<RebootOrder>),
     CheckReadiness(Box<ReadinessOrder>),
     Cancel(OpId),
@@ -110,6 +111,7 @@ pub(crate) struct ProcessThread {
     answered: Arc<AtomicU64>,
     next_ping: Time,
     held: Vec<HeldAddress>,
+    drained: Vec<String>,
 }
 
 /// What the thread needs to start.
@@ -173,7 +175,15 @@ impl ProcessThread {
         let settled = settled.await.unwrap_or_else(|_| Err(ENDED.to_owned()))?;
         let next_ping = crate::system::clock::now() + PING_INTERVAL;
         Ok((
-            ProcessThread { jobs, ended, pings_sent: 0, answered, next_ping, held: Vec::new() },
+            ProcessThread {
+                jobs,
+                ended,
+                pings_sent: 0,
+                answered,
+                next_ping,
+                held: Vec::new(),
+                drained: Vec::new(),
+            },
             settled,
         ))
     }
@@ -212,6 +222,14 @@ impl ProcessThread {
         if addresses != self.held {
             self.held.clone_from(&addresses);
             self.submit(Job::Hold(addresses));
+        }
+    }
+
+    /// Replaces the addresses that any node holds back.
+    pub(crate) fn note_drained(&mut self, addresses: Vec<String>) {
+        if addresses != self.drained {
+            self.drained.clone_from(&addresses);
+            self.submit(Job::Drained(addresses));
         }
     }
 
@@ -392,6 +410,7 @@ impl Worker {
         let fencing = Rc::new(RefCell::new(Fencing::new(context.clone())));
         let services = Services::new(context.clone());
         let checks = Checks::new(context.clone());
+        setup.reboot.watch_updates(context.to_loop.clone());
         Ok((
             Worker {
                 held: HeldAddresses::start(context.clone()),
@@ -469,6 +488,7 @@ impl Worker {
                 });
             }
             Job::Hold(addresses) => self.held.set(&addresses),
+            Job::Drained(addresses) => self.checks.note_drained(&addresses),
             Job::Reboot(order) => {
                 tokio::task::spawn_local(
                     self.reboot.clone().run(order, self.context.to_loop.clone()),

@@ -13,7 +13,7 @@ use crm_collections::SortedMap;
 use crm_core::data::command::{Command, Outcome};
 use crm_core::data::compat::events::parse_alert_note;
 use crm_core::data::preview::{Preview, Scenario};
-use crm_core::data::readiness::{PRECHECK_LIMIT, Precheck};
+use crm_core::data::readiness::Precheck;
 use crm_core::data::record::Record;
 use crm_core::data::revision::REVISIONS_MINOR;
 use crm_core::data::status::event::{EventData, OperatorAction};
@@ -156,9 +156,10 @@ impl Daemon {
                 let request = self.requests.add(answer, PREVIEW_TIMEOUT, awaited);
                 return self.input(Input::PreviewWanted { request, scenario: *scenario });
             }
-            Request::Precheck { node, precheck } => {
+            Request::Precheck { node, mut precheck } => {
+                precheck.limit = precheck.limit.max(self.node.precheck_limit());
                 let awaited = Awaited::Precheck(node.clone(), precheck.clone());
-                let request = self.requests.add(answer, PRECHECK_LIMIT + REPEAT * 3, awaited);
+                let request = self.requests.add(answer, precheck.limit() + REPEAT * 3, awaited);
                 return self.ask(Input::PrecheckWanted { request, node, precheck });
             }
             Request::Revisions => Reply::Revisions(self.node.newest_known_record().map_or_else(

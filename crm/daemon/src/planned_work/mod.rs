@@ -2,4 +2,5 @@
 
 pub(crate) mod held_addresses;
 pub(crate) mod move_steps;
+mod open_requests;
 pub(crate) mod reboot_commands;

@@ -1,16 +1,20 @@
 //! Prepares a group for a planned move, and drains it.
 
 use super::held_addresses::HeldAddresses;
+use super::open_requests::OpenRequests;
 use crate::executor::{CallContext, ReadOnlyCalls, call_agent, cancellation};
+use crm_agents::OPEN_SESSIONS;
 use crm_agents::metadata::{DRAIN, PREPARE, UNPREPARE};
 use crm_core::data::operation::{OpOutcome, OpResult, Operation};
 use crm_core::data::planned_move::{CONNECTIONS_LEFT, MoveOrder, MoveStep};
 use crm_core::types::time::Span;
+use crm_linux::procfs;
+use crm_linux::sock_diag::{self, TcpSocket};
 use std::net::IpAddr;
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::sync::oneshot;
-use tokio::task::spawn_local;
+use tokio::task::{spawn_blocking, spawn_local};
 use tokio::time::Instant;
 
 const POLL: Duration = Duration::from_millis(20);
@@ -31,7 +35,7 @@ pub(crate) async fn carry_out(
     };
     let mut error = None;
     for operation in order.calls {
-        error = error.or(call(&context, operation, action, end, &mut cancelled).await);
+        error = error.or(call(&context, operation, action, end, &mut cancelled).await.err());
     }
     result(error)
 }
@@ -41,26 +45,30 @@ fn result(error: Option<String>) -> OpResult {
     OpResult { reason: error, ..OpResult::of(outcome) }
 }
 
-/// Returns why it has failed.
+/// The error says why it has failed.
 async fn call(
     context: &CallContext,
     mut operation: Operation,
     action: &str,
     end: Instant,
     cancelled: &mut oneshot::Receiver<()>,
-) -> Option<String> {
-    operation.timeout =
-        Span::millis(end.checked_duration_since(Instant::now())?.as_millis() as u64);
+) -> Result<OpResult, String> {
+    let left = end.saturating_duration_since(Instant::now());
+    if left.is_zero() {
+        return Ok(OpResult::of(OpOutcome::Cancelled));
+    }
+    operation.timeout = Span::millis(left.as_millis() as u64);
     let result = ReadOnlyCalls(context).beside_status(&operation, action, cancelled).await;
     let why = match result.outcome {
-        OpOutcome::Done | OpOutcome::Cancelled => return None,
-        OpOutcome::Failed { code } if UNKNOWN_ACTION.contains(&code) => return None,
+        OpOutcome::Done | OpOutcome::Cancelled => return Ok(result),
+        OpOutcome::Failed { code } if UNKNOWN_ACTION.contains(&code) => return Ok(result),
         OpOutcome::TimedOut => "it did not end in time",
         _ => result.reason.as_deref().unwrap_or("the agent gave no reason"),
     };
-    Some(format!("`{action}` of {} failed: {why}", operation.resource))
+    Err(format!("`{action}` of {} failed: {why}", operation.resource))
 }
 
+/// Waits until no request is open and the agents have ended their sessions.
 async fn drain(
     context: Rc<CallContext>,
     held: &HeldAddresses,
@@ -68,54 +76,74 @@ async fn drain(
     end: Instant,
     mut cancelled: oneshot::Receiver<()>,
 ) -> OpResult {
+    if let Err(error) = held.install().await {
+        return result(Some(error));
+    }
+
+    let (cancel_hook, hook_cancelled) = oneshot::channel();
+    let hook = order.hook.map(|hook| {
+        let context = context.clone();
+        spawn_local(async move { call_agent(&context, &hook, hook_cancelled).await })
+    });
+    let calls = Vec::from_iter(order.calls.into_iter().map(|operation| {
+        let (context, (cancel, mut cancelled)) = (context.clone(), oneshot::channel());
+        let task = async move { call(&context, operation, DRAIN, end, &mut cancelled).await };
+        (cancel, spawn_local(task))
+    }));
+
     let addresses = Vec::from_iter(order.addresses.iter().flat_map(|it| it.parse::<IpAddr>()));
-    let mut error = held.install().await.err();
-    let mut left = count_connections(&addresses).await;
-
-    if error.is_none() {
-        let (cancel_hook, hook_cancelled) = oneshot::channel();
-        let hook = order.hook.map(|hook| {
-            let context = context.clone();
-            spawn_local(async move { call_agent(&context, &hook, hook_cancelled).await })
-        });
-        let calls = Vec::from_iter(order.calls.into_iter().map(|operation| {
-            let (context, (cancel, mut cancelled)) = (context.clone(), oneshot::channel());
-            (
-                cancel,
-                spawn_local(
-                    async move { call(&context, operation, DRAIN, end, &mut cancelled).await },
-                ),
-            )
-        }));
-
-        let all_have_ended = async {
-            while left != Some(0) || hook.as_ref().is_some_and(|it| !it.is_finished()) {
-                tokio::time::sleep(POLL).await;
-                left = count_connections(&addresses).await;
+    let limit = Duration::from_micros(order.limit.as_micros());
+    let is_proxy = spawn_blocking(haproxy_runs).await.unwrap_or_default();
+    let mut requests = OpenRequests::new(addresses, limit, is_proxy);
+    let mut listing = Ok(());
+    let all_have_ended = async {
+        loop {
+            listing = sockets().await.map(|sockets| requests.update(&sockets));
+            // A session in a transaction looks idle, so only its agent can tell.
+            let has_sessions =
+                !requests.is_empty() && calls.iter().any(|(_, call)| !call.is_finished());
+            let hook_runs = hook.as_ref().is_some_and(|hook| !hook.is_finished());
+            if listing.is_err() || !(requests.has_work() || has_sessions || hook_runs) {
+                return;
             }
-        };
-        tokio::select! {
-            _ = tokio::time::timeout_at(end, all_have_ended) => {}
-            () = cancellation(&mut cancelled) => {}
+            tokio::time::sleep(POLL).await;
         }
+    };
+    tokio::select! {
+        _ = tokio::time::timeout_at(end, all_have_ended) => {}
+        () = cancellation(&mut cancelled) => {}
+    }
 
-        let _ = cancel_hook.send(());
-        for (cancel, call) in calls {
-            let _ = cancel.send(());
-            if call.is_finished() {
-                error = error.or(call.await.ok().flatten());
+    let _ = cancel_hook.send(());
+    let (mut sessions, mut error, mut is_known) = (Vec::new(), None, true);
+    for (cancel, call) in calls {
+        let _ = cancel.send(());
+        match if call.is_finished() { call.await.ok() } else { None } {
+            Some(Ok(ended)) => {
+                let named = ended.attributes.get(OPEN_SESSIONS).map_or("", String::as_str);
+                sessions.extend(named.split(' ').flat_map(str::parse::<u16>));
             }
+            Some(Err(why)) => (error, is_known) = (Some(why), false),
+            None => is_known = false,
         }
     }
 
+    if let Err(why) = listing {
+        return result(Some(format!("`drain` cannot list the connections: {why}")));
+    }
+    // Without its agent's answer, any connection may be in a transaction.
+    let cut = requests.count_unfinished(|client| !is_known || sessions.contains(&client.port()));
     let mut result = result(error);
-    result.attributes.extend(left.map(|it| (CONNECTIONS_LEFT.to_owned(), it.to_string())));
+    result.attributes.insert(CONNECTIONS_LEFT.to_owned(), cut.to_string());
     result
 }
 
 /// On another thread, because a busy server has very many sockets.
-async fn count_connections(addresses: &[IpAddr]) -> Option<usize> {
-    let addresses = addresses.to_vec();
-    let clients = tokio::task::spawn_blocking(move || crm_agents::clients_of(&addresses));
-    Some(clients.await.ok()?.ok()?.len())
+async fn sockets() -> std::io::Result<Vec<TcpSocket>> {
+    spawn_blocking(|| sock_diag::all(sock_diag::OPEN | sock_diag::LISTENING)).await?
+}
+
+fn haproxy_runs() -> bool {
+    let name = |pid| procfs::read(format!("/proc/{pid}/comm"));
+    procfs::pids().into_iter().flatten().any(|pid| name(pid).is_ok_and(|it| it == "haproxy\n"))
 }

@@ -49,18 +49,31 @@ impl RebootCommands {
             Err(error) => Some(format!("the {name} command cannot be run: {error}")),
         };
         to_loop.input(Input::RebootCommandEnded { since: order.since, error });
+        self.watch_updates(to_loop);
+    }
+
+    /// Reports an update that an earlier run or daemon instance has begun, and later its end.
+    pub(crate) fn watch_updates(&self, to_loop: LoopSender) {
+        let Some(result) = self.running_update() else { return };
+        to_loop.input(Input::Updating(true));
+        tokio::task::spawn_local(async move {
+            let _ = exit_code(&result).await;
+            to_loop.input(Input::Updating(false));
+        });
+    }
+
+    /// The file for the exit code of an update that has not ended.
+    fn running_update(&self) -> Option<PathBuf> {
+        let files = self.run_dir.read_dir().ok()?.flatten();
+        let updates = files.filter(|it| it.file_name().as_encoded_bytes().starts_with(b"update-"));
+        let mut paths = updates.map(|file| file.path());
+        paths.find(|path| File::open(path).is_ok_and(|file| file.try_lock_shared().is_err()))
     }
 
     /// The reaper collects the process.
     fn start(&self, text: &str, result: &Path, log: &Path) -> io::Result<()> {
-        for file in self.run_dir.read_dir()?.flatten() {
-            let is_update = file.file_name().as_encoded_bytes().starts_with(b"update-");
-            if is_update
-                && file.path() != result
-                && File::open(file.path())?.try_lock_shared().is_err()
-            {
-                return Err(io::Error::other("an earlier update is still running"));
-            }
+        if self.running_update().is_some_and(|running| running != result) {
+            return Err(io::Error::other("an earlier update is still running"));
         }
 
         let result = File::create_new(result)?;

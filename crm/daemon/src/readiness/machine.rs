@@ -5,7 +5,7 @@ use crate::event_loop::loop_event::LoopEvent;
 use crate::executor::{CallContext, helper_program};
 use crate::links::parse_address;
 use crate::setup_checks::fence_wiring::{BMC_QUERY, has_bmc};
-use crate::setup_checks::{fencing_faults, group_faults};
+use crate::setup_checks::{drain_faults, fencing_faults, group_faults};
 use crm_core::data::readiness::{FileState, Findings, ReadinessFault, ReadinessOrder, Subject};
 use crm_core::types::id::{Digest, NodeId};
 use nix::ifaddrs::getifaddrs;
@@ -90,6 +90,7 @@ impl Machine {
             let cluster = &order.cluster;
             let groups = cluster.groups.iter().filter(|it| order.setup_of.contains(&it.id));
             findings.setup = group_faults(cluster, groups);
+            findings.setup.extend(drain_faults(cluster, &self.node));
             findings.setup.extend(fencing_faults(&self.state, cluster, &self.node, bmc));
         }
         for path in &order.files {

@@ -1,15 +1,15 @@
 //! Works through the orders of the prechecks that nodes have asked this one for.
 
-use super::{GROUPS_AT_ONCE, OpenChecks};
-use crm_core::data::readiness::{
-    Findings, PRECHECK_LIMIT, PrecheckAnswer, PrecheckTask, ReadinessOrder,
-};
+use super::OpenChecks;
+use crm_core::data::readiness::{Findings, PrecheckAnswer, PrecheckTask, ReadinessOrder};
 use crm_core::types::id::{NodeId, RequestId};
-use crm_core::types::time::Time;
+use crm_core::types::time::{Span, Time};
 use crm_core::{Input, Node};
 
 /// Further questions are dropped, and asked again.
 const PRECHECKS_MAX: usize = 8;
+/// More than for the routine checks, so that their calls can share batches.
+const GROUPS_AT_ONCE: usize = 16;
 
 #[derive(Debug)]
 pub(super) struct OpenPrecheck {
@@ -26,11 +26,11 @@ impl OpenChecks {
         now: Time,
         asker: (NodeId, RequestId),
         waiting: Vec<PrecheckTask>,
+        limit: Span,
     ) {
         if self.prechecks.len() < PRECHECKS_MAX && self.prechecks.iter().all(|it| it.asker != asker)
         {
-            let (running, answer, until) =
-                (Vec::new(), PrecheckAnswer::new(), now + PRECHECK_LIMIT);
+            let (running, answer, until) = (Vec::new(), PrecheckAnswer::new(), now + limit);
             self.prechecks.push(OpenPrecheck { asker, waiting, running, answer, until });
             self.next_poll = now;
         }

@@ -64,6 +64,17 @@ pub(crate) fn fencing_faults(
     found.map(|slip| SetupFault { resource: None, reason: slip.what, help: slip.help }).collect()
 }
 
+/// Why this machine could not drain the groups that it may run.
+pub(crate) fn drain_faults(cluster: &Cluster, me: &NodeId) -> Vec<SetupFault> {
+    let Some(Mismatch { what, help, .. }) = lacks_nftables(cluster) else { return Vec::new() };
+    let drained = cluster.planned.drains.keys().filter_map(|id| cluster.group(id));
+    let faults = drained.filter(|group| group.may_run_on(me)).filter_map(|group| {
+        let resource = Some((group.id.clone(), group.resources.last()?.id.clone()));
+        Some(SetupFault { resource, reason: what.clone(), help: help.clone() })
+    });
+    faults.collect()
+}
+
 fn lacks_nftables(cluster: &Cluster) -> Option<Mismatch> {
     let group = cluster.planned.drains.keys().next()?;
     let slip =

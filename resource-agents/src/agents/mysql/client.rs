@@ -90,7 +90,7 @@ pub(super) fn execute(
     deadline: Deadline,
 ) -> Result<String, Failure> {
     let mut command = command(instance, statements, deadline)?;
-    match child::run_for_output(command.arg("--delimiter=$$"), deadline, MAX_OUTPUT) {
+    match child::run_for_output(command.arg("--delimiter=$$"), deadline, MAX_ROWS_BYTES) {
         Ok((finished, rows)) if finished.succeeded() => Ok(rows),
         Ok((finished, _)) => Err(Failure::generic(finished.summary())),
         Err(error) => Err(Failure::generic(format!("cannot run the client: {error}"))),
@@ -169,6 +169,8 @@ pub(crate) fn error_number(output: &str) -> Option<u32> {
 const CLIENTS: [&str; 2] = ["mariadb", "mysql"];
 const QUERY: &str = "SELECT @@datadir, @@max_connections";
 const MAX_OUTPUT: u64 = 4096;
+/// Enough for the ports of all clients in one round of a drain.
+const MAX_ROWS_BYTES: u64 = 65_536;
 
 #[cfg(test)]
 mod tests {

@@ -4,8 +4,9 @@ use super::Instance;
 use super::client::execute;
 use crate::contract::deadline::Deadline;
 use crate::contract::{Call, Failure, Outcome};
-use crate::shared::idle_sessions;
+use crate::shared::idle_sessions::{self, Round};
 use crate::shared::preparation::Preparation;
+use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 /// A shutdown writes this many pages, or 16 MiB, in no time.
@@ -14,11 +15,15 @@ const FEW_PAGES: u64 = 1000;
 const STALLED: Duration = Duration::from_secs(5);
 const POLL: Duration = Duration::from_millis(200);
 
-/// In an order in which each value is within the limits that the others set.
-const FLUSH: &str = "\
-    SET GLOBAL innodb_io_capacity_max = GREATEST(@@innodb_io_capacity_max, 40000)$$\
-    SET GLOBAL innodb_io_capacity = GREATEST(@@innodb_io_capacity, 20000)$$\
-    SET GLOBAL innodb_max_dirty_pages_pct_lwm = 0$$SET GLOBAL innodb_max_dirty_pages_pct = 0";
+/// A status check must not wait long for the privileges.
+const GRANTS_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// What the two actions need, each with the names that MariaDB and MySQL have for it.
+const PRIVILEGES: [&[&str]; 3] = [
+    &["PROCESS"],
+    &["SUPER", "CONNECTION ADMIN", "CONNECTION_ADMIN"],
+    &["SUPER", "SYSTEM_VARIABLES_ADMIN"],
+];
 const RESTORED: [&str; 4] = [
     "innodb_max_dirty_pages_pct",
     "innodb_max_dirty_pages_pct_lwm",
@@ -36,12 +41,25 @@ pub(super) fn prepare(call: &Call, instance: &Instance) -> Outcome {
 
     let values = execute(instance, &format!("SELECT @@{}", RESTORED.join(", @@")), deadline)?;
     Preparation::begin(call, &values)?;
-    let flushed = flush(instance, deadline.at_most(deadline.remaining().mul_f64(0.9)));
+    let flushed = flush(instance, &values, deadline.at_most(deadline.remaining().mul_f64(0.9)));
     restore_settings(call, instance).and(flushed)
 }
 
-fn flush(instance: &Instance, deadline: Deadline) -> Outcome {
-    execute(instance, FLUSH, deadline)?;
+/// `values` are those of [`RESTORED`].
+fn flush(instance: &Instance, values: &str, deadline: Deadline) -> Outcome {
+    let at_least = |position: usize, least: u64| {
+        let present = values.split_whitespace().nth(position).and_then(|it| it.parse().ok());
+        least.max(present.unwrap_or(0))
+    };
+    // In an order in which each value is within the limits that the others set.
+    let statements = format!(
+        "SET GLOBAL innodb_io_capacity_max = {}$$SET GLOBAL innodb_io_capacity = {}$$\
+         SET GLOBAL innodb_max_dirty_pages_pct_lwm = 0$$SET GLOBAL innodb_max_dirty_pages_pct = 0",
+        at_least(3, 40_000),
+        at_least(2, 20_000),
+    );
+    execute(instance, &statements, deadline)?;
+
     let (mut fewest, mut since) = (u64::MAX, Instant::now());
     while fewest >= FEW_PAGES && since.elapsed() < STALLED && deadline.remaining() > POLL * 2 {
         std::thread::sleep(POLL);
@@ -76,31 +94,103 @@ pub(super) fn restore_if_abandoned(call: &Call, instance: &Instance) {
     }
 }
 
+/// Why `prepare` or `drain` would fail for this account. `None` also if the server does not tell.
+pub(super) fn missing_privilege(instance: &Instance, deadline: Deadline) -> Option<String> {
+    let grants = execute(instance, "SHOW GRANTS", deadline.at_most(GRANTS_TIMEOUT)).ok()?;
+    let missing = first_missing(&grants)?.join(" or ");
+    Some(format!("the account in `client_options` lacks the privilege {missing}"))
+}
+
+fn first_missing(grants: &str) -> Option<&'static [&'static str]> {
+    let global = grants.lines().filter_map(|it| it.strip_prefix("GRANT ")?.split_once(" ON *.* "));
+    let granted = Vec::from_iter(global.flat_map(|(list, _)| list.split(',').map(str::trim)));
+    if granted.is_empty() || granted.contains(&"ALL PRIVILEGES") {
+        return None;
+    }
+    PRIVILEGES.into_iter().find(|names| !names.iter().any(|name| granted.contains(name)))
+}
+
 pub(super) fn drain(call: &Call, instance: &Instance) -> Outcome {
     let run = |text: &str| execute(instance, text, call.context.deadline);
-    let is_mariadb = run("SELECT VERSION()")?.contains("MariaDB");
-    idle_sessions::drain(call, |clients, idle_ms| {
-        // The server may show a host's name instead of its address.
-        let ports = Vec::from_iter(clients.iter().map(|it| format!("'{}'", it.port()))).join(",");
-        let idle = format!(
-            "SELECT id FROM information_schema.processlist WHERE command = 'Sleep' \
-             AND SUBSTRING_INDEX(host, ':', -1) IN ({ports}) \
-             AND id NOT IN (SELECT trx_mysql_thread_id FROM information_schema.innodb_trx)"
-        );
-        if is_mariadb {
-            // One statement leaves a session hardly any time to become busy. 1094: it has ended.
-            return run(&format!(
-                "BEGIN NOT ATOMIC DECLARE CONTINUE HANDLER FOR 1094 BEGIN END; \
-                 FOR found IN ({idle} AND time_ms > {idle_ms}) DO KILL found.id; END FOR; END"
-            ))
-            .map(drop);
+    if !run("SELECT VERSION()")?.contains("MariaDB") {
+        // InnoDB does not know of a transaction that has touched no table yet.
+        let holders = "SELECT processlist_id FROM performance_schema.threads \
+            WHERE processlist_id IS NOT NULL AND thread_id IN ( \
+            SELECT owner_thread_id FROM performance_schema.metadata_locks UNION \
+            SELECT thread_id FROM performance_schema.events_transactions_current \
+            WHERE state = 'ACTIVE')";
+        let holders = run(holders).is_ok().then_some(holders);
+        return idle_sessions::drain(call, |round| {
+            let ids = run(&format!("{} LIMIT 200", idle_sessions(round, holders)))?;
+            let kills = ids.lines().flat_map(str::parse::<u64>).map(|id| format!("KILL {id}$$"));
+            // If a session has ended meanwhile, the next round gets the rest.
+            let _ = run(&format!("{}DO 0", String::from_iter(kills)));
+            run(&open_sessions(round))
+        });
+    }
+
+    // Only a plugin, which comes with MariaDB, shows who holds a lock outside a transaction.
+    let holders = "SELECT thread_id FROM information_schema.metadata_lock_info";
+    let is_installed_here = run(holders).is_err()
+        && run("SET lock_wait_timeout = 1$$INSTALL SONAME 'metadata_lock_info'").is_ok();
+    let holders = run(holders).is_ok().then_some(holders);
+    let drained = idle_sessions::drain(call, |round| {
+        // One statement leaves a session hardly any time to become busy. 1094: it has ended.
+        run(&format!(
+            "BEGIN NOT ATOMIC DECLARE CONTINUE HANDLER FOR 1094 BEGIN END; \
+             FOR found IN ({} AND time_ms > {}) DO KILL found.id; END FOR; END$${}",
+            idle_sessions(round, holders),
+            round.idle.as_millis(),
+            open_sessions(round),
+        ))
+    });
+    if is_installed_here {
+        let _ = run("SET lock_wait_timeout = 1$$UNINSTALL SONAME 'metadata_lock_info'");
+    }
+    drained
+}
+
+/// The query for the ids of the sessions that may be ended. `holders` lists those with a lock.
+fn idle_sessions(round: &Round, holders: Option<&str>) -> String {
+    format!(
+        "SELECT id {} AND command = 'Sleep' AND id NOT IN ({}) \
+         AND id NOT IN (SELECT trx_mysql_thread_id FROM information_schema.innodb_trx)",
+        sessions_of(&round.quiet),
+        holders.unwrap_or("0"),
+    )
+}
+
+fn open_sessions(round: &Round) -> String {
+    let sessions = sessions_of(&round.clients);
+    format!("SELECT SUBSTRING_INDEX(host, ':', -1) {sessions} AND command <> 'Killed'")
+}
+
+/// Goes by the ports, because the server may show a host's name instead of its address.
+fn sessions_of(clients: &[SocketAddr]) -> String {
+    let ports = String::from_iter(clients.iter().map(|client| format!(",'{}'", client.port())));
+    format!(
+        "FROM information_schema.processlist WHERE SUBSTRING_INDEX(host, ':', -1) IN ('0'{ports})"
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_global_privileges_count_under_the_names_of_either_server() {
+        for (grants, missing) in [
+            ("GRANT ALL PRIVILEGES ON *.* TO `root`@`localhost`", None),
+            ("GRANT PROCESS, SUPER ON *.* TO `crm`@`localhost`", None),
+            (
+                "GRANT PROCESS ON *.* TO a\n\
+                 GRANT CONNECTION_ADMIN,SYSTEM_VARIABLES_ADMIN ON *.* TO a",
+                None,
+            ),
+            ("GRANT USAGE ON *.* TO a\nGRANT ALL PRIVILEGES ON `shop`.* TO a", Some(PRIVILEGES[0])),
+            ("GRANT PROCESS, CONNECTION ADMIN ON *.* TO a", Some(PRIVILEGES[2])),
+        ] {
+            assert_eq!(first_missing(grants), missing, "{grants}");
         }
-        let ids = run(&format!("{idle} AND time > 1 LIMIT 200"))?;
-        let kills = String::from_iter(
-            ids.lines().flat_map(str::parse::<u64>).map(|id| format!("KILL {id}$$")),
-        );
-        // If a session has ended meanwhile, the next round gets the rest.
-        let _ = run(&format!("{kills}DO 0"));
-        Ok(())
-    })
+    }
 }

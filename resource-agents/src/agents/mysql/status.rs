@@ -2,9 +2,11 @@
 
 use super::Instance;
 use super::client::{self, Answer};
+use super::planned_move::missing_privilege;
 use super::start::{is_same, other};
 use crate::contract::silence::Silent;
 use crate::contract::{Call, Failure, Outcome, Watch};
+use crate::metadata::MOVE_FAULT;
 use crate::supervised::answering_server::ServerProcesses;
 use crate::supervised::output;
 use crate::supervised::ready_marker::{mark_ready, was_ready};
@@ -32,10 +34,15 @@ pub(super) fn status(call: &Call, instance: &Instance) -> Outcome {
                 let why = format!("it is at its limit of {limit} clients; see `max_connections`");
                 call.channel.attribute("degraded", why);
             }
+            if let Some(why) = missing_privilege(instance, call.context.probe_deadline()) {
+                call.channel.attribute(MOVE_FAULT, why);
+            }
             return report_running(call, pid);
         }
         Answer::LoginRefused(text) => {
             call.channel.attribute("query", format!("refused: {text}; see `client_options`"));
+            let why = format!("crm cannot log in to the server; see `client_options`: {text}");
+            call.channel.attribute(MOVE_FAULT, why);
             return report_running(call, pid);
         }
         Answer::Serves(found, _) => (other(&found), None),

@@ -10,20 +10,21 @@ pub(super) fn prepare(call: &Call, instance: &Instance) -> Outcome {
     Session::open(call, instance)?.ask(&["CHECKPOINT"]).map(drop)
 }
 
-/// A commit that waits for a standby is active, so it is never ended.
+/// A commit that waits for a standby is active, so it is never ended. Outside a transaction, a
+/// session can hold only advisory locks.
 pub(super) fn drain(call: &Call, instance: &Instance) -> Outcome {
     let connection = Connection::default();
     let session = Session::open(call, instance)?.over(&connection);
-    idle_sessions::drain(call, |clients, idle_ms| {
-        let clients =
-            Vec::from_iter(clients.iter().map(|it| format!("'{} {}'", it.ip(), it.port())))
-                .join(",");
-        let statement = format!(
-            "SELECT count(pg_terminate_backend(pid)) FROM pg_stat_activity \
-             WHERE backend_type = 'client backend' AND state = 'idle' \
-             AND clock_timestamp() - state_change > '{idle_ms} ms' \
-             AND host(client_addr) || ' ' || client_port IN ({clients})"
-        );
-        session.ask(&[statement]).map(drop)
+    idle_sessions::drain(call, |round| {
+        let clients = round.clients.iter().map(|it| format!("'{} {}'", it.ip(), it.port()));
+        let (clients, idle_ms) = (Vec::from_iter(clients).join(","), round.idle.as_millis());
+        session.ask(&[format!(
+            "SELECT client_port FROM pg_stat_activity WHERE CASE \
+             WHEN backend_type <> 'client backend' THEN false \
+             WHEN (host(client_addr) || ' ' || client_port IN ({clients})) IS NOT TRUE THEN false \
+             WHEN state = 'idle' AND clock_timestamp() - state_change > '{idle_ms} ms' \
+             AND pid NOT IN (SELECT pid FROM pg_locks WHERE locktype = 'advisory' AND pid > 0) \
+             THEN NOT pg_terminate_backend(pid) ELSE true END"
+        )])
     })
 }

@@ -236,6 +236,8 @@ fn check_primary(
 /// The server is up. Its clients would use up the connections of another one too.
 fn refused(call: &Call, pid: i32, text: &str, warnings: &mut Vec<String>) -> Outcome {
     call.channel.attribute("query", format!("refused: {text}; see `login` and `passfile`"));
+    let why = format!("crm cannot log in to the server; see `login` and `passfile`: {text}");
+    call.channel.attribute(crate::metadata::MOVE_FAULT, why);
     warnings.push(format!(
         "it refuses the status check: {text}; see `max_connections`, `login` and `passfile`"
     ));

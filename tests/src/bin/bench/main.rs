@@ -35,12 +35,13 @@ mod takeover;
 mod thread_priority;
 mod timeline;
 mod udp_client;
+mod untidy_clients;
 mod waiting_clients;
 
 use table::Table;
 
 const ROUNDS: usize = 11;
-const SECTIONS: [(&str, fn(usize, &mut Table)); 24] = [
+const SECTIONS: [(&str, fn(usize, &mut Table)); 25] = [
     ("takeover", takeover::measure),
     ("defaults", defaults::measure),
     ("migration", migration::measure),
@@ -53,6 +54,7 @@ const SECTIONS: [(&str, fn(usize, &mut Table)); 24] = [
     ("waiting-clients", waiting_clients::measure),
     ("proxy", proxy::measure),
     ("proxy-moves", proxy::planned_moves::measure),
+    ("untidy-moves", untidy_clients::measure),
     ("proxy-idle", proxy::measure_idle),
     ("pair", pair::measure),
     ("pauses", pair::measure_patient),

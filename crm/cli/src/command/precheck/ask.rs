@@ -8,6 +8,10 @@ use crm_core::data::status::{NodeState, Status};
 use crm_core::types::id::{GroupId, NodeId};
 use serde::Serialize;
 use std::fmt;
+use std::time::Duration;
+
+/// The daemon ends the wait sooner, by the timeouts in the configuration.
+const DAEMON_TIMEOUT: Duration = Duration::from_secs(3700);
 
 /// What one node says about one group or service.
 #[derive(Debug, Serialize)]
@@ -87,7 +91,11 @@ fn ask(
     }
 
     let request = Request::Precheck { node: node.clone(), precheck: Box::new(question.clone()) };
-    match Client::connect(place.socket()).and_then(|mut client| client.request(request)) {
+    let reply = Client::connect(place.socket()).and_then(|mut client| {
+        client.set_timeout(DAEMON_TIMEOUT)?;
+        client.request(request)
+    });
+    match reply {
         Ok(Reply::Precheck(answer)) => Ok(answer),
         Err(ApiError::Problem(it)) if it.kind == Refusal::NotPermitted => {
             Err(Unchecked::NotPermitted)

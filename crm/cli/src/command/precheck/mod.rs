@@ -9,7 +9,7 @@ use crm_agents::metadata::ClaimKind;
 use crm_api::formatting;
 use crm_collections::SortedMap;
 use crm_core::data::preview::{Impact, Preview};
-use crm_core::data::readiness::Precheck;
+use crm_core::data::readiness::{Precheck, precheck_limit};
 use crm_core::data::status::Status;
 use crm_core::model::{Cluster, Group};
 use crm_core::types::id::{GroupId, NodeId};
@@ -92,7 +92,9 @@ impl Prechecks {
                 question.starts.remove(&change.group);
             }
         }
-        questions.values_mut().for_each(|it| it.text = Some(text.to_owned()));
+        for question in questions.values_mut() {
+            (question.text, question.limit) = (Some(text.to_owned()), precheck_limit(new));
+        }
 
         let mut checks = ask_all(place, status, &questions);
         let mut objections = Vec::from_iter(

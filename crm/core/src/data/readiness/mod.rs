@@ -8,7 +8,7 @@ mod resource_order;
 pub(crate) use order::service_commands;
 pub use order::{Findings, ReadinessInput, ReadinessOrder, Subject};
 pub use precheck::{
-    PRECHECK_LIMIT, PRECHECK_MINOR, Precheck, PrecheckAnswer, PrecheckFindings, PrecheckTask,
+    PRECHECK_MINOR, Precheck, PrecheckAnswer, PrecheckFindings, PrecheckTask, precheck_limit,
 };
 pub use report::{
     FileState, GroupFindings, LinkFinding, NodeFindings, Readiness, ReadinessFault,

@@ -1,7 +1,7 @@
 //! A precheck: the readiness checks, made on demand before an edit or a move.
 
 use super::{ReadinessFault, Subject};
-use crate::model::Cluster;
+use crate::model::{Cluster, Group};
 use crate::types::id::{GroupId, ResourceId};
 use crate::types::time::Span;
 use crm_collections::{SortedMap, SortedSet};
@@ -10,8 +10,33 @@ use std::sync::Arc;
 
 /// The protocol version that knows prechecks.
 pub const PRECHECK_MINOR: u8 = 6;
-/// After this time a node answers with the results that it has.
-pub const PRECHECK_LIMIT: Span = Span::secs(25);
+/// The time that a precheck has, besides the timeouts of its slowest group.
+const PRECHECK_MARGIN: Span = Span::secs(5);
+
+/// The least time for a precheck, and what a node of an earlier release allows.
+const PRECHECK_LIMIT_MIN: Span = Span::secs(25);
+const PRECHECK_LIMIT_MAX: Span = Span::secs(3600);
+
+impl Precheck {
+    #[must_use]
+    pub fn limit(&self) -> Span {
+        self.limit.clamp(PRECHECK_LIMIT_MIN, PRECHECK_LIMIT_MAX)
+    }
+}
+
+/// The time that the checks may take, if each `validate` of one group uses its whole timeout.
+#[must_use]
+pub fn precheck_limit(cluster: &Cluster) -> Span {
+    let of_group = |group: &Group| {
+        let needed = group.needs.iter().filter_map(|need| cluster.everywhere_service(need));
+        let resources = needed.chain([group]).flat_map(|group| &group.resources);
+        resources.fold(PRECHECK_MARGIN, |sum, resource| {
+            let calls = 1 + u64::from(resource.options.validate.is_some());
+            sum + resource.timeouts.status * calls
+        })
+    };
+    cluster.all_groups().map(of_group).max().unwrap_or(PRECHECK_MARGIN)
+}
 
 /// What one node is asked.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -23,6 +48,8 @@ pub struct Precheck {
     pub starts: SortedSet<GroupId>,
     /// Could these groups stop there?
     pub stops: SortedSet<GroupId>,
+    /// After this time the node answers with the results that it has.
+    pub limit: Span,
 }
 
 /// One start or stop of a precheck. [`crate::Node::precheck_order`] makes its order when its turn

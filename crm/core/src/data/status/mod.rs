@@ -113,6 +113,9 @@ pub struct Status {
     /// The groups that are down because a maintenance began during their start or move.
     #[serde(default)]
     pub interrupted: SortedSet<GroupId>,
+    /// The last run of `crm reboot`, once `reboot` no longer shows it.
+    #[serde(default)]
+    pub last_reboot: Option<Box<crate::data::reboot::RebootRun>>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -401,6 +404,9 @@ pub struct GroupStatus {
     /// All that ran before an edit still runs, and only the added resources are starting.
     #[serde(default)]
     pub starts_additions: bool,
+    /// Why an agent could not prepare or drain it in a planned move.
+    #[serde(default)]
+    pub move_fault: Option<String>,
 }
 
 /// A change of a group's placement.
@@ -537,7 +543,8 @@ hash_by!(Status: epoch stamp;
     without reboot cluster node incarnation complete quorum coordinator obeyed config draft_differs
     protection warnings maintenance cluster_stopped nodes witness groups services versions
     maintenance_left fencing_times config_risks miswired duplicates one_way_links protection_kind
-    warning_details checks everywhere readiness maintained rollouts under_way interrupted);
+    warning_details checks everywhere readiness maintained rollouts under_way interrupted
+    last_reboot);
 
 /// How a silent node is proved dead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]

@@ -14,18 +14,25 @@ impl Status {
     /// The first thing that is missing. Only the groups that `should_run` count. Of a node in
     /// standby, only the vote and the replicated disks count.
     pub fn missing_redundancy(&self, should_run: impl Fn(&GroupId) -> bool) -> Option<String> {
-        if !self.complete {
-            return Some("there is no coordinator".to_owned());
+        Redundancy { status: self, spared: None }.missing(&should_run)
+    }
+
+    /// The one of these nodes that can be rebooted now, or the error that says what is missing.
+    /// Its own faults do not count, because the others have to serve. With no node left, all count.
+    ///
+    /// # Errors
+    /// None of them can be spared yet.
+    pub fn next_to_reboot(
+        &self,
+        nodes: &[NodeId],
+        should_run: impl Fn(&GroupId) -> bool,
+    ) -> Result<Option<NodeId>, String> {
+        let missing_without = |spared| Redundancy { status: self, spared }.missing(&should_run);
+        let spared = nodes.iter().filter(|node| missing_without(Some(node)).is_none());
+        match spared.min_by_key(|node| self.reboot_rank(node)) {
+            Some(node) => Ok(Some(node.clone())),
+            None => missing_without(None).map_or(Ok(None), Err),
         }
-        let members = self.nodes.iter().chain(&self.witness).filter_map(missing_vote);
-        let groups = self.groups.iter().filter(|it| should_run(&it.id));
-        let groups = groups.filter_map(|it| missing_copy(it).or_else(|| self.missing_standby(it)));
-        let services = self
-            .services
-            .iter()
-            .filter(|it| it.managed.is_none() || should_run(&it.id.as_str().into()));
-        let services = services.filter_map(|it| self.missing_replica(it));
-        members.chain(groups).chain(services).next().or_else(|| self.missing_need())
     }
 
     /// The node with the lowest rank is rebooted first: the fewest primaries, and then the fewest
@@ -36,12 +43,54 @@ impl Status {
         let groups = self.groups.iter().filter(|it| it.owner.as_ref() == Some(node));
         (ledgers.filter(|it| it.primary == *node).count(), groups.count())
     }
+}
 
-    fn is_in_use(&self, node: &NodeId) -> bool {
-        self.nodes.iter().any(|it| it.id == *node && !it.standby)
+#[derive(Clone, Copy)]
+struct Redundancy<'a> {
+    status: &'a Status,
+    /// The node that is about to be rebooted.
+    spared: Option<&'a NodeId>,
+}
+
+impl Redundancy<'_> {
+    fn missing(self, should_run: &impl Fn(&GroupId) -> bool) -> Option<String> {
+        let status = self.status;
+        if !status.complete {
+            return Some("there is no coordinator".to_owned());
+        }
+        let members = status.nodes.iter().chain(&status.witness).filter_map(missing_vote);
+
+        let groups = status.groups.iter().filter(|group| should_run(&group.id));
+        let groups =
+            groups.filter_map(|it| self.missing_copy(it).or_else(|| self.missing_standby(it)));
+
+        let is_wanted =
+            |it: &&ServiceStatus| it.managed.is_none() || should_run(&it.id.as_str().into());
+        let services = status.services.iter().filter(is_wanted);
+        let services = services.filter_map(|service| self.missing_replica(service));
+        members.chain(groups).chain(services).next().or_else(|| self.missing_need())
     }
 
-    fn missing_standby(&self, group: &GroupStatus) -> Option<String> {
+    fn is_in_use(self, node: &NodeId) -> bool {
+        let mut nodes = self.status.nodes.iter();
+        self.spared != Some(node) && nodes.any(|it| it.id == *node && !it.standby)
+    }
+
+    fn missing_copy(self, group: &GroupStatus) -> Option<String> {
+        let of_owner = group.owner.as_ref().and_then(|it| group.data.get(it));
+        let peers = of_owner.into_iter().flat_map(|data| &data.peers);
+        let behind = peers.filter(|(_, copy)| **copy != PeerCopy::Current).map(|(node, _)| node);
+        let incomplete = group.data.iter().filter(|(_, data)| data.incomplete).map(|it| it.0);
+
+        // A node that may not run the group need not have a copy.
+        let node = group.bans.keys().chain(behind).chain(incomplete).find(|node| {
+            group.owner.as_ref() == Some(node)
+                || (group.readiness.contains_key(*node) && self.spared != Some(node))
+        })?;
+        Some(format!("the copy of {} on {node} is not in sync", group.id))
+    }
+
+    fn missing_standby(self, group: &GroupStatus) -> Option<String> {
         let id = &group.id;
         let fails_check = group.check_fault.as_ref().is_some_and(|it| it.health.is_failing());
         if group.phase != GroupPhase::Running
@@ -62,7 +111,7 @@ impl Status {
                 Some(format!("node {node} is not ready for {id}: {}", faults.first()?))
             }
             // Whether a replica is eligible is a question of its service.
-            _ if self.services.iter().any(|it| it.id.as_str() == id.as_str()) => None,
+            _ if self.status.services.iter().any(|it| it.id.as_str() == id.as_str()) => None,
             _ => {
                 let verdict = group.verdicts.iter().find(|it| it.node == *node)?;
                 let obstacle = &verdict.exclusion.as_ref()?.obstacle;
@@ -79,10 +128,11 @@ impl Status {
         })
     }
 
-    fn missing_replica(&self, service: &ServiceStatus) -> Option<String> {
+    fn missing_replica(self, service: &ServiceStatus) -> Option<String> {
         let id = &service.id;
         let Some(managed) = &service.managed else {
-            let node = service.answers.keys().find(|it| !service.roles.contains_key(*it))?;
+            let mut nodes = service.answers.keys().filter(|node| self.spared != Some(node));
+            let node = nodes.find(|node| !service.roles.contains_key(*node))?;
             return Some(format!("service {id} has no role on {node}"));
         };
         let ledger = managed.ledger.as_ref()?;
@@ -105,9 +155,9 @@ impl Status {
             .map(|node| format!("the standby of {id} on {node} is not in sync"))
     }
 
-    fn missing_need(&self) -> Option<String> {
-        let checks = self.checks.iter().filter(|it| !it.needed_by.is_empty());
-        let services = self.everywhere.iter().filter(|it| !it.stopped_by_operator);
+    fn missing_need(self) -> Option<String> {
+        let checks = self.status.checks.iter().filter(|it| !it.needed_by.is_empty());
+        let services = self.status.everywhere.iter().filter(|it| !it.stopped_by_operator);
         checks.chain(services).find_map(|need| {
             let (node, _) = need
                 .nodes
@@ -123,16 +173,4 @@ fn missing_vote(node: &NodeStatus) -> Option<String> {
         return Some(format!("{} is not online", node.id));
     }
     (!node.voter && !node.never_votes).then(|| format!("{} has no vote yet", node.id))
-}
-
-fn missing_copy(group: &GroupStatus) -> Option<String> {
-    let of_owner = group.owner.as_ref().and_then(|it| group.data.get(it));
-    let behind =
-        of_owner.into_iter().flat_map(|it| &it.peers).filter(|it| *it.1 != PeerCopy::Current);
-    let incomplete = group.data.iter().filter(|it| it.1.incomplete).map(|it| it.0);
-    let mut lacking = group.bans.keys().chain(behind.map(|it| it.0)).chain(incomplete);
-    // A node that may not run the group need not have a copy.
-    let node =
-        lacking.find(|it| group.readiness.contains_key(*it) || group.owner.as_ref() == Some(it))?;
-    Some(format!("the copy of {} on {node} is not in sync", group.id))
 }

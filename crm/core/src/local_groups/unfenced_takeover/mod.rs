@@ -298,6 +298,7 @@ impl LocalGroups {
             && !self.is_hindered(view, group)
             && !is_banned(view, group, record)
             && !operator_forbids(view.env, id, record)
+            && !self.is_out_of_service(view)
             && !self.silence.has_taken(id)
     }
 

@@ -127,6 +127,8 @@ impl Scene {
             in_use: None,
             awaits_disk: false,
             deferred: None,
+            can_resume: false,
+            move_fault: None,
             check_fault: None,
             validation: None,
             data_owners: Default::default(),
