@@ -51,10 +51,20 @@ impl<'a> Progress<'a> {
             };
             let next = Vec::from_iter(due.extract_if(.., will_start));
             if next.is_empty() {
-                return found;
+                break;
             }
             found.extend(next.into_iter().map(|group| group.id.clone()));
         }
+
+        // A dependent gets no grant beside a base in maintenance, so their move ends together.
+        let is_held = |id: &GroupId| {
+            self.record.grants.get(id).is_some_and(|grant| grant.state == GrantState::Held)
+        };
+        let moving = found.iter().filter(|id| !is_held(id)).filter_map(|id| self.cluster.group(id));
+        let bases = moving.flat_map(|group| &group.runs_with);
+        let bases = Vec::from_iter(bases.filter(|id| !self.record.intents.in_maintenance(id)));
+        found.extend(bases.into_iter().cloned());
+        found
     }
 
     /// Whether the group's owner has reported that all of it runs under the present grant.
@@ -105,12 +115,14 @@ impl<'a> Progress<'a> {
             && !matches!(state.validation, Some(RestartValidation::Failed(_)));
 
         let is_ending = grant.state != GrantState::Held;
+        // It is part of a move, and stops as soon as the groups that depend on it have.
+        let is_next = self.choice(id).is_some_and(|choice| choice.stops_after.is_some());
         match state.phase {
             GroupPhase::StopFailed => Activity::Resting,
             GroupPhase::Stopped | GroupPhase::Failed if is_ending => {
                 self.activity_while_down(group)
             }
-            _ if is_ending || will_restart => Activity::Changing,
+            _ if is_ending || is_next || will_restart => Activity::Changing,
             GroupPhase::Running => Activity::Resting,
             _ if is_blocked || has_external_fault => Activity::Resting,
             GroupPhase::Stopped if group.needs.iter().any(has_failed) => Activity::Resting,

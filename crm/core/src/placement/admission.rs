@@ -107,8 +107,8 @@ impl Party {
         self.unit.groups.iter().chain(&self.followers).copied()
     }
 
-    pub(super) fn is_ready_on(&self, facts: &Facts<'_>, node: NodeIndex) -> bool {
-        ReadinessRank::of(facts, &Vec::from_iter(self.groups()), node) == ReadinessRank::NoObjection
+    pub(super) fn readiness_on(&self, facts: &Facts<'_>, node: NodeIndex) -> ReadinessRank {
+        ReadinessRank::of(facts, &Vec::from_iter(self.groups()), node)
     }
 
     /// What keeps one of the groups off the node, and which group. A primary brings its role along.

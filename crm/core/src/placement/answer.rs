@@ -85,6 +85,8 @@ fn choice(
     let earlier = is_to_start.then(|| earlier_group(facts, decisions, group)).flatten();
     let wait = earlier.is_some()
         || (is_to_start && awaits_move_of_base(facts, decisions, group))
+        // A promotion is about to change the node's role, which would stop the group again.
+        || (is_to_start && node.is_some_and(|node| now.roles.changes_on(facts, group, node)))
         || now.next.awaited.contains_key(&group)
         // A grant that was ending is not given back during a maintenance.
         || (state.control == Control::Maintenance && state.ends());

@@ -9,6 +9,7 @@ use super::migrations::Pin;
 use super::node_reasons::Subject;
 use super::obstacle::exclusion;
 use super::optional_moves::{Wish, failbacks, grant};
+use super::preference::ReadinessRank;
 use super::roles::Roles;
 use super::situation::StepCause;
 use super::steps::Plan;
@@ -146,8 +147,8 @@ impl Subject<'_, '_> {
         }
 
         let mut better = party.unit.better_than(facts, node).iter().copied();
-        let better =
-            better.find(|it| self.objection(*it).is_none() && party.is_ready_on(facts, *it));
+        let is_ready = |node| party.readiness_on(facts, node) == ReadinessRank::NoObjection;
+        let better = better.find(|node| self.objection(*node).is_none() && is_ready(*node));
         let delay = better.and_then(|better| party.unit.failback_wait(facts, better));
         let mut reasons = vec![match (better.map(|it| self.node_name(it)), delay) {
             (Some(node), Some(delay)) if party.unit.fails_back(facts) => {

@@ -76,6 +76,14 @@ pub(super) fn with_dependents(facts: &Facts<'_>, first: GroupIndex) -> Vec<Group
     })
 }
 
+/// The group, and all without which it cannot start.
+pub(super) fn with_bases(facts: &Facts<'_>, first: GroupIndex) -> Vec<GroupIndex> {
+    reachable(first, |group| {
+        let state = &facts.groups[group];
+        state.bases.iter().chain(&state.starts_after).chain(&state.primary).copied()
+    })
+}
+
 /// Takes groups out of the set until all that are left meet the condition.
 pub(super) fn keep_while(
     groups: &mut SortedSet<GroupIndex>,

@@ -80,8 +80,13 @@ fn follow_pin(
     }
 
     // I5: the answer given to the operator holds while a node pauses, and while a new coordinator
-    // lacks its report. A group that is already stopping for this move waits for that node.
-    let is_stopping = state.owned_by().is_some() && !state.held;
+    // lacks its report. A group that is already stopping for this move waits for that node. A stop
+    // without a target was ordered by an earlier coordinator, so the move has begun.
+    let is_inherited = party
+        .groups()
+        .map(|member| &facts.groups[member])
+        .any(|member| member.owned_by().is_some() && !member.held && member.target.is_none());
+    let is_stopping = is_inherited || (state.owned_by().is_some() && !state.held);
     if facts.is_paused(node) && !is_stopping {
         return Pin::Waits(None);
     }
@@ -92,7 +97,7 @@ fn follow_pin(
         phases.all(|phase| !matches!(phase, GroupPhase::Running | GroupPhase::Unknown))
     };
     match (with_migration(scope, step, group, node), at_rest(scope, step)) {
-        (Ok(next), rest) if rest.is_ok() || is_harmless(&next) => {
+        (Ok(next), rest) if rest.is_ok() || is_inherited || is_harmless(&next) => {
             *step = next;
             Pin::Holds
         }

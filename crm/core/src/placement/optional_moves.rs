@@ -6,7 +6,7 @@ use super::facts::Facts;
 use super::index::{GroupIndex, NodeIndex};
 use super::layout::Scope;
 use super::outcome::Outcome;
-use super::preference::Unit;
+use super::preference::{ReadinessRank, Unit};
 use super::rest::AtRest;
 use super::situation::StepCause;
 use crate::types::id::{GroupId, Stamp};
@@ -145,7 +145,8 @@ fn other_nodes(
 }
 
 fn is_fit(facts: &Facts<'_>, now: &Outcome, party: &Party, node: NodeIndex) -> bool {
-    party.obstacle(facts, now, node).is_none() && party.is_ready_on(facts, node)
+    party.obstacle(facts, now, node).is_none()
+        && party.readiness_on(facts, node) == ReadinessRank::NoObjection
 }
 
 /// A unit's claim to a node that it shares with one that it avoids. Compared field by field, and

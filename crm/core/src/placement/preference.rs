@@ -88,8 +88,8 @@ impl Unit {
         (is_unready, position.unwrap_or(self.prefer.len() + node.number()))
     }
 
-    /// The order of the nodes that can run the unit equally well: a second copy, then the rank,
-    /// then the node that it is on its way to, then the fewest groups, then the file.
+    /// The order of the nodes that can run the unit equally well: a second copy, an operator's
+    /// choice, the rank, the node that it is on its way to, the fewest groups, and then the file.
     pub(super) fn order(
         &self,
         facts: &Facts<'_>,
@@ -99,7 +99,8 @@ impl Unit {
         let has_copy = self.groups.iter().any(|group| has_copy(facts, *group, node));
         let is_destination =
             self.groups.iter().any(|group| facts.destination(*group) == Some(node));
-        (!has_copy, self.rank(facts, node), !is_destination, load[node], node)
+        let is_pinned = self.groups.iter().any(|it| facts.pin(*it) == Some(facts.nodes[node].id));
+        (!has_copy, !is_pinned, self.rank(facts, node), !is_destination, load[node], node)
     }
 
     /// The nodes to which `failback: auto` could lead from `present`, the best one first.

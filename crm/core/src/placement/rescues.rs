@@ -2,10 +2,12 @@
 
 use super::admission::{Party, Step};
 use super::facts::{Control, Facts};
+use super::families::with_bases;
 use super::index::{GroupIndex, NodeIndex};
 use super::layout::Scope;
 use super::obstacle::lacking_needs;
 use super::outcome::{Outcome, Unserved};
+use super::preference::ReadinessRank;
 use super::rest::AtRest;
 use super::roles::followed_primary;
 use super::situation::{Hindered, StepCause};
@@ -109,19 +111,29 @@ fn best_rescue(
     let (load, before) = (now.end.load(scope), now.cost(scope));
     nodes.sort_by_cached_key(|node| party.unit.order(facts, *node, &load));
 
-    // A group that has no fault of its own is stopped only for a node that is known to be ready.
+    // A group that has no fault of its own is stopped only for a node that is known to be ready,
+    // and not for a group that depends on the success of a retry.
     let needs_ready_node = faults.unserved > 0 || primary.is_some();
+    let is_on_trial = |base: &GroupIndex| facts.is_retried(*base) && !facts.is_running(*base);
+    let awaits_retry = is_down && with_bases(facts, group)[1..].iter().any(is_on_trial);
+
     let admitted = nodes.into_iter().filter_map(|node| {
         let next = step.admit(scope, &party, node, cause.clone()).ok()?;
         let (after, cost) = (&next.outcome, next.outcome.cost(scope));
-        let is_safe = !needs_ready_node
-            || party.is_ready_on(facts, node)
-            || after.interrupted(now).next().is_none();
+        let readiness = match needs_ready_node && after.interrupted(now).next().is_some() {
+            true if awaits_retry => return None,
+            true => party.readiness_on(facts, node),
+            false => ReadinessRank::NoObjection,
+        };
         let helps = after.faults_of(facts, group) < faults && cost.faults() < before.faults();
         let meets_avoided = after.avoided_on(facts, &party.unit, node).next().is_some();
-        (is_safe && helps).then_some(((cost.faults(), meets_avoided), next))
+        let rank = (cost.faults(), meets_avoided);
+        (helps && readiness != ReadinessRank::NotReady).then_some((rank, readiness, next))
     });
-    admitted.min_by_key(|(rank, _)| *rank).map(|(_, next)| next)
+
+    // It waits for the best node's answer, or the order of the answers would choose the target.
+    let (_, readiness, next) = admitted.min_by_key(|(rank, ..)| *rank)?;
+    (readiness == ReadinessRank::NoObjection).then_some(next)
 }
 
 /// A group that an external fault hinders first tries only the nodes that report no such fault.

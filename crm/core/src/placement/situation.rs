@@ -36,7 +36,8 @@ pub struct Situation<'a> {
     pub paused: &'a SortedSet<NodeId>,
     /// The services that are being restarted node by node.
     pub restarting: &'a SortedSet<GroupId>,
-    /// The nodes that get no group until they have rebooted, each with the reason (R45).
+    /// The nodes that get no group until they have rebooted (R45) or their update has ended (R44),
+    /// each with the reason.
     pub to_reboot: &'a SortedMap<NodeId, String>,
     /// Groups that may stay on an owner that is in standby or needs a reboot, because no other node
     /// can take them yet (R33, R45).

@@ -1,6 +1,6 @@
 //! Turns the starts and stops of a dry run into one entry for each group and copy of a service.
 
-use super::IdealCluster;
+use super::{IdealCluster, Step};
 use crate::data::preview::{GroupChange, Impact, Preview, ServiceChange};
 use crate::data::record::Record;
 use crate::data::status::{NeedState, Reason};
@@ -104,17 +104,26 @@ impl IdealCluster {
         pairs.map(|(old, new)| (&new.id, &old.id)).collect()
     }
 
+    /// A copy that an earlier rollout has not reached may still run under an older name.
+    fn configured_name<'a>(&'a self, step: &'a Step) -> &'a GroupId {
+        let record = &self.first_record;
+        let runs_as_this = |id: &&GroupId| {
+            record.earlier_definition(id, &step.node).is_some_and(|old| old.id == step.name)
+        };
+        record.rollouts.keys().filter(|_| step.stops).find(runs_as_this).unwrap_or(&step.name)
+    }
+
     fn service_changes(&self, record: &Record) -> Vec<ServiceChange> {
         let mut changes: Vec<ServiceChange> = Vec::new();
         for step in &self.log.services {
-            let last =
-                changes.iter_mut().rfind(|it| it.service == step.name && it.node == step.node);
+            let name = self.configured_name(step);
+            let last = changes.iter_mut().rfind(|it| it.service == *name && it.node == step.node);
             match last.filter(|last| last.effect == Impact::Stops && !step.stops) {
                 Some(last) => last.effect = Impact::Restarts,
                 None => {
                     let effect = if step.stops { Impact::Stops } else { Impact::Starts };
                     changes.push(ServiceChange {
-                        service: step.name.clone(),
+                        service: name.clone(),
                         node: step.node.clone(),
                         effect,
                     });

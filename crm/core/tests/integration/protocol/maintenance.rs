@@ -261,3 +261,17 @@ fn a_waiting_maintenance_still_prevents_the_fencing_for_a_failed_stop() {
     lab.run(Span::secs(10));
     assert!(lab.fenced.is_empty(), "{}", lab.log.join("\n"));
 }
+
+#[test]
+fn the_maintenance_of_a_base_lets_a_move_end_whenever_it_comes() {
+    let mut start = settled("device a b c | db@a,b app@a,b:with=db:after=db");
+    ask(&mut start, "c", 1, Command::Migrate { group: "db".into(), to: Some("b".into()) });
+    for _ in 0..40 {
+        let mut lab = start.clone();
+        let command = Command::Maintain { group: "db".into(), on: true, lasts: None };
+        let (message, _) = carry_out(&mut lab, "c", 2, command);
+        lab.run(Span::secs(1));
+        assert_eq!(not_running(&lab), [""; 0], "{message}");
+        start.run(Span::millis(3));
+    }
+}

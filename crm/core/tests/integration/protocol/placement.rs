@@ -471,3 +471,36 @@ fn group_with_a_lost_copy_moves_to_a_good_one_and_back_after_the_resync() {
     assert_eq!(on(&lab, "copy0"), "a", "{:#?}", lab.log);
     assert!(lab.twice.is_empty(), "{:?}", lab.twice);
 }
+
+/// A cluster in which `app` has just been told to stop, because its base is to move to b.
+fn in_a_move(nodes: &str) -> Lab {
+    let mut lab = steady(&format!("device P=20 {nodes} | db@a app@a:with=db:after=db"));
+    let command = Command::Migrate { group: "db".into(), to: Some("b".into()) };
+    lab.handle(&"a".into(), Input::Operator { request: RequestId(100), command });
+    for _ in 0..1000 {
+        if lab.done.iter().any(|call| call.starts_with("stop app")) {
+            return lab;
+        }
+        lab.run(Span::millis(1));
+    }
+    panic!("{:#?}", lab.log)
+}
+
+#[test]
+fn a_move_goes_on_when_a_pause_of_its_target_has_cost_a_pair_its_coordinator() {
+    let mut lab = in_a_move("a b");
+    lab.freeze("b");
+    lab.run(Span::secs(10));
+    lab.thaw("b");
+    lab.run(Span::secs(10));
+    assert_eq!((on(&lab, "db"), on(&lab, "app")), ("b".into(), "b".into()));
+    assert!(!lab.done.iter().any(|call| call.starts_with("start") && call.ends_with("on a")));
+}
+
+#[test]
+fn the_newest_migration_counts_for_all_colocated_groups() {
+    let mut lab = in_a_move("a b c");
+    ask(&mut lab, "a", Command::Migrate { group: "app".into(), to: Some("c".into()) });
+    lab.run(Span::secs(5));
+    assert_eq!((on(&lab, "db"), on(&lab, "app")), ("c".into(), "c".into()));
+}
