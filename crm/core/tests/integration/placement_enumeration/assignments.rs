@@ -51,7 +51,10 @@ fn extend(
 ) -> Option<Assignment> {
     let (spec, it) = (&layout.groups[group], &state.groups[group]);
     let is_there = state.home(group) == Some(node);
-    let keeps_role = has_role(layout, group, state.nodes[node].role);
+    // A dependent does not wait on a node to which only a switchover could bring its base.
+    let bases = spec.runs_with.filter(|base| !state.groups[base].is_maintained);
+    let keeps_role =
+        (bases | Set::of(group)).iter().all(|one| has_role(layout, one, state.nodes[node].role));
     let stays = is_there
         && (it.is_maintained || (keeps_role && earlier.undisturbed.includes(spec.requires)));
 

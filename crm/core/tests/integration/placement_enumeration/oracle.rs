@@ -230,10 +230,11 @@ fn is_misplaced(layout: &Layout, state: &State, group: usize) -> bool {
     !is_allowed && !state.groups[group].is_maintained
 }
 
-/// Whether the assignment takes a base or a primary away from a group in maintenance.
+/// Whether the assignment takes a base or a primary away from a group in maintenance. That may be
+/// stopped, because the operator can start it by hand.
 fn deserts_maintenance(layout: &Layout, state: &State, assignment: &Assignment) -> bool {
     let maintained = layout.all().filter(|group| state.groups[group].is_maintained);
-    maintained.iter().filter(|group| state.home(*group).is_some()).any(|group| {
+    maintained.iter().filter(|group| state.groups[*group].grant.is_some()).any(|group| {
         let spec = &layout.groups[group];
         let primary = layout.all().filter(|it| spec.follows.is_some() && layout.is_primary(it));
         let bases = (spec.runs_with | primary).filter(|base| state.runs(base));

@@ -144,11 +144,13 @@ impl Step<'_> {
 
     pub(crate) fn judge_places(&self, preview: &Preview) -> Judged {
         for group in self.after.draft.placed() {
-            let entry = entry(preview, group);
+            // A rename with a change may be announced only as the stop of the old name.
+            let old = self.before.draft.unit(group.id);
+            let entry = entry(preview, group).or_else(|| entry(preview, old?));
             let place = self.after.place(group);
             let expected = match entry {
                 Some(entry) => entry.to.as_ref().map(NodeId::as_str),
-                None => self.before.place(self.before.draft.unit(group.id).unwrap_or(group)),
+                None => self.before.place(old.unwrap_or(group)),
             };
             if entry.is_some() && place.is_some() && expected.is_some() {
                 let cause = if place == expected { "on the named node" } else { "on another node" };

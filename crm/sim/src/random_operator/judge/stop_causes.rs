@@ -59,7 +59,12 @@ impl Step<'_> {
 
         for group in self.healthy_groups() {
             let mut tied = self.influences(group).into_iter().filter(|unit| !is_service(unit));
-            let excuse = tied.find(was_there).map(|_| "a tied group was on a machine that failed");
+            let is_taken_along =
+                self.colocated(group).iter().any(|mate| self.after.requested.contains(&mate.id));
+            let excuse = tied
+                .find(was_there)
+                .map(|_| "a tied group was on a machine that failed")
+                .or(is_taken_along.then_some("a machine failed while an operator moved its unit"));
             let holds = !self.was_stopped(group) || self.cause_of_stop(group).is_some();
             let detail = format_args!("{} was stopped while {victim} failed", group.name);
             self.ensure(NO_HARM, holds, excuse, detail)?;
@@ -78,11 +83,17 @@ impl Step<'_> {
             let influences = self.influences(group);
             let is_database_used = influences.iter().any(|unit| unit.id == PRIMARY);
             let is_server = |call: &&Call| {
-                let mut services = self.before.draft.services.iter();
+                let mut services =
+                    self.before.draft.services.iter().chain(&self.after.draft.services);
                 services.any(|it| it.has(&call.instance) && influences.contains(&it))
                     || (is_database_used && call.instance.resource == STANDBY)
             };
-            let server_stops = self.calls.iter().filter(|it| !it.starts).filter(is_server).count();
+            // A stuck rollout may run a definition that neither draft has. Its successor counts.
+            let (server_starts, server_stops): (Vec<&Call>, Vec<&Call>) =
+                self.calls.iter().filter(is_server).partition(|call| call.starts);
+            let has_rollout = !self.before.status.rollouts.is_empty();
+            let server_stops =
+                server_stops.len().max(if has_rollout { server_starts.len() } else { 0 });
 
             self.coverage.borrow_mut().count_cause(FEW_STOPS, COUNTS[stops.min(3)]);
             let holds = stops <= 2 * commands + server_stops;
