@@ -95,10 +95,10 @@ impl RebootRun {
             format!("{what}: {}", Vec::from_iter(nodes.iter().map(NodeId::as_str)).join(", "))
         });
         let waits = self.writes_waited.iter().map(|(group, time)| {
-            format!("the writes of {group} waited for {:.1} s", time.as_millis() as f64 / 1000.0)
+            format!("writes to {group} waited over {:.1} s", time.as_millis() as f64 / 1000.0)
         });
         let no_waits = (self.writes_waited.is_empty() && !self.rebooted.is_empty())
-            .then(|| "no writes waited apart from the moves".to_owned());
+            .then(|| "no writes waited for over 2 s, apart from the moves".to_owned());
         let moves = self.moves.iter().map(ToString::to_string);
         lines.chain(moves).chain(waits).chain(no_waits).collect()
     }
