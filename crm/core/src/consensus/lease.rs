@@ -14,6 +14,7 @@ use crate::rules::Rule;
 use crate::types::id::{Epoch, Incarnation, NodeId};
 use crate::types::time::{Span, Time};
 use crm_collections::SortedSet;
+use std::cmp::Reverse;
 
 impl Consensus {
     /// The lease length L in force. A longer one counts once its record is applied, a shorter one
@@ -194,20 +195,22 @@ impl View<'_> {
         let record = self.record()?;
         let proved = self.proved();
         let authority = self.tie_authority();
-        let mut times: Vec<Time> = coordinator.acknowledged.values().copied().collect();
-        times.push(self.env.now);
-        times.sort_unstable();
-        times.into_iter().rev().find(|time| {
-            let mut present: SortedSet<NodeId> = coordinator
-                .acknowledged
-                .iter()
-                .filter(|(name, acknowledged)| **acknowledged >= *time && self.votes(record, name))
-                .filter(|(name, _)| counts(name))
-                .map(|(voter, _)| voter.clone())
-                .collect();
-            present.insert(self.env.id.clone());
-            weigh(record, &present, &proved, authority) == Weight::Decisive
-        })
+        let acknowledged = coordinator.acknowledged.iter();
+        let mut voters = Vec::from_iter(
+            acknowledged.filter(|(name, _)| counts(name) && self.votes(record, name)),
+        );
+        voters.push((&self.env.id, &self.env.now));
+        voters.sort_by_key(|(_, time)| Reverse(**time));
+
+        // The voters join from the newest acknowledgement to the oldest, until they are a quorum.
+        let mut present = SortedSet::from([self.env.id.clone()]);
+        for (voter, time) in voters {
+            present.insert(voter.clone());
+            if weigh(record, &present, &proved, authority) == Weight::Decisive {
+                return Some(*time);
+            }
+        }
+        None
     }
 
     /// Whether a peer votes in this record with the store that it has (H22).

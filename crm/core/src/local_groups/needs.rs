@@ -136,8 +136,8 @@ impl LocalGroups {
             node_leaves: view.members.is_leaving() || view.fork().is_some(),
             is_removed: false,
             // Without a coordinator, no node would order the start that follows.
-            stops_for_restart: view.lease_holds()
-                && self.stops_for_restart(record, cluster, id, &view.env.id),
+            stops_for_restart: self.stops_for_restart(record, cluster, id, &view.env.id)
+                && view.lease_holds(),
             is_in_use: self.is_in_use(id, record, cluster)
                 || is_kept_for_a_user(view, id, record, cluster),
             ignores_standby: self.ignores_standby(view),
