@@ -7,12 +7,30 @@ use crm_collections::SortedSet;
 impl Cluster {
     /// The group, and all that `runs_with` connects with it.
     pub(crate) fn colocated(&self, id: &GroupId) -> SortedSet<&GroupId> {
+        self.connected(id, |one, other| one.runs_with.contains(other))
+    }
+
+    /// The group, and all that `runs_with` and `starts_after` connect with it.
+    pub(crate) fn tied_to(&self, id: &GroupId) -> SortedSet<&GroupId> {
+        self.connected(id, |one, other| {
+            one.runs_with.contains(other) || one.starts_after.contains(other)
+        })
+    }
+
+    /// The same for the group and for its followers, if it is the primary of a managed service.
+    pub(crate) fn tied_to_with_followers(&self, id: &GroupId) -> SortedSet<&GroupId> {
+        let mut all = self.tied_to(id);
+        all.extend(self.followers(id.as_str()).flat_map(|follower| self.tied_to(&follower.id)));
+        all
+    }
+
+    /// Follows a tie in both directions.
+    fn connected(&self, id: &GroupId, names: fn(&Group, &GroupId) -> bool) -> SortedSet<&GroupId> {
         let (mut found, mut open) = (SortedSet::new(), Vec::from_iter(self.group(id)));
         while let Some(one) = open.pop() {
             if found.insert(&one.id) {
-                open.extend(self.groups.iter().filter(|other| {
-                    one.runs_with.contains(&other.id) || other.runs_with.contains(&one.id)
-                }));
+                let is_tied = |other: &&Group| names(one, &other.id) || names(other, &one.id);
+                open.extend(self.groups.iter().filter(is_tied));
             }
         }
         found
@@ -43,9 +61,9 @@ impl Cluster {
         loop {
             let count = affected.len();
             for group in both() {
-                let mut related = tied_to(group).chain(group.needs.iter().map(String::as_str));
+                let mut related = named_by(group).chain(group.needs.iter().map(String::as_str));
                 if affected.contains(group.id.as_str()) || related.any(|it| affected.contains(it)) {
-                    affected.extend(tied_to(group).chain([group.id.as_str()]));
+                    affected.extend(named_by(group).chain([group.id.as_str()]));
                 }
             }
             if affected.len() == count {
@@ -55,7 +73,7 @@ impl Cluster {
     }
 }
 
-fn tied_to(group: &Group) -> impl Iterator<Item = &str> {
+fn named_by(group: &Group) -> impl Iterator<Item = &str> {
     let named = group.runs_with.iter().chain(&group.starts_after).chain(&group.avoids);
     let followed = group.follow.iter().map(|follow| follow.service.as_str());
     named.map(|id| id.as_str()).chain(followed)

@@ -5,7 +5,6 @@
 //! disk that works. The owner cannot know that, because its reads never reach the other disk.
 
 use super::data_checks::{Purpose, Question};
-use super::move_checks::tied_to;
 use super::planned_moves::holder;
 use super::{Effect, Planner};
 use crate::consensus::View;
@@ -132,7 +131,7 @@ fn must_leave(
 ) -> bool {
     let is_migrated = |id: &GroupId| next.intents.pins.get(id).is_some_and(|to| to != owner);
     next.intents.empties(owner)
-        || tied_to(cluster, group).into_iter().any(is_migrated)
+        || cluster.tied_to(group).into_iter().any(is_migrated)
         || nodes_to_reboot(view, local).contains_key(owner)
 }
 

@@ -9,7 +9,7 @@ use crate::data::readiness::PRECHECK_MINOR;
 use crate::data::record::{GrantState, Record};
 use crate::data::status::{Reason, Reasons};
 use crate::local_groups::LocalGroups;
-use crate::model::{Cluster, Group};
+use crate::model::Cluster;
 use crate::outbox::Outbox;
 use crate::placement::{Choice, Placement, StepCause};
 use crate::types::id::{GroupId, NodeId};
@@ -43,12 +43,12 @@ impl Planner {
                 // R44: a follower gets its target later. Any other group would be left down.
                 let follows =
                     |it: &GroupId| cluster.group(it).is_some_and(|it| it.follow.is_some());
-                if choice.node.is_none() && !tied_to(cluster, id).into_iter().any(follows) {
+                if choice.node.is_none() && !cluster.tied_to(id).into_iter().any(follows) {
                     delays.push((id.clone(), choice.reason.clone()));
                 }
                 continue;
             };
-            let mut moving = tied_to(cluster, id);
+            let mut moving = cluster.tied_to(id);
             moving.retain(|it| {
                 placement.groups.get(*it).is_some_and(|it| it.node == choice.node)
                     && next.owner(it) != Some(to)
@@ -118,11 +118,11 @@ pub(super) fn delay_moves(
     let mut kept = SortedSet::new();
     for (group, reason) in delays {
         let owner = next.owner(&group);
-        let mut all = tied_to(cluster, &group);
-        if owner.is_some_and(|it| next.intents.standby.contains(it)) {
-            // They have nowhere to go until their primary has moved.
-            all.extend(cluster.followers(group.as_str()).flat_map(|it| tied_to(cluster, &it.id)));
-        }
+        // In a standby, the followers have nowhere to go until their primary has moved.
+        let mut all = match owner.is_some_and(|owner| next.intents.standby.contains(owner)) {
+            true => cluster.tied_to_with_followers(&group),
+            false => cluster.tied_to(&group),
+        };
         all.retain(|tied| serving_node(view, local, next, tied) == owner);
         let mut all = SortedSet::from_iter(all.into_iter().cloned());
         if let Some(delayed) = placement.groups.get(&group).filter(|it| it.step.is_some()) {
@@ -163,18 +163,4 @@ pub(super) fn serving_node<'a>(
     let phase = local.last_report(view, &grant.owner)?.groups.get(group)?.phase;
     let is_stopped = next.intents.cluster_stopped || next.intents.stopped.contains(group);
     (phase == GroupPhase::Running && !is_stopped).then_some(&grant.owner)
-}
-
-/// The group, and all that `runs_with` and `starts_after` connect with it.
-pub(super) fn tied_to<'a>(cluster: &'a Cluster, group: &GroupId) -> SortedSet<&'a GroupId> {
-    let needs = |one: &Group, other: &Group| {
-        one.runs_with.contains(&other.id) || one.starts_after.contains(&other.id)
-    };
-    let (mut found, mut open) = (SortedSet::new(), Vec::from_iter(cluster.group(group)));
-    while let Some(one) = open.pop() {
-        if found.insert(&one.id) {
-            open.extend(cluster.groups.iter().filter(|it| needs(one, it) || needs(it, one)));
-        }
-    }
-    found
 }

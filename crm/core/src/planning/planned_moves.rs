@@ -4,7 +4,6 @@
 //! its own. With `drain`, and during `crm reboot`, it stays until the group runs again.
 
 use super::Planner;
-use super::move_checks::tied_to;
 use super::probation::why_unserved;
 use crate::consensus::View;
 use crate::data::packet::{GroupPhase, GroupReport};
@@ -177,7 +176,7 @@ impl<'a> Scene<'a> {
 
     /// The groups whose failure could be the cause of this one's move.
     fn related(self, id: &GroupId) -> SortedSet<&'a GroupId> {
-        let mut all = tied_to(self.cluster, id);
+        let mut all = self.cluster.tied_to(id);
         for id in all.clone() {
             let followers = self.cluster.followers(id.as_str());
             let of_primary = followers.filter(|it| {

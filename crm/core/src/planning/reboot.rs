@@ -239,8 +239,11 @@ impl StepWatch {
     }
 
     fn is_stable(&mut self, now: Time, is_fulfilled: bool) -> bool {
-        self.fulfilled_since = self.fulfilled_since.or(Some(now)).filter(|_| is_fulfilled);
-        self.fulfilled_since.is_some_and(|since| now.since(since) >= STABLE)
+        if !is_fulfilled {
+            self.fulfilled_since = None;
+            return false;
+        }
+        now.since(*self.fulfilled_since.get_or_insert(now)) >= STABLE
     }
 }
 

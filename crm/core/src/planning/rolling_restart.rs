@@ -17,7 +17,7 @@ use crate::model::{Cluster, Group};
 use crate::outbox::Outbox;
 use crate::placement::{NodeSituation, Placement};
 use crate::types::id::{NodeId, ServiceId};
-use crm_collections::SortedMap;
+use crm_collections::{SortedMap, SortedSet};
 
 /// What follows the present step on a node.
 enum Next {
@@ -171,21 +171,19 @@ fn groups_have_left(
     placement: &Placement,
 ) -> bool {
     let name = service.id.as_str();
-    let mut groups = Vec::from_iter(cluster.dependents(name).chain(cluster.followers(name)));
-    while let Some(mate) = cluster.groups.iter().find(|other| {
-        let is_tied =
-            |it: &&Group| it.runs_with.contains(&other.id) || other.runs_with.contains(&it.id);
-        groups.iter().all(|it| it.id != other.id) && groups.iter().any(is_tied)
-    }) {
-        groups.push(mate);
+    let mut groups = SortedSet::new();
+    for user in cluster.dependents(name).chain(cluster.followers(name)) {
+        if !groups.contains(&user.id) {
+            groups.extend(cluster.colocated(&user.id));
+        }
     }
 
-    groups.iter().all(|group| {
-        let choice = placement.groups.get(&group.id);
+    groups.into_iter().all(|id| {
+        let choice = placement.groups.get(id);
         let stays = choice.is_some_and(|it| it.node.as_ref() == Some(node) && !it.move_is_delayed);
-        let here = next.grants.get(&group.id).filter(|grant| grant.owner == *node);
+        let here = next.grants.get(id).filter(|grant| grant.owner == *node);
         // A group that waits for its base keeps a grant that has ended.
-        let state = report.and_then(|it| it.groups.get(&group.id));
+        let state = report.and_then(|it| it.groups.get(id));
         let only_waits =
             choice.is_some_and(|it| it.wait) && state.is_some_and(|it| it.phase.is_stopped());
         here.is_none_or(|grant| stays && (grant.state == GrantState::Held || only_waits))

@@ -2,7 +2,7 @@
 //! and delays a planned move until the owner has confirmed that the target has every write.
 
 use super::data_checks::{Purpose, Question};
-use super::move_checks::{Delay, serving_node, tied_to};
+use super::move_checks::{Delay, serving_node};
 use super::switchovers::{future_successor, stays_for_standby};
 use super::{Effect, Planner};
 use crate::consensus::View;
@@ -162,8 +162,7 @@ pub(super) fn kept_in_standby(
         };
         let Some(reason) = reason else { continue };
 
-        let mut staying = tied_to(cluster, id);
-        staying.extend(cluster.followers(id.as_str()).flat_map(|it| tied_to(cluster, &it.id)));
+        let staying = cluster.tied_to_with_followers(id);
         for tied in staying.into_iter().filter(|it| holder(it) == Some(owner)) {
             kept.entry(tied.clone()).or_insert_with(|| reason.clone());
         }
