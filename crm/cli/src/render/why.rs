@@ -181,13 +181,14 @@ fn how_it_came(group: &GroupStatus, status: &Status, outages: &OutageLog) -> Str
         .or_else(|| decided.map(|reason| format!("it was placed on {owner}: {reason}")))
         .or_else(|| outages.of(&group.id).filter_map(arrival).last())
         .or_else(|| Some(format!("it was on {owner} before, and has no reason to move")));
-    let back = group.reasons.0.iter().find_map(|reason| match reason {
-        Reason::StaysAway { preferred } if crm_api::is_safe_target(group, preferred) => Some(format!(
-            "it need not move back; `crm migrate {} {preferred}` does that, with a short outage",
-            group.id
-        )),
+    // A further reason says what stands in the way of that move.
+    let back = match group.reasons.0.as_slice() {
+        [Reason::StaysAway { preferred }] if crm_api::is_safe_target(group, preferred) => {
+            let command = format!("crm migrate {} {preferred}", group.id);
+            Some(format!("it need not move back; `{command}` does that, with a short outage"))
+        }
         _ => None,
-    });
+    };
     origin.into_iter().chain(back).fold(String::new(), |text, line| text + "  " + &line + "\n")
 }
 

@@ -9,7 +9,7 @@ use super::outcome::{Outcome, Unserved, outcome, readers};
 use super::preference::{ReadinessRank, Unit};
 use super::roles::followed_primary;
 use super::situation::StepCause;
-use crate::data::status::{Exclusion, Obstacle};
+use crate::data::status::{Exclusion, NeedState, Obstacle};
 use crate::types::id::GroupId;
 use crm_collections::SortedMap;
 use thiserror::Error;
@@ -107,8 +107,15 @@ impl Party {
         self.unit.groups.iter().chain(&self.followers).copied()
     }
 
+    /// A need without a result counts as pending too, because the group's start would wait for it.
     pub(super) fn readiness_on(&self, facts: &Facts<'_>, node: NodeIndex) -> ReadinessRank {
-        ReadinessRank::of(facts, &Vec::from_iter(self.groups()), node)
+        let rank = ReadinessRank::of(facts, &Vec::from_iter(self.groups()), node);
+        let arriving = self.groups().filter(|group| facts.groups[*group].held_on() != Some(node));
+        let mut needs = arriving.flat_map(|group| facts.unmet(group, node));
+        if needs.any(|need| need.state == NeedState::Pending) {
+            return rank.max(ReadinessRank::Pending);
+        }
+        rank
     }
 
     /// What keeps one of the groups off the node, and which group. A primary brings its role along.
@@ -194,7 +201,15 @@ impl Step {
         let (facts, now) = (scope.facts, &self.outcome);
         let mut targets = self.targets.clone();
         targets.extend(party.groups().map(|group| (group, (node, cause.clone()))));
-        let mut step = Step::resume(scope, targets);
+        let mut step = Step::resume(scope, targets.clone());
+
+        // A switchover takes the role away from the target of a reader's earlier move.
+        targets.retain(|group, (target, _)| {
+            now.end.node(*group) != Some(*target) || step.outcome.end.node(*group) == Some(*target)
+        });
+        if targets.len() < step.targets.len() {
+            step = Step::resume(scope, targets);
+        }
         let after = &step.outcome;
 
         let mut stranded = Vec::from_iter(now.served.difference(&after.served).copied());

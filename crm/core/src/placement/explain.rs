@@ -5,7 +5,7 @@ use super::facts::{Control, Facts, Hold, Stuck};
 use super::families::colocated;
 use super::index::{GroupIndex, NodeIndex};
 use super::layout::Scope;
-use super::migrations::Pin;
+use super::migrations::{Pin, with_migration};
 use super::node_reasons::Subject;
 use super::obstacle::exclusion;
 use super::optional_moves::{Wish, failbacks, grant};
@@ -142,8 +142,11 @@ impl Subject<'_, '_> {
             return vec![Reason::ColocatedCannotMove { group: self.name(*base) }];
         }
         if state.owned_by().is_none() {
-            let text = "it starts again after the group that it requires".to_owned();
-            return vec![Reason::Other { text }];
+            let text = match state.requires.is_empty() {
+                true => "it starts again on the same node",
+                false => "it starts again after the group that it requires",
+            };
+            return vec![Reason::Other { text: text.to_owned() }];
         }
 
         let mut better = party.unit.better_than(facts, node).iter().copied();
@@ -158,16 +161,21 @@ impl Subject<'_, '_> {
             (None, _) => Reason::Stays,
         }];
 
+        // The same question as that of the failback, or of an operator who would move it back.
         let failback = failbacks(facts, now, &party.unit, node).next();
-        let refusal = failback.and_then(|node| {
-            let party = Party::around(facts, now, party.unit.clone());
-            grant(scope, &plan.step, &Wish { party, node, cause: StepCause::Failback }).err()
-        });
+        let refusal = match (failback, better) {
+            (Some(node), _) => {
+                let party = Party::around(facts, now, party.unit.clone());
+                grant(scope, &plan.step, &Wish { party, node, cause: StepCause::Failback }).err()
+            }
+            (None, Some(node)) if scope.family.members.len() > 1 && plan.under_way.is_none() => {
+                with_migration(scope, &plan.step, group, node).err()
+            }
+            (None, _) => None,
+        };
         let missing = now.missing_base(facts, group).filter(|base| !now.served.contains(base));
-        let refusal =
-            refusal
-                .or(missing
-                    .map(|base| Refusal::BaseDown { group: "it".into(), base: self.name(base) }));
+        let cannot_restart = |base| Refusal::BaseDown { group: "it".into(), base: self.name(base) };
+        let refusal = refusal.or(missing.map(cannot_restart));
         match (refusal, failback.and(plan.under_way)) {
             (Some(refusal), _) => reasons.push(Reason::Other { text: refusal.to_string() }),
             (None, Some(other)) if other != group => reasons.push(self.waiting_for(other)),

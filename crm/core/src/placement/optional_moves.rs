@@ -58,10 +58,13 @@ pub(super) fn grant(scope: Scope<'_, '_>, step: &Step, wish: &Wish) -> Result<St
     step.admit(scope, &wish.party, wish.node, wish.cause.clone())
 }
 
-/// A rolling restart of a service moves the groups that need it anyway.
+/// A rolling restart of a service moves the groups that need or follow it anyway.
 fn awaits_restart(Scope { facts, family, .. }: Scope<'_, '_>) -> bool {
-    let mut needs = family.members.iter().flat_map(|group| &facts.groups[*group].spec.needs);
-    needs.any(|need| facts.situation.restarting.contains(&GroupId::new(need)))
+    let restarting = facts.situation.restarting;
+    family.members.iter().map(|group| facts.groups[*group].spec).any(|group| {
+        restarting.contains(&group.id)
+            || group.needs.iter().any(|need| restarting.contains(&GroupId::new(need)))
+    })
 }
 
 /// In the order in which they are tried.

@@ -5,7 +5,6 @@ use super::handovers::held_up;
 use super::hung_disks::{kept_until_reboot, nodes_to_reboot};
 use super::managed_services::elect_primaries;
 use super::move_checks::delay_moves;
-use super::rollout::RolloutWait;
 use super::stale_copies::kept_in_standby;
 use super::stop_proof::{MayRun, may_run};
 use super::watchdog_proof::is_proved_reset;
@@ -231,10 +230,8 @@ impl Planner {
             nodes.entry(node.clone()).or_insert(Readiness::Pending);
         }
 
-        let on_trial = self.rollouts.iter().filter(|it| matches!(it.1, RolloutWait::Trial { .. }));
-        let restarting = next.intents.rolling.keys().chain(on_trial.map(|(id, _)| id));
         Inputs {
-            restarting: restarting.cloned().collect(),
+            restarting: self.restarting_services(next),
             nodes: survey.nodes.clone(),
             paused: self.paused_nodes(view, next, &survey.nodes),
             held_up: held_up(next, cluster),

@@ -20,7 +20,7 @@ use crate::placement::NodeSituation;
 use crate::placement::removed_resources::as_recorded;
 use crate::types::id::{GroupId, NodeId, ServiceId};
 use crate::types::time::{Span, Time};
-use crm_collections::SortedMap;
+use crm_collections::{SortedMap, SortedSet};
 
 /// How long the new definition must work once a copy with it has had to be restarted.
 const TRIAL_AFTER_A_CRASH: Span = Span::secs(60);
@@ -385,6 +385,19 @@ impl Planner {
             Some(RolloutWait::Trial { crashes, .. }) => crashes.is_empty(),
             _ => next.intents.rolling.contains_key(&other) && !next.intents.in_maintenance(&other),
         })
+    }
+
+    /// The services of which a copy is being restarted, or is next. A primary's restart does not
+    /// count: its readers should be back on a standby by then.
+    pub(super) fn restarting_services(&self, next: &Record) -> SortedSet<GroupId> {
+        let mut restarting = SortedSet::from_iter(next.intents.rolling.keys().cloned());
+        for (id, rollout) in &next.rollouts {
+            let goes_on = matches!(self.rollouts.get(id), Some(RolloutWait::Trial { .. }));
+            if goes_on && rollout.earlier.keys().any(|node| next.owner(id) != Some(node)) {
+                restarting.insert(id.clone());
+            }
+        }
+        restarting
     }
 
     /// The node on which the service has to work before its rollout goes on.

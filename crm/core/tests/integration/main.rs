@@ -2,6 +2,7 @@
 
 mod encoding;
 mod layers;
+mod managed_service;
 mod placement;
 mod placement_enumeration;
 mod placement_random;

@@ -6,6 +6,7 @@
     reason = "the corpus is files; only the core itself reads none"
 )]
 
+use crate::managed_service::managed_service;
 use crm_collections::{SortedMap, SortedSet};
 use crm_core::data::packet::{Eligibility, GroupPhase};
 use crm_core::data::readiness::{Readiness, ReadinessFault};
@@ -29,6 +30,8 @@ struct World {
     nodes: Vec<NodeSpec>,
     situations: SortedMap<NodeId, NodeSituation>,
     groups: Vec<Group>,
+    services: Vec<Service>,
+    restarting: SortedSet<GroupId>,
     intents: Intents,
     failures: SortedMap<GroupId, SortedMap<NodeId, Failures>>,
     bans: SortedMap<GroupId, SortedMap<NodeId, String>>,
@@ -55,6 +58,8 @@ impl World {
             match words[0] {
                 "node" => world.node(words[1], words[2]),
                 "group" => world.group(words[1], &words[2..]),
+                "primary" => world.primary(words[1], &words[2..]),
+                "restarting" => drop(world.restarting.insert(words[1].into())),
                 "removed" => drop(world.situations.insert(words[1].into(), situation(words[2]))),
                 "grant" => {
                     let since = words.get(5).map_or(0, |word| word.parse().expect("a version"));
@@ -186,6 +191,15 @@ impl World {
         self.groups.push(group);
     }
 
+    /// The group of a managed service, whose role each of the nodes so far could take.
+    fn primary(&mut self, name: &str, options: &[&str]) {
+        self.group(name, options);
+        let nodes = Vec::from_iter(self.situations.keys().cloned());
+        self.services.push(managed_service(name, &nodes, RolePolicy::default()));
+        let yes = Eligibility { eligible: Some(true), reason: String::new() };
+        self.eligible.insert(name.into(), nodes.into_iter().map(|it| (it, yes.clone())).collect());
+    }
+
     fn grant(&mut self, group: &str, owner: &str, state: &str, phase: &str, since: u64) {
         let state = if state == "held" { GrantState::Held } else { GrantState::Ending };
         let grant =
@@ -228,7 +242,7 @@ impl World {
             power_on_after_fencing: false,
             checks: Vec::new(),
             groups: self.groups.clone(),
-            services: vec![],
+            services: self.services.clone(),
             operators: vec![],
             everywhere: Vec::new(),
             operate_only: Vec::new(),
@@ -245,7 +259,7 @@ impl World {
             held_up: &Default::default(),
             steps: &self.steps,
             paused: &self.paused,
-            restarting: &Default::default(),
+            restarting: &self.restarting,
             needs: &self.needs,
             cluster: &cluster,
             nodes: &self.situations,

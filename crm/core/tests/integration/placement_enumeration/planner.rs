@@ -3,6 +3,7 @@
 use super::layout::{Follows, Layout, MAX, OnNeedFailure, PRIMARY, Spec};
 use super::set::Set;
 use super::state::{Phase, Presence, Role, State};
+use crate::managed_service::managed_service;
 use crm_collections::SortedMap;
 use crm_core::data::packet::{Eligibility, GroupPhase};
 use crm_core::data::record::{Failures, Grant, GrantState, Intents, Maintenance};
@@ -273,32 +274,11 @@ fn group(layout: &Layout, spec: &Spec, service: &Service) -> Group {
 }
 
 fn service(spec: &Spec, nodes: &[NodeId]) -> Service {
-    Service {
-        id: spec.name.into(),
-        agent: AgentRef { class: AgentClass::Own, name: "any".into() },
-        params: SortedMap::new(),
-        nodes: nodes.to_vec(),
-        kind: ServiceKind::Managed,
-        on_stale: None,
-        timeouts: Timeouts::default(),
-        interval: Span::secs(10),
-        max_lag_bytes: None,
-        max_lag_age: None,
-        roles: SortedMap::new(),
-        rise: 1,
-        fall: 1,
-        fixed_fall: false,
-        short_status_timeout: false,
-        sync: SyncMode::On,
-        policy: RolePolicy {
-            prefer: preferred(spec),
-            failback: failback(spec),
-            failback_delay: Span::ZERO,
-            ..RolePolicy::default()
-        },
-        has_events: false,
-        check: None,
-        validate: None,
-        settings: Default::default(),
-    }
+    let policy = RolePolicy {
+        prefer: preferred(spec),
+        failback: failback(spec),
+        failback_delay: Span::ZERO,
+        ..RolePolicy::default()
+    };
+    managed_service(spec.name, nodes, policy)
 }
