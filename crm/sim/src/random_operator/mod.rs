@@ -104,11 +104,14 @@ pub fn is_at_rest(status: &Status) -> bool {
 }
 
 /// How much longer than usual the cluster may be quiet before it goes on. A rollout tries a new
-/// definition on its first node for 10 seconds.
+/// definition on its first node for 10 seconds, and a restart waits as long for the groups to rest.
 #[must_use]
 pub fn trial_seconds(status: &Status) -> u64 {
     let mut rollouts = status.rollouts.iter().filter(|(id, _)| !status.in_maintenance(id));
-    if rollouts.any(|(_, rollout)| rollout.waits_for.is_none()) { 10 } else { 0 }
+    let mut restarted = status.everywhere.iter().filter(|service| !service.restarting.is_empty());
+    let goes_on = rollouts.any(|(_, rollout)| rollout.waits_for.is_none())
+        || restarted.any(|service| !status.in_maintenance(&GroupId::new(&service.name)));
+    if goes_on { 10 } else { 0 }
 }
 
 /// Takes this many steps. `faults` of a thousand are followed at once by a fault.

@@ -4,7 +4,7 @@
 //! start succeeds. The node that it names is an expectation, whose hits are only counted.
 
 use super::{Excuse, Judged, PREVIEW, Step};
-use crate::random_operator::draft::{Tie, Unit};
+use crate::random_operator::draft::{Role, Tie, Unit};
 use crate::random_operator::setup::{PRIMARY, STANDBY};
 use crm_core::data::command::Command;
 use crm_core::data::preview::{GroupChange, Impact, Preview};
@@ -126,6 +126,32 @@ impl Step<'_> {
             .then_some("a stale mark was lifted during the step")
     }
 
+    /// The second of two previews may be made while a copy of the data is about to catch up.
+    fn was_catching_up(&self, group: &Unit, second: &Preview) -> Excuse {
+        let influences = self.influences(group);
+        let is_deferred =
+            |unit: &&Unit| entry(second, unit).is_some_and(|it| it.effect == Impact::Deferred);
+        if influences.iter().any(is_deferred) {
+            return Some("the second preview had deferred a move, and that wait ended");
+        }
+        self.met_new_standby(group).then_some("a standby was starting during the second preview")
+    }
+
+    fn met_new_standby(&self, group: &Unit) -> bool {
+        self.calls.iter().any(|call| call.starts && call.instance.resource == STANDBY)
+            && self.influences(group).iter().any(|unit| unit.id == PRIMARY)
+    }
+
+    /// In a preview, a standby is up as soon as its primary is.
+    fn started_on_otherwise_role(&self, group: &Unit) -> Excuse {
+        let is_beside_primary = |unit: &&Unit| {
+            let place = self.after.place(unit).filter(|_| unit.follows == Some(Role::Standby));
+            place.is_some_and(|node| self.after.runs(node, PRIMARY, 0))
+        };
+        (self.met_new_standby(group) && self.influences(group).iter().any(is_beside_primary))
+            .then_some("it started beside the primary, before the standby was up")
+    }
+
     fn judge_interruption(&self, group: &Unit, previews: &[&Preview]) -> Judged {
         // The second of two previews knows a renamed group only by its new name.
         let new = self.after.draft.unit(group.id);
@@ -136,7 +162,10 @@ impl Step<'_> {
             self.coverage.borrow_mut().count_cause(PREVIEW, "announced, and not interrupted");
         }
 
-        let excuse = self.stopped_after_failed_start(group).or(self.unpredictable(group, previews));
+        let excuse = self
+            .stopped_after_failed_start(group)
+            .or(self.unpredictable(group, previews))
+            .or(previews.get(1).and_then(|second| self.was_catching_up(group, second)));
         let entries = Vec::from_iter(previews.iter().map(|preview| entry(preview, group)));
         let detail = format_args!("{} was stopped: {entries:?}", group.name);
         self.ensure(PREVIEW, is_announced || !self.was_stopped(group), excuse, detail)
@@ -162,7 +191,7 @@ impl Step<'_> {
                 .failed_start(group)
                 .or(self.unpredictable(group, &[preview]))
                 .or(self.deferred_edit(group))
-                .or(place.and(self.retried(group)));
+                .or(place.and(self.retried(group).or(self.started_on_otherwise_role(group))));
             let detail = format_args!("{} is on {place:?}: {entry:?}", group.name);
             self.ensure(PREVIEW, place.is_some() == expected.is_some(), excuse, detail)?;
         }
@@ -177,11 +206,15 @@ impl Step<'_> {
             .then_some("a retry may have begun meanwhile")
     }
 
-    /// The cluster cannot tell which of two new names is the renamed service, and waits for both.
+    /// R34: the services of one agent that get new names follow one rollout from node to node.
     fn failed_rival(&self, old: &Unit, new: &Unit) -> Excuse {
-        let mut added =
-            self.after.draft.services.iter().filter(|it| self.before.draft.unit(it.id).is_none());
-        (old.name != new.name && added.any(|it| self.failed_start(it).is_some()))
+        let has_new_name =
+            |unit: &&Unit| self.before.draft.services.iter().all(|known| known.name != unit.name);
+        let mut rivals = self.after.draft.services.iter().filter(has_new_name);
+        let has_failed = |rival: &Unit| {
+            rival.resources[0].has_agent_of(&old.resources[0]) && self.failed_start(rival).is_some()
+        };
+        (old.name != new.name && rivals.any(has_failed))
             .then_some("a new service that may replace it has failed")
     }
 

@@ -41,7 +41,8 @@ impl Step<'_> {
             let lacked_uplink = old.needs_uplink && self.before.place(old) == self.before.bad_link;
             let excuse = (is_stuck && self.forbids_revert())
                 .then_some("a revert would remove a node that is in use, or lose a stale mark")
-                .or(lacked_uplink.then_some("it had no uplink before the edit"));
+                .or(lacked_uplink.then_some("it had no uplink before the edit"))
+                .or(fault.filter(|_| !self.is_affected(new) && !self.after.can_run(new)));
             self.ensure(
                 REVERT,
                 self.after.place(new).is_some(),
@@ -50,6 +51,13 @@ impl Step<'_> {
             )?;
         }
         Ok(())
+    }
+
+    /// Whether the edit has changed the nodes, the group, or something that it depends on.
+    fn is_affected(&self, group: &Unit) -> bool {
+        let (before, after) = (&self.before.draft, &self.after.draft);
+        before.nodes() != after.nodes()
+            || self.influences(group).iter().any(|it| before.unit(it.id) != after.unit(it.id))
     }
 
     /// Whether the edit has added a node, or has changed a group that now has a stale copy.

@@ -3,7 +3,7 @@
 
 use super::{Excuse, FEW_STOPS, Judged, NO_HARM, RETRY, Step, reachable};
 use crate::random_operator::Call;
-use crate::random_operator::draft::{Agent, Role, Tie, Unit};
+use crate::random_operator::draft::{Agent, Resource, Role, Tie, Unit};
 use crate::random_operator::setup::{PRIMARY, STANDBY};
 use crm_core::data::command::Command;
 
@@ -77,7 +77,15 @@ impl Step<'_> {
     pub(super) fn judge_stop_counts(&self, commands: usize) -> Judged {
         const COUNTS: [&str; 4] = ["not stopped", "stopped once", "stopped twice", "more often"];
         for group in self.healthy_groups() {
-            let first = group.resources[0].id;
+            // An edit may give a resource to another group, whose stops are its own.
+            let is_given_away = |resource: &&Resource| {
+                let mut others = self.after.draft.placed().filter(|other| other.id != group.id);
+                others.any(|other| other.resources.iter().any(|own| own.id == resource.id))
+            };
+            let Some(first) = group.resources.iter().find(|it| !is_given_away(it)) else {
+                continue;
+            };
+            let first = first.id;
             let stops = self.stops(group).filter(|call| call.instance.resource == first).count();
 
             let influences = self.influences(group);
