@@ -190,6 +190,12 @@ impl Step {
         &self.targets
     }
 
+    /// Whether the owner of one of its groups pauses. The step goes on when that node is back.
+    pub(super) fn is_suspended(&self, facts: &Facts<'_>) -> bool {
+        let mut owners = self.targets.keys().filter_map(|group| facts.groups[*group].owner());
+        owners.any(|owner| facts.is_paused(owner))
+    }
+
     /// This step with one more move, unless that would cost a group its service.
     pub(super) fn admit(
         &self,

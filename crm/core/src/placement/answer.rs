@@ -146,7 +146,8 @@ fn target(
     let name = |node: NodeIndex| facts.nodes[node].id.clone();
     let earlier = state.target.and_then(|target| target.from.clone());
 
-    let in_step = plan.step.targets().get(&group).filter(|_| now.served.contains(&group));
+    let counts = || now.served.contains(&group) || plan.step.is_suspended(facts);
+    let in_step = plan.step.targets().get(&group).filter(|_| counts());
     if let Some((node, cause)) = in_step {
         let goes_on = state.target.is_some_and(|it| it.step.is_some() && it.node == name(*node));
         let from = if goes_on { earlier } else { state.owned_by().map(name) };

@@ -4,7 +4,7 @@ use super::index::{GroupIndex, NodeIndex, PerGroup, PerNode};
 use super::situation::{Hindered, NodeSituation, Situation, Target};
 use crate::data::packet::{Eligibility, GroupPhase};
 use crate::data::record::{Failures, GrantState};
-use crate::data::status::UnmetNeed;
+use crate::data::status::{NeedState, UnmetNeed};
 use crate::model::{Fencing, Group, OnDiskError};
 use crate::types::id::{GroupId, NodeId, Stamp};
 use crm_collections::SortedMap;
@@ -230,10 +230,12 @@ impl<'a> Facts<'a> {
         let state = &self.groups[group];
         let Some(owner) = state.held_on().filter(|_| !self.is_running(group)) else { return false };
         let failures = state.failures.and_then(|nodes| nodes.get(self.nodes[owner].id));
+        // A need that has failed does not delay a start.
+        let awaits_need = self.unmet(group, owner).iter().any(|it| it.state == NeedState::Pending);
         self.waits_at_owner(group).is_some()
             || failures.is_some_and(Failures::is_blocked)
             || self.situation.held_up.contains_key(&state.spec.id)
-            || (state.phase.is_stopped() && !self.unmet(group, owner).is_empty())
+            || (state.phase.is_stopped() && awaits_need)
             || state.starts_after.iter().any(|base| !self.is_running(*base))
     }
 

@@ -141,8 +141,11 @@ impl Outcome {
         if !self.untouched.contains(&group) {
             return served.contains(&group);
         }
-        let is_doubtful =
-            facts.fixed_on(group).is_some() || facts.is_blocked(group) || facts.is_retried(group);
+        // The step that has brought it here counted on its start, so the next one must do the same.
+        let is_in_step = facts.groups[group].target.is_some_and(|target| target.step.is_some());
+        let is_doubtful = facts.fixed_on(group).is_some()
+            || facts.is_blocked(group)
+            || (facts.is_retried(group) && !is_in_step);
         facts.is_running(group) || !is_doubtful
     }
 

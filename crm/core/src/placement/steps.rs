@@ -92,13 +92,8 @@ fn begun_targets(scope: Scope<'_, '_>) -> SortedMap<GroupIndex, (NodeIndex, Step
 /// Why a group of the step will not be served on its target any more.
 fn obstacle(facts: &Facts<'_>, step: &Step, group: GroupIndex, node: NodeIndex) -> Option<Refusal> {
     let now: &Outcome = &step.outcome;
-    if now.end.node(group) == Some(node) && now.served.contains(&group) {
-        return None;
-    }
-    // The step goes on when a paused owner is back.
-    let is_paused =
-        |it: &GroupIndex| facts.groups[*it].owner().is_some_and(|at| facts.is_paused(at));
-    if step.targets().keys().any(is_paused) {
+    let is_on_course = now.end.node(group) == Some(node) && now.served.contains(&group);
+    if is_on_course || step.is_suspended(facts) {
         return None;
     }
 

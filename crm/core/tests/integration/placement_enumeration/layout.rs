@@ -65,6 +65,9 @@ const TIES: [Tie; 6] = [
 const PREFERENCES: [(Option<usize>, bool); 5] =
     [(None, false), (Some(0), false), (Some(0), true), (Some(1), false), (Some(1), true)];
 
+const NEEDS: [Option<OnNeedFailure>; 3] =
+    [None, Some(OnNeedFailure::Stay), Some(OnNeedFailure::Stop)];
+
 impl Layout {
     fn new(nodes: usize, names: &[&'static str]) -> Layout {
         let groups = names.iter().map(|name| Spec { name, ..Spec::default() }).collect();
@@ -177,6 +180,19 @@ pub(super) fn pairs() -> Vec<Layout> {
     on_two_nodes(&["a", "b"])
 }
 
+/// The same with a tie, while one group or both need a service. Of two layouts that differ only in
+/// the names of the nodes, one is kept.
+pub(super) fn pairs_with_a_need() -> Vec<Layout> {
+    let mut layouts = pairs();
+    layouts.retain(|it| it.family(0) == it.all());
+    layouts.retain(|it| it.groups.iter().find_map(|spec| spec.prefer) != Some(1));
+    for group in [0, 1] {
+        layouts = vary(layouts, &NEEDS, |layout, need| layout.groups[group].need = need);
+    }
+    layouts.retain(|it| it.groups.iter().any(|spec| spec.need.is_some()));
+    layouts
+}
+
 /// Three groups of one family on two nodes. Of two layouts that differ only in the names of the
 /// nodes, one is kept.
 pub(super) fn triples() -> Vec<Layout> {
@@ -205,9 +221,8 @@ pub(super) fn primaries(nodes: usize) -> Vec<Layout> {
         }
     });
 
-    let needs = [None, Some(OnNeedFailure::Stay), Some(OnNeedFailure::Stop)];
     for group in [1, 2] {
-        layouts = vary(layouts, &needs, |layout, need| layout.groups[group].need = need);
+        layouts = vary(layouts, &NEEDS, |layout, need| layout.groups[group].need = need);
     }
     layouts = with_preferences(layouts, PRIMARY);
     layouts.retain(|it| it.groups[PRIMARY].prefer != Some(1));

@@ -20,7 +20,7 @@ mod state;
 mod story;
 mod tally;
 
-use layout::{Layout, pairs, primaries, triples};
+use layout::{Layout, pairs, pairs_with_a_need, primaries, triples};
 use search::{Scope, search};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use tally::Tally;
@@ -47,6 +47,12 @@ fn two_groups_with_a_second_event_during_a_move() {
         Scope { interrupts: true, lags: true, disturbs_while_away: true, ..ONE_EVENT },
         1,
     );
+}
+
+#[test]
+#[ignore = "takes minutes in an optimised build"]
+fn two_groups_that_need_a_service() {
+    check(pairs_with_a_need(), Scope { abnormal: 1, events: 2, lags: true, ..ONE_EVENT }, 1);
 }
 
 #[test]
