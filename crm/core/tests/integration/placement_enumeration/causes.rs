@@ -31,7 +31,10 @@ impl<'a> Scene<'a> {
     }
 
     pub(super) fn cause(&self, group: usize) -> Option<Cause> {
-        if !self.could_stay().has(group) || self.is_torn(group) {
+        // A maintenance may end while the group runs, and its base is only starting.
+        let mut bases = self.layout.groups[group].requires.iter();
+        let lacks_base = self.state.runs(group) && bases.any(|base| !self.state.runs(base));
+        if !self.could_stay().has(group) || self.is_torn(group) || lacks_base {
             return Some(Cause::Forced);
         }
 
@@ -61,6 +64,14 @@ impl<'a> Scene<'a> {
             }
         }
         found
+    }
+
+    /// Whether an operator has asked for the move, and it only ends starts.
+    pub(super) fn is_harmless_migration(&self, mover: usize) -> bool {
+        let groups = &self.state.groups;
+        let loses_service = |group: usize| self.state.runs(group) && !groups[group].is_maintained;
+        self.unit(mover).iter().any(|group| groups[group].pin.is_some())
+            && !self.interrupted_by(mover).iter().any(loses_service)
     }
 
     fn unit(&self, group: usize) -> Set {

@@ -38,6 +38,8 @@ pub(super) struct Oracle {
     admitted: Set,
     /// Where each group of such a move is going.
     targets: [Option<usize>; MAX],
+    /// Those that only stop for their base, and whose target is the node that they were on.
+    returning: Set,
     /// The groups that were served when such a move began.
     promised: Set,
     /// A group that had failed everywhere, was retried or cleared, and does not run yet.
@@ -92,6 +94,9 @@ impl Oracle {
             if self.admitted.has(group) && unit.iter().all(|it| layout.groups[it].follows.is_none())
             {
                 self.targets[group] = answer[group].node;
+                let returns = answer[group].node == before.home(group);
+                self.returning = self.returning - Set::of(group);
+                self.returning |= Set::of(group).filter(|_| returns);
             }
         }
         (self.may_stop, self.admitted) = (self.may_stop - stopped, self.admitted - stopped);
@@ -105,7 +110,12 @@ impl Oracle {
             // A silent owner keeps its groups.
             let owner = state.groups[group].owner();
             let is_kept = owner.is_some_and(|it| state.nodes[it].presence == Presence::Paused);
-            if state.runs(group) {
+            // A dependent starts again on the same node only "if that is still possible".
+            let is_free = self.returning.has(group)
+                && owner.is_none()
+                && state.nodes[target].presence == Presence::Paused
+                && layout.groups[group].requires.iter().all(|base| state.runs(base));
+            if state.runs(group) || is_free {
                 self.targets[group] = None;
             } else if !is_kept && answer[group].node.is_some_and(|node| node != target) {
                 self.targets[group] = None;
@@ -147,7 +157,9 @@ impl Oracle {
                     findings.push((Fault::StoppedWithoutCause, group));
                     continue;
                 }
-                Some(Cause::Optional { .. }) if busy.meets(layout.family(group)) => {
+                Some(Cause::Optional { mover })
+                    if busy.meets(layout.family(group)) && !scene.is_harmless_migration(mover) =>
+                {
                     findings.push((Fault::MovedBeforeRest, group));
                     continue;
                 }
