@@ -19,6 +19,8 @@ pub(super) fn begin_handovers(
     (before, after): (&Cluster, &Cluster),
     allows_mutual: bool,
 ) {
+    release_needless_waits(next, after);
+
     // Two copies of a stateless program may still compete for a port. An address has an identity.
     let counts = |resource: &&Resource| !resource.is_like_an_address() && !resource.is_hook();
     // The wait for a name that passes from one group to another is never skipped.
@@ -59,6 +61,19 @@ pub(super) fn begin_handovers(
         }
     }
     end_handovers(next);
+}
+
+/// A group stops waiting once it has no resource of any agent that the awaited groups lose.
+fn release_needless_waits(next: &mut Record, after: &Cluster) {
+    let Record { handovers, retired, .. } = next;
+    for Handover { from, to, .. } in handovers.values_mut() {
+        let awaited = from.iter().filter_map(|id| retired.get(id));
+        let lost = awaited.flat_map(|old| left(old, after.group(&old.id)));
+        let agents = SortedSet::from_iter(lost.map(|resource| &resource.agent));
+        let has_such_agent =
+            |group: &Group| group.resources.iter().any(|it| agents.contains(&it.agent));
+        to.retain(|id| after.group(id).is_none_or(has_such_agent));
+    }
 }
 
 /// Makes an added service wait, on each node, for the removed services of its agent.

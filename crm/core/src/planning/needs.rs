@@ -149,7 +149,7 @@ impl Planner {
                     let rollout_waits = self
                         .rollouts
                         .get(&id)
-                        .is_some_and(|it| !it.is_over(view, local, next, &id));
+                        .is_some_and(|it| !it.is_brief(view, local, next, &id, instructed));
                     if is_coming_back(view, local, next, (&id, owner), rollout_waits) {
                         unmet.state = NeedState::Pending;
                         wake_ups.push(now + view.env.timing.keepalive);

@@ -18,7 +18,7 @@ use crate::local_groups::LocalGroups;
 use crate::model::{Cluster, Group, Service};
 use crate::placement::NodeSituation;
 use crate::placement::removed_resources::as_recorded;
-use crate::types::id::{GroupId, NodeId, ServiceId};
+use crate::types::id::{GroupId, NodeId, ServiceId, Stamp};
 use crate::types::time::{Span, Time};
 use crm_collections::{SortedMap, SortedSet};
 
@@ -33,21 +33,23 @@ pub(super) enum RolloutWait {
 }
 
 impl RolloutWait {
-    /// Whether it was for the first report of a node, which has come since.
-    pub(super) fn is_over(
+    /// Whether it was only for a node's first report since the edit, which is due or has come.
+    pub(super) fn is_brief(
         &self,
         view: View<'_>,
         local: &LocalGroups,
         next: &Record,
         id: &GroupId,
+        instructed: Stamp,
     ) -> bool {
         let RolloutWait::Node(node) = self else { return false };
-        next.earlier_definition(id, node).is_some()
-            && local.report_of(view, node).is_some_and(|report| {
-                report.obeyed.epoch == next.stamp.epoch
-                    && report.refused_restart(id).is_none()
-                    && copy_state(next, id, node, report) != CopyState::Unknown
-            })
+        let outdated = next.earlier_definition(id, node).and(local.report_of(view, node));
+        outdated.is_some_and(|report| {
+            report.obeyed.epoch == next.stamp.epoch
+                && report.refused_restart(id).is_none()
+                && (report.obeyed < instructed
+                    || copy_state(next, id, node, report) != CopyState::Unknown)
+        })
     }
 }
 
@@ -381,9 +383,16 @@ impl Planner {
         let affected =
             cluster.dependents(id.as_str()).chain(cluster.groups.iter().filter(|_| is_primary));
         let needs = affected.flat_map(|group| &group.needs);
+
+        // A restart that waits for a removed service to stop may be waiting for this rollout (R34).
+        let is_restarting = |other: &GroupId| {
+            let present = next.intents.rolling.get(other).and_then(|restart| restart.nodes.first());
+            present.is_some_and(|node| !next.awaits_former_service(other, node))
+                && !next.intents.in_maintenance(other)
+        };
         needs.map(|need| GroupId::new(need)).any(|other| match self.rollouts.get(&other) {
             Some(RolloutWait::Trial { crashes, .. }) => crashes.is_empty(),
-            _ => next.intents.rolling.contains_key(&other) && !next.intents.in_maintenance(&other),
+            _ => is_restarting(&other),
         })
     }
 

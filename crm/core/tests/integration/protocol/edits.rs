@@ -56,6 +56,21 @@ fn a_group_whose_edit_waits_survives_a_stop_and_a_start() {
 }
 
 #[test]
+fn the_last_definition_is_not_recorded_while_a_node_has_an_earlier_release() {
+    let mut lab = checked("device a b c | g@a,b:of=x,old", &NODES);
+    lab.former.insert("c".into());
+    checking(&mut lab, &NODES, 4);
+    apply(&mut lab, "b", 1, "device a b c | g@a,b:of=x,typo");
+    checking(&mut lab, &NODES, 4);
+    assert_eq!(lab.holders("old"), ["a"]);
+    assert!(lab.record().last_ran.is_empty());
+
+    lab.former.clear();
+    checking(&mut lab, &NODES, 4);
+    assert_eq!(lab.record().last_ran.len(), 1, "{:#?}", lab.log);
+}
+
+#[test]
 fn i1_the_last_definition_is_given_up_when_another_group_gets_its_resource() {
     let mut lab = waiting_edit();
     apply(&mut lab, "b", 2, "device a b c | g@a,b:of=x,typo h@c:of=old");
@@ -99,6 +114,20 @@ fn r34_a_group_does_not_stay_down_for_the_maintenance_of_another() {
     apply(&mut lab, "b", 2, "device a b c | g@a:of=v h@b:of=w");
     lab.run(Span::secs(4));
     assert_eq!([lab.holders("x"), lab.holders("w")], [["a"], ["b"]], "{:#?}", lab.log);
+}
+
+#[test]
+fn r34_a_group_stops_waiting_when_an_edit_takes_the_gained_resource_away_again() {
+    let mut lab = settled("device a b c | g@a:of=x");
+    ask(&mut lab, "b", 1, Command::Maintain { group: "g".into(), on: true, lasts: None });
+    lab.run(Span::secs(1));
+    apply(&mut lab, "b", 2, "device a b c | g@a:of=v h@b:of=unit1,w");
+    lab.run(Span::secs(4));
+    assert!(lab.holders("unit1").is_empty());
+
+    apply(&mut lab, "b", 3, "device a b c | g@a:of=v h@b:of=unit1");
+    lab.run(Span::secs(4));
+    assert_eq!([lab.holders("x"), lab.holders("unit1")], [["a"], ["b"]], "{:#?}", lab.log);
 }
 
 #[test]
