@@ -114,7 +114,8 @@ impl Node {
             // The coordinator's short waits are part of the change. Longer ones are not.
             has_waited = !has_changed;
             if has_waited {
-                let wait = if record.rollouts.is_empty() { SHORT_TRIAL } else { TRIAL };
+                let restarts = !record.rollouts.is_empty() || !record.intents.rolling.is_empty();
+                let wait = if restarts { TRIAL } else { SHORT_TRIAL };
                 self.base.env.now += self.base.env.timing.deadtime.max(wait);
                 ideal.pass_time(&record);
             }

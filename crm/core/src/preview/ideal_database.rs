@@ -101,9 +101,15 @@ fn withhold_role(
     if !ideal.restarted_primaries.remove(&name) {
         return;
     }
-    for id in cluster.followers(name.as_str()).map(|it| &it.id) {
-        if record.owner(id) == Some(node) && !record.intents.in_maintenance(id) {
+    let is_free = |id: &GroupId| !record.intents.in_maintenance(id);
+    let runs_here = |id: &GroupId| record.owner(id) == Some(node) && is_free(id);
+    for id in cluster.followers(name.as_str()).map(|it| &it.id).filter(|id| is_free(id)) {
+        if runs_here(id) {
             log.follower_reasons.insert(id.clone(), format!("it follows {name}, which restarts"));
+        }
+        // The groups that run with a follower stop too, even if it is between two grants.
+        let mut dependents = cluster.groups.iter().filter(|group| group.runs_with.contains(id));
+        if runs_here(id) || (record.owner(id).is_none() && dependents.any(|it| runs_here(&it.id))) {
             ideal.restarted_primaries.insert(name.clone());
             ideal.report.services.entry(service.id.clone()).and_modify(|it| it.role = None);
         }

@@ -36,10 +36,16 @@ pub(super) struct IdealNode {
 impl IdealNode {
     pub(super) fn new(
         id: NodeId,
-        report: Report,
+        mut report: Report,
         record: &Record,
         cluster: &Arc<Cluster>,
     ) -> IdealNode {
+        // An owner omits a group that it has yet to check, or whose rename has not reached it.
+        for (group, _) in record.grants.iter().filter(|(_, grant)| grant.owner == id) {
+            let running = || GroupReport { phase: GroupPhase::Running, ..GroupReport::default() };
+            report.groups.entry(group.clone()).or_insert_with(running);
+        }
+
         let known = groups_of(cluster, record, &id);
         let definitions = known.all_groups().map(|group| {
             let state = report.groups.get(&group.id);
@@ -392,6 +398,10 @@ impl IdealNode {
         let is_new = self.compare(service).1 == 0;
         let mut state = self.report.needs.remove(service.id.as_str()).unwrap_or_default();
         let phase = *state.phase.get_or_insert(GroupPhase::Stopped);
+        if is_new {
+            // The crashes were those of the old definition.
+            state.restarts = 0;
+        }
 
         let users = Vec::from_iter(users_of(record, cluster, id).filter(|it| self.runs(&it.id)));
         let facts = ServiceFacts {
