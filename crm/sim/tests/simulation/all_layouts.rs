@@ -4,7 +4,6 @@ use crm_sim::campaign::{Campaign, Runner, campaign, directed_campaign};
 use crm_sim::directed::{COURSES, Course};
 use crm_sim::fault_plan::Plan;
 use crm_sim::layouts::{self, LAYOUTS};
-use crm_sim::random_operator::Setup;
 use crm_sim::report;
 use crm_sim::{Keep, run};
 use std::time::{Duration, Instant};
@@ -184,12 +183,6 @@ fn i12_every_check_judges_the_random_operator_on_every_kind_of_cluster() {
             Vec::from_iter(totals.failures.iter().map(|it| (it.plan.seed, &it.violation)));
         assert!(totals.is_clean(), "{name}: {failures:?}\n{}", totals.figures.coverage);
     }
-}
-
-/// In these seeds, the serving node crashes while the next step is being decided.
-#[test]
-fn r44_a_step_of_an_earlier_term_is_checked_again() {
-    follow(Course::Operator(Setup::Proxy), [61_212, 61_246]);
 }
 
 #[test]

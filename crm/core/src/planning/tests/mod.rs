@@ -6,6 +6,7 @@ mod fixture;
 mod grants;
 mod managed_services;
 mod placement_input;
+mod reboot;
 mod retry_backoff;
 mod voters;
 mod waits;
