@@ -4,7 +4,7 @@
 //! start succeeds. The node that it names is an expectation, whose hits are only counted.
 
 use super::{Excuse, Judged, PREVIEW, Step};
-use crate::random_operator::draft::{Role, Tie, Unit};
+use crate::random_operator::draft::{NODES, Role, Tie, Unit};
 use crate::random_operator::setup::{PRIMARY, STANDBY};
 use crm_core::data::command::Command;
 use crm_core::data::preview::{GroupChange, Impact, Preview};
@@ -74,6 +74,21 @@ impl Step<'_> {
             .or(self.ended_resync(group))
             .or(self.unseen_copy(group))
             .or(self.ended_probation(group))
+            .or(self.repeated_failback(group, previews))
+    }
+
+    /// A primary's failback that has failed is repeated once the failed group has worked for a
+    /// minute on the other node.
+    fn repeated_failback(&self, group: &Unit, previews: &[&Preview]) -> Excuse {
+        let influences = self.influences(group);
+        let is_unannounced = |unit: &Unit| previews.iter().all(|it| entry(it, unit).is_none());
+        let has_failed_back = influences.iter().any(|unit| {
+            unit.id == PRIMARY && unit.fails_back && is_unannounced(unit) && self.was_stopped(unit)
+        });
+        let has_failed_again = influences.iter().any(|unit| {
+            self.before.place(unit).is_some() && self.calls_of(unit).any(|call| call.fails)
+        });
+        (has_failed_back && has_failed_again).then_some("a failback that had failed was repeated")
     }
 
     /// A node that was removed in a maintenance keeps its services, and reports to nobody.
@@ -126,15 +141,32 @@ impl Step<'_> {
             .then_some("a stale mark was lifted during the step")
     }
 
-    /// The second of two previews may be made while a copy of the data is about to catch up.
+    /// The second of two previews may be made while a node or a copy is about to catch up.
     fn was_catching_up(&self, group: &Unit, second: &Preview) -> Excuse {
+        let added = &NODES[self.before.draft.nodes().len().min(self.after.draft.nodes().len())..];
+        let is_on_new_node =
+            |unit: &&Unit| self.after.place(unit).is_some_and(|it| added.contains(&it));
         let influences = self.influences(group);
+        if influences.iter().any(is_on_new_node) {
+            return Some("a new node had not joined yet during the second preview");
+        }
         let is_deferred =
             |unit: &&Unit| entry(second, unit).is_some_and(|it| it.effect == Impact::Deferred);
         if influences.iter().any(is_deferred) {
             return Some("the second preview had deferred a move, and that wait ended");
         }
         self.met_new_standby(group).then_some("a standby was starting during the second preview")
+    }
+
+    /// The first command spared a group in maintenance, and the second one ended that too early.
+    fn met_restart_of_base(&self, group: &Unit, first: &Preview) -> Excuse {
+        let restarts = |base: &Unit| {
+            group.ties.contains(&(Tie::Requires, base.id))
+                && entry(first, base).is_some_and(|it| it.effect == Impact::Restarts)
+        };
+        let has_ended = self.before.is_maintained(group) && !self.after.is_maintained(group);
+        (has_ended && self.units().any(restarts))
+            .then_some("its maintenance ended while its base was restarting")
     }
 
     fn met_new_standby(&self, group: &Unit) -> bool {
@@ -165,7 +197,12 @@ impl Step<'_> {
         let excuse = self
             .stopped_after_failed_start(group)
             .or(self.unpredictable(group, previews))
-            .or(previews.get(1).and_then(|second| self.was_catching_up(group, second)));
+            .or(match previews {
+                [first, second] => {
+                    self.was_catching_up(group, second).or(self.met_restart_of_base(group, first))
+                }
+                _ => None,
+            });
         let entries = Vec::from_iter(previews.iter().map(|preview| entry(preview, group)));
         let detail = format_args!("{} was stopped: {entries:?}", group.name);
         self.ensure(PREVIEW, is_announced || !self.was_stopped(group), excuse, detail)

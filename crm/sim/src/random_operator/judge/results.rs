@@ -76,9 +76,13 @@ impl Step<'_> {
             let mut configured = after.draft.units().flat_map(|unit| &unit.resources);
             !configured.any(|it| (it.id, it.version) == (instance.resource, instance.version))
         };
+        // A rename alone also makes a removal for an agent that knows its service by name.
+        let is_kept = |other: &Unit| {
+            let mut here = after.running.iter().filter(|instance| instance.node == node);
+            here.any(|instance| is_removed(instance) || other.has(instance))
+        };
         let is_stuck = outdated.any(|outdated| outdated.as_str() == node)
-            && broken.any(|other| other.resources[0].has_agent_of(&service.resources[0]))
-            && after.running.iter().any(|instance| instance.node == node && is_removed(instance));
+            && broken.any(|it| it.resources[0].has_agent_of(&service.resources[0]) && is_kept(it));
         is_stuck.then_some("a stuck rollout keeps a removed service of its agent on that node")
     }
 

@@ -59,12 +59,14 @@ impl Step<'_> {
 
         for group in self.healthy_groups() {
             let mut tied = self.influences(group).into_iter().filter(|unit| !is_service(unit));
-            let is_taken_along =
-                self.colocated(group).iter().any(|mate| self.after.requested.contains(&mate.id));
+            let is_taken_along = self.bases(group).iter().any(|base| {
+                self.colocated(base).iter().any(|mate| self.after.requested.contains(&mate.id))
+            });
             let excuse = tied
                 .find(was_there)
                 .map(|_| "a tied group was on a machine that failed")
-                .or(is_taken_along.then_some("a machine failed while an operator moved its unit"));
+                .or(is_taken_along
+                    .then_some("a machine failed while an operator moved it or its base"));
             let holds = !self.was_stopped(group) || self.cause_of_stop(group).is_some();
             let detail = format_args!("{} was stopped while {victim} failed", group.name);
             self.ensure(NO_HARM, holds, excuse, detail)?;
@@ -200,6 +202,14 @@ impl Step<'_> {
         if self.tied(group, Tie::RunsWith).any(is_down) {
             return Some("a group that it runs with is down");
         }
+        let old = self.before.draft.unit(group.id);
+        let is_new_and_was_down = |base: &Unit| {
+            old.is_some_and(|old| !old.ties.contains(&(Tie::RunsWith, base.id)))
+                && self.before.draft.unit(base.id).is_some_and(|it| self.before.place(it).is_none())
+        };
+        if self.tied(group, Tie::RunsWith).any(is_new_and_was_down) {
+            return Some("an edit tied it to a group that was down");
+        }
 
         let was_sent_away = |base: &Unit| {
             let Some(old) = self.before.draft.unit(base.id) else { return false };
@@ -211,15 +221,8 @@ impl Step<'_> {
         }
 
         // The role may be back before that base has had its turn to stop.
-        let mut edges = Vec::new();
-        for one in &self.after.draft.groups {
-            let bases = self.tied(one, Tie::RunsWith).chain(self.tied(one, Tie::Requires));
-            edges.extend(bases.map(|base| (one.id, base.id)));
-        }
-        let mut bases = reachable(group.id, &edges)
+        self.bases(group)
             .into_iter()
-            .filter_map(|id| self.units().find(|it| it.id == id));
-        bases
             .any(|base| {
                 let started_on = self.calls_of(base).next().map(|it| it.instance.node.as_str());
                 self.before
@@ -307,6 +310,17 @@ impl Step<'_> {
 
     fn tied<'s>(&'s self, group: &'s Unit, tie: Tie) -> impl Iterator<Item = &'s Unit> {
         self.after.draft.units().filter(move |other| group.ties.contains(&(tie, other.id)))
+    }
+
+    /// The group, and all that it runs with or requires, directly or not.
+    fn bases(&self, group: &Unit) -> Vec<&Unit> {
+        let mut edges = Vec::new();
+        for one in &self.after.draft.groups {
+            let bases = self.tied(one, Tie::RunsWith).chain(self.tied(one, Tie::Requires));
+            edges.extend(bases.map(|base| (one.id, base.id)));
+        }
+        let ids = reachable(group.id, &edges).into_iter();
+        ids.filter_map(|id| self.units().find(|unit| unit.id == id)).collect()
     }
 
     /// The group, and all that must share its node.
