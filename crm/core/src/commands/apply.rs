@@ -1,6 +1,8 @@
 //! Checks which changes a new configuration may make while groups run.
 
-use super::banned_data::{data_moved_in_maintenance, stale_copy_at_stake};
+use super::banned_data::{
+    data_dropped_in_maintenance, data_moved_in_maintenance, stale_copy_at_stake,
+};
 use super::reachability::{CutOff, cut_off};
 use crate::consensus::View;
 use crate::data::command::{Command, Outcome, refused};
@@ -137,6 +139,15 @@ pub(super) fn apply(
             format!(
                 "the replicated data of group {from} would pass to group {to} only after the \
                  maintenance, and a copy that falls behind meanwhile would not be marked as stale"
+            ),
+            "end the maintenance first",
+        ));
+    }
+    if let Some(group) = data_dropped_in_maintenance(cluster, &parsed, next) {
+        return Err(refused(
+            format!(
+                "group {group} would go on writing its replicated data during the maintenance, \
+                 and a copy that falls behind meanwhile would not be marked as stale"
             ),
             "end the maintenance first",
         ));

@@ -44,6 +44,22 @@ pub(super) fn data_moved_in_maintenance<'a>(
     })
 }
 
+/// Finds a group that would lose its replicated data from the configuration, while a maintenance
+/// lets it go on writing. No copy would get a mark, and a later edit may bring the group back.
+pub(super) fn data_dropped_in_maintenance<'a>(
+    before: &'a Cluster,
+    after: &Cluster,
+    record: &Record,
+) -> Option<&'a GroupId> {
+    let is_dropped = |id: &&GroupId| {
+        record.intents.in_maintenance(id)
+            && record.owner(id).is_some()
+            && before.managed_by(id).is_none()
+            && !after.group(id).is_some_and(Group::has_copies)
+    };
+    before.groups.iter().filter(|group| group.has_copies()).map(|group| &group.id).find(is_dropped)
+}
+
 /// A replicated resource that only one of the two definitions has.
 fn changed(old: &Group, new: Option<&Group>) -> Option<ResourceId> {
     let copies = |group: Option<&Group>| -> Vec<Resource> {

@@ -2,7 +2,7 @@
 
 use crate::protocol::cluster::Lab;
 use crate::protocol::common_steps::{apply, ask, logged, until};
-use crm_core::data::command::Command;
+use crm_core::data::command::{Command, Outcome};
 use crm_core::types::time::Span;
 use crm_core::{Input, Shutdown};
 
@@ -219,4 +219,18 @@ fn r33_a_frozen_group_moves_only_after_it_has_thawed() {
 
     lab.data_attributes.entry("a".into()).or_default().remove("frozen");
     until(&mut lab, |lab| lab.holders("server") == ["b"]);
+}
+
+#[test]
+fn r33_a_running_replicated_group_is_removed_only_outside_a_maintenance() {
+    for on in [true, false] {
+        let mut lab = pair("a", "b");
+        ask(&mut lab, "a", 1, Command::Maintenance { on, lasts: None });
+        lab.run(Span::secs(1));
+        let text = "device a b | web@a,b".to_owned();
+        ask(&mut lab, "a", 2, Command::Apply { text, base: None, options: None });
+        lab.run(Span::secs(1));
+        let is_refused = matches!(lab.replies.last(), Some((_, _, Outcome::Refused { .. })));
+        assert_eq!(is_refused, on, "{:?}", lab.replies);
+    }
 }
