@@ -46,7 +46,7 @@ const OPTIONS: &str = "  options { on-no-data-accessible suspend-io; }\n  startu
 pub struct GuardedPair {
     /// In the order of [`NAMES`].
     pub nodes: [Machine; 2],
-    /// It is reached over link 0.
+    /// It has the address 10.9.0.3, and answers on both links.
     pub witness: Machine,
     /// It writes to 10.9.0.100.
     pub client: RecordClient,

@@ -77,8 +77,9 @@ groups:
 
     /// The node keeps its clients, and reaches no other machine.
     fn isolate(&self, node: usize) {
-        for (link, other) in [(0, NAMES[1 - node]), (1, NAMES[1 - node]), (0, "witness")] {
-            self.pair.lab.link(link).cut_both(NAMES[node], other);
+        for link in (0..2).map(|link| self.pair.lab.link(link)) {
+            link.cut_both(NAMES[node], NAMES[1 - node]);
+            link.cut_both(NAMES[node], "witness");
         }
     }
 
