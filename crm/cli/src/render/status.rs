@@ -3,9 +3,10 @@
 use super::groups;
 use super::table::table;
 use crate::output::{Output, Tone};
-use crm_api::{ClusterProblem, Snapshot, formatting};
+use crm_api::{ClusterProblem, Snapshot, formatting, is_successor};
 use crm_collections::SortedMap;
-use crm_core::data::status::{NodeState, NodeStatus, Status};
+use crm_core::data::guard::TakeoverTime;
+use crm_core::data::status::{GroupStatus, NodeState, NodeStatus, Status};
 
 /// Names of groups beside a node.
 const GROUPS_BESIDE: usize = 6;
@@ -59,11 +60,17 @@ fn heading(status: &Status, verbose: bool, output: &Output) -> String {
     )
 }
 
+/// `None` also if no other node could take the group. A problem reports that.
+pub(super) fn takeover_time(group: &GroupStatus, status: &Status) -> Option<TakeoverTime> {
+    let mut others = status.nodes.iter().filter(|node| group.owner.as_ref() != Some(&node.id));
+    group.takeover.filter(|_| others.any(|node| is_successor(group, &node.id, status)))
+}
+
 /// Which time holds for the groups with `early_takeover`. Those with the same one share a line.
 fn takeovers(status: &Status) -> String {
     let mut lines: SortedMap<String, Vec<&str>> = SortedMap::new();
     for group in &status.groups {
-        if let Some(time) = group.takeover {
+        if let Some(time) = takeover_time(group, status) {
             lines.entry(time.to_string()).or_default().push(group.id.as_str());
         }
     }

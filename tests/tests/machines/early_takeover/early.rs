@@ -4,6 +4,8 @@ use crm_tests::machines::guarded_pair::NAMES;
 
 use super::{DRBD_LINK, HANG_DAEMON, Scene};
 
+const NO_ADDRESS: &str = "! ip -o address | grep -q 10.9.0.100/";
+
 /// Runs `/run/before` and `/run/after` once, around crm's own handler.
 const WRAPPER: &str = "#!/bin/sh
 mv /run/before /run/before.used && . /run/before.used
@@ -19,8 +21,9 @@ fn r46_the_standby_takes_over_early_and_the_old_owner_rejoins() {
     println!("{}", scene.run(0, "crm check; crm status"));
 
     // Both nodes are active at first, and the owner is the coordinator.
+    scene.run(scene.owner, &format!("crm migrate --yes files {}", NAMES[scene.standby()]));
+    scene.recover("a move of the other group", scene.owner);
     assert_eq!(scene.status["coordinator"], NAMES[scene.owner]);
-    assert_eq!(scene.status["groups"][1]["owner"], NAMES[scene.standby()]);
     scene.pair.nodes[scene.owner].power_cut().unwrap();
     scene.expect_early("a power cut of the coordinator", |scene| {
         let why = scene.run(scene.standby(), "crm why web");
@@ -36,7 +39,12 @@ fn r46_the_standby_takes_over_early_and_the_old_owner_rejoins() {
     scene.expect_early("a power cut of the follower", |_| {});
 
     scene.pause(scene.owner, true);
-    scene.expect_early("a pause with a stopped clock", |scene| scene.pause(scene.owner, false));
+    scene.expect_early("a pause with a stopped clock", |scene| {
+        scene.run(scene.standby(), "crm maintenance on");
+        scene.pause(scene.owner, false);
+        scene.run(scene.owner, &format!("grep -q ' 0: .*ro:Primary' /proc/drbd && {NO_ADDRESS}"));
+        scene.run(scene.standby(), "crm maintenance off");
+    });
 
     scene.isolate(scene.owner);
     scene.expect_early("an isolated owner", |_| {});
@@ -44,7 +52,7 @@ fn r46_the_standby_takes_over_early_and_the_old_owner_rejoins() {
     // The old owner keeps its address until it is reset.
     scene.run(scene.owner, HANG_DAEMON);
     scene.expect_early("a hung daemon", |scene| {
-        scene.run(scene.owner, "! ip -o address | grep -q 10.9.0.100/");
+        scene.run(scene.owner, NO_ADDRESS);
     });
     assert_eq!(scene.status["groups"][0]["failures"], serde_json::json!({}));
 

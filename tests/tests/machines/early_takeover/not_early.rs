@@ -73,10 +73,15 @@ fn r46_a_doubtful_copy_is_not_promoted_early() {
     assert!(!scene.was_early(), "the standby has rebooted");
     scene.pause(scene.owner, false);
     scene.recover("the standby rebooted", scene.standby());
+}
 
+#[test]
+#[ignore = "long: three minutes; tests/run machines-long"]
+fn r46_a_copy_that_was_attached_again_is_not_promoted_early() {
+    let scene = &mut Scene::new();
     scene.run(scene.standby(), "drbdadm detach r0");
     scene.cut_power(scene.owner);
-    scene.run(scene.standby(), "drbdadm attach r0");
+    scene.run(scene.standby(), "grep -q ' 0: cs:WFConnection' /proc/drbd && drbdadm attach r0");
     scene.expect_none("the standby lost its disk");
 
     cut_as_an_unreported_resync_ends(scene);

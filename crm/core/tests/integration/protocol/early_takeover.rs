@@ -108,3 +108,19 @@ fn r46_a_planned_move_cuts_nothing_off_and_is_guarded_again() {
         assert_eq!(not_early(&lab), None);
     }
 }
+
+#[test]
+fn r46_a_former_owner_stops_during_a_maintenance() {
+    for (owner, standby) in ORDERS {
+        let mut lab = guarded(owner, standby);
+        lab.freeze(owner);
+        until(&mut lab, |lab| lab.holders("copy").len() == 2);
+        ask(&mut lab, standby, 1, Command::Maintenance { on: true, lasts: None });
+        until(&mut lab, |lab| lab.record().intents.maintenance.is_some());
+
+        lab.thaw(owner);
+        lab.run(Span::secs(2));
+        assert_eq!(lab.holders("copy"), [standby]);
+        assert_eq!(lab.holders("web"), [owner]);
+    }
+}
