@@ -1,7 +1,7 @@
 //! R46: when the standby gets the grant of a silent owner. The simulator judges the writes.
 
 use crate::protocol::cluster::Lab;
-use crate::protocol::common_steps::{ask, until};
+use crate::protocol::common_steps::{ask, logged, until};
 use crate::protocol::stale_copies::{ORDERS, is_stale, notice, set};
 use crm_core::data::command::Command;
 use crm_core::data::guard::{EarlyTakeover, NotEarly};
@@ -110,17 +110,17 @@ fn r46_a_planned_move_cuts_nothing_off_and_is_guarded_again() {
 }
 
 #[test]
-fn r46_a_former_owner_stops_during_a_maintenance() {
+fn r46_a_failed_stop_does_not_count_against_a_former_owner() {
     for (owner, standby) in ORDERS {
         let mut lab = guarded(owner, standby);
         lab.freeze(owner);
-        until(&mut lab, |lab| lab.holders("copy").len() == 2);
-        ask(&mut lab, standby, 1, Command::Maintenance { on: true, lasts: None });
-        until(&mut lab, |lab| lab.record().intents.maintenance.is_some());
+        set(&mut lab, standby, "peers", "peer=behind");
+        until(&mut lab, |lab| lab.holders("copy").len() == 2 && is_stale(lab, owner));
 
+        lab.stop_fails = Some(owner.into());
         lab.thaw(owner);
-        lab.run(Span::secs(2));
-        assert_eq!(lab.holders("copy"), [standby]);
-        assert_eq!(lab.holders("web"), [owner]);
+        until(&mut lab, |lab| logged(lab, "the watchdog is no longer fed") > 0);
+        lab.run(Span::secs(1));
+        assert_eq!(lab.record().failures.get(&"db".into()), None);
     }
 }
