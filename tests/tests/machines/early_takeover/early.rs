@@ -21,8 +21,11 @@ fn r46_the_standby_takes_over_early_and_the_old_owner_rejoins() {
     println!("{}", scene.run(0, "crm check; crm status"));
 
     // Both nodes are active at first, and the owner is the coordinator.
-    scene.run(scene.owner, &format!("crm migrate --yes files {}", NAMES[scene.standby()]));
-    scene.recover("a move of the other group", scene.owner);
+    let coordinator = usize::from(scene.status["coordinator"] == NAMES[1]);
+    for (group, node) in [("web", coordinator), ("files", 1 - coordinator)] {
+        scene.run(node, &format!("crm migrate --yes {group} {}", NAMES[node]));
+    }
+    scene.recover("the first moves", coordinator);
     assert_eq!(scene.status["coordinator"], NAMES[scene.owner]);
     scene.pair.nodes[scene.owner].power_cut().unwrap();
     scene.expect_early("a power cut of the coordinator", |scene| {

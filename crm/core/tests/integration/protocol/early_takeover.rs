@@ -63,7 +63,7 @@ fn r46_a_doubt_or_a_lack_of_a_successor_leaves_the_watchdog_wait() {
             Some(NotEarly::Unconfirmed),
         ),
         (
-            |lab, owner, standby| _ = ask(lab, owner, 1, Command::Standby { node: standby.into() }),
+            |lab, owner, standby| ask(lab, owner, 1, Command::Standby { node: standby.into() }),
             None,
         ),
     ];
