@@ -62,10 +62,7 @@ fn r46_a_doubt_or_a_lack_of_a_successor_leaves_the_watchdog_wait() {
             },
             Some(NotEarly::Unconfirmed),
         ),
-        (
-            |lab, owner, standby| ask(lab, owner, 1, Command::Standby { node: standby.into() }),
-            None,
-        ),
+        (|lab, owner, standby| ask(lab, owner, 1, Command::Standby { node: standby.into() }), None),
     ];
     for ((owner, standby), (doubt, why)) in
         ORDERS.into_iter().flat_map(|it| doubts.map(|doubt| (it, doubt)))
