@@ -36,8 +36,6 @@ pub struct GroupBudget {
     pub pause: Span,
     /// The parts of the failover time when the device takes its usual time.
     pub usual: Option<Usual>,
-    /// Replaces `failover` while the standby's copy guards the owner (R46).
-    pub early: Option<Span>,
     /// `failover` plus every possible delay: an election, and `pause`.
     pub at_worst: Option<Span>,
 }
@@ -145,7 +143,6 @@ fn group_budget(cluster: &Cluster, group: &Group, acting: Span) -> GroupBudget {
             failover: None,
             pause: Span::ZERO,
             usual: None,
-            early: None,
             at_worst: None,
         };
     }
@@ -160,7 +157,6 @@ fn group_budget(cluster: &Cluster, group: &Group, acting: Span) -> GroupBudget {
             failover: None,
             pause: Span::ZERO,
             usual: None,
-            early: None,
             at_worst: None,
         })
 }
@@ -206,7 +202,6 @@ fn node_budget(cluster: &Cluster, group: &Group, node: &NodeId, acting: Span) ->
         failover,
         pause,
         usual,
-        early: group.early_takeover.then(|| timing.deadtime + timing.tolerated_pause),
         at_worst: failover.map(|span| span + extra),
     }
 }
@@ -256,9 +251,6 @@ impl fmt::Display for GroupBudget {
     /// (fencing 20s)`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}: ", self.group)?;
-        if let Some(early) = self.early {
-            write!(f, "moves {early} after its node's death (early takeover); otherwise ")?;
-        }
         let how = match self.protection {
             Protection::Device => return self.by_device(f),
             Protection::Watchdog => "a quorum waits until the watchdog has reset it",

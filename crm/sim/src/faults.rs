@@ -161,7 +161,6 @@ pub enum Kind {
     Unready {
         seat: Seat,
     },
-    Drbd(crate::drbd::DrbdFault),
     /// Once, when something particular happens while the fault lasts.
     When {
         trigger: Trigger,
@@ -254,7 +253,6 @@ impl Kind {
             Kind::Hangs { .. } => "resource-hangs",
             Kind::DeadService { .. } => "dead-service",
             Kind::Unready { .. } => "unready",
-            Kind::Drbd(_) => "drbd",
             Kind::When { .. } => "when",
         }
     }

@@ -5,7 +5,6 @@
 
 mod check;
 mod clashes;
-pub mod early_takeover;
 mod fencing;
 mod finding;
 mod grammar;

@@ -228,7 +228,6 @@ fn happening(world: &World, at: Micros, what: &Happening, hasher: &mut Canonical
         | Happening::Reprobe { .. }
         | Happening::ReadinessTurn
         | Happening::DatabasesTurn
-        | Happening::DrbdTurn
         | Happening::CloneWakes
         | Happening::Weighs => {}
     }

@@ -8,7 +8,7 @@ use crm_drbd::state::{Connection, Disk, Role};
 
 use super::history::History;
 use super::tools::{ToolError, Tools};
-use super::{await_peer, dead_peer, early_takeover, peers, recorded_freshness, rollback};
+use super::{await_peer, dead_peer, peers, recorded_freshness, rollback};
 use crate::contract::deadline::Pause;
 use crate::contract::{Call, DataHistory, Failure, Outcome};
 
@@ -46,11 +46,8 @@ fn promote(call: &Call, tools: &Tools, name: &str, why: &mut Option<String>) -> 
         if resource.role == Role::Primary {
             return Ok(());
         }
-        if let Some(generation) = early_takeover::awaited_generation(call) {
-            early_takeover::cut_off_former_owner(call, tools, generation)?;
-            ended = true;
-        } else if !ended {
-            // A copy that was the newest just before the disconnect still is.
+        // A copy that was the newest just before the disconnect still is.
+        if !ended {
             may_promote(call, name, &resource)?;
             ended = dead_peer::disconnect_if_dead(call, tools, name, &resource)?;
         }

@@ -2,7 +2,6 @@
 
 mod agents;
 mod checks;
-mod early_takeover;
 mod fence_waits;
 mod fence_wiring;
 mod groups;

@@ -189,7 +189,6 @@ impl World {
             retried: &Default::default(),
             to_reboot: &Default::default(),
             kept: &Default::default(),
-            guarded: &Default::default(),
             held_up: &Default::default(),
             steps: &self.steps,
             paused: &Default::default(),
