@@ -89,8 +89,7 @@ pub(super) fn connect(
     call: &Call,
     group: Option<GroupId>,
 ) -> Result<(Client, ClusterView), HandlerError> {
-    let mut client =
-        Client::connect(&call.socket).map_err(|e| HandlerError::Transient(e.to_string()))?;
+    let mut client = open(call)?;
     let status = match ask(&mut client, Request::Status)? {
         Reply::Status(status) => *status,
         _ => return Err(HandlerError::Transient("the daemon sent no status".to_owned())),
@@ -113,6 +112,17 @@ pub(super) fn connect(
         HandlerError::Transient("the daemon does not know its name yet".to_owned())
     })?;
     Ok((client, ClusterView { me, group, copies, status, nodes }))
+}
+
+/// Whether the daemon is still ending its predecessor's calls. Until then it has logged no event,
+/// and answers only requests for events.
+pub(super) fn is_daemon_starting(call: &Call) -> Result<bool, HandlerError> {
+    let first = ask(&mut open(call)?, Request::Events { since: None, follow: false })?;
+    Ok(matches!(first, Reply::End))
+}
+
+fn open(call: &Call) -> Result<Client, HandlerError> {
+    Client::connect(&call.socket).map_err(|error| HandlerError::Transient(error.to_string()))
 }
 
 /// The DRBD resources that a group promotes, according to the configuration `text`.

@@ -8,7 +8,7 @@
 //! DRBD 9 also calls the handler for a lost tiebreaker. That has no copy, so the handler exits with
 //! 4 without asking the cluster.
 
-use super::cluster::{ClusterView, HandlerError, commit, connect, retry};
+use super::cluster::{ClusterView, HandlerError, commit, connect, is_daemon_starting, retry};
 use super::{Call, log};
 use crm_core::data::command::Command;
 use crm_core::data::status::{NodeState, NodeStatus};
@@ -34,8 +34,13 @@ const REPORT_TIME: Duration = Duration::from_millis(300);
 const TOOL_TIMEOUT: Duration = Duration::from_secs(3);
 
 pub(super) fn run(call: &Call) -> u8 {
-    let answer = retry(patience(call), || match lost_tiebreaker(call) {
+    let is_promotion = !is_primary(call);
+    let answer = retry(patience(is_promotion), || match lost_tiebreaker(call) {
         Some(peer) => Ok((format!("{peer} is diskless by design, so no copy is stale"), OUTDATED)),
+        // A new daemon waits for its predecessor's promotion to end, and that waits for this handler.
+        None if is_promotion && is_daemon_starting(call)? => Err(HandlerError::Permanent(
+            "the daemon is starting, so it has not ordered this promotion".to_owned(),
+        )),
         None => record(call)
             .map(|(peer, code)| (format!("the copy on {peer} is recorded as stale"), code)),
     });
@@ -67,13 +72,13 @@ fn lost_tiebreaker(call: &Call) -> Option<String> {
     peer.is_diskless_by_design().then_some(name)
 }
 
-fn patience(call: &Call) -> Duration {
+fn patience(is_promotion: bool) -> Duration {
     // Tests set a shorter timeout.
     let given = std::env::var("CRM_HANDLER_PATIENCE_MS").ok().and_then(|text| text.parse().ok());
     match given {
         Some(given) => Duration::from_millis(given),
-        None if is_primary(call) => PRIMARY_TIMEOUT,
-        None => PROMOTION_TIMEOUT,
+        None if is_promotion => PROMOTION_TIMEOUT,
+        None => PRIMARY_TIMEOUT,
     }
 }
 

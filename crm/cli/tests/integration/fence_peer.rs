@@ -27,6 +27,7 @@ struct Told {
     /// One for each change, the last for all that follow.
     outcomes: Vec<Outcome>,
     changes: Vec<Change>,
+    is_starting: bool,
 }
 
 struct Daemon {
@@ -67,6 +68,7 @@ impl Daemon {
             config: CLUSTER.to_owned(),
             outcomes,
             changes: Vec::new(),
+            is_starting: false,
         }));
         let shared = told.clone();
         std::thread::spawn(move || {
@@ -89,6 +91,8 @@ fn serve(stream: UnixStream, told: &Mutex<Told>) {
         let asked: RequestLine = serde_json::from_str(&line).expect("a request");
         let mut told = told.lock().expect("lock");
         let reply = match asked.request {
+            Request::Events { .. } if told.is_starting => Reply::End,
+            Request::Events { .. } => Reply::Missed(1),
             Request::Status => Reply::Status(Box::new(told.status.clone())),
             Request::Config => Reply::Config(ConfigReport {
                 digest: None,
@@ -162,6 +166,15 @@ fn i8_owner_records_the_stale_peer_before_it_resumes_io() {
             "{changes:?}"
         );
     }
+}
+
+#[test]
+fn a_promotion_that_has_outlived_its_daemon_is_refused() {
+    let stand_in = StandIn::new();
+    let daemon = Daemon::new(&stand_in, status(Some("alpha"), &[], NodeState::Dead), vec![done()]);
+    daemon.told.lock().expect("lock").is_starting = true;
+    assert_eq!(fence(&daemon, &stand_in, "r0"), 1);
+    assert_eq!(daemon.changes(), []);
 }
 
 /// DRBD goes by `uname -n`, the cluster by the name in its configuration.
