@@ -44,20 +44,22 @@ pub(super) fn data_moved_in_maintenance<'a>(
     })
 }
 
-/// Finds a group that would lose its replicated data from the configuration, while a maintenance
+/// Finds a group that would lose a replicated resource from the configuration, while a maintenance
 /// lets it go on writing. No copy would get a mark, and a later edit may bring the group back.
 pub(super) fn data_dropped_in_maintenance<'a>(
     before: &'a Cluster,
     after: &Cluster,
     record: &Record,
 ) -> Option<&'a GroupId> {
-    let is_dropped = |id: &&GroupId| {
-        record.intents.in_maintenance(id)
-            && record.owner(id).is_some()
-            && before.managed_by(id).is_none()
-            && !after.group(id).is_some_and(Group::has_copies)
+    let loses_data = |old: &&Group| {
+        let new = after.group(&old.id).map_or(&[][..], |group| &group.resources);
+        let is_dropped = |disk: &Resource| !new.iter().any(|other| other.acts_alike(disk));
+        record.intents.in_maintenance(&old.id)
+            && record.owner(&old.id).is_some()
+            && before.managed_by(&old.id).is_none()
+            && old.resources.iter().any(|resource| resource.has_copies() && is_dropped(resource))
     };
-    before.groups.iter().filter(|group| group.has_copies()).map(|group| &group.id).find(is_dropped)
+    before.groups.iter().find(loses_data).map(|group| &group.id)
 }
 
 /// A replicated resource that only one of the two definitions has.

@@ -223,11 +223,14 @@ fn r33_a_frozen_group_moves_only_after_it_has_thawed() {
 
 #[test]
 fn r33_a_running_replicated_group_is_removed_only_outside_a_maintenance() {
-    for on in [true, false] {
+    let edits = ["web@a,b", "db@a,b:of=copy2,server web@a,b:with=db"];
+    for (on, groups) in [true, false].into_iter().flat_map(|on| edits.map(|edit| (on, edit))) {
         let mut lab = pair("a", "b");
+        apply(&mut lab, "a", 3, "device a b | db@a,b:of=copy,copy2,server web@a,b:with=db");
+        lab.run(Span::secs(5));
         ask(&mut lab, "a", 1, Command::Maintenance { on, lasts: None });
         lab.run(Span::secs(1));
-        let text = "device a b | web@a,b".to_owned();
+        let text = format!("device a b | {groups}");
         ask(&mut lab, "a", 2, Command::Apply { text, base: None, options: None });
         lab.run(Span::secs(1));
         let is_refused = matches!(lab.replies.last(), Some((_, _, Outcome::Refused { .. })));
