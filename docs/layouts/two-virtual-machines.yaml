@@ -1,4 +1,4 @@
-# Two virtual machines without a fencing device: etcd holds the third vote, and a watchdog resets a node that has lost it.
+# Two virtual machines without a fencing device: etcd holds the third vote, DRBD is the fence, and a watchdog resets the old owner.
 cluster: shop
 nodes:
   alpha: {links: [192.168.123.165, 10.0.0.1], watchdog: /dev/watchdog}
@@ -14,6 +14,7 @@ fencing: none
 groups:
   db:
     prefer: [alpha, beta]
+    early_takeover: true
     reset_connections: always
     needs: [uplink]
     resources:

@@ -76,6 +76,14 @@ impl Generation {
         }
     }
 
+    /// The identifiers that this copy had at its last contact with the peer. Only a resync changes
+    /// them.
+    #[must_use]
+    pub fn shared_with_peer(&self) -> [u64; 3] {
+        let base = if self.bitmap == 0 { self.current } else { self.bitmap };
+        [base, self.history[0], self.history[1]].map(plain)
+    }
+
     /// The identifiers of this copy's ancestors.
     fn past(&self) -> Vec<u64> {
         let all = [self.bitmap, self.history[0], self.history[1]];

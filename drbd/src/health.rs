@@ -140,7 +140,7 @@ fn io(resource: &Resource) -> Option<Condition> {
     } else {
         let why = resource.suspended.first()?;
         let advice = match why.as_str() {
-            "user" => format!("`drbdadm resume-io {name}` resumes it"),
+            "user" => "an operator has run `drbdadm suspend-io`".to_owned(),
             "fencing" => "it resumes when the peer is back or the `fence-peer` handler succeeds, \
                           which needs the cluster's quorum"
                 .to_owned(),

@@ -36,6 +36,8 @@ pub struct GroupBudget {
     pub pause: Span,
     /// The parts of the failover time when the device takes its usual time.
     pub usual: Option<Usual>,
+    /// Replaces `failover` while the standby's copy guards the owner (R46).
+    pub early: Option<Span>,
     /// `failover` plus every possible delay: an election, and `pause`.
     pub at_worst: Option<Span>,
 }
@@ -143,6 +145,7 @@ fn group_budget(cluster: &Cluster, group: &Group, acting: Span) -> GroupBudget {
             failover: None,
             pause: Span::ZERO,
             usual: None,
+            early: None,
             at_worst: None,
         };
     }
@@ -157,6 +160,7 @@ fn group_budget(cluster: &Cluster, group: &Group, acting: Span) -> GroupBudget {
             failover: None,
             pause: Span::ZERO,
             usual: None,
+            early: None,
             at_worst: None,
         })
 }
@@ -202,6 +206,7 @@ fn node_budget(cluster: &Cluster, group: &Group, node: &NodeId, acting: Span) ->
         failover,
         pause,
         usual,
+        early: group.early_takeover.then(|| timing.deadtime + timing.tolerated_pause),
         at_worst: failover.map(|span| span + extra),
     }
 }
@@ -251,6 +256,9 @@ impl fmt::Display for GroupBudget {
     /// (fencing 20s)`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}: ", self.group)?;
+        if let Some(early) = self.early {
+            write!(f, "moves {early} after its node's death (early takeover); otherwise ")?;
+        }
         let how = match self.protection {
             Protection::Device => return self.by_device(f),
             Protection::Watchdog => "a quorum waits until the watchdog has reset it",

@@ -224,6 +224,27 @@ pub enum Rule {
     /// R31: the store renews a coordinator's lease only while the value is of its epoch. Otherwise
     /// a replaced coordinator keeps running its groups.
     StoreConfirmsEpoch,
+    /// R46: only a new check by the owner confirms a guard. Otherwise a copy can guard an owner
+    /// that believes it outdated, and writes without it.
+    OwnerConfirmsGuard,
+    /// R46: a copy whose generation has changed guards nothing. Otherwise a resync that was cut at
+    /// its end hides the writes that the owner has completed alone.
+    GuardNamesGeneration,
+    /// R46: an early takeover needs a confirmed guard. Otherwise an owner whose settings let it
+    /// write alone does so beside its successor.
+    EarlyTakeoverNeedsGuard,
+    /// H24, R46: only the owner may mark another copy. Otherwise a former owner's handler succeeds,
+    /// and that node writes on.
+    OnlyOwnerMarks,
+    /// R46: the new owner disconnects all volumes before it promotes one. Otherwise both nodes
+    /// complete writes. The simulator's model of the agent follows this rule, and the next two.
+    AllVolumesAreCutOff,
+    /// R46: the new owner begins a generation before it marks the other copy. Otherwise, if it
+    /// reboots before the promotion, the former owner meets it and completes a write alone.
+    GenerationPrecedesMark,
+    /// R46: DRBD must suspend an owner that has lost both its disk and its peer. Otherwise it
+    /// reports the writes in flight as successful.
+    OwnerWithoutDataIsSuspended,
 }
 
 impl Rule {

@@ -56,6 +56,8 @@ pub struct Child {
     outcome: OpOutcome,
     /// Its configuration cannot work, so it does not succeed unnoticed when it is killed.
     is_misconfigured: bool,
+    /// It fails for a cause outside its resource.
+    is_hindered: bool,
     pub timed_out: bool,
     pub cancelled: bool,
 }
@@ -188,6 +190,7 @@ impl Agents {
             roles,
             outcome,
             is_misconfigured: false,
+            is_hindered: false,
             timed_out: false,
             cancelled: false,
         };
@@ -240,6 +243,13 @@ impl Agents {
         }
     }
 
+    pub(crate) fn mark_hindered(&mut self, child: u64) {
+        self.mark_failing(child);
+        if let Some(child) = self.children.get_mut(&child) {
+            child.is_hindered = true;
+        }
+    }
+
     /// A call ends, by itself or killed; its effect is decided now.
     pub fn end(
         &mut self,
@@ -263,6 +273,7 @@ impl Agents {
         let after = match child.action {
             Action::Start if done => State::Running,
             Action::Start if before == State::Running => before,
+            Action::Start if child.is_hindered => State::Stopped,
             Action::Start if killed && !child.is_misconfigured => {
                 any(random, [State::Stopped, State::Partial, State::Running])
             }
@@ -286,6 +297,9 @@ impl Agents {
         // Model disks have no replicas: whoever answers could serve the data. Read only where a
         // resource is observed everywhere.
         result.attributes.insert("eligible".to_owned(), "yes".to_owned());
+        if child.is_hindered {
+            result.attributes.insert("outside".to_owned(), "it waits for another node".to_owned());
+        }
         Some((child, result))
     }
 

@@ -2,7 +2,7 @@
 //! the checks can fail.
 
 use crate::campaign::Runner;
-use crate::directed::Course;
+use crate::directed::{Course, EarlyCase};
 use crate::fault_plan::{Plan, Profile};
 use crate::ground_truth::Violation;
 use crate::layouts;
@@ -104,6 +104,18 @@ pub fn all() -> Vec<Broken> {
         place: Hunt::Drawn(layout, profile),
         from,
         seeds,
+        rules,
+    };
+    let early = |name, rules, case| Broken {
+        name,
+        caught_by: &[
+            crate::drbd::NO_LOSS,
+            crate::drbd::ONE_WRITER,
+            "a_banned_replica_is_never_started",
+        ],
+        place: Hunt::Directed(Course::Early(case)),
+        from: 0,
+        seeds: 20,
         rules,
     };
     let directed = |name, rules, course, seeds, caught_by| Broken {
@@ -575,6 +587,14 @@ pub fn all() -> Vec<Broken> {
             20,
             ONE_NODE,
         ),
+        early("guard-not-confirmed", &[OwnerConfirmsGuard], EarlyCase::CutAtResyncEnd),
+        early("guard-ignores-generation", &[GuardNamesGeneration], EarlyCase::CutAtResyncEnd),
+        early("early-without-guard", &[EarlyTakeoverNeedsGuard], EarlyCase::UnsafePolicy),
+        early("former-owner-marks", &[OnlyOwnerMarks], EarlyCase::SilentOwner),
+        early("one-volume-cut-off", &[AllVolumesAreCutOff], EarlyCase::SilentOwner),
+        early("mark-before-generation", &[GenerationPrecedesMark], EarlyCase::StandbyReboots),
+        early("diskless-owner-thaws", &[OwnerWithoutDataIsSuspended], EarlyCase::OwnerLosesDisk),
+        early("guard-ignores-marks", &[BanIsHeeded], EarlyCase::MarkedFirst),
     ]
 }
 

@@ -101,6 +101,9 @@ impl World {
                     return;
                 }
                 match machine.watchdog {
+                    Some(_) if self.drbd.is_watchdog_stuck(seat) => {
+                        self.queue.push(self.now + SECOND, Happening::WatchdogBites { seat, boot });
+                    }
                     Some(at) if at <= self.now => {
                         self.power_off(seat, "the watchdog bites");
                         self.queue.push(self.now + 4 * SECOND, Happening::PowerOn { seat });
@@ -116,6 +119,7 @@ impl World {
             }
             Happening::ReadinessTurn => self.readiness_turn(),
             Happening::DatabasesTurn => self.databases_turn(),
+            Happening::DrbdTurn => self.drbd_turn(),
             Happening::PowerOn { seat } => self.boot(seat),
             Happening::DaemonStarts { seat, boot } => {
                 if self.machines[seat].boot == boot {
@@ -223,10 +227,14 @@ impl World {
     }
 
     fn child_ends(&mut self, seat: Seat, boot: u32, child: u64, killed: bool) {
-        let machine = &mut self.machines[seat];
-        if machine.boot != boot || !machine.powered {
+        if self.machines[seat].boot != boot || !self.machines[seat].powered {
             return;
         }
+        if !killed && self.drbd_call_waits(seat, child) {
+            let again = Happening::ChildEnds { seat, boot, child, killed };
+            return self.queue.push(self.now + 50 * MILLI, again);
+        }
+        let machine = &mut self.machines[seat];
         let Some((child, mut result)) = machine.agents.end(&mut self.random.agents, child, killed)
         else {
             return;
@@ -234,6 +242,7 @@ impl World {
         self.ghost.resources_moved = true;
         self.database_call_ends(seat, &child, &mut result);
         self.mirror_call_ends(seat, &child, &mut result);
+        self.drbd_call_ends(seat, &child, &mut result);
         let machine = &self.machines[seat];
         let state = machine.agents.state(&child.key);
         let (group, resource) = child.key.clone();

@@ -167,6 +167,7 @@ impl Plan {
         crate::wiring::draw(&mut random.fork("wiring"), &mut plan);
         crate::database::restores::draw(&mut random.fork("restores"), &mut plan);
         crate::needs::draw(&mut random.fork("needs"), &mut plan);
+        crate::drbd::draw(&mut random.fork("drbd"), &mut plan);
         crate::witness_store::draw(&mut random.fork("witness-store"), &mut plan);
         plan
     }

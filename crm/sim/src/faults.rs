@@ -161,6 +161,7 @@ pub enum Kind {
     Unready {
         seat: Seat,
     },
+    Drbd(crate::drbd::DrbdFault),
     /// Once, when something particular happens while the fault lasts.
     When {
         trigger: Trigger,
@@ -253,6 +254,7 @@ impl Kind {
             Kind::Hangs { .. } => "resource-hangs",
             Kind::DeadService { .. } => "dead-service",
             Kind::Unready { .. } => "unready",
+            Kind::Drbd(_) => "drbd",
             Kind::When { .. } => "when",
         }
     }

@@ -107,6 +107,7 @@ impl World {
             }
             Kind::DeadService { seat, service } => self.service_dies(seat, service, true),
             Kind::Unready { seat } => self.set_unready(seat, true),
+            Kind::Drbd(fault) => self.set_drbd_fault(fault, true),
             Kind::When { skip, .. } => {
                 self.armed.insert(number, skip);
             }
@@ -138,6 +139,7 @@ impl World {
             Kind::CheckFails { seat, check } => self.set_check(seat, check, false),
             Kind::DeadService { seat, service } => self.repair_service(seat, service),
             Kind::Unready { seat } => self.set_unready(seat, false),
+            Kind::Drbd(fault) => self.set_drbd_fault(fault, false),
             Kind::Leave { seat } if self.machines[seat].daemon_ended => {
                 self.power_off(seat, "shut down");
                 self.queue.push(self.now + SECOND, Happening::PowerOn { seat });

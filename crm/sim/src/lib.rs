@@ -13,6 +13,7 @@ pub mod assumptions;
 pub mod clock;
 pub mod coverage;
 pub mod disk;
+pub mod drbd;
 pub mod fault_plan;
 pub mod faults;
 pub mod fence;

@@ -52,6 +52,7 @@ impl World {
         self.pings_fail = false;
         self.store.troubles.clear();
         self.repair_needs();
+        self.repair_drbd();
         for seat in 0..self.machines.len() {
             self.disk_answers(seat);
             let machine = &mut self.machines[seat];

@@ -275,6 +275,7 @@ impl World {
         observe::call(self, seat, operation);
         self.note_call(seat, operation);
         self.mirror_call_begins(seat, operation);
+        self.drbd_call_begins(seat, operation);
 
         let machine = &mut self.machines[seat];
         let (boot, run) = (machine.boot, machine.run);

@@ -174,6 +174,8 @@ pub enum Happening {
     RolesTurn,
     /// Clients write to the managed databases, and standbys receive.
     DatabasesTurn,
+    /// Primaries write, and DRBD notices what has changed.
+    DrbdTurn,
     /// A regular look at sizes.
     Weighs,
 }

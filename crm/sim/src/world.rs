@@ -62,6 +62,7 @@ pub struct World {
     pub(crate) health: crate::needs::NodeHealth,
     pub(crate) databases: Vec<crate::database::Database>,
     pub(crate) mirrors: crate::mirrored_disks::Mirrors,
+    pub(crate) drbd: crate::drbd::Drbd,
     /// Packets are neither sealed nor opened, machines have the one true clock, and whatever starts
     /// starts in step: for a search, in which equal states must be seen to be equal.
     pub unsealed: bool,
@@ -231,6 +232,7 @@ impl World {
             health: Default::default(),
             databases: Vec::new(),
             mirrors: Default::default(),
+            drbd: Default::default(),
             unsealed,
             healed: false,
             armed: SortedMap::new(),
@@ -282,6 +284,7 @@ impl World {
         self.queue.push(self.plan.heals, Happening::Heals);
         self.queue.push(30 * SECOND, Happening::Weighs);
         self.install_databases();
+        self.install_drbd();
         if !self.cluster.everywhere.is_empty() {
             self.enable_readiness();
         }
@@ -361,6 +364,7 @@ impl World {
             machine.disk.forgets(&mut self.random.disk);
         }
         machine.agents.power_off();
+        self.drbd.power_off(seat);
         self.ghost.started_on.retain(|(at, _, _), _| *at != seat);
         self.ghost.resources_moved = true;
         self.ghost.beliefs.retain(|(at, _, _), _| *at != seat);

@@ -5,6 +5,7 @@
 
 mod check;
 mod clashes;
+pub mod early_takeover;
 mod fencing;
 mod finding;
 mod grammar;

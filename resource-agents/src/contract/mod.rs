@@ -212,6 +212,7 @@ pub(crate) struct Context {
     pub(crate) freshest: bool,
     pub(crate) data_history: DataHistory,
     pub(crate) successor: Option<Successor>,
+    pub(crate) early_takeover: EarlyTakeover,
     /// Where clients expect this server itself.
     pub(crate) client_addresses: Vec<IpAddr>,
     /// Nodes that the cluster has proved dead.
@@ -235,6 +236,18 @@ pub(crate) enum Successor {
     Ready,
     /// The group is also wanted there, as after `crm migrate`.
     Ordered,
+}
+
+/// Whether the group has `early_takeover`, and how far a takeover has come.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum EarlyTakeover {
+    Off,
+    On,
+    /// The former owner may still run the group. Until it is cut off, `generation` has the words
+    /// that the group's copies on this node have reported.
+    FormerOwner {
+        generation: Option<String>,
+    },
 }
 
 impl Context {
@@ -287,6 +300,13 @@ impl Context {
                 Some("ready") => Some(Successor::Ready),
                 Some("ordered") => Some(Successor::Ordered),
                 _ => None,
+            },
+            early_takeover: match variable("CRM_DATA_TAKEOVER").as_deref() {
+                Some("early") => EarlyTakeover::On,
+                Some("former-owner") => EarlyTakeover::FormerOwner {
+                    generation: variable("CRM_DATA_GENERATION").filter(|text| !text.is_empty()),
+                },
+                _ => EarlyTakeover::Off,
             },
             peers_dead: variable("CRM_PEERS_DEAD")
                 .iter()
@@ -401,7 +421,7 @@ fn file_name(text: &str) -> String {
 }
 
 /// FNV-1a, which is stable across runs, unlike the standard library's hashes.
-fn fingerprint(values: &SortedMap<String, String>) -> u64 {
+pub(crate) fn fingerprint(values: &SortedMap<String, String>) -> u64 {
     let mut hash: u64 = 0xcbf2_9ce4_8422_2325;
     for (name, value) in values {
         for byte in name.bytes().chain([0]).chain(value.bytes()).chain([0]) {

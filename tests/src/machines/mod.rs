@@ -9,6 +9,7 @@
 //! processors: deadlines are generous, and a test waits for events, never for a time.
 
 pub mod error;
+pub mod guarded_pair;
 pub mod images;
 pub mod laboratory;
 pub mod machine;

@@ -11,6 +11,7 @@ mod disk;
 mod drbd;
 mod drbd9;
 mod drbd_operations;
+mod early_takeover;
 mod failover;
 mod file_servers;
 mod first_setup;

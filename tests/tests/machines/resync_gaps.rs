@@ -14,7 +14,7 @@ const CUTS: u32 = 20;
 
 /// The packet with which the target of a resync reports its end: the magic number, volume 0,
 /// `P_STATE`, the length, padding, and "Secondary/Primary Connected UpToDate/UpToDate".
-const RESYNC_HAS_ENDED: [u8; 20] =
+pub(crate) const RESYNC_HAS_ENDED: [u8; 20] =
     [0x86, 0x20, 0xec, 0x20, 0, 0, 0, 0x0e, 0, 0, 0, 4, 0, 0, 0, 0, 0, 0x01, 0x10, 0xa6];
 /// The old magic number and `P_CONNECTION_FEATURES`, which each side sends once per handshake.
 const HANDSHAKE_BEGINS: [u8; 6] = [0x83, 0x74, 0x02, 0x67, 0xff, 0xfe];

@@ -94,16 +94,27 @@ fn line(
         }
         Some(fault @ ReadinessFault::SecondCopy { resource }) => {
             let is_lost = status.nodes.iter().any(|it| it.id == *id && it.state == NodeState::Lost);
+            let is_former_owner = status.groups.iter().any(|group| {
+                groups.contains(&group.id)
+                    && group.takeover.is_some()
+                    && group.bans.contains_key(id)
+            });
+            let why = match is_former_owner {
+                true => "it is left from an early takeover, and can complete no write",
+                false => "the cluster did not start it there",
+            };
             let next = match status.maintenance {
                 _ if is_lost => format!(
                     "bring {id} back. Only if it is dead: cut its power, then \
                      `crm confirm-dead {id}`"
                 ),
+                None if is_former_owner => format!("wait until the watchdog has reset {id}"),
+                Some(_) if is_former_owner => format!("reboot {id}"),
                 Some(_) => format!("stop it on {id}, or `crm maintenance off` does"),
                 None => repair(id, fault),
             };
             let kind = ProblemKind::SecondCopy { groups, node, resource: resource.clone() };
-            ClusterProblem::new(kind).why("the cluster did not start it there").next(next)
+            ClusterProblem::new(kind).why(why).next(next)
         }
         Some(fault @ ReadinessFault::DiskMounted { resource, .. }) => {
             let kind = ProblemKind::SecondCopy { groups, node, resource: Some(resource.clone()) };

@@ -166,7 +166,8 @@ pub(super) fn this_machine(
     here.node =
         own.ok().and_then(|name| name.in_cluster(&cluster)).filter(|id| cluster.node(id).is_some());
     here.mismatches = crate::setup_checks::mismatches(&place.state, &cluster, here.node.as_ref());
-    if here.node.is_some() {
+    if let Some(node) = &here.node {
+        here.unfit_drbd = crate::setup_checks::drbd_host::unfit_for_early_takeover(&cluster, node);
         here.started_at_boot = started_at_boot(Path::new("/"), &cluster);
     }
     (here, Some(cluster))

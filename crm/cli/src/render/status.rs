@@ -3,8 +3,10 @@
 use super::groups;
 use super::table::table;
 use crate::output::{Output, Tone};
-use crm_api::{ClusterProblem, Snapshot, formatting};
-use crm_core::data::status::{NodeState, NodeStatus, Status};
+use crm_api::{ClusterProblem, Snapshot, formatting, is_successor};
+use crm_collections::SortedMap;
+use crm_core::data::guard::TakeoverTime;
+use crm_core::data::status::{GroupStatus, NodeState, NodeStatus, Status};
 
 /// Names of groups beside a node.
 const GROUPS_BESIDE: usize = 6;
@@ -34,7 +36,7 @@ pub(crate) fn draw_cluster(
     }
     let mut text = heading(status, verbose, output);
     text.push_str(&versions(status));
-    text.push_str(&format!("protection: {}\n\n", status.protection));
+    text.push_str(&format!("protection: {}\n{}\n", status.protection, takeovers(status)));
     text.push_str(&nodes(status, output));
     text.push('\n');
     text.push_str(&groups::draw(status, &picture.background, all, output));
@@ -56,6 +58,26 @@ fn heading(status: &Status, verbose: bool, output: &Output) -> String {
         if verbose { &version } else { "" },
         if status.complete { "" } else { ", which knows only itself" },
     )
+}
+
+/// `None` also if no other node could take the group. A problem reports that.
+pub(super) fn takeover_time(group: &GroupStatus, status: &Status) -> Option<TakeoverTime> {
+    let mut others = status.nodes.iter().filter(|node| group.owner.as_ref() != Some(&node.id));
+    group.takeover.filter(|_| others.any(|node| is_successor(group, &node.id, status)))
+}
+
+/// Which time holds for the groups with `early_takeover`. Those with the same one share a line.
+fn takeovers(status: &Status) -> String {
+    let mut lines: SortedMap<String, Vec<&str>> = SortedMap::new();
+    for group in &status.groups {
+        if let Some(time) = takeover_time(group, status) {
+            lines.entry(time.to_string()).or_default().push(group.id.as_str());
+        }
+    }
+    let line = |(time, groups): (&String, &Vec<&str>)| {
+        format!("takeover of {}: {time}\n", formatting::names(groups, GROUPS_BESIDE))
+    };
+    lines.iter().map(line).collect()
 }
 
 /// During an upgrade: who runs which version.

@@ -58,6 +58,9 @@ pub(crate) fn draw(
     if !picture.status.complete {
         text.push_str("  (this node knows only itself: no coordinator answers)\n");
     }
+    if let Some(time) = super::status::takeover_time(group, &picture.status) {
+        text.push_str(&format!("  takeover: {time}\n"));
+    }
     if let Some(node) = &group.pinned_to {
         text.push_str(&format!("  an operator sends it to {node}\n"));
     }

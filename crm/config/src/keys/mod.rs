@@ -248,6 +248,9 @@ keys! {
         /// Whether a group with data moves without fencing.
         UNSAFE_FAILOVER "unsafe_failover": bool = boolean(), default false,
             preview Behaviour(unsafe_failover, plain), order 12;
+        /// Whether DRBD is its fence, so that a takeover need not wait for the watchdog.
+        EARLY_TAKEOVER "early_takeover": bool = boolean(), default false, since 7,
+            preview Behaviour(early_takeover, plain), order 18;
         /// Files that must be identical on all nodes that could run the group.
         SAME_FILES "same_files", since 4;
         /// A hook that runs when all resources have started.

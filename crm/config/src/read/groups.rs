@@ -33,6 +33,7 @@ pub(super) fn service_group(id: GroupId, resource: Resource) -> Group {
         follow: None,
         requires: Vec::new(),
         standby_hooks: None,
+        early_takeover: group::EARLY_TAKEOVER.default_value(),
     }
 }
 
@@ -90,6 +91,7 @@ impl Reader<'_> {
             },
             failure_expiry: self.value(&section, group::FAILURE_EXPIRY),
             unsafe_failover: self.value(&section, group::UNSAFE_FAILOVER),
+            early_takeover: self.value(&section, group::EARLY_TAKEOVER),
             needs: self.list(&section, &path, group::NEEDS),
             standby_hooks: self.standby_hooks(&section, &path),
             stops_on_need_failure: self.value(&section, group::ON_NEED_FAILURE),

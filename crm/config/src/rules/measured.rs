@@ -27,6 +27,8 @@ pub struct Here {
     /// Resources that init starts at boot although only the cluster should (AS6).
     pub started_at_boot: Vec<StartedAtBoot>,
     pub mismatches: Vec<Mismatch>,
+    /// Why this machine's DRBD cannot be the fence of a group with `early_takeover`.
+    pub unfit_drbd: Vec<Mismatch>,
 }
 
 /// A setting that does not fit this machine, or the volumes of its group.
@@ -166,6 +168,9 @@ impl Rulebook<'_> {
         }
         for Mismatch { path, what, help } in &here.mismatches {
             self.findings.warning(self.places.find(path), what.clone()).help(help.clone());
+        }
+        for Mismatch { path, what, help } in &here.unfit_drbd {
+            self.findings.error(self.places.find(path), what.clone()).help(help.clone());
         }
         for node in &here.unarmed {
             if self.cluster.node(node).is_some_and(|spec| spec.watchdog.is_some()) {

@@ -1,6 +1,7 @@
 //! Consistency checks between the parts of a configuration, run after all parts are read.
 
 mod agents;
+mod early_takeover;
 mod exclusive_claims;
 mod fence_agent_waits;
 mod fence_agents;
@@ -56,6 +57,7 @@ pub(crate) fn validate(
     rules.order();
     rules.volumes();
     rules.storage_stacks();
+    rules.early_takeover();
     rules.clashes();
     rules.ports();
     rules.agents(agents);

@@ -64,7 +64,7 @@ impl Rulebook<'_> {
     }
 }
 
-fn is_built_in(resource: &Resource, name: &str) -> bool {
+pub(super) fn is_built_in(resource: &Resource, name: &str) -> bool {
     resource.agent.class == AgentClass::Own && resource.agent.name == name
 }
 

@@ -46,6 +46,7 @@ fn may_ban(next: &Record, group: &GroupId, node: &NodeId, by: &NodeId) -> Result
     let hint = "only the node that owns the group may report a stale copy";
     match next.owner(group) {
         Some(owner) if owner == by && by != node => Ok(()),
+        _ if !Rule::OnlyOwnerMarks.holds() => Ok(()),
         Some(owner) => {
             Err(refused(format!("group {group} is owned by {owner}, not by {by}"), hint))
         }

@@ -34,6 +34,9 @@ pub struct DataReport {
     pub disk_answers: bool,
     /// A copy on this node tries to connect to a peer, which does not answer.
     pub awaits_peer: bool,
+    /// Changes whenever this copy may have missed a write. Set only in a group with
+    /// `early_takeover`, while every volume is up to date and has safe settings (R46).
+    pub generation: Option<String>,
 }
 
 /// Another node could take a frozen group over, and its disk has just completed a request. Only

@@ -7,6 +7,7 @@ pub mod config_change;
 pub mod data_report;
 pub(crate) mod dropped_packets;
 pub mod encoding;
+pub mod guard;
 pub(crate) mod input;
 pub mod operation;
 pub(crate) mod output;

@@ -1,6 +1,7 @@
 //! The agent operations that the core requests, and their results.
 
 use crate::data::data_report::Successor;
+use crate::data::guard::EarlyTakeover;
 use crate::data::rollback::DataHistory;
 use crate::model::{Resource, ServerSettings};
 use crate::types::id::{GroupId, NodeId, OpId, ResourceId, Stamp};
@@ -66,6 +67,7 @@ pub struct DataFacts {
     pub peers_dead: SortedSet<NodeId>,
     /// Set while the group is frozen here, and another node could take it over.
     pub successor: Option<Successor>,
+    pub early_takeover: EarlyTakeover,
     /// Set in every call for a managed service.
     pub roles: Option<RoleOrder>,
     /// Where clients expect this server itself. The daemon fills it in for each call.

@@ -4,6 +4,7 @@
 
 use super::config_change::{Handover, Rollout};
 use super::encoding;
+use super::guard::Guard;
 use super::packet::{GroupPhase, MINOR_HIGHEST, MINOR_LOWEST};
 use crate::data::planned_move::PlannedMove;
 use crate::data::reboot::RebootRun;
@@ -94,6 +95,8 @@ pub struct Record {
     /// The last definition that ran, for each group whose edit has failed its checks.
     #[serde(default)]
     pub last_ran: SortedMap<GroupId, Arc<Group>>,
+    #[serde(default)]
+    pub guards: SortedMap<GroupId, Guard>,
 }
 
 /// The last known state of a group on a node that does not own it.
@@ -534,7 +537,7 @@ impl Record {
 hash_by!(ConfigText: digest; without text);
 hash_by!(Record: stamp voters old_voters config intents failures failures_counted bans grants roles
     armed retired tie_wait ledgers rollouts handovers revisions probation moves reboot
-    second_copies last_ran;
+    second_copies last_ran guards;
     without history needs seal);
 
 /// Fingerprints are left out of the hash: they only show whether histories have diverged.

@@ -45,6 +45,7 @@ impl Record {
             reboot: _,
             second_copies: _,
             last_ran: _,
+            guards: _,
         } = self;
         let mut all = Fnv::default();
         all.tag(1).stamp(*stamp);

@@ -6,6 +6,7 @@ use super::resource::{Open, ResourceState, cut};
 use crate::data::data_report::{
     CheckRequest, DataFinding, DataReport, FindingLevel, PeerCopy, Resync,
 };
+use crate::data::guard::EarlyTakeover;
 use crate::data::operation::{DataFacts, OpResult};
 use crate::types::id::{NodeId, ResourceId};
 use crate::types::time::Time;
@@ -33,6 +34,7 @@ pub(super) struct DataState {
     discarded: bool,
     disk_answers: bool,
     awaits_peer: bool,
+    generation: Option<String>,
 }
 
 impl DataState {
@@ -124,6 +126,7 @@ impl ResourceState {
         self.data.discarded = result.attributes.get("discarded").is_some_and(|it| it == "yes");
         self.data.disk_answers = result.attributes.contains_key("disk_answers");
         self.data.awaits_peer = result.attributes.contains_key("awaits_peer");
+        self.data.generation = result.attributes.get("generation").map(|text| cut(text));
         let hosts = result.attributes.get("copy_hosts").into_iter();
         self.data.hosts = hosts.flat_map(|text| text.split_whitespace().map(cut)).collect();
         self.data.settings =
@@ -134,7 +137,10 @@ impl ResourceState {
 impl GroupState {
     /// Takes new facts about the data, and repeats the checks whose result they may change.
     pub(super) fn set_data_facts(&mut self, now: Time, word: DataFacts) {
-        if word.freshest != self.word.freshest && self.all_stopped_from(0) {
+        let is_off = |facts: &DataFacts| facts.early_takeover == EarlyTakeover::Off;
+        if (word.freshest != self.word.freshest && self.all_stopped_from(0))
+            || is_off(&word) != is_off(&self.word)
+        {
             self.check_data(now);
         }
         if word.history != self.word.history {
@@ -188,6 +194,9 @@ impl GroupState {
         let reporting = || self.resources.iter().map(|it| &it.data).filter(|it| it.reports_peers());
         let mut replicated = self.resources.iter().filter(|it| it.spec.has_copies());
         report.discarded = replicated.clone().map(|it| it.data.discarded).min() == Some(true);
+        let generations = replicated.clone().map(|it| it.data.generation.as_deref());
+        report.generation = generations.collect::<Option<Vec<_>>>().map(|all| all.join(" "));
+        report.generation.take_if(|text| text.is_empty());
         report.disk_answers = reporting().map(|data| data.disk_answers).min() == Some(true);
         let at_best = match self.frozen.is_none() && replicated.all(|it| it.looked.is_some()) {
             true => PeerCopy::Current,

@@ -1,6 +1,7 @@
 //! What the cluster tells the agents about each group's data (I8).
 
 use crate::consensus::View;
+use crate::data::guard::EarlyTakeover;
 use crate::data::operation::DataFacts;
 use crate::data::record::{GrantState, Record};
 use crate::data::rollback::DataHistory;
@@ -14,6 +15,9 @@ pub(super) fn data_facts(view: View<'_>) -> SortedMap<GroupId, DataFacts> {
         let recorded = view.applied().map(|it| recorded_facts(view, group, &it.record));
         let mut word = DataFacts { history: history(view, group), ..recorded.unwrap_or_default() };
         word.freshest &= word.history != DataHistory::RolledBack;
+        if group.early_takeover && word.early_takeover == EarlyTakeover::Off {
+            word.early_takeover = EarlyTakeover::On;
+        }
         (group.id.clone(), word)
     });
     words.collect()
@@ -48,8 +52,12 @@ fn recorded_facts(view: View<'_>, group: &Group, record: &Record) -> DataFacts {
         let peer = view.peers().get(*node);
         peer.is_some_and(|peer| !peer.alive && peer.session.live() == Some(**run))
     });
+    let displaced = record.displaced(&group.id).filter(|_| held.is_some());
     DataFacts {
         freshest,
+        early_takeover: displaced.map_or(EarlyTakeover::Off, |guard| EarlyTakeover::FormerOwner {
+            generation: guard.generation.clone(),
+        }),
         peers_dead: peers_dead.map(|(node, _)| node.clone()).collect(),
         ..DataFacts::default()
     }

@@ -95,10 +95,19 @@ impl LocalGroups {
         self.needs.amend(&mut wants);
         self.hold_for_standby_hooks(&mut wants, out);
 
-        let all = record.intents.maintenance.is_some()
+        let mut all = record.intents.maintenance.is_some()
             && view.fork().is_none()
             && !view.members.is_memory_reverted();
-        let maintained = maintained_here(view, record, lapsed);
+        let mut maintained = maintained_here(view, record, lapsed);
+        // R46: a former owner gives up its addresses even during a maintenance.
+        let was_taken =
+            |id: &GroupId| record.displaced(id).is_some_and(|it| it.owner == view.env.id);
+        if record.guards.keys().any(was_taken) {
+            if std::mem::take(&mut all) {
+                maintained.extend(applied.cluster.all_groups().map(|group| group.id.clone()));
+            }
+            maintained.retain(|id| !was_taken(id));
+        }
         let before = self.executor.groups_in_maintenance();
         let restarts = &record.intents.restarts;
         let mut data = data_facts(view);

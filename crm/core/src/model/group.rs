@@ -50,6 +50,9 @@ pub struct Group {
     /// Not stored in the record: they do not run for a group that the configuration has dropped.
     #[serde(skip)]
     pub standby_hooks: Option<Arc<StandbyHooks>>,
+    /// R46. Not stored in the record: a group that the configuration has dropped is not taken over.
+    #[serde(skip)]
+    pub early_takeover: bool,
 }
 
 /// The hooks of the nodes that do not run a group, as calls of the hook agent.
@@ -115,6 +118,7 @@ impl Group {
             stops_on_need_failure: false,
             failback_delay: Span::ZERO,
             standby_hooks: None,
+            early_takeover: false,
         }
     }
 
@@ -216,7 +220,7 @@ impl Group {
 hash_by!(Group: id;
     without prefer only_preferred failback on_disk_error resources runs_with avoids starts_after
     requires follow priority restart failure_expiry unsafe_failover needs stops_on_need_failure
-    failback_delay standby_hooks);
+    failback_delay standby_hooks early_takeover);
 
 #[cfg(test)]
 mod tests {

@@ -193,7 +193,10 @@ impl Subject<'_, '_> {
 
         let mut left = None;
         if let Hold::Silence(from) = state.hold {
-            left = Some(Reason::MovesUnfenced { node: self.node_name(from) });
+            left = Some(match state.spec.early_takeover {
+                true => leaves(from, (group, Obstacle::Silent)),
+                false => Reason::MovesUnfenced { node: self.node_name(from) },
+            });
         } else if let Some(from) = state.owned_by() {
             let mut here = party.groups().filter(|it| facts.groups[*it].owned_by() == Some(from));
             let lost = here.clone().find_map(|it| Some((it, facts.lost_copy(it)?)));

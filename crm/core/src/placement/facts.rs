@@ -81,7 +81,7 @@ pub(super) enum Hold<'a> {
     Gone(NodeIndex),
     /// Its owner is online.
     Owned(NodeIndex),
-    /// Its owner is silent, and the configuration lets this group move on silence (H36).
+    /// Its owner is silent, and the configuration lets this group move on silence (H36, R46).
     Silence(NodeIndex),
     /// Its owner is reachable but no longer configured, so the group is stopped there normally.
     Removed,
@@ -330,7 +330,8 @@ impl<'a> Facts<'a> {
                 let left = self.situation.retired.get(&spec.id).map(AsRef::as_ref);
                 let waived = self.situation.cluster.fencing == Fencing::None
                     && spec.moves_on_silence_with(left);
-                if waived { Hold::Silence(node) } else { stuck(Stuck::Silent) }
+                let is_guarded = self.situation.guarded.contains(&spec.id);
+                if waived || is_guarded { Hold::Silence(node) } else { stuck(Stuck::Silent) }
             }
             NodeSituation::Online | NodeSituation::Joining if stop_failed => {
                 stuck(Stuck::StopFailed)

@@ -29,6 +29,7 @@ pub(crate) fn keep(next: &mut Record, before: &Cluster, after: &Cluster) {
 pub(crate) fn as_recorded(mut group: Group) -> Arc<Group> {
     group.requires.clear();
     group.standby_hooks = None;
+    group.early_takeover = false;
     for resource in &mut group.resources {
         (resource.may_rest, resource.check, resource.options) = (false, None, Default::default());
     }

@@ -20,6 +20,8 @@ pub struct Situation<'a> {
     pub grants: &'a SortedMap<GroupId, Grant>,
     /// The resources that a group's owner may still run of earlier definitions.
     pub retired: &'a SortedMap<GroupId, std::sync::Arc<Group>>,
+    /// R46: the groups that their standby may take from a silent owner now.
+    pub guarded: &'a SortedSet<GroupId>,
     /// R34: groups that cannot start until another one has stopped a resource, after a maintenance.
     pub held_up: &'a SortedMap<GroupId, GroupId>,
     /// Phase of a group on its owner, as last reported.

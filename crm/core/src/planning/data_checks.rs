@@ -4,6 +4,7 @@
 //! coordinator asks again before it relies on one.
 
 use crate::data::data_report::CheckRequest;
+use crate::data::guard::GuardState;
 use crate::types::id::{Epoch, GroupId, NodeId};
 use crate::types::time::Time;
 use crm_collections::{SortedMap, SortedSet};
@@ -22,6 +23,11 @@ pub(super) enum Purpose {
     /// To learn whether the disk of a successor still works.
     Disk {
         asked: Time,
+    },
+    /// To record that the standby's copy of this generation guards the owner (R46).
+    Guard {
+        generation: String,
+        state: GuardState,
     },
 }
 

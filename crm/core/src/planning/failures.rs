@@ -141,6 +141,10 @@ pub(super) fn count_failures(
             if cluster.group(&failure.group).is_none() && next.owner(&failure.group).is_none() {
                 continue;
             }
+            // R46: a former owner's stop hangs by design, and must not bar it after its reset.
+            if failure.kind == FailureKind::Stop && next.is_cut_off(&failure.group, name) {
+                continue;
+            }
             let known = next.failures.entry(failure.group.clone()).or_default().entry(name.clone());
             let entry = known.or_default();
             if failure.kind != FailureKind::Block {

@@ -1,6 +1,7 @@
 //! Turns placement's choices into the grants of the next record, one safe step at a time (R11).
 
 use super::adoption::adopting_node;
+use super::early_takeover::early_successor;
 use super::evidence::evidence;
 use super::placement_input::Survey;
 use super::planned_moves::Scene;
@@ -242,12 +243,22 @@ fn change_grant(
 ) -> Option<GrantChange> {
     let (owner, from) = (&grant.owner, grant.owner.clone());
     let stamp = next.stamp;
-    let free = owner_is_proved_off(view, local, next, cluster, group, grant);
     let goes_to = |node: &NodeId| {
         !wait
             && nodes.get(node) == Some(&NodeSituation::Online)
             && !may_run.elsewhere_but(group, node, owner)
     };
+    let is_clear = |node: &NodeId| local.reported_copy(view, group, node).is_none();
+
+    // R46: the guard proves nothing to any node but the standby, so it never frees the group.
+    let is_early = early_successor(view, local, next, group).is_some_and(|standby| {
+        wanted.as_ref() == Some(standby) && goes_to(standby) && is_clear(standby)
+    });
+    let free = owner_is_proved_off(view, local, next, cluster, group, grant)
+        .or(is_early.then_some(StopProof::Guarded));
+    if free == Some(StopProof::Stopped) && next.displaced(group).is_none() {
+        next.guards.remove(group);
+    }
 
     // R43: a move that is called off during its drain stops nothing. The owner stays the same.
     let report = local.report_of(view, owner).filter(|report| report.obeyed >= grant.since);
@@ -277,7 +288,6 @@ fn change_grant(
     }
 
     if let Some(proof) = free {
-        let is_clear = |node: &NodeId| local.reported_copy(view, group, node).is_none();
         return match wanted.filter(|node| goes_to(node) && is_clear(node)) {
             Some(node) => {
                 let change = GrantChange::Moved { from, to: node.clone(), proof };

@@ -4,6 +4,7 @@ mod adoption;
 pub(crate) mod config_change;
 mod data_checks;
 mod data_positions;
+pub(crate) mod early_takeover;
 mod evidence;
 mod external_fault_wait;
 mod failback_backoff;
@@ -11,6 +12,7 @@ mod failures;
 mod given_up_moves;
 mod grants;
 mod groups_under_way;
+mod guards;
 mod handovers;
 mod hung_disks;
 mod last_ran;
@@ -280,6 +282,7 @@ fn planned_cluster(env: &Env, current: &Record, next: &Record) -> Option<Arc<Clu
 /// Completes `next`. Returns whether it has to be proposed even if no command waits for it.
 pub(crate) fn finish_plan(view: View<'_>, next: &mut Record) -> bool {
     last_ran::reserve_resources(view, next);
+    guards::note_displaced_owners(next);
     let Record { retired, grants, .. } = next;
     retired.retain(|group, _| grants.contains_key(group));
     rollout::end_rollouts(next);
@@ -351,6 +354,7 @@ fn differs(current: &Record, next: &Record) -> bool {
         reboot,
         second_copies,
         last_ran,
+        guards,
         // Compared below, without the parts that need no new record.
         ledgers: _,
         // These follow from the other fields and from the previous record.
@@ -380,5 +384,6 @@ fn differs(current: &Record, next: &Record) -> bool {
         || current.reboot != *reboot
         || current.second_copies != *second_copies
         || current.last_ran != *last_ran
+        || current.guards != *guards
         || managed_services::ledgers_differ(current, next)
 }

@@ -44,6 +44,7 @@ pub(crate) struct Survey {
 pub(super) struct Inputs {
     nodes: SortedMap<NodeId, NodeSituation>,
     paused: SortedSet<NodeId>,
+    guarded: SortedSet<GroupId>,
     held_up: SortedMap<GroupId, GroupId>,
     phases: SortedMap<GroupId, GroupPhase>,
     eligible: SortedMap<GroupId, SortedMap<NodeId, Eligibility>>,
@@ -74,6 +75,7 @@ impl Inputs {
             retired: &record.retired,
             nodes: &self.nodes,
             paused: &self.paused,
+            guarded: &self.guarded,
             held_up: &self.held_up,
             phases: &self.phases,
             eligible: &self.eligible,
@@ -100,7 +102,8 @@ impl Planner {
         cluster: &Cluster,
         out: &mut Outbox<Effect>,
     ) -> Survey {
-        let questions = self.unmark_current_copies(view, local, next, cluster, out);
+        let mut questions = self.unmark_current_copies(view, local, next, cluster, out);
+        questions.extend(self.update_guards(view, local, next, cluster));
 
         let nodes = situations(view, next, cluster);
         let mut to_reboot = nodes_to_reboot(view, local);
@@ -214,6 +217,12 @@ impl Planner {
                 eligible.entry(question.group).or_default().insert(question.asked, refusal);
             }
         }
+        // R46: the standby may have begun a new generation, which a running copy would not notice.
+        for (group, guard) in next.guards.iter().filter(|(_, guard)| guard.is_displaced()) {
+            let reason = "it has not stopped the group since it lost it".to_owned();
+            let refusal = Eligibility { eligible: Some(false), reason };
+            eligible.entry(group.clone()).or_default().insert(guard.owner.clone(), refusal);
+        }
         eligible
             .extend(survey.elections.iter().map(|(id, one)| (id.clone(), one.eligible.clone())));
 
@@ -234,6 +243,7 @@ impl Planner {
             restarting: self.restarting_services(next),
             nodes: survey.nodes.clone(),
             paused: self.paused_nodes(view, next, &survey.nodes),
+            guarded: self.due_takeovers(view, local, next),
             held_up: held_up(next, cluster),
             phases: phases(view, local, next, cluster, &self.redefined),
             eligible,

@@ -143,6 +143,7 @@ impl Snapshot<'_> {
             data,
             readiness: self.readiness_of(spec, record, owner.as_ref()),
             move_fault: of_owner.as_ref().and_then(|report| report.move_fault.clone()),
+            takeover: self.takeover_time(spec, record),
             in_use: of_owner.as_ref().and_then(|report| report.in_use.clone()),
             id: id.clone(),
             ending: grant.is_some_and(|grant| grant.state == GrantState::Ending),

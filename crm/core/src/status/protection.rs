@@ -1,9 +1,12 @@
 //! How the cluster is protected now, and what the loss of one more vote would cost.
 
 use super::Snapshot;
+use crate::data::guard::{NotEarly, TakeoverTime};
+use crate::data::record::Record;
 use crate::data::status::{NodeState, Protection, Status, Warning};
-use crate::model::Fencing;
-use crate::types::time::whole;
+use crate::model::{Fencing, Group};
+use crate::planning::early_takeover::valid_guard;
+use crate::types::time::{Span, whole};
 
 impl Snapshot<'_> {
     pub(super) fn protection(&self) -> Option<Protection> {
@@ -21,6 +24,25 @@ impl Snapshot<'_> {
             }
             Fencing::None => Protection::None,
         })
+    }
+
+    /// R46: which of its two times holds for a group now. Only the coordinator knows that.
+    pub(super) fn takeover_time(&self, group: &Group, record: &Record) -> Option<TakeoverTime> {
+        let view = self.view;
+        let owner = record.owner(&group.id).filter(|_| group.early_takeover && view.leads())?;
+        if !view.members.is_reachable(view.env, owner) {
+            return None;
+        }
+
+        let lacks_vote = view.spare_votes() == Some(0) && record.voters.contains_key(owner);
+        let not_early = valid_guard(view, self.local, record, &group.id).err();
+        let not_early = not_early.or(lacks_vote.then_some(NotEarly::NoSpareVote));
+        let timing = view.env.timing;
+        let after = match not_early {
+            None => timing.deadtime + timing.tolerated_pause,
+            Some(_) => Span::secs((timing.deadtime + timing.reset_bound()).0.div_ceil(1_000_000)),
+        };
+        Some(TakeoverTime { after, not_early })
     }
 
     /// An unreachable witness moves no group, but it is a risk.

@@ -256,6 +256,7 @@ impl World {
             retried: &self.retried,
             to_reboot: &Default::default(),
             kept: &Default::default(),
+            guarded: &Default::default(),
             held_up: &Default::default(),
             steps: &self.steps,
             paused: &self.paused,

@@ -3,6 +3,7 @@
 use super::command_line::AgentPaths;
 use crm_collections::SortedMap;
 use crm_core::data::data_report::Successor;
+use crm_core::data::guard::EarlyTakeover;
 use crm_core::data::operation::{Action, Operation, RoleOrder};
 use crm_core::data::rollback::DataHistory;
 use crm_core::model::AgentClass;
@@ -18,6 +19,10 @@ const DATA: &str = "CRM_DATA";
 const DATA_HISTORY: &str = "CRM_DATA_HISTORY";
 /// Set while the group is frozen here, and a node with a working disk could take it over (R45).
 const DATA_SUCCESSOR: &str = "CRM_DATA_SUCCESSOR";
+/// Set in a group with `early_takeover` (R46).
+const DATA_TAKEOVER: &str = "CRM_DATA_TAKEOVER";
+/// The generation that this copy must have, until the former owner is cut off.
+const DATA_GENERATION: &str = "CRM_DATA_GENERATION";
 /// The nodes that are proved dead, separated by commas.
 const PEERS_DEAD: &str = "CRM_PEERS_DEAD";
 
@@ -51,6 +56,8 @@ pub(crate) fn environment(
     all.remove(DATA);
     all.remove(DATA_HISTORY);
     all.remove(DATA_SUCCESSOR);
+    all.remove(DATA_TAKEOVER);
+    all.remove(DATA_GENERATION);
     all.remove(PEERS_DEAD);
     let timeout = operation.timeout.as_millis().to_string();
     let named = spec.params.get(crm_config::ocf_agents::INSTANCE).filter(|name| !name.is_empty());
@@ -102,6 +109,14 @@ pub(crate) fn environment(
         None => None,
         Some(Successor::Ready) => set(DATA_SUCCESSOR, "ready"),
         Some(Successor::Ordered) => set(DATA_SUCCESSOR, "ordered"),
+    };
+    match &operation.word.early_takeover {
+        EarlyTakeover::Off => None,
+        EarlyTakeover::On => set(DATA_TAKEOVER, "early"),
+        EarlyTakeover::FormerOwner { generation } => {
+            set(DATA_GENERATION, generation);
+            set(DATA_TAKEOVER, "former-owner")
+        }
     };
     if !operation.word.peers_dead.is_empty() {
         let names: Vec<&str> = operation.word.peers_dead.iter().map(NodeId::as_str).collect();

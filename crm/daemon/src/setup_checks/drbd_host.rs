@@ -6,7 +6,10 @@ use crate::machine::host_name;
 use crate::machine::networks::{OwnAddress, listed, own_addresses};
 use crm_agents::agents::drbd::{Files, main_file, missing_host, this_machine};
 use crm_agents::confinement::selinux_denial;
-use crm_core::model::{AgentClass, Resource};
+use crm_config::Mismatch;
+use crm_core::model::{AgentClass, Cluster, Resource};
+use crm_core::types::id::NodeId;
+use crm_drbd::conf::early_takeover::missing_in_file;
 use crm_drbd::conf::{self, Configuration, Era, Finding, Harm, Host, Severity, Volume};
 use std::path::Path;
 
@@ -82,6 +85,32 @@ pub(super) fn of_promoted(all: &Configuration, resource: &Resource) -> Option<Sl
     let address = missing_address(host, &own).filter(|_| has_network);
     let (what, help) = address.or_else(|| of_host(all, host).into_iter().next())?;
     Some((format!("{}: {what}", host.place), help))
+}
+
+/// R46: why this node's DRBD cannot be the fence of the groups with `early_takeover`.
+pub fn unfit_for_early_takeover(cluster: &Cluster, me: &NodeId) -> Vec<Mismatch> {
+    let all = configuration().unwrap_or_default();
+    let is_nine = this_machine().loaded.or(all.era) == Some(Era::Nine);
+    let groups = cluster.groups.iter().filter(|it| it.early_takeover && it.may_run_on(me));
+
+    let found = groups.filter_map(|group| {
+        let promoted = Vec::from_iter(group.resources.iter().filter_map(promoted_by));
+        let mut resources = all.resources.iter().filter(|it| promoted.contains(&&it.name));
+        let (what, help) = if is_nine {
+            ("that needs DRBD 8.4, and this machine has DRBD 9".to_owned(), String::new())
+        } else {
+            let (resource, line) = resources.find_map(|it| Some((it, missing_in_file(it)?)))?;
+            let help =
+                format!("set that on both nodes and run `drbdadm adjust {}`, or ", resource.name);
+            (format!("{} needs {line}", resource.place), help)
+        };
+        Some(Mismatch {
+            path: format!("groups/{}/early_takeover", group.id),
+            what: format!("group `{}` cannot take over early: {what}", group.id),
+            help: format!("{help}remove `early_takeover`"),
+        })
+    });
+    found.collect()
 }
 
 fn missing_address(host: &Host, own: &[OwnAddress]) -> Option<Slip> {

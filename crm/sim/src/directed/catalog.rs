@@ -1,6 +1,7 @@
 //! The directed plans by name.
 
 use super::driver::Driver;
+use super::early_takeover::{self, Case};
 use super::{
     authority, bans, clones, cuts, forks, holders, lease_chain, proofs, reports, sole_voter, stall,
     watchdog_feeding,
@@ -79,6 +80,8 @@ pub enum Course {
     DelayedFailback,
     /// R36: a node returns, and one of two groups that avoid each other gives way.
     AvoidedGroupsPart,
+    /// R46: the standby is the owner's fence.
+    Early(Case),
     /// R37: machines of this layout are lost for good, and the operator follows the status's
     /// advice.
     Advice(&'static str),
@@ -135,6 +138,13 @@ pub const COURSES: &[(&str, Course, &str)] = &[
     ("store-deposed", Course::StoreDeposed, "pair-store-watchdog"),
     ("delayed-failback", Course::DelayedFailback, "pg-quorum"),
     ("avoided-groups-part", Course::AvoidedGroupsPart, "example"),
+    ("early-silent-owner", Course::Early(Case::SilentOwner), "pair-early"),
+    ("early-no-takeover", Course::Early(Case::NoTakeover), "pair-early"),
+    ("early-marked-first", Course::Early(Case::MarkedFirst), "pair-early"),
+    ("early-cut-at-resync-end", Course::Early(Case::CutAtResyncEnd), "pair-early"),
+    ("early-standby-reboots", Course::Early(Case::StandbyReboots), "pair-early"),
+    ("early-unsafe-policy", Course::Early(Case::UnsafePolicy), "pair-early"),
+    ("early-owner-loses-disk", Course::Early(Case::OwnerLosesDisk), "pair-early"),
     ("advice-pair", Course::Advice("pair"), "pair"),
     ("advice-trio", Course::Advice("trio"), "trio"),
     ("advice-five", Course::Advice("five"), "five"),
@@ -217,6 +227,7 @@ impl Course {
             Course::StoreDeposed => witness_store::deposed(driver),
             Course::DelayedFailback => optional_moves::delayed_failback(driver),
             Course::AvoidedGroupsPart => optional_moves::avoided_groups_part(driver),
+            Course::Early(case) => early_takeover::run(driver, case),
             Course::Advice(_) => last_survivors::follow_advice(driver),
             Course::Operator(setup) => simulated::run(&mut driver.world, setup),
             Course::TwoSides(_) => two_sides::meet_again(driver),

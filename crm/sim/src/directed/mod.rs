@@ -12,6 +12,7 @@ mod catalog;
 mod clones;
 mod cuts;
 mod driver;
+mod early_takeover;
 mod forks;
 mod holders;
 mod last_survivors;
@@ -33,6 +34,7 @@ mod witness_store;
 
 pub use catalog::{COURSES, Course};
 pub use cuts::{Cuts, Tally};
+pub use early_takeover::Case as EarlyCase;
 
 use crate::clock::{Micros, SECOND};
 use crate::fault_plan::{Begin, Plan, Profile};

@@ -20,6 +20,7 @@ const NOT_BANNED: &str = "a_banned_replica_is_never_started";
 const DEFINED: &str = "every_call_has_a_definition";
 
 pub(crate) const UNFENCED: &str = "the configuration allows a takeover without fencing";
+const EARLY: &str = "a group with `early_takeover` is judged by its completed writes";
 
 impl World {
     /// Exempt from I1 and I3 by name: the admin chose `fencing: none` (H36).
@@ -57,6 +58,7 @@ pub(super) fn a_group_runs_on_at_most_one_node(world: &mut World) {
     for (id, nodes) in holders {
         let group = world.ghost.definitions.group(id);
         let excuse = group.is_some_and(|it| world.moves_on_silence(it)).then_some(UNFENCED);
+        let excuse = excuse.or(group.is_some_and(|it| it.early_takeover).then_some(EARLY));
         if world.figures.coverage.count(ONE_NODE, excuse) && nodes.len() > 1 {
             let nodes = crm_api::formatting::names(&Vec::from_iter(nodes), 8);
             violation.get_or_insert(format!("group {id} runs on {nodes}"));

@@ -48,7 +48,9 @@ impl World {
         let is_observed = self.plan.layout.roles;
         let is_managed = self.cluster.managed().next().is_some();
         let checks = [
-            (groups::ONE_NODE, is_fenced),
+            (groups::ONE_NODE, is_fenced && !groups().all(|it| it.early_takeover)),
+            (crate::drbd::NO_LOSS, groups().any(|it| it.early_takeover)),
+            (crate::drbd::ONE_WRITER, groups().any(|it| it.early_takeover)),
             (groups::GRANTED, is_fenced),
             (groups::IN_ORDER, groups().any(|it| it.resources.len() > 1)),
             (groups::ROLE_KNOWN, is_observed),

@@ -379,6 +379,16 @@ pub const LAYOUTS: &[Layout] = &[
 /// Layouts that take long: they run when they are named.
 pub const LARGE: &[Layout] = &[
     Layout {
+        name: "pair-early",
+        about: "two machines that can be paused, a witness, and two groups with `early_takeover`",
+        witness: true,
+        watchdog: true,
+        device: false,
+        groups: &[named("db"), named("files")],
+        file: Some(crate::drbd::LAYOUT),
+        ..POSTGRES
+    },
+    Layout {
         name: "four-store",
         about: "four machines with armed watchdogs and a witness in a store, no devices",
         nodes: &["alpha", "beta", "gamma", "delta"],

@@ -111,7 +111,9 @@ fn live(world: &World) -> impl Iterator<Item = Seat> {
 }
 
 fn is_whole(world: &World, seat: Seat, group: &Group) -> bool {
-    world.runs_whole(seat, group) && world.needs_hold(seat, group)
+    world.runs_whole(seat, group)
+        && world.needs_hold(seat, group)
+        && !world.drbd.is_superseded(seat, &group.id)
 }
 
 fn is_starting(world: &World, group: &Group) -> bool {

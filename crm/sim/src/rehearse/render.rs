@@ -56,7 +56,7 @@ pub fn draw(report: &Report) -> String {
         },
     );
     text.push_str(if report.kept {
-        "kept: no guarantee was violated, and no group with data was held by two nodes\n"
+        "kept: no guarantee was violated, and no group's data was written by two nodes\n"
     } else {
         "NOT KEPT: see the runs marked FAILED\n"
     });

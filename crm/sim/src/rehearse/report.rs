@@ -195,10 +195,15 @@ impl<'a> ReportBuilder<'a> {
         for (group, outcome) in self.subject.cluster.groups.iter().zip(&trial.groups) {
             let GroupOutcome { end, down, both, .. } = *outcome;
             if both > 0 {
-                let data = if group.is_stateless() { "" } else { ", with its data" };
+                let is_harmless = group.is_stateless() || group.early_takeover;
+                let data = match group.early_takeover {
+                    true => ", of which only one completes writes",
+                    false if is_harmless => "",
+                    false => ", with its data",
+                };
                 let held = super::cluster_under_test::span(both);
                 let why = format!("two nodes hold {}{data}, for {held}", group.id);
-                add(!group.is_stateless(), 1, both, why);
+                add(!is_harmless, 1, both, why);
             }
             match (end, down) {
                 (End::Operator, _) => {

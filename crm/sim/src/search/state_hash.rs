@@ -228,6 +228,7 @@ fn happening(world: &World, at: Micros, what: &Happening, hasher: &mut Canonical
         | Happening::Reprobe { .. }
         | Happening::ReadinessTurn
         | Happening::DatabasesTurn
+        | Happening::DrbdTurn
         | Happening::CloneWakes
         | Happening::Weighs => {}
     }

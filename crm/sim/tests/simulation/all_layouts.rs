@@ -127,6 +127,17 @@ fn follow(course: Course, seeds: impl IntoIterator<Item = u64>) {
 }
 
 #[test]
+fn r46_no_completed_write_is_lost_whatever_clocks_and_watchdogs_do() {
+    for (_, course, _) in COURSES.iter().filter(|(_, it, _)| matches!(it, Course::Early(_))) {
+        follow(*course, 0..12);
+    }
+    for seed in 0..40 {
+        let plan = Plan::draw(seed, layouts::find("pair-early").unwrap(), None);
+        assert_eq!(Runner::sound().run(&plan, Keep::Nothing).unwrap().violation, None, "{seed}");
+    }
+}
+
+#[test]
 fn r36_a_delayed_failback_is_no_ping_pong() {
     follow(Course::DelayedFailback, 0..5);
 }

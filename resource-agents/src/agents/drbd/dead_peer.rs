@@ -10,9 +10,9 @@ use crm_drbd::conf::{self, Address};
 use crm_drbd::state::Connection;
 use crm_text::called;
 
-use super::config_files;
 use super::tools::Tools;
-use crate::contract::{Call, Failure};
+use super::{config_files, early_takeover};
+use crate::contract::{Call, Context, Failure, Outcome};
 use crate::shared::state_files;
 
 /// Disconnects if DRBD still waits for the peer and all other nodes with data are proved dead.
@@ -45,9 +45,7 @@ pub(super) fn disconnect_if_dead(
     if names.is_empty() || !names.iter().all(is_dead) {
         return Ok(false);
     }
-    let note = state_files::path(&call.context, NOTE)
-        .and_then(|note| state_files::store(&note, &connection));
-    note.map_err(|error| Failure::system("cannot record the disconnect from the peer", &error))?;
+    note_disconnect(&call.context, &connection)?;
     match tools.force_disconnect(&connection, ends) {
         Ok(()) => {
             call.channel.progress("the peer is proved dead: disconnected from it");
@@ -62,8 +60,24 @@ pub(super) fn disconnect_if_dead(
     }
 }
 
-/// Reconnects if this agent has disconnected the peer.
+/// Disconnects a resource of DRBD 8.4. `context` is that of the cluster resource that promotes it.
+pub(super) fn disconnect_pair(context: &Context, tools: &Tools, name: &str) -> Outcome {
+    let ends = others(tools, name, &context.node)?.ends;
+    note_disconnect(context, name)?;
+    let what = format!("cannot disconnect {name}");
+    tools.force_disconnect(name, ends).map_err(|error| error.into_failure(&what))
+}
+
+fn note_disconnect(context: &Context, connection: &str) -> Outcome {
+    let note = state_files::path(context, NOTE).and_then(|it| state_files::store(&it, connection));
+    note.map_err(|error| Failure::system("cannot record the disconnect from the peer", &error))
+}
+
+/// Reconnects if this agent has disconnected the peer, unless an early takeover still needs that.
 pub(super) fn reconnect(call: &Call, tools: &Tools, name: &str) {
+    if early_takeover::awaited_generation(call).is_some() {
+        return;
+    }
     let Ok(note) = state_files::path(&call.context, NOTE) else { return };
     let Ok(Some(noted)) = state_files::load(&note) else { return };
     let connection = Some(noted.trim()).filter(|noted| noted.starts_with(&format!("{name}:")));

@@ -12,6 +12,7 @@ mod dead_peer;
 mod device_holders;
 mod disk_probe;
 mod drbdsetup;
+mod early_takeover;
 mod history;
 mod hung_disk;
 mod lost_address;
@@ -52,8 +53,8 @@ impl Agent for Drbd {
                 "Start makes this node Primary, and stop makes it Secondary. Status runs on every \
                  node that may run the group and reports whether its copy is the newest. Only such a \
                  node is chosen. A promotion is never forced. The agent forces a disconnect from \
-                 a peer that is proved dead, so that DRBD does not wait for it, and of a copy that \
-                 went back in time."
+                 a peer that is proved dead, so that DRBD does not wait for it, from the former \
+                 owner in an early takeover, and of a copy that went back in time."
                     .to_owned(),
             primary: Some(RESOURCE.to_owned()),
             parameters: vec![

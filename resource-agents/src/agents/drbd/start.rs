@@ -8,7 +8,7 @@ use crm_drbd::state::{Connection, Disk, Role};
 
 use super::history::History;
 use super::tools::{ToolError, Tools};
-use super::{await_peer, dead_peer, peers, recorded_freshness, rollback};
+use super::{await_peer, dead_peer, early_takeover, peers, recorded_freshness, rollback};
 use crate::contract::deadline::Pause;
 use crate::contract::{Call, DataHistory, Failure, Outcome};
 
@@ -46,8 +46,11 @@ fn promote(call: &Call, tools: &Tools, name: &str, why: &mut Option<String>) -> 
         if resource.role == Role::Primary {
             return Ok(());
         }
-        // A copy that was the newest just before the disconnect still is.
-        if !ended {
+        if let Some(generation) = early_takeover::awaited_generation(call) {
+            early_takeover::cut_off_former_owner(call, tools, generation)?;
+            ended = true;
+        } else if !ended {
+            // A copy that was the newest just before the disconnect still is.
             may_promote(call, name, &resource)?;
             ended = dead_peer::disconnect_if_dead(call, tools, name, &resource)?;
         }

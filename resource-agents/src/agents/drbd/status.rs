@@ -8,15 +8,15 @@ use crm_drbd::health::{Condition, Effect, conditions};
 use crm_drbd::peer_copies::PeerCopy;
 use crm_drbd::quorum::Quorum;
 use crm_drbd::state::{Connection, Resync, Role};
-use crm_drbd::{Eligibility, Resource, conf};
+use crm_drbd::{Eligibility, RecordWord, Resource, conf};
 
 use super::disk_probe::DiskAnswer;
 use super::history::History;
 use super::stalls::HANGS_AFTER;
 use super::tools::Tools;
 use super::{
-    await_peer, bring_up, config_findings, dead_peer, hung_disk, peers, recorded_freshness,
-    rollback,
+    await_peer, bring_up, config_findings, dead_peer, early_takeover, hung_disk, peers,
+    recorded_freshness, rollback,
 };
 use crate::contract::{Call, DataHistory, Failure, Outcome, Watch};
 
@@ -140,6 +140,9 @@ fn check(call: &Call, tools: &Tools, name: &str, history: &mut History) -> Outco
     let unfiltered = config.as_ref().and_then(|config| lvm::missing_filter(call, config));
     all.extend(unfiltered.map(|text| Effect::Risk.because(text)));
     all.extend(of_config);
+    if !history.is_unverified() {
+        all.extend(early_takeover::report(call, tools, &resource, config.as_ref()));
+    }
     report_conditions(call, &all);
     if let Some(config) = &config {
         channel.attribute("same_settings", pairs(conf::same_settings(config)));
@@ -158,7 +161,10 @@ fn eligibility(
     history: &History,
     disk: DiskAnswer,
 ) -> Eligibility {
-    let answer = history.eligibility(resource, recorded_freshness(call));
+    // In an early takeover the copy stands alone, and the start compares its generation.
+    let is_cut_off = early_takeover::awaited_generation(call).is_some() && resource.stands_alone();
+    let record = if is_cut_off { RecordWord::Freshest } else { recorded_freshness(call) };
+    let answer = history.eligibility(resource, record);
     // The usual advice would be to attach the disk again.
     if let Some(reason) = hung_disk::forced_detach(&call.context).filter(|_| !answer.is_yes()) {
         return Eligibility::No(format!("{reason}; reboot this node"));

@@ -8,7 +8,7 @@ use crm_drbd::state::Role;
 use super::tools::{ToolError, Tools};
 use super::{device_holders, peers};
 use crate::contract::deadline::Pause;
-use crate::contract::{Call, Failure, Outcome};
+use crate::contract::{Call, EarlyTakeover, Failure, Outcome};
 
 pub(super) fn stop(call: &Call, tools: &Tools, name: &str) -> Outcome {
     let mut why = None;
@@ -43,6 +43,7 @@ fn demote(call: &Call, tools: &Tools, name: &str, why: &mut Option<String>) -> O
             Ok(()) if is_secondary(tools, name)? => {
                 // The link may have broken while the resources above this one were stopping.
                 peers::report_as_primary(call, &resource);
+                rejoin(call, tools, &resource);
                 return Ok(());
             }
             Ok(()) => format!("{name} is still Primary after `drbdadm secondary`"),
@@ -65,6 +66,16 @@ fn demote(call: &Call, tools: &Tools, name: &str, why: &mut Option<String>) -> O
         if !pause.sleep(call.context.deadline) {
             return Err(Failure::generic(now));
         }
+    }
+}
+
+/// A former owner that has met the new one stands alone. It is usually reset, but one that has
+/// nothing to write can stop.
+fn rejoin(call: &Call, tools: &Tools, found: &Resource) {
+    let was_cut_off = found.stands_alone() && !found.suspended.is_empty();
+    if was_cut_off && call.context.early_takeover != EarlyTakeover::Off {
+        // The status reports a copy that stays disconnected.
+        let _ = tools.drbdadm("connect", &found.name);
     }
 }
 

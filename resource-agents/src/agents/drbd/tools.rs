@@ -79,9 +79,9 @@ impl Tools {
         }
     }
 
-    /// Forces a disconnect. Before a promotion, the
-    /// peer must be proved dead: a live Primary would cause a split brain. `ends` holds the local
-    /// and the remote address, if known.
+    /// Forces a disconnect. Before a promotion, the peer must be proved dead or be guarded (R46):
+    /// any other Primary would cause a split brain. `ends` holds the local and the remote address,
+    /// if known.
     pub(super) fn force_disconnect(
         &self,
         name: &str,
@@ -99,6 +99,20 @@ impl Tools {
             }
             _ => self.run("drbdadm", &["disconnect", "--force", name]).map(|_| ()),
         }
+    }
+
+    pub(super) fn is_8_4(&self) -> bool {
+        self.direct.is_some()
+    }
+
+    /// The generation identifiers of a volume, in DRBD 8.4.
+    pub(super) fn identifiers(&self, minor: u32) -> Result<String, ToolError> {
+        self.setup(&["get-gi", &minor.to_string()])
+    }
+
+    /// Makes a disconnected volume newer than its peer's copy, in DRBD 8.4.
+    pub(super) fn new_generation(&self, minor: u32) -> Result<(), ToolError> {
+        self.setup(&["new-current-uuid", &minor.to_string()]).map(|_| ())
     }
 
     /// Abandons the open requests of a volume such as `r0/0`.

@@ -10,12 +10,16 @@ use std::time::Duration;
 use super::announce::Announcement;
 use super::netlink::Snapshot;
 use super::raw_socket::{Mac, OtherHolder, PacketSocket};
+use crate::contract::deadline::{Deadline, Pause};
 use crate::contract::{Call, Failure};
 use crate::shared::state_files;
 
 const ANSWER_TIME: Duration = Duration::from_millis(100);
 /// A stop of the running address may be waiting for this call.
 const ROUTINE_WAIT: Duration = Duration::from_millis(20);
+/// So many probes in a row must go unanswered, because a former owner may be slow or lose one.
+const SILENT_PROBES: u32 = 3;
+const PROBE_TIME: Duration = Duration::from_millis(40);
 /// A locally administered address that no machine has.
 const NOBODY: Mac = [0x02, 0x63, 0x72, 0x6d, 0, 0];
 const DISCARD_PORT: u16 = 9;
@@ -76,6 +80,23 @@ impl<'a> Prober<'a> {
             Some(holder) if self.is_real(holder, ANSWER_TIME)? => Err(self.in_use(holder)),
             _ => Ok(()),
         }
+    }
+
+    /// Waits until a former owner has given the address up, or has been reset.
+    pub(super) fn await_free(&self, deadline: Deadline) -> Result<(), Failure> {
+        let (mut silent, mut pause) = (0, Pause::slow());
+        while silent < SILENT_PROBES {
+            silent += 1;
+            if let Some(holder) = self.ask(None, PROBE_TIME)?
+                && self.is_real(holder, ANSWER_TIME)?
+            {
+                silent = 0;
+                if !pause.sleep(deadline) {
+                    return Err(self.in_use(holder).outside());
+                }
+            }
+        }
+        Ok(())
     }
 
     pub(super) fn in_use(&self, holder: OtherHolder) -> Failure {

@@ -19,7 +19,7 @@ mod sysctl;
 
 use crate::agents::Agent;
 use crate::contract::absent_parts::NEW_RESOURCE;
-use crate::contract::{Action, Call, Exit, Failure, Outcome, Parameters, Watch};
+use crate::contract::{Action, Call, EarlyTakeover, Exit, Failure, Outcome, Parameters, Watch};
 use crate::metadata::{ActionSpec, ClaimKind, Kind, MetaData, Observe, Parameter};
 use crate::shared::start_record::StartRecord;
 use add_address::AddressRequest;
@@ -256,6 +256,11 @@ fn start(call: &Call, spec: &AddressSpec, repeat: u32) -> Outcome {
             wire: wire.as_ref().filter(|_| running.is_none() && call.parameters.boolean("dad")),
             now: &now,
         };
+        if let Some(wire) = claim.wire.filter(|_| may_be_on_former_owner(call)) {
+            // Half of the time is left for the rest of the start, which must not time out.
+            let deadline = call.context.deadline.at_most(call.context.deadline.remaining() / 2);
+            duplicates::Prober::new(&announcement, wire, &now).await_free(deadline)?;
+        }
         match running {
             None => claim.take(wait).await?,
             Some(held) if source_address::is_preferred(held, &now, &is_virtual) => {
@@ -293,6 +298,12 @@ fn start(call: &Call, spec: &AddressSpec, repeat: u32) -> Outcome {
     call.channel.watch(Watch::Address(spec.ip));
     call.channel.watch(Watch::Carrier(link));
     Ok(())
+}
+
+/// R46: the group was taken from a node that may still run.
+fn may_be_on_former_owner(call: &Call) -> bool {
+    matches!(call.context.early_takeover, EarlyTakeover::FormerOwner { .. })
+        && call.context.peers_dead.is_empty()
 }
 
 fn stop(call: &Call, spec: &AddressSpec) -> Outcome {

@@ -8,8 +8,8 @@
 //! Sections: takeover, defaults, migration, repair, observed-roles, idle, scale, placement,
 //! simulation, waiting-clients; when named also proxy, proxy-idle, proxy-moves,
 //! pair, pauses, postgresql,
-//! postgresql-busy, postgresql-release, postgresql-large, silent-node, redis, drbd and drbd-alone
-//! (in virtual machines) and hour. Nothing it starts outlives it: every namespace ends with the
+//! postgresql-busy, postgresql-release, postgresql-large, silent-node, redis, drbd, drbd-alone and
+//! early-takeover (in virtual machines) and hour. Nothing it starts outlives it: every namespace ends with the
 //! process that keeps it, and that one ends with this one.
 
 mod defaults;
@@ -41,7 +41,7 @@ mod waiting_clients;
 use table::Table;
 
 const ROUNDS: usize = 11;
-const SECTIONS: [(&str, fn(usize, &mut Table)); 25] = [
+const SECTIONS: [(&str, fn(usize, &mut Table)); 26] = [
     ("takeover", takeover::measure),
     ("defaults", defaults::measure),
     ("migration", migration::measure),
@@ -66,10 +66,11 @@ const SECTIONS: [(&str, fn(usize, &mut Table)); 25] = [
     ("redis", redis::measure),
     ("drbd", drbd::measure),
     ("drbd-alone", drbd::measure_alone),
+    ("early-takeover", drbd::early_takeover::measure),
     ("hour", short_deadtime_hour::measure),
 ];
 /// Most need the peers, and one takes an hour.
-const ONLY_WHEN_NAMED: [&str; 14] = [
+const ONLY_WHEN_NAMED: [&str; 15] = [
     "pauses",
     "proxy",
     "proxy-idle",
@@ -83,6 +84,7 @@ const ONLY_WHEN_NAMED: [&str; 14] = [
     "redis",
     "drbd",
     "drbd-alone",
+    "early-takeover",
     "hour",
 ];
 

@@ -75,6 +75,7 @@ pub(crate) fn measure(_rounds: usize, table: &mut Table) {
         retried: &Default::default(),
         to_reboot: &Default::default(),
         kept: &Default::default(),
+        guarded: &Default::default(),
         held_up: &Default::default(),
         needs: &Default::default(),
         cluster: &cluster,

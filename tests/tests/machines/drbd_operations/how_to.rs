@@ -60,7 +60,7 @@ pub(super) fn grow(pair: &mut RecordedPair) {
 
 /// A block that was damaged behind DRBD's back is a RISK until it is repaired.
 pub(super) fn verify(pair: &mut RecordedPair) {
-    let [adjust, verify, disconnect, connect, invalidate] = commands(VERIFY);
+    let [adjust, verify, disconnect, connect, invalidate, _timer] = commands(VERIFY);
     let damage = format!("dd if=/dev/urandom of={BACKING} bs=4k seek=5800 count=1 oflag=direct");
     pair.nodes[ALPHA].ok(&damage).unwrap();
 

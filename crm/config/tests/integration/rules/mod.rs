@@ -2,6 +2,7 @@
 
 mod agents;
 mod checks;
+mod early_takeover;
 mod fence_waits;
 mod fence_wiring;
 mod groups;

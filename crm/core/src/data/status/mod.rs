@@ -22,6 +22,7 @@ pub use warning::Warning;
 use crate::data::checks::CheckFault;
 use crate::data::compat::status as compat;
 use crate::data::data_report::DataReport;
+use crate::data::guard::TakeoverTime;
 use crate::data::packet::GroupPhase;
 use crate::data::readiness::{NodeFindings, Readiness};
 use crate::data::record::Failures;
@@ -407,6 +408,9 @@ pub struct GroupStatus {
     /// Why an agent could not prepare or drain it in a planned move.
     #[serde(default)]
     pub move_fault: Option<String>,
+    /// Only for a group with `early_takeover` whose owner is reachable.
+    #[serde(default)]
+    pub takeover: Option<TakeoverTime>,
 }
 
 /// A change of a group's placement.

@@ -78,6 +78,7 @@ impl<'a> Planner<'a> {
             hindered: &Default::default(),
             to_reboot: &Default::default(),
             kept: &Default::default(),
+            guarded: &Default::default(),
             unready: &Default::default(),
         });
 

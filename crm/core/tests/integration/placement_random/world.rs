@@ -189,6 +189,7 @@ impl World {
             retried: &Default::default(),
             to_reboot: &Default::default(),
             kept: &Default::default(),
+            guarded: &Default::default(),
             held_up: &Default::default(),
             steps: &self.steps,
             paused: &Default::default(),

@@ -12,6 +12,7 @@ mod crash_loop;
 mod disk_stall;
 mod divergence;
 mod duplicates;
+mod early_takeover;
 mod edits;
 mod empty_disk;
 mod epochs;

@@ -18,7 +18,7 @@ thread_local! {
 
 /// The first word of a configuration text: `device` or `none`; then the nodes; then after `|` the
 /// groups, each with its preferred nodes, `:auto` for failback, `:after=GROUP,…`, `:with=GROUP,…`,
-/// `:requires=GROUP,…`, `:of=RESOURCE,…`, `:priority=N`, `:only` for `only_preferred`,
+/// `:requires=GROUP,…`, `:of=RESOURCE,…`, `:priority=N`, `:only` for `only_preferred`, `:early`,
 /// `:follow=SERVICE/ROLE`, `:block` for what is done about a
 /// failure. A resource named `copy…` has one on every node.
 ///
@@ -107,7 +107,7 @@ pub(crate) fn parse(text: &str) -> Result<Cluster, String> {
             let (mut on_fail, mut priority, mut unsafe_failover) = (OnFail::Restart, 0, false);
             let (mut follow, mut sync, mut expiry) = (None, None, 3600);
             let (mut params, mut requires) = (SortedMap::new(), vec![]);
-            let (mut is_strict, mut only_preferred) = (false, false);
+            let (mut is_strict, mut only_preferred, mut early_takeover) = (false, false, false);
             for option in options {
                 let (key, value) = option.split_once('=').unwrap_or((option, ""));
                 let named = || value.split(',').map(GroupId::new).collect();
@@ -123,6 +123,7 @@ pub(crate) fn parse(text: &str) -> Result<Cluster, String> {
                     "edited" => params = SortedMap::from([("edited".into(), "yes".into())]),
                     "block" => on_fail = OnFail::Block,
                     "strict" => is_strict = true,
+                    "early" => early_takeover = true,
                     "only" => only_preferred = true,
                     "unsafe" => unsafe_failover = true,
                     "follow" => {
@@ -143,6 +144,7 @@ pub(crate) fn parse(text: &str) -> Result<Cluster, String> {
                 prefer: prefer.split(',').filter(|p| !p.is_empty()).map(NodeId::new).collect(),
                 failback,
                 only_preferred,
+                early_takeover,
                 runs_with: with,
                 starts_after: [after, requires.clone()].concat(),
                 requires,

@@ -106,6 +106,7 @@ fn settle(cluster: &Cluster, grants: &mut Grants, fault: Option<Fault<'_>>) -> P
             retried: &Default::default(),
             to_reboot: &Default::default(),
             kept: &Default::default(),
+            guarded: &Default::default(),
             held_up: &Default::default(),
             steps: &steps,
             paused: &Default::default(),

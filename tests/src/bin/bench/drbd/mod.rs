@@ -3,6 +3,7 @@
 
 mod by_hand;
 mod crm;
+pub(crate) mod early_takeover;
 mod heartbeat;
 mod nodes;
 mod pacemaker;

@@ -17,7 +17,7 @@ const REMOVE_FENCING: &str = "sed -i /fenc/d /etc/drbd.d/r0.res";
 
 /// The server runs on both nodes, so that its start is not measured. With this plug-in it opens its file only
 /// when the first record arrives. By then the node has the address, and therefore the filesystem.
-const AWAIT_FIRST_RECORD: &str = "import _socket
+pub(super) const AWAIT_FIRST_RECORD: &str = "import _socket
 first = _socket.socket(_socket.AF_INET, _socket.SOCK_DGRAM)
 first.bind(('0.0.0.0', 7000))
 first.recv(32)

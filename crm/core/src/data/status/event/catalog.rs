@@ -253,8 +253,8 @@ events! {
         => "the watchdog cannot be disarmed: {error}";
     Error "watchdog-hungry" WatchdogExpiring { stop_failed: bool, timeout: Span }
         => "{}: the watchdog is no longer fed and resets this machine within {timeout}",
-           if *stop_failed { "a stop failed here, and either no device can fence this node or \
-                              another node owns the group" }
+           if *stop_failed { "a stop failed or cannot end here, and either no device can fence this \
+                              node or another node owns the group" }
            else { "the lease expired and not everything stopped in time" };
 
     // Groups

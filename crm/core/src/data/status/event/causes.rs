@@ -86,6 +86,8 @@ pub enum StopProof {
     /// Only where the simulator has switched a safety rule off.
     #[error("gave no proof of a stop")]
     Missing,
+    #[error("fell silent, and could complete no write without the standby (early takeover)")]
+    Guarded,
 }
 
 /// Who wanted a group to stop or move.

@@ -2,6 +2,7 @@
 
 use super::Lab;
 use crm_core::Input;
+use crm_core::data::guard::EarlyTakeover;
 use crm_core::data::operation::{Action, OpOutcome, OpResult, Operation};
 use crm_core::data::rollback::DataHistory;
 use crm_core::types::id::NodeId;
@@ -80,7 +81,9 @@ impl Lab {
             };
             result.attributes.insert("eligible".into(), word.into());
             let attributes = self.data_attributes.get(&name).filter(|_| {
-                runs || op.action == Action::Start || op.word.history == DataHistory::RolledBack
+                runs || op.action == Action::Start
+                    || op.word.history == DataHistory::RolledBack
+                    || op.word.early_takeover != EarlyTakeover::Off
             });
             result.attributes.extend(attributes.cloned().unwrap_or_default());
             if !runs && self.working_disks.contains(&name) {

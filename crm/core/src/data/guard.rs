@@ -1,0 +1,101 @@
+//! What the cluster knows about a group with `early_takeover`, whose standby is its fence (R46).
+
+use super::record::Record;
+use crate::types::id::{GroupId, Incarnation, NodeId, Stamp};
+use crate::types::time::Span;
+use serde::{Deserialize, Serialize};
+
+/// The record's entry that says: the copy on `standby` guards `owner`. Until that copy is marked as
+/// stale or gets another generation, it has every write that the owner has completed.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Guard {
+    pub owner: NodeId,
+    pub standby: NodeId,
+    /// The generation that the standby has reported for its copy. It is emptied when a stale mark
+    /// has decided between the two copies.
+    pub generation: String,
+    pub state: GuardState,
+}
+
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
+)]
+pub enum GuardState {
+    /// The watchdog wait applies.
+    #[default]
+    Unconfirmed,
+    /// This daemon instance of the owner has found the copy current, and its own settings safe.
+    Confirmed(Incarnation),
+    /// The owner lost its grant in this version, and has not reported a stop since.
+    Displaced(Stamp),
+}
+
+impl Guard {
+    pub(crate) fn is_displaced(&self) -> bool {
+        matches!(self.state, GuardState::Displaced(_))
+    }
+}
+
+impl Record {
+    /// The entry of a group that may still run on its former owner.
+    pub(crate) fn displaced(&self, group: &GroupId) -> Option<&Guard> {
+        self.guards.get(group).filter(|guard| guard.is_displaced())
+    }
+
+    /// Whether the node is a former owner that can complete no write. The new owner marks its copy
+    /// only after the forced disconnect.
+    pub(crate) fn is_cut_off(&self, group: &GroupId, node: &NodeId) -> bool {
+        self.displaced(group).is_some_and(|guard| guard.owner == *node)
+            && self.is_stale(group, node)
+    }
+}
+
+/// What a group's agents are told about its early takeover.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub enum EarlyTakeover {
+    #[default]
+    Off,
+    On,
+    /// This node has the grant, and the former owner may still run the group. Unless `generation`
+    /// is empty, that node has yet to be cut off, and this copy must be of that generation.
+    FormerOwner {
+        generation: String,
+    },
+}
+
+/// How long a group with `early_takeover` would wait if its owner fell silent now.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct TakeoverTime {
+    pub after: Span,
+    /// Why `after` is the watchdog wait. `None` if the takeover would be early.
+    pub not_early: Option<NotEarly>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+#[serde(rename_all = "kebab-case")]
+pub enum NotEarly {
+    #[error("it is in maintenance")]
+    Maintenance,
+    #[error("a copy is stale")]
+    StaleCopy,
+    #[error("the owner's watchdog is not armed")]
+    NotArmed,
+    #[error("the standby does not report a copy that guards the owner")]
+    Standby,
+    #[error("the owner has not confirmed the standby's copy")]
+    Unconfirmed,
+    #[error("there would be no quorum without the owner")]
+    NoSpareVote,
+}
+
+impl std::fmt::Display for TakeoverTime {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let after = self.after;
+        match self.not_early {
+            None => write!(f, "early, after {after} of silence"),
+            Some(why) => write!(f, "not before the watchdog wait ({after}), because {why}"),
+        }
+    }
+}

@@ -1,0 +1,123 @@
+//! R46: when the standby gets the grant of a silent owner. The simulator judges the writes.
+
+use crate::protocol::cluster::Lab;
+use crate::protocol::common_steps::{ask, logged, until};
+use crate::protocol::stale_copies::{ORDERS, is_stale, notice, set};
+use crm_core::data::command::Command;
+use crm_core::data::guard::{EarlyTakeover, NotEarly};
+use crm_core::types::id::NodeId;
+use crm_core::types::time::Span;
+
+/// The dead time, the tolerated pause of three seconds, and an election.
+const EARLY: Span = Span::secs(5);
+
+fn guarded(owner: &str, standby: &str) -> Lab {
+    let order = format!("{owner},{standby}");
+    let groups = format!("db@{order}:only:early:of=copy web@{order}:only");
+    let mut lab = Lab::new(&format!("none P=3 a+ b+ c+ | {groups}"));
+    for node in [owner, standby] {
+        set(&mut lab, node, "peers", "peer=current");
+        set(&mut lab, node, "generation", &format!("first-of-{node}"));
+    }
+    lab.run(Span::secs(15));
+    assert_eq!((lab.holders("copy"), not_early(&lab)), (vec![owner.to_owned()], None));
+    lab
+}
+
+fn not_early(lab: &Lab) -> Option<NotEarly> {
+    let coordinator = lab.coordinators().first().cloned().expect("a coordinator");
+    lab.status(&coordinator).groups[0].takeover.expect("the time of db").not_early
+}
+
+fn owner_of<'a>(lab: &'a Lab, group: &str) -> Option<&'a str> {
+    lab.record().owner(&group.into()).map(NodeId::as_str)
+}
+
+#[test]
+fn r46_the_standby_takes_over_after_the_tolerated_pause_and_other_groups_wait() {
+    for (owner, standby) in ORDERS {
+        let mut lab = guarded(owner, standby);
+        lab.crash(&owner.into());
+        let took = until(&mut lab, |lab| lab.holders("copy") == [standby]);
+        assert!(Span::millis(3_700) < took && took < EARLY, "{took}");
+        assert_eq!(owner_of(&lab, "web"), Some(owner));
+
+        let generation = format!("first-of-{standby}");
+        let told = &lab.told[&NodeId::new(standby)].early_takeover;
+        assert_eq!(*told, EarlyTakeover::FormerOwner { generation });
+    }
+}
+
+#[test]
+fn r46_a_doubt_or_a_lack_of_a_successor_leaves_the_watchdog_wait() {
+    type Doubt = fn(&mut Lab, &str, &str);
+    let doubts: [(Doubt, Option<NotEarly>); 5] = [
+        (|lab, owner, _| set(lab, owner, "peers", "peer=behind"), Some(NotEarly::StaleCopy)),
+        (|lab, owner, _| forget_generation(lab, owner), Some(NotEarly::Unconfirmed)),
+        (|lab, _, standby| forget_generation(lab, standby), Some(NotEarly::Standby)),
+        (
+            |lab, owner, standby| {
+                set(lab, owner, "peers", "peer=unknown");
+                set(lab, standby, "generation", "second");
+            },
+            Some(NotEarly::Unconfirmed),
+        ),
+        (|lab, owner, standby| ask(lab, owner, 1, Command::Standby { node: standby.into() }), None),
+    ];
+    for ((owner, standby), (doubt, why)) in
+        ORDERS.into_iter().flat_map(|it| doubts.map(|doubt| (it, doubt)))
+    {
+        let mut lab = guarded(owner, standby);
+        doubt(&mut lab, owner, standby);
+        [owner, standby].into_iter().for_each(|node| notice(&mut lab, node));
+        assert_eq!(not_early(&lab), why);
+
+        lab.crash(&owner.into());
+        lab.run(EARLY * 2);
+        assert_eq!(owner_of(&lab, "db"), Some(owner), "{why:?}");
+    }
+}
+
+fn forget_generation(lab: &mut Lab, node: &str) {
+    lab.data_attributes.entry(node.into()).or_default().remove("generation");
+}
+
+#[test]
+fn r46_a_copy_that_changes_while_its_owner_is_silent_is_marked() {
+    for (owner, standby) in ORDERS {
+        let mut lab = guarded(owner, standby);
+        lab.crash(&owner.into());
+        set(&mut lab, standby, "generation", "second");
+        notice(&mut lab, standby);
+        lab.run(Span::secs(60));
+        assert!(is_stale(&lab, standby) && lab.holders("copy").is_empty());
+    }
+}
+
+#[test]
+fn r46_a_planned_move_cuts_nothing_off_and_is_guarded_again() {
+    for (owner, standby) in ORDERS {
+        let mut lab = guarded(owner, standby);
+        ask(&mut lab, owner, 1, Command::Migrate { group: "db".into(), to: Some(standby.into()) });
+        until(&mut lab, |lab| lab.holders("copy") == [standby]);
+        assert_eq!(lab.told[&NodeId::new(standby)].early_takeover, EarlyTakeover::On);
+        lab.run(Span::secs(2));
+        assert_eq!(not_early(&lab), None);
+    }
+}
+
+#[test]
+fn r46_a_failed_stop_does_not_count_against_a_former_owner() {
+    for (owner, standby) in ORDERS {
+        let mut lab = guarded(owner, standby);
+        lab.freeze(owner);
+        set(&mut lab, standby, "peers", "peer=behind");
+        until(&mut lab, |lab| lab.holders("copy").len() == 2 && is_stale(lab, owner));
+
+        lab.stop_fails = Some(owner.into());
+        lab.thaw(owner);
+        until(&mut lab, |lab| logged(lab, "the watchdog is no longer fed") > 0);
+        lab.run(Span::secs(1));
+        assert_eq!(lab.record().failures.get(&"db".into()), None);
+    }
+}

@@ -1,0 +1,127 @@
+//! R46: the faults after which the standby must take over early, and those that each step of the
+//! rule guards against. The model of DRBD judges the writes in all of them.
+
+use super::driver::{Driver, FOR_LONG, owner, runs};
+use crate::clock::{MILLI, Micros, SECOND};
+use crate::drbd::DrbdFault;
+use crate::faults::Kind;
+use crate::queue::Seat;
+use crate::world::World;
+use crm_core::data::guard::GuardState;
+
+const IN_TIME: &str = "the_takeover_is_early_exactly_when_it_may_be";
+/// The dead time, the tolerated pause and an election. The watchdog wait is 13 s.
+const EARLY: Micros = 5 * SECOND;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Case {
+    /// The owner loses power, is paused or isolated, or its daemon hangs.
+    SilentOwner,
+    /// A short pause, an isolated standby, or a silent owner after the loss of the witness.
+    NoTakeover,
+    MarkedFirst,
+    CutAtResyncEnd,
+    StandbyReboots,
+    UnsafePolicy,
+    OwnerLosesDisk,
+}
+
+pub(super) fn run(driver: &mut Driver, case: Case) -> Option<()> {
+    let home = driver.dice.index(2);
+    if case == Case::UnsafePolicy {
+        driver.strikes(Kind::Drbd(DrbdFault::UnsafePolicy { seat: home }), FOR_LONG);
+    }
+    driver.settles()?;
+    driver.brings(0, home)?;
+    if case != Case::UnsafePolicy {
+        driver.until(10 * SECOND, is_guarded)?;
+    }
+
+    let standby = 1 - home;
+    match case {
+        Case::SilentOwner => silent_owner(driver, home)?,
+        Case::NoTakeover => no_takeover(driver, home)?,
+        Case::MarkedFirst => {
+            driver.strikes(Kind::Drbd(DrbdFault::LinkCut { volume: 0 }), FOR_LONG);
+            driver.until(10 * SECOND, |world| is_stale(world, standby))?;
+            driver.waits(500 * MILLI)?;
+            driver.strikes(Kind::Crash { seat: home }, FOR_LONG);
+        }
+        Case::CutAtResyncEnd => {
+            hang_for_good(driver, home);
+            driver.strikes(Kind::Drbd(DrbdFault::CutAtResyncEnd { volume: 0 }), FOR_LONG);
+            let fails = DrbdFault::DiskFails { seat: standby, volume: 0 };
+            driver.strikes(Kind::Drbd(fails), 200 * MILLI);
+        }
+        Case::StandbyReboots => {
+            hang_for_good(driver, home);
+            driver.until(20 * SECOND, |world| is_stale(world, home))?;
+            driver.strikes(Kind::Crash { seat: standby }, SECOND);
+        }
+        Case::UnsafePolicy => {
+            driver.strikes(Kind::Freeze { seat: home }, FOR_LONG);
+            expect_takeover(driver, standby, false)?;
+        }
+        Case::OwnerLosesDisk => {
+            hang_for_good(driver, home);
+            driver.parts(&[home], &[standby]);
+            driver.until(20 * SECOND, |world| is_stale(world, home))?;
+            driver.waits(SECOND)?;
+            driver.strikes(Kind::Drbd(DrbdFault::DiskFails { seat: home, volume: 0 }), FOR_LONG);
+        }
+    }
+    driver.waits(20 * SECOND)
+}
+
+fn silent_owner(driver: &mut Driver, home: Seat) -> Option<()> {
+    let lasts = driver.about(6 * SECOND);
+    match driver.dice.below(4) {
+        0 => _ = driver.strikes(Kind::Crash { seat: home }, lasts),
+        1 => _ = driver.strikes(Kind::Pause { seat: home, ticks: 0 }, lasts),
+        2 => _ = driver.parts(&[home], &driver.others(&[home])),
+        _ => _ = driver.strikes(Kind::Freeze { seat: home }, lasts),
+    }
+    expect_takeover(driver, 1 - home, true)?;
+    driver.until(30 * SECOND, |world| runs(world, 1 - home, 0))
+}
+
+fn no_takeover(driver: &mut Driver, home: Seat) -> Option<()> {
+    let standby = 1 - home;
+    match driver.dice.below(3) {
+        0 => _ = driver.strikes(Kind::Pause { seat: home, ticks: 0 }, 1_500 * MILLI),
+        1 => _ = driver.parts(&[standby], &driver.others(&[standby])),
+        _ => {
+            driver.strikes(Kind::Crash { seat: 2 }, FOR_LONG);
+            driver.strikes(Kind::Freeze { seat: home }, FOR_LONG);
+        }
+    }
+    expect_takeover(driver, standby, false)
+}
+
+/// The daemon hangs, and no watchdog ends that. DRBD stays connected.
+fn hang_for_good(driver: &mut Driver, seat: Seat) {
+    driver.strikes(Kind::Drbd(DrbdFault::StuckWatchdog { seat }), FOR_LONG);
+    driver.strikes(Kind::Freeze { seat }, FOR_LONG);
+}
+
+fn expect_takeover(driver: &mut Driver, standby: Seat, is_wanted: bool) -> Option<()> {
+    let has_moved = driver.until(EARLY, |world| owner(world, 0) == Some(standby)).is_some();
+    if has_moved && !is_wanted {
+        // A lost write says more, if one follows.
+        driver.waits(3 * SECOND)?;
+    }
+    if driver.world.judges(IN_TIME, None) && has_moved != is_wanted {
+        driver.world.blame(IN_TIME, format!("expected a takeover: {is_wanted}"));
+    }
+    (has_moved == is_wanted).then_some(())
+}
+
+fn is_guarded(world: &World) -> bool {
+    let guard = world.newest_committed().and_then(|(_, it)| it.guards.get(&"db".into()));
+    guard.is_some_and(|guard| matches!(guard.state, GuardState::Confirmed(_)))
+}
+
+fn is_stale(world: &World, seat: Seat) -> bool {
+    let node = &world.machines[seat].id;
+    world.newest_committed().is_some_and(|(_, record)| record.is_stale(&"db".into(), node))
+}
