@@ -230,6 +230,12 @@ pub enum Rule {
     /// R46: a copy whose generation has changed guards nothing. Otherwise a resync that was cut at
     /// its end hides the writes that the owner has completed alone.
     GuardNamesGeneration,
+    /// R46: the entry outlives the stop of an owner that has not found the copy current. Otherwise
+    /// the standby starts without what that owner wrote alone before its reboot.
+    GuardOutlivesStop,
+    /// R46: the entry begins even if the standby reports nothing. Otherwise its first report is
+    /// believed, although its copy may have been resynchronised before.
+    GuardPrecedesReport,
     /// R46: an early takeover needs a confirmed guard. Otherwise an owner whose settings let it
     /// write alone does so beside its successor.
     EarlyTakeoverNeedsGuard,

@@ -154,8 +154,8 @@ impl Watchdog {
 
     /// R21: a stop failed here, and the watchdog must reset this node. Either the node owns the
     /// group and has no fencing device, or another node owns the group by now because this instance
-    /// was counted as dead and kept running (AS2, AS4). After an early takeover the stop is known to
-    /// hang, so its timeout is not awaited (R46).
+    /// was counted as dead and kept running (AS2, AS4). After an early takeover the stop is likely to
+    /// hang, even if the new owner gives up, so its timeout is not awaited (R46).
     fn is_to_be_reset(&self, view: View<'_>, own_report: &Report) -> bool {
         let (Some(cluster), Some(record)) = (&view.env.config, view.record()) else { return false };
         let by_device = cluster.has_device(&view.env.id);
@@ -164,7 +164,7 @@ impl Watchdog {
                 && record.owner(group).is_some_and(|owner| {
                     *owner != view.env.id || !(by_device || record.intents.in_maintenance(group))
                 });
-            has_failed || (state.phase.is_active() && record.is_cut_off(group, &view.env.id))
+            has_failed || (state.phase.is_active() && record.is_displaced(group, &view.env.id))
         });
         let quiet = record.intents.maintenance.is_some();
         failed && self.armed && !quiet

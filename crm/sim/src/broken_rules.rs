@@ -589,6 +589,8 @@ pub fn all() -> Vec<Broken> {
         ),
         early("guard-not-confirmed", &[OwnerConfirmsGuard], EarlyCase::CutAtResyncEnd),
         early("guard-ignores-generation", &[GuardNamesGeneration], EarlyCase::CutAtResyncEnd),
+        early("guard-ends-with-stop", &[GuardOutlivesStop], EarlyCase::OwnerRebootsUnseen),
+        early("guard-begins-late", &[GuardPrecedesReport], EarlyCase::StandbyReportsLate),
         early("early-without-guard", &[EarlyTakeoverNeedsGuard], EarlyCase::UnsafePolicy),
         early("former-owner-marks", &[OnlyOwnerMarks], EarlyCase::SilentOwner),
         early("one-volume-cut-off", &[AllVolumesAreCutOff], EarlyCase::SilentOwner),

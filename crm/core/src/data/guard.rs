@@ -12,10 +12,28 @@ use serde::{Deserialize, Serialize};
 pub struct Guard {
     pub owner: NodeId,
     pub standby: NodeId,
-    /// The generation that the standby has reported for its copy. It is emptied when a stale mark
-    /// has decided between the two copies.
-    pub generation: String,
+    pub copy: GuardedCopy,
     pub state: GuardState,
+}
+
+/// What is known of the standby's copy.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum GuardedCopy {
+    /// The standby reported no generation when the entry began, so a later one may hide a resync.
+    #[default]
+    Unreported,
+    Generation(String),
+    /// A stale mark has decided between the two copies.
+    Decided,
+}
+
+impl GuardedCopy {
+    pub(crate) fn generation(&self) -> Option<&str> {
+        match self {
+            GuardedCopy::Generation(generation) => Some(generation),
+            GuardedCopy::Unreported | GuardedCopy::Decided => None,
+        }
+    }
 }
 
 #[derive(
@@ -29,25 +47,33 @@ pub enum GuardState {
     Confirmed(Incarnation),
     /// The owner lost its grant in this version, and has not reported a stop since.
     Displaced(Stamp),
+    /// The owner has stopped the group, for example by a reboot, and has not found the standby's
+    /// copy current since. It may have written alone after a resync.
+    Stopped,
 }
 
 impl Guard {
     pub(crate) fn is_displaced(&self) -> bool {
         matches!(self.state, GuardState::Displaced(_))
     }
+
+    /// Whether the entry is about a former owner. The standby then starts only with a copy of the
+    /// entry's generation.
+    pub(crate) fn is_of_former_owner(&self) -> bool {
+        self.is_displaced() || self.state == GuardState::Stopped
+    }
 }
 
 impl Record {
-    /// The entry of a group that may still run on its former owner.
-    pub(crate) fn displaced(&self, group: &GroupId) -> Option<&Guard> {
-        self.guards.get(group).filter(|guard| guard.is_displaced())
+    /// Whether the group may still run on this node, which has lost it.
+    pub(crate) fn is_displaced(&self, group: &GroupId, node: &NodeId) -> bool {
+        self.guards.get(group).is_some_and(|guard| guard.is_displaced() && guard.owner == *node)
     }
 
     /// Whether the node is a former owner that can complete no write. The new owner marks its copy
     /// only after the forced disconnect.
     pub(crate) fn is_cut_off(&self, group: &GroupId, node: &NodeId) -> bool {
-        self.displaced(group).is_some_and(|guard| guard.owner == *node)
-            && self.is_stale(group, node)
+        self.is_displaced(group, node) && self.is_stale(group, node)
     }
 }
 

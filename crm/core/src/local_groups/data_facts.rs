@@ -52,11 +52,14 @@ fn recorded_facts(view: View<'_>, group: &Group, record: &Record) -> DataFacts {
         let peer = view.peers().get(*node);
         peer.is_some_and(|peer| !peer.alive && peer.session.live() == Some(**run))
     });
-    let displaced = record.displaced(&group.id).filter(|_| held.is_some());
+    let guard = record
+        .guards
+        .get(&group.id)
+        .filter(|guard| held.is_some() && guard.is_of_former_owner() && guard.owner != view.env.id);
     DataFacts {
         freshest,
-        early_takeover: displaced.map_or(EarlyTakeover::Off, |guard| EarlyTakeover::FormerOwner {
-            generation: guard.generation.clone(),
+        early_takeover: guard.map_or(EarlyTakeover::Off, |guard| EarlyTakeover::FormerOwner {
+            generation: guard.copy.generation().unwrap_or_default().to_owned(),
         }),
         peers_dead: peers_dead.map(|(node, _)| node.clone()).collect(),
         ..DataFacts::default()

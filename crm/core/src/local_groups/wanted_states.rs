@@ -100,8 +100,7 @@ impl LocalGroups {
             && !view.members.is_memory_reverted();
         let mut maintained = maintained_here(view, record, lapsed);
         // R46: a former owner gives up its addresses even during a maintenance.
-        let was_taken =
-            |id: &GroupId| record.displaced(id).is_some_and(|it| it.owner == view.env.id);
+        let was_taken = |id: &GroupId| record.is_displaced(id, &view.env.id);
         if record.guards.keys().any(was_taken) {
             if std::mem::take(&mut all) {
                 maintained.extend(applied.cluster.all_groups().map(|group| group.id.clone()));

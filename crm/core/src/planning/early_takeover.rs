@@ -59,7 +59,7 @@ pub(crate) fn valid_guard<'a>(
 
     let guard = record.guards.get(group).ok_or(NotEarly::Standby)?;
     let reported = generation_of(view, local, &guard.standby, group).ok_or(NotEarly::Standby)?;
-    let is_same = reported == guard.generation || !Rule::GuardNamesGeneration.holds();
+    let is_same = guard.copy.generation() == Some(reported) || !Rule::GuardNamesGeneration.holds();
     let is_confirmed =
         guard.state == GuardState::Confirmed(armed.run) || !Rule::EarlyTakeoverNeedsGuard.holds();
     if is_same && is_confirmed && record.owner(group) == Some(&guard.owner) {

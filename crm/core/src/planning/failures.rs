@@ -142,7 +142,7 @@ pub(super) fn count_failures(
                 continue;
             }
             // R46: a former owner's stop hangs by design, and must not bar it after its reset.
-            if failure.kind == FailureKind::Stop && next.is_cut_off(&failure.group, name) {
+            if failure.kind == FailureKind::Stop && next.is_displaced(&failure.group, name) {
                 continue;
             }
             let known = next.failures.entry(failure.group.clone()).or_default().entry(name.clone());

@@ -3,6 +3,7 @@
 use super::adoption::adopting_node;
 use super::early_takeover::early_successor;
 use super::evidence::evidence;
+use super::guards::note_stopped_owner;
 use super::placement_input::Survey;
 use super::planned_moves::Scene;
 use super::rolling_restart::advance_restarts;
@@ -256,8 +257,9 @@ fn change_grant(
     });
     let free = owner_is_proved_off(view, local, next, cluster, group, grant)
         .or(is_early.then_some(StopProof::Guarded));
-    if free == Some(StopProof::Stopped) && next.displaced(group).is_none() {
-        next.guards.remove(group);
+    if free == Some(StopProof::Stopped) && note_stopped_owner(view, local, next, group) {
+        // The wanted node was chosen without this stale mark.
+        return None;
     }
 
     // R43: a move that is called off during its drain stops nothing. The owner stays the same.

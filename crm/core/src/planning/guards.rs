@@ -1,13 +1,14 @@
 //! R46: keeps the record's entry that says which copy guards which owner.
 //!
-//! An entry begins as soon as the standby reports a generation, and is confirmed by a new check of
-//! the owner. If the owner loses its grant without a stop, the entry stays until that stop.
+//! An entry begins as soon as the group has an owner and no stale mark, and is confirmed by a new
+//! check of the owner. If the owner loses its grant, the entry stays until that node has stopped the group,
+//! and it is known which copy is the newer one.
 
 use super::Planner;
 use super::data_checks::{Purpose, Question};
 use super::early_takeover::generation_of;
 use crate::consensus::View;
-use crate::data::guard::{Guard, GuardState};
+use crate::data::guard::{Guard, GuardState, GuardedCopy};
 use crate::data::record::Record;
 use crate::data::stale_mark::MarkKind;
 use crate::local_groups::LocalGroups;
@@ -28,9 +29,10 @@ impl Planner {
         let (mut before, mut questions) = (std::mem::take(&mut next.guards), Vec::new());
         for group in &cluster.groups {
             let id = &group.id;
-            let known = before.remove(id).filter(|it| !has_ended(view, local, cluster, id, it));
+            let known = before.remove(id).filter(|guard| cluster.node(&guard.owner).is_some());
+            let known = known.and_then(|it| follow_former_owner(view, local, next, group, it));
             let mut guard = match known {
-                Some(guard) if guard.is_displaced() => guard,
+                Some(guard) if guard.is_of_former_owner() => guard,
                 known => {
                     let Some(fresh) = new_guard(view, local, next, cluster, group) else {
                         continue;
@@ -43,9 +45,14 @@ impl Planner {
 
             mark_changed_copy(view, local, next, id, &guard);
             if next.bans.contains_key(id) {
-                guard.generation.clear();
+                guard.copy = GuardedCopy::Decided;
             }
-            if guard.is_displaced() || !guard.generation.is_empty() {
+            let is_needed = match guard.copy {
+                GuardedCopy::Unreported => Rule::GuardPrecedesReport.holds(),
+                GuardedCopy::Generation(_) => true,
+                GuardedCopy::Decided => false,
+            };
+            if is_needed || guard.is_displaced() {
                 next.guards.insert(id.clone(), guard);
             }
         }
@@ -73,7 +80,7 @@ impl Planner {
         }
 
         let generation = generation_of(view, local, &guard.standby, group)?;
-        if guard.state == wanted && guard.generation == generation {
+        if guard.state == wanted && guard.copy.generation() == Some(generation) {
             return None;
         }
         let purpose = Purpose::Guard { generation: generation.to_owned(), state: wanted };
@@ -84,7 +91,7 @@ impl Planner {
         if !is_confirmed && Rule::OwnerConfirmsGuard.holds() {
             return Some(question);
         }
-        (guard.generation, guard.state) = (generation.to_owned(), wanted);
+        (guard.copy, guard.state) = (GuardedCopy::Generation(generation.to_owned()), wanted);
         None
     }
 }
@@ -104,58 +111,109 @@ fn new_guard(
     let owner = next.owner(id)?;
     let mut nodes = cluster.nodes.iter().map(|node| &node.id);
     let standby = nodes.find(|node| *node != owner && group.may_run_on(node))?;
+    let copy = match generation_of(view, local, standby, id) {
+        Some(generation) => GuardedCopy::Generation(generation.to_owned()),
+        None => GuardedCopy::Unreported,
+    };
     Some(Guard {
         owner: owner.clone(),
         standby: standby.clone(),
-        generation: generation_of(view, local, standby, id).unwrap_or_default().to_owned(),
+        copy,
         state: GuardState::Unconfirmed,
     })
 }
 
-/// Notes each owner that has lost its grant. One that has reported its stop has no entry by now.
+/// The owner has reported its stop. The entry ends if that report shows the standby's copy as
+/// current, as in every planned move. Returns whether that copy has been marked as stale instead.
+pub(super) fn note_stopped_owner(
+    view: View<'_>,
+    local: &LocalGroups,
+    next: &mut Record,
+    group: &GroupId,
+) -> bool {
+    let Some(guard) = next.guards.get_mut(group).filter(|it| !it.is_of_former_owner()) else {
+        return false;
+    };
+    guard.state = GuardState::Stopped;
+
+    let guard = guard.clone();
+    if is_settled(view, local, group, &guard) {
+        next.guards.remove(group);
+        return false;
+    }
+    mark_changed_copy(view, local, next, group, &guard)
+}
+
+/// Notes each owner that has lost its grant without a stop.
 pub(super) fn note_displaced_owners(next: &mut Record) {
-    for (group, guard) in next.guards.iter_mut().filter(|(_, guard)| !guard.is_displaced()) {
+    for (group, guard) in next.guards.iter_mut().filter(|(_, guard)| !guard.is_of_former_owner()) {
         if next.grants.get(group).is_none_or(|grant| grant.owner != guard.owner) {
             guard.state = GuardState::Displaced(next.stamp);
         }
     }
 }
 
-/// Whether a displaced owner has stopped the group, or has been removed from the cluster.
-fn has_ended(
+/// Follows a former owner until it has stopped and the two copies are compared. `None` if the entry
+/// has ended.
+fn follow_former_owner(
     view: View<'_>,
     local: &LocalGroups,
-    cluster: &Cluster,
-    group: &GroupId,
-    guard: &Guard,
-) -> bool {
-    let GuardState::Displaced(since) = guard.state else { return false };
-    let report = local.report_of(view, &guard.owner).filter(|report| report.obeyed >= since);
-    report.and_then(|it| it.groups.get(group)).is_some_and(|state| state.phase.is_stopped())
-        || cluster.node(&guard.owner).is_none()
+    next: &Record,
+    group: &Group,
+    mut guard: Guard,
+) -> Option<Guard> {
+    let id = &group.id;
+    if let GuardState::Displaced(since) = guard.state {
+        let report = local.report_of(view, &guard.owner).filter(|report| report.obeyed >= since);
+        if report.and_then(|it| it.groups.get(id)).is_some_and(|state| state.phase.is_stopped()) {
+            guard.state = GuardState::Stopped;
+        }
+    }
+    if guard.state != GuardState::Stopped {
+        return Some(guard);
+    }
+
+    let is_wanted = group.early_takeover && !next.intents.in_maintenance(id);
+    if !is_wanted || is_settled(view, local, id, &guard) {
+        return None;
+    }
+    if next.owner(id) == Some(&guard.owner) {
+        guard.state = GuardState::Unconfirmed;
+    }
+    Some(guard)
+}
+
+/// Whether a stale mark has decided between the copies, or the stopped owner has found them equal.
+fn is_settled(view: View<'_>, local: &LocalGroups, group: &GroupId, guard: &Guard) -> bool {
+    let of_owner = local.data_of(view, &guard.owner, group);
+    guard.copy == GuardedCopy::Decided
+        || of_owner.is_some_and(|data| data.is_current(&guard.standby))
+        || !Rule::GuardOutlivesStop.holds()
 }
 
 /// A copy that was resynchronised while its owner could not say so may lack writes, although it
-/// calls itself up to date. The watchdog wait would not change that.
+/// calls itself up to date. The watchdog wait would not change that. Returns whether it was marked.
 fn mark_changed_copy(
     view: View<'_>,
     local: &LocalGroups,
     next: &mut Record,
     group: &GroupId,
-    Guard { owner, standby, generation, state }: &Guard,
-) {
-    let is_away =
-        matches!(state, GuardState::Displaced(_)) || !view.members.is_reachable(view.env, owner);
-    let has_changed = !generation.is_empty()
-        && generation_of(view, local, standby, group).is_some_and(|now| now != generation);
-    if is_away
+    guard: &Guard,
+) -> bool {
+    let Guard { owner, standby, copy, .. } = guard;
+    let is_away = guard.is_of_former_owner() || !view.members.is_reachable(view.env, owner);
+    let has_changed = *copy != GuardedCopy::Decided
+        && generation_of(view, local, standby, group)
+            .is_some_and(|now| copy.generation() != Some(now));
+    let is_doubtful = is_away
         && has_changed
         && !next.bans.contains_key(group)
         && !next.intents.in_maintenance(group)
-        && local.has_another_copy(view, group, owner, standby)
-        && Rule::GuardNamesGeneration.holds()
-    {
-        let reason = format!("it was resynchronised, and {owner} has not confirmed the result");
+        && Rule::GuardNamesGeneration.holds();
+    if is_doubtful {
+        let reason =
+            format!("it may have been resynchronised, and {owner} has not confirmed the result");
         next.mark(group, standby, MarkKind::Behind, &reason);
     }
+    is_doubtful
 }

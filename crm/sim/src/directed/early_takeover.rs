@@ -21,6 +21,12 @@ pub enum Case {
     NoTakeover,
     MarkedFirst,
     CutAtResyncEnd,
+    /// The same without a quorum, until the owner is back from a reboot.
+    OwnerRebootsUnseen,
+    /// The same while the standby's daemon is down, as it has been since a stale mark was removed.
+    StandbyReportsLate,
+    /// The standby reboots before it has marked the owner's copy, so the group has no owner.
+    StandbyGivesUp,
     StandbyReboots,
     UnsafePolicy,
     OwnerLosesDisk,
@@ -47,11 +53,33 @@ pub(super) fn run(driver: &mut Driver, case: Case) -> Option<()> {
             driver.waits(500 * MILLI)?;
             driver.strikes(Kind::Crash { seat: home }, FOR_LONG);
         }
-        Case::CutAtResyncEnd => {
-            hang_for_good(driver, home);
-            driver.strikes(Kind::Drbd(DrbdFault::CutAtResyncEnd { volume: 0 }), FOR_LONG);
-            let fails = DrbdFault::DiskFails { seat: standby, volume: 0 };
-            driver.strikes(Kind::Drbd(fails), 200 * MILLI);
+        Case::CutAtResyncEnd => write_alone_unnoticed(driver, home),
+        Case::OwnerRebootsUnseen => {
+            driver.strikes(Kind::Crash { seat: 2 }, FOR_LONG);
+            write_alone_unnoticed(driver, home);
+            driver.waits(10 * SECOND)?;
+            driver.strikes(Kind::Crash { seat: home }, SECOND);
+            // An attached disk that has not met its peer is not eligible.
+            driver.strikes(Kind::Drbd(DrbdFault::LinkCut { volume: 1 }), FOR_LONG);
+        }
+        Case::StandbyReportsLate => {
+            driver.brings(1, home)?;
+            driver.strikes(Kind::Drbd(DrbdFault::StuckWatchdog { seat: standby }), FOR_LONG);
+            driver.strikes(Kind::DaemonCrash { seat: standby }, 30 * SECOND);
+            driver.strikes(Kind::Drbd(DrbdFault::LinkCut { volume: 0 }), 6 * SECOND);
+            driver.until(10 * SECOND, |world| is_stale(world, standby))?;
+            driver.until(10 * SECOND, |world| !is_stale(world, standby))?;
+            write_alone_unnoticed(driver, home);
+            driver.waits(30 * SECOND)?;
+        }
+        Case::StandbyGivesUp => {
+            driver.strikes(Kind::Drbd(DrbdFault::LinkCut { volume: 0 }), 30 * SECOND);
+            driver.strikes(Kind::Pause { seat: home, ticks: 0 }, 10 * SECOND);
+            driver.until(EARLY, |world| owner(world, 0) == Some(standby))?;
+            driver.strikes(Kind::Crash { seat: standby }, SECOND);
+            driver.waits(5 * SECOND)?;
+            let serves = |world: &World| runs(world, home, 0) || runs(world, standby, 0);
+            driver.until(60 * SECOND, |world| serves(world) && is_guarded(world))?;
         }
         Case::StandbyReboots => {
             hang_for_good(driver, home);
@@ -96,6 +124,13 @@ fn no_takeover(driver: &mut Driver, home: Seat) -> Option<()> {
         }
     }
     expect_takeover(driver, standby, false)
+}
+
+/// The owner's daemon hangs, the standby is resynchronised, and the link breaks as that ends.
+fn write_alone_unnoticed(driver: &mut Driver, home: Seat) {
+    hang_for_good(driver, home);
+    driver.strikes(Kind::Drbd(DrbdFault::CutAtResyncEnd { volume: 0 }), FOR_LONG);
+    driver.strikes(Kind::Drbd(DrbdFault::DiskFails { seat: 1 - home, volume: 0 }), 200 * MILLI);
 }
 
 /// The daemon hangs, and no watchdog ends that. DRBD stays connected.

@@ -114,6 +114,8 @@ pub(super) struct Volume {
     pub(super) is_link_broken: bool,
     /// The target, and when it is done.
     resync: Option<(usize, Micros)>,
+    /// The source of a resync that has ended, while the packet that says so is on its way.
+    uninformed: Option<usize>,
     next_handshake: Micros,
     generations: u64,
 }
@@ -155,7 +157,7 @@ impl Volume {
             return;
         }
         side.losses += 1;
-        self.resync = None;
+        (self.resync, self.uninformed) = (None, None);
         match side.is_primary {
             true if side.peer_is_behind || side.is_unsafe => self.go_on_alone(own),
             true => side.is_suspended = true,
@@ -225,18 +227,22 @@ impl Volume {
             self.handshake(now);
         }
 
-        let Some((target, _)) = self.resync.take_if(|(_, ends)| now >= *ends) else { return };
+        let ended = self.resync.take_if(|(_, ends)| now >= *ends);
         if self.sides.iter().any(|side| side.link != Link::Connected) {
             return;
         }
-        let Side { current, writes, .. } = self.sides[1 - target];
-        let side = &mut self.sides[target];
-        (side.disk, side.current, side.base, side.writes) = (Disk::UpToDate, current, None, writes);
-        side.resyncs += 1;
-        if std::mem::take(&mut self.breaks_at_resync_end) {
-            self.is_link_broken = true;
-        } else {
-            let source = &mut self.sides[1 - target];
+        if let Some((target, _)) = ended {
+            let Side { current, writes, .. } = self.sides[1 - target];
+            let side = &mut self.sides[target];
+            (side.disk, side.current, side.base) = (Disk::UpToDate, current, None);
+            (side.writes, side.resyncs) = (writes, side.resyncs + 1);
+            self.uninformed = Some(1 - target);
+            self.is_link_broken = std::mem::take(&mut self.breaks_at_resync_end);
+        }
+
+        // TCP repeats the packet if the link returns before a side gives up.
+        if let Some(source) = self.uninformed.take_if(|_| !self.is_link_broken) {
+            let source = &mut self.sides[source];
             (source.base, source.peer_is_behind) = (None, false);
             source.resyncs += 1;
         }

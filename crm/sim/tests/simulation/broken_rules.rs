@@ -159,6 +159,8 @@ caught! {
     r46_guard_not_confirmed "guard-not-confirmed"
     r46_guard_ignores_generation "guard-ignores-generation"
     r46_guard_ignores_marks "guard-ignores-marks"
+    r46_guard_ends_with_stop "guard-ends-with-stop"
+    r46_guard_begins_late "guard-begins-late"
     r46_early_without_guard "early-without-guard"
     r46_former_owner_marks "former-owner-marks"
     r46_one_volume_cut_off "one-volume-cut-off"
