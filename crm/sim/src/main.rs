@@ -157,11 +157,20 @@ fn work(arguments: &Arguments) -> Result<bool, String> {
         return pieces(arguments, order, &runner, path);
     }
     let totals = campaign(&order, &runner)?;
-    for failure in totals.failures.iter().take(SHOWN_MAX) {
-        println!("{}", report::failure(failure, &runner, !arguments.no_shrink)?);
-    }
+    print_failures(arguments, &totals, &runner)?;
     print_figures(arguments, &totals, began.elapsed().as_secs_f64());
     Ok(totals.is_clean())
+}
+
+/// The first failures in full, and one line for each further one.
+fn print_failures(arguments: &Arguments, totals: &Totals, runner: &Runner) -> Result<(), String> {
+    for failure in totals.failures.iter().take(SHOWN_MAX) {
+        println!("{}", report::failure(failure, runner, !arguments.no_shrink)?);
+    }
+    for Failure { plan, violation, .. } in totals.failures.iter().skip(SHOWN_MAX) {
+        println!("seed {} on {}: {}", plan.seed, plan.layout.name, violation.invariant);
+    }
+    Ok(())
 }
 
 /// Cuts a pair again and again.
@@ -236,9 +245,7 @@ fn pieces(
         let wall = began.elapsed().as_secs_f64();
         ledger.add(&arguments.build, order.seeds, order.layouts.len() as u64, &totals, wall);
         ledger.save(path)?;
-        for failure in totals.failures.iter().take(SHOWN_MAX) {
-            println!("{}", report::failure(failure, runner, !arguments.no_shrink)?);
-        }
+        print_failures(arguments, &totals, runner)?;
         sound &= totals.is_clean();
         print!("{}", totals.figures.coverage);
         println!(
