@@ -23,6 +23,9 @@ pub enum GuardedCopy {
     #[default]
     Unreported,
     Generation(String),
+    /// It is marked as stale only because it has changed. That does not make the owner's copy the
+    /// newer one: an owner without a disk writes to the standby alone.
+    Doubtful,
     /// A stale mark has decided between the two copies.
     Decided,
 }
@@ -31,7 +34,7 @@ impl GuardedCopy {
     pub(crate) fn generation(&self) -> Option<&str> {
         match self {
             GuardedCopy::Generation(generation) => Some(generation),
-            GuardedCopy::Unreported | GuardedCopy::Decided => None,
+            GuardedCopy::Unreported | GuardedCopy::Doubtful | GuardedCopy::Decided => None,
         }
     }
 }

@@ -1,7 +1,7 @@
 //! What the cluster tells the agents about each group's data (I8).
 
 use crate::consensus::View;
-use crate::data::guard::EarlyTakeover;
+use crate::data::guard::{EarlyTakeover, GuardedCopy};
 use crate::data::operation::DataFacts;
 use crate::data::record::{GrantState, Record};
 use crate::data::rollback::DataHistory;
@@ -42,7 +42,13 @@ fn recorded_facts(view: View<'_>, group: &Group, record: &Record) -> DataFacts {
     let nodes = view.env.config.iter().flat_map(|cluster| &cluster.nodes).map(|node| &node.id);
     let mut others =
         nodes.filter(|node| **node != view.env.id).filter(|node| group.may_run_on(node)).peekable();
-    let freshest = !is_banned(&view.env.id) && others.peek().is_some() && others.all(is_banned);
+    let guard = record.guards.get(&group.id);
+    let is_doubtful =
+        guard.is_some_and(|guard| guard.copy == GuardedCopy::Doubtful && is_banned(&guard.standby));
+    let freshest = !is_banned(&view.env.id)
+        && !is_doubtful
+        && others.peek().is_some()
+        && others.all(is_banned);
     let held = record
         .grants
         .get(&group.id)
@@ -52,9 +58,7 @@ fn recorded_facts(view: View<'_>, group: &Group, record: &Record) -> DataFacts {
         let peer = view.peers().get(*node);
         peer.is_some_and(|peer| !peer.alive && peer.session.live() == Some(**run))
     });
-    let guard = record
-        .guards
-        .get(&group.id)
+    let guard = guard
         .filter(|guard| held.is_some() && guard.is_of_former_owner() && guard.owner != view.env.id);
     DataFacts {
         freshest,

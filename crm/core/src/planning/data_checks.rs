@@ -29,6 +29,8 @@ pub(super) enum Purpose {
         generation: String,
         state: GuardState,
     },
+    /// To learn whether the standby's copy had changed before its owner stopped (R46).
+    GuardAfterStop,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -29,34 +29,84 @@ impl Planner {
         let (mut before, mut questions) = (std::mem::take(&mut next.guards), Vec::new());
         for group in &cluster.groups {
             let id = &group.id;
-            let known = before.remove(id).filter(|guard| cluster.node(&guard.owner).is_some());
-            let known = known.and_then(|it| follow_former_owner(view, local, next, group, it));
+            let mut known = before.remove(id).filter(|guard| cluster.node(&guard.owner).is_some());
+            if let Some(guard) = &mut known {
+                note_stop_of_displaced_owner(view, local, id, guard);
+            }
+
+            // The entry says what kind of mark this is, so it lasts as long as the mark.
+            if let Some(guard) = known.as_mut().filter(|it| it.copy == GuardedCopy::Doubtful) {
+                if next.is_stale(id, &guard.standby) {
+                    next.guards.insert(id.clone(), guard.clone());
+                    continue;
+                }
+                guard.copy = GuardedCopy::Decided;
+            }
+
+            if let Some(guard) = known.take_if(|guard| guard.state == GuardState::Stopped) {
+                known = self.after_stop(view, local, next, group, guard, &mut questions);
+            }
             let mut guard = match known {
                 Some(guard) if guard.is_of_former_owner() => guard,
                 known => {
                     let Some(fresh) = new_guard(view, local, next, cluster, group) else {
                         continue;
                     };
-                    let mut guard = known.filter(|it| it.standby == fresh.standby).unwrap_or(fresh);
+                    let goes_on = |guard: &Guard| {
+                        guard.standby == fresh.standby && guard.copy != GuardedCopy::Decided
+                    };
+                    let mut guard = known.filter(goes_on).unwrap_or(fresh);
                     questions.extend(self.confirm(view, local, next, id, &mut guard));
                     guard
                 }
             };
 
-            mark_changed_copy(view, local, next, id, &guard);
             if next.bans.contains_key(id) {
                 guard.copy = GuardedCopy::Decided;
             }
+            mark_changed_copy(view, local, next, id, &mut guard);
             let is_needed = match guard.copy {
                 GuardedCopy::Unreported => Rule::GuardPrecedesReport.holds(),
-                GuardedCopy::Generation(_) => true,
-                GuardedCopy::Decided => false,
+                GuardedCopy::Generation(_) | GuardedCopy::Doubtful => true,
+                GuardedCopy::Decided => guard.is_displaced(),
             };
-            if is_needed || guard.is_displaced() {
+            if is_needed {
                 next.guards.insert(id.clone(), guard);
             }
         }
         questions
+    }
+
+    /// The entry of an owner that has stopped. `None` once the standby is known to lack nothing.
+    fn after_stop(
+        &self,
+        view: View<'_>,
+        local: &LocalGroups,
+        next: &Record,
+        group: &Group,
+        guard: Guard,
+        questions: &mut Vec<Question>,
+    ) -> Option<Guard> {
+        let id = &group.id;
+        let is_wanted = group.early_takeover && !next.intents.in_maintenance(id);
+        if !is_wanted || is_settled(view, local, id, &guard) {
+            return None;
+        }
+        if next.owner(id) == Some(&guard.owner) {
+            return Some(Guard { state: GuardState::Unconfirmed, ..guard });
+        }
+
+        // The owner writes no more, so one new check shows whether the copy has changed before.
+        let (asked, purpose) = (guard.standby.clone(), Purpose::GuardAfterStop);
+        let question = Question { asked, group: id.clone(), purpose };
+        let of_standby = local.data_of(view, &guard.standby, id);
+        let is_answered =
+            of_standby.is_some_and(|data| self.data_checks.is_answered(&question, data.answers));
+        if is_answered && !has_changed(view, local, id, &guard) {
+            return None;
+        }
+        questions.push(question);
+        Some(guard)
     }
 
     /// Brings the entry up to date with the owner's answer. Returns the question if that is open.
@@ -131,17 +181,17 @@ pub(super) fn note_stopped_owner(
     next: &mut Record,
     group: &GroupId,
 ) -> bool {
-    let Some(guard) = next.guards.get_mut(group).filter(|it| !it.is_of_former_owner()) else {
-        return false;
-    };
+    let known = next.guards.get(group).filter(|guard| !guard.is_of_former_owner());
+    let Some(mut guard) = known.cloned() else { return false };
     guard.state = GuardState::Stopped;
-
-    let guard = guard.clone();
     if is_settled(view, local, group, &guard) {
         next.guards.remove(group);
         return false;
     }
-    mark_changed_copy(view, local, next, group, &guard)
+
+    let is_marked = mark_changed_copy(view, local, next, group, &mut guard);
+    next.guards.insert(group.clone(), guard);
+    is_marked
 }
 
 /// Notes each owner that has lost its grant without a stop.
@@ -153,34 +203,18 @@ pub(super) fn note_displaced_owners(next: &mut Record) {
     }
 }
 
-/// Follows a former owner until it has stopped and the two copies are compared. `None` if the entry
-/// has ended.
-fn follow_former_owner(
+fn note_stop_of_displaced_owner(
     view: View<'_>,
     local: &LocalGroups,
-    next: &Record,
-    group: &Group,
-    mut guard: Guard,
-) -> Option<Guard> {
-    let id = &group.id;
-    if let GuardState::Displaced(since) = guard.state {
-        let report = local.report_of(view, &guard.owner).filter(|report| report.obeyed >= since);
-        if report.and_then(|it| it.groups.get(id)).is_some_and(|state| state.phase.is_stopped()) {
-            guard.state = GuardState::Stopped;
-        }
+    group: &GroupId,
+    guard: &mut Guard,
+) {
+    let GuardState::Displaced(since) = guard.state else { return };
+    let report = local.report_of(view, &guard.owner).filter(|report| report.obeyed >= since);
+    let state = report.and_then(|report| report.groups.get(group));
+    if state.is_some_and(|state| state.phase.is_stopped()) {
+        guard.state = GuardState::Stopped;
     }
-    if guard.state != GuardState::Stopped {
-        return Some(guard);
-    }
-
-    let is_wanted = group.early_takeover && !next.intents.in_maintenance(id);
-    if !is_wanted || is_settled(view, local, id, &guard) {
-        return None;
-    }
-    if next.owner(id) == Some(&guard.owner) {
-        guard.state = GuardState::Unconfirmed;
-    }
-    Some(guard)
 }
 
 /// Whether a stale mark has decided between the copies, or the stopped owner has found them equal.
@@ -191,6 +225,11 @@ fn is_settled(view: View<'_>, local: &LocalGroups, group: &GroupId, guard: &Guar
         || !Rule::GuardOutlivesStop.holds()
 }
 
+fn has_changed(view: View<'_>, local: &LocalGroups, group: &GroupId, guard: &Guard) -> bool {
+    let Some(reported) = generation_of(view, local, &guard.standby, group) else { return false };
+    guard.copy != GuardedCopy::Decided && guard.copy.generation() != Some(reported)
+}
+
 /// A copy that was resynchronised while its owner could not say so may lack writes, although it
 /// calls itself up to date. The watchdog wait would not change that. Returns whether it was marked.
 fn mark_changed_copy(
@@ -198,22 +237,20 @@ fn mark_changed_copy(
     local: &LocalGroups,
     next: &mut Record,
     group: &GroupId,
-    guard: &Guard,
+    guard: &mut Guard,
 ) -> bool {
-    let Guard { owner, standby, copy, .. } = guard;
-    let is_away = guard.is_of_former_owner() || !view.members.is_reachable(view.env, owner);
-    let has_changed = *copy != GuardedCopy::Decided
-        && generation_of(view, local, standby, group)
-            .is_some_and(|now| copy.generation() != Some(now));
+    let is_away = guard.is_of_former_owner() || !view.members.is_reachable(view.env, &guard.owner);
     let is_doubtful = is_away
-        && has_changed
+        && has_changed(view, local, group, guard)
         && !next.bans.contains_key(group)
         && !next.intents.in_maintenance(group)
         && Rule::GuardNamesGeneration.holds();
     if is_doubtful {
+        let owner = &guard.owner;
         let reason =
             format!("it may have been resynchronised, and {owner} has not confirmed the result");
-        next.mark(group, standby, MarkKind::Behind, &reason);
+        next.mark(group, &guard.standby, MarkKind::Behind, &reason);
+        guard.copy = GuardedCopy::Doubtful;
     }
     is_doubtful
 }

@@ -91,6 +91,16 @@ fn r46_a_copy_that_changes_while_its_owner_is_silent_is_marked() {
         notice(&mut lab, standby);
         lab.run(Span::secs(60));
         assert!(is_stale(&lab, standby) && lab.holders("copy").is_empty());
+
+        // The owner may have written to the standby alone, so its copy has to meet that one first.
+        set(&mut lab, owner, "peers", "peer=unknown");
+        lab.boot(&owner.into());
+        lab.run(Span::secs(20));
+        assert!(is_stale(&lab, standby) && !lab.told[&NodeId::new(owner)].freshest);
+
+        set(&mut lab, owner, "peers", "peer=current");
+        notice(&mut lab, owner);
+        until(&mut lab, |lab| !is_stale(lab, standby) && not_early(lab).is_none());
     }
 }
 
