@@ -397,7 +397,7 @@ fn brief(message: &Message) -> String {
                 report.groups.iter().map(|(id, g)| format!("{id}={}", json(&g.phase))).collect();
             format!("report {} applied {} {}", report.number, report.obeyed, groups.join(" "))
         }
-        Message::Forward { request, command } => {
+        Message::Forward { request, command, .. } => {
             format!("forward {request} {}", crm_api::describe_command(command))
         }
         Message::StatusReply { .. } => "status".to_owned(),

@@ -251,7 +251,7 @@ impl Commands {
                 waiting.again = now + RESEND;
                 if let Some(leader) = &leader {
                     waiting.forwarded = Some(leader.clone());
-                    forward.push((leader.0.clone(), *request, waiting.command.clone()));
+                    forward.push((leader.clone(), *request, waiting.command.clone()));
                 }
             }
         }
@@ -259,7 +259,7 @@ impl Commands {
         for (request, command) in queue {
             out.push(Effect::Queue(Origin::Local(request), command));
         }
-        for (leader, request, command) in forward {
+        for ((leader, epoch), request, command) in forward {
             if fences(&command, &leader) && has_device(view, &leader) && view.can_replace_leader() {
                 out.push(Effect::ReplaceCoordinator);
                 continue;
@@ -268,8 +268,8 @@ impl Commands {
                 self.answer(view, &Origin::Local(request), refusal, out);
                 continue;
             }
-            let message = Message::Forward { request: request.0, command: Box::new(command) };
-            out.send(&leader, message);
+            let (request, command) = (request.0, Box::new(command));
+            out.send(&leader, Message::Forward { request, epoch: Some(epoch), command });
         }
 
         for request in unsure {
@@ -383,7 +383,7 @@ impl Commands {
         view: View<'_>,
         local: &LocalGroups,
         from: &NodeId,
-        request: u64,
+        (request, epoch): (u64, Option<Epoch>),
         command: Command,
         out: &mut Outbox<Effect>,
     ) {
@@ -405,7 +405,10 @@ impl Commands {
             None => {}
         }
 
-        if view.coordinating().is_none_or(|c| c.committed.is_none()) {
+        // Another coordinator may have carried out a request to an earlier epoch. Repeating it now
+        // could undo a later command.
+        let coordinator = view.coordinating().filter(|it| epoch.is_none_or(|e| e == it.epoch));
+        if coordinator.is_none_or(|it| it.committed.is_none()) {
             let outcome = Outcome::NoQuorum { reason: "this node does not coordinate".to_owned() };
             out.send(from, Message::ForwardReply { request, outcome });
             return;

@@ -100,6 +100,9 @@ pub enum Message {
     Forward {
         request: u64,
         command: Box<Command>,
+        /// The epoch of the coordinator that is meant. `None` before minor version 7.
+        #[serde(default)]
+        epoch: Option<Epoch>,
     },
     ForwardReply {
         request: u64,

@@ -176,12 +176,12 @@ impl Node {
             Message::CopyStopped(group) => self.local.on_copy_stopped(self.base.view(), &group),
             Message::Report(report) => self.on_report(from, *report),
 
-            Message::Forward { request, command } => self.run(|node, out| {
+            Message::Forward { request, epoch, command } => self.run(|node, out| {
                 node.commands.on_forward(
                     node.base.view(),
                     &node.local,
                     from,
-                    request,
+                    (request, epoch),
                     *command,
                     out,
                 )

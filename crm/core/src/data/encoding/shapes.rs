@@ -175,6 +175,7 @@ const LATER: &[(&str, &str, usize, u8)] = &[
     ("Leading", "", 7, 7),
     ("DataReport", "", 8, 7),
     ("ReadinessFault", "", 9, 7),
+    ("Message", "Forward", 2, 7),
     #[cfg(test)]
     ("Grown", "", 2, 4),
     #[cfg(test)]

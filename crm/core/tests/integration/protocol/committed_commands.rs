@@ -5,8 +5,8 @@ use crate::protocol::cluster::Lab;
 use crate::protocol::common_steps::{apply, ask, once};
 use crm_core::Input;
 use crm_core::data::command::{Command, Outcome};
-use crm_core::data::packet::{Message, Packet};
-use crm_core::types::id::{Incarnation, LinkId};
+use crm_core::data::packet::{MINOR_HIGHEST, MINOR_LOWEST, Message, Packet};
+use crm_core::types::id::{Epoch, Incarnation, LinkId};
 use crm_core::types::time::Span;
 
 fn clear(lab: &mut Lab, node: &str, number: u64) {
@@ -151,7 +151,7 @@ fn i6_an_epoch_without_a_successor_is_not_followed() {
         seen: 0,
         minor_lowest: 1,
         minor_highest: 1,
-        message: Message::Behind { epoch: crm_core::types::id::Epoch(u64::MAX) },
+        message: Message::Behind { epoch: Epoch(u64::MAX) },
     };
     // Those that went to b are new to a. A number from c's future would look like a snapshot (R39).
     for packet in (1..20).map(numbered) {
@@ -164,6 +164,41 @@ fn i6_an_epoch_without_a_successor_is_not_followed() {
     lab.run(Span::secs(20));
     assert!(lab.status("a").epoch.0 < 1000, "{}", lab.status("a").epoch);
     assert!(!lab.coordinators().contains("-"), "{}", lab.log.join("\n"));
+}
+
+/// The network delays a request until its coordinator has been replaced, and elected again.
+#[test]
+fn i5_a_request_to_an_earlier_epoch_is_not_carried_out() {
+    for epochs_ago in [0, 1] {
+        let mut lab = Lab::new("none a b c");
+        lab.run(Span::secs(4));
+        assert_eq!(lab.coordinators(), ["b".to_owned()].into());
+        let (b, c) = (Incarnation((1 << 100) | 2), Incarnation((1 << 100) | 3));
+        let epoch = Some(Epoch(lab.status("b").epoch.0 - epochs_ago));
+        let command = Box::new(Command::Standby { node: "a".into() });
+
+        // Some of these numbers went to a, and so are new to b.
+        for number in 1..20 {
+            let packet = Packet {
+                lock: None,
+                refused: false,
+                to: "b".into(),
+                number,
+                echo: Some(b),
+                seen: 0,
+                minor_lowest: MINOR_LOWEST,
+                minor_highest: MINOR_HIGHEST,
+                message: Message::Forward { request: 9, command: command.clone(), epoch },
+            };
+            let (link, from) = (LinkId(0), "c".into());
+            lab.handle(
+                &"b".into(),
+                Input::Packet { link, from, incarnation: c, counter: 0, packet },
+            );
+        }
+        lab.run(Span::secs(1));
+        assert_eq!(lab.record().intents.standby.is_empty(), epochs_ago > 0);
+    }
 }
 
 /// The coordinator dies after it has committed a restart and before its answer is heard.
