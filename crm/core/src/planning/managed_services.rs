@@ -12,7 +12,9 @@ use crate::model::{Cluster, Service, SyncMode};
 use crate::outbox::Outbox;
 use crate::placement::NodeSituation;
 use crate::replication::primary_candidates::{Candidates, Election};
-use crate::replication::sync_standby::{Evidence, note_interruptions, self_reported, settle};
+use crate::replication::sync_standby::{
+    Evidence, is_far_behind, note_interruptions, self_reported, settle,
+};
 use crate::rules::Rule;
 use crate::types::id::{GroupId, NodeId, ServiceId};
 use crm_collections::SortedMap;
@@ -354,7 +356,9 @@ fn note_primary_report(
     for node in service.nodes.iter().filter(|it| primary.score.is_some() && **it != ledger.primary)
     {
         let has_fallen_back = copy_of(node).is_some_and(|it| ledger.has_fallen_back(node, it));
-        let is_unready = is_away(ledger, node) || has_fallen_back;
+        let is_catching_up = ledger.standing(node).is_none()
+            && copy_of(node).is_some_and(|copy| is_far_behind(copy, primary, service));
+        let is_unready = is_away(ledger, node) || has_fallen_back || is_catching_up;
         streams.insert(node.clone(), self_reported(copy_of(node), is_unready, service));
     }
     for (node, stream) in streams.iter().filter(|(node, _)| service.nodes.contains(node)) {

@@ -43,6 +43,14 @@ pub(crate) fn self_reported(copy: Option<&CopyReport>, away: bool, service: &Ser
     Stream { streams: streaming.is_some(), near, ..Stream::default() }
 }
 
+/// Whether a standby has yet to fetch what it missed while it was away. The two reports are of
+/// different times, so a small difference proves nothing.
+pub(crate) fn is_far_behind(copy: &CopyReport, primary: &CopyReport, service: &Service) -> bool {
+    let (max_bytes, _) = service.lag_limits();
+    let Some((received, written)) = copy.position.zip(primary.position) else { return false };
+    written.0.saturating_sub(received.0) > max_bytes
+}
+
 /// With `sync: off`: notes in the record `next` which standbys have stopped streaming. The primary's
 /// death looks the same to them, so they count as disconnected only once the primary has passed a
 /// status check that began under that record.

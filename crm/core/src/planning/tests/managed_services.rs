@@ -229,6 +229,20 @@ fn i8_a_standby_is_disconnected_only_if_the_primary_has_outlived_its_link() {
 }
 
 #[test]
+fn i8_a_replica_that_has_reconnected_counts_only_once_it_has_caught_up() {
+    let mut scene = asynchronous(Some(1));
+    let written = 1 << 30;
+    copy(&mut scene, "a").position = Some(Position(written));
+    assert_eq!(elect(&mut scene), ["a", "b"], "its own report may only be older");
+
+    ledger(&mut scene).standbys.clear();
+    assert_eq!(elect(&mut scene), ["a"]);
+
+    copy(&mut scene, "b").position = Some(Position(written - 1_000));
+    assert_eq!(elect(&mut scene), ["a", "b"]);
+}
+
+#[test]
 fn i8_after_a_planned_stop_the_successor_needs_every_write_even_if_the_primary_has_left() {
     let cases: [(Case, bool); 6] = [
         (("it has the last record", |s| copy(s, "a").stopped_at = Some(Position(99))), true),
