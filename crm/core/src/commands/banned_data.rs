@@ -52,14 +52,30 @@ pub(super) fn data_dropped_in_maintenance<'a>(
     record: &Record,
 ) -> Option<&'a GroupId> {
     let loses_data = |old: &&Group| {
-        let new = after.group(&old.id).map_or(&[][..], |group| &group.resources);
-        let is_dropped = |disk: &Resource| !new.iter().any(|other| other.acts_alike(disk));
         record.intents.in_maintenance(&old.id)
             && record.owner(&old.id).is_some()
             && before.managed_by(&old.id).is_none()
-            && old.resources.iter().any(|resource| resource.has_copies() && is_dropped(resource))
+            && drops_data(old, after.group(&old.id))
     };
     before.groups.iter().find(loses_data).map(|group| &group.id)
+}
+
+/// The same in the other order: a group that still runs a replicated resource which an edit has
+/// removed. `in_question` says which groups the maintenance would cover.
+pub(super) fn dropped_data_in_use<'a>(
+    cluster: &Cluster,
+    record: &'a Record,
+    in_question: impl Fn(&GroupId) -> bool,
+) -> Option<&'a GroupId> {
+    let mut running = record.retired.iter().filter(|(id, _)| record.owner(id).is_some());
+    let found = running.find(|(id, old)| in_question(id) && drops_data(old, cluster.group(id)));
+    found.map(|(id, _)| id)
+}
+
+fn drops_data(old: &Group, new: Option<&Group>) -> bool {
+    let kept = new.map_or(&[][..], |group| &group.resources);
+    let is_dropped = |disk: &Resource| !kept.iter().any(|other| other.acts_alike(disk));
+    old.resources.iter().any(|resource| resource.has_copies() && is_dropped(resource))
 }
 
 /// A replicated resource that only one of the two definitions has.

@@ -1,5 +1,6 @@
 //! The coordinator writes each command into the next record, or refuses it with a reason.
 
+use super::banned_data::dropped_data_in_use;
 use super::clear::clear;
 use super::everywhere::command_for_service;
 use super::maintenance_wait::{maintained_with, note_interrupted};
@@ -71,6 +72,30 @@ impl Commands {
     }
 }
 
+/// A maintenance would keep a removed disk running, and no copy of it gets a stale mark (R33).
+fn may_begin_maintenance(
+    cluster: &Cluster,
+    next: &Record,
+    command: &Command,
+) -> Result<(), Outcome> {
+    let would_cover = |id: &GroupId| match command {
+        Command::Maintenance { on, .. } => *on,
+        Command::Maintain { group, on, .. } => *on && group == id,
+        _ => false,
+    };
+    let is_new = |id: &GroupId| would_cover(id) && !next.intents.in_maintenance(id);
+    match dropped_data_in_use(cluster, next, is_new) {
+        Some(group) => Err(refused(
+            format!(
+                "group {group} still writes replicated data that an edit has removed, and a copy \
+                 that falls behind during the maintenance would not be marked as stale"
+            ),
+            "wait until the edit has taken effect, or undo it with `crm apply --rollback`",
+        )),
+        None => Ok(()),
+    }
+}
+
 fn may_fence(view: View<'_>, node: &NodeId) -> Result<(), Outcome> {
     if !has_device(view, node) {
         return Err(refused(
@@ -107,6 +132,7 @@ pub(crate) fn carry_out(
     if let Some(outcome) = command_for_service(view, local, next, &cluster, &command) {
         return outcome;
     }
+    may_begin_maintenance(&cluster, next, &command)?;
 
     match command {
         Command::Start { group } => {

@@ -237,3 +237,17 @@ fn r33_a_running_replicated_group_is_removed_only_outside_a_maintenance() {
         assert_eq!(is_refused, on, "{:?}", lab.replies);
     }
 }
+
+#[test]
+fn r33_a_maintenance_begins_only_after_a_removed_disk_has_stopped() {
+    let mut lab = pair("a", "b");
+    lab.stop_takes = Span::secs(30);
+    apply(&mut lab, "a", 1, "device a b | web@a,b");
+    lab.run(Span::secs(1));
+    for has_stopped in [false, true] {
+        ask(&mut lab, "a", 2, Command::Maintenance { on: true, lasts: None });
+        lab.run(Span::secs(25));
+        assert_eq!(lab.record().intents.maintenance.is_some(), has_stopped, "{:?}", lab.replies);
+        lab.run(Span::secs(90));
+    }
+}
