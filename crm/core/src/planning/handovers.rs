@@ -113,8 +113,8 @@ fn add_handover(handovers: &mut SortedMap<String, Handover>, kind: &str, new: Ha
     handover.to.extend(new.to);
 }
 
-/// The groups of a mutual handover are down while they wait. So they wait only for the stops that
-/// are about to happen.
+/// The groups of a mutual handover are down while they wait. So they do not wait for a stop that an
+/// operator has put off. They do wait for a silent owner and a failed stop, which fencing ends.
 pub(super) fn skip_deferred_stops(
     view: View<'_>,
     local: &LocalGroups,
@@ -128,10 +128,9 @@ pub(super) fn skip_deferred_stops(
             let Some(owner) = current.owner(id) else { return false };
             let report = local.report_of(view, owner).filter(|it| it.obeyed == current.stamp);
             let is_deferred = current.intents.maintained.contains_key(id)
-                || has_failed_stop(current, id)
                 || report.and_then(|report| report.groups.get(id)?.held_edit()).is_some()
                 || (waits(id) && !all_wait);
-            !is_deferred && view.members.is_reachable(view.env, owner)
+            !is_deferred
         });
     }
 }

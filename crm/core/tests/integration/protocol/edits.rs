@@ -99,6 +99,22 @@ fn r34_groups_that_both_lose_and_gain_stop_before_either_starts() {
 }
 
 #[test]
+fn r34_a_group_waits_for_the_stop_of_a_silent_owner() {
+    let mut lab = settled("device a b c | g@a:of=x h@b:of=y");
+    lab.fence_fails = true;
+    lab.cut("a", "b");
+    lab.cut("a", "c");
+    lab.run(Span::secs(3));
+    apply(&mut lab, "b", 1, "device a b c | g@a:of=v h@b:of=w");
+    lab.run(Span::secs(5));
+    assert!(lab.holders("y").is_empty() && lab.holders("w").is_empty(), "{:#?}", lab.log);
+
+    lab.cut.clear();
+    lab.run(Span::secs(10));
+    assert_eq!([lab.holders("v"), lab.holders("w")], [["a"], ["b"]], "{:#?}", lab.log);
+}
+
+#[test]
 fn r34_a_group_does_not_stay_down_for_an_edit_that_waits() {
     let mut lab = checked("device a b c | g@a:of=x h@b:of=y", &NODES);
     apply(&mut lab, "b", 1, "device a b c | g@a:of=typo h@b:of=w");
