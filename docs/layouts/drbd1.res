@@ -1,6 +1,9 @@
 resource drbd1 {
   device /dev/drbd1 minor 1;
   meta-disk internal;
+  options {
+    on-no-data-accessible suspend-io;
+  }
   net {
     protocol C;
     # Notice a dead peer in about three seconds instead of six.

@@ -1,6 +1,9 @@
 resource r0 {
   device /dev/drbd0 minor 0;
   meta-disk internal;
+  options {
+    on-no-data-accessible suspend-io;
+  }
   net {
     protocol C;
     # Notice a dead peer in about three seconds instead of six.

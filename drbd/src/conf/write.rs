@@ -83,7 +83,7 @@ fn text(pair: &Pair) -> String {
     let handlers = pair.handlers.trim_end_matches('/');
     let fencing = "    fencing resource-and-stonith;\n";
     let (in_net, in_disk, lifted, options) = match pair.era {
-        Era::Eight => ("", fencing, "after-resync-target", ""),
+        Era::Eight => ("", fencing, "after-resync-target", SUSPENDED_WITHOUT_DATA),
         Era::Nine => (fencing, "", "unfence-peer", PROMOTED_BY_CRM),
     };
     let verify = if pair.can_verify { "    verify-alg crc32c;\n" } else { "" };
@@ -138,6 +138,9 @@ fn text(pair: &Pair) -> String {
     text.push_str("}\n");
     text
 }
+
+/// By default, a suspended Primary of DRBD 8.4 that loses its disk reports its open writes as successful.
+const SUSPENDED_WITHOUT_DATA: &str = "  options {\n    on-no-data-accessible suspend-io;\n  }\n";
 
 /// By default, DRBD 9 promotes a node as soon as a process opens the device.
 const PROMOTED_BY_CRM: &str = "  options {\n    auto-promote no;\n  }\n";

@@ -40,7 +40,6 @@ tail -f /var/log/crmd.log >/dev/console &
 exec lab-crmd
 ";
 const RESOURCE: &str = include_str!("../../../../docs/layouts/r0.res");
-const OPTIONS: &str = "  options { on-no-data-accessible suspend-io; }\n  startup {";
 
 /// The nodes, their witness, and a client that writes all the time.
 pub struct GuardedPair {
@@ -244,7 +243,6 @@ fn install(node: &mut Machine, volumes: usize) -> Result<()> {
         let text = RESOURCE
             .replace("resource r0", &format!("resource r{volume}"))
             .replace("drbd0 minor 0", &format!("drbd{volume} minor {volume}"))
-            .replace("  startup {", OPTIONS)
             .replace("/dev/sda7", &format!("/dev/vd{disk}"))
             .replace("10.0.0.", if volume == 1 { "10.9.0." } else { "10.9.1." })
             .replace(":7788", &format!(":779{volume}"))
