@@ -4,6 +4,7 @@ use crate::agents::Mood;
 use crate::clock::{Micros, SECOND};
 use crate::fault_plan::Begin;
 use crate::faults::Wish;
+use crate::machine::Machine;
 use crate::queue::{Happening, Seat};
 use crate::world::World;
 use crm_core::data::command::Outcome;
@@ -90,6 +91,9 @@ impl World {
         if self.phases.stage != Stage::Converging {
             return;
         }
+        if self.gives_up_lost_witness() {
+            return self.queue.push(self.now + 5 * SECOND, Happening::TidiesUp);
+        }
         // Every daemon runs: one that ended on purpose is started by the operator.
         for seat in 0..self.machines.len() {
             self.boot(seat);
@@ -122,6 +126,30 @@ impl World {
         }
         self.phases.wishes = wishes;
         self.queue.push(self.now + 5 * SECOND, Happening::TidiesUp);
+    }
+
+    /// A witness that had one of two votes has lost its disk, so no quorum can form. After a minute
+    /// the operator switches it off and confirms it dead. Returns whether that is under way.
+    fn gives_up_lost_witness(&mut self) -> bool {
+        let has_waited = self.now + HEAL_MAX >= self.phases.deadline + 60 * SECOND;
+        let Some((_, record)) = self.newest_committed() else { return false };
+        if !has_waited || !self.plan.layout.witness || record.voters.len() != 2 {
+            return false;
+        }
+
+        let witness = self.machines.len() - 1;
+        let Machine { id, disk, .. } = &self.machines[witness];
+        let is_lost = record.voters.get(id).is_some_and(|store| *store != disk.durable().store);
+        let other = record.voters.keys().find(|voter| *voter != id);
+        let Some(survivor) = other.and_then(|voter| self.seat_of(voter)).filter(|_| is_lost) else {
+            return false;
+        };
+        if self.machines[witness].powered {
+            self.power_off(witness, "switched off by the operator");
+        } else {
+            self.wish(survivor, Wish::ConfirmDead { node: witness });
+        }
+        true
     }
 
     /// In a third of the runs, everything must run again before the operator types `crm clear`.

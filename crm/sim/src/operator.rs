@@ -151,7 +151,7 @@ impl World {
             Some(shape) => GroupId::new(shape.name),
             None => self.cluster.everywhere[number - groups.len()].id.clone(),
         };
-        let node = |seat: Seat| NodeId::new(self.plan.layout.nodes[seat]);
+        let node = |seat: Seat| self.machines[seat].id.clone();
         Some(match wish {
             Wish::Start { group: g } => Command::Start { group: group(g) },
             Wish::Stop { group: g } => Command::Stop { group: group(g) },
