@@ -172,7 +172,7 @@ fn standby(service: &ManagedStatus, node: &NodeId, copy: &CopyReport) -> String 
         return format!("{standing}{never}, score {score}, lag unknown");
     }
     let unsent = stream(service, node).and_then(|stream| stream.lag_bytes);
-    let age = copy.lag_age.filter(|age| age.0 > 0).map(|age| format!(" and {age}"));
+    let age = copy.lag_age.filter(|age| age.0 > 0).map(|age| format!(" and {age:#}"));
     match copy.lag_bytes.max(unsent).filter(|_| copy.streams) {
         Some(lag) => format!("{standing}{never}, lag {}{}", bytes(lag), age.unwrap_or_default()),
         None => format!("{standing}{never}, does not stream"),

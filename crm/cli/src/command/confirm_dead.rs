@@ -86,7 +86,7 @@ fn check_signs_of_life(picture: &Snapshot, node: &NodeId) -> Result<(), Failure>
 fn confirm_dead_risks(node: &str, silent: Option<Span>, has_coordinator: bool) -> String {
     let heard = silent.map_or_else(
         || "has never been reachable from this daemon".to_owned(),
-        |silent| format!("was last reachable {silent} ago"),
+        |silent| format!("was last reachable {silent:#} ago"),
     );
     let lost = if has_coordinator {
         format!("Its groups will start elsewhere, without any data that only {node} has.")

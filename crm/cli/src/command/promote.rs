@@ -134,7 +134,7 @@ fn warn(status: &Status, group: &GroupStatus, node: &NodeId, outdated: &[&str]) 
     let others = status.nodes.iter().filter(|other| other.id != *node);
     let others: Vec<String> = others
         .map(|other| match &other.silent_for {
-            Some(silent) => format!("{} (last reachable {silent} ago)", other.id),
+            Some(silent) => format!("{} (last reachable {silent:#} ago)", other.id),
             None => other.id.to_string(),
         })
         .collect();

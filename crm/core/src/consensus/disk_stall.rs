@@ -47,9 +47,8 @@ impl Consensus {
         let limit = self.view(env, members).store_limit();
         if waits >= limit && Rule::StuckDiskFails.holds() {
             out.push(Effect::Halt(format!(
-                "the store has not answered for {}: its disk hangs. Until it answers this node \
-                 votes for nothing and starts nothing. The kernel's log names the disk",
-                whole(waits)
+                "the store has not answered for {waits:#}: its disk hangs. Until it answers this node \
+                 votes for nothing and starts nothing. The kernel's log names the disk"
             )));
             return;
         }

@@ -7,7 +7,6 @@ use crate::data::packet::{GroupPhase, Report};
 use crate::local_groups::LocalGroups;
 use crate::membership::peer::ProofBy;
 use crate::types::id::{GroupId, NodeId};
-use crate::types::time::Span;
 
 /// The most nodes that are named. Silent nodes come first.
 const NAMED_MAX: usize = 6;
@@ -33,8 +32,8 @@ fn evidence_of(view: View<'_>, name: &NodeId, group: &GroupId) -> String {
     let Some(peer) = view.peers().get(name) else { return format!("{name}: not known") };
     let mut text = match peer.silent_for(view.env.now) {
         None => format!("{name}: no heartbeat since this daemon started"),
-        Some(silent) if peer.alive => format!("{name}: last heartbeat {} ago", rounded(silent)),
-        Some(silent) => format!("{name}: silent for {}", rounded(silent)),
+        Some(silent) if peer.alive => format!("{name}: last heartbeat {silent:#} ago"),
+        Some(silent) => format!("{name}: silent for {silent:#}"),
     };
 
     match peer.proof.as_ref().map(|proof| &proof.by) {
@@ -65,9 +64,4 @@ fn reported(report: &Report, group: &GroupId) -> &'static str {
         Some(GroupPhase::Failed) => "reported its start failed, and it stopped",
         Some(GroupPhase::StopFailed) => "reported its stop failed",
     }
-}
-
-/// Rounds down to milliseconds, for display.
-fn rounded(span: Span) -> Span {
-    Span::millis(span.as_micros() / 1_000)
 }

@@ -112,10 +112,25 @@ impl fmt::Display for Time {
     }
 }
 
-/// Written as the configuration writes it: `200ms`, `1s`, `1.5s`, `10m`, `1h`.
+/// Written as the configuration writes it: `200ms`, `1s`, `1.500s`, `10m`, `1h`.
+///
+/// `{:#}` rounds a measured time for a message: `374ms`, `1.4s`, `547s`.
 impl fmt::Display for Span {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let micros = self.0;
+        if f.alternate() {
+            let unit = match micros {
+                ..1_000_000 => 1_000,
+                1_000_000..10_000_000 => 100_000,
+                _ => 1_000_000,
+            };
+            let rounded = Span(micros.saturating_add(unit / 2) / unit * unit);
+            if unit == 100_000 && !rounded.0.is_multiple_of(1_000_000) {
+                return write!(f, "{:.1}s", rounded.as_secs_f64());
+            }
+            return write!(f, "{rounded}");
+        }
+
         if micros == 0 {
             f.write_str("0s")
         } else if micros.is_multiple_of(3_600_000_000) {
@@ -157,6 +172,20 @@ mod tests {
             (Span::ZERO, "0s"),
         ] {
             assert_eq!(span.to_string(), text);
+        }
+    }
+
+    #[test]
+    fn measured_spans_are_rounded_for_messages() {
+        for (span, text) in [
+            (Span::micros(374_400), "374ms"),
+            (Span::micros(999_900), "1s"),
+            (Span::millis(1_374), "1.4s"),
+            (Span::millis(9_970), "10s"),
+            (Span::millis(547_041), "547s"),
+            (Span::millis(599_900), "10m"),
+        ] {
+            assert_eq!(format!("{span:#}"), text);
         }
     }
 

@@ -41,7 +41,7 @@ use crate::model::Cluster;
 use crate::outbox::Outbox;
 use crate::rules::Rule;
 use crate::types::id::{Epoch, NodeId, Stamp};
-use crate::types::time::{Time, whole};
+use crate::types::time::Time;
 use crm_collections::SortedSet;
 
 /// How far the epoch jumps beyond the last known one after a `crm confirm-dead`. The step exceeds
@@ -367,9 +367,9 @@ impl View<'_> {
                 let until = if is_stopped {
                     format!("the cluster is stopped; {start}")
                 } else if self.env.now < from && names.iter().any(|it| self.may_be_booting(it)) {
-                    format!("it gets another {} to boot; {start}", whole(from.since(self.env.now)))
+                    format!("it gets another {:#} to boot; {start}", from.since(self.env.now))
                 } else if self.env.now < from {
-                    format!("it waits for another {} (initdead)", whole(from.since(self.env.now)))
+                    format!("it waits for another {:#} (initdead)", from.since(self.env.now))
                 } else if self.may_fence_successors(from) {
                     "it has them fenced first".to_owned()
                 } else {

@@ -225,7 +225,7 @@ impl CopyReport {
         } else if bytes > max_bytes {
             Some(format!("it lags by {bytes} bytes, and `max_lag` allows {max_bytes}"))
         } else if age > max_age {
-            Some(format!("it lags by {age}, and `max_lag_age` allows {max_age}"))
+            Some(format!("it lags by {age:#}, and `max_lag_age` allows {max_age}"))
         } else {
             None
         }

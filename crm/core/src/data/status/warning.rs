@@ -18,7 +18,7 @@ pub enum Warning {
     #[error("{reason}")]
     ConfigUnreadable { reason: String },
     #[error(
-        "the store has not answered for {waited}: until its disk responds, this node does not \
+        "the store has not answered for {waited:#}: until its disk responds, this node does not \
          vote, commit or apply changes; after {limit} its daemon exits. Check the kernel log for \
          disk errors"
     )]
@@ -95,7 +95,7 @@ pub enum Warning {
     #[error(
         "node {node} has not reached the witness at {address} {}: {}; run `crm witness status` \
          there",
-        .silence.map_or("yet".to_owned(), |span| format!("for {span}")), margin(*.spare_votes)
+        .silence.map_or("yet".to_owned(), |span| format!("for {span:#}")), margin(*.spare_votes)
     )]
     WitnessLost { node: NodeId, address: String, silence: Option<Span>, spare_votes: Option<usize> },
     #[error(

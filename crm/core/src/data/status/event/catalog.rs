@@ -98,9 +98,9 @@ events! {
     Info "peer-joined" PeerJoined { node: NodeId } => "node {node} is reachable in both directions";
     Info "peer-back" PeerBack { node: NodeId } => "packets from node {node} arrive again";
     Warning "peer-late" PeerLate { node: NodeId, silent: Span }
-        => "node {node} has been silent for {silent}";
+        => "node {node} has been silent for {silent:#}";
     Warning "peer-lost" PeerLost { node: NodeId, lasted: Span, deadtime: Span, owns_groups: bool }
-        => "node {node} has been silent for {lasted} (deadtime {deadtime}){}; it counts as lost, \
+        => "node {node} has been silent for {lasted:#} (deadtime {deadtime}){}; it counts as lost, \
             but may still be running",
            if *owns_groups { " and owns groups" } else { "" };
     Warning "peer-lost" PeerCutOff { node: NodeId, lasted: Span }
@@ -110,8 +110,8 @@ events! {
         => "node {node} is silent: {finding}";
     Warning "near-miss" NearMiss
         { node: NodeId, lasted: Span, deadtime: Span, links: usize, suggested: Span }
-        => "node {node} is reachable again after {lasted} of silence{} (deadtime {deadtime}); a \
-            deadtime of {suggested} would leave a safe margin",
+        => "node {node} is reachable again after {lasted:#} of silence{} (deadtime {deadtime}); a \
+            deadtime of {suggested:#} would leave a safe margin",
            if *links > 1 { " on all links" } else { "" };
     Info "link-up" LinkUp { node: NodeId, link: usize } => "link {link} to node {node} works again";
     Warning "link-down" LinkDown { node: NodeId, link: usize }
@@ -135,7 +135,7 @@ events! {
     Error "removed" Removed { message: String } => "{message}";
     Info "leaving" Leaving => "this node moves or stops its groups and leaves";
     Warning "stalled" Stalled { gap: Span }
-        => "this node did not run for {gap}; it waits for heartbeats before it counts another node \
+        => "this node did not run for {gap:#}; it waits for heartbeats before it counts another node \
             as lost";
 
     // Health checks. A failing check of a resource is reported as that resource's failure.
@@ -180,7 +180,7 @@ events! {
     Error "fork" Fork { node: NodeId, message: String } => "{message}";
     Warning "store-slow" StoreSlow { message: String } => "{message}";
     Info "store-answers" StoreAnswers { waited: Span }
-        => "the state directory accepts writes again, after {waited}";
+        => "the state directory accepts writes again, after {waited:#}";
     Error "configuration" ConfigUnreadable { message: String } => "{message}";
     Warning "draft" ConfigUnapplied
         => "cluster.yaml on this node differs from the configuration in force; it has no effect \
@@ -188,16 +188,16 @@ events! {
 
     // Fencing
     Info "tie-waits" TieWaits { nodes: SortedSet<NodeId>, wait: Span }
-        => "{} has precedence in a tie, so this node waits {wait} before it fences, unless a \
+        => "{} has precedence in a tie, so this node waits {wait:#} before it fences, unless a \
             device reports that the power is off",
            list(nodes);
     Info "tie-waits" TieWaitsForTurn { wait: Span }
-        => "it is the other side's turn to fence: this node waits {wait}";
+        => "it is the other side's turn to fence: this node waits {wait:#}";
     Info "tie-waits" TieWaitsWithoutNetwork { wait: Span }
         => "this node cannot reach its clients, so it lets the other side fence first, and waits \
-            {wait}";
+            {wait:#}";
     Info "fence-waits" PauseTolerated { node: NodeId, wait: Span }
-        => "node {node} may only be paused, so it is not switched off for {wait} \
+        => "node {node} may only be paused, so it is not switched off for {wait:#} \
             (tolerated_pause), unless its device reports that it is off";
     Info "fence-waits" StandbyLeftOn { node: NodeId }
         => "node {node} is not switched off, because one of the two nodes is in standby and runs \
@@ -263,12 +263,12 @@ events! {
         => "group {group} {change}: {reason}";
     Info "group-starting" GroupStarting { group: GroupId } => "group {group} is starting here";
     Info "group-running" GroupRunning { group: GroupId, lasted: Span }
-        => "group {group} runs here, after {lasted}";
+        => "group {group} runs here, after {lasted:#}";
     Info "adopted" GroupAdopted { group: GroupId }
         => "group {group} was found running here and is kept as it is";
     Info "group-stopping" GroupStopping { group: GroupId } => "group {group} is stopping here";
     Info "group-stopped" GroupStopped { group: GroupId, lasted: Span }
-        => "group {group} is stopped here, after {lasted}";
+        => "group {group} is stopped here, after {lasted:#}";
     Info "group-restarting" GroupRestarting { group: GroupId, by_operator: bool }
         => "group {group} restarts here{}",
            if *by_operator { ", as an operator asked" }
@@ -278,9 +278,9 @@ events! {
     Error "edit-withdrawn" EditWithdrawn { group: GroupId, resource: ResourceId, reason: String }
         => "{reason}; {group} goes on without its new resources";
     Info "prepared" Prepared { group: GroupId, took: Span }
-        => "group {group} is prepared for its move, after {took}";
+        => "group {group} is prepared for its move, after {took:#}";
     Info "drained" Drained { group: GroupId, took: Span, connections_cut: u32 }
-        => "group {group} is drained after {took}; connections to be cut: {connections_cut}";
+        => "group {group} is drained after {took:#}; connections to be cut: {connections_cut}";
     Warning "move-step-failed" MoveStepFailed { group: GroupId, reason: String }
         => "{reason}; group {group} goes on without that";
     Info "reboot" RebootProgress { message: String } => "{message}";
@@ -303,10 +303,10 @@ events! {
         => "group {group} failed on node {node}: {reason}";
     Info "trying-again" RetryingHere { group: GroupId, next_in: Span }
         => "group {group} failed here and no other node took it over, so it is tried again; if it \
-            fails, the next try is in {next_in}";
+            fails, the next try is in {next_in:#}";
     Info "trying-again" Retrying { group: GroupId, next_in: Span }
         => "group {group} failed wherever it could run and is tried again; if it fails again, the \
-            next try is in {next_in}";
+            next try is in {next_in:#}";
     Warning "start-waits" StartWaits { node: NodeId, group: GroupId, reason: String }
         => "group {group}: {reason}";
 
@@ -346,9 +346,9 @@ events! {
         => "{reason}; it was running and is checked again";
     Error "group-frozen" GroupFrozen
         { group: GroupId, resource: ResourceId, reason: String, lasted: Span }
-        => "group {group} runs, but its clients have been waiting for {lasted}: {reason}";
+        => "group {group} runs, but its clients have been waiting for {lasted:#}: {reason}";
     Info "group-thawed" GroupThawed { group: GroupId, lasted: Span }
-        => "group {group} is no longer frozen, after {lasted}";
+        => "group {group} is no longer frozen, after {lasted:#}";
     Info "drbd-handler" HandlerRequest { group: GroupId, request: String }
         => "DRBD's handler asks to {request}";
     Warning "copy-stale" CopyStale { group: GroupId, node: NodeId, owner: NodeId }
