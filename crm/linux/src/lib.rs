@@ -10,6 +10,7 @@ pub mod child;
 pub mod deadline;
 pub mod error_line;
 pub mod interactive_child;
+pub mod interfaces;
 pub mod kernel;
 pub mod mountinfo;
 #[allow(unsafe_code)]

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
 
+use crm_linux::interfaces;
 use crm_linux::mountinfo::Table;
 use nix::sys::prctl;
 use nix::sys::wait::{WaitPidFlag, waitpid};
@@ -153,16 +154,8 @@ fn descendants() -> Result<Vec<Process>, Failure> {
 }
 
 fn addresses() -> BTreeSet<String> {
-    let all = nix::ifaddrs::getifaddrs().into_iter().flatten();
-    all.filter_map(|one| {
-        let address = one.address?;
-        let ip = address
-            .as_sockaddr_in()
-            .map(|v4| v4.ip().to_string())
-            .or_else(|| address.as_sockaddr_in6().map(|v6| v6.ip().to_string()))?;
-        Some(format!("{ip} on {}", one.interface_name))
-    })
-    .collect()
+    let all = interfaces::addresses().unwrap_or_default();
+    all.iter().map(|address| format!("{} on {}", address.ip, address.label)).collect()
 }
 
 const REAPS_EVERY: Duration = Duration::from_millis(20);

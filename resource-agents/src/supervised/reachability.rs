@@ -6,6 +6,7 @@ use std::io::{self, ErrorKind};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
+use crm_linux::interfaces;
 use socket2::{Domain, Socket, Type};
 
 use super::listener;
@@ -112,9 +113,5 @@ fn routes_to_loopback() -> bool {
 }
 
 pub(crate) fn is_on_this_node(ip: IpAddr) -> bool {
-    let mut all = nix::ifaddrs::getifaddrs().into_iter().flatten().filter_map(|it| it.address);
-    all.any(|address| match ip {
-        IpAddr::V4(ip) => address.as_sockaddr_in().is_some_and(|it| it.ip() == ip),
-        IpAddr::V6(ip) => address.as_sockaddr_in6().is_some_and(|it| it.ip() == ip),
-    })
+    interfaces::addresses().unwrap_or_default().iter().any(|address| address.ip == ip)
 }

@@ -4,6 +4,7 @@
 //! so the answer goes there. Their sockets are aborted instead.
 
 use super::{Connection, sockets};
+use crm_linux::interfaces;
 use std::collections::BTreeSet;
 use std::io;
 use std::net::IpAddr;
@@ -37,10 +38,5 @@ pub(super) fn abort(address: IpAddr, connections: &[Connection]) -> io::Result<(
 
 /// The addresses of this machine's interfaces.
 pub(super) fn own_addresses() -> io::Result<BTreeSet<IpAddr>> {
-    let all = nix::ifaddrs::getifaddrs()?.filter_map(|interface| interface.address);
-    let addresses = all.filter_map(|own| match own.as_sockaddr_in() {
-        Some(own) => Some(IpAddr::from(own.ip())),
-        None => own.as_sockaddr_in6().map(|own| IpAddr::from(own.ip())),
-    });
-    Ok(addresses.collect())
+    Ok(interfaces::addresses()?.iter().map(|address| address.ip).collect())
 }

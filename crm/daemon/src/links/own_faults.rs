@@ -7,6 +7,7 @@ use crate::event_loop::loop_event::LoopSender;
 use crm_api::LinkCounters;
 use crm_collections::SortedMap;
 use crm_core::data::status::event::{EventCode, EventData, LinkFault};
+use crm_linux::interfaces::{self, InterfaceAddress};
 use nix::net::if_::InterfaceFlags;
 use std::io::ErrorKind;
 use std::net::{IpAddr, SocketAddr, UdpSocket};
@@ -18,14 +19,6 @@ const RECHECK: Duration = Duration::from_secs(1);
 /// The handle of the task that checks.
 #[derive(Debug, Default)]
 pub(crate) struct OwnFaults(Option<watch::Sender<Vec<LinkCounters>>>);
-
-/// One address of an interface of this machine.
-#[derive(Clone, Debug)]
-struct Interface {
-    name: String,
-    address: IpAddr,
-    flags: InterfaceFlags,
-}
 
 impl OwnFaults {
     /// Whether this event suggests that an interface has changed.
@@ -54,7 +47,9 @@ async fn report_changes(mut links: watch::Receiver<Vec<LinkCounters>>, to_loop: 
         }
         let current = links.borrow_and_update().clone();
         // The kernel answers under a lock that a network driver may hold for long.
-        let read = tokio::task::spawn_blocking(move || Some(faults(&current, &interfaces()?)));
+        let read = tokio::task::spawn_blocking(move || {
+            Some(faults(&current, &interfaces::addresses().ok()?))
+        });
         let Ok(Some(found)) = read.await else { continue };
         for (link, fault) in found.iter().filter(|(link, fault)| known.get(*link) != Some(*fault)) {
             to_loop.event(EventData::OwnLinkFault { link: *link, fault: fault.clone() });
@@ -66,32 +61,19 @@ async fn report_changes(mut links: watch::Receiver<Vec<LinkCounters>>, to_loop: 
     }
 }
 
-fn interfaces() -> Option<Vec<Interface>> {
-    let all = nix::ifaddrs::getifaddrs().ok()?.filter_map(|found| {
-        let address = found.address?;
-        let v4 = address.as_sockaddr_in().map(|it| IpAddr::from(it.ip()));
-        let address = v4.or_else(|| address.as_sockaddr_in6().map(|it| it.ip().into()))?;
-        Some(Interface { name: found.interface_name, address, flags: found.flags })
-    });
-    Some(all.collect())
-}
-
-fn faults(links: &[LinkCounters], interfaces: &[Interface]) -> SortedMap<u8, LinkFault> {
-    let is_connected = |it: &Interface| {
-        it.flags.contains(InterfaceFlags::IFF_RUNNING)
-            && !it.flags.contains(InterfaceFlags::IFF_LOOPBACK)
+fn faults(links: &[LinkCounters], own: &[InterfaceAddress]) -> SortedMap<u8, LinkFault> {
+    let is_connected = |address: &InterfaceAddress| {
+        address.flags.contains(InterfaceFlags::IFF_RUNNING)
+            && !address.flags.contains(InterfaceFlags::IFF_LOOPBACK)
     };
     let fault = |link: &LinkCounters| {
-        let address = link.address.parse::<SocketAddr>().ok().map(|it| it.ip());
-        let found = interfaces.iter().find(|it| Some(it.address) == address);
+        let address = link.address.parse::<SocketAddr>().ok().map(|socket| socket.ip());
+        let found = own.iter().find(|candidate| Some(candidate.ip) == address);
         match (found, address) {
-            // The label of an address, such as `eth0:1`, is not the name of its interface.
-            (Some(Interface { name, flags, .. }), _)
-                if !flags.contains(InterfaceFlags::IFF_RUNNING) =>
-            {
-                let interface = name.split(':').next().unwrap_or(name).to_owned();
-                let offline = !interfaces.iter().any(is_connected);
-                Some(match flags.contains(InterfaceFlags::IFF_UP) {
+            (Some(found), _) if !found.flags.contains(InterfaceFlags::IFF_RUNNING) => {
+                let interface = found.interface().to_owned();
+                let offline = !own.iter().any(is_connected);
+                Some(match found.flags.contains(InterfaceFlags::IFF_UP) {
                     true => LinkFault::NoCarrier { interface, offline },
                     false => LinkFault::InterfaceDown { interface },
                 })
@@ -116,9 +98,10 @@ mod tests {
 
     fn fault(address: &str, interfaces: &[(&str, &str, InterfaceFlags)]) -> Option<LinkFault> {
         let link = LinkCounters { address: format!("{address}:694"), ..LinkCounters::default() };
-        let interface = |(name, address, flags): &(&str, &str, InterfaceFlags)| Interface {
-            name: (*name).to_owned(),
-            address: address.parse().expect("an address"),
+        let interface = |(label, ip, flags): &(&str, &str, InterfaceFlags)| InterfaceAddress {
+            ip: ip.parse().expect("an address"),
+            netmask: None,
+            label: (*label).to_owned(),
             flags: *flags,
         };
         faults(&[link], &Vec::from_iter(interfaces.iter().map(interface))).remove(&0)

@@ -1,6 +1,6 @@
 //! This machine's addresses, and their subnets.
 
-use nix::sys::socket::SockaddrStorage;
+use crm_linux::interfaces;
 use serde::{Deserialize, Serialize};
 use std::net::IpAddr;
 
@@ -18,17 +18,12 @@ impl OwnAddress {
 }
 
 pub fn own_addresses() -> Vec<OwnAddress> {
-    let ip_of = |address: SockaddrStorage| {
-        let four = address.as_sockaddr_in().map(|it| IpAddr::from(it.ip()));
-        four.or_else(|| address.as_sockaddr_in6().map(|it| IpAddr::from(it.ip())))
-    };
-    let all = nix::ifaddrs::getifaddrs().into_iter().flatten().filter_map(|it| {
-        let prefix = match ip_of(it.netmask?)? {
+    let all = interfaces::addresses().into_iter().flatten().filter_map(|address| {
+        let prefix = match address.netmask? {
             IpAddr::V4(mask) => mask.to_bits().count_ones(),
             IpAddr::V6(mask) => mask.to_bits().count_ones(),
         };
-        let interface = it.interface_name.split(':').next()?.to_owned();
-        Some(OwnAddress { ip: ip_of(it.address?)?, prefix, interface })
+        Some(OwnAddress { ip: address.ip, prefix, interface: address.interface().to_owned() })
     });
     all.collect()
 }

@@ -4,8 +4,7 @@
 use crm_agents::metadata::ClaimKind;
 use crm_core::data::readiness::ResourceOrder;
 use crm_core::model::Resource;
-use nix::ifaddrs::getifaddrs;
-use nix::sys::socket::SockaddrStorage;
+use crm_linux::interfaces;
 use std::net::IpAddr;
 
 pub(super) fn fault(order: &ResourceOrder) -> Option<String> {
@@ -17,8 +16,8 @@ pub(super) fn fault(order: &ResourceOrder) -> Option<String> {
         order.spec.params.get(name) == Some(&value.replace(&old.to_string(), &new.to_string()))
     });
 
-    let networks =
-        getifaddrs().ok()?.filter_map(|it| Some((ip_of(it.address?)?, ip_of(it.netmask?)?)));
+    let addresses = interfaces::addresses().ok()?;
+    let networks = addresses.iter().filter_map(|own| Some((own.ip, own.netmask?)));
     let networks = Vec::from_iter(networks.filter(|(own, _)| *own != old));
     let is_near = |ip: IpAddr| {
         networks.iter().any(|(own, mask)| {
@@ -31,11 +30,6 @@ pub(super) fn fault(order: &ResourceOrder) -> Option<String> {
 
 fn address_of(resource: &Resource) -> Option<IpAddr> {
     resource.claimed(ClaimKind::Address).next()?.parse().ok()
-}
-
-pub(super) fn ip_of(address: SockaddrStorage) -> Option<IpAddr> {
-    let v4 = address.as_sockaddr_in().map(|it| IpAddr::from(it.ip()));
-    v4.or_else(|| address.as_sockaddr_in6().map(|it| IpAddr::from(it.ip())))
 }
 
 fn bits(ip: IpAddr) -> u128 {

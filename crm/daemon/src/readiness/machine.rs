@@ -8,7 +8,7 @@ use crate::setup_checks::fence_wiring::{BMC_QUERY, has_bmc};
 use crate::setup_checks::{drain_faults, fencing_faults, group_faults};
 use crm_core::data::readiness::{FileState, Findings, ReadinessFault, ReadinessOrder, Subject};
 use crm_core::types::id::{Digest, NodeId};
-use nix::ifaddrs::getifaddrs;
+use crm_linux::interfaces;
 use ring::digest::{Context, SHA256};
 use std::cell::RefCell;
 use std::fs::{self, OpenOptions};
@@ -117,8 +117,7 @@ fn unwritable(directory: &Path) -> Option<ReadinessFault> {
 
 /// A socket stays bound when its address is removed, so the links themselves do not show that.
 fn present_addresses() -> Option<Vec<IpAddr>> {
-    let addresses = getifaddrs().ok()?.filter_map(|interface| interface.address);
-    Some(addresses.filter_map(super::changed_address::ip_of).collect())
+    Some(interfaces::addresses().ok()?.iter().map(|address| address.ip).collect())
 }
 
 pub(super) fn has_address(text: &str) -> bool {

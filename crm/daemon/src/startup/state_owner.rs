@@ -10,6 +10,7 @@ use crate::store::{StateFile, replace_file};
 use crm_core::data::record::Stored;
 use crm_core::model::Cluster;
 use crm_core::types::id::NodeId;
+use crm_linux::interfaces;
 use std::io;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
@@ -91,14 +92,8 @@ fn line(node: &NodeId, stored: &Stored) -> String {
 /// Whether an interface has one of the node's link addresses. A test bind would prove nothing with
 /// `ip_nonlocal_bind` set.
 pub(crate) fn has_link_address(cluster: &Cluster, node: &NodeId) -> bool {
-    let interfaces = nix::ifaddrs::getifaddrs().into_iter().flatten();
-    let local: Vec<IpAddr> = interfaces
-        .filter_map(|interface| {
-            let address = interface.address?;
-            let four = address.as_sockaddr_in().map(|four| four.ip().into());
-            four.or(address.as_sockaddr_in6().map(|six| six.ip().into()))
-        })
-        .collect();
+    let local: Vec<IpAddr> =
+        interfaces::addresses().into_iter().flatten().map(|own| own.ip).collect();
     let links = cluster.node(node).into_iter().flat_map(|node| &node.links);
     let mut addresses = links.filter_map(|link| parse_address(link, cluster.timing.port).ok());
     addresses.any(|address| address.ip().is_loopback() || local.contains(&address.ip()))
