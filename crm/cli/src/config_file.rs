@@ -51,3 +51,8 @@ pub(crate) fn protect_new_output() {
         let _ = file.set_permissions(Permissions::from_mode(crm_daemon::CONFIG_MODE));
     }
 }
+
+/// The configuration in force on this node; empty if the daemon cannot be asked.
+pub(crate) fn in_force(place: &NodePaths) -> String {
+    Session::open(place).and_then(|mut session| session.config()).ok().flatten().unwrap_or_default()
+}

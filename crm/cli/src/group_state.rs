@@ -1,9 +1,9 @@
 //! The state of a group, as `crm status` shows it and as commands wait for it.
 
-use crate::wait::phase;
 use crm_api::{is_left_broken, is_served};
 use crm_core::data::packet::GroupPhase;
 use crm_core::data::status::{GroupStatus, NodeState, Reason, Status};
+use crm_core::types::id::GroupId;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum GroupState {
@@ -64,4 +64,21 @@ pub(crate) fn other_copies(group: &GroupStatus, status: &Status) -> Option<Strin
 
 pub(crate) fn is_running(group: &GroupStatus, status: &Status) -> bool {
     GroupState::of(group, status) == GroupState::Running
+}
+
+pub(crate) fn find_group<'a>(status: &'a Status, group: &GroupId) -> Option<&'a GroupStatus> {
+    status.groups.iter().find(|found| found.id == *group)
+}
+
+/// A phase as people say it.
+pub(crate) fn phase(phase: GroupPhase) -> &'static str {
+    match phase {
+        GroupPhase::Unknown => "unknown",
+        GroupPhase::Stopped => "stopped",
+        GroupPhase::Starting => "starting",
+        GroupPhase::Running => "running",
+        GroupPhase::Stopping => "stopping",
+        GroupPhase::Failed => "failed",
+        GroupPhase::StopFailed => "stop failed",
+    }
 }

@@ -1,8 +1,8 @@
 //! The operator's commands.
 //!
-//! Each command is one file under `command`; what they print goes through `output::Output`,
-//! which ends quietly when the reader goes away. Data goes to the standard output, everything
-//! else to the standard error.
+//! Each command is one file under `command`, and the steps that they share are under `steps`. What
+//! they print goes through `output::Output`, which ends quietly when the reader goes away. Data
+//! goes to the standard output, everything else to the standard error.
 
 // No panic on any input.
 #![cfg_attr(not(test), warn(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
@@ -25,7 +25,7 @@ mod paths;
 mod render;
 mod resource_checks;
 mod started_at_boot;
-mod wait;
+mod steps;
 
 use args::{Args, Command};
 use clap::Parser;

@@ -159,3 +159,9 @@ pub(crate) fn read_file(path: &std::path::Path) -> Result<String, Failure> {
         .map(|bytes| crm_text::decode(&bytes))
         .map_err(|error| Failure::failed(format!("{} cannot be read: {error}", path.display())))
 }
+
+/// Prints the last line of a command that has succeeded.
+pub(crate) fn done(output: &mut Output, text: &str) -> Result<Exit, Failure> {
+    output.line(text)?;
+    Ok(Exit::Done)
+}

@@ -1,8 +1,8 @@
 //! `--if-needed` of `crm init` and `crm join`: whether this node is in the intended cluster already.
 
-use super::join::own_name;
 use crate::args::NodePaths;
 use crate::output::{Failure, Output};
+use crate::steps::this_machine::own_name;
 use crm_core::model::Cluster;
 use crm_daemon::OwnName;
 use std::net::{IpAddr, SocketAddr};

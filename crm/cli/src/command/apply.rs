@@ -1,13 +1,14 @@
 //! `crm apply`: check, show what would change, ask, commit to all nodes or to none.
 
-use super::apply_preview::{Options, Source, Wanted, preview};
 use super::apply_reminders::{keep, removed_nodes_warning};
-use super::change::agreed;
-use super::precheck::ObjectionKind;
-use super::script_result::{self, PreviewResult, ScriptResult};
 use crate::args::{Apply, NodePaths};
 use crate::daemon_client::Session;
 use crate::output::{Failure, Output, say};
+use crate::steps::apply_preview::{Options, Source, Wanted, preview};
+use crate::steps::apply_settings;
+use crate::steps::confirm::agreed;
+use crate::steps::precheck::ObjectionKind;
+use crate::steps::script_result::{self, PreviewResult, ScriptResult};
 use crm_api::Exit;
 use crm_core::data::command::Command;
 use crm_core::data::revision::{ApplyOptions, REVISIONS_MINOR};
@@ -122,7 +123,7 @@ fn apply(
     if let Some(left) = removed_nodes_warning(&old, &new) {
         output.line(left)?;
     }
-    super::service::apply_settings::report(session, (&old, &new), args.wait, output)
+    apply_settings::report(session, (&old, &new), args.wait, output)
 }
 
 /// Names the person behind `sudo` in the history, if all nodes keep one.

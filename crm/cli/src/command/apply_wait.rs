@@ -1,9 +1,10 @@
 //! `crm apply --wait`: waits until every group that should run does so under the new configuration.
 
-use super::change::{runs, stopped_on_purpose};
 use crate::daemon_client::Session;
 use crate::output::Failure;
-use crate::wait::{Progress, wait};
+use crate::steps::everywhere;
+use crate::steps::group_progress::{runs, stopped_on_purpose};
+use crate::steps::wait::{Progress, wait};
 use crm_core::data::packet::{GroupPhase, RestartValidation};
 use crm_core::data::status::{NodeState, Status};
 use crm_core::model::Cluster;
@@ -58,8 +59,7 @@ fn judge(status: &Status, cluster: &Cluster, committed: Stamp) -> Progress {
         }
         let service = status.everywhere.iter().find(|it| it.name == id.as_str());
         if rollout.waits_for.is_some()
-            && let Some(Progress::Failed(why)) =
-                service.map(|it| super::everywhere::runs(it, status))
+            && let Some(Progress::Failed(why)) = service.map(|it| everywhere::runs(it, status))
         {
             return Progress::Failed(format!("{why}; the change goes no further"));
         }

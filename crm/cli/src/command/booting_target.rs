@@ -1,8 +1,8 @@
 //! `crm migrate` to a node that has just started: waits a moment for its reports and its copy.
 
-use super::change::find;
 use crate::args::Waiting;
 use crate::daemon_client::Session;
+use crate::group_state::find_group;
 use crate::output::{Failure, say};
 use crm_api::{Annotations, is_copy_cut_off};
 use crm_core::data::status::{GroupStatus, Obstacle, Verdict};
@@ -30,7 +30,9 @@ pub(super) fn await_target(
     let (began, mut has_said) = (Instant::now(), false);
     loop {
         let status = session.status()?;
-        let Some(found) = find(&status, group).filter(|_| status.quorum) else { return Ok(()) };
+        let Some(found) = find_group(&status, group).filter(|_| status.quorum) else {
+            return Ok(());
+        };
         let Some(owner) = found.owner.as_ref().filter(|it| Some(*it) != to) else { return Ok(()) };
         let others = found.verdicts.iter().filter(|it| it.node != *owner);
         let targets = others.filter(|it| to.is_none_or(|to| it.node == *to));

@@ -1,18 +1,18 @@
 //! `crm check`: validates a configuration, warns about risks, and prints the failover budgets.
 
-use super::witness_store::StoreCheck;
 use crate::agent_catalog::Installed;
 use crate::args::{Check, NodePaths};
 use crate::daemon_client::Session;
 use crate::fence_timings;
 use crate::output::{Failure, Output, counted};
 use crate::render::tie_wait;
-use crate::started_at_boot::started_at_boot;
+use crate::steps::drbd_review;
+use crate::steps::this_machine::this_machine;
+use crate::steps::witness_store::StoreCheck;
 use crm_api::{Exit, ProblemKind};
-use crm_config::{Checked, Here, MeasuredGap, Severity};
+use crm_config::{Here, MeasuredGap, Severity};
 use crm_core::data::status::{NodeState, NodeStatus};
 use crm_core::model::Cluster;
-use crm_daemon::OwnName;
 use std::path::Path;
 
 pub(crate) fn run(place: &NodePaths, args: Check, output: &mut Output) -> Result<Exit, Failure> {
@@ -38,7 +38,7 @@ pub(crate) fn run(place: &NodePaths, args: Check, output: &mut Output) -> Result
     let is_accepted = checked.cluster.is_some()
         && store.as_ref().is_none_or(|store| store.severity() != Some(Severity::Error));
     let mut not_ready = not_ready(place, checked.cluster.as_ref());
-    let drbd = checked.cluster.as_ref().map(super::drbd::warnings).unwrap_or_default();
+    let drbd = checked.cluster.as_ref().map(drbd_review::warnings).unwrap_or_default();
     // This node reports its own file to the cluster too.
     not_ready.retain(|line| !drbd.iter().any(|finding| line.ends_with(finding)));
     let pauses = checked.cluster.as_ref().map(crm_config::pause_limits).unwrap_or_default();
@@ -142,40 +142,9 @@ fn not_ready(place: &NodePaths, cluster: Option<&Cluster>) -> Vec<String> {
     found.map(|problem| problem.line(None)).collect()
 }
 
-pub(crate) fn check(path: &Path, text: &str) -> Checked {
-    crm_config::check(&path.display().to_string(), text, &Installed)
-}
-
-/// The configuration in force on this node; empty if the daemon cannot be asked.
-pub(crate) fn in_force(place: &NodePaths) -> String {
-    Session::open(place).and_then(|mut session| session.config()).ok().flatten().unwrap_or_default()
-}
-
-/// What `crm init` and `crm apply` compare a file with. `name` overrides the host name.
-pub(super) fn this_machine(
-    place: &NodePaths,
-    text: &str,
-    in_force: &str,
-    name: Option<&str>,
-) -> (Here, Option<Cluster>) {
-    let mut here = Here { in_force: in_force.to_owned(), ..Here::default() };
-    let described = crm_config::with_meta_data(text, in_force, &Installed);
-    let Ok(cluster) = crm_config::parse(&described) else { return (here, None) };
-
-    let own = OwnName::new(name.or(std::env::var("CRM_NODE").ok().as_deref()));
-    here.node =
-        own.ok().and_then(|name| name.in_cluster(&cluster)).filter(|id| cluster.node(id).is_some());
-    here.mismatches = crate::setup_checks::mismatches(&place.state, &cluster, here.node.as_ref());
-    if let Some(node) = &here.node {
-        here.unfit_drbd = crate::setup_checks::drbd_host::unfit_for_early_takeover(&cluster, node);
-        here.started_at_boot = started_at_boot(Path::new("/"), &cluster);
-    }
-    (here, Some(cluster))
-}
-
 /// The same, with the watchdog device and the daemon's measurements.
 fn here(place: &NodePaths, text: &str) -> Here {
-    let (mut here, cluster) = this_machine(place, text, &in_force(place), None);
+    let (mut here, cluster) = this_machine(place, text, &crate::config_file::in_force(place), None);
     let Some(cluster) = cluster else { return here };
     if let Some(node) = here.node.as_ref().and_then(|own| cluster.node(own)) {
         let device = node.watchdog.iter().filter(|device| !Path::new(device).exists());

@@ -6,7 +6,8 @@ use crate::group_state::is_running;
 use crate::local_time;
 use crate::output::{Failure, Output, say};
 use crate::render::table::table;
-use crm_api::{Exit, Reply, Request, RevisionsReport};
+use crate::steps::revisions::revision_text;
+use crm_api::{Exit, RevisionsReport};
 use crm_core::data::revision::Revision;
 use std::time::Duration;
 
@@ -38,22 +39,6 @@ pub(crate) fn run(
             }
             changes.iter().try_for_each(|it| output.line(it.to_string())).map(|()| Exit::Done)
         }
-    }
-}
-
-pub(super) fn revision_text(session: &mut Session, number: u32) -> Result<String, Failure> {
-    if session.revisions()?.revisions.iter().all(|it| it.number != number) {
-        return Err(Failure::refused(
-            format!("there is no revision {number}"),
-            "`crm config history` lists those that are kept",
-        ));
-    }
-    match session.ask(Request::RevisionText { number })? {
-        Reply::RevisionText(Some(text)) => Ok(text),
-        _ => Err(Failure::refused(
-            format!("this node has missed revision {number}, and no other node has sent it yet"),
-            "try again when a node is online that was online then",
-        )),
     }
 }
 

@@ -1,10 +1,10 @@
 //! `crm confirm-dead`: the operator vouches that a silent node is off.
 
-use super::change::{done, question};
 use super::confirm_power::needs_switching_off;
 use crate::args::ConfirmDead;
 use crate::daemon_client::Session;
-use crate::output::{Failure, Output, say};
+use crate::output::{Failure, Output, done, say};
+use crate::steps::confirm::question;
 use crm_api::{Exit, ProblemKind, Snapshot};
 use crm_core::data::command::Command;
 use crm_core::data::status::{NodeState, NodeStatus, Status, Warning};

@@ -1,10 +1,10 @@
 //! R20: `crm confirm-dead` shows what the node's fencing devices report, and offers to switch a
 //! running machine off. The daemon asks them again before it takes the confirmation.
 
-use super::change::agreed;
 use crate::args::ConfirmDead;
 use crate::daemon_client::Session;
 use crate::output::{Failure, say};
+use crate::steps::confirm::agreed;
 use crm_api::{DeviceCheck, Reply, Request};
 use crm_core::types::id::NodeId;
 use std::io::IsTerminal;

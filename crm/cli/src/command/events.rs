@@ -2,9 +2,10 @@
 
 use crate::args::{Events, NodePaths};
 use crate::local_time;
-use crate::output::{Failure, Output, Tone};
-use crm_api::{ApiError, Client, Exit, Refusal, StampedEvent, Stream, moment};
-use crm_core::data::status::event::Severity;
+use crate::output::{Failure, Output};
+use crate::render;
+use crate::steps::history::history;
+use crm_api::{Client, Exit, StampedEvent};
 use std::collections::VecDeque;
 use std::time::Duration;
 
@@ -57,23 +58,6 @@ fn long_ago(place: &NodePaths, age: Duration) -> Result<u64, Failure> {
     Ok(u64::try_from(now.saturating_sub(age).as_micros()).unwrap_or(u64::MAX))
 }
 
-/// Streams the cluster's history. An older daemon has none, so fall back to its own events since it started.
-pub(crate) fn history(
-    place: &NodePaths,
-    since: Option<u64>,
-    follow: bool,
-) -> Result<impl Iterator<Item = Result<StampedEvent, ApiError>> + use<>, Failure> {
-    let mut first = Client::connect(place.socket())?.history(since, follow)?;
-    let head = first.next();
-    let is_older = matches!(&head, Some(Err(ApiError::Problem(problem))) if problem.kind == Refusal::BadRequest);
-    let (head, rest): (_, Stream) = if is_older {
-        (None, Client::connect(place.socket())?.stream(None, follow)?)
-    } else {
-        (head, first)
-    };
-    Ok(head.into_iter().chain(rest))
-}
-
 fn concerns(stamped: &StampedEvent, args: &Events) -> bool {
     let event = &stamped.event;
     let of_group = |group: &String| event.group.as_ref().is_some_and(|id| id.as_str() == group);
@@ -89,27 +73,5 @@ fn print(stamped: &StampedEvent, json: bool, output: &mut Output) -> Result<(), 
             .map_err(|error| Failure::failed(format!("cannot print this as JSON: {error}")))?;
         return output.line(text);
     }
-    output.line(line(stamped, output))
-}
-
-/// Formats an event: time, node, kind and text.
-pub(crate) fn line(stamped: &StampedEvent, output: &Output) -> String {
-    let event = &stamped.event;
-    let tone = match event.severity {
-        Severity::Info => Tone::Faint,
-        Severity::Warning => Tone::Warn,
-        Severity::Error => Tone::Bad,
-    };
-    let time = moment(&stamped.time).map_or_else(|| stamped.time.clone(), local_time::precise);
-    let on = stamped.on.as_ref().map(|on| format!(" {on:<8}")).unwrap_or_default();
-    let kind = output.tone(tone, &format!("{:<18}", event.kind));
-    let mut text = format!("{time}{on} {kind} ");
-    if let Some(group) = &event.group {
-        text.push_str(&format!("[{group}"));
-        if let Some(resource) = &event.resource {
-            text.push_str(&format!("/{resource}"));
-        }
-        text.push_str("] ");
-    }
-    text + &event.text
+    output.line(render::event::line(stamped, output))
 }

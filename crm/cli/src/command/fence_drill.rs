@@ -1,11 +1,11 @@
 //! `crm fence-drill`: tests a node's fencing devices. It only queries the power state, unless `--cycle` is given.
 
-use super::change::agreed;
 use crate::args::NodePaths;
 use crate::daemon_client::Session;
 use crate::output::{Failure, Output};
 use crate::render;
 use crate::setup_checks::fence_wiring::{DrillMarker, miswiring};
+use crate::steps::confirm::agreed;
 use crm_api::{DeviceCheck, Exit, Reply, Request};
 use crm_config::{DeviceKind, FenceTraits};
 use crm_core::data::command::Command;

@@ -1,10 +1,11 @@
 //! `crm init`: creates a cluster on this machine: the keys, a first configuration and the first record.
 
-use super::join::own_name;
 use crate::agent_catalog::Installed;
 use crate::args::{Init, NodePaths};
 use crate::daemon_client::Session;
 use crate::output::{Failure, Output, say};
+use crate::steps::this_machine::{own_name, this_machine};
+use crate::steps::{drbd_review, key_file};
 use crm_agents::is_executable;
 use crm_api::Exit;
 use crm_config::DraftProtection;
@@ -35,7 +36,7 @@ pub(crate) fn run(place: &NodePaths, args: Init, output: &mut Output) -> Result<
         output.line(format!("wrote {}", file.display()))?;
     }
     let text = crate::output::read_file(&file)?;
-    let (here, _) = super::check::this_machine(place, &text, "", Some(&node));
+    let (here, _) = this_machine(place, &text, "", Some(&node));
     let checked = crm_config::check_here(&file.display().to_string(), &text, &Installed, &here);
     for diagnostic in &checked.diagnostics {
         say(diagnostic.render(false));
@@ -46,14 +47,14 @@ pub(crate) fn run(place: &NodePaths, args: Init, output: &mut Output) -> Result<
             "correct it and run `crm init` again",
         ));
     };
-    for warning in super::drbd::warnings(&cluster) {
+    for warning in drbd_review::warnings(&cluster) {
         say(format!("warning: {warning}"));
     }
 
     let keys = place.authkeys();
     check_no_existing_cluster(place, &cluster, &node)?;
     if !keys.exists() {
-        super::keygen::create(&keys)?;
+        key_file::create(&keys)?;
         output.line(format!("wrote {} (mode 0600): every node needs this file", keys.display()))?;
     }
     crm_daemon::create_cluster_with(
@@ -101,7 +102,7 @@ fn check_no_existing_cluster(
     let keys = match crm_daemon::load_keys(&place.authkeys()) {
         Ok(keys) => keys,
         Err(_) => {
-            let text = crm_wire::generate(super::keygen::random()?);
+            let text = crm_wire::generate(key_file::random()?);
             crm_wire::AuthKeys::parse("new keys", &text)
                 .map_err(|error| Failure::failed(error.to_string()))?
         }

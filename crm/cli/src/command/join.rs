@@ -3,10 +3,11 @@
 use crate::args::{Join, NodePaths};
 use crate::daemon_client::Session;
 use crate::output::{Failure, Output, say};
+use crate::steps::this_machine::own_name;
 use crm_api::Exit;
 use crm_core::model::Timing;
 use crm_core::types::id::NodeId;
-use crm_daemon::{ContactProbe, OwnName};
+use crm_daemon::ContactProbe;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -77,13 +78,4 @@ fn report_attempt(
         None => {}
     }
     Ok(())
-}
-
-/// This machine's node name, taken from its configuration file if there is one.
-pub(super) fn own_name(place: &NodePaths, given: Option<&str>) -> Result<NodeId, Failure> {
-    let text = std::fs::read_to_string(place.cluster_file()).ok();
-    let cluster = text.and_then(|text| crate::agent_catalog::read_cluster(&text));
-    OwnName::new(given)
-        .and_then(|name| name.node(cluster.as_ref()))
-        .map_err(|error| Failure::of(Exit::Usage, error))
 }

@@ -4,12 +4,12 @@
 use crate::args::{Keygen, NodePaths};
 use crate::daemon_client::Session;
 use crate::output::{Failure, Output, read_file, say};
+use crate::steps::key_file::{create, random, replace};
 use crm_api::{Exit, Reply, Request};
 use crm_core::data::command::Outcome;
 use crm_core::types::id::NodeId;
 use crm_wire::KeyId;
 use std::os::unix::fs::MetadataExt;
-use std::path::Path;
 use std::time::{Duration, Instant};
 
 /// How long all nodes together may take for a rotation.
@@ -69,7 +69,7 @@ fn for_witness(place: &NodePaths, output: &mut Output) -> Result<Exit, Failure> 
     rotate(place, true)?;
     let cluster = Session::open(place)?.status()?.cluster;
     let file = place.witness_authkeys();
-    let in_force = crm_config::parse(&super::check::in_force(place)).ok();
+    let in_force = crm_config::parse(&crate::config_file::in_force(place)).ok();
     if in_force.as_ref().is_some_and(|cluster| cluster.witness_store.is_some()) {
         let file = file.display();
         output.line(format!(
@@ -124,28 +124,4 @@ fn rotate(place: &NodePaths, witness: bool) -> Result<u8, Failure> {
         }
         std::thread::sleep(POLL_INTERVAL);
     }
-}
-
-/// Makes a new key file; never overwrites one.
-pub(crate) fn create(path: &Path) -> Result<(), Failure> {
-    if std::fs::symlink_metadata(path).is_ok() {
-        return Err(Failure::refused(
-            format!("{} exists already", path.display()),
-            "to change keys on a live cluster: `crm keygen --rotate`",
-        ));
-    }
-    replace(path, crm_wire::generate(random()?).as_bytes())
-}
-
-/// Replaces the file atomically, so that neither a daemon nor a power cut sees a partial file.
-fn replace(path: &Path, text: &[u8]) -> Result<(), Failure> {
-    crm_daemon::replace_file(path, text, 0o600)
-        .map_err(|error| Failure::failed(format!("{} cannot be written: {error}", path.display())))
-}
-
-pub(crate) fn random() -> Result<[u8; 32], Failure> {
-    let mut bytes = [0; 32];
-    ring::rand::SecureRandom::fill(&ring::rand::SystemRandom::new(), &mut bytes)
-        .map_err(|_| Failure::failed("the kernel gave no random bytes"))?;
-    Ok(bytes)
 }

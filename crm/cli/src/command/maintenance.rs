@@ -1,8 +1,7 @@
 //! `crm maintenance on` while groups start, stop or move. The coordinator lets those steps end.
 
-use super::change::find;
 use crate::daemon_client::Session;
-use crate::group_state::is_running;
+use crate::group_state::{find_group, is_running};
 use crate::output::{Failure, say};
 use crm_api::formatting;
 use crm_collections::SortedSet;
@@ -58,14 +57,15 @@ pub(super) fn await_steps(
 fn under_way(status: &Status, command: &Command) -> SortedSet<GroupId> {
     let Command::Maintain { group, .. } = command else { return status.under_way.clone() };
     let is_covered = |id: &&GroupId| {
-        let follows = find(status, id).and_then(|it| it.follows.as_ref());
+        let follows = find_group(status, id).and_then(|it| it.follows.as_ref());
         *id == group || follows.is_some_and(|it| it.service.as_str() == group.as_str())
     };
     status.under_way.iter().filter(is_covered).cloned().collect()
 }
 
 fn is_down(status: &Status, id: &GroupId) -> bool {
-    let wanted = find(status, id).filter(|it| !it.stopped_by_operator && !status.cluster_stopped);
+    let wanted =
+        find_group(status, id).filter(|it| !it.stopped_by_operator && !status.cluster_stopped);
     wanted.is_some_and(|group| !is_running(group, status))
 }
 

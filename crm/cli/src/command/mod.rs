@@ -1,10 +1,10 @@
-//! One file per command, or per family of commands that are alike.
+//! One file per command, or per family of commands that are alike, and the files that only one
+//! command uses. What several commands need is in `steps`. Only `change` calls other commands.
 
 pub(crate) mod agents;
 pub(crate) mod alerts;
 mod already_member;
 pub(crate) mod apply;
-mod apply_preview;
 mod apply_reminders;
 mod apply_wait;
 mod booting_target;
@@ -14,12 +14,12 @@ mod completion;
 pub(crate) mod config;
 mod confirm_dead;
 mod confirm_power;
+mod daemon_exit;
 pub(crate) mod demo;
-mod drained;
 pub(crate) mod drbd;
 pub(crate) mod events;
-mod everywhere;
 pub(crate) mod explain;
+mod fence;
 mod fence_drill;
 pub(crate) mod generate;
 pub(crate) mod import;
@@ -27,24 +27,16 @@ pub(crate) mod init;
 pub(crate) mod join;
 pub(crate) mod keygen;
 mod maintenance;
-mod outdated_edit;
 pub(crate) mod plan;
-mod precheck;
 mod probation;
 mod promote;
 mod reboot;
 pub(crate) mod rehearse;
 pub(crate) mod report;
-mod restart_progress;
-mod rollback;
-mod script_result;
 pub(crate) mod service;
-mod side_effects;
 mod standby;
-mod start_obstacle;
 pub(crate) mod status;
 pub(crate) mod top;
 pub(crate) mod web;
 pub(crate) mod why;
 pub(crate) mod witness;
-mod witness_store;

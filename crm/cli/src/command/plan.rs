@@ -1,13 +1,14 @@
 //! `crm plan`: what a configuration, a standby or the loss of a node would do. Nothing is changed.
 
-use super::events::history;
-use super::precheck::Prechecks;
-use super::script_result::{self, Move, PreviewResult, ScriptResult};
-use super::side_effects::asked_by;
 use crate::args::{NodePaths, Plan};
 use crate::daemon_client::Session;
 use crate::output::{Failure, Output, say};
-use crate::render::plan::{Death, Pace, draw_loss};
+use crate::render::plan::{Death, draw_loss};
+use crate::steps::apply_preview::{self, Source};
+use crate::steps::history::pace;
+use crate::steps::precheck::Prechecks;
+use crate::steps::script_result::{self, Move, PreviewResult, ScriptResult};
+use crate::steps::side_effects::asked_by;
 use crm_api::Exit;
 use crm_core::data::command::Command;
 use crm_core::data::config_change::CHANGES_MINOR;
@@ -28,10 +29,12 @@ fn plan(
     result: &mut ScriptResult,
     output: &mut Output,
 ) -> Result<(), Failure> {
-    let Some(node) = args.standby.as_ref().or(args.without.as_ref()) else {
-        return super::apply_preview::show(place, args.file.as_deref(), result, output);
-    };
     let mut session = Session::open(place)?;
+    let Some(node) = args.standby.as_ref().or(args.without.as_ref()) else {
+        let source = Source::File(args.file.as_deref());
+        apply_preview::preview(place, source, &None, &mut session, result, output)?;
+        return Ok(());
+    };
     let status = session.status()?;
     if !status.nodes.iter().any(|other| other.id.as_str() == node) {
         let names: Vec<&str> = status.nodes.iter().map(|node| node.id.as_str()).collect();
@@ -105,17 +108,4 @@ fn estimate(status: &Status, node: &NodeId) -> Preview {
         }
     });
     Preview { groups: changes.collect(), ..Preview::default() }
-}
-
-/// How long groups took the last time.
-pub(super) fn pace(place: &NodePaths, preview: &Preview) -> Result<Pace, Failure> {
-    let mut pace = Pace::default();
-    // Reading the history takes longer than the preview.
-    if !preview.groups.iter().any(|it| matches!(it.effect, Impact::Moves | Impact::Restarts)) {
-        return Ok(pace);
-    }
-    for event in history(place, None, false)? {
-        pace.tell(&event?);
-    }
-    Ok(pace)
 }

@@ -1,9 +1,9 @@
 //! `crm apply --revert-on-failure`: waits for the cluster's verdict on the edit.
 
-use super::script_result::ScriptResult;
 use crate::args::NodePaths;
 use crate::daemon_client::Session;
 use crate::output::{Failure, say};
+use crate::steps::script_result::ScriptResult;
 use crm_api::{Exit, RevisionsReport};
 use crm_collections::SortedMap;
 use crm_core::model::{Cluster, Group};

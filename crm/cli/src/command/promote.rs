@@ -3,12 +3,14 @@
 //! Run on the node that has the older copy. The cluster first commits that this copy is authoritative; only then is DRBD forced to accept an outdated
 //! disk.
 
-use super::change::{done, find, limit, not_in_maintenance, question, runs, why};
 use crate::args::Promote;
 use crate::daemon_client::Session;
 use crate::drbd_handler::copies_of;
-use crate::output::{Failure, Output, say};
-use crate::wait::wait;
+use crate::group_state::find_group;
+use crate::output::{Failure, Output, done, say};
+use crate::steps::confirm::question;
+use crate::steps::group_progress::runs;
+use crate::steps::wait::{limit, not_in_maintenance, wait, why};
 use crm_api::Exit;
 use crm_core::data::command::Command;
 use crm_core::data::status::{GroupStatus, Status};
@@ -33,7 +35,7 @@ pub(super) fn run(
             format!("run this command on {node}, because it may have to force DRBD there"),
         ));
     }
-    let Some(found) = find(&status, &group) else {
+    let Some(found) = find_group(&status, &group) else {
         return Err(Failure::refused(format!("there is no group {group}"), "see `crm status`"));
     };
     not_in_maintenance(

@@ -1,10 +1,12 @@
 //! `crm reboot`: shows the steps, begins the run, and follows it. The coordinator carries it out.
 
-use super::change::{agreed, done};
-use super::precheck::Prechecks;
 use crate::args::{NodePaths, Reboot};
 use crate::daemon_client::Session;
-use crate::output::{Failure, Output, say};
+use crate::group_state::find_group;
+use crate::output::{Failure, Output, done, say};
+use crate::steps::confirm::agreed;
+use crate::steps::drained;
+use crate::steps::precheck::Prechecks;
 use crm_api::Exit;
 use crm_core::data::command::Command;
 use crm_core::data::preview::{Impact, Scenario};
@@ -55,7 +57,7 @@ fn show_steps(
     let updates = cluster.is_some_and(|it| it.planned.reboot.update.is_some());
     let mut nodes =
         only.map_or_else(|| status.nodes.iter().map(|it| it.id.clone()).collect(), |it| vec![it]);
-    let has_owner = |id: &_| super::change::find(&status, id).is_some_and(|it| it.owner.is_some());
+    let has_owner = |id: &_| find_group(&status, id).is_some_and(|it| it.owner.is_some());
     let first = status.next_to_reboot(&nodes, has_owner);
     let chosen = first.clone().ok().flatten();
     nodes.sort_by_key(|node| (Some(node) != chosen.as_ref(), status.reboot_rank(node)));
@@ -80,7 +82,7 @@ fn show_steps(
         if let Some(objection) = Prechecks::of_moves(place, &status, &preview).objections.pop() {
             return Err(Failure::refused(objection.text, hint));
         }
-        super::drained::warn_of_faults(&status, &preview);
+        drained::warn_of_faults(&status, &preview);
 
         let again = arrivals.iter().filter(|(_, to)| *to == node);
         let mut steps = Vec::from_iter(again.map(|(group, _)| format!("move {group} again")));

@@ -1,6 +1,7 @@
 //! `crm verify`, `crm replay` and `crm simulate`: test a configuration under faults by running the real cluster logic on virtual time. The local
 //! daemon is only asked how long the fencing devices take.
 
+use crate::agent_catalog::Installed;
 use crate::args::{NodePaths, Replay, Simulate, Verify};
 use crate::fence_timings;
 use crate::output::{Failure, Output, read_file, say};
@@ -99,10 +100,10 @@ pub(crate) fn simulate(
 fn subject(place: &NodePaths, file: Option<&Path>) -> Result<Subject, Failure> {
     let path: PathBuf = file.map_or_else(|| place.cluster_file(), Path::to_path_buf);
     let text = crate::config_file::read(place, file)?;
-    let in_force = super::check::in_force(place);
-    let described = crm_config::with_meta_data(&text, &in_force, &crate::agent_catalog::Installed);
+    let in_force = crate::config_file::in_force(place);
+    let described = crm_config::with_meta_data(&text, &in_force, &Installed);
     Subject::new(&described).map_err(|_| {
-        let checked = super::check::check(&path, &text);
+        let checked = crm_config::check(&path.display().to_string(), &text, &Installed);
         let errors = checked.diagnostics.iter().filter(|d| d.severity == Severity::Error);
         let lines: Vec<String> = errors.map(|diagnostic| diagnostic.one_line()).collect();
         let reason = if lines.is_empty() { path.display().to_string() } else { lines.join("\n") };

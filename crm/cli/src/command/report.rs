@@ -2,6 +2,7 @@
 
 use crate::args::{NodePaths, Report};
 use crate::output::{Failure, Output, say};
+use crate::steps::this_machine::own_name;
 use crate::{local_time, node_parts, render};
 use crm_api::{ApiError, Client, Exit, Request, Snapshot};
 use crm_core::model::Cluster;
@@ -62,7 +63,7 @@ fn collect(place: &NodePaths, patience: Duration) -> Result<(ReportFiles, String
     let cluster = config.and_then(|text| crm_config::parse(&text).ok());
     let me = match snapshot.as_ref().and_then(|snapshot| snapshot.status.node.clone()) {
         Some(node) => node,
-        None => super::join::own_name(place, std::env::var("CRM_NODE").ok().as_deref())?,
+        None => own_name(place, std::env::var("CRM_NODE").ok().as_deref())?,
     };
     let mut nodes = cluster.as_ref().map(node_names).unwrap_or_default();
     nodes.extend(Some(me.clone()).filter(|me| !nodes.contains(me)));
@@ -138,7 +139,7 @@ fn history(place: &NodePaths, redactor: &ReportRedactor) -> ReportFiles {
     let events = asked.unwrap_or_else(|| place.report_source().history().collect());
     let (mut text, mut json, plain) = (String::new(), String::new(), Output::plain());
     for event in &events {
-        text.push_str(&(super::events::line(event, &plain) + "\n"));
+        text.push_str(&(render::event::line(event, &plain) + "\n"));
         json.push_str(&(serde_json::to_string(event).unwrap_or_default() + "\n"));
     }
     let (text, json) = (redactor.text(&text), redactor.json(&json));

@@ -1,14 +1,14 @@
 //! `crm standby` and `crm online`: empty a node, and let it run groups again.
 
-use super::change::{
-    agreed, confirm_if_in_use, done, find, limit, not_in_maintenance, stopped_on_purpose,
-};
-use super::everywhere;
-use super::script_result::PreviewResult;
 use crate::args::Waiting;
 use crate::daemon_client::Session;
-use crate::output::{Failure, Output, say};
-use crate::wait::{Progress, wait};
+use crate::group_state::find_group;
+use crate::output::{Failure, Output, done, say};
+use crate::steps::confirm::{agreed, confirm_if_in_use};
+use crate::steps::everywhere;
+use crate::steps::group_progress::stopped_on_purpose;
+use crate::steps::script_result::PreviewResult;
+use crate::steps::wait::{Progress, limit, not_in_maintenance, wait};
 use crm_api::{Exit, formatting};
 use crm_core::data::command::Command;
 use crm_core::data::preview::Impact;
@@ -100,7 +100,7 @@ fn await_redundancy(session: &mut Session, waiting: Waiting) -> Result<(), Failu
     wait(session, limit(waiting), "`crm status` shows what is missing", |status| {
         let stopped = cluster.as_ref().map(|it| stopped_on_purpose(status, it)).unwrap_or_default();
         let is_stopped = |id: &GroupId| {
-            let follow = find(status, id).and_then(|it| it.follows.as_ref());
+            let follow = find_group(status, id).and_then(|it| it.follows.as_ref());
             stopped
                 .iter()
                 .any(|it| *it == id || follow.is_some_and(|of| of.service.as_str() == it.as_str()))

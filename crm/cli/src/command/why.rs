@@ -1,11 +1,11 @@
 //! `crm why GROUP`: where it is and why, what every node could do, and what led here. With a node: why it is not there.
 //! For a service or check that runs on every node: its state on each.
 
-use super::events::history;
 use crate::args::{NodePaths, Why};
 use crate::daemon_client::Session;
 use crate::output::{Failure, Output};
 use crate::render;
+use crate::steps::history::history;
 use crm_api::{Exit, OutageLog, Snapshot};
 use crm_core::data::status::{GroupStatus, NeedStatus, NodeStatus, Status};
 

@@ -1,6 +1,7 @@
 //! Drawing for people. The text says everything; colours only help.
 
 pub(crate) mod devices;
+pub(crate) mod event;
 mod groups;
 pub(crate) mod links;
 pub(crate) mod nagios;

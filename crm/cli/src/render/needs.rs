@@ -46,7 +46,7 @@ fn word(report: &NeedReport) -> &'static str {
         (NeedState::Healthy, None) => "passing",
         (NeedState::Failed, None) => "failing",
         (NeedState::Failed, Some(GroupPhase::Running)) => "failed",
-        (_, Some(phase)) => crate::wait::phase(phase),
+        (_, Some(phase)) => crate::group_state::phase(phase),
         (_, None) => "unknown",
     }
 }

@@ -128,7 +128,7 @@ pub(crate) fn draw(
     section(
         &mut text,
         "not proved stopped elsewhere",
-        group.elsewhere.iter().map(|(n, p)| format!("on {n}: {}", crate::wait::phase(*p))),
+        group.elsewhere.iter().map(|(n, p)| format!("on {n}: {}", crate::group_state::phase(*p))),
     );
     if !group.resources.is_empty() {
         text.push_str(&format!("\n{}", resources(group, picture)));

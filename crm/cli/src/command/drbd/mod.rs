@@ -7,8 +7,6 @@ mod freshness;
 mod resolve;
 mod status;
 
-pub(crate) use check::warnings;
-
 use crate::args::{Drbd, DrbdCommand, NodePaths};
 use crate::output::{Failure, Output};
 use crm_api::Exit;

@@ -7,6 +7,7 @@ mod keepalived;
 use crate::agent_catalog::{Installed, read_cluster};
 use crate::args::{Import, ImportFrom};
 use crate::output::{Failure, Output, say};
+use crate::steps::drbd_review;
 use crm_api::Exit;
 use crm_import::{File, ImportError, Known, Summary};
 use inputs::{Missed, required};
@@ -39,7 +40,7 @@ pub(crate) fn run(import: &Import, output: &mut Output) -> Result<Exit, Failure>
     missed.report(&mut imported);
     output.text(&imported.yaml)?;
     imported.findings.iter().for_each(say);
-    for warning in read_cluster(&imported.yaml).iter().flat_map(super::drbd::warnings) {
+    for warning in read_cluster(&imported.yaml).iter().flat_map(drbd_review::warnings) {
         say(format!("warning: {warning}"));
     }
     for file in &imported.files {

@@ -2,7 +2,6 @@
 
 mod adopt;
 mod agent;
-pub(super) mod apply_settings;
 mod init;
 mod progress;
 mod restart;
@@ -12,7 +11,7 @@ use self::target::{Subject, agree};
 use crate::args::{Consent, NodePaths, ServiceCommand};
 use crate::output::{Failure, Output, say};
 use crate::render::services::managed;
-use crate::wait::{Progress, wait};
+use crate::steps::wait::{Progress, wait};
 use crm_api::Exit;
 use crm_api::replication::{rollback, state};
 use crm_core::data::command::ServiceStep;

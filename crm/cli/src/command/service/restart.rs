@@ -6,12 +6,12 @@
 //! 2. The primary, by a switchover. With a lowered limit it restarts in place, because no standby could have that value yet.
 //! 3. The standbys again, if they have kept lowered limits.
 
+use super::progress;
 use super::target::{Subject, agree};
-use super::{apply_settings, progress};
 use crate::args::{Consent, Restart, Waiting};
-use crate::command::change;
 use crate::output::{Failure, Output, say};
-use crate::wait::{Progress, wait};
+use crate::steps::wait::{Progress, wait};
+use crate::steps::{apply_settings, group_change};
 use crm_api::Exit;
 use crm_api::replication::{can_take_over, state};
 use crm_api::server_settings::{notes, report};
@@ -157,7 +157,7 @@ impl Restarter<'_> {
                 ))
             }
             Step::Switchover { from, to } => {
-                change::migrate(
+                group_change::migrate(
                     &mut self.subject.session,
                     &group,
                     Some(to.clone()),
@@ -168,7 +168,7 @@ impl Restarter<'_> {
                 self.confirm_settings(from)
             }
             Step::InPlace(node) => {
-                change::restart(&mut self.subject.session, &group, waiting, self.output)?;
+                group_change::restart(&mut self.subject.session, &group, waiting, self.output)?;
                 self.until(
                     &format!("the new server on {node} has not been checked yet"),
                     |seen| {

@@ -1,9 +1,9 @@
 //! The service that a command is about, and the connection over which the command asks for it.
 
 use crate::args::{Consent, NodePaths};
-use crate::command::change::question;
 use crate::daemon_client::Session;
 use crate::output::Failure;
+use crate::steps::confirm::question;
 use crm_api::Exit;
 use crm_core::data::command::{Command, ServiceStep};
 use crm_core::data::status::{ManagedStatus, ServiceStatus};

@@ -2,7 +2,6 @@
 
 use super::sources::EVENTS_MAX;
 use super::styled_text::{line, shifted, wrap};
-use crate::command::events;
 use crate::output::{Output, Tone, counted};
 use crate::{local_time, render};
 use crm_api::{ClusterProblem, Gravity, Snapshot, StampedEvent};
@@ -56,11 +55,12 @@ impl Screen {
     }
 
     pub(super) fn show_history(&mut self, all: &VecDeque<StampedEvent>, output: &Output) {
-        self.events = all.iter().rev().map(|event| line(&events::line(event, output))).collect();
+        self.events =
+            all.iter().rev().map(|event| line(&render::event::line(event, output))).collect();
     }
 
     pub(super) fn add_event(&mut self, event: &StampedEvent, output: &Output) {
-        self.events.push_front(line(&events::line(event, output)));
+        self.events.push_front(line(&render::event::line(event, output)));
         self.events.truncate(EVENTS_MAX);
         // A reader who has scrolled keeps the same events in view.
         let scroll = &mut self.scrolls[Pane::Events as usize];

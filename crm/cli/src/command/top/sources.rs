@@ -1,9 +1,9 @@
 //! The threads that wait for keys, signals and the daemon, so that the screen never does.
 
 use crate::args::NodePaths;
-use crate::command::events::history;
 use crate::daemon_client::Session;
 use crate::output::Failure;
+use crate::steps::history::history;
 use crm_api::{Snapshot, StampedEvent};
 use nix::sys::signal::{SigSet, Signal};
 use std::collections::VecDeque;

@@ -4,12 +4,12 @@ mod nodes;
 mod plan;
 
 use crate::args::{CreateVolume, FilesystemKind, NodePaths};
-use crate::command::change::agreed;
 use crate::daemon_client::Session;
 use crate::new_volume::progress::{Plan, PlannedDisk, Stage};
 use crate::new_volume::{Inspection, Step};
 use crate::output::{Failure, Output, say};
 use crate::setup_checks::drbd_host::promoted_by;
+use crate::steps::confirm::agreed;
 use crm_api::Exit;
 use crm_api::replication::bytes;
 use crm_core::data::status::Status;

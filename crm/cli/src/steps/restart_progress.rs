@@ -1,6 +1,6 @@
 //! Tells from successive statuses whether a group has been restarted.
 
-use crate::wait::Progress;
+use super::wait::Progress;
 use crm_core::data::packet::{GroupPhase, RestartValidation};
 use crm_core::data::status::{NodeStatus, Status};
 use crm_core::types::id::{GroupId, Stamp};

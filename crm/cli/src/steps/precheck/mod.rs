@@ -4,6 +4,7 @@
 mod ask;
 
 use crate::args::NodePaths;
+use crate::group_state::find_group;
 use ask::{NodeCheck, Unchecked, ask_all};
 use crm_agents::metadata::ClaimKind;
 use crm_api::formatting;
@@ -16,22 +17,22 @@ use crm_core::types::id::{GroupId, NodeId};
 use serde::Serialize;
 
 #[derive(Debug, Default, Serialize)]
-pub(super) struct Prechecks {
+pub(crate) struct Prechecks {
     checks: Vec<NodeCheck>,
     /// `--safe` refuses if there is any.
-    pub(super) objections: Vec<Objection>,
+    pub(crate) objections: Vec<Objection>,
 }
 
 #[derive(Debug, Serialize)]
-pub(super) struct Objection {
-    pub(super) kind: ObjectionKind,
-    pub(super) group: Option<GroupId>,
-    pub(super) text: String,
+pub(crate) struct Objection {
+    pub(crate) kind: ObjectionKind,
+    pub(crate) group: Option<GroupId>,
+    pub(crate) text: String,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
-pub(super) enum ObjectionKind {
+pub(crate) enum ObjectionKind {
     CannotStart,
     CannotStop,
     NoAnswer,
@@ -47,14 +48,13 @@ type Questions = SortedMap<NodeId, Precheck>;
 
 impl Prechecks {
     /// Checks both nodes of each move in the preview.
-    pub(super) fn of_moves(place: &NodePaths, status: &Status, preview: &Preview) -> Prechecks {
+    pub(crate) fn of_moves(place: &NodePaths, status: &Status, preview: &Preview) -> Prechecks {
         let checks = ask_all(place, status, &about_moves(preview));
         let mut objections = Vec::from_iter(checks.iter().filter_map(NodeCheck::objection));
 
         let moved = preview.groups.iter().filter(|it| it.effect == Impact::Moves);
-        for group in moved
-            .filter_map(|it| super::change::find(status, &it.group))
-            .filter(|it| it.change_waits)
+        for group in
+            moved.filter_map(|it| find_group(status, &it.group)).filter(|it| it.change_waits)
         {
             let text = format!(
                 "the new definition of {} does not start, and a move would use it",
@@ -71,7 +71,7 @@ impl Prechecks {
 
     /// Checks the changed groups and services on all nodes, and the moves that follow from the
     /// edit.
-    pub(super) fn of_edit(
+    pub(crate) fn of_edit(
         place: &NodePaths,
         status: &Status,
         preview: &Preview,
@@ -108,12 +108,12 @@ impl Prechecks {
         Prechecks { checks, objections }
     }
 
-    pub(super) fn first(&self, kind: ObjectionKind) -> Option<&Objection> {
+    pub(crate) fn first(&self, kind: ObjectionKind) -> Option<&Objection> {
         self.objections.iter().find(|it| it.kind == kind)
     }
 
     /// The answers, with one line for the nodes that say the same about a group.
-    pub(super) fn lines(&self) -> Vec<String> {
+    pub(crate) fn lines(&self) -> Vec<String> {
         let asked = Vec::from_iter(self.checks.iter().filter(|it| it.start));
         let alike = asked.chunk_by(|a, b| a.group == b.group && a.answer() == b.answer());
         let lines = alike.map(|all| {
@@ -183,7 +183,7 @@ fn judge_group(
         return checks.iter().filter_map(NodeCheck::objection).collect();
     };
     let is_service = new.service_group(&id).is_some();
-    let owner = super::change::find(status, &id).and_then(|it| it.owner.as_ref());
+    let owner = find_group(status, &id).and_then(|it| it.owner.as_ref());
     let change = preview.groups.iter().find(|it| it.group == id);
     let (from, to) = change.map_or((owner, owner), |it| (it.from.as_ref(), it.to.as_ref()));
 

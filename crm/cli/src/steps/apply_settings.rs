@@ -64,7 +64,7 @@ fn runs(copy: &CopyReport) -> bool {
 }
 
 /// Waits until each running server has been checked under the present cluster state. False if one has not, in time.
-pub(super) fn fresh_reports(
+pub(crate) fn fresh_reports(
     session: &mut Session,
     id: &ServiceId,
     interval: Duration,

@@ -1,7 +1,7 @@
 //! Finds out whether a file was made from an earlier configuration, and so would undo newer edits.
 
-use super::config::revision_text;
 use super::precheck::{Objection, ObjectionKind};
+use super::revisions::revision_text;
 use crate::args::NodePaths;
 use crate::daemon_client::Session;
 use crate::output::say;

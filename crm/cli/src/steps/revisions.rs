@@ -1,11 +1,11 @@
-//! Finds the configuration that `crm apply --rollback` restores. It is the same on every node,
-//! because all nodes are asked which one they had before the present one.
+//! Fetches the texts of earlier configurations. The one that `crm apply --rollback` restores is the
+//! same on every node, because all nodes are asked which one they had before the present one.
 
 use crate::args::NodePaths;
 use crate::daemon_client::Session;
 use crate::node_parts::fetch_all;
 use crate::output::{Failure, read_file};
-use crm_api::{PreviousConfig, Request, formatting};
+use crm_api::{PreviousConfig, Reply, Request, formatting};
 use crm_core::data::status::NodeState;
 use crm_core::model::split_committed;
 use crm_core::types::digest::digest;
@@ -14,6 +14,22 @@ use std::time::Duration;
 
 /// How long to wait for a node that is online.
 const PATIENCE: Duration = Duration::from_secs(3);
+
+pub(crate) fn revision_text(session: &mut Session, number: u32) -> Result<String, Failure> {
+    if session.revisions()?.revisions.iter().all(|revision| revision.number != number) {
+        return Err(Failure::refused(
+            format!("there is no revision {number}"),
+            "`crm config history` lists those that are kept",
+        ));
+    }
+    match session.ask(Request::RevisionText { number })? {
+        Reply::RevisionText(Some(text)) => Ok(text),
+        _ => Err(Failure::refused(
+            format!("this node has missed revision {number}, and no other node has sent it yet"),
+            "try again when a node is online that was online then",
+        )),
+    }
+}
 
 /// The text that was in force before `in_force`.
 pub(super) fn previous_text(

@@ -1,5 +1,6 @@
 //! Finds what keeps a group down until an operator acts, so that `crm start` does not wait in vain.
 
+use crate::group_state::find_group;
 use crm_core::data::status::{Obstacle, Status, Verdict};
 use crm_core::model::Cluster;
 use crm_core::types::id::GroupId;
@@ -13,7 +14,7 @@ pub(super) fn find(status: &Status, cluster: &Cluster, id: &GroupId) -> Option<S
     let (mut needed, mut at) = (vec![id.clone()], 0);
     while let Some(name) = needed.get(at).cloned() {
         at += 1;
-        let Some(group) = super::change::find(status, &name).filter(|it| it.owner.is_none()) else {
+        let Some(group) = find_group(status, &name).filter(|it| it.owner.is_none()) else {
             continue;
         };
         if name != *id && group.stopped_by_operator {

@@ -1,10 +1,13 @@
 //! Checks a new configuration and shows what it would change, for `crm plan` and `crm apply`.
 
-use super::outdated_edit;
+use super::history::pace;
 use super::precheck::{Objection, ObjectionKind, Prechecks};
+use super::revisions::{previous_text, revision_text};
 use super::script_result::{PreviewResult, ScriptResult};
 use super::side_effects::Asked;
+use super::this_machine::this_machine;
 use super::witness_store::StoreCheck;
+use super::{drbd_review, outdated_edit};
 use crate::agent_catalog::Installed;
 use crate::args::NodePaths;
 use crate::daemon_client::Session;
@@ -20,11 +23,11 @@ use crm_core::model::{Cluster, META_DATA_MINOR, WITNESS, split_committed};
 use crm_core::types::id::NodeId;
 use std::path::Path;
 
-pub(super) type Options = Option<Box<ApplyOptions>>;
+pub(crate) type Options = Option<Box<ApplyOptions>>;
 
 /// Where the new configuration comes from.
 #[derive(Clone, Copy)]
-pub(super) enum Source<'a> {
+pub(crate) enum Source<'a> {
     /// `None` is this node's `cluster.yaml`.
     File(Option<&'a Path>),
     Previous,
@@ -32,26 +35,14 @@ pub(super) enum Source<'a> {
 }
 
 /// A configuration that differs from the one in force. Both texts carry their agents' meta-data.
-pub(super) struct Wanted {
-    pub(super) text: String,
-    pub(super) in_force: String,
-}
-
-/// `crm plan FILE`.
-pub(super) fn show(
-    place: &NodePaths,
-    file: Option<&Path>,
-    result: &mut ScriptResult,
-    output: &mut Output,
-) -> Result<(), Failure> {
-    let mut session = Session::open(place)?;
-    preview(place, Source::File(file), &None, &mut session, result, output)?;
-    Ok(())
+pub(crate) struct Wanted {
+    pub(crate) text: String,
+    pub(crate) in_force: String,
 }
 
 /// Checks the file and prints what it changes and which groups are affected. Returns `None` if it
 /// is in force already.
-pub(super) fn preview(
+pub(crate) fn preview(
     place: &NodePaths,
     source: Source<'_>,
     options: &Options,
@@ -67,12 +58,10 @@ pub(super) fn preview(
             (path.display().to_string(), read_file(&path)?)
         }
         Source::Revision(number) => {
-            let text = super::config::revision_text(session, number)?;
+            let text = revision_text(session, number)?;
             (format!("revision {number}"), split_committed(&text).0.to_owned())
         }
-        Source::Previous => {
-            ("the previous text".to_owned(), super::rollback::previous_text(place, session, old)?)
-        }
+        Source::Previous => ("the previous text".to_owned(), previous_text(place, session, old)?),
     };
 
     if crm_config::is_redacted(&text) {
@@ -87,7 +76,7 @@ pub(super) fn preview(
         );
     }
 
-    let (here, _) = super::check::this_machine(place, &text, old, None);
+    let (here, _) = this_machine(place, &text, old, None);
     let checked = crm_config::check_replacement_here(&file, &text, &Installed, &here);
     for diagnostic in &checked.diagnostics {
         say(diagnostic.render(false));
@@ -98,7 +87,7 @@ pub(super) fn preview(
             "nothing was changed",
         ));
     };
-    for warning in super::drbd::warnings(&new) {
+    for warning in drbd_review::warnings(&new) {
         say(format!("warning: {warning}"));
     }
     let in_force = in_force.ok_or_else(|| {
@@ -190,7 +179,7 @@ pub(super) fn preview(
         Source::Previous | Source::Revision(_) => None,
     };
     if let Some(found) = found {
-        output.text(&draw_preview(&found, &super::plan::pace(place, &found)?))?;
+        output.text(&draw_preview(&found, &pace(place, &found)?))?;
         let mut prechecks = Prechecks::of_edit(place, &status, &found, (&old, &new), &text);
         prechecks.objections.extend(outdated);
         if matches!(source, Source::Previous) {

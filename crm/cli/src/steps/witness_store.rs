@@ -7,7 +7,7 @@ use crm_core::model::Cluster;
 use std::fmt;
 
 /// What this machine has found out about the store.
-pub(super) struct StoreCheck {
+pub(crate) struct StoreCheck {
     location: String,
     failure: Option<StoreFailure>,
     /// Why members of etcd cannot be used, although the store as a whole can.
@@ -16,7 +16,7 @@ pub(super) struct StoreCheck {
 
 impl StoreCheck {
     /// `None` if the cluster has no witness store.
-    pub(super) fn run(place: &NodePaths, cluster: &Cluster) -> Option<StoreCheck> {
+    pub(crate) fn run(place: &NodePaths, cluster: &Cluster) -> Option<StoreCheck> {
         let store = cluster.witness_store.as_ref()?;
         let keys = crm_daemon::load_keys(&place.authkeys()).ok();
         let result = crm_daemon::check_witness_store(store, &cluster.name, keys.as_ref());
@@ -27,7 +27,7 @@ impl StoreCheck {
 
     /// Only a store that is proved unsafe is an error. A store that is merely down must not block other changes, and this
     /// machine may not be a node.
-    pub(super) fn severity(&self) -> Option<Severity> {
+    pub(crate) fn severity(&self) -> Option<Severity> {
         match &self.failure {
             Some(StoreFailure { kind: StoreFault::NoCompareAndSwap, .. }) => Some(Severity::Error),
             None if self.failed_endpoints.is_empty() => None,
@@ -35,7 +35,7 @@ impl StoreCheck {
         }
     }
 
-    pub(super) fn json(&self) -> serde_json::Value {
+    pub(crate) fn json(&self) -> serde_json::Value {
         serde_json::json!({
             "location": self.location,
             "verified": self.failure.is_none(),

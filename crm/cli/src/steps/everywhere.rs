@@ -1,10 +1,11 @@
 //! `crm start`, `stop` and `restart` for a service that runs on every node.
 
-use super::change::{confirm_if_in_use, limit, not_in_maintenance};
+use super::confirm::confirm_if_in_use;
+use super::wait::{Progress, limit, not_in_maintenance, wait};
 use crate::args::Waiting;
 use crate::daemon_client::Session;
+use crate::group_state::phase;
 use crate::output::{Failure, say};
-use crate::wait::{Progress, phase, wait};
 use crm_api::{formatting, is_wanted_on};
 use crm_core::data::command::Command;
 use crm_core::data::packet::GroupPhase;
@@ -14,7 +15,7 @@ use crm_core::types::id::NodeId;
 const HINT: &str = "`crm status` shows the service on every node";
 
 /// Carries the command out if it names such a service, and returns the line to print.
-pub(super) fn run(
+pub(crate) fn run(
     session: &mut Session,
     command: &Command,
     waiting: Waiting,
@@ -69,7 +70,7 @@ fn carry_out(
 }
 
 /// Done when the service is healthy wherever it is wanted.
-pub(super) fn runs(service: &NeedStatus, status: &Status) -> Progress {
+pub(crate) fn runs(service: &NeedStatus, status: &Status) -> Progress {
     let name = &service.name;
     if service.stopped_by_operator {
         return Progress::Waiting(format!("service {name} is stopped by an operator"));
@@ -86,7 +87,7 @@ pub(super) fn runs(service: &NeedStatus, status: &Status) -> Progress {
 }
 
 /// Done when the service is stopped on that node, or on all.
-pub(super) fn is_stopped(service: &NeedStatus, on: Option<&NodeId>) -> Progress {
+pub(crate) fn is_stopped(service: &NeedStatus, on: Option<&NodeId>) -> Progress {
     let (name, reports) = (&service.name, service.nodes.iter());
     let mut reports = reports.filter(|(node, _)| on.is_none_or(|on| on == *node));
     let left = reports.find(|(_, it)| !it.phase.is_some_and(GroupPhase::is_stopped));
@@ -102,7 +103,7 @@ pub(super) fn is_stopped(service: &NeedStatus, on: Option<&NodeId>) -> Progress 
 }
 
 /// The first of the services for which `judge` is not done.
-pub(super) fn all(status: &Status, judge: impl Fn(&NeedStatus) -> Progress) -> Progress {
+pub(crate) fn all(status: &Status, judge: impl Fn(&NeedStatus) -> Progress) -> Progress {
     let open = status.everywhere.iter().map(judge).find(|it| !matches!(it, Progress::Done));
     open.unwrap_or(Progress::Done)
 }

@@ -1,17 +1,17 @@
 //! Says before a move what keeps it from sparing the clients, and afterwards how many connections
 //! it has cut.
 
-use super::change::find;
 use super::script_result::PreviewResult;
 use crate::daemon_client::Session;
+use crate::group_state::find_group;
 use crate::output::{Failure, Output, say};
 use crm_core::data::preview::{Impact, Preview};
 use crm_core::data::status::Status;
 
-pub(super) fn warn_of_faults(status: &Status, preview: &Preview) {
+pub(crate) fn warn_of_faults(status: &Status, preview: &Preview) {
     for change in preview.groups.iter().filter(|change| change.effect.interrupts()) {
         let id = &change.group;
-        if let Some(fault) = find(status, id).and_then(|group| group.move_fault.as_ref()) {
+        if let Some(fault) = find_group(status, id).and_then(|group| group.move_fault.as_ref()) {
             say(format!("warning: {id} cannot be prepared or drained: {fault}"));
         }
 
@@ -24,7 +24,7 @@ pub(super) fn warn_of_faults(status: &Status, preview: &Preview) {
     }
 }
 
-pub(super) fn report(
+pub(crate) fn report(
     session: &mut Session,
     preview: &PreviewResult,
     output: &mut Output,
@@ -33,7 +33,7 @@ pub(super) fn report(
     for change in
         preview.groups.iter().filter(|it| matches!(it.effect, Impact::Moves | Impact::Stops))
     {
-        if let Some(count) = find(&status, &change.group).and_then(|it| it.connections_cut) {
+        if let Some(count) = find_group(&status, &change.group).and_then(|it| it.connections_cut) {
             let noun = if count == 1 { "connection was" } else { "connections were" };
             output.line(format!("group {} was drained; {count} {noun} cut", change.group))?;
         }

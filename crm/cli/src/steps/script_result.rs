@@ -11,50 +11,50 @@ use serde::Serialize;
 
 /// What a command found and did, filled in as far as it got.
 #[derive(Debug, Default, Serialize)]
-pub(super) struct ScriptResult {
+pub(crate) struct ScriptResult {
     /// Something changes, or would change.
-    pub(super) changed: bool,
+    pub(crate) changed: bool,
     /// The change was committed.
-    pub(super) applied: bool,
-    pub(super) changes: Vec<ChangeLine>,
+    pub(crate) applied: bool,
+    pub(crate) changes: Vec<ChangeLine>,
     /// For `--standby` and `--without`.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) moves: Option<Vec<Move>>,
+    pub(crate) moves: Option<Vec<Move>>,
     /// `None`: no preview was made.
-    pub(super) preview: Option<PreviewResult>,
+    pub(crate) preview: Option<PreviewResult>,
     #[serde(flatten)]
-    pub(super) prechecks: Prechecks,
+    pub(crate) prechecks: Prechecks,
     /// The old and new values of an edit.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(super) values: Vec<serde_json::Value>,
+    pub(crate) values: Vec<serde_json::Value>,
     /// The cluster has undone the edit.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub(super) reverted: bool,
+    pub(crate) reverted: bool,
     error: Option<String>,
 }
 
 #[derive(Debug, Serialize)]
-pub(super) struct PreviewResult {
-    pub(super) groups: Vec<GroupChange>,
-    pub(super) services: Vec<ServiceChange>,
+pub(crate) struct PreviewResult {
+    pub(crate) groups: Vec<GroupChange>,
+    pub(crate) services: Vec<ServiceChange>,
     /// The groups because of which `--safe` refuses.
-    pub(super) side_effects: Vec<GroupId>,
+    pub(crate) side_effects: Vec<GroupId>,
 }
 
 #[derive(Debug, Serialize)]
-pub(super) struct ChangeLine {
+pub(crate) struct ChangeLine {
     effect: &'static str,
     group: Option<GroupId>,
     text: String,
 }
 
 #[derive(Debug, Serialize)]
-pub(super) struct Move {
-    pub(super) group: GroupId,
+pub(crate) struct Move {
+    pub(crate) group: GroupId,
     /// `None`: no other node can run it.
-    pub(super) to: Option<NodeId>,
+    pub(crate) to: Option<NodeId>,
     /// It moves only after `crm confirm-dead`.
-    pub(super) needs_confirmation: bool,
+    pub(crate) needs_confirmation: bool,
 }
 
 impl From<&crm_config::Change> for ChangeLine {
@@ -70,7 +70,7 @@ impl From<&crm_config::Change> for ChangeLine {
 }
 
 /// Runs a command. With `--json` its text goes to the standard error, and the result is printed even if the command fails.
-pub(super) fn run(
+pub(crate) fn run(
     options: ForScripts,
     output: &mut Output,
     command: impl FnOnce(&mut ScriptResult, &mut Output) -> Result<(), Failure>,

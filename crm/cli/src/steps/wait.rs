@@ -1,11 +1,14 @@
 //! Waiting until the cluster has carried a change out, with one line for each thing that changes.
 
+use crate::args::Waiting;
 use crate::daemon_client::Session;
+use crate::group_state::phase;
 use crate::output::{Failure, say};
 use crm_api::{Annotations, Exit, progress};
 use crm_collections::SortedMap;
 use crm_core::data::packet::GroupPhase;
 use crm_core::data::status::{GroupStatus, Status};
+use crm_core::types::id::GroupId;
 use std::time::{Duration, Instant};
 
 /// Between two looks at the status: a move takes some milliseconds, a database minutes.
@@ -76,17 +79,42 @@ fn place_of(group: &GroupStatus) -> String {
     }
 }
 
-/// A phase as people say it.
-pub(crate) fn phase(phase: GroupPhase) -> &'static str {
-    match phase {
-        GroupPhase::Unknown => "unknown",
-        GroupPhase::Stopped => "stopped",
-        GroupPhase::Starting => "starting",
-        GroupPhase::Running => "running",
-        GroupPhase::Stopping => "stopping",
-        GroupPhase::Failed => "failed",
-        GroupPhase::StopFailed => "stop failed",
+pub(crate) fn limit(waiting: Waiting) -> Duration {
+    waiting.timeout.clamp(Duration::from_secs(1), Duration::from_secs(86_400))
+}
+
+pub(crate) fn why(group: &GroupId) -> String {
+    format!("see `crm why {group}` for details")
+}
+
+/// Refuses a command that would wait in vain, because nothing is started, stopped or moved during maintenance. The command is allowed if its goal is
+/// already reached. `concerns` selects the groups and services that it waits for.
+pub(crate) fn not_in_maintenance(
+    session: &mut Session,
+    waiting: Waiting,
+    concerns: impl Fn(&GroupId, &Status) -> bool,
+    judge: impl Fn(&Status) -> Progress,
+) -> Result<(), Failure> {
+    if waiting.no_wait {
+        return Ok(());
     }
+    let status = session.status()?;
+    let is_reached = |status: &Status| matches!(judge(status), Progress::Done);
+    let (what, of) =
+        match (&status.maintenance, status.maintained.keys().find(|id| concerns(id, &status))) {
+            _ if is_reached(&status) => return Ok(()),
+            (Some(maintenance), _) => {
+                (format!("maintenance is {maintenance}: until then nothing is"), String::new())
+            }
+            (None, Some(id)) => (format!("{id} is in maintenance, so it is not"), format!(" {id}")),
+            (None, None) => return Ok(()),
+        };
+    Err(Failure::refused(
+        format!("{what} started, stopped or moved"),
+        format!(
+            "run `crm maintenance off{of}` first, or pass `--no-wait` to have it done when the maintenance ends"
+        ),
+    ))
 }
 
 #[cfg(test)]

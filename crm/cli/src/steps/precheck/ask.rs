@@ -15,7 +15,7 @@ const DAEMON_TIMEOUT: Duration = Duration::from_secs(3700);
 
 /// What one node says about one group or service.
 #[derive(Debug, Serialize)]
-pub(in crate::command) struct NodeCheck {
+pub(super) struct NodeCheck {
     pub(super) group: GroupId,
     pub(super) node: NodeId,
     /// It was asked about a start, and not only about a stop.

@@ -1,9 +1,12 @@
 //! Finds in a preview what a command takes down beyond what it names, and says so first (I12).
 
+use super::confirm::confirm_blocked_stop;
+use super::history::pace;
 use super::precheck::{ObjectionKind, Prechecks};
 use super::script_result::{PreviewResult, ScriptResult};
 use crate::args::{NodePaths, Previewing};
 use crate::daemon_client::Session;
+use crate::group_state::find_group;
 use crate::output::{Failure, Output, say};
 use crate::render::plan::{describe, draw_preview};
 use crm_api::{Exit, formatting};
@@ -14,14 +17,14 @@ use crm_core::types::id::GroupId;
 
 /// What the operator has asked to happen to a group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Asked {
+pub(crate) enum Asked {
     Nothing,
     Interruption,
     Stop,
 }
 
 impl PreviewResult {
-    pub(super) fn new(preview: Preview, asked: impl Fn(&GroupChange) -> Asked) -> PreviewResult {
+    pub(crate) fn new(preview: Preview, asked: impl Fn(&GroupChange) -> Asked) -> PreviewResult {
         let running = preview.groups.iter().filter(|change| change.from.is_some());
         let unasked = running.filter(|change| {
             let goes_down = change.effect == Impact::Stops || change.risk.is_some();
@@ -38,7 +41,7 @@ impl PreviewResult {
     }
 
     /// `None` if there are no side effects.
-    pub(super) fn summary(&self) -> Option<String> {
+    pub(crate) fn summary(&self) -> Option<String> {
         let names = formatting::names(&self.side_effects, 8);
         (!self.side_effects.is_empty())
             .then(|| format!("as a side effect, this interrupts or takes down {names}"))
@@ -47,7 +50,7 @@ impl PreviewResult {
 
 impl ScriptResult {
     /// Keeps the nodes' answers, and prints them.
-    pub(super) fn show_prechecks(
+    pub(crate) fn show_prechecks(
         &mut self,
         prechecks: Prechecks,
         output: &mut Output,
@@ -60,7 +63,7 @@ impl ScriptResult {
     }
 
     /// The check of `--safe`.
-    pub(super) fn refuse_unless_safe(&self) -> Result<(), Failure> {
+    pub(crate) fn refuse_unless_safe(&self) -> Result<(), Failure> {
         if let Some(objection) = self.prechecks.objections.first() {
             return Err(Failure::refused(
                 objection.text.clone(),
@@ -74,10 +77,9 @@ impl ScriptResult {
     }
 }
 
-pub(super) fn asked_by(command: &Command, change: &GroupChange, status: &Status) -> Asked {
+pub(crate) fn asked_by(command: &Command, change: &GroupChange, status: &Status) -> Asked {
     // The addresses that follow a service belong to it.
-    let follow =
-        super::change::find(status, &change.group).and_then(|group| group.follows.as_ref());
+    let follow = find_group(status, &change.group).and_then(|group| group.follows.as_ref());
     let names = |id: &GroupId| {
         *id == change.group || follow.is_some_and(|it| it.service.as_str() == id.as_str())
     };
@@ -93,7 +95,7 @@ pub(super) fn asked_by(command: &Command, change: &GroupChange, status: &Status)
 }
 
 /// Prints the whole preview for `--dry-run`, and otherwise warns of the side effects.
-pub(super) fn announce(
+pub(crate) fn announce(
     place: &NodePaths,
     session: &mut Session,
     (command, options): (&Command, Previewing),
@@ -112,7 +114,7 @@ pub(super) fn announce(
         }
     };
     if options.dry_run {
-        output.text(&draw_preview(&preview, &super::plan::pace(place, &preview)?))?;
+        output.text(&draw_preview(&preview, &pace(place, &preview)?))?;
     }
 
     let status = session.status()?;
@@ -141,7 +143,7 @@ pub(super) fn announce(
 }
 
 /// Ends a command whose move or stop is known to fail, unless the operator insists.
-pub(super) fn heed_prechecks(
+pub(crate) fn heed_prechecks(
     prechecks: &Prechecks,
     command: &Command,
     force: bool,
@@ -155,7 +157,7 @@ pub(super) fn heed_prechecks(
         return Err(Failure::new(Exit::Failed, objection.text.clone(), hint));
     }
     if let Some(objection) = prechecks.first(ObjectionKind::CannotStop).filter(|_| !yes && !force) {
-        return super::change::confirm_blocked_stop(&objection.text);
+        return confirm_blocked_stop(&objection.text);
     }
     prechecks.objections.iter().for_each(|it| say(format!("warning: {}", it.text)));
     Ok(())
