@@ -1,7 +1,7 @@
 //! Has another node take a step, through the two daemons.
 //!
-//! The links do not protect these messages against replays. So each answer carries a random ticket,
-//! and a step that changes something uses that ticket up.
+//! A daemon refuses replayed requests only until it restarts. So each answer carries a random
+//! ticket, and a step that changes something uses that ticket up.
 
 use super::progress::write;
 use super::{Inspection, Step};

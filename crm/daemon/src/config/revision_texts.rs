@@ -2,8 +2,8 @@
 //! A node fetches those that it has missed from the others.
 
 use crate::event_loop::loop_event::{LoopEvent, LoopSender};
+use crate::node_requests::message::Message;
 use crate::store::replace_file;
-use crate::support_report::Message;
 use crm_api::Reply;
 use crm_collections::SortedSet;
 use crm_core::types::digest::digest;
@@ -75,7 +75,7 @@ impl RevisionTexts {
                     .filter_map(|it| self.read(it))
                 {
                     room = room.saturating_sub(text.len());
-                    to_loop.send(LoopEvent::ReportMessage(
+                    to_loop.send(LoopEvent::RequestMessage(
                         node.clone(),
                         Message::Revision { text }.payload(),
                     ));

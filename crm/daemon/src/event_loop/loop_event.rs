@@ -40,8 +40,8 @@ pub(crate) enum LoopEvent {
     Connections(Vec<u8>),
     /// This stop of an address need not wait any longer for its clients to be reset.
     ConnectionsReset(OpId),
-    /// A chunk for the node on which `crm report` runs.
-    ReportMessage(NodeId, Vec<u8>),
+    /// The answer to a node's request.
+    RequestMessage(NodeId, Vec<u8>),
     /// A question to all nodes for the revisions that this one lacks.
     RevisionsWanted(Vec<u8>),
     /// A request from a client of the control socket.

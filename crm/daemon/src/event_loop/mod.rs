@@ -34,12 +34,12 @@ use crate::fencing::watchdog::Watchdog;
 use crate::history::recent_events::EventLog;
 use crate::links::{Links, SideProtocol, Unconfigured};
 use crate::log::timing::mark;
+use crate::node_requests::NodeRequests;
 use crate::services::stale_primary::StalePrimaries;
 use crate::startup::node_name::OwnName;
 use crate::startup::reload::PendingReload;
 use crate::store::StoreWriter;
 use crate::store::disk_counters::CounterWriter;
-use crate::support_report::SupportReports;
 use crate::system::clock;
 use crate::system::systemd_notify::{self, ServiceWatchdog};
 use crate::watches::Watches;
@@ -89,7 +89,7 @@ pub(crate) struct Parts {
     pub(crate) resync_check: ResyncCheck,
     pub(crate) maintenance: MaintenanceTimer,
     pub(crate) revisions: Revisions,
-    pub(crate) reports: SupportReports,
+    pub(crate) node_requests: NodeRequests,
     pub(crate) shared: Rc<ControlState>,
     pub(crate) events: Rc<RefCell<EventLog>>,
     pub(crate) to_loop: LoopSender,
@@ -371,7 +371,7 @@ impl Daemon {
             LoopEvent::Connections(payload) => self.send_connections(&payload),
             LoopEvent::ConnectionsReset(op) => self.run_delayed_stop(op),
             LoopEvent::RevisionsWanted(payload) => self.ask_for_revisions(&payload),
-            LoopEvent::ReportMessage(to, payload) => self.send_report_message(to, &payload),
+            LoopEvent::RequestMessage(to, payload) => self.send_request_message(to, &payload),
             LoopEvent::ClientRequest(client_request) => return self.handle_request(client_request),
         }
         Ok(Flow::Continue)
@@ -426,10 +426,12 @@ impl Daemon {
                 return Ok(Flow::End);
             }
         }
-        for (from, payload) in self.parts.links.take_payloads() {
+        for (from, instance, payload) in self.parts.links.take_payloads() {
             match SideProtocol::of(&payload) {
                 Some(SideProtocol::Connections) => self.parts.connections.receive(payload),
-                Some(SideProtocol::SupportReport) => self.receive_report_message(from, &payload),
+                Some(SideProtocol::NodeRequest) => {
+                    self.receive_request_message(from, instance, &payload)
+                }
                 Some(SideProtocol::History) => self.parts.files.history_received(from, payload),
                 Some(SideProtocol::SizeProbe) | None => {}
             }

@@ -6,7 +6,7 @@ use crate::event_loop::Daemon;
 use crate::event_loop::outputs::Flow;
 use crate::history::recent_events::sanitized;
 use crate::keys::rotation::KeyScope;
-use crate::support_report::{Part, Place};
+use crate::node_requests::message::{Part, Place};
 use crate::system::clock;
 use crm_api::{ConfigReport, Problem, Refusal, Reply, Request, RevisionsReport, VersionReport};
 use crm_collections::SortedMap;

@@ -51,8 +51,8 @@ pub(crate) struct Links {
     diagnostics: JoinDiagnostics,
     next_retry: Option<Time>,
     datagrams: Vec<Vec<u8>>,
-    /// Received history messages, which bypass the core.
-    payloads: Vec<(NodeId, Vec<u8>)>,
+    /// Received messages that bypass the core, with their senders.
+    payloads: Vec<(NodeId, Incarnation, Vec<u8>)>,
     size_probes: size_probe::SizeProbes,
     probes_received: Vec<(NodeId, LinkId, Probe)>,
     not_understood: u64,

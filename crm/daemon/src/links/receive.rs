@@ -95,7 +95,7 @@ impl Links {
     }
 
     /// The messages of side protocols received since the last call.
-    pub(crate) fn take_payloads(&mut self) -> Vec<(NodeId, Vec<u8>)> {
+    pub(crate) fn take_payloads(&mut self) -> Vec<(NodeId, Incarnation, Vec<u8>)> {
         std::mem::take(&mut self.payloads)
     }
 
@@ -127,7 +127,9 @@ impl Links {
                     }
                     _ if !self.is_member(&from) => {}
                     Some(probe) => self.probes_received.push((from, link, probe)),
-                    None => self.payloads.push((from, opened.payload)),
+                    None => {
+                        self.payloads.push((from, Incarnation(opened.incarnation), opened.payload))
+                    }
                 }
             }
             return None;

@@ -4,7 +4,7 @@
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum SideProtocol {
     Connections,
-    SupportReport,
+    NodeRequest,
     SizeProbe,
     History,
 }
@@ -13,7 +13,7 @@ impl SideProtocol {
     pub(crate) fn prefix(self) -> &'static [u8] {
         match self {
             Self::Connections => &[0xfc],
-            Self::SupportReport => &[0xfd],
+            Self::NodeRequest => &[0xfd],
             // A history message is JSON, so it never has this second byte.
             Self::SizeProbe => &[0xfe, b'P'],
             Self::History => &[0xfe],
@@ -22,8 +22,7 @@ impl SideProtocol {
 
     /// `None` for a packet of the core.
     pub(crate) fn of(payload: &[u8]) -> Option<SideProtocol> {
-        let longest_first =
-            [Self::SizeProbe, Self::Connections, Self::SupportReport, Self::History];
+        let longest_first = [Self::SizeProbe, Self::Connections, Self::NodeRequest, Self::History];
         longest_first.into_iter().find(|protocol| payload.starts_with(protocol.prefix()))
     }
 
@@ -40,7 +39,7 @@ mod tests {
     #[test]
     fn the_prefixes_are_those_of_earlier_releases() {
         assert_eq!(SideProtocol::of(b"\xfc\x04"), Some(SideProtocol::Connections));
-        assert_eq!(SideProtocol::of(b"\xfd{"), Some(SideProtocol::SupportReport));
+        assert_eq!(SideProtocol::of(b"\xfd{"), Some(SideProtocol::NodeRequest));
         assert_eq!(SideProtocol::of(b"\xfeP"), Some(SideProtocol::SizeProbe));
         assert_eq!(SideProtocol::of(b"\xfe{"), Some(SideProtocol::History));
         assert_eq!(SideProtocol::of(b"\xff"), None);

@@ -225,7 +225,7 @@ fn parts(
         resync_check: ResyncCheck::new(clock::now(), options.socket()),
         maintenance: MaintenanceTimer::open(&options.run),
         revisions: crate::config::revisions::Revisions::load(&options.state, checked.stored.store),
-        reports: crate::support_report::SupportReports::new(options, to_loop.clone()),
+        node_requests: crate::node_requests::NodeRequests::new(options, to_loop.clone()),
         shared,
         events,
         to_loop,

@@ -1,9 +1,11 @@
-//! The thread that collects this node's part of a report and hands it out in chunks. It exists only while a report is made.
+//! The thread that prepares this node's answers and hands them out in chunks. It exists only while questions arrive.
 
-use super::{Message, Part, Place, ReportSource, volume_step};
+use super::message::{Message, Part, Place};
+use super::volume_step;
 use crate::AgentProgram;
 use crate::event_loop::loop_event::{LoopEvent, LoopSender};
-use crm_api::{PreviousConfig, REPORT_PART_BYTES_MAX, ReportChunk};
+use crate::support_report::ReportSource;
+use crm_api::{PreviousConfig, ReportChunk};
 use crm_core::types::id::NodeId;
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -14,11 +16,11 @@ use std::time::Duration;
 const CHUNK_BYTES: usize = 8 * 1024;
 /// Further questions are dropped, and asked again.
 const QUESTIONS_MAX: usize = 16;
-/// Reports that can be made at the same time.
+/// Parts that can be fetched at the same time.
 const PARTS_MAX: usize = 3;
 /// The thread and its parts go after this time without a question.
 const IDLE: Duration = Duration::from_secs(10);
-/// Follows each collection, so that replayed questions cannot keep a processor busy.
+/// Follows each collection, so that a flood of questions cannot keep a processor busy.
 const PAUSE: Duration = Duration::from_millis(200);
 /// Enough to parse the most deeply nested configuration that is allowed.
 const STACK_BYTES: usize = 2 * 1024 * 1024;
@@ -66,8 +68,13 @@ fn answer(
         let start = Place { offset: 0, ..place };
         if place == start && parts.iter().all(|(known, _)| *known != start) {
             let text = match place.part {
-                Part::Report => part(source),
-                Part::VolumeStep => volume_step::run(source, program, &order.unwrap_or_default()),
+                Part::Report => source.collect_as_json(),
+                Part::VolumeStep => volume_step::run(
+                    &source.state,
+                    &source.socket,
+                    program,
+                    &order.unwrap_or_default(),
+                ),
                 Part::PreviousConfig => serde_json::to_string(&previous).unwrap_or_default(),
             };
             parts.truncate(PARTS_MAX - 1);
@@ -77,21 +84,7 @@ fn answer(
         let part = parts.iter().find(|(known, _)| *known == start);
         if let Some(chunk) = part.and_then(|(_, part)| chunk(part, place.offset)) {
             let payload = Message::Answer { place, chunk }.payload();
-            to_loop.send(LoopEvent::ReportMessage(from, payload));
-        }
-    }
-}
-
-/// The files as one JSON object. The largest ones are left out until it fits.
-fn part(source: &ReportSource) -> String {
-    let mut files = source.collect(Some(crate::log::tail::text()));
-    loop {
-        let json = serde_json::to_string(&files).unwrap_or_default();
-        match files.values_mut().max_by_key(|text| text.len()) {
-            Some(largest) if json.len() > REPORT_PART_BYTES_MAX => {
-                *largest = format!("left out: it has {} bytes\n", largest.len());
-            }
-            _ => return json,
+            to_loop.send(LoopEvent::RequestMessage(from, payload));
         }
     }
 }

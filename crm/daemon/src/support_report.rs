@@ -2,7 +2,7 @@
 
 use crate::masking;
 use crate::startup::init_cluster::{read_limited, stored_config};
-use crm_api::{Client, Reply, Request, Snapshot};
+use crm_api::{Client, REPORT_PART_BYTES_MAX, Reply, Request, Snapshot};
 use crm_collections::SortedMap;
 use crm_config::Redactor;
 use serde_json::to_string_pretty;
@@ -60,6 +60,20 @@ impl ReportSource {
         }
         files.insert("versions.txt".to_owned(), versions());
         files
+    }
+
+    /// The files as one JSON object. The largest ones are left out until it fits.
+    pub(crate) fn collect_as_json(&self) -> String {
+        let mut files = self.collect(Some(crate::log::tail::text()));
+        loop {
+            let json = serde_json::to_string(&files).unwrap_or_default();
+            match files.values_mut().max_by_key(|text| text.len()) {
+                Some(largest) if json.len() > REPORT_PART_BYTES_MAX => {
+                    *largest = format!("left out: it has {} bytes\n", largest.len());
+                }
+                _ => return json,
+            }
+        }
     }
 
     /// The configuration in force, the file and its predecessor without their secrets, and the means to remove those elsewhere.
