@@ -9,7 +9,7 @@ use crate::config::unapplied_config::{ConfigFile, FileState};
 use crate::event_loop::loop_event::{LoopEvent, LoopSender};
 use crate::history::{History, HistoryWriter, Reading, keep_renewing};
 use crate::keys::KeyFile;
-use crate::masking;
+use crate::masking::Masking;
 use crate::store::peer_versions;
 use crm_collections::SortedMap;
 use crm_core::Input;
@@ -63,6 +63,7 @@ impl FileThread {
         keys: KeyFile,
         options: &Options,
         (me, history): (NodeId, History),
+        masking: Masking,
         to_loop: LoopSender,
     ) -> io::Result<FileThread> {
         let (sender, receiver) = channel();
@@ -82,7 +83,8 @@ impl FileThread {
                     config_watch,
                     texts: RevisionTexts::new(&state),
                     state,
-                    history: HistoryWriter::open(me, history.clone()),
+                    history: HistoryWriter::open(me, history.clone(), masking.clone()),
+                    masking,
                     to_loop,
                 };
                 // Only now, because the writer has read the previous daemon's last sign of life.
@@ -140,6 +142,7 @@ struct Worker {
     state: PathBuf,
     texts: RevisionTexts,
     history: HistoryWriter,
+    masking: Masking,
     to_loop: LoopSender,
 }
 
@@ -157,7 +160,7 @@ impl Worker {
                 self.handle(job);
             }
             // A failure was reported when the configuration came into force.
-            let _ = masking::save(&self.state);
+            let _ = self.masking.save(&self.state);
             self.send_history();
             if self.config_file.has_failed() && retried.elapsed() >= RETRY_INTERVAL {
                 self.config_file.retry();
@@ -203,7 +206,7 @@ impl Worker {
                 }
             }
             FileJob::InForce(text) => {
-                if let Err(error) = masking::save(&self.state) {
+                if let Err(error) = self.masking.save(&self.state) {
                     let message =
                         format!("the values to mask in the history cannot be saved: {error}");
                     self.to_loop.event(EventData::ConfigNotSaved { message });

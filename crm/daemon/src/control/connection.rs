@@ -5,6 +5,7 @@ use super::client_rights::Peer;
 use super::listener::{ControlState, FOLLOWERS_MAX};
 use super::reader::Reader;
 use crate::event_loop::loop_event::LoopEvent;
+use crate::masking::Masking;
 use crm_api::{
     ApiError, LINE_BYTES_MAX, Problem, REPLY_BYTES_MAX, Refusal, Reply, ReplyLine, Request,
     RequestLine, Right, StampedEvent, decode, encode,
@@ -35,7 +36,8 @@ pub(super) async fn serve(stream: UnixStream, shared: &ControlState) {
     let Ok(peer) = Peer::of(&stream).await else { return };
     let (reader, writer) = stream.into_split();
     let mut reader = BufReader::new(reader);
-    let mut writer = ReplyWriter { socket: writer, reader: Reader::Restricted };
+    let masking = shared.masking.clone();
+    let mut writer = ReplyWriter { socket: writer, reader: Reader::Restricted, masking };
     loop {
         let mut line = Vec::new();
         let limited = (&mut reader).take(LINE_BYTES_MAX as u64 + 1);
@@ -258,11 +260,12 @@ async fn follow_on(
 struct ReplyWriter {
     socket: OwnedWriteHalf,
     reader: Reader,
+    masking: Masking,
 }
 
 impl ReplyWriter {
     async fn reply(&mut self, reply: Reply) -> io::Result<()> {
-        let mut line = self.reader.encode(reply).map_err(io::Error::other)?;
+        let mut line = self.reader.encode(reply, &self.masking).map_err(io::Error::other)?;
         if line.len() > REPLY_BYTES_MAX {
             let reply = Reply::Problem(Problem {
                 kind: Refusal::Limit,

@@ -4,6 +4,7 @@ use super::{Operators, connection};
 use crate::event_loop::loop_event::LoopSender;
 use crate::history::History;
 use crate::history::recent_events::EventLog;
+use crate::masking::Masking;
 use crm_api::{Problem, Refusal, Reply, ReplyLine, encode};
 use nix::unistd::{Group, Uid};
 use std::cell::{Cell, RefCell};
@@ -33,6 +34,7 @@ pub(crate) struct ControlState {
     pub(crate) to_loop: LoopSender,
     pub(crate) events: Rc<RefCell<EventLog>>,
     pub(crate) history: History,
+    pub(crate) masking: Masking,
     pub(crate) users: RefCell<Rc<Operators>>,
     /// The daemon's own user may make changes too, because a sandbox runs without root.
     pub(crate) own_uid: Uid,
@@ -48,11 +50,13 @@ impl ControlState {
         to_loop: LoopSender,
         events: Rc<RefCell<EventLog>>,
         history: History,
+        masking: Masking,
     ) -> Rc<ControlState> {
         Rc::new(ControlState {
             to_loop,
             events,
             history,
+            masking,
             users: RefCell::default(),
             own_uid: Uid::effective(),
             connections: Cell::new(0),

@@ -1,6 +1,6 @@
 //! Masks a reply for its reader. Only messages are changed: clients decide on the names, states and codes beside them.
 
-use crate::masking::{self, json};
+use crate::masking::{Masking, json};
 use crm_api::{ApiError, Reply, ReplyLine, encode};
 use crm_config::Redactor;
 use crm_core::data::compat;
@@ -26,11 +26,11 @@ pub(super) enum Reader {
 
 impl Reader {
     /// The line that this reader gets.
-    pub(super) fn encode(self, mut reply: Reply) -> Result<Vec<u8>, ApiError> {
+    pub(super) fn encode(self, mut reply: Reply, masking: &Masking) -> Result<Vec<u8>, ApiError> {
         let is_administrator = self == Reader::Administrator;
         let needs_masking = match &mut reply {
             Reply::Config(config) if self == Reader::Restricted => {
-                let masks = masking::current();
+                let masks = masking.current();
                 if let Some(text) = &masks.restricted_config {
                     config.text = Some(text.clone());
                     config.recipient_ids.clone_from(&masks.recipient_ids);
@@ -55,7 +55,7 @@ impl Reader {
         if !needs_masking {
             return Ok(line);
         }
-        let (masks, text) = (masking::current(), String::from_utf8_lossy(&line));
+        let (masks, text) = (masking.current(), String::from_utf8_lossy(&line));
         Ok(if is_administrator && !masks.secrets.is_empty() {
             let known = Redactor::new(masks.secrets.clone());
             json::mask(&text, &known, |keys, _| is_attribute(keys)).into_bytes()

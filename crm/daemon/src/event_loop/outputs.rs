@@ -4,7 +4,7 @@ use crate::control::Operators;
 use crate::event_loop::Daemon;
 use crate::executor::client_addresses::ClientAddresses;
 use crate::log::timing::mark;
-use crate::masking::{self, READER_MASKING_MINOR};
+use crate::masking::READER_MASKING_MINOR;
 use crate::system::icmp::{self, PingError};
 use crate::system::{clock, systemd_notify};
 use crm_api::Reply;
@@ -42,9 +42,9 @@ impl Daemon {
             self.parts.files.revision_job(texts);
         }
         // A witness and a removed node get no messages of agents.
-        masking::set_has_older_node(self.node.versions().iter().any(|(node, minor)| {
-            *minor < READER_MASKING_MINOR && self.configured_nodes.contains(node)
-        }));
+        self.parts.shared.masking.set_has_older_node(self.node.versions().iter().any(
+            |(node, minor)| *minor < READER_MASKING_MINOR && self.configured_nodes.contains(node),
+        ));
 
         self.parts.processes.hold(self.node.held_addresses());
         self.parts.processes.note_drained(self.node.drained_addresses());
@@ -166,7 +166,7 @@ impl Daemon {
 
     fn configured(&mut self, cluster: &Arc<Cluster>, text: Arc<str>) -> Result<(), String> {
         let now = clock::now();
-        masking::configure(&text);
+        self.parts.shared.masking.configure(&text);
         self.configured_nodes = cluster.nodes.iter().map(|node| node.id.clone()).collect();
         self.parts.links.configure(now, cluster)?;
         self.parts.links.set_config_text(&text);

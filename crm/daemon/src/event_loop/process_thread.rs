@@ -12,6 +12,7 @@ use crate::executor::{
     Reaped, Reaper, Unkillable, clean_up_orphaned_calls,
 };
 use crate::fencing::Fencing;
+use crate::masking::Masking;
 use crate::planned_work::held_addresses::HeldAddresses;
 use crate::planned_work::move_steps;
 use crate::planned_work::reboot_commands::RebootCommands;
@@ -122,6 +123,7 @@ struct Setup {
     cgroups: String,
     priority: Option<i32>,
     run: String,
+    masking: Masking,
     to_loop: LoopSender,
     reboot: RebootCommands,
 }
@@ -136,6 +138,7 @@ impl ProcessThread {
         id: &NodeId,
         incarnation: Incarnation,
         priority: Option<i32>,
+        masking: Masking,
         to_loop: LoopSender,
     ) -> Result<(ProcessThread, Vec<Event>), String> {
         let setup = Setup {
@@ -157,6 +160,7 @@ impl ProcessThread {
             ),
             priority,
             run: format!("{:032x}", incarnation.0),
+            masking,
             to_loop,
         };
         let (jobs, inbox) = unbounded_channel();
@@ -403,6 +407,7 @@ impl Worker {
             priority: setup.priority,
             fence_programs: Rc::default(),
             run: setup.run,
+            masking: setup.masking,
             to_loop: setup.to_loop,
         });
         let events = clean_up_orphaned_calls(&context).await?;

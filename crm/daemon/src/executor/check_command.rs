@@ -160,7 +160,7 @@ impl<'a> CheckCommand<'a> {
         let output = &mut running.output;
         let text = output.fd3.reason.take().unwrap_or_else(|| output.tail.text());
         let raw_line = last_line(&text).unwrap_or_default();
-        let redactor = Redactor::of_command(&self.command);
+        let redactor = Redactor::of_command(&self.command, &self.context.masking);
         let text = last_line(&redactor.redact(text, output.tail.dropped() > 0));
         let output: String = text.unwrap_or_default().chars().take(OUTPUT_CHARS_MAX).collect();
         Some(match status.code() {

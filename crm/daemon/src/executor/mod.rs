@@ -64,6 +64,7 @@ use self::spawn_retry::SpawnError;
 use crate::event_loop::loop_event::{LoopEvent, LoopSender};
 use crate::log;
 use crate::log::timing::mark;
+use crate::masking::Masking;
 use crate::readiness::orders;
 use crate::watches::Watch;
 use crm_collections::SortedMap;
@@ -98,6 +99,7 @@ pub(crate) struct CallContext {
     pub(crate) fence_programs: Rc<()>,
     /// Identifies this daemon instance in the tokens of its calls.
     pub(crate) run: String,
+    pub(crate) masking: Masking,
     pub(crate) to_loop: LoopSender,
 }
 
@@ -354,8 +356,7 @@ async fn launch_call(
     let _ = context.journal.begin(&entry);
 
     step(operation, "is spawned");
-    let _reporter =
-        progress_events::report(&context.to_loop, operation, &running.output.fd3.progress);
+    let _reporter = progress_events::report(context, operation, &running.output.fd3.progress);
     let ended = running.wait(timeout, cancellation(cancelled));
     let ended = match ended.await {
         Ok(ended) => (Some(ended.end), ended.left),
@@ -380,7 +381,7 @@ async fn conclude(
 ) -> CallResult {
     let action = operation.action;
     let (raw_output, dropped) = (running.output.tail.text(), running.output.tail.dropped());
-    let redactor = Redactor::of_resource(&operation.spec);
+    let redactor = Redactor::of_resource(&operation.spec, &context.masking);
     let output = redactor.redact(raw_output.clone(), dropped > 0);
     log_output(operation, &output, dropped);
     let mut fd3 = std::mem::take(&mut running.output.fd3);

@@ -1,6 +1,7 @@
 //! Turns an agent's side reports into events, so that every node can show them: the progress of a
 //! slow call, and that a resource is degraded.
 
+use super::CallContext;
 use super::redact::Redactor;
 use crate::event_loop::loop_event::LoopSender;
 use crm_collections::SortedMap;
@@ -28,7 +29,7 @@ pub(super) struct Reporter {
 
 /// `None` for a status check, which repeats forever and which no operator waits for.
 pub(super) fn report(
-    to_loop: &LoopSender,
+    context: &CallContext,
     operation: &Operation,
     progress: &Progress,
 ) -> Option<Reporter> {
@@ -37,14 +38,15 @@ pub(super) fn report(
     }
     let closing = Rc::<Cell<_>>::default();
     let task = tokio::task::spawn_local({
-        let (to_loop, closing) = (to_loop.clone(), closing.clone());
+        let (to_loop, closing) = (context.to_loop.clone(), closing.clone());
+        let masking = context.masking.clone();
         let (operation, progress) = (operation.clone(), progress.clone());
         async move {
             let mut pause = FIRST_PAUSE;
             loop {
                 tokio::time::sleep(pause).await;
                 let Some(line) = progress.take() else { continue };
-                let message = Redactor::of_resource(&operation.spec).redact(line, false);
+                let message = Redactor::of_resource(&operation.spec, &masking).redact(line, false);
                 let (group, resource) = (operation.group.clone(), operation.resource.clone());
                 let action = operation.action.as_str().to_owned();
                 to_loop.event(EventData::Progress {
@@ -57,7 +59,7 @@ pub(super) fn report(
             }
         }
     });
-    Some(Reporter { task, to_loop: to_loop.clone(), closing })
+    Some(Reporter { task, to_loop: context.to_loop.clone(), closing })
 }
 
 impl Drop for Reporter {

@@ -2,7 +2,7 @@
 //! last line ends up in the status, the events and the log of every node.
 
 use super::fd3_reader::Fd3Reader;
-use crate::masking;
+use crate::masking::Masking;
 use crm_collections::SortedMap;
 use crm_config::{secrets_in, secrets_of};
 use crm_core::model::Resource;
@@ -17,25 +17,24 @@ pub(crate) struct Redactor(crm_config::Redactor);
 
 impl Redactor {
     /// For a program with these parameters. They may come from a password file or an earlier configuration.
-    pub(crate) fn of(params: &SortedMap<String, String>) -> Redactor {
-        Redactor::new(secrets_in(params))
+    pub(crate) fn of(params: &SortedMap<String, String>, masking: &Masking) -> Redactor {
+        Redactor::new(secrets_in(params), masking)
     }
 
-    pub(super) fn of_resource(resource: &Resource) -> Redactor {
-        Redactor::new(
-            [secrets_in(&resource.params), secrets_of("args", &resource.args.join(" "))].concat(),
-        )
+    pub(super) fn of_resource(resource: &Resource, masking: &Masking) -> Redactor {
+        let in_arguments = secrets_of("args", &resource.args.join(" "));
+        Redactor::new([secrets_in(&resource.params), in_arguments].concat(), masking)
     }
 
-    pub(super) fn of_command(command: &str) -> Redactor {
-        Redactor::new(secrets_of("command", command))
+    pub(super) fn of_command(command: &str, masking: &Masking) -> Redactor {
+        Redactor::new(secrets_of("command", command), masking)
     }
 
-    fn new(mut secrets: Vec<String>) -> Redactor {
-        let masks = masking::current();
+    fn new(mut secrets: Vec<String>, masking: &Masking) -> Redactor {
+        let masks = masking.current();
         secrets.extend_from_slice(&masks.secrets);
         // The page and the alerts of an older node rely on the sender to apply the broad rule.
-        if masking::has_older_node() {
+        if masking.has_older_node() {
             secrets.extend_from_slice(&masks.hidden);
         }
         Redactor(crm_config::Redactor::new(secrets))
@@ -68,9 +67,21 @@ mod tests {
 
     #[test]
     fn only_known_secrets_are_masked() {
-        let redactor =
-            Redactor::of_command("SSHPASS=tiger /bin/db --user mysql --token 'Pu7ma' dev eth1");
+        let command = "SSHPASS=tiger /bin/db --user mysql --token 'Pu7ma' dev eth1";
+        let redactor = Redactor::of_command(command, &Masking::default());
         assert_eq!(redactor.0.redact("/etc/mysql eth1: tiger Pu7ma"), "/etc/mysql eth1: *** ***");
+    }
+
+    #[test]
+    fn a_reader_masks_what_the_daemon_configures_later() {
+        let daemon = Masking::default();
+        let reader = daemon.clone();
+        let redacted = || Redactor::of_command("true", &reader).0.redact("Pu7ma hunter2");
+
+        daemon.configure(&"checks: {c: {command: a Pu7ma --password hunter2}}".into());
+        assert_eq!(redacted(), "Pu7ma ***");
+        daemon.set_has_older_node(true);
+        assert_eq!(redacted(), "*** ***");
     }
 
     #[test]
@@ -78,7 +89,8 @@ mod tests {
         let mut fd3 = Fd3Reader::default();
         fd3.feed(b"attribute eligible no primary\nattribute position 16/B3\n");
         fd3.feed(b"attribute risk_0 login primary\nattribute role primary\n");
-        Redactor::new(["primary", "no", "16"].map(str::to_owned).into()).redact_messages(&mut fd3);
+        let secrets = ["primary", "no", "16"].map(str::to_owned).into();
+        Redactor::new(secrets, &Masking::default()).redact_messages(&mut fd3);
         assert_eq!(
             Vec::from_iter(fd3.attributes.values()),
             ["no ***", "16/B3", "login ***", "primary"]

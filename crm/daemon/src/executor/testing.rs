@@ -41,6 +41,7 @@ pub(crate) fn call_context(dir: &Path) -> (Rc<CallContext>, UnboundedReceiver<Lo
         priority: None,
         fence_programs: Rc::default(),
         run,
+        masking: Default::default(),
         to_loop,
     };
     (Rc::new(context), inbox)

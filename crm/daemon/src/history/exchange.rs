@@ -6,6 +6,7 @@
 //! that lack entries which no node has any more do not loop forever.
 
 use crate::links::SideProtocol;
+use crate::masking::Masking;
 use crm_api::StampedEvent;
 use crm_collections::{SortedMap, SortedSet};
 use crm_core::types::id::NodeId;
@@ -58,8 +59,8 @@ pub(super) struct Part {
 }
 
 /// The values that the broad rule masks in these entries.
-pub(super) fn masked_values(parts: &[Part]) -> Vec<String> {
-    let masks = crate::masking::current();
+pub(super) fn masked_values(parts: &[Part], masking: &Masking) -> Vec<String> {
+    let masks = masking.current();
     let texts = parts.iter().flat_map(|part| &part.entries).map(|entry| &entry.event.text);
     let values =
         texts.flat_map(|text| masks.broad.find(text).into_iter().map(|place| &text[place]));

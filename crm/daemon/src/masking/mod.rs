@@ -8,10 +8,10 @@ pub(crate) mod json;
 use crate::store::replace_file;
 use crm_collections::SortedSet;
 use crm_config::{AlertSpec, Redactor};
-use std::io;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::{fmt, io};
 
 const FILE: &str = "masked-values";
 /// Beyond this, the values that have been out of use for longest are forgotten.
@@ -19,8 +19,13 @@ const REMEMBERED_BYTES_MAX: usize = 512 * 1024;
 /// The protocol version from which a node masks messages for its own readers.
 pub(crate) const READER_MASKING_MINOR: u8 = 6;
 
-static STATE: LazyLock<Mutex<State>> = LazyLock::new(Mutex::default);
-static HAS_OLDER_NODE: AtomicBool = AtomicBool::new(false);
+/// The daemon creates one and hands a clone to each reader. All clones share their values.
+#[derive(Clone, Default)]
+pub(crate) struct Masking {
+    state: Arc<Mutex<State>>,
+    /// Outside the lock, because the event loop sets it after every input.
+    has_older_node: Arc<AtomicBool>,
+}
 
 #[derive(Clone, Default)]
 pub(crate) struct Masks {
@@ -78,27 +83,62 @@ impl State {
     }
 }
 
-fn state() -> MutexGuard<'static, State> {
-    STATE.lock().unwrap_or_else(PoisonError::into_inner)
+impl Masking {
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Sets the configuration in force.
+    pub(crate) fn configure(&self, text: &Arc<str>) {
+        self.state().unread_configs.push(text.clone());
+    }
+
+    pub(crate) fn current(&self) -> Arc<Masks> {
+        let mut state = self.state();
+        state.read_configs();
+        state.masks.clone()
+    }
+
+    /// Adds values of configurations that this daemon instance has not seen.
+    pub(crate) fn remember(&self, mut values: Vec<String>) {
+        let mut state = self.state();
+        values.retain(|value| !state.remembered.contains(value));
+        if !values.is_empty() {
+            state.remember(values);
+        }
+    }
+
+    /// Saves the remembered values if they have changed.
+    ///
+    /// # Errors
+    /// The file cannot be written. The next call tries again.
+    pub(crate) fn save(&self, directory: &Path) -> io::Result<()> {
+        let bytes = {
+            let mut state = self.state();
+            state.read_configs();
+            if !std::mem::take(&mut state.is_unsaved) {
+                return Ok(());
+            }
+            serde_json::to_vec(&state.remembered)?
+        };
+        replace_file(&directory.join(FILE), &bytes, 0o600)
+            .inspect_err(|_| self.state().is_unsaved = true)
+    }
+
+    /// Whether a node of the cluster shows every message to every reader, as it has received it.
+    pub(crate) fn has_older_node(&self) -> bool {
+        self.has_older_node.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set_has_older_node(&self, has_one: bool) {
+        self.has_older_node.store(has_one, Ordering::Relaxed);
+    }
 }
 
-/// Sets the configuration in force.
-pub(crate) fn configure(text: &Arc<str>) {
-    state().unread_configs.push(text.clone());
-}
-
-pub(crate) fn current() -> Arc<Masks> {
-    let mut state = state();
-    state.read_configs();
-    state.masks.clone()
-}
-
-/// Adds values of configurations that this daemon instance has not seen.
-pub(crate) fn remember(mut values: Vec<String>) {
-    let mut state = state();
-    values.retain(|value| !state.remembered.contains(value));
-    if !values.is_empty() {
-        state.remember(values);
+/// Prints no values, because they are secret.
+impl fmt::Debug for Masking {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.debug_struct("Masking").finish_non_exhaustive()
     }
 }
 
@@ -106,31 +146,6 @@ pub(crate) fn remember(mut values: Vec<String>) {
 pub(crate) fn saved(directory: &Path) -> Vec<String> {
     serde_json::from_slice(&std::fs::read(directory.join(FILE)).unwrap_or_default())
         .unwrap_or_default()
-}
-
-/// Saves the remembered values if they have changed.
-///
-/// # Errors
-/// The file cannot be written. The next call tries again.
-pub(crate) fn save(directory: &Path) -> io::Result<()> {
-    let bytes = {
-        let mut state = state();
-        state.read_configs();
-        if !std::mem::take(&mut state.is_unsaved) {
-            return Ok(());
-        }
-        serde_json::to_vec(&state.remembered)?
-    };
-    replace_file(&directory.join(FILE), &bytes, 0o600).inspect_err(|_| state().is_unsaved = true)
-}
-
-/// Whether a node of the cluster shows every message to every reader, as it has received it.
-pub(crate) fn has_older_node() -> bool {
-    HAS_OLDER_NODE.load(Ordering::Relaxed)
-}
-
-pub(crate) fn set_has_older_node(has_one: bool) {
-    HAS_OLDER_NODE.store(has_one, Ordering::Relaxed);
 }
 
 #[cfg(test)]

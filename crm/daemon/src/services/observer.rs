@@ -167,7 +167,7 @@ impl Observer {
         };
         // The role is read from unmasked output, which the error may quote.
         let answer = role_answer::of(service, &result)
-            .map_err(|why| Redactor::of(&service.params).redact(why, false));
+            .map_err(|why| Redactor::of(&service.params, &context.masking).redact(why, false));
         if answer.is_ok() {
             self.lag = result.attributes.get("lag").cloned();
         }

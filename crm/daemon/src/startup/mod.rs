@@ -24,6 +24,7 @@ use crate::history::History;
 use crate::history::recent_events::EventLog;
 use crate::keys::KeyFile;
 use crate::links::{Links, Unconfigured};
+use crate::masking::{self, Masking};
 use crate::startup::init_cluster::make_directory;
 use crate::startup::node_name::OwnName;
 use crate::startup::preflight::Preflight;
@@ -74,8 +75,10 @@ struct StartupState {
 /// Why the daemon could not start or had to exit, with a hint where one helps.
 pub(crate) fn start(options: &Options) -> Result<Option<Shutdown>, String> {
     reload::successor::program();
+    // It outlasts a restart under another name, so that no secret is unmasked in between.
+    let masking = Masking::default();
     loop {
-        match run_once(options)? {
+        match run_once(options, &masking)? {
             RunEnd::Shutdown(how) => return Ok(how),
             // Start again, under the name that the cluster has for this node.
             RunEnd::Renamed => {}
@@ -90,7 +93,7 @@ enum RunEnd {
     Renamed,
 }
 
-fn run_once(options: &Options) -> Result<RunEnd, String> {
+fn run_once(options: &Options, masking: &Masking) -> Result<RunEnd, String> {
     let mut checked = check(options)?;
     if options.realtime {
         checked.priority = realtime::acquire();
@@ -105,7 +108,7 @@ fn run_once(options: &Options) -> Result<RunEnd, String> {
         .build()
         .map_err(|error| format!("cannot create the event loop: {error}"))?;
     let local = tokio::task::LocalSet::new();
-    let ended = local.block_on(&runtime, serve(options, checked));
+    let ended = local.block_on(&runtime, serve(options, checked, masking));
     // Do not wait for blocking tasks: a user lookup can hang on a failed disk.
     runtime.shutdown_background();
     ended
@@ -162,17 +165,23 @@ fn is_missing(path: &Path) -> bool {
     path.symlink_metadata().is_err_and(|error| error.kind() == std::io::ErrorKind::NotFound)
 }
 
-async fn serve(options: &Options, mut checked: StartupState) -> Result<RunEnd, String> {
+async fn serve(
+    options: &Options,
+    mut checked: StartupState,
+    masking: &Masking,
+) -> Result<RunEnd, String> {
     let (to_loop, inbox) = LoopSender::channel();
     let events = Rc::new(RefCell::new(EventLog::new()));
-    crate::masking::remember(crate::masking::saved(&options.state));
-    let shared = ControlState::new(to_loop.clone(), events.clone(), History::new(&options.state));
+    masking.remember(masking::saved(&options.state));
+    let history = History::new(&options.state);
+    let shared = ControlState::new(to_loop.clone(), events.clone(), history, masking.clone());
     let control = ControlSocket::serve(&options.socket(), shared.clone())?;
     // systemd may now request a reload, and an uncaught signal would kill the daemon for good.
     signals::catch(&to_loop, Shutdown::Keep)?;
     systemd_notify::ready("cleaning up unfinished agent calls");
     let (id, incarnation, priority) = (&checked.id, checked.incarnation, checked.priority);
-    let processes = ProcessThread::start(options, id, incarnation, priority, to_loop.clone());
+    let processes =
+        ProcessThread::start(options, id, incarnation, priority, masking.clone(), to_loop.clone());
     // No resource state may be reported until unfinished calls are cleaned up (H15, R17).
     let (processes, settled) = systemd_notify::feed_watchdog_during(processes).await?;
     for event in checked.warnings.drain(..).map(Event::from).chain(settled) {
@@ -203,7 +212,8 @@ fn parts(
         checked.contacts.clone(),
     )?;
     let history_of = (checked.id.clone(), shared.history.clone());
-    let files = FileThread::watch(config_file, keys, options, history_of, to_loop.clone());
+    let masking = shared.masking.clone();
+    let files = FileThread::watch(config_file, keys, options, history_of, masking, to_loop.clone());
     let files = files.map_err(no_thread)?;
     events.borrow_mut().attach_history(files.clone());
     Ok(Parts {

@@ -11,6 +11,7 @@ use crate::event_loop::loop_event::LoopSender;
 use crate::history::History;
 use crate::history::recent_events::EventLog;
 use crate::log;
+use crate::masking::Masking;
 use crate::startup::init_cluster::{make_directory, make_run_directory, read_limited};
 use crate::startup::state_lock;
 use crate::system::{clock, random};
@@ -86,7 +87,9 @@ async fn run(options: &WitnessOptions, config: &WitnessConfig) -> Result<(), Str
     let now = clock::now();
     let (to_loop, inbox) = LoopSender::channel();
     let events = Rc::new(RefCell::new(EventLog::new()));
-    let shared = ControlState::new(to_loop.clone(), events.clone(), History::new(&options.state));
+    let history = History::new(&options.state);
+    // A witness runs no agents and is given no values to mask.
+    let shared = ControlState::new(to_loop.clone(), events.clone(), history, Masking::default());
     let control = ControlSocket::serve(&options.socket(), shared.clone())?;
     let places: Vec<VoterConfig> = config
         .clusters

@@ -10,6 +10,7 @@ use crate::executor::{
     CallContext, CallKind, CgroupParent, ExitReason, JournalEntry, Launch, Redactor, cancellation,
     clean_environment, last_line,
 };
+use crate::masking::Masking;
 use crate::system::{clock, random};
 use crm_collections::SortedMap;
 use crm_config::{FenceTraits, Sbd, reads_power};
@@ -75,12 +76,13 @@ pub(super) struct ProgramResult {
     /// The beginning of the output was dropped.
     is_cut: bool,
     redactor: Redactor,
+    masking: Masking,
 }
 
 impl ProgramResult {
     /// Removes the device's secrets from the summary, because some programs echo them.
     pub(super) fn redact_secrets(mut self, secrets: &SortedMap<String, String>) -> ProgramResult {
-        self.redactor = Redactor::of(secrets);
+        self.redactor = Redactor::of(secrets, &self.masking);
         self
     }
 
@@ -419,6 +421,7 @@ impl DeviceRequest<'_> {
                     output: tail.text(),
                     is_cut: tail.dropped() > 0,
                     redactor: Redactor::default(),
+                    masking: self.context.masking.clone(),
                 })
             }
         }

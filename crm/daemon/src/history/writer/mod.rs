@@ -5,6 +5,7 @@ use super::clock::{Reading, micros};
 use super::exchange::{self, CHUNK_BYTES, Kind, Message, Part};
 use super::file::{Log, is_valid_file_name};
 use super::{History, locked, read, sign_of_life};
+use crate::masking::Masking;
 use crm_api::{Annotations, StampedEvent, rfc3339};
 use crm_collections::{SortedMap, SortedSet};
 use crm_core::data::compat;
@@ -36,6 +37,7 @@ pub(crate) type HistoryPayload = (Option<NodeId>, Vec<u8>);
 pub(crate) struct HistoryWriter {
     me: NodeId,
     history: History,
+    masking: Masking,
     logs: SortedMap<NodeId, Log>,
     /// The last sign of life of the previous daemon instance, on the history's clock.
     previous_alive: Option<u64>,
@@ -60,7 +62,7 @@ pub(crate) struct HistoryWriter {
 
 impl HistoryWriter {
     /// Loads the history that earlier daemon instances wrote.
-    pub(crate) fn open(me: NodeId, history: History) -> HistoryWriter {
+    pub(crate) fn open(me: NodeId, history: History, masking: Masking) -> HistoryWriter {
         let mut writer = HistoryWriter {
             me,
             logs: SortedMap::new(),
@@ -78,6 +80,7 @@ impl HistoryWriter {
             asked: None,
             problem: None,
             history,
+            masking,
         };
         let directory = writer.history.directory().to_owned();
         let (mut checkpoint, mut newest) = (Checkpoint::load(&directory), 0);
@@ -210,7 +213,7 @@ impl HistoryWriter {
         if previous == Some(message.number) {
             return (None, Ok(()));
         }
-        crate::masking::remember(message.masked.clone());
+        self.masking.remember(message.masked.clone());
         self.history.clock().catch_up(message.clock, Reading::now());
         self.note_alert_service(from, message.lacks_alert_service);
         if previous.is_none_or(|previous| previous.abs_diff(message.number) > SAME_INSTANCE) {
@@ -282,7 +285,7 @@ impl HistoryWriter {
             number: self.sent,
             kind,
             have,
-            masked: exchange::masked_values(&parts),
+            masked: exchange::masked_values(&parts, &self.masking),
             parts,
             clock,
             lacks_alert_service,

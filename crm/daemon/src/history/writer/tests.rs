@@ -8,14 +8,14 @@ struct Machine {
 
 fn machine(name: &str) -> Machine {
     let dir = TempDir::new();
-    let writer = HistoryWriter::open(name.into(), History::new(dir.path()));
+    let writer = HistoryWriter::open(name.into(), History::new(dir.path()), Masking::default());
     Machine { dir, writer }
 }
 
 impl Machine {
     fn again(&mut self) {
         let me = self.writer.me.clone();
-        self.writer = HistoryWriter::open(me, History::new(self.dir.path()));
+        self.writer = HistoryWriter::open(me, History::new(self.dir.path()), Masking::default());
     }
 
     fn says(&mut self, secs: u64, text: &str) {
