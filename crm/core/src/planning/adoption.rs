@@ -30,13 +30,16 @@ pub(super) fn adopting_node(
     if next.intents.stops(group) || cluster.managed_by(group).is_some() {
         return None;
     }
-    if nodes.values().any(|it| matches!(it, NodeSituation::Joining | NodeSituation::Awaited)) {
+    let is_expected =
+        |node: &NodeSituation| matches!(node, NodeSituation::Joining | NodeSituation::Awaited);
+    if nodes.values().any(is_expected) {
         return None;
     }
 
     let node = may_run.only_on(group)?;
     let phase = local.last_report(view, node)?.groups.get(group)?.phase;
     let runs = !matches!(phase, GroupPhase::Unknown | GroupPhase::StopFailed);
-    let is_possible = choice.verdicts.iter().any(|it| it.node == *node && it.possible);
+    let is_possible =
+        choice.verdicts.iter().any(|verdict| verdict.node == *node && verdict.possible);
     (runs && is_possible).then(|| node.clone())
 }

@@ -52,7 +52,7 @@ pub(crate) fn check_change(
     }
 
     let would_stop = |id: &&GroupId| {
-        after.all_groups().all(|it| it.id != **id)
+        after.all_groups().all(|group| group.id != **id)
             && (next.retired.contains_key(*id) || next.rollouts.contains_key(*id))
             && !after.nodes.iter().any(|node| next.awaits_replacement(id, &node.id))
     };
@@ -118,7 +118,7 @@ pub(super) fn carry_over(
 fn carry_stops(next: &mut Record, before: &Cluster, after: &Cluster) {
     let mut earlier_revisions = next.revisions.iter().rev().skip(1);
     let is_restored = earlier_revisions.any(|revision| revision.digest == next.config.digest);
-    let has = |cluster: &Cluster, id: &GroupId| cluster.all_groups().any(|it| it.id == *id);
+    let has = |cluster: &Cluster, id: &GroupId| cluster.all_groups().any(|group| group.id == *id);
     let mut removed = 0;
     next.intents.stopped.retain(|id| match (has(before, id), has(after, id)) {
         (true, _) => true,
@@ -134,7 +134,7 @@ fn carry_stops(next: &mut Record, before: &Cluster, after: &Cluster) {
 fn carry_stale_marks(next: &mut Record, before: &Cluster, after: &Cluster) {
     for (id, marks) in next.bans.clone() {
         let Some(old) = before.group(&id) else { continue };
-        for new in after.groups.iter().filter(|it| it.id != id && it.shares_data_with(old)) {
+        for new in after.groups.iter().filter(|new| new.id != id && new.shares_data_with(old)) {
             // A mark that needs a full resync is not replaced by one that any resync removes.
             let mut carried = marks.clone();
             carried.retain(|node, _| !next.needs_full_resync(&new.id, node));
@@ -151,6 +151,7 @@ fn forget_what_is_gone(next: &mut Record, before: &Cluster, after: &Cluster) {
     next.intents.leaving.retain(stays);
     next.failures.values_mut().for_each(|nodes| nodes.retain(|node, _| stays(node)));
     next.intents.maintained.retain(|id, _| {
-        after.all_groups().any(|it| it.id == *id) || after.service(&id.as_str().into()).is_some()
+        after.all_groups().any(|group| group.id == *id)
+            || after.service(&id.as_str().into()).is_some()
     });
 }

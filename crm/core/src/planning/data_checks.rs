@@ -55,10 +55,8 @@ impl DataChecks {
 
     /// Whether the answer comes from checks that began after the question was asked.
     pub(super) fn is_answered(&self, question: &Question, answer: Option<CheckRequest>) -> bool {
-        let both = self.open.get(question).zip(answer);
-        both.is_some_and(|(asked, answer)| {
-            answer.epoch == asked.epoch && answer.number >= asked.number
-        })
+        let (Some(asked), Some(answer)) = (self.open.get(question), answer) else { return false };
+        answer.epoch == asked.epoch && answer.number >= asked.number
     }
 
     /// Keeps exactly these questions open. Returns the nodes that have a new one.
@@ -78,7 +76,8 @@ impl DataChecks {
 
     /// The newest request for each group. Its answer also settles the earlier ones.
     pub(crate) fn addressed_to(&self, node: &NodeId) -> SortedMap<GroupId, CheckRequest> {
-        let mut requests: Vec<_> = self.open.iter().filter(|it| it.0.asked == *node).collect();
+        let mut requests: Vec<_> =
+            self.open.iter().filter(|(question, _)| question.asked == *node).collect();
         requests.sort_by_key(|(_, request)| request.number);
         requests.into_iter().map(|(question, request)| (question.group.clone(), *request)).collect()
     }

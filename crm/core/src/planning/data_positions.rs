@@ -1,7 +1,7 @@
 //! R30 for services that rank by score: a primary that starts again opens only if no standby has
 //! newer data, because the standbys would otherwise copy its loss.
 //!
-//! Such a server may lose its last writes in any crash, and tells its data position only while it
+//! Such a server may lose its last writes in any crash, and reports its data position only while it
 //! runs. So the copies are compared with each other, and the position in the ledger stands in only
 //! for a standby that cannot answer.
 
@@ -24,7 +24,7 @@ pub(super) fn check_data_positions(
     copies: &Copies<'_>,
     nodes: &Situations,
 ) -> Option<EventData> {
-    let ledger = next.ledgers.get_mut(&service.id).filter(|it| it.opened)?;
+    let ledger = next.ledgers.get_mut(&service.id).filter(|ledger| ledger.opened)?;
     ledger.data_positions.retain(|node, _| service.nodes.contains(node));
     if ledger.rollback.is_some() {
         resolve_rollback(next, service, copies);
@@ -32,11 +32,17 @@ pub(super) fn check_data_positions(
     }
 
     let primary = copies.get(&ledger.primary).copied().flatten();
-    let starting = primary.filter(|it| it.server == Server::Standby);
-    ledger.verified.take_if(|at| starting.is_none_or(|it| it.data_position != Some(*at)));
+    // A verified position counts only while the primary still waits to open with exactly that one.
+    let starting = primary.filter(|copy| copy.server == Server::Standby);
+    if starting.and_then(|copy| copy.data_position) != ledger.verified {
+        ledger.verified = None;
+    }
 
-    let grant = next.grants.get(&service.group_id()).filter(|it| it.state == GrantState::Held)?;
-    let primary = primary.filter(|it| it.under >= grant.since)?;
+    let grant = next.grants.get(&service.group_id())?;
+    let primary = primary?;
+    if grant.state != GrantState::Held || primary.under < grant.since {
+        return None;
+    }
     let found = primary.data_position?;
     if primary.server == Server::Primary {
         remember(ledger, service, found);

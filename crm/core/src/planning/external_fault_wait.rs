@@ -29,89 +29,91 @@ const DISK_WORKS_FOR: Span = Span::secs(15);
 pub(super) struct ExternalFaultTimers {
     owner: NodeId,
     since: Time,
-    /// Since when another node says that it could run the group.
-    could: Option<Time>,
+    /// Since when another node reports that it could run the group.
+    alternative_since: Option<Time>,
     /// While the fault is in its disk: the other nodes, each with what it has found against a move.
     prechecks: SortedMap<NodeId, Option<String>>,
 }
 
 impl Planner {
-    /// Those that have waited for long enough to go elsewhere.
+    /// The groups that have waited for long enough to go elsewhere.
     pub(super) fn hindered(
         &mut self,
         view: View<'_>,
         local: &LocalGroups,
         next: &Record,
     ) -> SortedMap<GroupId, Hindered> {
-        let (now, awhile) = (view.env.now, view.env.timing.deadtime);
+        let (now, deadtime) = (view.env.now, view.env.timing.deadtime);
         let reports = local.reports(view);
-        let word =
+        let is_eligible =
             |node: &NodeId, group: &GroupId| reports.get(node)?.eligible.get(group)?.eligible;
-        let alive = |node: &NodeId| {
-            *node == view.env.id || view.peers().get(node).is_some_and(|peer| peer.alive)
-        };
+        let is_reachable = |node: &NodeId| view.members.is_reachable(view.env, node);
 
         let before = std::mem::take(&mut self.waiting);
         // R36: the prechecks also choose the target, so they count until the owner has stopped.
-        for (group, known) in before.iter().filter(|(_, it)| !it.prechecks.is_empty()) {
-            let grant = next.grants.get(group);
-            if grant.is_some_and(|it| it.owner == known.owner && it.state != GrantState::Held) {
+        for (group, known) in before.iter().filter(|(_, known)| !known.prechecks.is_empty()) {
+            let Some(grant) = next.grants.get(group) else { continue };
+            if grant.owner == known.owner && grant.state != GrantState::Held {
                 self.waiting.insert(group.clone(), known.clone());
             }
         }
 
-        let mut look_again: Option<Time> = None;
         let mut long_enough = SortedMap::new();
-        for (group, grant) in next.grants.iter().filter(|(_, it)| it.state == GrantState::Held) {
-            let report = reports.get(&grant.owner).and_then(|report| report.groups.get(group));
-            if report.is_none_or(|it| it.phase != GroupPhase::Starting) {
+        for (group, grant) in &next.grants {
+            let state = reports.get(&grant.owner).and_then(|report| report.groups.get(group));
+            let Some(state) = state else { continue };
+            if grant.state != GrantState::Held || state.phase != GroupPhase::Starting {
                 continue;
             }
             let known = before.get(group).filter(|known| known.owner == grant.owner);
-            if word(&grant.owner, group) != Some(false) {
+            if is_eligible(&grant.owner, group) != Some(false) {
                 // The owner tries again. If it meets the cause again, it has waited all along.
                 self.waiting.extend(known.map(|known| (group.clone(), known.clone())));
                 continue;
             }
 
-            let awaits_disk = report.is_some_and(|it| it.awaits_disk);
-            let asked =
-                reports.keys().filter(|at| awaits_disk && ***at != grant.owner && alive(at));
-            let prechecks = SortedMap::from_iter(
-                asked.map(|at| ((*at).clone(), self.obstacle(view, local, &precheck(group, at)))),
-            );
-            let could = match awaits_disk {
-                true => prechecks.values().any(Option::is_none),
-                false => reports.keys().any(|at| alive(at) && word(at, group) == Some(true)),
+            let mut reachable = reports.keys().copied().filter(|node| is_reachable(node));
+            let mut prechecks = SortedMap::new();
+            let has_alternative = if state.awaits_disk {
+                for node in reachable.filter(|node| **node != grant.owner) {
+                    let objection = self.obstacle(view, local, &precheck(group, node));
+                    prechecks.insert(node.clone(), objection);
+                }
+                prechecks.values().any(Option::is_none)
+            } else {
+                reachable.any(|node| is_eligible(node, group) == Some(true))
             };
-            let waits = ExternalFaultTimers {
-                owner: grant.owner.clone(),
-                since: known.map_or(now, |known| known.since),
-                could: could.then(|| known.and_then(|known| known.could).unwrap_or(now)),
-                prechecks,
-            };
+            let since = known.map_or(now, |known| known.since);
+            let alternative_since = has_alternative
+                .then(|| known.and_then(|known| known.alternative_since).unwrap_or(now));
+
             let cluster = view.env.config.as_ref();
-            let pause = cluster.and_then(|it| Some(it.tolerated_outage(it.group(group)?)));
-            let earliest = waits.since + awhile + pause.unwrap_or_default();
-            let steps = match awaits_disk {
-                true => vec![(waits.could.map(|since| since + DISK_WORKS_FOR), Hindered::Long)],
-                false => vec![
-                    (waits.could.map(|since| since + awhile), Hindered::Awhile),
-                    (Some(waits.since + ANY_NODE_AFTER), Hindered::Long),
-                ],
+            let tolerated =
+                cluster.and_then(|cluster| Some(cluster.tolerated_outage(cluster.group(group)?)));
+            let earliest = since + deadtime + tolerated.unwrap_or_default();
+
+            // If two stages have been reached, the second one counts.
+            let stages = if state.awaits_disk {
+                vec![(alternative_since.map(|since| since + DISK_WORKS_FOR), Hindered::Long)]
+            } else {
+                vec![
+                    (alternative_since.map(|since| since + deadtime), Hindered::Awhile),
+                    (Some(since + ANY_NODE_AFTER), Hindered::Long),
+                ]
             };
-            for (at, word) in steps {
-                let Some(at) = at.map(|at| at.max(earliest)) else { continue };
-                if at <= now {
-                    long_enough.insert(group.clone(), word);
+            for (begins, stage) in stages {
+                let Some(begins) = begins.map(|at| at.max(earliest)) else { continue };
+                if begins <= now {
+                    long_enough.insert(group.clone(), stage);
                 } else {
-                    look_again = Some(look_again.map_or(at, |other| other.min(at)));
+                    self.plan_again_at(Some(begins));
                 }
             }
-            self.waiting.insert(group.clone(), waits);
-        }
 
-        self.plan_again_at(look_again);
+            let owner = grant.owner.clone();
+            let timers = ExternalFaultTimers { owner, since, alternative_since, prechecks };
+            self.waiting.insert(group.clone(), timers);
+        }
         long_enough
     }
 

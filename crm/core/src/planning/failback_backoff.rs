@@ -29,7 +29,8 @@ pub(super) fn longer_delays(
     let mut delays = SortedMap::new();
     for service in cluster.managed() {
         let first = service.policy.failback_delay.max(SHORTEST);
-        for (node, count) in next.ledgers.get(&service.id).iter().flat_map(|it| &it.failbacks) {
+        let Some(ledger) = next.ledgers.get(&service.id) else { continue };
+        for (node, count) in &ledger.failbacks {
             let delay = first.doubled(*count, LONGEST.max(first));
             delays.insert((service.group_id(), node.clone()), delay);
         }
@@ -53,23 +54,24 @@ impl Planner {
             ledger.failbacks.retain(|node, _| service.policy.prefer.contains(node));
 
             let key = (group.clone(), ledger.primary.clone());
-            let fit_since = self.needs.fit_since.get(&key).copied();
-            let is_counted = ledger.failbacks.contains_key(&ledger.primary);
-            match fit_since.filter(|_| is_counted).map(|since| since + LONGEST) {
-                Some(due) if due <= view.env.now => {
+            if ledger.failbacks.contains_key(&ledger.primary)
+                && let Some(fit_since) = self.needs.fit_since.get(&key).copied()
+            {
+                let forgotten_at = fit_since + LONGEST;
+                if forgotten_at <= view.env.now {
                     ledger.failbacks.remove(&ledger.primary);
+                } else {
+                    self.plan_again_at(Some(forgotten_at));
                 }
-                due => self.plan_again_at(due),
             }
 
             let stops = decided.iter().any(|(id, change)| {
                 *id == group && matches!(change, GrantChange::StopOrdered { .. })
             });
-            let choice = placement.groups.get(&group);
-            let Some(choice) = choice.filter(|_| stops && view.all_understand(KNOWS_FAILBACKS))
-            else {
+            if !stops || !view.all_understand(KNOWS_FAILBACKS) {
                 continue;
-            };
+            }
+            let Some(choice) = placement.groups.get(&group) else { continue };
             // Without this, the old primary would be elected again. A migration has its pin.
             ledger.failing_back |= !matches!(choice.step, None | Some(StepCause::Migration(_)));
             if let (Some(StepCause::Failback), Some(node)) = (&choice.step, &choice.node) {

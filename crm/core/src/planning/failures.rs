@@ -30,22 +30,14 @@ impl Planner {
         let now = view.env.now;
         let mut proved = view.proved();
         proved.extend(view.peers().keys().filter(|name| is_proved_reset(view, name)).cloned());
-        let back: Vec<NodeId> = next
-            .intents
-            .leaving
-            .iter()
-            .filter(|name| local.reports(view).get(name).is_some_and(|report| !report.leaving))
-            .filter(|name| {
-                **name == view.env.id || view.peers().get(*name).is_some_and(|peer| peer.alive)
-            })
-            .cloned()
-            .collect();
-        for name in back {
-            next.intents.leaving.remove(&name);
-        }
+        next.intents.leaving.retain(|node| {
+            let stays = local.report_of(view, node).is_some_and(|report| !report.leaving);
+            let is_back = stays && view.members.is_reachable(view.env, node);
+            !is_back
+        });
 
         let stopped = settled_stops(view, local, next);
-        let mut look_again: Option<Time> = None;
+        let mut next_expiry: Option<Time> = None;
         let present: SortedSet<(GroupId, NodeId)> = next
             .failures
             .iter()
@@ -54,11 +46,9 @@ impl Planner {
         self.failing_since.retain(|key, _| present.contains(key));
 
         for (group, node) in present {
-            let dropped = next
-                .retired
-                .get(&group)
-                .map(AsRef::as_ref)
-                .filter(|_| next.grants.contains_key(&group));
+            let has_grant = next.grants.contains_key(&group);
+            let dropped =
+                if has_grant { next.retired.get(&group).map(AsRef::as_ref) } else { None };
             let Some(spec) = cluster.group(&group).or(dropped) else {
                 next.failures.remove(&group);
                 continue;
@@ -81,7 +71,7 @@ impl Planner {
                 nodes.remove(&node);
                 self.failing_since.remove(&(group.clone(), node));
             } else if now < expires {
-                look_again = Some(look_again.map_or(expires, |at| at.min(expires)));
+                next_expiry = Some(next_expiry.map_or(expires, |at| at.min(expires)));
             }
             if nodes.is_empty() {
                 next.failures.remove(&group);
@@ -91,15 +81,18 @@ impl Planner {
         next.intents.pins.retain(|group, _| cluster.group(group).is_some());
         next.intents.restarts.retain(|group, _| cluster.group(group).is_some());
 
-        self.plan_again_at(look_again);
+        self.plan_again_at(next_expiry);
     }
 
     /// A new coordinator sees all earlier failures at once, and does not know their order.
     pub(crate) fn failed_last(&self, group: &GroupId) -> Option<NodeId> {
-        let all = self.failing_since.iter().filter(|((of, _), _)| of == group);
-        let latest = all.clone().map(|(_, since)| since).max()?;
-        let mut nodes = all.filter(|(_, since)| *since == latest).map(|((_, node), _)| node);
-        nodes.next().filter(|_| nodes.next().is_none()).cloned()
+        let failures = self.failing_since.iter().filter(|((id, _), _)| id == group);
+        let latest = failures.clone().map(|(_, since)| since).max()?;
+        let mut nodes = failures.filter(|(_, since)| *since == latest).map(|((_, node), _)| node);
+        match (nodes.next(), nodes.next()) {
+            (Some(only), None) => Some(only.clone()),
+            _ => None,
+        }
     }
 }
 
@@ -111,7 +104,7 @@ pub(super) fn count_failures(
     redefined: &SortedMap<GroupId, Stamp>,
     out: &mut Outbox<Effect>,
 ) {
-    let mut lines = Vec::new();
+    let mut counted_now = Vec::new();
     let reports = local.reports(view);
 
     for (name, report) in reports {
@@ -122,7 +115,7 @@ pub(super) fn count_failures(
         };
         let Some(incarnation) = incarnation else { continue };
         let counted = match next.failures_counted.get(name) {
-            Some((run, number)) if *run == incarnation => *number,
+            Some((instance, number)) if *instance == incarnation => *number,
             Some(_) if report.is_first_since_boot => {
                 forget_failures_on(next, name);
                 next.failures_counted.remove(name);
@@ -132,7 +125,8 @@ pub(super) fn count_failures(
         };
         for failure in report.failures.iter().filter(|failure| failure.number > counted) {
             // The node withdraws the failure when it learns that this definition is gone.
-            let is_outdated = redefined.get(&failure.group).is_some_and(|it| report.obeyed < *it);
+            let is_outdated =
+                redefined.get(&failure.group).is_some_and(|edited| report.obeyed < *edited);
             if is_outdated && failure.kind.ends_with_definition() {
                 break;
             }
@@ -152,11 +146,11 @@ pub(super) fn count_failures(
             }
             entry.reason = format!("{}: {}", failure.resource, failure.reason);
             entry.stop_failed |= failure.kind == FailureKind::Stop;
-            lines.push((name.clone(), failure.group.clone(), entry.reason.clone()));
+            counted_now.push((name.clone(), failure.group.clone(), entry.reason.clone()));
         }
     }
 
-    for (node, group, reason) in lines {
+    for (node, group, reason) in counted_now {
         out.event(EventData::FailureCounted { node, group, reason });
     }
 }
@@ -180,44 +174,45 @@ fn settled_stops(
         let failed = nodes.iter().filter(|(_, failures)| failures.stop_failed);
         failed.map(|(node, _)| (group.clone(), node.clone()))
     });
-    let says = |(group, node): &(GroupId, NodeId)| {
+    let is_reported_stopped = |(group, node): &(GroupId, NodeId)| {
         // A report from an earlier term of this coordinator may be older than the failure.
-        let word = local.last_report(view, node).and_then(|report| report.groups.get(group));
-        word.is_some_and(|state| state.phase.is_stopped())
+        let state = local.last_report(view, node).and_then(|report| report.groups.get(group));
+        state.is_some_and(|state| state.phase.is_stopped())
     };
-    failed.filter(says).collect()
+    failed.filter(is_reported_stopped).collect()
 }
 
 /// Drops a request to reset the restart count once the owner has applied the record with it. For an
 /// everywhere service, all nodes that follow this coordinator must have applied it.
 pub(super) fn answer_cleared(view: View<'_>, next: &mut Record) {
     let Some(current) = view.record() else { return };
-    let has_applied = |node: &NodeId| match *node == view.env.id {
-        true => view.applied().is_some_and(|applied| applied.record.stamp == current.stamp),
-        false => {
-            let beat = view.peers().get(node).and_then(|peer| peer.heartbeat.as_ref());
-            beat.is_some_and(|beat| beat.obeyed == current.stamp)
+    let has_applied = |node: &NodeId| {
+        if *node == view.env.id {
+            return view.applied().is_some_and(|applied| applied.record.stamp == current.stamp);
         }
+        let heartbeat = view.peers().get(node).and_then(|peer| peer.heartbeat.as_ref());
+        heartbeat.is_some_and(|heartbeat| heartbeat.obeyed == current.stamp)
+    };
+    let follows = |peer: &Peer| {
+        let applied = peer.heartbeat.as_ref().map(|heartbeat| heartbeat.obeyed.epoch);
+        peer.alive && applied == Some(current.stamp.epoch)
+    };
+    let all_have_applied = || {
+        let mut followers = view.peers().iter().filter(|(_, peer)| follows(peer));
+        has_applied(&view.env.id) && followers.all(|(node, _)| has_applied(node))
     };
 
     let Record { intents, grants, .. } = next;
     intents.forget.retain(|group| {
         let is_recorded = current.intents.forget.contains(group);
-        if view
-            .env
-            .config
-            .as_ref()
-            .is_some_and(|it| it.everywhere_service(group.as_str()).is_some())
-        {
-            let follows = |peer: &Peer| {
-                let applied = peer.heartbeat.as_ref().map(|beat| beat.obeyed.epoch);
-                peer.alive && applied == Some(current.stamp.epoch)
-            };
-            let mut followers = view.peers().iter().filter(|(_, peer)| follows(peer));
-            return !(is_recorded
-                && has_applied(&view.env.id)
-                && followers.all(|(node, _)| has_applied(node)));
-        }
-        grants.get(group).is_some_and(|grant| !(is_recorded && has_applied(&grant.owner)))
+        let cluster = view.env.config.as_ref();
+        let is_everywhere =
+            cluster.is_some_and(|cluster| cluster.everywhere_service(group.as_str()).is_some());
+        let is_done = if is_everywhere {
+            is_recorded && all_have_applied()
+        } else {
+            grants.get(group).is_none_or(|grant| is_recorded && has_applied(&grant.owner))
+        };
+        !is_done
     });
 }

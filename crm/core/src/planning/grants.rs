@@ -85,11 +85,12 @@ fn grant_as_placed(
     let is_joining = |(name, situation): (&NodeId, &NodeSituation)| {
         *situation == NodeSituation::Awaited && view.members.is_reachable(view.env, name)
     };
-    let term = view.coordinating().map(|it| view.env.now.since(it.elected));
-    let awaits_members = term < Some(view.env.timing.deadtime) && nodes.iter().any(is_joining);
+    let in_office = view.coordinating().map(|term| view.env.now.since(term.elected));
+    let just_elected = in_office.is_none_or(|span| span < view.env.timing.deadtime);
+    let awaits_members = just_elected && nodes.iter().any(is_joining);
 
     for (group, choice) in &placement.groups {
-        let wanted = choice.node.clone().filter(|_| choice.stops_for.is_none());
+        let wanted = if choice.stops_for.is_none() { choice.node.clone() } else { None };
         let before = next.grants.get(group).cloned();
         match &before {
             None if next.intents.in_maintenance(group) => {
@@ -132,8 +133,8 @@ fn grant_as_placed(
                 // needs no order.
                 let in_turn = (choice.stops_after.is_none() && !preparing.contains(group))
                     || owner_is_proved_off(view, local, next, cluster, group, grant).is_some();
-                let change = if in_turn {
-                    change_grant(
+                if in_turn
+                    && let Some(change) = change_grant(
                         view,
                         local,
                         next,
@@ -145,10 +146,9 @@ fn grant_as_placed(
                         nodes,
                         may_run,
                     )
-                } else {
-                    None
-                };
-                decided.extend(change.map(|change| (group.clone(), change)));
+                {
+                    decided.push((group.clone(), change));
+                }
             }
         }
         if choice.pin_finished.is_some() {
@@ -167,14 +167,11 @@ fn end_dropped_groups(
     nodes: &SortedMap<NodeId, NodeSituation>,
     may_run: &MayRun,
 ) {
-    let hands_off = next.intents.maintenance.is_some();
-    let gone: Vec<GroupId> = next
-        .grants
-        .keys()
-        .filter(|group| cluster.group(group).is_none() && !hands_off)
-        .cloned()
-        .collect();
-    for group in gone {
+    if next.intents.maintenance.is_some() {
+        return;
+    }
+    let dropped = next.grants.keys().filter(|group| cluster.group(group).is_none());
+    for group in Vec::from_iter(dropped.cloned()) {
         let Some(grant) = next.grants.get(&group).cloned() else { continue };
         // As above. A node that is proved dead gets no authority again while it owns something.
         let in_turn = grant.state != GrantState::Held
@@ -201,20 +198,21 @@ fn stops_later(
     let dropped = next.retired.iter().filter(|(other, _)| cluster.group(other).is_none());
     let after = dropped.filter(|(_, spec)| spec.starts_after.contains(group)).map(|(id, _)| id);
     // R38: a renamed base is a dropped group, and its dependents name only its successor.
-    let dependents = cluster.groups.iter().filter(|group| {
-        let ends = next.grants.get(&group.id).is_some_and(|it| it.state != GrantState::Held);
-        let will_end = |base| next.owner(base).is_none() && !next.intents.in_maintenance(&group.id);
-        group.requires.iter().any(|base| ends || will_end(base))
+    let dependents = cluster.groups.iter().filter(|dependent| {
+        let id = &dependent.id;
+        let ends = next.grants.get(id).is_some_and(|grant| grant.state != GrantState::Held);
+        let will_end = |base| next.owner(base).is_none() && !next.intents.in_maintenance(id);
+        dependent.requires.iter().any(|base| ends || will_end(base))
     });
-    after.chain(dependents.map(|it| &it.id)).any(|other| {
+
+    after.chain(dependents.map(|dependent| &dependent.id)).any(|other| {
         let Some(owner) = next.owner(other) else { return false };
-        let heard =
+        let is_reachable =
             matches!(nodes.get(owner), Some(NodeSituation::Online | NodeSituation::Joining));
-        let report = reports.get(owner).and_then(|report| report.groups.get(other));
-        heard
-            && report.is_none_or(|report| {
-                !report.phase.is_stopped() && report.phase != GroupPhase::StopFailed
-            })
+        let state = reports.get(owner).and_then(|report| report.groups.get(other));
+        let has_yet_to_stop = state
+            .is_none_or(|state| !state.phase.is_stopped() && state.phase != GroupPhase::StopFailed);
+        is_reachable && has_yet_to_stop
     })
 }
 
@@ -222,8 +220,8 @@ fn stops_later(
 /// count, because the machine may only be paused (H25).
 fn deaths(view: View<'_>) -> SortedMap<NodeId, Incarnation> {
     let proofs = view.peers().iter().filter_map(|(name, peer)| {
-        let run = peer.proof.as_ref()?.incarnation?;
-        (peer.session.live() == Some(run)).then(|| (name.clone(), run))
+        let instance = peer.proof.as_ref()?.incarnation?;
+        (peer.session.live() == Some(instance)).then(|| (name.clone(), instance))
     });
     proofs.collect()
 }
@@ -243,20 +241,20 @@ fn change_grant(
 ) -> Option<GrantChange> {
     let (owner, from) = (&grant.owner, grant.owner.clone());
     let stamp = next.stamp;
-    let goes_to = |node: &NodeId| {
+    let can_start_on = |node: &NodeId| {
         !wait
             && nodes.get(node) == Some(&NodeSituation::Online)
             && !may_run.elsewhere_but(group, node, owner)
     };
-    let is_clear = |node: &NodeId| local.reported_copy(view, group, node).is_none();
+    let has_no_copy = |node: &NodeId| local.reported_copy(view, group, node).is_none();
 
     // R46: the guard proves nothing to any node but the standby, so it never frees the group.
     let is_early = early_successor(view, local, next, group).is_some_and(|standby| {
-        wanted.as_ref() == Some(standby) && goes_to(standby) && is_clear(standby)
+        wanted.as_ref() == Some(standby) && can_start_on(standby) && has_no_copy(standby)
     });
-    let free = owner_is_proved_off(view, local, next, cluster, group, grant)
+    let stop_proof = owner_is_proved_off(view, local, next, cluster, group, grant)
         .or(is_early.then_some(StopProof::Guarded));
-    if free == Some(StopProof::Stopped) && next.displaced(group).is_none() {
+    if stop_proof == Some(StopProof::Stopped) && next.displaced(group).is_none() {
         next.guards.remove(group);
     }
 
@@ -264,8 +262,8 @@ fn change_grant(
     let report = local.report_of(view, owner).filter(|report| report.obeyed >= grant.since);
     if grant.state == GrantState::Ending
         && wanted.as_ref() == Some(owner)
-        && report.and_then(|it| it.groups.get(group)).is_some_and(|state| state.can_resume)
-        && free.is_none()
+        && report.and_then(|report| report.groups.get(group)).is_some_and(|state| state.can_resume)
+        && stop_proof.is_none()
         && !next.intents.in_maintenance(group)
     {
         next.grants.insert(group.clone(), Grant::held(owner.clone(), stamp));
@@ -275,20 +273,20 @@ fn change_grant(
     // A primary is chosen only while no node has the role, so a stopped one gives it up even if it
     // is wanted back.
     let vacates = grant.state == GrantState::Ending
-        && free.is_some()
+        && stop_proof.is_some()
         && cluster.managed_by(group).is_some()
         && !next.intents.in_maintenance(group);
     if wanted.as_ref() == Some(owner) && !vacates {
         // Ending and wanted back: only after its stop is proved (R11).
-        if grant.state == GrantState::Ending && free.is_some() && goes_to(owner) {
+        if grant.state == GrantState::Ending && stop_proof.is_some() && can_start_on(owner) {
             next.grants.insert(group.clone(), Grant::held(owner.clone(), stamp));
             return Some(GrantChange::Returned { to: from });
         }
         return None;
     }
 
-    if let Some(proof) = free {
-        return match wanted.filter(|node| goes_to(node) && is_clear(node)) {
+    if let Some(proof) = stop_proof {
+        return match wanted.filter(|node| can_start_on(node) && has_no_copy(node)) {
             Some(node) => {
                 let change = GrantChange::Moved { from, to: node.clone(), proof };
                 let held = Grant { deaths: deaths(view), ..Grant::held(node, stamp) };
@@ -342,10 +340,10 @@ pub(super) fn reconcile_taken(
     let mut taken: Vec<(GroupId, NodeId)> =
         local.taken_groups().into_iter().map(|group| (group, view.env.id.clone())).collect();
     for (name, peer) in view.peers().iter().filter(|(_, peer)| peer.alive) {
-        let Some(beat) = &peer.heartbeat else { continue };
+        let Some(heartbeat) = &peer.heartbeat else { continue };
         // A grant that is newer than the record that the taker had applied takes precedence.
-        let open = beat.taken.iter().filter(|group| {
-            next.grants.get(*group).is_some_and(|grant| grant.since <= beat.obeyed)
+        let open = heartbeat.taken.iter().filter(|group| {
+            next.grants.get(*group).is_some_and(|grant| grant.since <= heartbeat.obeyed)
         });
         taken.extend(open.map(|group| (group.clone(), name.clone())));
     }

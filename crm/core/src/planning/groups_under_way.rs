@@ -24,8 +24,10 @@ impl Planner {
             self.awaits_groups_until = None;
             return false;
         }
-        let until = Some(*self.awaits_groups_until.get_or_insert(now + WAIT_MAX));
-        self.plan_again_at(until.filter(|at| *at > now));
-        until > Some(now)
+        let until = *self.awaits_groups_until.get_or_insert(now + WAIT_MAX);
+        if now < until {
+            self.plan_again_at(Some(until));
+        }
+        now < until
     }
 }

@@ -24,7 +24,9 @@ pub(super) fn begin_handovers(
     // Two copies of a stateless program may still compete for a port. An address has an identity.
     let counts = |resource: &&Resource| !resource.is_like_an_address() && !resource.is_hook();
     // The wait for a name that passes from one group to another is never skipped.
-    let kinds = |it: &Resource| [it.agent.to_string(), format!("{} {}", it.agent, it.id)];
+    let kinds = |resource: &Resource| {
+        [resource.agent.to_string(), format!("{} {}", resource.agent, resource.id)]
+    };
     let mut losers: SortedMap<String, SortedSet<GroupId>> = SortedMap::new();
     for (id, old) in &next.retired {
         for kind in left(old, after.group(id)).filter(counts).flat_map(kinds) {
@@ -71,7 +73,7 @@ fn release_needless_waits(next: &mut Record, after: &Cluster) {
         let lost = awaited.flat_map(|old| left(old, after.group(&old.id)));
         let agents = SortedSet::from_iter(lost.map(|resource| &resource.agent));
         let has_such_agent =
-            |group: &Group| group.resources.iter().any(|it| agents.contains(&it.agent));
+            |group: &Group| group.resources.iter().any(|resource| agents.contains(&resource.agent));
         to.retain(|id| after.group(id).is_none_or(has_such_agent));
     }
 }
@@ -84,7 +86,8 @@ pub(super) fn await_removed_services(next: &mut Record, after: &Cluster, added: 
         after.service_group(&old.id).is_none() && !is_renamed && have_same_agent(old, added)
     };
     let rollouts = next.rollouts.iter();
-    let awaited = rollouts.filter(|(id, it)| it.earlier.values().any(|old| is_awaited(id, old)));
+    let awaited =
+        rollouts.filter(|(id, rollout)| rollout.earlier.values().any(|old| is_awaited(id, old)));
     let from = SortedSet::from_iter(awaited.map(|(id, _)| id.clone()));
 
     // Its own rollout already stops the service that it replaces.
@@ -122,11 +125,14 @@ pub(super) fn skip_deferred_stops(
     next: &mut Record,
 ) {
     let waits = |id: &GroupId| current.awaited_handover(id).is_some();
-    for Handover { from, to, .. } in next.handovers.values_mut().filter(|it| it.is_mutual) {
+    for Handover { from, to, .. } in
+        next.handovers.values_mut().filter(|handover| handover.is_mutual)
+    {
         let all_wait = to.iter().all(waits);
         from.retain(|id| {
             let Some(owner) = current.owner(id) else { return false };
-            let report = local.report_of(view, owner).filter(|it| it.obeyed == current.stamp);
+            let report =
+                local.report_of(view, owner).filter(|report| report.obeyed == current.stamp);
             let is_deferred = current.intents.maintained.contains_key(id)
                 || has_failed_stop(current, id)
                 || report.and_then(|report| report.groups.get(id)?.held_edit()).is_some()
@@ -172,7 +178,8 @@ pub(super) fn held_up(next: &Record, cluster: &Cluster) -> SortedMap<GroupId, Gr
     }
 
     // Each handover is followed once, however many of its groups are stuck.
-    let mut handovers = Vec::from_iter(next.handovers.values().filter(|it| !it.is_mutual));
+    let mut handovers =
+        Vec::from_iter(next.handovers.values().filter(|handover| !handover.is_mutual));
     while let Some(from) = stuck.pop() {
         let reached = handovers
             .extract_if(.., |handover| handover.from.contains(from))
@@ -180,7 +187,9 @@ pub(super) fn held_up(next: &Record, cluster: &Cluster) -> SortedMap<GroupId, Gr
         for id in reached.chain(waiting.remove(from).unwrap_or_default()) {
             if id != from && !held_up.contains_key(id) && cluster.group(id).is_some() {
                 held_up.insert(id.clone(), from.clone());
-                stuck.extend(next.owner(id).map(|_| id));
+                if next.owner(id).is_some() {
+                    stuck.push(id);
+                }
             }
         }
     }
@@ -192,6 +201,7 @@ pub(super) fn mutual_wait<'a>(next: &Record, cluster: &'a Cluster) -> Option<[&'
     let waits_for = |one, other| next.awaited_handovers(one).any(|(from, _)| from == other);
     let all = cluster.groups.iter().map(|group| &group.id);
     let mut groups = Vec::from_iter(all.filter(|id| next.awaited_handover(id).is_some()));
+    // A group that waits for none of the others, or that none of them waits for, is in no cycle.
     while let Some(at) = groups.iter().position(|id| {
         !groups.iter().any(|other| waits_for(id, *other))
             || !groups.iter().any(|other| waits_for(other, *id))

@@ -65,8 +65,9 @@ impl Planner {
 
         for (group, choice) in &placement.groups {
             let Some(owner) = frozen_on(view, local, next, group) else { continue };
-            let others = choice.verdicts.iter().filter(|it| it.possible && it.node != *owner);
-            for node in others.map(|it| &it.node) {
+            let others =
+                choice.verdicts.iter().filter(|verdict| verdict.possible && verdict.node != *owner);
+            for node in others.map(|verdict| &verdict.node) {
                 let Some(data) = local.data_of(view, node, group) else { continue };
                 let question = |asked: Time| Question {
                     asked: node.clone(),
@@ -150,9 +151,9 @@ pub(super) fn kept_until_reboot(
     to_reboot: &SortedMap<NodeId, String>,
     placement: &Placement,
 ) -> SortedMap<GroupId, Reasons> {
-    let homeless = placement.groups.iter().filter(|(_, choice)| choice.node.is_none());
-    let kept = homeless.filter_map(|(id, _)| {
-        let owner = holder(next, id).filter(|it| to_reboot.contains_key(*it))?;
+    let unplaced = placement.groups.iter().filter(|(_, choice)| choice.node.is_none());
+    let kept = unplaced.filter_map(|(id, _)| {
+        let owner = holder(next, id).filter(|owner| to_reboot.contains_key(*owner))?;
         let text = format!("it stays on {owner}, which needs a reboot: no other node can run it");
         let may_stay = !next.intents.empties(owner) && !next.intents.stops(id);
         may_stay.then(|| (id.clone(), Reasons(vec![Reason::Other { text }])))

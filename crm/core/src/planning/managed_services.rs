@@ -14,7 +14,7 @@ use crate::placement::NodeSituation;
 use crate::replication::primary_candidates::{Candidates, Election};
 use crate::replication::sync_standby::{Evidence, note_interruptions, self_reported, settle};
 use crate::rules::Rule;
-use crate::types::id::{GroupId, NodeId, ServiceId};
+use crate::types::id::{GroupId, NodeId, ServiceId, Stamp};
 use crm_collections::SortedMap;
 
 /// The protocol version that knows the names of standbys and the progress of the log.
@@ -30,7 +30,7 @@ pub(super) type Situations = SortedMap<NodeId, NodeSituation>;
 /// The online nodes of a service, each with its last report.
 pub(super) type Copies<'a> = SortedMap<&'a NodeId, Option<&'a CopyReport>>;
 
-/// Brings the ledgers up to date, and says for the group of each service which nodes may get it.
+/// Brings the ledgers up to date, and returns for the group of each service which nodes may get it.
 pub(super) fn elect_primaries(
     view: View<'_>,
     local: &LocalGroups,
@@ -49,7 +49,9 @@ pub(super) fn elect_primaries(
 
     for (id, known) in local.progress() {
         let recorded = next.ledgers.get_mut(&id).and_then(|ledger| ledger.progress.as_mut());
-        recorded.into_iter().for_each(|recorded| recorded.merge(&known));
+        if let Some(recorded) = recorded {
+            recorded.merge(&known);
+        }
     }
     note_grants(next, cluster);
 
@@ -72,7 +74,9 @@ pub(super) fn elect_primaries(
             note_published(next, service, &copies);
         }
         if view.all_understand(KNOWS_INTERRUPTIONS) {
-            if let Some(ledger) = next.ledgers.get_mut(&service.id).filter(|_| reported.is_some()) {
+            if reported.is_some()
+                && let Some(ledger) = next.ledgers.get_mut(&service.id)
+            {
                 note_interruptions(ledger, |node| *copies.get(node)?, next.stamp);
             }
             note_primary_stop(next, service, &copies);
@@ -96,7 +100,8 @@ fn forget_dropped_ledgers(
     let Record { ledgers, retired, rollouts, .. } = next;
     let dropped = ledgers.extract_if(.., |id, _| {
         let group = GroupId::new(id.as_str());
-        let is_renamed = rollouts.values().any(|it| it.renamed_from.as_ref() == Some(&group));
+        let is_renamed =
+            rollouts.values().any(|rollout| rollout.renamed_from.as_ref() == Some(&group));
         // A rename does not wait for a silent standby.
         let mut reports = local
             .reports(view)
@@ -118,21 +123,23 @@ fn forget_dropped_ledgers(
 
 /// Whether the ledgers need a new record. Small advances of the log do not.
 pub(super) fn ledgers_differ(current: &Record, next: &Record) -> bool {
-    let essence = |(id, ledger): (&ServiceId, &Ledger)| {
+    let comparable = |(id, ledger): (&ServiceId, &Ledger)| {
         let milestone = ledger.progress.as_ref().map(Progress::milestone);
         let mut ledger = Ledger { progress: None, ..ledger.clone() };
-        ledger.data_positions.values_mut().for_each(|it| *it = (*it).min(SOME_DATA + 1));
+        for position in ledger.data_positions.values_mut() {
+            *position = (*position).min(SOME_DATA + 1);
+        }
         (id.clone(), milestone, ledger)
     };
-    !current.ledgers.iter().map(essence).eq(next.ledgers.iter().map(essence))
+    !current.ledgers.iter().map(comparable).eq(next.ledgers.iter().map(comparable))
 }
 
 /// A standby whose `validate` command has failed is not restarted, and not later either.
 fn drop_refused_restarts(view: View<'_>, local: &LocalGroups, next: &mut Record) {
     for (id, ledger) in &mut next.ledgers {
         ledger.restart.retain(|node, asked| {
-            let report = local.report_of(view, node).filter(|it| it.obeyed >= *asked);
-            report.is_none_or(|it| it.refused_restart(&GroupId::new(id.as_str())).is_none())
+            let report = local.report_of(view, node).filter(|report| report.obeyed >= *asked);
+            report.is_none_or(|report| report.refused_restart(&GroupId::new(id.as_str())).is_none())
         });
     }
 }
@@ -151,9 +158,13 @@ fn note_rollback(next: &mut Record, service: &Service, copies: &Copies<'_>) -> O
     let ledger = next.ledgers.get_mut(&service.id)?;
     let since = ledger.progress.as_ref()?.since;
     let copy = copies.get(&ledger.primary)?.filter(|copy| copy.under >= since)?;
+    // A rollback that has diverged stays. Any other follows the primary's report.
     let before = ledger.rollback;
     ledger.rollback = before.filter(|rollback| rollback.diverged).or(copy.rollback);
-    let rollback = ledger.rollback.filter(|_| before.is_none())?;
+    if before.is_some() {
+        return None;
+    }
+    let rollback = ledger.rollback?;
     Some(EventData::PrimaryRolledBack {
         node: ledger.primary.clone(),
         service: service.id.clone(),
@@ -164,7 +175,9 @@ fn note_rollback(next: &mut Record, service: &Service, copies: &Copies<'_>) -> O
 
 /// Records the first text that the primary publishes for its standbys.
 fn note_published(next: &mut Record, service: &Service, copies: &Copies<'_>) {
-    if let Some(ledger) = next.ledgers.get_mut(&service.id).filter(|it| it.published.is_none()) {
+    if let Some(ledger) = next.ledgers.get_mut(&service.id)
+        && ledger.published.is_none()
+    {
         ledger.published = copies.get(&ledger.primary).and_then(|copy| (*copy)?.published.clone());
     }
 }
@@ -192,18 +205,20 @@ fn note_primary_stop(next: &mut Record, service: &Service, copies: &Copies<'_>) 
 
     let copy_of = |node: &NodeId| copies.get(node).copied().flatten();
     let Some(primary) = copy_of(&ledger.primary) else { return };
-    let has_failed = next.failures.get(&group).is_some_and(|it| it.contains_key(&ledger.primary));
+    let has_failed =
+        next.failures.get(&group).is_some_and(|nodes| nodes.contains_key(&ledger.primary));
     let is_planned = state == Some(GrantState::Ending) && !has_failed;
     if primary.server == Server::Primary || ledger.defect(primary).is_some() {
         ledger.final_position = None;
     } else if primary.server == Server::Stopped {
-        let unclean_end = primary.end.filter(|_| is_planned).map(|end| primary.point(end));
+        let unclean_end = if is_planned { primary.end.map(|end| primary.point(end)) } else { None };
         ledger.final_position = primary.shutdown_point().or(unclean_end).or(ledger.final_position);
     }
 
     // Without a position, an interrupted standby cannot show that it has everything.
     if is_planned {
-        let has_position = |node: &NodeId| copy_of(node).is_some_and(|it| it.position.is_some());
+        let has_position =
+            |node: &NodeId| copy_of(node).is_some_and(|copy| copy.position.is_some());
         ledger
             .standbys
             .retain(|node, _| !ledger.interrupted.contains_key(node) || has_position(node));
@@ -243,7 +258,9 @@ pub(super) fn note_grants(next: &mut Record, cluster: &Cluster) {
         ledger.failing_back &= grant.state != GrantState::Held;
         // Until the primary serves, the check of its data position needs to know of a clean stop.
         let is_checked = !ledger.data_positions.is_empty();
-        ledger.final_position.take_if(|_| grant.state == GrantState::Held && !is_checked);
+        if grant.state == GrantState::Held && !is_checked {
+            ledger.final_position = None;
+        }
         if grant.owner != ledger.primary {
             ledger.hand_to(&grant.owner, service, next.stamp);
         }
@@ -290,33 +307,14 @@ fn note_primary_report(
 ) -> Option<Vec<EventData>> {
     let group = service.group_id();
     let grant = next.grants.get(&group).filter(|grant| grant.state == GrantState::Held)?;
-    let ledger = next.ledgers.get_mut(&service.id).filter(|it| it.rollback.is_none())?;
+    let ledger = next.ledgers.get_mut(&service.id).filter(|ledger| ledger.rollback.is_none())?;
     let copy_of = |node: &NodeId| copies.get(node).copied().flatten();
     let primary = copy_of(&ledger.primary)
         .filter(|copy| copy.server == Server::Primary && copy.under >= grant.since)?;
 
     let mut events = Vec::new();
     if !ledger.opened {
-        let counted = ledger.promotions.last().map_or(1, |last| last.timeline.saturating_add(1));
-        let timeline = primary.timeline.or(primary.score.and(Some(counted)))?;
-        if ledger.system.is_empty() {
-            ledger.system = primary.system.clone()?;
-        }
-        if ledger.is_timeline_taken(timeline) {
-            // A standby cannot tell the two timelines apart, and would mix their WAL.
-            let is_before =
-                |node| copy_of(node).and_then(|it| it.timeline).is_some_and(|it| it < timeline);
-            for node in service.nodes.iter().filter(|node| !is_before(*node)) {
-                if *node != ledger.primary {
-                    ledger.renew.entry(node.clone()).or_insert(next.stamp);
-                    ledger.names.entry(node.clone()).and_modify(|since| *since = next.stamp);
-                }
-            }
-        }
-        ledger.open(timeline, primary.fork);
-        ledger.progress = None;
-        let (node, position) = (ledger.primary.clone(), primary.fork.map(|fork| fork.to_string()));
-        events.push(EventData::Promoted { node, service: service.id.clone(), timeline, position });
+        events.push(note_promotion(ledger, service, copies, primary, next.stamp)?);
     }
     if upgraded && ledger.progress.is_none() {
         ledger.progress = primary.log().map(|written| Progress::new(next.stamp, written));
@@ -324,10 +322,12 @@ fn note_primary_report(
 
     let runs = |copy: &CopyReport| matches!(copy.server, Server::Standby | Server::Unknown);
     let names_standbys = upgraded && Rule::StandbyIsIdentified.holds();
-    for node in service.nodes.iter().filter(|_| names_standbys) {
-        // A standby that runs under its node's name is not restarted just for a new one.
-        if !copy_of(node).is_none_or(runs) {
-            ledger.names.entry(node.clone()).or_insert(next.stamp);
+    if names_standbys {
+        for node in &service.nodes {
+            // A standby that runs under its node's name is not restarted just for a new one.
+            if !copy_of(node).is_none_or(runs) {
+                ledger.names.entry(node.clone()).or_insert(next.stamp);
+            }
         }
     }
 
@@ -349,14 +349,18 @@ fn note_primary_report(
             || !copy_of(node).is_none_or(runs)
     };
     let is_asynchronous = |node: &NodeId| service.policy.asynchronous.contains(node);
-    let mut recovered = Vec::new();
+    // A primary with a score does not report its standbys, so each one's own report counts.
     let mut streams = primary.standbys.clone();
-    for node in service.nodes.iter().filter(|it| primary.score.is_some() && **it != ledger.primary)
-    {
-        let has_fallen_back = copy_of(node).is_some_and(|it| ledger.has_fallen_back(node, it));
-        let is_unready = is_away(ledger, node) || has_fallen_back;
-        streams.insert(node.clone(), self_reported(copy_of(node), is_unready, service));
+    if primary.score.is_some() {
+        for node in service.nodes.iter().filter(|node| **node != ledger.primary) {
+            let copy = copy_of(node);
+            let has_fallen_back = copy.is_some_and(|copy| ledger.has_fallen_back(node, copy));
+            let is_unready = is_away(ledger, node) || has_fallen_back;
+            streams.insert(node.clone(), self_reported(copy, is_unready, service));
+        }
     }
+
+    let mut recovered = Vec::new();
     for (node, stream) in streams.iter().filter(|(node, _)| service.nodes.contains(node)) {
         let replaced = ledger.standbys.keys().any(|other| {
             let streams = primary.standbys.get(other).is_some_and(|stream| stream.streams);
@@ -375,15 +379,18 @@ fn note_primary_report(
         let known = ledger.standbys.remove(node);
         let settled =
             settle(service.sync, known, evidence, next.stamp).filter(|_| !is_asynchronous(node));
-        ledger.standbys.extend(settled.map(|standby| (node.clone(), standby)));
-
-        let [before, now] = [known, settled].map(|standby| standby.map(|one| one.standing));
-        let counts = |standing| matches!(standing, Some(SyncState::InSync | SyncState::Near));
-        // These events tell whether a standby can take over.
-        if counts(now) != counts(before) && !service.policy.never_promote.contains(node) {
-            events.push(change_of_sync(service, node, counts(now)));
+        if let Some(standby) = settled {
+            ledger.standbys.insert(node.clone(), standby);
         }
-        if counts(now) && !counts(before) {
+
+        // These events tell whether a standby can take over.
+        let counts = |state| matches!(state, SyncState::InSync | SyncState::Near);
+        let counted_before = known.is_some_and(|standby| counts(standby.standing));
+        let counts_now = settled.is_some_and(|standby| counts(standby.standing));
+        if counts_now != counted_before && !service.policy.never_promote.contains(node) {
+            events.push(change_of_sync(service, node, counts_now));
+        }
+        if counts_now && !counted_before {
             recovered.push(node);
         }
     }
@@ -392,6 +399,44 @@ fn note_primary_report(
     ledger.update_quorum(service.policy.wait_for, &primary.standbys, next.stamp);
     recovered.into_iter().for_each(|node| forget_failures(next, &group, node));
     Some(events)
+}
+
+/// Opens the ledger for a new primary. `None` while its report lacks the timeline or the system.
+fn note_promotion(
+    ledger: &mut Ledger,
+    service: &Service,
+    copies: &Copies<'_>,
+    primary: &CopyReport,
+    stamp: Stamp,
+) -> Option<EventData> {
+    let timeline = match (primary.timeline, primary.score) {
+        (Some(timeline), _) => timeline,
+        // An agent with a score knows no timelines, so the promotions are counted instead.
+        (None, Some(_)) => {
+            ledger.promotions.last().map_or(1, |last| last.timeline.saturating_add(1))
+        }
+        (None, None) => return None,
+    };
+    if ledger.system.is_empty() {
+        ledger.system = primary.system.clone()?;
+    }
+
+    if ledger.is_timeline_taken(timeline) {
+        // A standby cannot tell the two timelines apart, and would mix their WAL.
+        for node in &service.nodes {
+            let own_timeline = copies.get(node).copied().flatten().and_then(|copy| copy.timeline);
+            let is_on_earlier_timeline = own_timeline.is_some_and(|own| own < timeline);
+            if !is_on_earlier_timeline && *node != ledger.primary {
+                ledger.renew.entry(node.clone()).or_insert(stamp);
+                ledger.names.entry(node.clone()).and_modify(|since| *since = stamp);
+            }
+        }
+    }
+
+    ledger.open(timeline, primary.fork);
+    ledger.progress = None;
+    let (node, position) = (ledger.primary.clone(), primary.fork.map(|fork| fork.to_string()));
+    Some(EventData::Promoted { node, service: service.id.clone(), timeline, position })
 }
 
 fn change_of_sync(service: &Service, node: &NodeId, counts: bool) -> EventData {

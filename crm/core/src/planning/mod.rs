@@ -325,7 +325,7 @@ fn forget_what_ended(
             // An edit that only adds resources retires nothing. If it has to wait, the next daemon
             // instance must still know which definition runs.
             let mut running = next.retired.get(id).map_or(group, Arc::as_ref).clone();
-            running.resources.retain(|it| !state.withheld.contains(&it.id));
+            running.resources.retain(|resource| !state.withheld.contains(&resource.id));
             next.retired.insert(id.clone(), removed_resources::as_recorded(running));
         }
     }

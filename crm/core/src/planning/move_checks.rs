@@ -11,7 +11,7 @@ use crate::data::status::{Reason, Reasons};
 use crate::local_groups::LocalGroups;
 use crate::model::Cluster;
 use crate::outbox::Outbox;
-use crate::placement::{Choice, Placement, StepCause};
+use crate::placement::{Placement, StepCause};
 use crate::types::id::{GroupId, NodeId};
 use crm_collections::SortedSet;
 
@@ -30,8 +30,7 @@ impl Planner {
         out: &mut Outbox<Effect>,
     ) -> Vec<Delay> {
         let (mut questions, mut delays) = (Vec::new(), Vec::new());
-        let rebooted = next.reboot.as_ref().filter(|it| it.owns_standby).and_then(|it| it.node());
-        let rebooted = rebooted.filter(|it| !next.intents.leaving.contains(*it));
+        let rebooted = node_emptied_for_reboot(next);
         for (id, choice) in &placement.groups {
             let fails_back = choice.step == Some(StepCause::Failback);
             let is_rebooted = rebooted.is_some() && next.owner(id) == rebooted;
@@ -39,25 +38,27 @@ impl Planner {
                 continue;
             }
             let Some(owner) = serving_node(view, local, next, id) else { continue };
-            let Some(to) = choice.node.as_ref().filter(|it| *it != owner) else {
+            let Some(to) = choice.node.as_ref().filter(|node| *node != owner) else {
                 // R44: a follower gets its target later. Any other group would be left down.
-                let follows =
-                    |it: &GroupId| cluster.group(it).is_some_and(|it| it.follow.is_some());
-                if choice.node.is_none() && !cluster.tied_to(id).into_iter().any(follows) {
+                let is_follower = |tied: &GroupId| {
+                    cluster.group(tied).is_some_and(|group| group.follow.is_some())
+                };
+                if choice.node.is_none() && !cluster.tied_to(id).into_iter().any(is_follower) {
                     delays.push((id.clone(), choice.reason.clone()));
                 }
                 continue;
             };
+            // The tied groups that go to the same node, and are not there yet.
             let mut moving = cluster.tied_to(id);
-            moving.retain(|it| {
-                placement.groups.get(*it).is_some_and(|it| it.node == choice.node)
-                    && next.owner(it) != Some(to)
+            moving.retain(|tied| {
+                placement.groups.get(*tied).is_some_and(|other| other.node == choice.node)
+                    && next.owner(tied) != Some(to)
             });
             // Waiting must not prolong an outage.
-            if moving.iter().any(|it| serving_node(view, local, next, it).is_none()) {
+            if moving.iter().any(|tied| serving_node(view, local, next, tied).is_none()) {
                 continue;
             }
-            for group in moving.into_iter().filter(|it| next.owner(it) == Some(owner)) {
+            for group in moving.into_iter().filter(|tied| next.owner(tied) == Some(owner)) {
                 for asked in [owner, to] {
                     let purpose = Purpose::Move { to: to.clone() };
                     let question = Question { asked: asked.clone(), group: group.clone(), purpose };
@@ -73,14 +74,15 @@ impl Planner {
         questions.extend(self.disk_prechecks().map(|(question, _)| question));
         let asked = self.move_checks.ask(questions);
         out.push(Effect::CheckMoves(self.move_checks.addressed_to(&view.env.id)));
-        for node in
-            asked.into_iter().filter(|it| *it != view.env.id && makes_prechecks(view, local, it))
-        {
-            out.push(Effect::SendHeartbeat(node));
+        for node in asked {
+            if node != view.env.id && makes_prechecks(view, local, &node) {
+                out.push(Effect::SendHeartbeat(node));
+            }
         }
         delays
     }
 
+    /// What the asked node has found against the move, or that its answer is still missing.
     pub(super) fn obstacle(
         &self,
         view: View<'_>,
@@ -88,9 +90,11 @@ impl Planner {
         question: &Question,
     ) -> Option<String> {
         let Question { asked, group, .. } = question;
-        let report =
-            local.last_report(view, asked).filter(|_| makes_prechecks(view, local, asked))?;
-        if report.groups.get(group).is_some_and(|it| it.held_edit().is_some()) {
+        if !makes_prechecks(view, local, asked) {
+            return None;
+        }
+        let report = local.last_report(view, asked)?;
+        if report.groups.get(group).is_some_and(|state| state.held_edit().is_some()) {
             return Some(format!("the new definition of {group} does not start"));
         }
         match report.readiness.as_ref()?.moves.get(group) {
@@ -101,9 +105,16 @@ impl Planner {
     }
 }
 
+/// The node that `crm reboot` has put into standby, unless it is already leaving the cluster.
+fn node_emptied_for_reboot(next: &Record) -> Option<&NodeId> {
+    let run = next.reboot.as_ref()?;
+    let node = run.node()?;
+    (run.owns_standby && !next.intents.leaving.contains(node)).then_some(node)
+}
+
 fn makes_prechecks(view: View<'_>, local: &LocalGroups, node: &NodeId) -> bool {
     view.members.versions().get(node).is_none_or(|minor| *minor >= PRECHECK_MINOR)
-        && local.last_report(view, node).is_some_and(|it| it.readiness.is_some())
+        && local.last_report(view, node).is_some_and(|report| report.readiness.is_some())
 }
 
 /// Keeps these groups where they run, with those that are tied to them or share their step.
@@ -119,20 +130,25 @@ pub(super) fn delay_moves(
     for (group, reason) in delays {
         let owner = next.owner(&group);
         // In a standby, the followers have nowhere to go until their primary has moved.
-        let mut all = match owner.is_some_and(|owner| next.intents.standby.contains(owner)) {
-            true => cluster.tied_to_with_followers(&group),
-            false => cluster.tied_to(&group),
+        let mut tied = if owner.is_some_and(|owner| next.intents.standby.contains(owner)) {
+            cluster.tied_to_with_followers(&group)
+        } else {
+            cluster.tied_to(&group)
         };
-        all.retain(|tied| serving_node(view, local, next, tied) == owner);
-        let mut all = SortedSet::from_iter(all.into_iter().cloned());
-        if let Some(delayed) = placement.groups.get(&group).filter(|it| it.step.is_some()) {
-            let is_in_step =
-                |other: &Choice| other.step.is_some() && other.family == delayed.family;
-            let in_step = placement.groups.iter().filter(|(_, other)| is_in_step(other));
-            all.extend(in_step.map(|(id, _)| id.clone()));
+        tied.retain(|id| serving_node(view, local, next, id) == owner);
+
+        let mut staying = SortedSet::from_iter(tied.into_iter().cloned());
+        if let Some(delayed) = placement.groups.get(&group)
+            && delayed.step.is_some()
+        {
+            for (id, other) in &placement.groups {
+                if other.step.is_some() && other.family == delayed.family {
+                    staying.insert(id.clone());
+                }
+            }
         }
 
-        for id in all {
+        for id in staying {
             if let Some(owner) = serving_node(view, local, next, &id)
                 && let Some(choice) = placement.groups.get_mut(&id)
                 && choice.node.as_ref() != Some(owner)
@@ -145,8 +161,10 @@ pub(super) fn delay_moves(
             }
         }
     }
+    // A group no longer has to stop for a base that stays.
     for choice in placement.groups.values_mut() {
-        if choice.stops_for.take_if(|base| kept.contains(base)).is_some() && choice.wait {
+        let kept_base = choice.stops_for.take_if(|base| kept.contains(base));
+        if kept_base.is_some() && choice.wait {
             choice.reason = Reasons(vec![Reason::Stays]);
         }
     }

@@ -54,8 +54,8 @@ fn skew(cluster: &Cluster, need: &str, has_reprobed: bool) -> Skew {
 }
 
 /// For how long an uplink check may still fail after an outage that the group tolerates (R40).
-fn patience(cluster: &Cluster, group: &Group, need: &str) -> Span {
-    let Some(uplink) = cluster.uplinks_of(group).find(|it| it.id.as_str() == need) else {
+fn uplink_grace(cluster: &Cluster, group: &Group, need: &str) -> Span {
+    let Some(uplink) = cluster.uplinks_of(group).find(|check| check.id.as_str() == need) else {
         return Span::ZERO;
     };
     match cluster.tolerated_outage(group) {
@@ -114,25 +114,39 @@ impl Planner {
                 let is_planned = next.intents.rolling.contains_key(&GroupId::new(need));
                 let request = timers.last_failure(need, reports);
                 let on_owner =
-                    held.and_then(|it| timers.since.get(&(need.clone(), it.owner.clone())));
-                let stays_until =
-                    on_owner.map_or(now, |(_, at)| *at + patience(cluster, group, need));
+                    held.and_then(|grant| timers.since.get(&(need.clone(), grant.owner.clone())));
+                let stays_until = match on_owner {
+                    Some((_, since)) => *since + uplink_grace(cluster, group, need),
+                    None => now,
+                };
+
                 for (node, report) in reports {
                     let answered = reprobed.get(*node).and_then(|all| all.get(need)).copied();
-                    let skew = skew(cluster, need, request.is_some() && answered == request);
-                    let counts_at = held
-                        .filter(|_| !is_planned)
-                        .and_then(|grant| timers.counts_at(need, node, &grant.owner, skew));
-                    let waits = counts_at.map(|at| at.max(stays_until)).filter(|at| *at > now);
-                    wake_ups.extend(waits);
-                    if waits.is_some() && skew.failure > Span::ZERO {
-                        requests.extend(request.map(|request| (need.clone(), request)));
+                    let has_reprobed = request.is_some() && answered == request;
+                    let skew = skew(cluster, need, has_reprobed);
+                    let counts_at = match held {
+                        Some(grant) if !is_planned => {
+                            timers.counts_at(need, node, &grant.owner, skew)
+                        }
+                        _ => None,
+                    };
+                    let waits_until =
+                        counts_at.map(|at| at.max(stays_until)).filter(|at| *at > now);
+                    if let Some(until) = waits_until {
+                        wake_ups.push(until);
+                        if skew.failure > Span::ZERO
+                            && let Some(request) = request
+                        {
+                            requests.insert(need.clone(), request);
+                        }
                     }
                     let is_owner = grant.is_some_and(|grant| grant.owner == **node);
-                    let doubt = match (report.wavering && fails && !is_owner, waits) {
-                        (true, _) => Some("its last probe failed"),
-                        (false, Some(_)) => Some("its next result has to confirm it"),
-                        (false, None) => None,
+                    let doubt = if report.wavering && fails && !is_owner {
+                        Some("its last probe failed")
+                    } else if waits_until.is_some() {
+                        Some("its next result has to confirm it")
+                    } else {
+                        None
                     };
                     let doubt = doubt.map(|reason| UnmetNeed {
                         need: need.clone(),
@@ -142,14 +156,16 @@ impl Planner {
                     unmet.entry((*node).clone()).or_default().extend(report.unmet(need).or(doubt));
                 }
             }
-            let holder = held.filter(|_| !group.stops_on_need_failure).map(|grant| &grant.owner);
-            if let Some((owner, on_owner)) = holder.zip(holder.and_then(|it| unmet.get_mut(it))) {
-                for unmet in on_owner.iter_mut().filter(|it| it.state == NeedState::Failed) {
+            // A failed service that is coming back on the owner counts as pending there.
+            if !group.stops_on_need_failure
+                && let Some(owner) = held.map(|grant| &grant.owner)
+                && let Some(on_owner) = unmet.get_mut(owner)
+            {
+                for unmet in on_owner.iter_mut().filter(|unmet| unmet.state == NeedState::Failed) {
                     let id = GroupId::new(&unmet.need);
-                    let rollout_waits = self
-                        .rollouts
-                        .get(&id)
-                        .is_some_and(|it| !it.is_brief(view, local, next, &id, instructed));
+                    let wait = self.rollouts.get(&id);
+                    let rollout_waits =
+                        wait.is_some_and(|wait| !wait.is_brief(view, local, next, &id, instructed));
                     if is_coming_back(view, local, next, (&id, owner), rollout_waits) {
                         unmet.state = NeedState::Pending;
                         wake_ups.push(now + view.env.timing.keepalive);
@@ -161,10 +177,10 @@ impl Planner {
             }
         }
 
-        for (key, since) in &timers.fit_since {
-            let delay = cluster.group(&key.0).map(|group| situation.failback_delay(group, &key.1));
-            if delay.is_some_and(|delay| *since + delay <= now) {
-                situation.failback_due.insert(key.clone());
+        for ((id, node), since) in &timers.fit_since {
+            let Some(group) = cluster.group(id) else { continue };
+            if *since + situation.failback_delay(group, node) <= now {
+                situation.failback_due.insert((id.clone(), node.clone()));
             }
         }
 
@@ -191,20 +207,25 @@ impl Planner {
     ) {
         let now = env.now;
         let before = std::mem::take(&mut self.needs.fit_since);
-        let is_delayed = |it: &&Group| {
-            let has_longer = needs.longer_delays.keys().any(|(group, _)| *group == it.id);
-            it.failback == Failback::Auto && (it.failback_delay > Span::ZERO || has_longer)
+        let is_delayed = |group: &&Group| {
+            let has_longer = needs.longer_delays.keys().any(|(id, _)| *id == group.id);
+            group.failback == Failback::Auto && (group.failback_delay > Span::ZERO || has_longer)
         };
 
         let mut wake_ups = Vec::new();
         for group in cluster.groups.iter().filter(is_delayed) {
-            let verdicts = placement.groups.get(&group.id).into_iter().flat_map(|it| &it.verdicts);
-            let unmet = |node: &NodeId| needs.unmet.get(&group.id)?.get(node)?.first();
-            for verdict in verdicts.filter(|it| it.possible && unmet(&it.node).is_none()) {
+            let Some(choice) = placement.groups.get(&group.id) else { continue };
+            let first_unmet = |node: &NodeId| needs.unmet.get(&group.id)?.get(node)?.first();
+            for verdict in &choice.verdicts {
+                if !verdict.possible || first_unmet(&verdict.node).is_some() {
+                    continue;
+                }
                 let key = (group.id.clone(), verdict.node.clone());
                 let since = before.get(&key).copied().unwrap_or(now);
                 let due = since + needs.failback_delay(group, &verdict.node);
-                wake_ups.extend(Some(due).filter(|at| *at > now));
+                if due > now {
+                    wake_ups.push(due);
+                }
                 self.needs.fit_since.insert(key, since);
             }
         }
@@ -220,10 +241,12 @@ fn is_coming_back(
     (id, node): (&GroupId, &NodeId),
     rollout_waits: bool,
 ) -> bool {
-    let phase = local.report_of(view, node).and_then(|it| it.needs.get(id.as_str())?.phase);
-    let is_down = phase.is_some_and(|it| it.is_stopped() || it == GroupPhase::Starting);
+    if next.intents.in_maintenance(id) || next.intents.stops(id) {
+        return false;
+    }
+    let phase = local.report_of(view, node).and_then(|report| report.needs.get(id.as_str())?.phase);
+    let is_down = phase.is_some_and(|phase| phase.is_stopped() || phase == GroupPhase::Starting);
     match next.intents.rolling.get(id) {
-        _ if next.intents.in_maintenance(id) || next.intents.stops(id) => false,
         Some(restart) => {
             restart.nodes.first() == Some(node)
                 && (is_down || restart.step != RestartStep::MoveGroups)
@@ -261,7 +284,7 @@ fn reports_on<'a>(
             let report = reports.get(node).and_then(|report| report.needs.get(need));
             let mut report = report.cloned().unwrap_or_else(NeedReport::missing);
             // The last edit or command may start the service, but this node does not know it yet.
-            let is_behind = reports.get(node).is_some_and(|it| it.obeyed < instructed);
+            let is_behind = reports.get(node).is_some_and(|report| report.obeyed < instructed);
             let may_start = is_behind && !next.intents.in_maintenance(&id);
             if may_start && report.phase == Some(GroupPhase::Stopped) {
                 report.state = NeedState::Pending;
@@ -295,8 +318,8 @@ impl NeedTimers {
     /// From when it counts that a need is healthy on `node` while it fails on `owner`. `None` in
     /// every other state.
     fn counts_at(&self, need: &str, node: &NodeId, owner: &NodeId, skew: Skew) -> Option<Time> {
-        let of = |node: &NodeId| self.since.get(&(need.to_owned(), node.clone())).copied();
-        match (of(owner)?, of(node)?) {
+        let state_on = |node: &NodeId| self.since.get(&(need.to_owned(), node.clone())).copied();
+        match (state_on(owner)?, state_on(node)?) {
             ((NeedState::Failed, failed), (NeedState::Healthy, healthy)) if healthy > failed => {
                 Some(healthy + skew.recovery)
             }

@@ -65,12 +65,12 @@ impl Inputs {
         cluster: &'a Cluster,
         steps: &'a Steps,
     ) -> Situation<'a> {
-        static NO_BANS: SortedMap<GroupId, SortedMap<NodeId, String>> = SortedMap::new();
+        static NO_STALE_MARKS: SortedMap<GroupId, SortedMap<NodeId, String>> = SortedMap::new();
         Situation {
             cluster,
             intents: &record.intents,
             failures: &record.failures,
-            bans: if Rule::BanIsHeeded.holds() { &record.bans } else { &NO_BANS },
+            bans: if Rule::BanIsHeeded.holds() { &record.bans } else { &NO_STALE_MARKS },
             grants: &record.grants,
             retired: &record.retired,
             nodes: &self.nodes,
@@ -153,8 +153,9 @@ impl Planner {
             inputs.kept = kept.keys().cloned().collect();
             placement = place(&inputs.situation(next, cluster, &self.placement.steps));
             for (id, reason) in kept {
-                let choice = placement.groups.get_mut(&id);
-                if let Some(choice) = choice.filter(|it| it.node.as_ref() == next.owner(&id)) {
+                if let Some(choice) = placement.groups.get_mut(&id)
+                    && choice.node.as_ref() == next.owner(&id)
+                {
                     choice.reason = reason;
                 }
             }
@@ -163,7 +164,8 @@ impl Planner {
 
         for (group, choice) in &mut placement.groups {
             choice.wait |= survey.elections.get(group).is_some_and(|election| !election.is_final);
-            if let Some(node) = choice.node.as_ref().filter(|it| unchecked.contains(&(group, it)))
+            if let Some(node) = &choice.node
+                && unchecked.contains(&(group, node))
                 && !choice.wait
             {
                 let text = format!("it waits until node {node} has checked its copy of the data");
@@ -205,8 +207,8 @@ impl Planner {
             for (service, state) in &report.services {
                 // The readers leave a standby before a rollout restarts it.
                 let restart = next.intents.rolling.get(&GroupId::new(service.as_str()));
-                let restarts = restart.is_some_and(|it| it.nodes.first() == Some(*name));
-                if let Some(role) = state.role.as_ref().filter(|_| !restarts) {
+                let restarts = restart.is_some_and(|restart| restart.nodes.first() == Some(*name));
+                if !restarts && let Some(role) = &state.role {
                     roles.entry(service.clone()).or_default().insert((*name).clone(), role.clone());
                 }
             }
@@ -223,13 +225,14 @@ impl Planner {
             let refusal = Eligibility { eligible: Some(false), reason };
             eligible.entry(group.clone()).or_default().insert(guard.owner.clone(), refusal);
         }
-        eligible
-            .extend(survey.elections.iter().map(|(id, one)| (id.clone(), one.eligible.clone())));
+        for (group, election) in &survey.elections {
+            eligible.insert(group.clone(), election.eligible.clone());
+        }
 
         // A node that has not applied the last edit or command vouches for nothing yet.
         let mut unready = readiness.unready_nodes(view, local, cluster, next);
         for (node, _) in reports.iter().filter(|(_, report)| report.obeyed < self.instructed) {
-            for group in cluster.groups.iter().filter(|it| next.owner(&it.id) != Some(node)) {
+            for group in cluster.groups.iter().filter(|group| next.owner(&group.id) != Some(node)) {
                 let nodes = unready.entry(group.id.clone()).or_default();
                 nodes.entry((*node).clone()).or_insert(Readiness::Pending);
             }
@@ -266,7 +269,10 @@ impl Planner {
         nodes: &SortedMap<NodeId, NodeSituation>,
     ) -> SortedSet<NodeId> {
         let (deadtime, mut paused) = (view.env.timing.deadtime, SortedSet::new());
-        for (name, peer) in view.peers().iter().filter(|it| !next.intents.leaving.contains(it.0)) {
+        for (name, peer) in view.peers() {
+            if next.intents.leaving.contains(name) {
+                continue;
+            }
             let until = match nodes.get(name) {
                 None | Some(NodeSituation::Online | NodeSituation::Gone) => None,
                 Some(_) if peer.alive => {
@@ -326,7 +332,7 @@ fn situation_of(view: View<'_>, name: &NodeId, peer: &Peer, record: &Record) -> 
         return NodeSituation::Gone;
     }
 
-    let fresh = view.env.now.since(view.env.started) < view.env.timing.initdead;
+    let in_initdead = view.env.now.since(view.env.started) < view.env.timing.initdead;
     let owns = record.grants.values().any(|grant| grant.owner == *name);
     if owns && view.has_given_way(name) {
         return NodeSituation::Gone;
@@ -341,12 +347,12 @@ fn situation_of(view: View<'_>, name: &NodeId, peer: &Peer, record: &Record) -> 
         }
         let just_elected = view
             .coordinating()
-            .is_some_and(|c| view.env.now.since(c.elected) < view.env.timing.deadtime);
-        let soon = (fresh || just_elected) && !owns && !peer.forked;
+            .is_some_and(|term| view.env.now.since(term.elected) < view.env.timing.deadtime);
+        let soon = (in_initdead || just_elected) && !owns && !peer.forked;
         return if soon { NodeSituation::Awaited } else { NodeSituation::Joining };
     }
 
-    if peer.heard.is_none() && fresh && !owns {
+    if peer.heard.is_none() && in_initdead && !owns {
         NodeSituation::Awaited
     } else {
         NodeSituation::Lost
@@ -361,17 +367,19 @@ fn unchecked_copies<'a>(
     nodes: &SortedMap<NodeId, NodeSituation>,
     redefined: &SortedMap<GroupId, Stamp>,
 ) -> Vec<(&'a GroupId, &'a NodeId)> {
-    let groups = cluster.groups.iter().filter(|it| it.has_copies());
-    let groups = groups
-        .map(|it| &it.id)
-        .filter(|id| next.owner(id).is_none() && cluster.managed_by(id).is_none());
-
     let mut unchecked = Vec::new();
-    for id in groups {
+    for group in &cluster.groups {
+        let id = &group.id;
+        if !group.has_copies() || next.owner(id).is_some() || cluster.managed_by(id).is_some() {
+            continue;
+        }
         for (node, report) in reports {
-            let is_unknown = report.groups.get(id).is_none_or(|it| it.phase == GroupPhase::Unknown)
-                || redefined.get(id).is_some_and(|at| report.obeyed < *at);
-            let has_answered = report.eligible.get(id).is_some_and(|it| it.eligible.is_some());
+            let lacks_edit = redefined.get(id).is_some_and(|edited| report.obeyed < *edited);
+            let state = report.groups.get(id);
+            let is_unknown =
+                lacks_edit || state.is_none_or(|state| state.phase == GroupPhase::Unknown);
+            let has_answered =
+                report.eligible.get(id).is_some_and(|answer| answer.eligible.is_some());
             if is_unknown && !has_answered && nodes.get(*node) == Some(&NodeSituation::Online) {
                 unchecked.push((id, *node));
             }
@@ -414,25 +422,25 @@ fn phases(
     let mut phases = SortedMap::new();
     for (group, grant) in &next.grants {
         let report = reports.get(&grant.owner);
-        let phase = report.and_then(|report| report.groups.get(group)).map(|r| r.phase);
+        let phase = report.and_then(|report| report.groups.get(group)).map(|state| state.phase);
         // R17: a daemon that began a moment ago has not asked for the role yet. That is no
         // evidence against a running group.
         let follow = cluster.group(group).and_then(|group| group.follow.as_ref());
         let service = follow.and_then(|follow| cluster.service(&follow.service));
-        let untold = service.is_some_and(|service| {
+        let role_is_unreported = service.is_some_and(|service| {
             service.tells_role_on(&grant.owner)
                 && report.is_some_and(|report| !report.services.contains_key(&service.id))
         });
         let role = service.and_then(|service| report?.services.get(&service.id)?.role.as_ref());
-        let lacks_role = service.is_some() && !untold && role.is_none();
+        let lacks_role = service.is_some() && !role_is_unreported && role.is_none();
 
-        let lacks_edit = report.zip(redefined.get(group)).is_some_and(|(it, at)| it.obeyed < *at);
-        let lacks_stop_order =
-            grant.state == GrantState::Ending && report.is_some_and(|it| it.obeyed < grant.since);
-        let has_bases = || cluster.group(group).is_some_and(|it| !it.starts_after.is_empty());
+        let is_older_than = |stamp: Stamp| report.is_some_and(|report| report.obeyed < stamp);
+        let lacks_edit = redefined.get(group).is_some_and(|edited| is_older_than(*edited));
+        let lacks_stop_order = grant.state == GrantState::Ending && is_older_than(grant.since);
+        let has_bases = || cluster.group(group).is_some_and(|spec| !spec.starts_after.is_empty());
 
         let phase = match phase {
-            Some(GroupPhase::Running) if untold => None,
+            Some(GroupPhase::Running) if role_is_unreported => None,
             // R36: that says nothing about its new definition.
             Some(GroupPhase::Running) if lacks_edit => Some(GroupPhase::Starting),
             // R38: it may have started since that report, so its bases have to wait.

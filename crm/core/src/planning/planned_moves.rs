@@ -12,7 +12,7 @@ use crate::data::record::{GrantState, Record};
 use crate::data::status::Reason;
 use crate::local_groups::LocalGroups;
 use crate::model::{Cluster, Group};
-use crate::placement::Placement;
+use crate::placement::{Placement, is_exclusive};
 use crate::types::id::{GroupId, NodeId};
 use crate::types::time::Time;
 use crm_collections::{SortedMap, SortedSet};
@@ -53,28 +53,33 @@ impl Planner {
         placement: &mut Placement,
     ) -> SortedSet<GroupId> {
         self.end_moves(scene, next, placement);
-        next.moves.retain(|_, it| it.has_begun);
+        next.moves.retain(|_, planned| planned.has_begun);
 
         let mut waiting = SortedSet::new();
         for (id, choice) in &placement.groups {
-            let Some(owner) = holder(next, id).filter(|_| !next.moves.contains_key(id)) else {
-                continue;
-            };
-            if choice.node.as_ref() == Some(owner) && choice.stops_for.is_none() {
+            let Some(owner) = holder(next, id) else { continue };
+            let stays = choice.node.as_ref() == Some(owner) && choice.stops_for.is_none();
+            if stays || next.moves.contains_key(id) {
                 continue;
             }
             self.move_log.connections_cut.remove(id);
+
+            // R43: only a stop that no failure has caused is planned.
             let related = scene.related(id);
-            let is_sound = |other: &&GroupId| match next.owner(other) {
-                _ if next.moves.get(*other).is_some_and(|it| it.has_begun) => true,
-                Some(_) => scene.is_healthy(next, other),
-                None => !next.failures.contains_key(*other),
+            let is_sound = |other: &&GroupId| {
+                if next.moves.get(*other).is_some_and(|planned| planned.has_begun) {
+                    true
+                } else if next.owner(other).is_some() {
+                    scene.is_healthy(next, other)
+                } else {
+                    !next.failures.contains_key(*other)
+                }
             };
             if scene.view.too_old_for(PLANNED_MINOR).is_some() || !related.iter().all(is_sound) {
                 continue;
             }
 
-            let is_unprepared = scene.report(owner, id).is_some_and(|it| it.is_unprepared);
+            let is_unprepared = scene.report(owner, id).is_some_and(|state| state.is_unprepared);
             if is_unprepared && !next.intents.stops(id) && !self.is_dry_run {
                 waiting.extend(related.into_iter().cloned());
             }
@@ -82,8 +87,8 @@ impl Planner {
             next.moves.insert(id.clone(), planned);
         }
 
-        waiting.retain(|id| next.moves.get(id).is_some_and(|it| !it.has_begun));
-        for (_, choice) in placement.groups.iter_mut().filter(|it| waiting.contains(it.0)) {
+        waiting.retain(|id| next.moves.get(id).is_some_and(|planned| !planned.has_begun));
+        for (_, choice) in placement.groups.iter_mut().filter(|(id, _)| waiting.contains(*id)) {
             choice.reason.0.push(Reason::Other { text: "its move is being prepared".to_owned() });
         }
         waiting
@@ -100,11 +105,14 @@ impl Planner {
             if planned.has_begun || holder(next, &id) == Some(&planned.from) {
                 continue;
             }
-            let followers = scene.cluster.followers(id.as_str()).map(|it| &it.id);
-            let followers = followers.filter(|it| {
-                holder(next, it) == Some(&planned.from) && !next.intents.in_maintenance(it)
-            });
-            for id in Vec::from_iter(followers.chain([&id])) {
+            // The move of a follower begins with the stop of its primary.
+            let moves_along = |follower: &&GroupId| {
+                holder(next, follower) == Some(&planned.from)
+                    && !next.intents.in_maintenance(follower)
+            };
+            let followers = scene.cluster.followers(id.as_str()).map(|follower| &follower.id);
+            let moving = Vec::from_iter(followers.filter(moves_along).chain([&id]));
+            for id in moving {
                 next.moves.insert(id.clone(), PlannedMove { has_begun: true, ..planned.clone() });
                 self.move_log.began.insert(id.clone(), scene.view.env.now);
             }
@@ -113,46 +121,47 @@ impl Planner {
     }
 
     fn end_moves(&mut self, scene: Scene<'_>, next: &mut Record, placement: &Placement) {
-        for (id, mut planned) in next.moves.clone().into_iter().filter(|it| it.1.has_begun) {
-            let reported = scene.report(&planned.from, &id).and_then(|it| it.connections_cut);
-            planned.connections_cut = planned.connections_cut.or(reported);
-            self.move_log
-                .connections_cut
-                .extend(planned.connections_cut.map(|it| (id.clone(), it)));
+        for (id, mut planned) in next.moves.clone() {
+            if !planned.has_begun {
+                continue;
+            }
+            if planned.connections_cut.is_none() {
+                let report = scene.report(&planned.from, &id);
+                planned.connections_cut = report.and_then(|state| state.connections_cut);
+            }
+            if let Some(count) = planned.connections_cut {
+                self.move_log.connections_cut.insert(id.clone(), count);
+            }
 
             let drains = scene.cluster.planned.drains.contains_key(&id);
-            let is_followed = drains || next.reboot.as_ref().is_some_and(|it| !it.has_ended());
+            let is_rebooting = next.reboot.as_ref().is_some_and(|run| !run.has_ended());
+            let lasts_until_arrival = drains || is_rebooting;
             let arrived = scene.arrival(next, &id);
-            // An ended grant stays while its group waits to start on the same node again.
-            let waits_to_return = |owner: &NodeId| {
-                holder(next, &id).is_none()
-                    && placement
-                        .groups
-                        .get(&id)
-                        .is_some_and(|it| it.wait && it.node.as_ref() == Some(owner))
-                    && scene.report(owner, &id).is_some_and(|it| it.phase.is_stopped())
-            };
-            let lasts = match next.owner(&id).filter(|it| !waits_to_return(it)) {
-                _ if arrived.is_some() || scene.cluster.group(&id).is_none() => false,
-                _ if is_followed && scene.has_met_a_failure(next, &id, &planned.from) => false,
-                Some(owner) => {
-                    is_followed
-                        || (*owner == planned.from
-                            && scene.view.members.is_reachable(scene.view.env, owner))
+
+            let is_over = arrived.is_some()
+                || scene.cluster.group(&id).is_none()
+                || (lasts_until_arrival && scene.has_met_a_failure(next, &id, &planned.from));
+            let lasts = match next.owner(&id) {
+                _ if is_over => false,
+                Some(owner) if !scene.waits_to_return(next, placement, &id, owner) => {
+                    lasts_until_arrival || (*owner == planned.from && scene.is_reachable(owner))
                 }
-                None => is_followed && scene.is_expected(next, placement, &id),
+                _ => lasts_until_arrival && scene.is_expected(next, placement, &id),
             };
             if lasts {
-                planned.to = scene.target(next, placement, &id).filter(|_| drains);
+                planned.to = if drains { scene.target(next, placement, &id) } else { None };
                 next.moves.insert(id, planned);
                 continue;
             }
 
             next.moves.remove(&id);
-            let outage = self.move_log.began.remove(&id).map(|it| scene.view.env.now.since(it));
-            let run =
-                next.reboot.as_mut().filter(|it| !it.has_ended() && it.moves.len() < SUMMARY_MAX);
-            if let Some((run, to)) = run.zip(arrived) {
+            let began = self.move_log.began.remove(&id);
+            let outage = began.map(|began| scene.view.env.now.since(began));
+            if let Some(to) = arrived
+                && let Some(run) = &mut next.reboot
+                && !run.has_ended()
+                && run.moves.len() < SUMMARY_MAX
+            {
                 let PlannedMove { from, connections_cut, .. } = planned;
                 run.moves.push(FinishedMove { group: id, from, to, outage, connections_cut });
             }
@@ -160,8 +169,10 @@ impl Planner {
     }
 }
 
+/// The group's owner, unless its grant is ending.
 pub(crate) fn holder<'a>(record: &'a Record, group: &GroupId) -> Option<&'a NodeId> {
-    record.grants.get(group).filter(|it| it.state == GrantState::Held).map(|it| &it.owner)
+    let grant = record.grants.get(group)?;
+    (grant.state == GrantState::Held).then_some(&grant.owner)
 }
 
 impl<'a> Scene<'a> {
@@ -169,20 +180,25 @@ impl<'a> Scene<'a> {
         self.local.last_report(self.view, node)?.groups.get(group)
     }
 
+    fn is_reachable(self, node: &NodeId) -> bool {
+        self.view.members.is_reachable(self.view.env, node)
+    }
+
     /// The group of the managed service that this one follows.
     pub(super) fn primary_of(self, id: &GroupId) -> Option<&'a GroupId> {
-        self.cluster.followed_primary(self.cluster.group(id)?).map(|it| &it.id)
+        self.cluster.followed_primary(self.cluster.group(id)?).map(|primary| &primary.id)
     }
 
     /// The groups whose failure could be the cause of this one's move.
     fn related(self, id: &GroupId) -> SortedSet<&'a GroupId> {
         let mut all = self.cluster.tied_to(id);
         for id in all.clone() {
-            let followers = self.cluster.followers(id.as_str());
-            let of_primary = followers.filter(|it| {
-                it.follow.as_ref().is_some_and(|it| crate::placement::is_exclusive(&it.role))
-            });
-            all.extend(of_primary.map(|it| &it.id).chain(self.primary_of(id)));
+            for follower in self.cluster.followers(id.as_str()) {
+                if follower.follow.as_ref().is_some_and(|follow| is_exclusive(&follow.role)) {
+                    all.insert(&follower.id);
+                }
+            }
+            all.extend(self.primary_of(id));
         }
         all
     }
@@ -191,7 +207,8 @@ impl<'a> Scene<'a> {
         let (Some(group), Some(owner)) = (self.cluster.group(id), record.owner(id)) else {
             return false;
         };
-        let lacks_data = self.local.data_of(self.view, owner, id).is_some_and(|it| it.incomplete);
+        let data = self.local.data_of(self.view, owner, id);
+        let lacks_data = data.is_some_and(|data| data.incomplete);
         why_unserved(self.view, self.local, record, group).is_none()
             && !lacks_data
             && self.has_role(group, owner)
@@ -200,8 +217,8 @@ impl<'a> Scene<'a> {
     fn has_role(self, group: &Group, node: &NodeId) -> bool {
         let Some(follow) = &group.follow else { return true };
         let report = self.local.last_report(self.view, node);
-        let role = report.and_then(|it| it.services.get(&follow.service)?.role.as_ref());
-        role.is_some_and(|it| *it == follow.role || Some(it) == follow.otherwise.as_ref())
+        let role = report.and_then(|report| report.services.get(&follow.service)?.role.as_ref());
+        role.is_some_and(|role| *role == follow.role || Some(role) == follow.otherwise.as_ref())
     }
 
     /// The node on which the group runs after its stop.
@@ -213,14 +230,31 @@ impl<'a> Scene<'a> {
         (runs && !self.primary_of(id).is_some_and(is_leaving)).then(|| owner.clone())
     }
 
+    /// An ended grant stays while its group waits to start on the same node again.
+    fn waits_to_return(
+        self,
+        next: &Record,
+        placement: &Placement,
+        id: &GroupId,
+        owner: &NodeId,
+    ) -> bool {
+        let Some(choice) = placement.groups.get(id) else { return false };
+        holder(next, id).is_none()
+            && choice.wait
+            && choice.node.as_ref() == Some(owner)
+            && self.report(owner, id).is_some_and(|state| state.phase.is_stopped())
+    }
+
     fn has_met_a_failure(self, next: &Record, id: &GroupId, from: &NodeId) -> bool {
-        let has_failed = |it: &GroupId| {
-            let is_waiting = next.moves.get(it).is_some_and(|it| !it.has_begun);
-            is_waiting && !self.is_healthy(next, it)
+        let has_failed = |other: &GroupId| {
+            let is_waiting = next.moves.get(other).is_some_and(|planned| !planned.has_begun);
+            is_waiting && !self.is_healthy(next, other)
         };
-        let is_stuck = self.report(from, id).is_some_and(|it| it.phase == GroupPhase::StopFailed);
-        next.owner(id).is_some_and(|it| !self.view.members.is_reachable(self.view.env, it))
-            || is_stuck
+        let is_owner_silent = next.owner(id).is_some_and(|owner| !self.is_reachable(owner));
+        let has_failed_stop =
+            self.report(from, id).is_some_and(|state| state.phase == GroupPhase::StopFailed);
+        is_owner_silent
+            || has_failed_stop
             || next.intents.in_maintenance(id)
             || self.related(id).into_iter().any(has_failed)
     }
@@ -228,30 +262,32 @@ impl<'a> Scene<'a> {
     /// Whether a group without an owner is about to get one. A primary has no target until it is
     /// elected.
     fn is_expected(self, next: &Record, placement: &Placement, id: &GroupId) -> bool {
-        let is_elected_soon = |it: &GroupId| {
-            self.cluster.managed_by(it).is_some_and(|service| {
-                let is_candidate = |node| {
-                    !next.intents.standby.contains(node)
-                        && !next.intents.leaving.contains(node)
-                        && self.view.members.is_reachable(self.view.env, node)
-                };
-                !next.intents.stops(it)
-                    && (next.moves.contains_key(it) || !self.is_healthy(next, it))
-                    && service.nodes.iter().any(is_candidate)
-            })
-        };
-        let lacks_base = || self.related(id).into_iter().any(|it| next.intents.stops(it));
-        let has_target = placement
-            .groups
-            .get(id)
-            .is_some_and(|it| it.node.is_some() && !(it.wait && lacks_base()));
-        has_target
-            || (!next.intents.stops(id) && is_elected_soon(self.primary_of(id).unwrap_or(id)))
+        let lacks_base = || self.related(id).into_iter().any(|other| next.intents.stops(other));
+        let choice = placement.groups.get(id);
+        if choice.is_some_and(|choice| choice.node.is_some() && !(choice.wait && lacks_base())) {
+            return true;
+        }
+        !next.intents.stops(id) && self.is_elected_soon(next, self.primary_of(id).unwrap_or(id))
     }
 
+    fn is_elected_soon(self, next: &Record, primary: &GroupId) -> bool {
+        let Some(service) = self.cluster.managed_by(primary) else { return false };
+        let is_candidate = |node| {
+            !next.intents.standby.contains(node)
+                && !next.intents.leaving.contains(node)
+                && self.is_reachable(node)
+        };
+        !next.intents.stops(primary)
+            && (next.moves.contains_key(primary) || !self.is_healthy(next, primary))
+            && service.nodes.iter().any(is_candidate)
+    }
+
+    /// Where the group is going, or else where the primary that it follows is going.
     fn target(self, next: &Record, placement: &Placement, id: &GroupId) -> Option<NodeId> {
-        let of =
-            |id: &GroupId| holder(next, id).or(placement.groups.get(id)?.node.as_ref()).cloned();
-        of(id).or_else(|| of(self.primary_of(id)?))
+        let target_of = |group: &GroupId| {
+            let choice = placement.groups.get(group)?;
+            holder(next, group).or(choice.node.as_ref()).cloned()
+        };
+        target_of(id).or_else(|| target_of(self.primary_of(id)?))
     }
 }

@@ -2,9 +2,10 @@
 //! has failed (R42).
 
 use super::Planner;
+use super::planned_moves::holder;
 use crate::consensus::View;
 use crate::data::packet::GroupPhase;
-use crate::data::record::{GrantState, Record};
+use crate::data::record::Record;
 use crate::data::revision::Probation;
 use crate::data::status::NeedState;
 use crate::local_groups::LocalGroups;
@@ -54,7 +55,10 @@ impl Planner {
         next: &mut Record,
     ) -> Option<EditFailure> {
         let (now, current, cluster) = (view.env.now, view.record()?, view.env.config.as_ref()?);
-        let (number, ran) = next.revision().map_or((0, true), |it| (it.number, it.ran));
+        let (number, ran) = match next.revision() {
+            Some(revision) => (revision.number, revision.ran),
+            None => (0, true),
+        };
         if current.config.digest != next.config.digest || (ran && next.probation.is_none()) {
             return None;
         }
@@ -79,7 +83,8 @@ impl Planner {
 
         self.revision.served_since = None;
         let limit = probation?.limit;
-        let (ends, gives_up) = (self.revision.began + limit, self.revision.began + limit * 2);
+        let ends = self.revision.began + limit;
+        let gives_up = self.revision.began + limit * 2;
         self.plan_again_at([ends, gives_up].into_iter().find(|at| now < *at));
         let cause = match shortfall {
             Shortfall::Final(cause) => cause,
@@ -118,29 +123,35 @@ impl Planner {
         };
         // A group that was down before the edit excuses none that the edit has tied to it.
         let was_up = |id: &GroupId| {
-            cluster.group(id).is_none() || probation.is_none_or(|it| it.groups.contains(id))
+            cluster.group(id).is_none()
+                || probation.is_none_or(|probation| probation.groups.contains(id))
         };
         let exempt = with_dependents(cluster, |id| is_exempt(id) && was_up(id));
         // A group that runs without serving anybody can still show that the edit does not start.
         let refuses_edit = |id: &GroupId| {
             let report = record.owner(id).and_then(|owner| local.last_report(view, owner));
-            report.and_then(|it| it.groups.get(id)?.held_edit()).is_some()
+            report.and_then(|report| report.groups.get(id)?.held_edit()).is_some()
         };
-        let watched = cluster
-            .groups
-            .iter()
-            .filter(|it| !exempt.contains(&it.id) && (was_up(&it.id) || refuses_edit(&it.id)));
-        let of_groups = watched.filter_map(|it| self.group_shortfall(view, local, record, it));
+        let watched = cluster.groups.iter().filter(|group| {
+            !exempt.contains(&group.id) && (was_up(&group.id) || refuses_edit(&group.id))
+        });
+        let of_groups =
+            watched.filter_map(|group| self.group_shortfall(view, local, record, group));
 
         let rollouts = record.rollouts.iter().filter(|(id, _)| !is_exempt(id));
         let of_services = rollouts.filter_map(|(id, rollout)| {
-            let node = rollout.earlier.keys().find(|it| view.members.is_reachable(view.env, it))?;
-            Some(Shortfall::MayPass(match self.rollout_waits_for(id) {
+            let mut outdated_nodes = rollout.earlier.keys();
+            let outdated = outdated_nodes.find(|node| view.members.is_reachable(view.env, node))?;
+            let cause = match self.rollout_waits_for(id) {
                 Some(node) => format!("the new definition of {id} does not work on {node}"),
-                None => format!("{id} still has its earlier definition on {node}"),
-            }))
+                None => format!("{id} still has its earlier definition on {outdated}"),
+            };
+            Some(Shortfall::MayPass(cause))
         });
-        of_groups.chain(of_services).min_by_key(|it| matches!(it, Shortfall::MayPass(_)))
+
+        // The first final shortfall, or else the first of all.
+        let shortfalls = of_groups.chain(of_services);
+        shortfalls.min_by_key(|shortfall| matches!(shortfall, Shortfall::MayPass(_)))
     }
 
     fn group_shortfall(
@@ -152,9 +163,10 @@ impl Planner {
     ) -> Option<Shortfall> {
         let id = &group.id;
         let Some(owner) = record.owner(id) else {
-            let choice = self.choice(id);
-            let why = choice.map(|it| format!(": {}", it.reason)).unwrap_or_default();
-            let cause = format!("group {id} runs nowhere{why}");
+            let cause = match self.choice(id) {
+                Some(choice) => format!("group {id} runs nowhere: {}", choice.reason),
+                None => format!("group {id} runs nowhere"),
+            };
             let has_failed = record.failures.contains_key(id) && self.retry_at(id).is_some();
             return Some(if has_failed {
                 Shortfall::Final(cause)
@@ -163,14 +175,18 @@ impl Planner {
             });
         };
 
-        let report = local.last_report(view, owner).filter(|it| it.obeyed >= self.revision.stamp);
-        let state = report.and_then(|it| it.groups.get(id));
-        if let Some(why) = state.and_then(|it| it.held_edit()) {
+        let report =
+            local.last_report(view, owner).filter(|report| report.obeyed >= self.revision.stamp);
+        let state = report.and_then(|report| report.groups.get(id));
+        if let Some(why) = state.and_then(|state| state.held_edit()) {
             return Some(Shortfall::Final(format!("group {id} cannot start on {owner}: {why}")));
         }
-        let is_done = state.is_some_and(|it| !it.redefining);
-        let why = why_unserved(view, local, record, group)
-            .or((!is_done).then(|| "it has not taken the edit".to_owned()))?;
+        let has_taken_edit = state.is_some_and(|state| !state.redefining);
+        let why = match why_unserved(view, local, record, group) {
+            Some(why) => why,
+            None if has_taken_edit => return None,
+            None => "it has not taken the edit".to_owned(),
+        };
         Some(Shortfall::MayPass(format!("group {id} is not served on {owner}: {why}")))
     }
 }
@@ -182,42 +198,53 @@ pub(crate) fn why_unserved(
     record: &Record,
     group: &Group,
 ) -> Option<String> {
-    let grant = record.grants.get(&group.id).filter(|it| it.state == GrantState::Held);
-    let Some(grant) = grant else { return Some("it is stopping".to_owned()) };
-    let report = local
-        .last_report(view, &grant.owner)
-        .filter(|_| view.members.is_reachable(view.env, &grant.owner));
-    let Some((report, state)) = report.and_then(|it| Some((it, it.groups.get(&group.id)?))) else {
+    let Some(owner) = holder(record, &group.id) else { return Some("it is stopping".to_owned()) };
+    let is_reachable = view.members.is_reachable(view.env, owner);
+    let report = if is_reachable { local.last_report(view, owner) } else { None };
+    let state = report.and_then(|report| report.groups.get(&group.id));
+    let (Some(report), Some(state)) = (report, state) else {
         return Some("that node does not report".to_owned());
     };
 
     if state.phase != GroupPhase::Running {
         return Some(state.reason.clone().unwrap_or_else(|| "it has not started".to_owned()));
     }
-    let check = state.check_fault.as_ref().filter(|it| it.health.is_failing());
-    let check = check.map(|it| format!("the check of {} {}", it.resource, it.health));
-    let mut wanted = group.needs.iter().filter(|it| !record.intents.stops(&it.as_str().into()));
-    let need = wanted.find_map(|name| {
-        report.needs.get(name).filter(|it| it.state == NeedState::Failed)?.unmet(name)
-    });
-    check.or(state.frozen.clone()).or(need.map(|it| format!("that node {it}")))
+    if let Some(fault) = &state.check_fault
+        && fault.health.is_failing()
+    {
+        return Some(format!("the check of {} {}", fault.resource, fault.health));
+    }
+    if let Some(why) = &state.frozen {
+        return Some(why.clone());
+    }
+    for name in &group.needs {
+        if !record.intents.stops(&name.as_str().into())
+            && let Some(need) = report.needs.get(name)
+            && need.state == NeedState::Failed
+            && let Some(unmet) = need.unmet(name)
+        {
+            return Some(format!("that node {unmet}"));
+        }
+    }
+    None
 }
 
 /// The selected groups and services, and the groups that cannot run without them.
 fn with_dependents(cluster: &Cluster, selects: impl Fn(&GroupId) -> bool) -> SortedSet<&GroupId> {
-    let mut found =
-        SortedSet::from_iter(cluster.all_groups().map(|it| &it.id).filter(|it| selects(it)));
+    let all = cluster.all_groups().map(|group| &group.id);
+    let mut found = SortedSet::from_iter(all.filter(|id| selects(id)));
     while let Some(dependent) = cluster.groups.iter().find(|group| {
-        let needs = |other: &&GroupId| {
-            group.runs_with.contains(other)
-                || group.starts_after.contains(other)
-                || (group.stops_on_need_failure
-                    && group.needs.iter().any(|it| it == other.as_str()))
-                || group.follow.as_ref().is_some_and(|it| it.service.as_str() == other.as_str())
-        };
-        !found.contains(&group.id) && found.iter().any(needs)
+        !found.contains(&group.id) && found.iter().any(|base| depends_on(group, base))
     }) {
         found.insert(&dependent.id);
     }
     found
+}
+
+fn depends_on(group: &Group, base: &GroupId) -> bool {
+    let name = base.as_str();
+    group.runs_with.contains(base)
+        || group.starts_after.contains(base)
+        || (group.stops_on_need_failure && group.needs.iter().any(|need| need == name))
+        || group.follow.as_ref().is_some_and(|follow| follow.service.as_str() == name)
 }

@@ -42,8 +42,9 @@ enum Progress {
 impl Planner {
     pub(crate) fn reboot_status(&self, record: &Record) -> Option<Box<RebootRun>> {
         let mut run = record.reboot.clone().filter(|run| !run.is_dismissed)?;
-        let waits_for = self.reboot.waits_for.clone().filter(|_| self.reboot.since == run.since);
-        run.reason = run.reason.or(waits_for);
+        if run.reason.is_none() && self.reboot.since == run.since {
+            run.reason.clone_from(&self.reboot.waits_for);
+        }
         Some(run)
     }
 
@@ -110,28 +111,31 @@ impl Planner {
     ) -> Progress {
         let Some(node) = run.node() else { return self.choose_node(scene, status, next, run) };
         let Scene { view, local, cluster } = scene;
-        let report = local.report_of(view, node).filter(|it| it.obeyed >= run.since && !it.leaving);
-        let report = report.filter(|_| view.members.is_reachable(view.env, node));
-        let Some(report) = report.and_then(|it| it.reboot.as_ref()) else {
-            return Progress::Waits(
-                (!view.members.is_reachable(view.env, node))
-                    .then(|| "it is not back yet".to_owned()),
-            );
+        if !view.members.is_reachable(view.env, node) {
+            return Progress::Waits(Some("it is not back yet".to_owned()));
+        }
+        let current = local
+            .report_of(view, node)
+            .filter(|report| report.obeyed >= run.since && !report.leaving);
+        let Some(report) = current.and_then(|report| report.reboot.as_ref()) else {
+            return Progress::Waits(None);
         };
 
         let has_ended = report.ended == Some(run.since);
-        if let Some(error) = report.error.as_ref().filter(|_| has_ended) {
+        if has_ended && let Some(error) = &report.error {
             return Progress::Failed(format!("on {node}, {error}"));
         }
+        // R44: a new boot id proves the reboot. A new coordinator checks the groups again.
+        let has_booted = report.boot_id != run.boot_id;
         let is_inherited = run.step != RebootStep::Moving && run.since.epoch < next.stamp.epoch;
         if is_inherited
-            && report.boot_id == run.boot_id
+            && !has_booted
             && let Some(id) = run.groups.iter().find(|id| is_down(scene, next, id))
         {
             return Progress::Failed(format!("{id} is no longer served"));
         }
 
-        match (run.step, report.boot_id != run.boot_id) {
+        match (run.step, has_booted) {
             (RebootStep::Rebooting, true) => return Progress::Next(RebootStep::AwaitingRedundancy),
             (RebootStep::Rebooting, false) => {
                 return Progress::Waits(Some("it has not gone down yet".to_owned()));
@@ -142,20 +146,18 @@ impl Planner {
             _ => {}
         }
 
-        let mut here = next.grants.iter().filter(|it| it.1.owner == *node).map(|it| it.0);
-        let lacking = here.next().or(run.groups.iter().find(|id| !scene.is_healthy(next, id)));
-        let lacking = lacking.map(|id| {
-            let reason = self.choice(id).map(|it| format!(" ({})", it.reason)).unwrap_or_default();
-            format!("no other node serves {id} yet{reason}")
+        let still_here = next.grants.keys().find(|id| next.owner(id) == Some(node));
+        let unhealthy = run.groups.iter().find(|id| !scene.is_healthy(next, id));
+        let waits_for = still_here.or(unhealthy).map(|id| match self.choice(id) {
+            Some(choice) => format!("no other node serves {id} yet ({})", choice.reason),
+            None => format!("no other node serves {id} yet"),
         });
-        match run.step {
-            _ if !self.reboot.is_stable(view.env.now, lacking.is_none()) => {
-                Progress::Waits(lacking)
-            }
-            RebootStep::Moving if cluster.planned.reboot.update.is_some() => {
-                Progress::Next(RebootStep::Updating)
-            }
-            _ => Progress::Next(RebootStep::Rebooting),
+        if !self.reboot.is_stable(view.env.now, waits_for.is_none()) {
+            Progress::Waits(waits_for)
+        } else if run.step == RebootStep::Moving && cluster.planned.reboot.update.is_some() {
+            Progress::Next(RebootStep::Updating)
+        } else {
+            Progress::Next(RebootStep::Rebooting)
         }
     }
 
@@ -182,7 +184,7 @@ impl Planner {
         if let Some(why) = self.why_indispensable(cluster, next, node) {
             return Progress::Failed(why);
         }
-        match local.report_of(view, node).and_then(|it| it.reboot.as_ref()) {
+        match local.report_of(view, node).and_then(|report| report.reboot.as_ref()) {
             Some(report) => run.boot_id.clone_from(&report.boot_id),
             None => return Progress::Waits(Some(format!("{node} has not reported its boot id"))),
         }
@@ -223,7 +225,8 @@ impl Planner {
 impl StepWatch {
     /// Adds each wait to the run when it has ended, so that it costs one record.
     fn measure_waiting_writes(&mut self, now: Time, status: &Status, run: &mut RebootRun) {
-        let frozen = status.groups.iter().filter(|it| it.frozen.is_some() && !run.has_ended());
+        let frozen =
+            status.groups.iter().filter(|group| group.frozen.is_some() && !run.has_ended());
         let frozen = Vec::from_iter(frozen.map(|group| &group.id));
         for id in &frozen {
             self.frozen_since.entry((*id).clone()).or_insert(now);
@@ -250,8 +253,8 @@ impl StepWatch {
 /// Unknown does not count: the owner's daemon may just have restarted.
 fn is_down(Scene { view, local, .. }: Scene<'_>, next: &Record, id: &GroupId) -> bool {
     let Some(owner) = holder(next, id) else { return true };
-    let state = local.report_of(view, owner).and_then(|it| it.groups.get(id));
-    state.is_some_and(|it| it.phase.is_stopped() || it.phase == GroupPhase::Starting)
+    let state = local.report_of(view, owner).and_then(|report| report.groups.get(id));
+    state.is_some_and(|state| state.phase.is_stopped() || state.phase == GroupPhase::Starting)
 }
 
 /// A failure, or an operator's command, that ends the run in any step.
@@ -260,7 +263,7 @@ fn interruption(scene: Scene<'_>, next: &Record, run: &RebootRun) -> Option<Stri
     if intents.maintenance.is_some() || !intents.maintained.is_empty() || intents.cluster_stopped {
         return Some("an operator has begun a maintenance, or stopped the cluster".to_owned());
     }
-    if let Some(node) = run.node().filter(|it| !intents.standby.contains(*it)) {
+    if let Some(node) = run.node().filter(|node| !intents.standby.contains(*node)) {
         return Some(format!("an operator has ended the standby of {node}"));
     }
 
@@ -270,19 +273,23 @@ fn interruption(scene: Scene<'_>, next: &Record, run: &RebootRun) -> Option<Stri
             return Some(format!("{node} is no longer online"));
         }
     }
-    let before = &scene.view.record()?.failures;
-    next.failures.iter().filter(|it| run.groups.contains(it.0)).find_map(|(id, nodes)| {
-        let (node, _) = nodes
-            .iter()
-            .find(|(node, now)| before.get(id).and_then(|it| it.get(*node)) != Some(now))?;
-        Some(format!("{id} has failed on {node}"))
-    })
+    // Only a failure that the current record does not have yet ends the run.
+    let recorded = &scene.view.record()?.failures;
+    for (id, nodes) in next.failures.iter().filter(|(id, _)| run.groups.contains(*id)) {
+        for (node, failures) in nodes {
+            if recorded.get(id).and_then(|nodes| nodes.get(node)) != Some(failures) {
+                return Some(format!("{id} has failed on {node}"));
+            }
+        }
+    }
+    None
 }
 
 /// Takes a run that has ended out of the status. Its result stays in the record.
 pub(crate) fn dismiss(view: View<'_>, next: &mut Record) {
-    next.reboot.take_if(|_| !view.all_understand(KEPT_RUN_MINOR));
-    if let Some(run) = &mut next.reboot {
+    if !view.all_understand(KEPT_RUN_MINOR) {
+        next.reboot = None;
+    } else if let Some(run) = &mut next.reboot {
         run.is_dismissed = true;
     }
 }
@@ -302,7 +309,7 @@ pub(crate) fn begin_step(
                 next.intents.standby.remove(&node);
             }
             if step == RebootStep::AwaitingRedundancy {
-                run.remaining.retain(|it| *it != node);
+                run.remaining.retain(|other| *other != node);
                 run.rebooted.push(node);
             }
         }

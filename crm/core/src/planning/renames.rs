@@ -37,14 +37,16 @@ pub(super) fn carry_intents(next: &mut Record, old: &GroupId, new: &GroupId) {
 
 /// Returns whether the group keeps its grant. Otherwise it restarts, on the same node if possible.
 pub(super) fn carry_grant(next: &mut Record, old: &Group, new: &Group) -> bool {
-    let is_changing = [old, new].iter().any(|it| next.retired.contains_key(&it.id));
+    let is_changing = [old, new].iter().any(|group| next.retired.contains_key(&group.id));
     if new.survives_rename() && !is_changing && next.awaited_handover(&old.id).is_none() {
         rekey(&mut next.grants, &old.id, &new.id);
         rekey(&mut next.failures, &old.id, &new.id);
         rekey(&mut next.intents.restarts, &old.id, &new.id);
         return true;
     }
-    if let Some(owner) = next.owner(&old.id).cloned().filter(|_| new.failback == Failback::Manual) {
+    if new.failback == Failback::Manual
+        && let Some(owner) = next.owner(&old.id).cloned()
+    {
         next.intents.pins.entry(new.id.clone()).or_insert(owner);
     }
     false

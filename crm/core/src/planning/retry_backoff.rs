@@ -54,7 +54,9 @@ impl Planner {
             let wanted = !intents.in_maintenance(group) && !intents.stops(group);
             let failures = next.failures.get(group).into_iter().flatten();
             let failed_on = Vec::from_iter(
-                failures.filter(|(_, failure)| passes(failure)).map(|(node, _)| node.clone()),
+                failures
+                    .filter(|(_, failure)| may_be_retried(failure))
+                    .map(|(node, _)| node.clone()),
             );
             if nowhere && wanted && !failed_on.is_empty() && !next.grants.contains_key(group) {
                 let retry = self.retries.entry(group.clone()).or_default();
@@ -70,16 +72,17 @@ impl Planner {
             }
         }
 
-        let times = self.retries.values().flat_map(|it| [it.backoff.at, it.backoff.trusted_at()]);
-        let look_again = times.flatten().filter(|at| *at > now).min();
+        let backoffs = self.retries.values().map(|retry| &retry.backoff);
+        let times = backoffs.flat_map(|backoff| [backoff.at, backoff.trusted_at()]);
+        let wake_up = times.flatten().filter(|at| *at > now).min();
         for (group, pause) in tried {
             if let Some(nodes) = next.failures.get_mut(&group) {
-                nodes.retain(|_, failures| !passes(failures));
+                nodes.retain(|_, failures| !may_be_retried(failures));
             }
             next.failures.retain(|_, nodes| !nodes.is_empty());
             out.event(EventData::Retrying { group, next_in: pause });
         }
-        self.plan_again_at(look_again);
+        self.plan_again_at(wake_up);
     }
 
     /// [`crate::placement::Situation::retried`].
@@ -104,12 +107,15 @@ impl Planner {
     /// `crm clear` resets the pause of one group, or of all. It is no proof of a repair, so the next
     /// attempt displaces no more than a retry does.
     pub(crate) fn reset_retries(&mut self, group: Option<&GroupId>) {
-        let named = self.retries.iter_mut().filter(|(id, _)| group.is_none_or(|it| it == *id));
-        named.for_each(|(_, retry)| retry.backoff.shorten());
+        for (id, retry) in &mut self.retries {
+            if group.is_none_or(|named| named == id) {
+                retry.backoff.shorten();
+            }
+        }
     }
 }
 
 /// Whether a retry may clear it: it is no failed stop, and does not wait for the operator.
-fn passes(failures: &Failures) -> bool {
+fn may_be_retried(failures: &Failures) -> bool {
     !failures.stop_failed && !failures.is_blocked()
 }

@@ -35,8 +35,12 @@ pub(super) fn mark_rolled_back_copies(
             }
         }
 
+        if !reverted.is_empty() {
+            continue;
+        }
+
         // The replication knows that a discarded copy lacks everything, so R33 can take over.
-        for node in holders().filter(|_| reverted.is_empty()) {
+        for node in holders() {
             if next.needs_full_resync(id, node)
                 && local.data_of(view, node, id).is_some_and(|data| data.discarded)
             {
@@ -64,7 +68,7 @@ fn copies_to_replace<'a>(
     }
 
     let report = local.last_report(view, reverted).and_then(|report| report.groups.get(id));
-    match report.map(|it| it.phase) {
+    match report.map(|state| state.phase) {
         None | Some(GroupPhase::Unknown) => Vec::new(),
         Some(GroupPhase::Running) => {
             cluster.copy_holders(group).filter(|node| *node != reverted).collect()

@@ -45,8 +45,8 @@ pub(crate) fn restart_order(
     nodes.retain(|node| service.may_run_on(node) && !next.intents.standby.contains(node));
     nodes.sort_by_cached_key(|node| {
         let report = reports.get(node).and_then(|report| report.needs.get(name));
-        let owned = cluster.dependents(name).filter(|it| next.owner(&it.id) == Some(node));
-        (report.is_some_and(|it| it.state == NeedState::Healthy), owned.count())
+        let owned = cluster.dependents(name).filter(|group| next.owner(&group.id) == Some(node));
+        (report.is_some_and(|need| need.state == NeedState::Healthy), owned.count())
     });
     nodes
 }
@@ -75,7 +75,7 @@ pub(super) fn advance_restarts(
         let is_managed = cluster.managed_by(&id).is_some();
         let primary = next.grants.get(&id).filter(|grant| grant.state == GrantState::Held);
 
-        let follows = match nodes.get(&node) {
+        let progress = match nodes.get(&node) {
             _ if !cluster.has_service_on(&id, &node) || next.intents.standby.contains(&node) => {
                 Next::NodeDone
             }
@@ -83,23 +83,28 @@ pub(super) fn advance_restarts(
             _ if is_managed && primary.is_none_or(|grant| grant.owner == node) => Next::NodeDone,
             Some(NodeSituation::Online) if restart.step == RestartStep::MoveGroups => {
                 let report = local.report_of(view, &node);
-                let state = report.map(|it| copy_state(next, &id, &node, it));
+                let state = report.map(|report| copy_state(next, &id, &node, report));
                 // A primary that prepares its move still holds its grant.
                 let target = placement.groups.get(&id).and_then(|choice| choice.node.as_ref());
                 let waits =
                     (awaits_groups || target == Some(&node)) && state == Some(CopyState::Healthy);
-                match !waits && groups_have_left(spec, &node, report, next, cluster, placement) {
-                    true => Next::Step(RestartStep::Stop),
-                    false => Next::Wait,
+                if !waits && groups_have_left(spec, &node, report, next, cluster, placement) {
+                    Next::Step(RestartStep::Stop)
+                } else {
+                    Next::Wait
                 }
             }
             Some(NodeSituation::Online) if is_managed => {
-                let report = local.report_of(view, &node).filter(|it| it.obeyed >= restart.since);
-                match report.map(|report| copy_state(next, &id, &node, report)) {
-                    Some(CopyState::Stopped) => Next::Step(RestartStep::Start),
-                    _ => report
-                        .and_then(|report| report.refused_restart(&id).cloned())
-                        .map_or(Next::Wait, Next::Abort),
+                let report = local.report_of(view, &node);
+                match report.filter(|report| report.obeyed >= restart.since) {
+                    None => Next::Wait,
+                    Some(report) if copy_state(next, &id, &node, report) == CopyState::Stopped => {
+                        Next::Step(RestartStep::Start)
+                    }
+                    Some(report) => match report.refused_restart(&id) {
+                        Some(reason) => Next::Abort(reason.clone()),
+                        None => Next::Wait,
+                    },
                 }
             }
             Some(NodeSituation::Online) => after_report(view, local, spec, &node, &restart),
@@ -107,14 +112,14 @@ pub(super) fn advance_restarts(
             _ => Next::Abort("the node is no longer reachable".to_owned()),
         };
 
-        if matches!(follows, Next::Step(RestartStep::Start)) {
+        if matches!(progress, Next::Step(RestartStep::Start)) {
             update_node(next, &id, &node);
             if is_managed {
                 // Its node keeps trying to start it, and the rollout waits for that.
                 continue;
             }
         }
-        match follows {
+        match progress {
             Next::Wait => {}
             Next::Step(step) => (restart.step, restart.since) = (step, next.stamp),
             Next::NodeDone => {
@@ -179,13 +184,15 @@ fn groups_have_left(
     }
 
     groups.into_iter().all(|id| {
-        let choice = placement.groups.get(id);
-        let stays = choice.is_some_and(|it| it.node.as_ref() == Some(node) && !it.move_is_delayed);
-        let here = next.grants.get(id).filter(|grant| grant.owner == *node);
+        let Some(grant) = next.grants.get(id).filter(|grant| grant.owner == *node) else {
+            return true;
+        };
+        let Some(choice) = placement.groups.get(id) else { return false };
+        let stays = choice.node.as_ref() == Some(node) && !choice.move_is_delayed;
+
         // A group that waits for its base keeps a grant that has ended.
-        let state = report.and_then(|it| it.groups.get(id));
-        let only_waits =
-            choice.is_some_and(|it| it.wait) && state.is_some_and(|it| it.phase.is_stopped());
-        here.is_none_or(|grant| stays && (grant.state == GrantState::Held || only_waits))
+        let state = report.and_then(|report| report.groups.get(id));
+        let only_waits = choice.wait && state.is_some_and(|state| state.phase.is_stopped());
+        stays && (grant.state == GrantState::Held || only_waits)
     })
 }

@@ -43,13 +43,14 @@ impl RolloutWait {
         instructed: Stamp,
     ) -> bool {
         let RolloutWait::Node(node) = self else { return false };
-        let outdated = next.earlier_definition(id, node).and(local.report_of(view, node));
-        outdated.is_some_and(|report| {
-            report.obeyed.epoch == next.stamp.epoch
-                && report.refused_restart(id).is_none()
-                && (report.obeyed < instructed
-                    || copy_state(next, id, node, report) != CopyState::Unknown)
-        })
+        if next.earlier_definition(id, node).is_none() {
+            return false;
+        }
+        let Some(report) = local.report_of(view, node) else { return false };
+        report.obeyed.epoch == next.stamp.epoch
+            && report.refused_restart(id).is_none()
+            && (report.obeyed < instructed
+                || copy_state(next, id, node, report) != CopyState::Unknown)
     }
 }
 
@@ -66,48 +67,55 @@ pub(super) enum CopyState {
 /// Notes on which nodes each service runs by another definition than the one in `after`.
 pub(super) fn begin_rollouts(next: &mut Record, before: &Cluster, after: &Cluster) {
     let is_managed = |id: &GroupId| before.managed_by(id).or(after.managed_by(id)).is_some();
-    let removed = before.service_groups().filter(|it| after.service_group(&it.id).is_none());
-    let added = after.service_groups().filter(|it| before.service_group(&it.id).is_none());
+    let removed = before.service_groups().filter(|old| after.service_group(&old.id).is_none());
+    let added = after.service_groups().filter(|new| before.service_group(&new.id).is_none());
     let mut added = Vec::from_iter(added);
-    let unknown = added.iter().copied().filter(|it| !next.rollouts.contains_key(&it.id));
-    let mut renames = pair_up(removed.collect(), unknown.collect());
-    added.retain(|it| !is_managed(&it.id) && renames.iter().all(|(_, new)| new.id != it.id));
+    let without_rollout = added.iter().copied().filter(|new| !next.rollouts.contains_key(&new.id));
+    let mut renames = pair_up(removed.collect(), without_rollout.collect());
+
+    // An added service that is no rename may still replace a removed one.
+    added.retain(|service| {
+        !is_managed(&service.id) && renames.iter().all(|(_, new)| new.id != service.id)
+    });
     for new in &added {
         // One rollout for each agent is enough. The other services follow it from node to node.
-        let is_first = added.iter().find(|it| have_same_agent(it, new)) == Some(new);
-        let pair = is_first.then(|| replacement(next, before, after, &renames, new));
-        renames.extend(pair.flatten());
+        let is_first = added.iter().find(|other| have_same_agent(other, new)) == Some(new);
+        if is_first && let Some(pair) = replacement(next, before, after, &renames, new) {
+            renames.push(pair);
+        }
     }
 
     let mut rollouts = std::mem::take(&mut next.rollouts);
     for old in before.service_groups() {
-        let new_name = renames.iter().find(|(it, _)| it.id == old.id).map(|(_, new)| &new.id);
+        let new_name = renames.iter().find(|(from, _)| from.id == old.id).map(|(_, new)| &new.id);
         let id = new_name.unwrap_or(&old.id);
         let mut rollout = rollouts.remove(&old.id).unwrap_or_default();
         carry_intents(next, &old.id, id);
-        for handover in next.handovers.values_mut().filter(|_| !is_managed(&old.id)) {
-            rename_in(&mut handover.from, &old.id, id);
-            rename_in(&mut handover.to, &old.id, id);
-        }
-
         if is_managed(&old.id) {
             let has_ledger = next.ledgers.contains_key(&ServiceId::new(old.id.as_str()));
             let is_broken = next.owner(&old.id).is_none() && next.failures.contains_key(&old.id);
             if after.managed_by(&old.id).is_none() || !has_ledger || is_broken {
                 // There is no working primary to protect.
-                let own_name = new_name.filter(|_| has_ledger).map(|_| old.id.clone());
-                let renamed_from = rollout.renamed_from.or(own_name).filter(|name| name != id);
+                let old_name = (new_name.is_some() && has_ledger).then(|| old.id.clone());
+                let renamed_from = rollout.renamed_from.or(old_name).filter(|name| name != id);
                 rollouts.insert(id.clone(), Rollout { renamed_from, ..Rollout::default() });
                 continue;
+            }
+        } else {
+            for handover in next.handovers.values_mut() {
+                rename_in(&mut handover.from, &old.id, id);
+                rename_in(&mut handover.to, &old.id, id);
             }
         }
 
         let recorded = as_recorded(old.clone());
-        for node in before.nodes.iter().filter(|it| before.has_service_on(&old.id, &it.id)) {
+        for node in before.nodes.iter().filter(|node| before.has_service_on(&old.id, &node.id)) {
             rollout.earlier.entry(node.id.clone()).or_insert_with(|| recorded.clone());
         }
-        let new = after.service_group(id).into_iter().flat_map(|it| &it.resources);
-        rollout.check_changed |= old.resources.iter().zip(new).any(|(a, b)| a.check != b.check);
+        if let Some(new) = after.service_group(id) {
+            let mut resources = old.resources.iter().zip(&new.resources);
+            rollout.check_changed |= resources.any(|(old, new)| old.check != new.check);
+        }
         rollouts.insert(id.clone(), rollout);
     }
 
@@ -116,7 +124,7 @@ pub(super) fn begin_rollouts(next: &mut Record, before: &Cluster, after: &Cluste
         // A wrong check restarts a working server, so it is tried on one node first.
         let has_new_check = rollout.check_changed
             && after.managed_by(&id).is_none()
-            && new.is_some_and(|new| new.resources.iter().any(|it| it.check.is_some()));
+            && new.is_some_and(|new| new.resources.iter().any(|resource| resource.check.is_some()));
         rollout.earlier.retain(|node, old| {
             let is_current = !has_new_check && needs_no_restart(after, &id, node, old);
             let became_a_group = new.is_none() && after.group(&id).is_some();
@@ -124,14 +132,16 @@ pub(super) fn begin_rollouts(next: &mut Record, before: &Cluster, after: &Cluste
             let may_run = after.node(node).is_some() || next.intents.in_maintenance(&id);
             may_run && !is_current && !became_a_group
         });
-        rollout.renamed_from.take_if(|_| after.managed_by(&id).is_none());
+        if after.managed_by(&id).is_none() {
+            rollout.renamed_from = None;
+        }
 
         if next.owner(&id).is_some_and(|owner| rollout.earlier.contains_key(owner)) {
             next.retired.remove(&id);
         }
-        if new
-            .zip(before.service_group(&id))
-            .is_some_and(|(a, b)| !a.consists_of(b.resources.iter()))
+        if let Some(new) = new
+            && let Some(old) = before.service_group(&id)
+            && !new.consists_of(old.resources.iter())
         {
             next.intents.rolling.remove(&id);
         }
@@ -181,7 +191,8 @@ fn needs_no_restart(cluster: &Cluster, id: &GroupId, node: &NodeId, old: &Group)
 }
 
 pub(super) fn end_rollouts(next: &mut Record) {
-    next.rollouts.retain(|_, it| !it.earlier.is_empty() || it.renamed_from.is_some());
+    next.rollouts
+        .retain(|_, rollout| !rollout.earlier.is_empty() || rollout.renamed_from.is_some());
 }
 
 /// A configured name under which another service still runs, and that service.
@@ -189,11 +200,15 @@ pub(super) fn name_in_use<'a>(
     next: &'a Record,
     cluster: &Cluster,
 ) -> Option<(&'a GroupId, &'a GroupId)> {
-    next.rollouts.iter().find_map(|(id, rollout)| {
-        let mut names = rollout.earlier.values().map(|it| &it.id).chain(&rollout.renamed_from);
-        let name = names.find(|name| *name != id && cluster.all_groups().any(|it| it.id == **name));
-        Some((name?, id))
-    })
+    for (id, rollout) in &next.rollouts {
+        let earlier_names = rollout.earlier.values().map(|old| &old.id);
+        for name in earlier_names.chain(&rollout.renamed_from) {
+            if name != id && cluster.all_groups().any(|group| group.id == *name) {
+                return Some((name, id));
+            }
+        }
+    }
+    None
 }
 
 /// A managed service that is set up and was removed, and one of the same agent that was added. They
@@ -203,23 +218,33 @@ pub(super) fn replaced_database<'a>(
     before: &'a Cluster,
     after: &'a Cluster,
 ) -> Option<(&'a ServiceId, &'a ServiceId)> {
-    let renames =
-        || next.rollouts.iter().filter_map(|(id, it)| Some([id, it.renamed_from.as_ref()?]));
-    let is_unmatched = |service: &Service, other: &Cluster| {
-        other.service(&service.id).is_none()
-            && !renames().flatten().any(|id| *id == service.group_id())
+    let is_part_of_rename = |name: &GroupId| {
+        next.rollouts.iter().any(|(new, rollout)| {
+            rollout.renamed_from.as_ref().is_some_and(|old| old == name || new == name)
+        })
     };
-    let removed = before.managed().filter(|it| is_unmatched(it, after));
-    removed.filter(|old| next.ledgers.contains_key(&old.id)).find_map(|old| {
-        let new = after.managed().find(|it| it.agent == old.agent && is_unmatched(it, before))?;
-        Some((&old.id, &new.id))
-    })
+    let is_unmatched = |service: &Service, other: &Cluster| {
+        other.service(&service.id).is_none() && !is_part_of_rename(&service.group_id())
+    };
+
+    for old in before.managed() {
+        let replaces = |new: &&Service| new.agent == old.agent && is_unmatched(new, before);
+        if is_unmatched(old, after)
+            && next.ledgers.contains_key(&old.id)
+            && let Some(new) = after.managed().find(replaces)
+        {
+            return Some((&old.id, &new.id));
+        }
+    }
+    None
 }
 
 /// Gives a node the configured definition. A primary restarts in place, like a changed group.
 pub(crate) fn update_node(next: &mut Record, id: &GroupId, node: &NodeId) {
     let earlier = next.rollouts.get_mut(id).and_then(|rollout| rollout.earlier.remove(node));
-    if let Some(earlier) = earlier.filter(|_| next.owner(id) == Some(node)) {
+    if let Some(earlier) = earlier
+        && next.owner(id) == Some(node)
+    {
         next.retired.insert(id.clone(), earlier);
     }
 }
@@ -274,12 +299,13 @@ impl Planner {
         nodes: &SortedMap<NodeId, NodeSituation>,
     ) {
         self.passed_trials.retain(|id, seen| {
-            if next.intents.rolling.get(id).is_none_or(|it| it.step != RestartStep::MoveGroups) {
+            let restart = next.intents.rolling.get(id);
+            if restart.is_none_or(|restart| restart.step != RestartStep::MoveGroups) {
                 return false;
             }
-            let online = nodes.iter().filter(|(_, it)| **it == NodeSituation::Online);
-            let now = crashes(view, local, next, id, online.map(|(node, _)| node));
-            let has_crashed = now.iter().any(|(node, count)| Some(count) > seen.get(node));
+            let online = nodes.iter().filter(|(_, situation)| **situation == NodeSituation::Online);
+            let counts = crashes(view, local, next, id, online.map(|(node, _)| node));
+            let has_crashed = counts.iter().any(|(node, count)| Some(count) > seen.get(node));
             if has_crashed {
                 next.intents.rolling.remove(id);
             }
@@ -307,65 +333,52 @@ impl Planner {
                 rollout.earlier.retain(|node, _| cluster.node(node).is_some());
             }
 
-            let state_on = |(node, situation): (&NodeId, &NodeSituation)| {
-                let state = match situation {
-                    NodeSituation::Online => {
-                        let report = local.report_of(view, node)?;
-                        let is_held_up = fails_added_service(next, cluster, &id, (node, report));
-                        match copy_state(next, &id, node, report) {
-                            CopyState::Healthy if is_held_up => CopyState::Unhealthy,
-                            state => state,
-                        }
-                    }
-                    NodeSituation::Joining => CopyState::Unknown,
-                    _ => return None,
-                };
-                Some((node.clone(), state))
-            };
-            let states: SortedMap<NodeId, CopyState> = nodes.iter().filter_map(state_on).collect();
-
-            let refuses = |node: &NodeId| {
-                local.report_of(view, node).is_some_and(|it| it.refused_restart(&id).is_some())
-            };
-            let wait = match next_node(next, cluster, &id, &states) {
+            let states = copy_states(view, local, next, cluster, &id, nodes);
+            let node = match next_node(next, cluster, &id, &states) {
+                Ok(Some(node)) => node,
                 Ok(None) => continue,
-                Err(node) => RolloutWait::Node(node),
-                Ok(Some(node)) if refuses(&node) => RolloutWait::Node(node),
-                Ok(Some(node)) => {
-                    let own = states.iter().filter(|(node, _)| cluster.has_service_on(&id, node));
-                    let updated = own.filter(|(it, _)| next.earlier_definition(&id, it).is_none());
-                    let working =
-                        updated.filter(|(_, state)| **state == CopyState::Healthy).count();
-                    let crashes = crashes(view, local, next, &id, states.keys());
-                    let ends = match waits.get(&id) {
-                        Some(RolloutWait::Trial { ends, crashes: seen }) if *seen == crashes => {
-                            *ends
-                        }
-                        _ if working == 0 => view.env.now,
-                        _ if !crashes.is_empty() => view.env.now + TRIAL_AFTER_A_CRASH,
-                        _ if working == 1 => view.env.now + trial(next),
-                        _ => view.env.now + SHORT_TRIAL,
-                    };
-                    let is_due = ends <= view.env.now
-                        && !awaits_groups
-                        && !self.awaits_other_rollout(next, cluster, &id, &node);
-                    // A copy that is coming up is not broken, and a group may be waiting for it.
-                    let need =
-                        local.report_of(view, &node).and_then(|it| it.needs.get(id.as_str()));
-                    let is_awaited =
-                        awaits_groups && need.is_some_and(|it| it.state == NeedState::Pending);
-                    if is_due || (states.get(&node) != Some(&CopyState::Healthy) && !is_awaited) {
-                        if states.get(&node) == Some(&CopyState::Healthy) {
-                            self.passed_trials.insert(id.clone(), crashes);
-                        }
-                        roll_out_to(next, cluster, &id, node);
-                        continue;
-                    }
-                    self.plan_again_at(Some(ends).filter(|at| *at > view.env.now));
-                    RolloutWait::Trial { ends, crashes }
+                Err(awaited) => {
+                    self.rollouts.insert(id, RolloutWait::Node(awaited));
+                    continue;
                 }
             };
-            self.rollouts.insert(id, wait);
+            let report = local.report_of(view, &node);
+            if report.is_some_and(|report| report.refused_restart(&id).is_some()) {
+                self.rollouts.insert(id, RolloutWait::Node(node));
+                continue;
+            }
+
+            // The trial of the new definition begins again whenever the crash counts change.
+            let now = view.env.now;
+            let working = working_updated_copies(next, cluster, &id, &states);
+            let crashes = crashes(view, local, next, &id, states.keys());
+            let ends = match waits.get(&id) {
+                Some(RolloutWait::Trial { ends, crashes: seen }) if *seen == crashes => *ends,
+                _ if working == 0 => now,
+                _ if !crashes.is_empty() => now + TRIAL_AFTER_A_CRASH,
+                _ if working == 1 => now + trial(next),
+                _ => now + SHORT_TRIAL,
+            };
+            let is_due = ends <= now
+                && !awaits_groups
+                && !self.awaits_other_rollout(next, cluster, &id, &node);
+
+            // A copy that is coming up is not broken, and a group may be waiting for it.
+            let need = report.and_then(|report| report.needs.get(id.as_str()));
+            let is_awaited =
+                awaits_groups && need.is_some_and(|need| need.state == NeedState::Pending);
+            let is_healthy = states.get(&node) == Some(&CopyState::Healthy);
+            let is_broken = !is_healthy && !is_awaited;
+
+            if is_due || is_broken {
+                if is_healthy {
+                    self.passed_trials.insert(id.clone(), crashes);
+                }
+                roll_out_to(next, cluster, &id, node);
+            } else {
+                self.plan_again_at((ends > now).then_some(ends));
+                self.rollouts.insert(id, RolloutWait::Trial { ends, crashes });
+            }
         }
     }
 
@@ -380,9 +393,12 @@ impl Planner {
         node: &NodeId,
     ) -> bool {
         let is_primary = next.owner(id) == Some(node);
-        let affected =
-            cluster.dependents(id.as_str()).chain(cluster.groups.iter().filter(|_| is_primary));
-        let needs = affected.flat_map(|group| &group.needs);
+        let affected = if is_primary {
+            Vec::from_iter(&cluster.groups)
+        } else {
+            Vec::from_iter(cluster.dependents(id.as_str()))
+        };
+        let needs = affected.into_iter().flat_map(|group| &group.needs);
 
         // A restart that waits for a removed service to stop may be waiting for this rollout (R34).
         let is_restarting = |other: &GroupId| {
@@ -416,6 +432,49 @@ impl Planner {
             RolloutWait::Trial { crashes, .. } => crashes.keys().next().cloned(),
         }
     }
+}
+
+/// The state of the service on each node that is joining, or is online and has reported.
+fn copy_states(
+    view: View<'_>,
+    local: &LocalGroups,
+    next: &Record,
+    cluster: &Cluster,
+    id: &GroupId,
+    nodes: &SortedMap<NodeId, NodeSituation>,
+) -> SortedMap<NodeId, CopyState> {
+    let mut states = SortedMap::new();
+    for (node, situation) in nodes {
+        let state = match situation {
+            NodeSituation::Online => {
+                let Some(report) = local.report_of(view, node) else { continue };
+                let is_held_up = fails_added_service(next, cluster, id, (node, report));
+                match copy_state(next, id, node, report) {
+                    CopyState::Healthy if is_held_up => CopyState::Unhealthy,
+                    state => state,
+                }
+            }
+            NodeSituation::Joining => CopyState::Unknown,
+            _ => continue,
+        };
+        states.insert(node.clone(), state);
+    }
+    states
+}
+
+/// On how many nodes the service is healthy with the new definition.
+fn working_updated_copies(
+    next: &Record,
+    cluster: &Cluster,
+    id: &GroupId,
+    states: &SortedMap<NodeId, CopyState>,
+) -> usize {
+    let working = states.iter().filter(|(node, state)| {
+        cluster.has_service_on(id, node)
+            && next.earlier_definition(id, node).is_none()
+            && **state == CopyState::Healthy
+    });
+    working.count()
 }
 
 /// How often the service was restarted after a failure, on the nodes that have the new definition.
@@ -461,11 +520,12 @@ fn next_node(
     let (outdated, updated): (Vec<_>, Vec<_>) =
         states.iter().partition(|(node, _)| next.earlier_definition(id, node).is_some());
 
-    let fails = |(node, state): &&(&NodeId, &CopyState)| {
-        wanted.contains(node) && **state != CopyState::Healthy
-    };
-    let unknown = || outdated.iter().find(|(_, state)| **state == CopyState::Unknown);
-    if let Some((node, _)) = updated.iter().find(fails).or_else(unknown) {
+    for (node, state) in &updated {
+        if wanted.contains(node) && **state != CopyState::Healthy {
+            return Err((*node).clone());
+        }
+    }
+    if let Some((node, _)) = outdated.iter().find(|(_, state)| **state == CopyState::Unknown) {
         return Err((*node).clone());
     }
 
@@ -480,22 +540,29 @@ fn next_node(
         }
     }
 
-    let candidates = outdated
-        .iter()
-        .filter(|(node, _)| wanted.contains(node) && !next.intents.empties(node) && !lacks_primary);
+    if lacks_primary {
+        return Ok(None);
+    }
+
+    // The primary comes last. Before it, the order is by state, and then by the groups served.
+    let candidates =
+        outdated.iter().filter(|(node, _)| wanted.contains(node) && !next.intents.empties(node));
     let first = candidates.min_by_key(|(node, state)| {
-        let served = cluster.dependents(id.as_str()).filter(|it| next.owner(&it.id) == Some(node));
-        (next.owner(id) == Some(node), **state, served.count())
+        let is_primary = next.owner(id) == Some(node);
+        let dependents = cluster.dependents(id.as_str());
+        let served = dependents.filter(|group| next.owner(&group.id) == Some(node));
+        (is_primary, **state, served.count())
     });
     let Some((node, state)) = first.copied() else { return Ok(None) };
 
     // The last copy that works waits for an absent node to try the new definition.
+    let can_serve = |other: &NodeId| {
+        states.get(other) == Some(&CopyState::Healthy) && !next.intents.empties(other)
+    };
     let mut others = wanted.iter().copied().filter(|other| *other != node);
-    let is_last = others
-        .clone()
-        .all(|it| states.get(it) != Some(&CopyState::Healthy) || next.intents.empties(it));
-    match others.next().filter(|_| is_last && *state == CopyState::Healthy) {
-        Some(absent) => Err(absent.clone()),
-        None => Ok(Some(node.clone())),
+    let is_last_working = *state == CopyState::Healthy && !others.clone().any(can_serve);
+    match others.next() {
+        Some(absent) if is_last_working => Err(absent.clone()),
+        _ => Ok(Some(node.clone())),
     }
 }

@@ -51,7 +51,7 @@ fn newest_state(
     }
     if !view.members.is_reachable(view.env, node) {
         // A node does not reset itself for a copy that it leaves running.
-        return known.filter(|it| *it == SecondCopy::Reported || !is_proved_reset(view, node));
+        return known.filter(|copy| *copy == SecondCopy::Reported || !is_proved_reset(view, node));
     }
 
     let state = local.last_report(view, node).and_then(|report| report.groups.get(group));

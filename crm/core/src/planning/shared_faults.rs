@@ -24,16 +24,20 @@ impl Planner {
                 fault.health.is_failing().then_some(&fault.resource)
             };
             let Some(owner) = grants.get(id).map(|grant| &grant.owner) else { continue };
-            let Some(state) = report(owner).filter(|it| it.phase == GroupPhase::Running) else {
+            let Some(state) = report(owner).filter(|state| state.phase == GroupPhase::Running)
+            else {
                 continue;
             };
 
             // A group that runs has a reason only while one of its resources counts as failed.
             if state.reason.is_some() {
-                let resource = failing(owner).or(before.get(id));
-                self.tolerated.extend(resource.map(|it| (id.clone(), it.clone())));
+                if let Some(resource) = failing(owner).or(before.get(id)) {
+                    self.tolerated.insert(id.clone(), resource.clone());
+                }
             } else if let Some(resource) = before.get(id) {
-                failed_nodes.retain(|node, it| it.stop_failed || failing(node) != Some(resource));
+                failed_nodes.retain(|node, failures| {
+                    failures.stop_failed || failing(node) != Some(resource)
+                });
             }
         }
         failures.retain(|_, nodes| !nodes.is_empty());

@@ -73,11 +73,9 @@ impl Planner {
         let (mut questions, mut delayed) = (Vec::new(), Vec::new());
         for (group, choice) in &placement.groups {
             let Some(owner) = serving_node(view, local, next, group) else { continue };
-            let Some(data) = local.data_of(view, owner, group).filter(|it| !it.peers.is_empty())
-            else {
-                continue;
-            };
-            if choice.node.as_ref() == Some(owner)
+            let Some(data) = local.data_of(view, owner, group) else { continue };
+            if data.peers.is_empty()
+                || choice.node.as_ref() == Some(owner)
                 || nodes.get(owner) != Some(&NodeSituation::Online)
             {
                 continue;
@@ -131,12 +129,12 @@ pub(super) fn kept_in_standby(
     nodes: &SortedMap<NodeId, NodeSituation>,
     placement: &Placement,
 ) -> SortedMap<GroupId, Reasons> {
-    let holder = |id: &GroupId| {
-        let grant = next.grants.get(id).filter(|it| it.state == GrantState::Held)?;
+    let owner_in_standby = |id: &GroupId| {
+        let grant = next.grants.get(id).filter(|grant| grant.state == GrantState::Held)?;
         // A node in standby starts no service for it.
         let needs = &local.last_report(view, &grant.owner)?.needs;
         let is_missing = |need: &String| {
-            needs.get(need).is_some_and(|it| it.phase == Some(GroupPhase::Stopped))
+            needs.get(need).is_some_and(|report| report.phase == Some(GroupPhase::Stopped))
                 && !next.intents.stopped.contains(&GroupId::new(need))
         };
         if cluster.group(id)?.needs.iter().any(is_missing) {
@@ -149,8 +147,8 @@ pub(super) fn kept_in_standby(
     };
 
     let mut kept = SortedMap::new();
-    for (id, choice) in placement.groups.iter().filter(|(_, it)| it.node.is_none()) {
-        let Some((owner, group)) = holder(id).zip(cluster.group(id)) else { continue };
+    for (id, choice) in placement.groups.iter().filter(|(_, choice)| choice.node.is_none()) {
+        let Some((owner, group)) = owner_in_standby(id).zip(cluster.group(id)) else { continue };
         let reason = match cluster.managed_by(id) {
             Some(service) => future_successor(service, choice)
                 .filter(|to| group.may_run_on(to))
@@ -163,7 +161,7 @@ pub(super) fn kept_in_standby(
         let Some(reason) = reason else { continue };
 
         let staying = cluster.tied_to_with_followers(id);
-        for tied in staying.into_iter().filter(|it| holder(it) == Some(owner)) {
+        for tied in staying.into_iter().filter(|tied| owner_in_standby(tied) == Some(owner)) {
             kept.entry(tied.clone()).or_insert_with(|| reason.clone());
         }
     }
@@ -208,13 +206,15 @@ pub(super) fn mark_stale_copies(
 /// A node that could take the group over once its copy is up to date.
 fn lacks_only_data<'a>(group: &Group, choice: &'a Choice, data: &DataReport) -> Option<&'a NodeId> {
     use Obstacle::{Banned, EligibilityNotReported, EligibilityUnknown, NotEligible};
-    let mut excluded = choice.verdicts.iter().filter_map(|verdict| verdict.exclusion.as_ref());
-    let found = excluded.find(|it| {
+    for exclusion in choice.verdicts.iter().filter_map(|verdict| verdict.exclusion.as_ref()) {
+        let node = &exclusion.node;
         let is_about_data = matches!(
-            it.obstacle,
+            exclusion.obstacle,
             Banned { .. } | NotEligible { .. } | EligibilityUnknown { .. } | EligibilityNotReported
         );
-        is_about_data && group.may_run_on(&it.node) && data.peers.contains_key(&it.node)
-    });
-    found.map(|it| &it.node)
+        if is_about_data && group.may_run_on(node) && data.peers.contains_key(node) {
+            return Some(node);
+        }
+    }
+    None
 }

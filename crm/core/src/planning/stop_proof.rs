@@ -78,7 +78,7 @@ pub(super) fn may_run(
     let mut may_run = MayRun::default();
     for (node, report) in local.reports(view) {
         if nodes.get(node) == Some(&NodeSituation::Online) {
-            for (group, _) in report.groups.iter().filter(|(_, g)| !g.phase.is_stopped()) {
+            for (group, _) in report.groups.iter().filter(|(_, state)| !state.phase.is_stopped()) {
                 may_run.0.entry(group.clone()).or_default().push(node.clone());
             }
             let all = cluster.groups.iter().map(|group| &group.id);

@@ -25,29 +25,34 @@ impl Planner {
         placement: &Placement,
     ) -> Vec<Delay> {
         let (mut delays, mut awaited) = (Vec::new(), SortedMap::new());
-        for service in cluster.managed().filter(|it| it.sync == SyncMode::Off && !self.is_dry_run) {
+        for service in cluster.managed() {
+            if service.sync != SyncMode::Off || self.is_dry_run {
+                continue;
+            }
             let group = service.group_id();
-            let owner = serving_node(view, local, next, &group).filter(|it| {
-                next.intents.standby.contains(*it) && !next.intents.leaving.contains(*it)
-            });
+            let Some(owner) = serving_node(view, local, next, &group) else { continue };
+            if !next.intents.standby.contains(owner) || next.intents.leaving.contains(owner) {
+                continue;
+            }
             let to = placement.groups.get(&group).and_then(|choice| choice.node.as_ref());
-            let Some((owner, to)) = owner.zip(to).filter(|(owner, to)| owner != to) else {
-                continue;
-            };
+            let Some(to) = to.filter(|to| *to != owner) else { continue };
 
-            let copy_on = |node| local.copy_on(view, service, node);
-            let primary = copy_on(owner).filter(|it| it.server == Server::Primary);
-            let received = copy_on(to).and_then(|it| it.position);
-            let Some(primary) = primary.filter(|it| it.position.and(received).is_some()) else {
+            let Some(primary) = local.copy_on(view, service, owner) else { continue };
+            let received = local.copy_on(view, service, to).and_then(|standby| standby.position);
+            if primary.server != Server::Primary || primary.position.is_none() || received.is_none()
+            {
                 continue;
-            };
+            }
 
-            let written = primary.position.filter(|_| primary.under >= self.instructed);
+            // The first such position stays the target, although the primary goes on writing.
+            let written = if primary.under >= self.instructed { primary.position } else { None };
             let target = self.switchovers.get(&group).copied().or(written);
             if target.is_none() || received < target {
                 delays.push((group.clone(), stays_for_standby(owner, &group, to)));
             }
-            awaited.extend(target.map(|target| (group, target)));
+            if let Some(target) = target {
+                awaited.insert(group, target);
+            }
         }
         self.switchovers = awaited;
         delays
@@ -57,19 +62,22 @@ impl Planner {
 /// A node that could take the role over once its standby has caught up.
 pub(super) fn future_successor<'a>(service: &Service, choice: &'a Choice) -> Option<&'a NodeId> {
     use Obstacle::{Banned, EligibilityNotReported, Failed, NotEligible};
-    let mut excluded = choice.verdicts.iter().filter_map(|verdict| verdict.exclusion.as_ref());
-    let found = excluded.find(|it| {
+    for exclusion in choice.verdicts.iter().filter_map(|verdict| verdict.exclusion.as_ref()) {
+        let node = &exclusion.node;
         // A failure is forgotten when the standby counts again.
         let may_pass = matches!(
-            it.obstacle,
+            exclusion.obstacle,
             Banned { .. } | Failed { .. } | NotEligible { .. } | EligibilityNotReported
         );
-        may_pass
-            && service.nodes.contains(&it.node)
-            && !service.policy.never_promote.contains(&it.node)
-            && !service.policy.asynchronous.contains(&it.node)
-    });
-    found.map(|it| &it.node)
+        if may_pass
+            && service.nodes.contains(node)
+            && !service.policy.never_promote.contains(node)
+            && !service.policy.asynchronous.contains(node)
+        {
+            return Some(node);
+        }
+    }
+    None
 }
 
 pub(super) fn stays_for_standby(owner: &NodeId, service: &GroupId, to: &NodeId) -> Reasons {

@@ -30,8 +30,8 @@ impl Planner {
         let proved = view.proved();
         // A node that is proved dead is off, even if its last heartbeat is recent enough to count
         // as alive.
-        let heard = view.peers().iter().filter(|(_, peer)| peer.alive && !peer.is_proved_dead());
-        let mut present: SortedSet<NodeId> = heard.map(|(name, _)| name.clone()).collect();
+        let alive = view.peers().iter().filter(|(_, peer)| peer.alive && !peer.is_proved_dead());
+        let mut present: SortedSet<NodeId> = alive.map(|(name, _)| name.clone()).collect();
         present.insert(view.env.id.clone());
         present.extend(view.confirming_store());
 
@@ -40,8 +40,8 @@ impl Planner {
         };
         let dead: Vec<NodeId> =
             next.voters.keys().filter(|voter| proved.contains(*voter)).cloned().collect();
-        let may = tied(next) || !Rule::VotesStay.holds();
-        if !dead.is_empty() && may && view.tie_authority() {
+        let may_remove = tied(next) || !Rule::VotesStay.holds();
+        if !dead.is_empty() && may_remove && view.tie_authority() {
             for node in dead {
                 next.voters.remove(&node);
             }
@@ -78,46 +78,48 @@ impl Planner {
             return;
         }
 
-        let mut look_again: Option<Time> = None;
+        let mut wake_up: Option<Time> = None;
         let mut added = None;
         for (name, peer) in view.peers() {
-            let Some(beat) = &peer.heartbeat else { continue };
-            let wants = cluster.is_voter(name)
-                && next.voters.get(name) != Some(&beat.store)
+            let Some(heartbeat) = &peer.heartbeat else { continue };
+            let lacks_vote = cluster.is_voter(name)
+                && next.voters.get(name) != Some(&heartbeat.store)
                 && !next.voters.contains_key(name)
                 && !next.intents.leaving.contains(name);
-            let doubted = peer.forked || peer.rolled_back;
-            if !wants || !peer.alive || peer.is_proved_dead() || doubted {
+            let is_untrusted = peer.forked || peer.rolled_back;
+            if !lacks_vote || !peer.alive || peer.is_proved_dead() || is_untrusted {
                 continue;
             }
 
-            let follows = view.coordinating().and_then(|c| c.committed).is_some_and(|committed| {
-                beat.obeyed == committed
-                    && beat.stamp == committed
-                    && beat.epoch == view.stored().epoch
+            let committed = view.coordinating().and_then(|term| term.committed);
+            let follows = committed.is_some_and(|committed| {
+                heartbeat.obeyed == committed
+                    && heartbeat.stamp == committed
+                    && heartbeat.epoch == view.stored().epoch
             });
-            let clean = peer.report.as_ref().is_some_and(|report| {
+            let runs_only_its_groups = peer.report.as_ref().is_some_and(|report| {
                 report.groups.iter().all(|(group, state)| {
                     state.phase.is_stopped() || next.owner(group) == Some(name)
                 })
             });
             let stable_at = peer.alive_since + view.env.timing.rejoin_after;
             if view.env.now < stable_at {
-                look_again = Some(look_again.map_or(stable_at, |at| at.min(stable_at)));
-            } else if follows && clean {
-                added = Some((name.clone(), beat.store));
+                wake_up = Some(wake_up.map_or(stable_at, |at| at.min(stable_at)));
+            } else if follows && runs_only_its_groups {
+                added = Some((name.clone(), heartbeat.store));
                 break;
             }
         }
-        self.plan_again_at(look_again);
+        self.plan_again_at(wake_up);
 
         if added.is_none() && cluster.witness_store.is_some() {
             added = witness_store
                 .store_to_admit(view, next)
                 .map(|identity| (NodeId::new(WITNESS), identity));
         }
-        added.take_if(|(name, _)| name.as_str() == WITNESS && parting.is_some());
-        if let Some((name, store)) = added {
+        if let Some((name, store)) = added
+            && (name.as_str() != WITNESS || parting.is_none())
+        {
             out.event(EventData::VoterAdded { node: name.clone() });
             next.voters.insert(name, store);
         }
@@ -160,8 +162,9 @@ fn voter_to_drop(
         if peer.rolled_back {
             return Some((name, VoteLoss::OlderDisk));
         }
-        let other = peer.heartbeat.as_ref().is_some_and(|beat| beat.store != *store);
-        other.then_some((name, VoteLoss::AnotherDisk))
+        let has_another_disk =
+            peer.heartbeat.as_ref().is_some_and(|heartbeat| heartbeat.store != *store);
+        has_another_disk.then_some((name, VoteLoss::AnotherDisk))
     });
     let (name, why) = dropped?;
 
@@ -170,9 +173,9 @@ fn voter_to_drop(
     // Otherwise its old store no longer acknowledges anything, or cannot be trusted (H20).
     let still_counts = why == VoteLoss::NotConfigured
         || (why == VoteLoss::OlderDisk && !view.members.may_vote_twice(view.env, Some(next), name));
-    let decide: SortedSet<NodeId> =
+    let deciding_nodes: SortedSet<NodeId> =
         present.iter().filter(|node| *node != name || still_counts).cloned().collect();
-    let weight = weigh(&without, &decide, &view.proved(), view.tie_authority());
+    let weight = weigh(&without, &deciding_nodes, &view.proved(), view.tie_authority());
     (weight == Weight::Decisive).then(|| (name.clone(), why))
 }
 
@@ -204,7 +207,8 @@ fn has_left(
 /// not know of its vote (R4).
 fn has_the_record(view: View<'_>, name: &NodeId, store: StoreId) -> bool {
     view.peers().get(name).is_some_and(|peer| {
-        let has = |beat: &Heartbeat| beat.store == store && beat.stamp == view.stamp();
+        let has =
+            |heartbeat: &Heartbeat| heartbeat.store == store && heartbeat.stamp == view.stamp();
         !peer.forked && !peer.rolled_back && peer.heartbeat.as_ref().is_some_and(has)
     })
 }

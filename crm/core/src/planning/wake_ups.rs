@@ -36,7 +36,8 @@ impl Planner {
     /// If the record changes too, its commit causes that plan.
     pub(super) fn keep_placement(&mut self, view: View<'_>, next: &Record, placement: Placement) {
         let is_new = |(group, choice): (&GroupId, &Choice)| {
-            self.choice(group).is_none_or(|it| (&it.node, it.wait) != (&choice.node, choice.wait))
+            self.choice(group)
+                .is_none_or(|old| (&old.node, old.wait) != (&choice.node, choice.wait))
         };
         let has_changed =
             placement.steps != self.placement.steps || placement.groups.iter().any(is_new);

@@ -32,12 +32,12 @@ impl Planner {
         cluster: &Cluster,
     ) {
         let mut armed = std::mem::take(&mut next.armed);
-        let few = next.voters.len().min(next.old_voters.len()) < VOTERS_LEAST;
-        if few || next.intents.maintenance.is_some() {
+        let has_few_voters = next.voters.len().min(next.old_voters.len()) < VOTERS_LEAST;
+        if has_few_voters || next.intents.maintenance.is_some() {
             return;
         }
 
-        let mut look_again: Option<Time> = None;
+        let mut wake_up: Option<Time> = None;
         // A node that has not reported its times since may have applied those that this record
         // replaces.
         let (before, after) = (view.env.timing.lease_times(), cluster.timing.lease_times());
@@ -48,11 +48,12 @@ impl Planner {
             let configured = cluster.node(name).is_some_and(|node| node.watchdog.is_some());
             let holds = match view.live_instance(name) {
                 None => true,
-                Some(live) if live == known.run => !denies(view, local, name),
-                Some(_) => lasts_at(view, name, known).is_some_and(|at| {
-                    look_again = Some(look_again.map_or(at, |other| other.min(at)));
-                    true
-                }),
+                Some(live) if live == known.run => !reports_unarmed(view, local, name),
+                Some(_) => {
+                    let check_at = lasts_at(view, name, known);
+                    wake_up = wake_up.into_iter().chain(check_at).min();
+                    check_at.is_some()
+                }
             };
             configured && holds
         });
@@ -70,7 +71,7 @@ impl Planner {
         }
 
         next.armed = armed;
-        self.plan_again_at(look_again);
+        self.plan_again_at(wake_up);
     }
 
     /// Schedules a new plan for when the next silent node must have been reset. That ends its grants,
@@ -98,10 +99,10 @@ fn lasts_at(view: View<'_>, name: &NodeId, known: &Armed) -> Option<Time> {
 
 /// Whether the node's newest report says that it is not armed. A report from an earlier term of
 /// this coordinator does not count if heartbeats show that there is a newer one.
-fn denies(view: View<'_>, local: &LocalGroups, name: &NodeId) -> bool {
+fn reports_unarmed(view: View<'_>, local: &LocalGroups, name: &NodeId) -> bool {
     let newest = view.peers().get(name).and_then(|peer| peer.heartbeat.as_ref());
     local.report_of(view, name).is_some_and(|report| {
-        report.armed.is_none() && newest.is_none_or(|beat| beat.report <= report.number)
+        report.armed.is_none() && newest.is_none_or(|heartbeat| heartbeat.report <= report.number)
     })
 }
 
