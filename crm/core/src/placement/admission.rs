@@ -71,11 +71,12 @@ impl Refusal {
         let is_consequence = |group: &&GroupIndex| match after.why_unserved(facts, **group) {
             Some(Unserved::Lacks(base)) => groups.contains(&base),
             Some(Unserved::NoNode) => {
-                facts.groups[**group].bases.iter().any(|it| groups.contains(it))
+                facts.groups[**group].bases.iter().any(|base| groups.contains(base))
             }
             _ => false,
         };
-        groups.iter().min_by_key(is_consequence).map(|it| Refusal::unserved(facts, after, *it))
+        let cause = groups.iter().min_by_key(is_consequence)?;
+        Some(Refusal::unserved(facts, after, *cause))
     }
 }
 
@@ -127,9 +128,11 @@ impl Party {
     ) -> Option<(GroupIndex, Obstacle)> {
         self.groups().find_map(|group| {
             let primary = followed_primary(facts, group);
-            let obstacle = match primary.is_some_and(|it| self.unit.groups.contains(&it)) {
-                true => beside_role(facts, group, node),
-                false => now.roles.obstacle(facts, group, node),
+            let brings_role = primary.is_some_and(|primary| self.unit.groups.contains(&primary));
+            let obstacle = if brings_role {
+                beside_role(facts, group, node)
+            } else {
+                now.roles.obstacle(facts, group, node)
             };
             Some((group, obstacle?))
         })
@@ -157,7 +160,8 @@ impl Party {
     ) -> Option<(GroupIndex, Obstacle)> {
         let present = self.groups().find_map(|group| now.end.node(group))?;
         let lacking = |node: NodeIndex| {
-            let needs = move |group| lacking_needs(facts, group, node).map(move |it| (group, it));
+            let needs =
+                move |group| lacking_needs(facts, group, node).map(move |need| (group, need));
             self.groups().flat_map(needs)
         };
         if lacking(node).count() <= lacking(present).count() {
@@ -221,13 +225,15 @@ impl Step {
         let mut stranded = Vec::from_iter(now.served.difference(&after.served).copied());
         let accepted = may_stop_in_switchover(facts, party, &cause);
         stranded.retain(|group| !accepted.contains(group));
-        stranded.extend(party.unit.groups.iter().filter(|it| after.end.node(**it) != Some(node)));
+        let misses_target = |group: &&GroupIndex| after.end.node(**group) != Some(node);
+        stranded.extend(party.unit.groups.iter().filter(misses_target));
         if let Some(refusal) = Refusal::stranded(facts, after, &stranded) {
-            let excluded = |found| exclusion(facts, party.unit.leader(), node, found);
-            return Err(party
-                .obstacle(facts, now, node)
-                .map(excluded)
-                .map_or(refusal, Refusal::Excluded));
+            return Err(match party.obstacle(facts, now, node) {
+                Some(found) => {
+                    Refusal::Excluded(exclusion(facts, party.unit.leader(), node, found))
+                }
+                None => refusal,
+            });
         }
 
         // A group that only stops for its base is to start again on the same node.
@@ -249,7 +255,8 @@ fn may_stop_in_switchover(facts: &Facts<'_>, party: &Party, cause: &StepCause) -
     match cause {
         StepCause::Rescue => readers(facts, &party.unit.groups),
         StepCause::Migration(_) => {
-            let followers = party.unit.groups.iter().flat_map(|it| &facts.groups[*it].followers);
+            let followers =
+                party.unit.groups.iter().flat_map(|group| &facts.groups[*group].followers);
             let groups = followers.flat_map(|follower| with_dependents(facts, *follower));
             groups.filter(|group| followed_primary(facts, *group).is_none()).collect()
         }

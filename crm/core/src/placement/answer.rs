@@ -31,12 +31,18 @@ pub fn place(situation: &Situation<'_>) -> Placement {
     let mut decisions = facts.groups.each(Decision::default());
     let mut plans = Vec::with_capacity(families.len());
     for family in &families {
-        family.members.iter().filter_map(|it| last_place(*it)).for_each(|node| load[node] -= 1);
+        for node in family.members.iter().copied().filter_map(last_place) {
+            load[node] -= 1;
+        }
         let plan = plan(Scope { facts, family, load: &load });
         let now = &plan.step.outcome;
         for group in family.members.iter().copied() {
             let node = now.next.node(group);
-            node.filter(|_| now.served.contains(&group)).into_iter().for_each(|it| load[it] += 1);
+            if let Some(node) = node
+                && now.served.contains(&group)
+            {
+                load[node] += 1;
+            }
 
             // H36: a group that no other node can run stays with its silent owner.
             let silent_owner = match (facts.groups[group].hold, facts.groups[group].control) {
@@ -62,7 +68,9 @@ pub fn place(situation: &Situation<'_>) -> Placement {
         for group in family.members.iter().copied() {
             let id = facts.group_id(group);
             groups.push((id.clone(), choice(scope, plan, &decisions, group, &load)));
-            targets.extend(target(facts, plan, &decisions, group).map(|it| (id.clone(), it)));
+            if let Some(target) = target(facts, plan, &decisions, group) {
+                targets.push((id.clone(), target));
+            }
         }
     }
     Placement { groups: groups.into_iter().collect(), steps: Steps(targets.into_iter().collect()) }
@@ -82,7 +90,7 @@ fn choice(
 
     let is_to_start =
         state.control == Control::Placement && node.is_some() && leaves(facts, decisions, group);
-    let earlier = is_to_start.then(|| earlier_group(facts, decisions, group)).flatten();
+    let earlier = if is_to_start { earlier_group(facts, decisions, group) } else { None };
     let wait = earlier.is_some()
         || (is_to_start && awaits_move_of_base(facts, decisions, group))
         // A promotion is about to change the node's role, which would stop the group again.
@@ -109,9 +117,10 @@ fn choice(
     };
     let given_up = match (pin, plan.given_up.get(&group)) {
         (Some((Pin::GivenUp(why), node)), _) => Some((node, why.clone())),
-        (_, dropped) => dropped
-            .filter(|(target, _)| Some(*target) != node)
-            .map(|(target, why)| (facts.nodes[*target].id, why.to_string())),
+        (_, Some((target, why))) if Some(*target) != node => {
+            Some((facts.nodes[*target].id, why.to_string()))
+        }
+        _ => None,
     };
 
     // Only the restarts of services ask for this, and it takes time to find out.
@@ -146,15 +155,19 @@ fn target(
     let name = |node: NodeIndex| facts.nodes[node].id.clone();
     let earlier = state.target.and_then(|target| target.from.clone());
 
-    let counts = || now.served.contains(&group) || plan.step.is_suspended(facts);
-    let in_step = plan.step.targets().get(&group).filter(|_| counts());
-    if let Some((node, cause)) = in_step {
-        let goes_on = state.target.is_some_and(|it| it.step.is_some() && it.node == name(*node));
+    if let Some((node, cause)) = plan.step.targets().get(&group)
+        && (now.served.contains(&group) || plan.step.is_suspended(facts))
+    {
+        let goes_on =
+            state.target.is_some_and(|last| last.step.is_some() && last.node == name(*node));
         let from = if goes_on { earlier } else { state.owned_by().map(name) };
         return Some(Target { node: name(*node), from, step: Some(cause.clone()) });
     }
 
     let is_on_its_way = state.control == Control::Placement && leaves(facts, decisions, group);
-    let node = now.next.node(group).filter(|_| is_on_its_way)?;
+    if !is_on_its_way {
+        return None;
+    }
+    let node = now.next.node(group)?;
     Some(Target { node: name(node), from: state.owned_by().map(name).or(earlier), step: None })
 }

@@ -67,9 +67,11 @@ impl Subject<'_, '_> {
         let counts = |other| state.bases.contains(&other) || now.served.contains(&other);
         let groups = colocated(facts, group, counts);
         let excluded = Vec::from_iter(facts.nodes.indices().filter_map(|node| {
-            let obstacle =
-                |it: &GroupIndex| Some((*it, Roles::default().obstacle(facts, *it, node)?));
-            Some(exclusion(facts, group, node, groups.iter().find_map(obstacle)?))
+            let found = groups.iter().find_map(|member| {
+                let obstacle = Roles::default().obstacle(facts, *member, node)?;
+                Some((*member, obstacle))
+            })?;
+            Some(exclusion(facts, group, node, found))
         }));
 
         let advice = advice(&excluded);
@@ -86,9 +88,9 @@ impl Subject<'_, '_> {
         let state = &facts.groups[group];
         let is_home = state.owned_by().or(facts.returns_to(group)) == Some(node);
         let cause = plan.step.targets().get(&group).filter(|(to, _)| *to == node && !is_home);
-        let is_pinned = |it: &&GroupIndex| {
-            matches!(plan.pins.get(*it), Some(Pin::Holds))
-                && facts.pin(**it) == Some(facts.nodes[node].id)
+        let is_pinned = |member: &&GroupIndex| {
+            matches!(plan.pins.get(*member), Some(Pin::Holds))
+                && facts.pin(**member) == Some(facts.nodes[node].id)
         };
         let pinned = [group].iter().chain(&party.unit.groups).find(is_pinned).copied();
 
@@ -107,14 +109,15 @@ impl Subject<'_, '_> {
                 vec![Reason::Failback { node: self.node_name(node) }]
             }
             (_, Some(StepCause::GivesWay(other))) if state.primary.is_none() => {
-                let from = state.owner().map_or(NodeId::new("its node"), |it| self.node_name(it));
+                let from =
+                    state.owner().map_or(NodeId::new("its node"), |owner| self.node_name(owner));
                 vec![Reason::Yields { node: from, group: other.clone() }]
             }
             _ if is_home => self.staying(scope, plan, node),
             _ => self.moving(node),
         };
 
-        let mut needs = party.unit.groups.iter().flat_map(|it| facts.unmet(*it, node));
+        let mut needs = party.unit.groups.iter().flat_map(|member| facts.unmet(*member, node));
         if let Some(unmet) = needs.find(|unmet| unmet.state == NeedState::Failed) {
             reasons.push(Reason::NoBetterNode { node: self.node_name(node), unmet: unmet.clone() });
         }
@@ -149,11 +152,12 @@ impl Subject<'_, '_> {
             return vec![Reason::Other { text: text.to_owned() }];
         }
 
-        let mut better = party.unit.better_than(facts, node).iter().copied();
+        // A node that the group prefers, and that could take it now.
+        let mut preferred = party.unit.better_than(facts, node).iter().copied();
         let is_ready = |node| party.readiness_on(facts, node) == ReadinessRank::NoObjection;
-        let better = better.find(|node| self.objection(*node).is_none() && is_ready(*node));
+        let better = preferred.find(|node| self.objection(*node).is_none() && is_ready(*node));
         let delay = better.and_then(|better| party.unit.failback_wait(facts, better));
-        let mut reasons = vec![match (better.map(|it| self.node_name(it)), delay) {
+        let mut reasons = vec![match (better.map(|better| self.node_name(better)), delay) {
             (Some(node), Some(delay)) if party.unit.fails_back(facts) => {
                 Reason::FailbackDelayed { node, delay }
             }
@@ -198,9 +202,10 @@ impl Subject<'_, '_> {
                 false => Reason::MovesUnfenced { node: self.node_name(from) },
             });
         } else if let Some(from) = state.owned_by() {
-            let mut here = party.groups().filter(|it| facts.groups[*it].owned_by() == Some(from));
-            let lost = here.clone().find_map(|it| Some((it, facts.lost_copy(it)?)));
-            let fault = here.find_map(|it| facts.waits_at_owner(it));
+            let mut here =
+                party.groups().filter(|member| facts.groups[*member].owned_by() == Some(from));
+            let lost = here.clone().find_map(|member| Some((member, facts.lost_copy(member)?)));
+            let fault = here.find_map(|member| facts.waits_at_owner(member));
             left = match (self.objection(from), lost, fault) {
                 (Some(found), ..) => Some(leaves(from, found)),
                 (_, Some((of, reason)), _) => {
@@ -208,21 +213,21 @@ impl Subject<'_, '_> {
                     return vec![leaves(from, found), Reason::GoodCopy { node }];
                 }
                 (.., Some(fault)) => {
-                    return vec![leaves(
-                        from,
-                        (group, Obstacle::ExternalFault { fault: fault.into() }),
-                    )];
+                    let found = (group, Obstacle::ExternalFault { fault: fault.into() });
+                    return vec![leaves(from, found)];
                 }
                 _ => self.other_cause_to_leave(from),
             };
         }
-        if party.unit.groups.iter().any(|it| facts.groups[*it].held_on() == Some(to)) {
+        if party.unit.groups.iter().any(|member| facts.groups[*member].held_on() == Some(to)) {
             return vec![Reason::JoinsColocated];
         }
 
         let role = state.spec.follow.as_ref().zip(Roles::default().wanted(facts, group));
-        let is_only = || facts.nodes.indices().all(|it| it == to || self.objection(it).is_some());
-        let chosen = match (role, party.unit.prefer.iter().position(|it| *it == to)) {
+        let is_only =
+            || facts.nodes.indices().all(|other| other == to || self.objection(other).is_some());
+        let preference = party.unit.prefer.iter().position(|preferred| *preferred == to);
+        let chosen = match (role, preference) {
             (Some((follow, role)), _) => {
                 Reason::FollowsRole { node, service: follow.service.clone(), role: role.into() }
             }
@@ -287,6 +292,7 @@ fn advice(excluded: &[Exclusion]) -> Vec<Reason> {
         Obstacle::Failed { group, .. } => Some(Reason::RetriedLater { group: group.clone() }),
         _ => None,
     });
-    let banned = excluded.iter().any(|found| matches!(found.obstacle, Obstacle::Banned { .. }));
-    retried.into_iter().chain(banned.then_some(Reason::OnlyStaleCopies)).collect()
+    let has_stale_copy =
+        excluded.iter().any(|found| matches!(found.obstacle, Obstacle::Banned { .. }));
+    retried.into_iter().chain(has_stale_copy.then_some(Reason::OnlyStaleCopies)).collect()
 }

@@ -231,7 +231,8 @@ impl<'a> Facts<'a> {
         let Some(owner) = state.held_on().filter(|_| !self.is_running(group)) else { return false };
         let failures = state.failures.and_then(|nodes| nodes.get(self.nodes[owner].id));
         // A need that has failed does not delay a start.
-        let awaits_need = self.unmet(group, owner).iter().any(|it| it.state == NeedState::Pending);
+        let awaits_need =
+            self.unmet(group, owner).iter().any(|need| need.state == NeedState::Pending);
         self.waits_at_owner(group).is_some()
             || failures.is_some_and(Failures::is_blocked)
             || self.situation.held_up.contains_key(&state.spec.id)
@@ -263,7 +264,7 @@ impl<'a> Facts<'a> {
         self.groups[group].eligible?.get(self.nodes[node].id)
     }
 
-    /// Why a node says that it could not serve the data of a group, if it says so.
+    /// Why a node could not serve the data of a group, if it reports that.
     pub(super) fn bad_copy(&self, group: GroupIndex, node: NodeIndex) -> Option<&'a str> {
         let report = self.eligibility(group, node).filter(|_| self.groups[group].observed)?;
         (report.eligible == Some(false)).then_some(report.reason.as_str())
@@ -304,7 +305,10 @@ impl<'a> Facts<'a> {
             bases: self.positions(&spec.runs_with),
             starts_after: self.positions(&spec.starts_after),
             requires: self.positions(&spec.requires),
-            primary: situation.cluster.followed_primary(spec).and_then(|it| self.group(&it.id)),
+            primary: situation
+                .cluster
+                .followed_primary(spec)
+                .and_then(|primary| self.group(&primary.id)),
             dependents: Vec::new(),
             required_by: Vec::new(),
             avoided: Vec::new(),

@@ -122,7 +122,8 @@ impl Draft<'_, '_> {
 
     /// Those of the groups that could be on this node together with their bases.
     fn fitting(&self, groups: &[GroupIndex], node: NodeIndex) -> SortedSet<GroupIndex> {
-        let mut fitting = groups.iter().copied().filter(|it| self.can_run(*it, node)).collect();
+        let mut fitting =
+            groups.iter().copied().filter(|group| self.can_run(*group, node)).collect();
         keep_while(&mut fitting, |group, fitting| {
             let mut bases = self.scope.facts.groups[group].bases.iter();
             bases.all(|base| fitting.contains(base) || self.allows(*base, group, node))
@@ -143,7 +144,8 @@ impl Draft<'_, '_> {
         // A group that can run nowhere ties no others together. One that has no choice goes first,
         // so that the groups that avoid it see where it is.
         let fitting = Vec::from_iter(facts.nodes.indices().map(|node| self.fitting(&order, node)));
-        let choices = |group: &GroupIndex| fitting.iter().filter(|it| it.contains(group)).count();
+        let choices =
+            |group: &GroupIndex| fitting.iter().filter(|on_node| on_node.contains(group)).count();
         order.retain(|group| choices(group) > 0);
         order.sort_by_cached_key(|group| choices(group) > 1);
 
@@ -151,7 +153,7 @@ impl Draft<'_, '_> {
         let mut load = self.layout.load(self.scope);
         for first in order {
             while open.contains(&first) {
-                let unit = Unit::of(facts, colocated(facts, first, |it| open.contains(&it)));
+                let unit = Unit::of(facts, colocated(facts, first, |other| open.contains(&other)));
                 let Some((node, groups)) = self.best_node(&unit, &load) else {
                     open.retain(|group| !unit.groups.contains(group));
                     continue;
@@ -186,16 +188,18 @@ impl Draft<'_, '_> {
     fn drawbacks(&self, groups: &SortedSet<GroupIndex>, node: NodeIndex) -> Drawbacks {
         let facts = self.scope.facts;
         let states = || groups.iter().map(|group| &facts.groups[*group]);
-        let promising = || groups.iter().copied().filter(|it| !facts.has_failed_on(*it, node));
+        let not_failed =
+            || groups.iter().copied().filter(|group| !facts.has_failed_on(*group, node));
 
-        let mut priorities = Vec::from_iter(promising().map(|it| facts.groups[it].spec.priority));
+        let mut priorities =
+            Vec::from_iter(not_failed().map(|group| facts.groups[group].spec.priority));
         priorities.sort_by_key(|priority| Reverse(*priority));
         let mut avoided = states().flat_map(|state| &state.avoided);
         Drawbacks {
             kept_running: Reverse(states().filter(|state| state.held_on() == Some(node)).count()),
             priorities: Reverse(priorities),
             has_bad_copy: groups.iter().any(|group| facts.bad_copy(*group, node).is_some()),
-            unmet_needs: promising().flat_map(|group| lacking_needs(facts, group, node)).count(),
+            unmet_needs: not_failed().flat_map(|group| lacking_needs(facts, group, node)).count(),
             with_retries: Reverse(groups.len()),
             meets_avoided: avoided.any(|other| self.layout.node(*other) == Some(node)),
             is_new: states().all(|state| state.owned_by() != Some(node)),
@@ -213,7 +217,10 @@ impl Draft<'_, '_> {
                 && state.spec.follow.is_none()
                 && state.bases.iter().all(|base| self.layout.node(*base).is_none())
         });
-        unit.prefer.iter().copied().filter(|_| is_first_start).find(|node| {
+        if !is_first_start {
+            return None;
+        }
+        unit.prefer.iter().copied().find(|node| {
             facts.nodes[*node].situation == NodeSituation::Awaited
                 && unit.rank(facts, *node) < unit.rank(facts, best)
                 && unit.groups.iter().all(|group| lasting(facts, *group, *node).is_none())

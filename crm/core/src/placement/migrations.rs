@@ -67,7 +67,7 @@ fn follow_pin(
         let is_first_choice = party.unit.prefer.first().is_none_or(|first| *first == node);
         let would_fail_back = party.unit.fails_back(facts) && !is_first_choice;
         let is_all_there =
-            party.unit.groups.iter().all(|it| facts.groups[*it].held_on() == Some(node));
+            party.unit.groups.iter().all(|member| facts.groups[*member].held_on() == Some(node));
         if facts.is_running(group) && is_all_there && !(stays && would_fail_back) {
             return Pin::Arrived;
         }
@@ -137,13 +137,16 @@ pub(super) fn with_migration(
 ) -> Result<Step, Refusal> {
     let (facts, now) = (scope.facts, &step.outcome);
     let party = Party::of(facts, now, group);
-    if let Some(found) = party.objection(facts, now, node).filter(|_| !facts.is_paused(node)) {
+    if let Some(found) = party.objection(facts, now, node)
+        && !facts.is_paused(node)
+    {
         return Err(Refusal::Excluded(exclusion(facts, group, node, found)));
     }
 
     let avoided_on = |node: NodeIndex| now.avoided_on(facts, &party.unit, node).next();
     let present = party.groups().find_map(|member| now.end.node(member));
-    if let Some(other) = avoided_on(node).filter(|_| present.and_then(avoided_on).is_none()) {
+    let shares_already = present.and_then(avoided_on).is_some();
+    if !shares_already && let Some(other) = avoided_on(node) {
         return Err(Refusal::Avoids { group: facts.group_id(other).clone() });
     }
 

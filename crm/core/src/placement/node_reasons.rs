@@ -34,7 +34,7 @@ impl Subject<'_, '_> {
             && state
                 .bases
                 .iter()
-                .any(|it| facts.fixed_on(*it).is_some() || now.next.node(*it).is_none());
+                .any(|base| facts.fixed_on(*base).is_some() || now.next.node(*base).is_none());
 
         let mut lines = Vec::from_iter(facts.nodes.indices().map(|node| {
             let is_other = Some(node) != chosen;
@@ -67,9 +67,10 @@ impl Subject<'_, '_> {
         let has_more = self.party.groups().nth(1).is_some() || !state.spec.needs.is_empty();
         let is_placed =
             state.control == Control::Placement && self.now.next.node(self.group).is_some();
-        self.own_obstacle(node).or_else(|| {
-            (has_more && is_placed).then(|| self.party.objection(self.facts, self.now, node))?
-        })
+        match self.own_obstacle(node) {
+            None if has_more && is_placed => self.party.objection(self.facts, self.now, node),
+            own => own,
+        }
     }
 
     /// The merits of a node that could run the group.
@@ -81,9 +82,9 @@ impl Subject<'_, '_> {
             let _ = write!(text, ", choice {}", choice + 1);
         }
 
-        if let Some(why) = facts.waits_at_owner(group).filter(|_| is_owner) {
+        if is_owner && let Some(why) = facts.waits_at_owner(group) {
             let _ = write!(text, ", but cannot run it now: {why}");
-        } else if let Some(why) = facts.bad_copy(group, node).filter(|_| is_owner) {
+        } else if is_owner && let Some(why) = facts.bad_copy(group, node) {
             let _ = write!(text, ", but has no good copy any more: {why}");
         }
         if let Some(unmet) = facts.unmet(group, node).first() {

@@ -65,13 +65,15 @@ pub(super) fn lasting(facts: &Facts<'_>, group: GroupIndex, node: NodeIndex) -> 
     if here.leaving {
         return Some(Obstacle::Leaving);
     }
-    if let Some(fault) = facts.situation.to_reboot.get(here.id).filter(|_| !is_kept()) {
+    if let Some(fault) = facts.situation.to_reboot.get(here.id)
+        && !is_kept()
+    {
         return Some(Obstacle::NotEligible { reason: fault.clone() });
     }
-    if let Some(reason) = group.bans.and_then(|bans| bans.get(here.id)) {
+    if let Some(mark) = group.bans.and_then(|marks| marks.get(here.id)) {
         // The operator must know whether the stale copy could be used at all.
         let state = refusal().map(|why| format!(" ({why})")).unwrap_or_default();
-        return Some(Obstacle::Banned { reason: format!("{}{state}", ban_reason(reason)) });
+        return Some(Obstacle::Banned { reason: format!("{}{state}", ban_reason(mark)) });
     }
     if let Some(failures) = group.failures.and_then(|failures| failures.get(here.id))
         && !failures.is_blocked()
@@ -107,8 +109,8 @@ fn eligibility(facts: &Facts<'_>, group: GroupIndex, node: NodeIndex) -> Option<
     let owns = group.owned_by() == Some(node) && (group.held || !group.phase.is_stopped());
     if !group.observed {
         // A group can wait on its present node for an external cause to end.
-        let no = report.filter(|report| report.eligible == Some(false) && !owns);
-        return no.map(|report| Obstacle::ExternalFault { fault: report.reason.clone() });
+        let fault = report.filter(|report| report.eligible == Some(false) && !owns);
+        return fault.map(|report| Obstacle::ExternalFault { fault: report.reason.clone() });
     }
     match report.map(|report| (report.eligible, report.reason.as_str())) {
         Some((Some(true), _)) => None,

@@ -90,8 +90,9 @@ fn wishes(scope: Scope<'_, '_>, now: &Outcome, pinned: &[GroupIndex]) -> Vec<Wis
             let nodes = nodes.filter(|node| !is_substitute(*node));
             wishes.extend(nodes.map(|node| wish(node, StepCause::ReturnToRole)));
         }
-        wishes
-            .extend(failbacks(facts, now, &unit, present).map(|it| wish(it, StepCause::Failback)));
+        for node in failbacks(facts, now, &unit, present) {
+            wishes.push(wish(node, StepCause::Failback));
+        }
 
         // R36: a working group gives way only to one that has shown that it works there.
         let works_there = |other: &GroupIndex| {
@@ -158,7 +159,7 @@ fn is_fit(facts: &Facts<'_>, now: &Outcome, party: &Party, node: NodeIndex) -> b
 struct Claim {
     priority: i32,
     /// Greater if it prefers this node to the one that it would go to.
-    liking: Ordering,
+    preference: Ordering,
     arrived: Reverse<Option<Stamp>>,
     in_file: Reverse<GroupIndex>,
 }
@@ -167,7 +168,7 @@ fn claim(facts: &Facts<'_>, unit: &Unit, present: NodeIndex, other: NodeIndex) -
     let states = || unit.groups.iter().map(|group| &facts.groups[*group]);
     Claim {
         priority: states().map(|state| state.spec.priority).max().unwrap_or_default(),
-        liking: unit.rank(facts, other).cmp(&unit.rank(facts, present)),
+        preference: unit.rank(facts, other).cmp(&unit.rank(facts, present)),
         arrived: Reverse(states().filter_map(|state| state.since).min()),
         in_file: Reverse(unit.leader()),
     }

@@ -125,10 +125,12 @@ impl Outcome {
         if facts.situation.held_up.contains_key(&state.spec.id) {
             return Some(Unserved::HeldUp);
         }
-        let mut bases = state.bases.iter();
-        let base = bases.find(|base| !is_beside(base) || !served.contains(*base));
-        let earlier = || state.starts_after.iter().find(|it| !self.will_run(facts, **it, served));
-        base.or_else(earlier).copied().map(Unserved::Lacks)
+        let is_missing = |base: &GroupIndex| !is_beside(base) || !served.contains(base);
+        if let Some(base) = state.bases.iter().copied().find(is_missing) {
+            return Some(Unserved::Lacks(base));
+        }
+        let mut earlier = state.starts_after.iter().copied();
+        earlier.find(|other| !self.will_run(facts, *other, served)).map(Unserved::Lacks)
     }
 
     /// Whether the groups that start after this one can count on it.

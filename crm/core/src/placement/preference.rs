@@ -99,7 +99,8 @@ impl Unit {
         let has_copy = self.groups.iter().any(|group| has_copy(facts, *group, node));
         let is_destination =
             self.groups.iter().any(|group| facts.destination(*group) == Some(node));
-        let is_pinned = self.groups.iter().any(|it| facts.pin(*it) == Some(facts.nodes[node].id));
+        let is_pinned =
+            self.groups.iter().any(|group| facts.pin(*group) == Some(facts.nodes[node].id));
         (!has_copy, !is_pinned, self.rank(facts, node), !is_destination, load[node], node)
     }
 

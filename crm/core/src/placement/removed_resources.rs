@@ -39,8 +39,9 @@ pub(crate) fn as_recorded(mut group: Group) -> Arc<Group> {
 /// Whether the shared resources come in another order in `new`. A later daemon instance must stop
 /// them by the order in which they were started (I2).
 fn reorders(old: &Group, new: &Group) -> bool {
-    let place = |resource: &Resource| new.resources.iter().position(|r| r.is_same_thing(resource));
-    !old.resources.iter().filter_map(place).is_sorted()
+    let position_in_new =
+        |resource: &Resource| new.resources.iter().position(|other| other.is_same_thing(resource));
+    !old.resources.iter().filter_map(position_in_new).is_sorted()
 }
 
 /// Every granted group with all the resources that its owner may run, under `cluster` or earlier
@@ -93,10 +94,10 @@ impl Leftovers {
             return None;
         }
         let holders = self.0.get_or_init(|| {
-            let all = record.retired.iter();
-            ResourceIndex::new(
-                all.flat_map(|(id, old)| left(old, cluster.group(id)).map(move |one| (id, one))),
-            )
+            let removed = record.retired.iter().flat_map(|(id, old)| {
+                left(old, cluster.group(id)).map(move |resource| (id, resource))
+            });
+            ResourceIndex::new(removed)
         });
         let all = group.resources.iter().flat_map(|resource| holders.of(resource));
         all.filter(|other| **other != group.id)

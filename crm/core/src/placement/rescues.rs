@@ -62,7 +62,8 @@ pub(super) fn trouble(facts: &Facts<'_>, now: &Outcome, group: GroupIndex) -> Op
     let is_planned = |need: &str| facts.situation.intents.rolling.contains_key(&GroupId::new(need));
     let lacking = lacking_needs(facts, group, now.end.node(group)?);
     let failed = Vec::from_iter(lacking.filter(|unmet| unmet.state == NeedState::Failed));
-    if now.faults_of(facts, group).impaired > 0 || failed.iter().any(|it| !is_planned(&it.need)) {
+    let has_unplanned_failure = failed.iter().any(|unmet| !is_planned(&unmet.need));
+    if now.faults_of(facts, group).impaired > 0 || has_unplanned_failure {
         return Some(StepCause::Rescue);
     }
     // A switchover would interrupt the clients for longer than the restart of a service does.
@@ -81,7 +82,7 @@ fn best_rescue(
     // A group that is down takes the primary along if one of its bases follows that.
     let is_down = !now.served.contains(&group);
     let movers = if is_down { now.unit_of(facts, group).groups } else { vec![group] };
-    let primary = movers.into_iter().find_map(|it| followed_primary(facts, it));
+    let primary = movers.into_iter().find_map(|mover| followed_primary(facts, mover));
     let mut party = Party::of(facts, now, primary.unwrap_or(group));
     if primary.is_some() {
         party.followers.extend(now.unit_of(facts, group).groups);
@@ -98,7 +99,7 @@ fn best_rescue(
 
     let faults = now.faults_of(facts, group);
     let mut nodes = Vec::from_iter(facts.nodes.indices().filter(|node| {
-        let is_elsewhere = party.groups().any(|it| now.end.node(it) != Some(*node));
+        let is_elsewhere = party.groups().any(|member| now.end.node(member) != Some(*node));
         is_elsewhere
             && may_work_on(facts, group, *node)
             && party.obstacle(facts, now, *node).is_none()

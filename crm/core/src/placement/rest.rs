@@ -13,8 +13,13 @@ pub(super) struct AtRest(());
 /// The error is a member that is under way.
 pub(super) fn at_rest(scope: Scope<'_, '_>, step: &Step) -> Result<AtRest, GroupIndex> {
     let mut members = scope.family.members.iter().copied();
-    let moving = members.find(|group| is_under_way(scope, &step.outcome, *group));
-    moving.or(step.targets().keys().next().copied()).map_or(Ok(AtRest(())), Err)
+    if let Some(moving) = members.find(|group| is_under_way(scope, &step.outcome, *group)) {
+        return Err(moving);
+    }
+    match step.targets().keys().next() {
+        Some(about_to_move) => Err(*about_to_move),
+        None => Ok(AtRest(())),
+    }
 }
 
 /// A group rests if it works, or if nothing will happen to it by itself.

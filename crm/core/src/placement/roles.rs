@@ -18,7 +18,8 @@ pub fn is_exclusive(role: &str) -> bool {
 /// The group of the managed service whose primary this group must be beside.
 pub(super) fn followed_primary(facts: &Facts<'_>, group: GroupIndex) -> Option<GroupIndex> {
     let state = &facts.groups[group];
-    state.primary.filter(|_| state.spec.follow.as_ref().is_some_and(|it| is_exclusive(&it.role)))
+    let follow = state.spec.follow.as_ref()?;
+    if is_exclusive(&follow.role) { state.primary } else { None }
 }
 
 /// The roles that the nodes report, or those that they will have after some promotions.

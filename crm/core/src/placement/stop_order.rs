@@ -86,15 +86,16 @@ pub(super) fn stops_after(
     }
     let needs: PerGroup<Vec<GroupIndex>> =
         facts.groups.indexed().map(|(_, group)| group.starts_after.clone()).collect();
-    let mut place = needs.each(0);
-    for (at, group) in start_order(&needs).into_iter().enumerate() {
-        place[group] = at;
+    let mut start_position = needs.each(0);
+    for (position, group) in start_order(&needs).into_iter().enumerate() {
+        start_position[group] = position;
     }
+
     let mut found = SortedMap::new();
     for dependent in dependents {
         for base in &needs[dependent] {
             // In a cycle, one group has to be first.
-            if place[*base] < place[dependent]
+            if start_position[*base] < start_position[dependent]
                 && is_up(*base)
                 && stops(*base)
                 && facts.groups[*base].held
