@@ -63,10 +63,10 @@ impl ClusterView {
 
 /// Retries until success, a permanent error or the timeout.
 pub(super) fn retry<T>(
-    patience: Duration,
+    timeout: Duration,
     mut attempt: impl FnMut() -> Result<T, HandlerError>,
 ) -> Result<T, String> {
-    let until = Instant::now() + patience;
+    let until = Instant::now() + timeout;
     let mut pause = RETRY_FIRST;
     loop {
         match attempt() {

@@ -28,25 +28,16 @@ const PROMOTION_TIMEOUT: Duration = Duration::from_secs(45);
 /// may have to be fenced first, the daemon may be restarting, or an operator may confirm the death
 /// much later.
 const PRIMARY_TIMEOUT: Duration = Duration::from_secs(24 * 3600);
-/// The same fault may have cut off the clients, and the coordinator must hear of that first (R41).
+/// The same fault may have cut off the clients, and the coordinator must learn of that first (R41).
 const REPORT_TIME: Duration = Duration::from_millis(300);
 /// Timeout for each DRBD tool.
 const TOOL_TIMEOUT: Duration = Duration::from_secs(3);
 
 pub(super) fn run(call: &Call) -> u8 {
     let is_promotion = !is_primary(call);
-    let answer = retry(patience(is_promotion), || match lost_tiebreaker(call) {
-        Some(peer) => Ok((format!("{peer} is diskless by design, so no copy is stale"), OUTDATED)),
-        // A new daemon waits for its predecessor's promotion to end, and that waits for this handler.
-        None if is_promotion && is_daemon_starting(call)? => Err(HandlerError::Permanent(
-            "the daemon is starting, so it has not ordered this promotion".to_owned(),
-        )),
-        None => record(call)
-            .map(|(peer, code)| (format!("the copy on {peer} is recorded as stale"), code)),
-    });
-    match answer {
-        Ok((what, code)) => {
-            log(NAME, &format!("{}: {what}; answering {code}", call.resource));
+    match retry(timeout(is_promotion), || attempt(call, is_promotion)) {
+        Ok((message, code)) => {
+            log(NAME, &format!("{}: {message}; answering {code}", call.resource));
             code
         }
         Err(reason) => {
@@ -54,6 +45,21 @@ pub(super) fn run(call: &Call) -> u8 {
             REFUSED
         }
     }
+}
+
+/// Returns the message for the log, and the exit code.
+fn attempt(call: &Call, is_promotion: bool) -> Result<(String, u8), HandlerError> {
+    if let Some(peer) = lost_tiebreaker(call) {
+        return Ok((format!("{peer} is diskless by design, so no copy is stale"), OUTDATED));
+    }
+    // A new daemon waits for its predecessor's promotion to end, and that waits for this handler.
+    if is_promotion && is_daemon_starting(call)? {
+        return Err(HandlerError::Permanent(
+            "the daemon is starting, so it has not ordered this promotion".to_owned(),
+        ));
+    }
+    let (peer, code) = mark_peer_stale(call)?;
+    Ok((format!("the copy on {peer} is recorded as stale"), code))
 }
 
 /// The lost peer's name, if DRBD reports it as intentionally diskless. In case of doubt, the peer
@@ -72,7 +78,7 @@ fn lost_tiebreaker(call: &Call) -> Option<String> {
     peer.is_diskless_by_design().then_some(name)
 }
 
-fn patience(is_promotion: bool) -> Duration {
+fn timeout(is_promotion: bool) -> Duration {
     // Tests set a shorter timeout.
     let given = std::env::var("CRM_HANDLER_PATIENCE_MS").ok().and_then(|text| text.parse().ok());
     match given {
@@ -86,12 +92,11 @@ fn patience(is_promotion: bool) -> Duration {
 /// promotion may hold. DRBD 9 lists no devices there.
 fn is_primary(call: &Call) -> bool {
     let file = std::fs::read_to_string("/proc/drbd").unwrap_or_default();
-    serves(&file, &call.minors).unwrap_or_else(|| {
-        crm_agents::agents::drbd::picture(TOOL_TIMEOUT)
-            .ok()
-            .and_then(|picture| Some(picture.get(&call.resource)?.role == Role::Primary))
-            .unwrap_or(false)
-    })
+    if let Some(is_primary) = serves(&file, &call.minors) {
+        return is_primary;
+    }
+    let Ok(state) = crm_agents::agents::drbd::picture(TOOL_TIMEOUT) else { return false };
+    state.get(&call.resource).is_some_and(|resource| resource.role == Role::Primary)
 }
 
 /// Whether /proc/drbd shows the resource as Primary; `None` if it lists none of these devices. All
@@ -103,7 +108,7 @@ fn serves(file: &str, minors: &[u32]) -> Option<bool> {
 }
 
 /// Records the peer's copy as stale. Returns the peer and the exit code.
-fn record(call: &Call) -> Result<(NodeId, u8), HandlerError> {
+fn mark_peer_stale(call: &Call) -> Result<(NodeId, u8), HandlerError> {
     if call.resource.is_empty() {
         let what = "expected DRBD_RESOURCE in the environment, found none";
         return Err(HandlerError::Permanent(what.to_owned()));
@@ -111,25 +116,25 @@ fn record(call: &Call) -> Result<(NodeId, u8), HandlerError> {
     let host = call.peer.as_ref().map_err(|why| HandlerError::Permanent(why.clone()))?;
     let (mut client, view) = connect(call, None)?;
     let peer = view.node(host)?;
-    check_may_ban(&view)?;
-    let could_take_over = |it: &NodeStatus| it.state == NodeState::Online && !it.leaving;
-    if view.status.nodes.iter().any(|it| it.id == peer && could_take_over(it)) {
+    check_may_mark(&view)?;
+    let could_take_over = |node: &NodeStatus| node.state == NodeState::Online && !node.leaving;
+    if view.status.nodes.iter().any(|node| node.id == peer && could_take_over(node)) {
         std::thread::sleep(REPORT_TIME);
     }
-    let ban = Command::Ban {
+    let mark = Command::Ban {
         group: view.group.clone(),
         node: peer.clone(),
         by: view.me.clone(),
         reason: format!("{} lost its connection to {} while it served", peer, view.me),
     };
-    commit(&mut client, ban)?;
+    commit(&mut client, mark)?;
     let code = if is_dead(&view, &peer) { DEAD } else { OUTDATED };
     Ok((peer, code))
 }
 
 /// Checks what the coordinator will check again, in order to fail sooner and with a clearer
 /// message.
-fn check_may_ban(view: &ClusterView) -> Result<(), HandlerError> {
+fn check_may_mark(view: &ClusterView) -> Result<(), HandlerError> {
     let group = view
         .group()
         .ok_or_else(|| HandlerError::Transient("the group is not known yet".to_owned()))?;

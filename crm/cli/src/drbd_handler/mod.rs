@@ -1,7 +1,7 @@
 //! DRBD's handlers, called by the kernel under the names `crm-fence-peer` and `crm-unfence-peer`.
 //!
-//! DRBD suspends I/O, or a promotion, until `crm-fence-peer` exits. The handler succeeds only after the cluster has committed that the peer's copy is
-//! stale.
+//! DRBD suspends I/O, or a promotion, until `crm-fence-peer` exits. The handler succeeds only after
+//! the cluster has committed that the peer's copy is stale.
 
 mod cluster;
 pub(crate) use cluster::copies_of;
@@ -59,13 +59,14 @@ fn minors(text: &str) -> Vec<u32> {
     text.split_whitespace().filter_map(|minor| minor.parse().ok()).collect()
 }
 
-/// The lost peer. DRBD 9 passes its node id and a name for every id; 8.4 has one peer and passes its name. A list of several peers is an error:
-/// treating all as lost would mark good copies as stale.
+/// The lost peer. DRBD 9 passes its node id and a name for every id; 8.4 has one peer and passes
+/// its name. A list of several peers is an error: treating all as lost would mark good copies as
+/// stale.
 fn peer(variable: impl Fn(&str) -> Option<String>) -> Result<String, String> {
-    let (names, of) = match variable("DRBD_PEER_NODE_ID") {
+    let (names, source) = match variable("DRBD_PEER_NODE_ID") {
         Some(id) => {
-            let of = format!("DRBD_NODE_ID_{}", id.trim());
-            (variable(&of), of)
+            let source = format!("DRBD_NODE_ID_{}", id.trim());
+            (variable(&source), source)
         }
         None => match variable("DRBD_PEER") {
             Some(names) => (Some(names), "DRBD_PEER".to_owned()),
@@ -75,14 +76,15 @@ fn peer(variable: impl Fn(&str) -> Option<String>) -> Result<String, String> {
     let names = names.unwrap_or_default();
     match names.split_whitespace().collect::<Vec<_>>().as_slice() {
         [name] => Ok((*name).to_owned()),
-        [] => Err(format!("expected the name of the peer in {of}, found none")),
+        [] => Err(format!("expected the name of the peer in {source}, found none")),
         several => {
-            Err(format!("expected the name of one peer in {of}, found {}", several.join(" ")))
+            Err(format!("expected the name of one peer in {source}, found {}", several.join(" ")))
         }
     }
 }
 
-/// Logs to standard error and to the kernel log, where DRBD's own messages are. The kernel discards a handler's output.
+/// Logs to standard error and to the kernel log, where DRBD's own messages are. The kernel discards
+/// a handler's output.
 fn log(name: &str, text: &str) {
     let line = format!("{name}: {}", text.replace('\n', "; "));
     let _ = writeln!(std::io::stderr(), "{line}");

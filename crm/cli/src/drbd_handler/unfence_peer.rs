@@ -2,8 +2,8 @@
 //! (`after-resync-target`), just before that copy becomes UpToDate; 9 calls it as `unfence-peer`.
 //!
 //! DRBD waits for its handlers, so a detached process does the work: it waits until DRBD reports
-//! the copy as UpToDate, and then asks the cluster to lift the ban. The coordinator accepts the
-//! target's check only during an upgrade, from releases whose owners do not check.
+//! the copy as UpToDate, and then asks the cluster to remove the stale mark. The coordinator
+//! accepts the target's check only during an upgrade, from releases whose owners do not check.
 //!
 //! The owner's daemon therefore calls it periodically (`--once GROUP`), unless the agent reports
 //! the copies itself.
@@ -13,7 +13,7 @@ use super::{Call, log};
 use crm_collections::SortedSet;
 use crm_core::data::command::Command;
 use crm_core::types::id::{GroupId, NodeId};
-use crm_drbd::state::{Connection, Disk, Peer, Role};
+use crm_drbd::state::{Connection, Disk, DrbdState, Peer, Role};
 use crm_drbd::{Eligibility, RecordWord, Resource};
 use std::ffi::OsString;
 use std::os::unix::process::CommandExt;
@@ -25,27 +25,29 @@ const NAME: &str = "crm-unfence-peer";
 const NOW: &str = "--now";
 /// Marks a call from the daemon; the group follows.
 const ONCE: &str = "--once";
-const PATIENCE: Duration = Duration::from_secs(120);
+/// How long the detached process keeps trying.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(120);
 /// Timeout for each DRBD tool.
 const TOOL_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(super) fn run(call: &Call, args: &[OsString]) -> u8 {
-    if let (Some(word), Some(group)) = (args.get(1), args.get(2).and_then(|name| name.to_str()))
-        && word == ONCE
+    let mode = args.get(1);
+    if mode.is_some_and(|mode| mode == ONCE)
+        && let Some(group) = args.get(2).and_then(|name| name.to_str())
     {
-        // Failures are not logged: the reason for the ban was logged when it was placed.
-        return match lift(call, Some(group.into())) {
-            Ok(said) => {
-                log(NAME, &format!("group {group}: {said}"));
+        // Failures are not logged: the reason for the stale mark was logged when it was set.
+        return match remove_stale_marks(call, Some(group.into())) {
+            Ok(message) => {
+                log(NAME, &format!("group {group}: {message}"));
                 0
             }
             Err(_) => 1,
         };
     }
-    if args.get(1).is_some_and(|word| word == NOW) {
-        return match retry(PATIENCE, || lift(call, None)) {
-            Ok(said) => {
-                log(NAME, &format!("{}: {said}", call.resource));
+    if mode.is_some_and(|mode| mode == NOW) {
+        return match retry(RETRY_TIMEOUT, || remove_stale_marks(call, None)) {
+            Ok(message) => {
+                log(NAME, &format!("{}: {message}", call.resource));
                 0
             }
             Err(reason) => {
@@ -69,7 +71,8 @@ fn detach() -> std::io::Result<()> {
     command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().map(drop)
 }
 
-fn lift(call: &Call, group: Option<GroupId>) -> Result<String, HandlerError> {
+/// Removes the marks of the copies that are in sync. Returns the message for the log.
+fn remove_stale_marks(call: &Call, group: Option<GroupId>) -> Result<String, HandlerError> {
     if call.resource.is_empty() && group.is_none() {
         return Err(HandlerError::Permanent(
             "expected DRBD_RESOURCE in the environment, found none".to_owned(),
@@ -77,58 +80,69 @@ fn lift(call: &Call, group: Option<GroupId>) -> Result<String, HandlerError> {
     }
     let is_for_all_copies = group.is_some();
     let (mut client, view) = connect(call, group)?;
-    let banned = view.group().map(|group| group.bans.clone()).unwrap_or_default();
-    let owner = view.group().and_then(|group| group.owner.as_ref());
-    if banned.is_empty() {
+    let marks = view.group().map(|group| group.bans.clone()).unwrap_or_default();
+    if marks.is_empty() {
         return Ok("no copy is banned".to_owned());
     }
-    let picture =
-        crm_agents::agents::drbd::picture(TOOL_TIMEOUT).map_err(HandlerError::Transient)?;
-    let stale: SortedSet<NodeId> = banned.keys().cloned().collect();
-    // The ban covers the whole group, so all of its DRBD resources must be in sync.
-    let check = |node: &NodeId| {
-        view.copies.iter().try_for_each(|name| {
-            let resource = picture.get(name);
-            let resource = resource
-                .ok_or_else(|| HandlerError::Transient(format!("{name} is not up here")))?;
-            let resource = view.by_node(resource);
-            let is_other_node = |peer: &String| view.node(peer).is_ok_and(|it| it != *node);
-            if *node != view.me && resource.peers.keys().all(is_other_node) {
-                return Err(HandlerError::Transient(format!("{name} has no connection to {node}")));
-            }
-            check_in_sync(&resource, &view.me, node, &stale, owner)
-        })
-    };
+    let state = crm_agents::agents::drbd::picture(TOOL_TIMEOUT).map_err(HandlerError::Transient)?;
+    let stale: SortedSet<NodeId> = marks.keys().cloned().collect();
 
-    let (mut said, mut failure) = (Vec::new(), None);
-    for (node, ban) in banned {
-        let is_checked_here = is_for_all_copies && !view.copies.is_empty();
-        if !is_checked_here && !concerns(call, &view, &node) {
+    let checks_every_node = is_for_all_copies && !view.copies.is_empty();
+    let (mut messages, mut failure) = (Vec::new(), None);
+    for (node, mark) in marks {
+        if !checks_every_node && !concerns(call, &view, &node) {
             continue;
         }
-        let group = view.group.clone();
-        match check(&node) {
-            Ok(()) => said.push(commit(&mut client, Command::LiftBan { group, node, ban })?),
+        match check_all_resources(&view, &state, &node, &stale) {
+            Ok(()) => {
+                let command = Command::LiftBan { group: view.group.clone(), node, ban: mark };
+                messages.push(commit(&mut client, command)?);
+            }
             Err(error) => failure = Some(error),
         }
     }
     match failure {
         Some(error) => Err(error),
-        None if said.is_empty() => Ok("no copy of this resource is marked as stale".to_owned()),
-        None => Ok(said.join("; ")),
+        None if messages.is_empty() => Ok("no copy of this resource is marked as stale".to_owned()),
+        None => Ok(messages.join("; ")),
     }
 }
 
+/// A stale mark covers the whole group, so all of its DRBD resources must be in sync on `node`.
+fn check_all_resources(
+    view: &ClusterView,
+    state: &DrbdState,
+    node: &NodeId,
+    stale: &SortedSet<NodeId>,
+) -> Result<(), HandlerError> {
+    let owner = view.group().and_then(|group| group.owner.as_ref());
+    let is_other_node = |peer: &String| view.node(peer).is_ok_and(|other| other != *node);
+    for name in &view.copies {
+        let Some(resource) = state.get(name) else {
+            return Err(HandlerError::Transient(format!("{name} is not up here")));
+        };
+        let resource = view.by_node(resource);
+        if *node != view.me && resource.peers.keys().all(is_other_node) {
+            return Err(HandlerError::Transient(format!("{name} has no connection to {node}")));
+        }
+        check_in_sync(&resource, &view.me, node, stale, owner)?;
+    }
+    Ok(())
+}
+
+/// Whether the node is this one, or the peer that DRBD's call is about.
 fn concerns(call: &Call, view: &ClusterView, node: &NodeId) -> bool {
     let peer = || call.peer.as_ref().ok().and_then(|host| view.node(host).ok());
     *node == view.me || peer().as_ref() == Some(node)
 }
 
-/// Checks that `node`'s copy is in sync: both ends are connected and UpToDate. With three copies, two can be equal and both stale, so only a copy that
-/// is not recorded as stale counts as the reference.
+/// Checks that `node`'s copy is in sync: both ends are connected and UpToDate. With three copies,
+/// two can be equal and both stale, so only a copy that is not recorded as stale counts as the
+/// reference.
 ///
-/// A diskless Primary that owns the group counts too. It lost its disk while serving, and DRBD only lets it continue through a copy that has all its
-/// writes. Otherwise that good copy would stay banned if the owner then died.
+/// A diskless Primary that owns the group counts too. It lost its disk while serving, and DRBD only
+/// lets it continue through a copy that has all its writes. Otherwise that good copy would keep its
+/// stale mark if the owner then died.
 fn check_in_sync(
     resource: &Resource,
     me: &NodeId,
@@ -139,45 +153,46 @@ fn check_in_sync(
     if has_no_copy(resource, me, node) {
         return Ok(());
     }
-    let here = node == me;
-    let is_serving = !here && resource.role == Role::Primary && owner == Some(me);
+    let is_own_copy = node == me;
+    let is_serving = !is_own_copy && resource.role == Role::Primary && owner == Some(me);
     let answer = crm_drbd::eligibility::eligibility(resource, RecordWord::Silent);
     if let Eligibility::No(reason) | Eligibility::Unknown(reason) = answer
         && !is_serving
     {
         return Err(HandlerError::Transient(reason));
     }
-    if !here && stale.contains(me) {
+    if !is_own_copy && stale.contains(me) {
         return Err(HandlerError::Transient(
             "the copy on this node is itself recorded as stale".to_owned(),
         ));
     }
     // 8.4 has one peer and may call it by another name than the node's.
-    let counts = |name: &str| match resource.peers.len() {
-        1 if !here => true,
-        _ if here => !stale.iter().any(|stale| stale.as_str() == name),
-        _ => node.as_str() == name,
+    let has_one_peer = resource.peers.len() == 1;
+    let is_relevant = |name: &str| {
+        if is_own_copy {
+            !stale.iter().any(|marked| marked.as_str() == name)
+        } else {
+            has_one_peer || node.as_str() == name
+        }
     };
     let serves_from_here = |name: &str, peer: &Peer| {
         let is_owner = |owner: &NodeId| {
-            owner != me
-                && !stale.contains(owner)
-                && (resource.peers.len() == 1 || owner.as_str() == name)
+            owner != me && !stale.contains(owner) && (has_one_peer || owner.as_str() == name)
         };
-        here && peer.role == Role::Primary && owner.is_some_and(is_owner)
+        is_own_copy && peer.role == Role::Primary && owner.is_some_and(is_owner)
     };
-    let same = resource.peers.iter().any(|(name, peer)| {
+    let is_in_sync = resource.peers.iter().any(|(name, peer)| {
         let good = |disk: &Disk| match disk {
             Disk::UpToDate => true,
             Disk::Diskless => serves_from_here(name, peer),
             _ => false,
         };
-        counts(name)
+        is_relevant(name)
             && peer.connection == Connection::Connected
             && !peer.volumes.is_empty()
             && peer.volumes.values().all(|volume| good(&volume.disk))
     });
-    match (same, here) {
+    match (is_in_sync, is_own_copy) {
         (true, _) => Ok(()),
         (false, true) => {
             Err(HandlerError::Transient("it is not connected to an up-to-date copy".to_owned()))
@@ -188,8 +203,8 @@ fn check_in_sync(
     }
 }
 
-/// A tiebreaker has no copy that could be stale. Its ban is lifted only while there is a Primary: until
-/// then it may be one of the bans by which `crm promote --stale` lets a node start.
+/// A tiebreaker has no copy that could be stale. Its mark is removed only while there is a Primary:
+/// until then it may be one of the marks by which `crm promote --stale` lets a node start.
 fn has_no_copy(resource: &Resource, me: &NodeId, node: &NodeId) -> bool {
     let is_diskless = match node == me {
         true => resource.is_diskless_by_design(),
