@@ -8,7 +8,7 @@ use crm_collections::SortedMap;
 use crm_core::Input;
 use crm_core::data::command::{Command, Outcome};
 use crm_core::data::preview::Preview;
-use crm_core::types::id::{Epoch, GroupId, NodeId, RequestId};
+use crm_core::types::id::{Epoch, GroupId, RequestId};
 
 /// What operators wait for.
 #[derive(Clone, Debug, Default)]
