@@ -7,6 +7,7 @@ use crm_tests::machines::{Laboratory, Specification};
 
 use crate::line_writer::WRITER;
 use crate::minimal_nodes::{FENCED, LONG, Light, Parts, WRITTEN};
+use crate::resource_files::guests_have_drbd_9;
 
 /// I8: it serves through its peer, says so, goes where the good copy is by policy, and does not come back
 /// before it has one.
@@ -76,20 +77,48 @@ fn i8_a_disk_that_is_pulled_out_is_served_through_the_peer_until_policy_moves_it
     light.assert_kept(acknowledged);
 }
 
-/// DRBD answers every read with an error when the Primary without a disk loses its peer as well. The machine is not
+/// With our file for DRBD 8.4, a Primary without disk and peer suspends its I/O. Its stop hangs, so it is fenced.
+#[test]
+#[ignore = "long: one to three minutes; tests/run machines-long"]
+fn i8_a_suspended_primary_without_disk_and_peer_is_fenced() {
+    if guests_have_drbd_9() {
+        return;
+    }
+    let mut light = pair();
+    let acknowledged = lose_disk_and_peer(&mut light);
+    let cut = Instant::now();
+    light.node("alpha").until("drbdsetup status r0 | grep suspended:no-data", LONG).unwrap();
+
+    light.wait_served_by("beta");
+    println!("served by the good copy after {:.1} s", cut.elapsed().as_secs_f32());
+    light.assert_kept(acknowledged);
+    wait_lines(&mut light, acknowledged);
+    let fenced = Vec::from_iter(light.lab.power().requests().into_iter().map(|it| it.target));
+    assert_eq!(fenced, ["alpha"]);
+}
+
+/// Returns the number of the last line that was acknowledged before the peer was lost.
+fn lose_disk_and_peer(light: &mut Light) -> u64 {
+    light.node("alpha").unplug_disk(1).unwrap();
+    light.node("alpha").until("drbdadm dstate r0 | grep -q ^Diskless/", LONG).unwrap();
+    let before = light.acknowledged();
+    let acknowledged = wait_lines(light, before);
+    // DRBD's cable; heartbeats have another one.
+    light.lab.link(1).cut_both("alpha", "beta");
+    acknowledged
+}
+
+/// By its default, DRBD answers every read with an error when the Primary without a disk loses its peer as well. The machine is not
 /// halted for it: the group has failed, and goes where the good copy is.
 #[test]
 #[ignore = "long: one to three minutes; tests/run machines-long"]
 fn i8_a_primary_that_loses_its_disk_and_then_its_peer_gives_the_group_to_the_good_copy() {
     let mut light = pair();
-    light.node("alpha").unplug_disk(1).unwrap();
-    light.node("alpha").until("drbdadm dstate r0 | grep -q ^Diskless/", LONG).unwrap();
-    let before = light.acknowledged();
-    let acknowledged = wait_lines(&mut light, before);
+    let default = "drbdsetup resource-options r0 --on-no-data-accessible=io-error";
+    light.node("alpha").ok(default).unwrap();
+    let acknowledged = lose_disk_and_peer(&mut light);
 
     let cut = Instant::now();
-    // DRBD's cable; heartbeats have another one.
-    light.lab.link(1).cut_both("alpha", "beta");
     let told = "crm events | grep resource-failed | grep 'no good copy of it can be reached'";
     let told = light.node("alpha").until(told, LONG).unwrap();
     println!("{:.1} s: {}", cut.elapsed().as_secs_f32(), told.trim());

@@ -63,7 +63,8 @@ pub(crate) fn for_guests(text: String) -> String {
     }
     let fencing = text.lines().find(|line| line.starts_with("    fencing ")).unwrap();
     let net = format!("  options {{\n    auto-promote no;\n  }}\n  net {{\n{fencing}");
-    text.replace(fencing, "")
+    text.replace("  options {\n    on-no-data-accessible suspend-io;\n  }\n", "")
+        .replace(fencing, "")
         .replace("  net {", &net)
         .replace("after-resync-target", "unfence-peer")
         .replace("-peer.sh", "-peer.9.sh")
