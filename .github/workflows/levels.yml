@@ -1,0 +1,50 @@
+name: levels
+
+on:
+  schedule:
+    - cron: "17 2 * * 6"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  level:
+    runs-on: ubuntu-latest
+    timeout-minutes: 360
+    strategy:
+      fail-fast: false
+      matrix:
+        # Left out: `load` needs a quiet machine, `drbd-9` its modules, and `stores` and `aarch64`
+        # micromamba. The workflow `tests` runs `lints`.
+        level:
+          - unit
+          - simulation
+          - namespaces
+          - upgrade
+          - machines
+          - fuzz
+          - standbys
+          - stalls
+          - operator
+          - imports
+          - replicas
+          - page
+          - postgresql
+          - long
+          - machines-long
+          - storage
+          - debian-13
+          - release
+    container:
+      image: rust:1-bookworm
+      options: --privileged --init --volume /dev:/dev
+    env:
+      CARGO_INCREMENTAL: "0"
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: rustup component add clippy rustfmt
+      - run: tests/run ${{ matrix.level }}
