@@ -23,7 +23,7 @@ pub(super) fn translate(cib: &Cib<'_>, draft: &mut Draft) {
     }
     for node in &cib.nodes {
         let standby = format!("run `crm standby {}` once the cluster is up", node.name);
-        let maintenance = "only the whole cluster can be in maintenance: `crm maintenance on`";
+        let maintenance = "a node cannot be in maintenance; use `crm maintenance on` for its groups or the cluster";
         for (name, advice) in [("standby", standby.as_str()), ("maintenance", maintenance)] {
             if let Some(pair) = node.attributes.take(name)
                 && boolean(pair.value) != Some(false)

@@ -49,7 +49,7 @@ const KEYWORDS: &[(&str, Kind, &str)] = &[
     (
         "garp_master_refresh",
         CHANGED,
-        "an address is announced when it arrives and when a link or a node returns, but not periodically",
+        "an address is announced when it arrives, when a link or a node returns, and once a minute",
     ),
     (
         "garp_* gna_interval min_garp",
