@@ -6,6 +6,7 @@
 use super::execute::{known_group, known_node};
 use crate::consensus::View;
 use crate::data::command::{Outcome, refused};
+use crate::data::guard::GuardedCopy;
 use crate::data::record::Record;
 use crate::data::stale_mark::MarkKind;
 use crate::local_groups::LocalGroups;
@@ -47,6 +48,10 @@ pub(super) fn promote_stale(
     let word = |id: &NodeId| reports.get(id).and_then(|report| report.eligible.get(&group));
 
     if now.is_none() && others.iter().all(|id| banned(id).is_some()) {
+        // R46: after a mark that only expressed doubt, this copy would wait for the other one.
+        if let Some(guard) = next.guards.get_mut(&group) {
+            guard.copy = GuardedCopy::Decided;
+        }
         return Ok(format!("the copy of group {group} on {node} is already the only valid one"));
     }
     if now != ban {

@@ -1,8 +1,8 @@
 //! R46: keeps the record's entry that says which copy guards which owner.
 //!
 //! An entry begins as soon as the group has an owner and no stale mark, and is confirmed by a new
-//! check of the owner. If the owner loses its grant, the entry stays until that node has stopped the group,
-//! and it is known which copy is the newer one.
+//! check of the owner. If the owner loses its grant, the entry stays until that node has stopped the
+//! group, and it is known which copy is the newer one.
 
 use super::Planner;
 use super::data_checks::{Purpose, Question};

@@ -38,6 +38,8 @@ fn r46_the_key_is_refused_where_drbd_cannot_be_the_fence() {
 #[test]
 fn r46_only_a_group_with_the_key_has_the_shorter_time() {
     let cluster = parse(&format!("cluster: x\n{ARMED}{GROUPS}")).unwrap();
-    let times = Vec::from_iter(budget(&cluster).iter().map(|it| it.early.map(|it| it.as_millis())));
+    let times = Vec::from_iter(
+        budget(&cluster).iter().map(|group| group.early.map(|time| time.as_millis())),
+    );
     assert_eq!(times, [Some(4_000), None]);
 }

@@ -105,6 +105,30 @@ fn r46_a_copy_that_changes_while_its_owner_is_silent_is_marked() {
 }
 
 #[test]
+fn r46_an_operator_can_end_the_doubt_in_favour_of_the_former_owner() {
+    let mut lab = guarded("a", "b");
+    lab.crash(&"a".into());
+    set(&mut lab, "b", "generation", "second");
+    notice(&mut lab, "b");
+    set(&mut lab, "a", "peers", "peer=unknown");
+    ask(&mut lab, "b", 1, Command::Stop { group: "db".into() });
+    lab.run(Span::secs(60));
+    lab.boot(&"a".into());
+    lab.run(Span::secs(20));
+    assert!(is_stale(&lab, "b") && !lab.told[&NodeId::new("a")].freshest);
+
+    ask(
+        &mut lab,
+        "a",
+        2,
+        Command::PromoteStale { group: "db".into(), node: "a".into(), ban: None },
+    );
+    ask(&mut lab, "a", 3, Command::Start { group: "db".into() });
+    until(&mut lab, |lab| lab.holders("copy") == ["a"]);
+    assert!(lab.told[&NodeId::new("a")].freshest);
+}
+
+#[test]
 fn r46_a_planned_move_cuts_nothing_off_and_is_guarded_again() {
     for (owner, standby) in ORDERS {
         let mut lab = guarded(owner, standby);
