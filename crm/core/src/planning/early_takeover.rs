@@ -21,7 +21,13 @@ impl Planner {
         next: &Record,
     ) -> SortedSet<GroupId> {
         let times = next.guards.values().filter_map(|guard| pause_ends(view, &guard.owner));
-        self.plan_again_at(times.filter(|at| *at > view.env.now).min());
+        // A witness store that confirms this coordinator again does not cause a new plan.
+        let retry =
+            (!view.reaches_a_quorum(next)).then(|| view.env.now + view.env.timing.keepalive);
+        self.plan_again_at(
+            times.filter_map(|at| if at > view.env.now { Some(at) } else { retry }).min(),
+        );
+
         let groups = next.guards.keys();
         groups
             .filter(|group| early_successor(view, local, next, group).is_some())
@@ -38,7 +44,10 @@ pub(super) fn early_successor<'a>(
     group: &GroupId,
 ) -> Option<&'a NodeId> {
     let guard = valid_guard(view, local, next, group).ok()?;
-    (view.env.now >= pause_ends(view, &guard.owner)?).then_some(&guard.standby)
+    let is_due = view.env.now >= pause_ends(view, &guard.owner)?;
+
+    // A coordinator outlives its quorum by a lease. Its takeover would be logged, but not committed.
+    (is_due && view.reaches_a_quorum(next)).then_some(&guard.standby)
 }
 
 /// The entry that allows an early takeover, or why there is none.

@@ -49,6 +49,22 @@ fn r46_the_standby_takes_over_after_the_tolerated_pause_and_other_groups_wait() 
 }
 
 #[test]
+fn r46_a_coordinator_without_a_quorum_announces_no_takeover() {
+    let mut lab = Lab::new("none P=0 a+ b+ c+ | db@a,b:only:early:of=copy");
+    for node in ["a", "b"] {
+        set(&mut lab, node, "peers", "peer=current");
+        set(&mut lab, node, "generation", &format!("first-of-{node}"));
+    }
+    lab.run(Span::secs(15));
+    assert_eq!((lab.coordinators(), not_early(&lab)), (["b".to_owned()].into(), None));
+
+    lab.crash(&"c".into());
+    lab.crash(&"a".into());
+    lab.run(EARLY);
+    assert_eq!(logged(&lab, "early takeover"), 0, "{:#?}", lab.log);
+}
+
+#[test]
 fn r46_a_doubt_or_a_lack_of_a_successor_leaves_the_watchdog_wait() {
     type Doubt = fn(&mut Lab, &str, &str);
     let doubts: [(Doubt, Option<NotEarly>); 5] = [
