@@ -59,6 +59,7 @@ fn r46_a_coordinator_without_a_quorum_announces_no_takeover() {
     assert_eq!((lab.coordinators(), not_early(&lab)), (["b".to_owned()].into(), None));
 
     lab.crash(&"c".into());
+    lab.run(Span::millis(500));
     lab.crash(&"a".into());
     lab.run(EARLY);
     assert_eq!(logged(&lab, "early takeover"), 0, "{:#?}", lab.log);
