@@ -28,7 +28,11 @@ fn row(entry: &str) -> Option<String> {
         let marks = wording.match_indices(mark).map(|(at, _)| at);
         marks.into_iter().find(|at| !wording[..*at].ends_with('\\'))
     });
-    let text = wording[..end.min()?].replace("{}", "…").replace('|', "\\|").replace("\\\"", "\"");
+    let text = wording[..end.min()?]
+        .replace("{}", "…")
+        .replace(":#}", "}")
+        .replace('|', "\\|")
+        .replace("\\\"", "\"");
     let (severity, code, fields) =
         (severity.to_lowercase(), kebab_case(variant), fields.join(", "));
     (!kind.is_empty())

@@ -241,13 +241,13 @@ fn r33_a_running_replicated_group_is_removed_only_outside_a_maintenance() {
 #[test]
 fn r33_a_maintenance_begins_only_after_a_removed_disk_has_stopped() {
     let mut lab = pair("a", "b");
-    lab.stop_takes = Span::secs(12);
+    lab.stop_takes = Span::secs(2);
     apply(&mut lab, "a", 1, "device a b | web@a,b");
     lab.run(Span::secs(1));
-    for has_stopped in [false, true] {
-        ask(&mut lab, "a", 2, Command::Maintenance { on: true, lasts: None });
+    for (request, has_stopped) in [(2, false), (3, true)] {
+        ask(&mut lab, "a", request, Command::Maintenance { on: true, lasts: None });
         lab.run(Span::secs(25));
-        assert_eq!(lab.record().intents.maintenance.is_some(), has_stopped, "{:?}", lab.replies);
-        lab.run(Span::secs(30));
+        assert_eq!(lab.record().intents.maintenance.is_some(), has_stopped, "{:#?}", lab.log);
+        assert!(lab.holders("copy").is_empty());
     }
 }
