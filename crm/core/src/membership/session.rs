@@ -128,7 +128,15 @@ impl Session {
     /// Makes a proven incarnation the live one.
     pub(crate) fn admit(&mut self, incarnation: Incarnation, next_number: u64) {
         let at = self.pending.iter().position(|(run, _)| run.incarnation == incarnation);
-        self.live = at.and_then(|at| self.pending.remove(at)).map(|(run, _)| run);
+        let mut admitted = at.and_then(|at| self.pending.remove(at)).map(|(run, _)| run);
+        // It may have been live before a clone replaced it, and that window is forgotten.
+        if let Some(run) = &mut admitted
+            && self.live.is_some()
+        {
+            run.window.refuse_earlier_numbers();
+        }
+        self.live = admitted;
+
         // A pending incarnation may be an earlier instance whose packets are still in transit. It
         // too must see a packet that is sent from now on.
         self.pending.iter_mut().for_each(|(_, mark)| *mark = next_number);
@@ -186,6 +194,10 @@ impl Window {
         true
     }
 
+    fn refuse_earlier_numbers(&mut self) {
+        self.bits.fill(u64::MAX);
+    }
+
     fn is_set(&self, number: u64) -> bool {
         let at = number % WINDOW_BITS;
         self.bits.get((at / 64) as usize).is_some_and(|word| word >> (at % 64) & 1 == 1)
@@ -206,6 +218,23 @@ impl Window {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn i9_an_incarnation_that_is_admitted_again_accepts_none_of_its_old_packets() {
+        let [mine, original, clone] = [1, 2, 3].map(Incarnation);
+        let mut session = Session::new();
+        let judge = |session: &mut Session, sender, number| {
+            session.judge(mine, 1, sender, number, Some(mine), 1)
+        };
+        for (sender, first) in [(original, 1), (clone, 1), (original, 100)] {
+            assert_eq!(judge(&mut session, sender, first), PacketVerdict::Answer);
+            assert_eq!(judge(&mut session, sender, first + 1), PacketVerdict::Proven);
+            session.admit(sender, 1);
+            assert_eq!(judge(&mut session, sender, first + 3), PacketVerdict::Fresh);
+            assert_eq!(judge(&mut session, sender, first + 2), PacketVerdict::Fresh);
+        }
+        assert_eq!(judge(&mut session, original, 4), PacketVerdict::Replay);
+    }
 
     const ME: Incarnation = Incarnation(100);
     const A: Incarnation = Incarnation(1);
