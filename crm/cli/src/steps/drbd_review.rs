@@ -267,7 +267,8 @@ fn shared_networks(cluster: &Cluster, configuration: &Configuration) -> Vec<Stri
         for resource in configuration.resources.iter().filter(|it| promoted.contains(&it.name)) {
             let mut policies =
                 resource.between_copies().map(|it| conf::fencing_policy(resource, it));
-            let suspends = policies.all(|it| it.is_some_and(|it| it.value == conf::SAFE_POLICY));
+            let suspends =
+                policies.all(|found| found.is_some_and(|policy| policy.value == conf::SAFE_POLICY));
             let mut own = resource.hosts.iter().filter_map(|host| Some(host.address.as_ref()?.ip));
             let shared = own.find(|ip| addresses.iter().any(|it| contains(it, *ip) == Some(true)));
             lines.extend(shared.filter(|_| !suspends).map(|ip| {

@@ -53,8 +53,9 @@ impl Prechecks {
         let mut objections = Vec::from_iter(checks.iter().filter_map(NodeCheck::objection));
 
         let moved = preview.groups.iter().filter(|it| it.effect == Impact::Moves);
-        for group in
-            moved.filter_map(|it| find_group(status, &it.group)).filter(|it| it.change_waits)
+        for group in moved
+            .filter_map(|step| find_group(status, &step.group))
+            .filter(|group| group.change_waits)
         {
             let text = format!(
                 "the new definition of {} does not start, and a move would use it",
