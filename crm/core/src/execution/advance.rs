@@ -36,7 +36,7 @@ impl GroupState {
         for _ in 0..16 + 8 * self.resources.len() {
             self.review_fallback(now, duties);
             let may_start = !self.awaits_other_stops && !self.awaits_fallback();
-            let step = next_step::act(self).filter(|it| may_start || !matches!(it, Step::Start(_)));
+            let step = next_step::act(self).filter(|step| may_start || !step.is_for_start());
             let allowed = self.allowed(now, step);
             let allowed = allowed.filter(|step| !self.drains_before(now, *step, rules, duties));
             let Some(step) = allowed.or_else(|| next_step::check(self, now)) else { break };
@@ -99,7 +99,7 @@ impl GroupState {
                 self.open(now, i, Action::Stop, duties);
             }
             Step::Check(i) => self.open(now, i, Action::Status, duties),
-            Step::Cancel(i) => {
+            Step::Cancel(i) | Step::CancelForStart(i) => {
                 if let Some(open) = &mut self.resources[i].open {
                     open.cancelled = true;
                     duties.outputs.push_back(ExecuteOutput::Cancel { op: open.op });

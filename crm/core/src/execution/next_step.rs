@@ -21,10 +21,18 @@ pub(super) enum Step {
     Check(usize),
     /// Kill the operation that is open.
     Cancel(usize),
+    /// The same, to make way for a start. While that start has to wait, so does this step.
+    CancelForStart(usize),
     /// Decide how to handle a failure.
     Judge(usize),
     /// Everything that had to go down once is down: take the new definition, count the restart.
     Landed,
+}
+
+impl Step {
+    pub(super) fn is_for_start(self) -> bool {
+        matches!(self, Step::Start(_) | Step::CancelForStart(_))
+    }
 }
 
 /// A status check that is due. It comes after all other steps.
@@ -103,7 +111,7 @@ fn start(group: &GroupState, i: usize) -> Option<Step> {
     } else if group.busy(i).is_none() {
         Some(Step::Start(i))
     } else {
-        free(group, i)
+        uncancelled(group, i).map(Step::CancelForStart)
     }
 }
 
@@ -133,7 +141,12 @@ fn quiet(group: &GroupState, floor: usize) -> Option<Step> {
 
 /// Cancels the open operation on a resource, once.
 fn free(group: &GroupState, i: usize) -> Option<Step> {
+    uncancelled(group, i).map(Step::Cancel)
+}
+
+/// The resource whose open operation is in the way of this one.
+fn uncancelled(group: &GroupState, i: usize) -> Option<usize> {
     let busy = group.busy(i)?;
     let open = group.resources[busy].open.as_ref()?;
-    (!open.cancelled).then_some(Step::Cancel(busy))
+    (!open.cancelled).then_some(busy)
 }

@@ -111,7 +111,9 @@ impl GroupState {
 
         let waits = self.order.waits_until().is_some();
         step.filter(|step| match step {
-            Step::Start(_) => !waits && self.order.others.missing_base.is_none(),
+            Step::Start(_) | Step::CancelForStart(_) => {
+                !waits && self.order.others.missing_base.is_none()
+            }
             Step::Stop(_) | Step::Cancel(_) => !waits,
             Step::Repeat(_) | Step::Check(_) | Step::Judge(_) | Step::Landed => true,
         })

@@ -99,6 +99,21 @@ fn r34_groups_that_both_lose_and_gain_stop_before_either_starts() {
 }
 
 #[test]
+fn r34_a_start_that_waits_does_not_cancel_one_check_after_another() {
+    let mut lab = settled("device a b c | g@a:of=x h@b:of=y");
+    lab.hanging_calls.insert("a".into());
+    apply(&mut lab, "b", 1, "device a b c | g@a:of=v h@b:of=port1,w");
+    lab.run(Span::secs(5));
+    assert!(lab.holders("y").is_empty() && lab.holders("port1").is_empty(), "{:#?}", lab.log);
+
+    lab.cancelled_calls = 0;
+    let (group, resource) = ("h".into(), "port1".into());
+    lab.handle(&"b".into(), Input::Changed { group, resource, what: String::new() });
+    lab.run(Span::secs(2));
+    assert_eq!(lab.cancelled_calls, 0);
+}
+
+#[test]
 fn r34_a_group_waits_for_the_stop_of_a_silent_owner() {
     let mut lab = settled("device a b c | g@a:of=x h@b:of=y");
     lab.fence_fails = true;

@@ -90,6 +90,7 @@ pub(crate) struct Lab {
     pub(crate) asked_to_start: Vec<(NodeId, String, SortedMap<NodeId, Stored>)>,
     /// How long a stop takes.
     pub(crate) stop_takes: Span,
+    pub(crate) cancelled_calls: usize,
     /// Whose watchdog somebody else has open: so many tries to feed it fail.
     pub(crate) busy_dogs: SortedMap<NodeId, u32>,
     /// Disks that take longer than the others.
@@ -181,6 +182,7 @@ impl Lab {
             watching: false,
             asked_to_start: vec![],
             stop_takes: Span::millis(20),
+            cancelled_calls: 0,
             busy_dogs: SortedMap::new(),
             slow_disks: SortedMap::new(),
             loses: None,
@@ -411,6 +413,7 @@ impl Lab {
                         self.handle(name, Input::Fenced { request, result });
                     }
                 }
+                Output::Cancel { .. } => self.cancelled_calls += 1,
                 Output::PowerOn { target } => self.boot(&target),
                 Output::StartCheck(order) => {
                     let (run, health) = (order.run, Health::Passing);
