@@ -124,13 +124,17 @@ impl Executor {
         own: &NodeId,
     ) -> SortedMap<GroupId, GroupReport> {
         let mut reports = self.reports();
-        for spec in cluster.groups.iter().filter(|it| it.resources.iter().any(Resource::has_copies))
-        {
+        for spec in &cluster.groups {
             let (Some(group), Some(report)) =
                 (self.groups.get(&spec.id), reports.get_mut(&spec.id))
             else {
                 continue;
             };
+            // While an edit waits, a disk that it removes is still written.
+            if !spec.resources.iter().any(Resource::has_copies) && report.held_edit().is_none() {
+                continue;
+            }
+
             let nodes: Vec<NodeId> = cluster.nodes.iter().map(|node| node.id.clone()).collect();
             // A later edit may allow any node that has a copy, so its copy needs a mark too.
             let has_copy = |node| spec.may_run_on(node) || group.has_copy_on(node, &nodes);

@@ -2,6 +2,7 @@
 
 use crate::protocol::cluster::Lab;
 use crate::protocol::common_steps::{apply, ask, logged, until};
+use crate::protocol::readiness::{checked, checking};
 use crm_core::data::command::{Command, Outcome};
 use crm_core::types::time::Span;
 use crm_core::{Input, Shutdown};
@@ -249,5 +250,19 @@ fn r33_a_maintenance_begins_only_after_a_removed_disk_has_stopped() {
         lab.run(Span::secs(25));
         assert_eq!(lab.record().intents.maintenance.is_some(), has_stopped, "{:#?}", lab.log);
         assert!(lab.holders("copy").is_empty());
+    }
+}
+
+#[test]
+fn r33_a_removed_disk_gets_marks_while_its_edit_waits() {
+    let mut lab = checked("device a b | db@a,b:of=copy,server", &["a", "b"]);
+    apply(&mut lab, "a", 1, "device a b | db@a,b:of=typo");
+    checking(&mut lab, &["a", "b"], 4);
+    assert_eq!(lab.holders("copy"), ["a"]);
+
+    for (report, is_marked) in [("peer=behind", true), ("peer=current", false)] {
+        set(&mut lab, "a", "peers", report);
+        notice(&mut lab, "a");
+        assert_eq!(is_stale(&lab, "b"), is_marked, "{report}");
     }
 }
