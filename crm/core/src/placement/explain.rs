@@ -156,7 +156,12 @@ impl Subject<'_, '_> {
         let mut preferred = party.unit.better_than(facts, node).iter().copied();
         let is_ready = |node| party.readiness_on(facts, node) == ReadinessRank::NoObjection;
         let better = preferred.find(|node| self.objection(*node).is_none() && is_ready(*node));
-        let delay = better.and_then(|better| party.unit.failback_wait(facts, better));
+        let delay = better.and_then(|better| {
+            // A node on which the group has just failed becomes fit again by time alone.
+            let has_failed = party.groups().any(|group| facts.has_failed_on(group, better));
+            let configured = facts.groups[party.unit.leader()].spec.failback_delay;
+            party.unit.failback_wait(facts, better).or(has_failed.then_some(configured))
+        });
         let mut reasons = vec![match (better.map(|better| self.node_name(better)), delay) {
             (Some(node), Some(delay)) if party.unit.fails_back(facts) => {
                 Reason::FailbackDelayed { node, delay }
