@@ -104,15 +104,18 @@ pub(crate) fn draw(
             cell.to_owned()
         }));
     }
-    // Passing the checks says little about a node on which the group has just failed.
-    let has_failed = |node: &NodeId| {
+    // Passing the checks says little about a node that has just failed, or whose copy is stale.
+    let is_ruled_out = |node: &NodeId| {
         let exclusions = group.verdicts.iter().filter_map(|it| it.exclusion.as_ref());
         exclusions.filter(|it| it.node == *node).any(|it| {
-            matches!(it.obstacle, Obstacle::Failed { .. } | Obstacle::ExternalFault { .. })
+            matches!(
+                it.obstacle,
+                Obstacle::Failed { .. } | Obstacle::ExternalFault { .. } | Obstacle::Banned { .. }
+            )
         })
     };
     let readiness =
-        group.readiness.iter().filter(|(node, it)| it.obstacle().is_some() || !has_failed(node));
+        group.readiness.iter().filter(|(node, it)| it.obstacle().is_some() || !is_ruled_out(node));
     let readiness = readiness.flat_map(|(node, it)| {
         let head = if it.is_ready() { format!("{node}: ready") } else { format!("{node}: {it}") };
         let evidence = crm_api::standby_evidence(group, node, picture);
