@@ -233,8 +233,8 @@ pub enum Rule {
     /// R46: the entry outlives the stop of an owner that has not found the copy current. Otherwise
     /// the standby starts without what that owner wrote alone before its reboot.
     GuardOutlivesStop,
-    /// R46: the entry begins even if the standby reports nothing. Otherwise its first report is
-    /// believed, although its copy may have been resynchronised before.
+    /// R46: under an owner that may have written, the entry begins without a generation. Otherwise
+    /// the standby is believed, although its copy may have been resynchronised before.
     GuardPrecedesReport,
     /// R46: an early takeover needs a confirmed guard. Otherwise an owner whose settings let it
     /// write alone does so beside its successor.
@@ -243,11 +243,14 @@ pub enum Rule {
     /// and that node writes on.
     OnlyOwnerMarks,
     /// R46: the new owner disconnects all volumes before it promotes one. Otherwise both nodes
-    /// complete writes. The simulator's model of the agent follows this rule, and the next two.
+    /// complete writes. The simulator's model of the agent follows this rule, and the next three.
     AllVolumesAreCutOff,
     /// R46: the new owner begins a generation before it marks the other copy. Otherwise, if it
     /// reboots before the promotion, the former owner meets it and completes a write alone.
     GenerationPrecedesMark,
+    /// R46: the agent calls the handler if DRBD believes the peer outdated at a promotion.
+    /// Otherwise the owner writes alone before its first report has marked that copy.
+    PromotionMarksOutdatedPeer,
     /// R46: DRBD must suspend an owner that has lost both its disk and its peer. Otherwise it
     /// reports the writes in flight as successful.
     OwnerWithoutDataIsSuspended,

@@ -595,6 +595,7 @@ pub fn all() -> Vec<Broken> {
         early("former-owner-marks", &[OnlyOwnerMarks], EarlyCase::SilentOwner),
         early("one-volume-cut-off", &[AllVolumesAreCutOff], EarlyCase::SilentOwner),
         early("mark-before-generation", &[GenerationPrecedesMark], EarlyCase::StandbyReboots),
+        early("promotion-without-mark", &[PromotionMarksOutdatedPeer], EarlyCase::CutBeforeStart),
         early("diskless-owner-thaws", &[OwnerWithoutDataIsSuspended], EarlyCase::OwnerLosesDisk),
         early("guard-ignores-marks", &[BanIsHeeded], EarlyCase::MarkedFirst),
     ]

@@ -19,7 +19,7 @@ pub struct Guard {
 /// What is known of the standby's copy.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum GuardedCopy {
-    /// The standby reported no generation when the entry began, so a later one may hide a resync.
+    /// No generation is known from before the owner could write, so any may hide a resync.
     #[default]
     Unreported,
     Generation(String),

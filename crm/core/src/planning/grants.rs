@@ -3,7 +3,7 @@
 use super::adoption::adopting_node;
 use super::early_takeover::early_successor;
 use super::evidence::evidence;
-use super::guards::note_stopped_owner;
+use super::guards::{guard_new_owners, note_stopped_owner};
 use super::placement_input::Survey;
 use super::planned_moves::Scene;
 use super::rolling_restart::advance_restarts;
@@ -40,6 +40,7 @@ impl Planner {
         let preparing = self.note_planned_moves(scene, next, &mut placement);
         let (decided, awaits_report) =
             grant_as_placed(scene, next, &placement, &preparing, &nodes, &may_run);
+        guard_new_owners(view, local, next, cluster);
         self.advance_planned_moves(scene, next, &placement);
         // The wait for a node's first report can end by time alone.
         self.plan_again_at(awaits_report.then_some(view.env.now + view.env.timing.keepalive));

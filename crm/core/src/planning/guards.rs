@@ -1,8 +1,9 @@
 //! R46: keeps the record's entry that says which copy guards which owner.
 //!
-//! An entry begins as soon as the group has an owner and no stale mark, and is confirmed by a new
-//! check of the owner. If the owner loses its grant, the entry stays until that node has stopped the
-//! group, and it is known which copy is the newer one.
+//! A group has an entry whenever it has an owner and no stale mark. The standby's own report counts
+//! only if it is older than the grant. Any later one needs a new check by the owner. If the owner
+//! loses its grant, the entry stays until that node has stopped the group, and it is known which
+//! copy is the newer one.
 
 use super::Planner;
 use super::data_checks::{Purpose, Question};
@@ -14,7 +15,7 @@ use crate::data::stale_mark::MarkKind;
 use crate::local_groups::LocalGroups;
 use crate::model::{Cluster, Group};
 use crate::rules::Rule;
-use crate::types::id::GroupId;
+use crate::types::id::{GroupId, NodeId};
 
 impl Planner {
     /// Returns the checks that are needed.
@@ -49,9 +50,10 @@ impl Planner {
             let mut guard = match known {
                 Some(guard) if guard.is_of_former_owner() => guard,
                 known => {
-                    let Some(fresh) = new_guard(view, local, next, cluster, group) else {
-                        continue;
-                    };
+                    let Some(mut fresh) = new_guard(next, cluster, group) else { continue };
+                    if !Rule::GuardPrecedesReport.holds() {
+                        fresh.copy = reported_copy(view, local, &fresh.standby, id);
+                    }
                     let goes_on = |guard: &Guard| {
                         guard.standby == fresh.standby && guard.copy != GuardedCopy::Decided
                     };
@@ -88,8 +90,9 @@ impl Planner {
         questions: &mut Vec<Question>,
     ) -> Option<Guard> {
         let id = &group.id;
-        let is_wanted = group.early_takeover && !next.intents.in_maintenance(id);
-        if !is_wanted || is_settled(view, local, id, &guard) {
+        // During a maintenance, an operator may have promoted the standby's copy.
+        let is_adopted = next.intents.in_maintenance(id) && next.owner(id) == Some(&guard.standby);
+        if !group.early_takeover || is_adopted || is_settled(view, local, id, &guard) {
             return None;
         }
         if next.owner(id) == Some(&guard.owner) {
@@ -122,7 +125,8 @@ impl Planner {
         let armed = next.armed.get(&guard.owner).map(|armed| armed.run);
         let of_owner = local.data_of(view, &guard.owner, group);
         let is_fit = of_owner.is_none_or(|data| data.generation.is_some())
-            && !next.retired.contains_key(group);
+            && !next.retired.contains_key(group)
+            && !next.intents.in_maintenance(group);
         let wanted =
             armed.filter(|_| is_fit).map_or(GuardState::Unconfirmed, GuardState::Confirmed);
         if guard.state != wanted {
@@ -147,30 +151,53 @@ impl Planner {
 }
 
 /// The entry with which a group would begin now. `None` if it is to have none.
-fn new_guard(
-    view: View<'_>,
-    local: &LocalGroups,
-    next: &Record,
-    cluster: &Cluster,
-    group: &Group,
-) -> Option<Guard> {
-    let id = &group.id;
-    if !group.early_takeover || next.intents.in_maintenance(id) || next.bans.contains_key(id) {
+fn new_guard(next: &Record, cluster: &Cluster, group: &Group) -> Option<Guard> {
+    if !group.early_takeover || next.bans.contains_key(&group.id) {
         return None;
     }
-    let owner = next.owner(id)?;
+    let owner = next.owner(&group.id)?;
     let mut nodes = cluster.nodes.iter().map(|node| &node.id);
     let standby = nodes.find(|node| *node != owner && group.may_run_on(node))?;
-    let copy = match generation_of(view, local, standby, id) {
-        Some(generation) => GuardedCopy::Generation(generation.to_owned()),
-        None => GuardedCopy::Unreported,
-    };
     Some(Guard {
         owner: owner.clone(),
         standby: standby.clone(),
-        copy,
+        copy: GuardedCopy::Unreported,
         state: GuardState::Unconfirmed,
     })
+}
+
+/// Begins an entry in the same record as each new grant. That owner has written nothing yet, so the
+/// standby can take the group back if the owner dies before its first check.
+pub(super) fn guard_new_owners(
+    view: View<'_>,
+    local: &LocalGroups,
+    next: &mut Record,
+    cluster: &Cluster,
+) {
+    for group in &cluster.groups {
+        let id = &group.id;
+        let Some(mut guard) = new_guard(next, cluster, group) else { continue };
+        let is_new = next.grants.get(id).is_some_and(|grant| grant.since == next.stamp);
+        let state = local.report_of(view, &guard.owner).and_then(|report| report.groups.get(id));
+        let is_stopped = state.is_some_and(|state| state.phase.is_stopped());
+
+        if is_new && is_stopped && !next.guards.contains_key(id) {
+            guard.copy = reported_copy(view, local, &guard.standby, id);
+            next.guards.insert(id.clone(), guard);
+        }
+    }
+}
+
+fn reported_copy(
+    view: View<'_>,
+    local: &LocalGroups,
+    standby: &NodeId,
+    group: &GroupId,
+) -> GuardedCopy {
+    match generation_of(view, local, standby, group) {
+        Some(generation) => GuardedCopy::Generation(generation.to_owned()),
+        None => GuardedCopy::Unreported,
+    }
 }
 
 /// The owner has reported its stop. The entry ends if that report shows the standby's copy as

@@ -143,6 +143,7 @@ pub const COURSES: &[(&str, Course, &str)] = &[
     ("early-marked-first", Course::Early(Case::MarkedFirst), "pair-early"),
     ("early-cut-at-resync-end", Course::Early(Case::CutAtResyncEnd), "pair-early"),
     ("early-owner-reboots-unseen", Course::Early(Case::OwnerRebootsUnseen), "pair-early"),
+    ("early-cut-before-start", Course::Early(Case::CutBeforeStart), "pair-early"),
     ("early-standby-reports-late", Course::Early(Case::StandbyReportsLate), "pair-early"),
     ("early-standby-gives-up", Course::Early(Case::StandbyGivesUp), "pair-early"),
     ("early-standby-reboots", Course::Early(Case::StandbyReboots), "pair-early"),

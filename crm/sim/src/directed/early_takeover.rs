@@ -1,10 +1,10 @@
 //! R46: the faults after which the standby must take over early, and those that each step of the
 //! rule guards against. The model of DRBD judges the writes in all of them.
 
-use super::driver::{Driver, FOR_LONG, owner, runs};
+use super::driver::{Driver, FOR_LONG, holds, owner, runs};
 use crate::clock::{MILLI, Micros, SECOND};
 use crate::drbd::DrbdFault;
-use crate::faults::Kind;
+use crate::faults::{Kind, Wish};
 use crate::queue::Seat;
 use crate::world::World;
 use crm_core::data::guard::GuardState;
@@ -25,6 +25,8 @@ pub enum Case {
     OwnerRebootsUnseen,
     /// The same while the standby's daemon is down, as it has been since a stale mark was removed.
     StandbyReportsLate,
+    /// The same while the group is stopped. The next owner is isolated during its start.
+    CutBeforeStart,
     /// The standby reboots before it has marked the owner's copy, so the group has no owner.
     StandbyGivesUp,
     StandbyReboots,
@@ -72,6 +74,7 @@ pub(super) fn run(driver: &mut Driver, case: Case) -> Option<()> {
             write_alone_unnoticed(driver, home);
             driver.waits(30 * SECOND)?;
         }
+        Case::CutBeforeStart => cut_before_start(driver)?,
         Case::StandbyGivesUp => {
             driver.strikes(Kind::Drbd(DrbdFault::LinkCut { volume: 0 }), 30 * SECOND);
             driver.strikes(Kind::Pause { seat: home, ticks: 0 }, 10 * SECOND);
@@ -124,6 +127,20 @@ fn no_takeover(driver: &mut Driver, home: Seat) -> Option<()> {
         }
     }
     expect_takeover(driver, standby, false)
+}
+
+fn cut_before_start(driver: &mut Driver) -> Option<()> {
+    let (preferred, standby) = (0, 1);
+    driver.asks(preferred, Wish::Stop { group: 0 })?;
+    driver.until(30 * SECOND, |world| owner(world, 0).is_none())?;
+    driver.strikes(Kind::Drbd(DrbdFault::CutAtResyncEnd { volume: 0 }), FOR_LONG);
+    driver.strikes(Kind::Drbd(DrbdFault::Invalidated { seat: standby, volume: 0 }), SECOND);
+    driver.waits(8 * SECOND)?;
+
+    driver.world.wish(preferred, Wish::Start { group: 0 })?;
+    driver.until(10 * SECOND, |world| holds(world, preferred, 0))?;
+    driver.parts(&[preferred], &driver.others(&[preferred]));
+    Some(())
 }
 
 /// The owner's daemon hangs, the standby is resynchronised, and the link breaks as that ends.

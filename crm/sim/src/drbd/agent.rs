@@ -138,18 +138,25 @@ impl World {
         if !side.is_attached || side.disk == Disk::Inconsistent {
             return Progress::Failed;
         }
-        if side.link == Link::Connected {
-            if peer.is_primary || peer.link != Link::Connected || !is_open {
-                return Progress::Failed;
-            }
-        } else {
-            let answer =
-                if side.peer_is_behind { Answer::Marked } else { self.ask_handler(at, own) };
-            match answer {
+        let is_connected = side.link == Link::Connected;
+        if is_connected && (peer.is_primary || peer.link != Link::Connected || !is_open) {
+            return Progress::Failed;
+        }
+
+        // DRBD calls the handler for an unknown copy, and the agent for one that is behind.
+        let calls_handler = match side.peer_is_behind {
+            true => !facts.freshest && Rule::PromotionMarksOutdatedPeer.holds(),
+            false => !is_connected,
+        };
+        if calls_handler {
+            match self.ask_handler(at, own) {
                 Answer::Open => return Progress::Waits,
                 Answer::Refused => return Progress::Failed,
-                Answer::Marked => self.drbd.resources[at].volume.go_on_alone(own),
+                Answer::Marked => {}
             }
+        }
+        if !is_connected {
+            self.drbd.resources[at].volume.go_on_alone(own);
         }
 
         let side = self.side((at, own));

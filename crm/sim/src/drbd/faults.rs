@@ -24,6 +24,11 @@ pub enum DrbdFault {
         seat: Seat,
         volume: usize,
     },
+    /// An operator starts a full resync to this machine while the group is stopped.
+    Invalidated {
+        seat: Seat,
+        volume: usize,
+    },
     /// DRBD on this machine does not suspend writes when it loses its peer.
     UnsafePolicy {
         seat: Seat,
@@ -89,6 +94,12 @@ impl World {
                     resource.volume.lose_disk(own, is_open);
                 } else if side.is_up && !side.is_attached {
                     side.attach();
+                }
+            }
+            DrbdFault::Invalidated { seat, volume } => {
+                let resource = &mut self.drbd.resources[volume];
+                if is_on && let Some(own) = resource.side_of(seat) {
+                    resource.volume.invalidate(own);
                 }
             }
             DrbdFault::UnsafePolicy { seat } => {

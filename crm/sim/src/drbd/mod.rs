@@ -144,17 +144,8 @@ impl World {
             }
         }
 
-        if !volume.has_split_brain {
-            return;
-        }
-        let aborted = volume.sides.iter().position(|side| side.awaits_promotion);
-        let excuse =
-            aborted.map(|_| "a takeover ended between its new generation and its promotion");
-        if self.judges(NO_SPLIT_BRAIN, excuse) {
+        if volume.has_split_brain && self.judges(NO_SPLIT_BRAIN, None) {
             self.blame(NO_SPLIT_BRAIN, format!("the copies of {group}/{id} have diverged"));
-        }
-        if let Some(own) = aborted {
-            self.drbd.resources[at].volume.discard(own);
         }
     }
 

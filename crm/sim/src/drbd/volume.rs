@@ -258,7 +258,9 @@ impl Volume {
             let missed_the_end = side.current == peer.current && side.base.is_some();
             side.base == Some(peer.current) || missed_the_end || peer.disk == Disk::Inconsistent
         };
-        let source = (0..2).find(is_source);
+        // The agent of a copy whose takeover was given up connects with `--discard-my-data`.
+        let gives_way = |own: &usize| self.sides[1 - *own].awaits_promotion;
+        let source = (0..2).find(is_source).or_else(|| (0..2).find(gives_way));
         if source.is_none() && self.sides[0].current != self.sides[1].current {
             self.has_split_brain = true;
             return self.sides.iter_mut().for_each(|side| side.link = Link::StandAlone);
@@ -289,9 +291,8 @@ impl Volume {
         self.resync = source.map(|source| (1 - source, now + RESYNC));
     }
 
-    /// What an operator does after a split brain.
-    pub(super) fn discard(&mut self, own: usize) {
-        self.has_split_brain = false;
+    /// `drbdadm invalidate`, while neither side is Primary.
+    pub(super) fn invalidate(&mut self, own: usize) {
         (self.sides[own].disk, self.sides[own].base) = (Disk::Inconsistent, None);
         self.sides.iter_mut().for_each(|side| side.link = Link::Connecting);
     }

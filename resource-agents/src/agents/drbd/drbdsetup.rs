@@ -48,6 +48,12 @@ impl Direct {
         }
     }
 
+    /// Unlike `drbdsetup`, `/proc/drbd` has this figure for a volume without a connection too.
+    pub(super) fn out_of_sync_kib(&self, minor: u32) -> Option<u64> {
+        let found = proc_drbd::read(&fs::read_to_string(&self.state).ok()?).ok()?;
+        found.devices.get(&minor)?.statistics.out_of_sync_kib
+    }
+
     /// Whether this node is Primary of every volume. `None` if the kernel does not list them all.
     pub(super) fn is_primary(&self, resource: &Resource) -> Option<bool> {
         let found = proc_drbd::read(&fs::read_to_string(&self.state).ok()?).ok()?;

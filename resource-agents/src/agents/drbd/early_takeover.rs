@@ -10,11 +10,11 @@ use crm_collections::SortedMap;
 use crm_drbd::conf::early_takeover::{missing_in_file, missing_in_kernel};
 use crm_drbd::generation::Generation;
 use crm_drbd::health::{Condition, Effect};
-use crm_drbd::state::Role;
+use crm_drbd::state::{Disk, Role};
 use crm_drbd::{Resource, conf};
 
-use super::dead_peer;
 use super::tools::Tools;
+use super::{config_files, dead_peer};
 use crate::contract::{Call, EarlyTakeover, Failure, Outcome, fingerprint};
 
 /// The generation that this node's copies must have, while the former owner is not cut off yet.
@@ -89,6 +89,61 @@ pub(super) fn cut_off_former_owner(call: &Call, tools: &Tools, generation: &str)
     Ok(())
 }
 
+/// DRBD promotes without its handler if it believes that the peer is behind. After a resync that was
+/// cut at its end, that peer calls itself up to date, so it needs a mark before the first write.
+pub(super) fn mark_outdated_peer(call: &Call, tools: &Tools, resource: &Resource) -> Outcome {
+    let name = &resource.name;
+    let is_behind =
+        resource.peer_copies().any(|copy| matches!(copy.disk, Disk::Inconsistent | Disk::Outdated));
+    if call.context.early_takeover == EarlyTakeover::Off || call.context.freshest || !is_behind {
+        return Ok(());
+    }
+
+    let is_safe = config_files::resource(name).is_some_and(|file| missing_in_file(&file).is_none());
+    if !is_safe || !tools.is_8_4() {
+        return Ok(());
+    }
+    let what = format!("cannot have the peer's copy of {name} marked as stale");
+    tools.call_handler(name).map_err(|error| error.into_failure(&what).outside())
+}
+
+/// A takeover that ended before its promotion leaves a generation without writes. If the former
+/// owner has gone on alone since, DRBD takes that for a split brain, and this copy gives way.
+pub(super) fn abandon_empty_generation(call: &Call, tools: &Tools, resource: &Resource) {
+    let is_standby = call.context.early_takeover == EarlyTakeover::On
+        && !call.context.freshest
+        && resource.role == Role::Secondary;
+    if !is_standby || !resource.stands_alone() || !has_empty_generation(tools, resource) {
+        return;
+    }
+
+    // The status reports a copy that stays disconnected.
+    let name = &resource.name;
+    if tools.connect_as_target(name).is_ok() {
+        call.channel.progress(format!("reconnecting {name} after a takeover that was given up"));
+    }
+}
+
+fn has_empty_generation(tools: &Tools, resource: &Resource) -> bool {
+    let mut has_own_generation = false;
+    for volume in resource.volumes.values() {
+        let Some(minor) = volume.minor else { return false };
+        let Some(identifiers) = identifiers(tools, minor) else { return false };
+
+        // A promotion without the peer would have recorded that peer as outdated.
+        let was_promoted = identifiers.peer_outdated || identifiers.crashed_primary;
+        if was_promoted || tools.out_of_sync_kib(minor) != Some(0) {
+            return false;
+        }
+        has_own_generation |= identifiers.bitmap != 0;
+    }
+    has_own_generation
+}
+
+fn identifiers(tools: &Tools, minor: u32) -> Option<Generation> {
+    Generation::read(&tools.identifiers(minor).ok()?).ok()
+}
+
 /// This node's copy of one resource.
 struct LocalCopy {
     /// It changes with each boot, attach and resync, but not when this node writes alone.
@@ -105,7 +160,7 @@ impl LocalCopy {
         let mut undiverged = Vec::new();
         for volume in resource.volumes.values() {
             let minor = volume.minor?;
-            let identifiers = Generation::read(&tools.identifiers(minor).ok()?).ok()?;
+            let identifiers = identifiers(tools, minor)?;
             let shared = identifiers.up_to_date.then(|| identifiers.shared_with_peer())?;
             parts.insert(minor.to_string(), format!("{} {shared:?}", attachment(minor)?));
             undiverged.extend((identifiers.bitmap == 0).then_some(minor));

@@ -54,6 +54,7 @@ fn promote(call: &Call, tools: &Tools, name: &str, why: &mut Option<String>) -> 
             may_promote(call, name, &resource)?;
             ended = dead_peer::disconnect_if_dead(call, tools, name, &resource)?;
         }
+        early_takeover::mark_outdated_peer(call, tools, &resource)?;
         let refusal = match tools.promote(name, &resource) {
             Ok(()) => {
                 await_peer::note(call, &resource, ended);

@@ -87,6 +87,7 @@ fn check(call: &Call, tools: &Tools, name: &str, history: &mut History) -> Outco
         return Err(Failure::not_running(reason));
     };
     await_peer::reconnect_if_due(call, tools, name, &resource);
+    early_takeover::abandon_empty_generation(call, tools, &resource);
     let (config, of_config) = config_findings::check(tools, name);
     let requests_hang = history.disk_hangs(&resource);
     let disk = history.disk_probe.check(call, &resource, config.as_ref(), requests_hang);

@@ -115,6 +115,27 @@ impl Tools {
         self.setup(&["new-current-uuid", &minor.to_string()]).map(|_| ())
     }
 
+    /// What was written to a volume without its peer, in DRBD 8.4.
+    pub(super) fn out_of_sync_kib(&self, minor: u32) -> Option<u64> {
+        self.direct.as_ref()?.out_of_sync_kib(minor)
+    }
+
+    /// Runs the handler `fence-peer`, as the kernel would. drbdadm passes its exit code on.
+    pub(super) fn call_handler(&self, name: &str) -> Result<(), ToolError> {
+        match self.drbdadm("fence-peer", name) {
+            Err(ToolError::Refused(answer)) if PEER_IS_MARKED.contains(&answer.code) => Ok(()),
+            Err(error) => Err(error),
+            Ok(()) => Err(ToolError::Failed(Failure::generic(format!(
+                "`drbdadm fence-peer {name}` has not run crm's handler; run `crm drbd check`"
+            )))),
+        }
+    }
+
+    /// Connects, and takes the peer's data if the copies have diverged.
+    pub(super) fn connect_as_target(&self, name: &str) -> Result<(), ToolError> {
+        self.run("drbdadm", &["connect", "--discard-my-data", name]).map(|_| ())
+    }
+
     /// Abandons the open requests of a volume such as `r0/0`.
     pub(super) fn force_detach(&self, volume: &str) -> Result<(), ToolError> {
         self.run("drbdadm", &["detach", "--force", volume]).map(|_| ())
@@ -238,6 +259,8 @@ fn is_loaded() -> bool {
     ["/proc/drbd", "/sys/module/drbd"].iter().any(|path| Path::new(path).exists())
 }
 
+/// The handler's exit codes for "outdated" and "fenced".
+const PEER_IS_MARKED: [i32; 2] = [4, 7];
 const REREADS: u32 = 3;
 const REREAD_PAUSE: std::time::Duration = std::time::Duration::from_millis(50);
 const MAX_OUTPUT: u64 = 4 * 1024 * 1024;

@@ -6,14 +6,6 @@ use super::{DRBD_LINK, HANG_DAEMON, Scene};
 
 const NO_ADDRESS: &str = "! ip -o address | grep -q 10.9.0.100/";
 
-/// Runs `/run/before` and `/run/after` once, around crm's own handler.
-const WRAPPER: &str = "#!/bin/sh
-mv /run/before /run/before.used && . /run/before.used
-/usr/lib/crm/crm-fence-peer; code=$?
-mv /run/after /run/after.used && . /run/after.used
-exit $code
-";
-
 #[test]
 #[ignore = "long: six minutes; tests/run machines-long"]
 fn r46_the_standby_takes_over_early_and_the_old_owner_rejoins() {
@@ -68,11 +60,7 @@ fn r46_the_standby_takes_over_early_and_the_old_owner_rejoins() {
 #[ignore = "long: four minutes; tests/run machines-long"]
 fn r46_an_interrupted_takeover_and_a_failing_disk_lose_nothing() {
     let scene = &mut Scene::new();
-    for node in 0..2 {
-        scene.pair.nodes[node].write_file("/root/crm-fence-peer", WRAPPER).unwrap();
-        let edit = "sed -i s,/usr/lib/crm/crm-fence-peer,/root/crm-fence-peer, /etc/drbd.d/r0.res";
-        scene.run(node, &format!("chmod +x /root/crm-fence-peer && {edit} && sync"));
-    }
+    scene.wrap_handler();
 
     scene.run(scene.standby(), "echo 'pkill -KILL -x crmd; exit 1' >/run/before");
     scene.pause(scene.owner, true);

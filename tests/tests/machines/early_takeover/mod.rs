@@ -1,6 +1,7 @@
 //! R46 on real DRBD 8.4: `web` has two volumes on different links, `files` has a third one, and
 //! `plain` is a group without `early_takeover`.
 
+mod before_promotion;
 mod early;
 mod not_early;
 mod random_faults;
@@ -15,6 +16,14 @@ const DRBD_LINK: usize = 1;
 const HANG_DAEMON: &str = "pkill -STOP -x crmd";
 const COUNTER: &str = "/usr/bin/python3 -IS /root/counter.py";
 
+/// Runs `/run/before` and `/run/after` once, around crm's own handler.
+const WRAPPER: &str = "#!/bin/sh
+mv /run/before /run/before.used && . /run/before.used
+/usr/lib/crm/crm-fence-peer; code=$?
+mv /run/after /run/after.used && . /run/after.used
+exit $code
+";
+
 /// The cluster, and the node on which `web` ran when it had last settled.
 struct Scene {
     pair: GuardedPair,
@@ -22,6 +31,8 @@ struct Scene {
     status: Value,
     takeovers: usize,
     since: Instant,
+    /// Both copies have begun a generation of their own, so DRBD must report a split brain.
+    have_copies_diverged: bool,
 }
 
 impl Scene {
@@ -56,7 +67,14 @@ groups:
         );
         let since = Instant::now();
         let pair = GuardedPair::new(3, &configuration, Duration::from_millis(250)).unwrap();
-        let mut scene = Scene { pair, owner: 0, status: Value::Null, takeovers: 0, since };
+        let mut scene = Scene {
+            pair,
+            owner: 0,
+            status: Value::Null,
+            takeovers: 0,
+            since,
+            have_copies_diverged: false,
+        };
         scene.recover("the set-up", 0);
         scene
     }
@@ -67,6 +85,15 @@ groups:
 
     fn run(&mut self, node: usize, command: &str) -> String {
         self.pair.until(node, command).unwrap()
+    }
+
+    fn wrap_handler(&mut self) {
+        for node in 0..2 {
+            self.pair.nodes[node].write_file("/root/crm-fence-peer", WRAPPER).unwrap();
+            let edit =
+                "sed -i s,/usr/lib/crm/crm-fence-peer,/root/crm-fence-peer, /etc/drbd.d/r0.res";
+            self.run(node, &format!("chmod +x /root/crm-fence-peer && {edit} && sync"));
+        }
     }
 
     /// Stops or resumes a machine together with its clock and its watchdog.
@@ -113,7 +140,8 @@ groups:
         let (local, twice) = pair.local_writes();
         assert!(twice.is_empty(), "{what}: completed twice: {twice:?}");
         pair.wait_equal_disks().unwrap_or_else(|error| panic!("{what}: {error}"));
-        assert!(pair.nodes.iter().all(|it| !it.console().contains("Split-Brain")), "{what}");
+        let is_split = pair.nodes.iter().any(|node| node.console().contains("Split-Brain"));
+        assert_eq!(is_split, self.have_copies_diverged, "{what}: a split brain");
 
         let (early, records) = (self.was_early(), self.pair.client.acknowledgements().len());
         let took = std::mem::replace(&mut self.since, Instant::now()).elapsed();

@@ -3,6 +3,7 @@
 use crate::protocol::cluster::Lab;
 use crate::protocol::common_steps::{ask, logged, until};
 use crate::protocol::stale_copies::{ORDERS, is_stale, notice, set};
+use crm_core::Input;
 use crm_core::data::command::Command;
 use crm_core::data::guard::{EarlyTakeover, NotEarly};
 use crm_core::types::id::NodeId;
@@ -171,4 +172,60 @@ fn r46_a_failed_stop_does_not_count_against_a_former_owner() {
         lab.run(Span::secs(1));
         assert_eq!(lab.record().failures.get(&"db".into()), None);
     }
+}
+
+#[test]
+fn r46_the_standby_is_not_believed_after_the_removal_of_its_mark() {
+    for is_confirmed in [true, false] {
+        let mut lab = guarded("a", "b");
+        set(&mut lab, "a", "peers", "peer=behind");
+        notice(&mut lab, "a");
+        assert!(is_stale(&lab, "b"));
+
+        // The owner's check is older than a second resync, which may have been cut at its end.
+        set(&mut lab, "b", "generation", "third");
+        notice(&mut lab, "b");
+        set(&mut lab, "a", "peers", "peer=current");
+        let (group, resource) = ("db".into(), "copy".into());
+        lab.handle(&"a".into(), Input::Changed { group, resource, what: String::new() });
+        until(&mut lab, |lab| !is_stale(lab, "b"));
+        if is_confirmed {
+            until(&mut lab, |lab| not_early(lab).is_none());
+        }
+
+        lab.crash(&"a".into());
+        lab.run(Span::secs(60));
+        assert_eq!(lab.holders("copy"), Vec::from_iter(is_confirmed.then_some("b")));
+    }
+}
+
+#[test]
+fn r46_a_maintenance_does_not_hide_a_resync() {
+    for has_changed in [false, true] {
+        let mut lab = guarded("a", "b");
+        ask(&mut lab, "b", 1, Command::Maintenance { on: true, lasts: None });
+        lab.run(Span::secs(2));
+        lab.crash(&"a".into());
+        if has_changed {
+            set(&mut lab, "b", "generation", "second");
+        }
+        notice(&mut lab, "b");
+        lab.run(EARLY);
+
+        ask(&mut lab, "b", 2, Command::Maintenance { on: false, lasts: None });
+        lab.run(EARLY);
+        assert_eq!((is_stale(&lab, "b"), logged(&lab, "early takeover")), (has_changed, 0));
+    }
+}
+
+#[test]
+fn r46_a_group_returns_if_its_new_owner_dies_before_its_first_check() {
+    let mut lab = guarded("b", "a");
+    ask(&mut lab, "b", 1, Command::Migrate { group: "db".into(), to: Some("a".into()) });
+    until(&mut lab, |lab| owner_of(lab, "db") == Some("a"));
+    assert_eq!(not_early(&lab), Some(NotEarly::Unconfirmed));
+
+    lab.crash(&"a".into());
+    lab.run(Span::secs(60));
+    assert_eq!(lab.holders("copy"), ["b"]);
 }
