@@ -131,6 +131,17 @@ fn a_bring_up_that_failed_halfway_is_completed_once() {
 }
 
 #[test]
+fn a_bring_up_whose_check_was_cancelled_is_repeated_at_once() {
+    let stand_in = StandIn::new().says("exists -\n");
+    stand_in.on("up", "kill -KILL $PPID");
+    let status = r0(&stand_in).begin("status").wait().expect("the agent ends");
+    assert_eq!(status.code(), None, "the agent was killed");
+
+    let stand_in = stand_in.leads_to("up", "04-uptodate-both-secondary.a");
+    assert_eq!(attribute(&r0(&stand_in).run("status").code(7), "eligible"), "yes");
+}
+
+#[test]
 fn a_bring_up_that_timed_out_is_repeated_later() {
     let stand_in = StandIn::new().says("exists -\n");
     stand_in.on("up", "sleep 60");

@@ -22,6 +22,8 @@ const FILE: &str = "up";
 const PAUSE_MAX: Duration = Duration::from_secs(30);
 /// After a split brain every connection ends at once. The operator then needs the resource left alone.
 const ACCEPTED_ATTEMPTS_MAX: u32 = 8;
+/// How often an attempt that was killed is repeated without a pause.
+const QUICK_REPEATS: u32 = 3;
 
 /// The content of the state file while the bring-up is incomplete. Afterwards the file holds the
 /// name of the resource.
@@ -75,17 +77,25 @@ pub(super) fn advance(
         return Ok(Some(state));
     }
 
-    // Recorded first, in case the attempt hangs. The disk may only have stalled, so it is repeated,
-    // but late and only a few times.
-    let next_at = since_boot() + call.context.deadline.remaining() + PAUSE_MAX;
-    let hung = Incomplete { accepted: state.accepted + 1, next_at, refusal: None, ..state };
-    store(&serde_json::json!(hung).to_string())?;
+    // An attempt that hangs is repeated late, because the disk may only have stalled. But a check
+    // that is killed has usually just made way for a start, which may then be called off.
+    let late = since_boot() + call.context.deadline.remaining() + PAUSE_MAX;
+    let store_unfinished = |next_at: Duration| {
+        let (attempts, accepted) = (state.attempts, state.accepted + 1);
+        let unfinished = Incomplete { attempts, accepted, next_at, refusal: None };
+        store(&serde_json::json!(unfinished).to_string())
+    };
+    store_unfinished(if state.accepted < QUICK_REPEATS { since_boot() } else { late })?;
+
     call.channel.progress(format!("bringing up {name} after this boot"));
     let outcome = tools.drbdadm(if found.is_some() { "adjust" } else { "up" }, name);
     let what = format!("cannot bring up {name}");
     state.refusal = match outcome {
         Ok(()) => None,
-        Err(ToolError::Failed(failure)) => return Err(Failure::not_running(failure.reason)),
+        Err(ToolError::Failed(failure)) => {
+            store_unfinished(late)?;
+            return Err(Failure::not_running(failure.reason));
+        }
         Err(refused) => Some(refused.into_failure(&what).reason),
     };
     *found = tools.resource(name)?;
