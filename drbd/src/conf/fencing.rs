@@ -34,7 +34,10 @@ pub(super) fn check(check: &mut Check<'_>, settings: &Settings) {
     let loses_writes = (Severity::Error, Harm::LostWrites);
 
     match policy {
-        Some(policy) if policy.value == SAFE_POLICY => handler(check, policy),
+        Some(policy) if policy.value == SAFE_POLICY => {
+            handler(check, policy);
+            suspended_writes(check);
+        }
         Some(policy) if policy.value == "resource-only" => {
             let what = format!(
                 "with `fencing resource-only` writes do not wait for the handler, so {window}"
@@ -48,6 +51,18 @@ pub(super) fn check(check: &mut Check<'_>, settings: &Settings) {
             &format!("there is no fencing policy, so {window}"),
             &hint,
         ),
+    }
+}
+
+/// It takes two faults, and the safe value makes such a node slower to replace, so this only warns.
+fn suspended_writes(check: &mut Check<'_>) {
+    let reaction = check.resource.option("on-no-data-accessible");
+    if check.era == Era::Eight && reaction.is_none_or(|setting| setting.value != "suspend-io") {
+        check.warning(
+            reaction.map(|setting| &setting.place),
+            "a Primary that loses its peer and then its disk acknowledges writes that the peer lacks",
+            "set `on-no-data-accessible suspend-io;` in `options`, and run `drbdadm adjust all`",
+        );
     }
 }
 
