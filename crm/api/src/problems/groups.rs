@@ -358,10 +358,25 @@ fn on_silent_node(owner: &NodeStatus, group: &GroupStatus, seen: ProblemInput<'_
              DANGER: if {node} still runs then, both run GROUPS",
             successor(group, owner, status)
         )),
+        None if are_all_other_copies_stale(group, node) => {
+            because(found, ", and every other copy of its data is stale")
+                .next(format!("bring {node} back, because no other node will take over"))
+        }
         None => found.next(format!(
             "wait: another node takes over when {node} is proved off; `crm events -f` shows it"
         )),
     }
+}
+
+fn are_all_other_copies_stale(group: &GroupStatus, owner: &NodeId) -> bool {
+    let mut others = group.verdicts.iter().filter(|verdict| verdict.node != *owner);
+    let is_stale = |verdict: &Verdict| group.bans.contains_key(&verdict.node);
+    let may_never_run_it = |verdict: &Verdict| {
+        let obstacle = verdict.exclusion.as_ref().map(|exclusion| &exclusion.obstacle);
+        matches!(obstacle, Some(Obstacle::NotPreferred { .. }))
+    };
+    others.clone().any(is_stale)
+        && others.all(|verdict| is_stale(verdict) || may_never_run_it(verdict))
 }
 
 /// The node that would start a group once its silent owner is confirmed dead, as far as this node

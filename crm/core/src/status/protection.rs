@@ -30,11 +30,10 @@ impl Snapshot<'_> {
     pub(super) fn takeover_time(&self, group: &Group, record: &Record) -> Option<TakeoverTime> {
         let view = self.view;
         let owner = record.owner(&group.id).filter(|_| group.early_takeover && view.leads())?;
-        if !view.members.is_reachable(view.env, owner) {
-            return None;
-        }
+        let counts_owner =
+            record.voters.contains_key(owner) && view.members.is_reachable(view.env, owner);
+        let lacks_vote = view.spare_votes() < Some(usize::from(counts_owner));
 
-        let lacks_vote = view.spare_votes() == Some(0) && record.voters.contains_key(owner);
         let not_early = valid_guard(view, self.local, record, &group.id).err();
         let not_early = not_early.or(lacks_vote.then_some(NotEarly::NoSpareVote));
         let timing = view.env.timing;

@@ -58,6 +58,7 @@ fn r46_a_doubtful_copy_is_not_promoted_early() {
     scene.wait_reason(&["stale-copy"]);
     scene.pair.client.wait_write(Instant::now(), LONG).unwrap();
     scene.cut_power(scene.owner);
+    scene.run(scene.standby(), "crm status | grep 'no other node will take over'");
     scene.expect_none("the owner's mark was committed first");
 
     scene.pair.witness.power_cut().unwrap();

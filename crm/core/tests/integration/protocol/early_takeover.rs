@@ -93,6 +93,7 @@ fn r46_a_doubt_or_a_lack_of_a_successor_leaves_the_watchdog_wait() {
         lab.crash(&owner.into());
         lab.run(EARLY * 2);
         assert_eq!(owner_of(&lab, "db"), Some(owner), "{why:?}");
+        assert_eq!(not_early(&lab).is_some(), why.is_some(), "the status still gives a reason");
     }
 }
 
