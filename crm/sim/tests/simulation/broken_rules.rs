@@ -165,6 +165,7 @@ caught! {
     r46_former_owner_marks "former-owner-marks"
     r46_one_volume_cut_off "one-volume-cut-off"
     r46_mark_before_generation "mark-before-generation"
+    r46_promotion_without_mark "promotion-without-mark"
     r46_diskless_owner_thaws "diskless-owner-thaws"
     r32_holders_not_consulted "holders-not-consulted"
     r32_holder_forgotten_early "holder-forgotten-early"
