@@ -50,19 +50,9 @@ fn wait_standby(lab: &Laboratory, node: &str) {
 
 /// Causes a fault, and waits until clients can write to `node`, which must have the data.
 fn fails_over(lab: &Laboratory, what: &str, node: &str, fault: impl FnOnce()) {
-    fails_over_within(LIMIT, lab, what, node, fault);
-}
-
-fn fails_over_within(
-    limit: Duration,
-    lab: &Laboratory,
-    what: &str,
-    node: &str,
-    fault: impl FnOnce(),
-) {
     let begun = Instant::now();
     fault();
-    lab.wait(what, limit, |lab| {
+    lab.wait(what, LIMIT, |lab| {
         let has_moved = holds(lab.node(node), WEB);
         let is_elsewhere = TWO.iter().any(|other| *other != node && holds(lab.node(other), WEB));
         assert!(!(has_moved && is_elsewhere), "two servers have the address");
@@ -96,8 +86,8 @@ fn a_busy_primary_is_kept_and_a_hung_one_is_replaced_without_fencing() {
     wait_standby(&lab, "beta");
     assert!(holds(lab.node("alpha"), WEB) && servers() == before, "{}", lab.logs());
 
-    // A fenced node would stay off. The default timeouts add up to about 140 s.
-    fails_over_within(Duration::from_secs(160), &lab, "hang", "beta", || {
+    // A fenced node would stay off.
+    fails_over(&lab, "hang", "beta", || {
         _ = lab.node("alpha").run("kill", &["-STOP", &before[0][0]])
     });
     wait_standby(&lab, "alpha");
