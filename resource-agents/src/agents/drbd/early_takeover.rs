@@ -14,7 +14,7 @@ use crm_drbd::state::{Disk, Role};
 use crm_drbd::{Resource, conf};
 
 use super::tools::Tools;
-use super::{config_files, dead_peer};
+use super::{config_findings, dead_peer};
 use crate::contract::{Call, EarlyTakeover, Failure, Outcome, fingerprint};
 
 /// The generation that this node's copies must have, while the former owner is not cut off yet.
@@ -99,8 +99,9 @@ pub(super) fn mark_outdated_peer(call: &Call, tools: &Tools, resource: &Resource
         return Ok(());
     }
 
-    let is_safe = config_files::resource(name).is_some_and(|file| missing_in_file(&file).is_none());
-    if !is_safe || !tools.is_8_4() {
+    // Only a file that is known to be unsafe is outside the promise, and the status reports it.
+    let (file, _) = config_findings::check(tools, name);
+    if file.as_ref().and_then(missing_in_file).is_some() || !tools.is_8_4() {
         return Ok(());
     }
     let what = format!("cannot have the peer's copy of {name} marked as stale");
