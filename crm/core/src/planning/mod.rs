@@ -24,6 +24,7 @@ pub(crate) mod planned_moves;
 pub(crate) mod probation;
 pub(crate) mod reboot;
 pub(crate) mod renames;
+mod replica_lag;
 mod retry_backoff;
 mod rolled_back_copies;
 pub(crate) mod rolling_restart;
@@ -93,6 +94,7 @@ pub(crate) struct Planner {
     move_checks: DataChecks,
     /// The position that a successor must receive before a primary leaves a node in standby.
     switchovers: SortedMap<GroupId, Position>,
+    replica_lag: replica_lag::ReplicaLag,
     hung_disks: hung_disks::HungDisks,
     revision: RevisionWatch,
     reboot: reboot::StepWatch,
@@ -120,7 +122,7 @@ pub(crate) struct Planner {
 // The placement is derived from the other fields, and the decisions are only displayed.
 hash_by!(Planner: dirty plan_at failing_since waiting needs data_checks retries tolerated rollouts
     passed_trials awaits_groups_until redefined instructed move_checks
-    revision reboot switchovers hung_disks;
+    revision reboot switchovers replica_lag hung_disks;
     without placement inputs given_up decisions move_log is_dry_run);
 
 /// The effects of planning on the other components.
@@ -151,6 +153,7 @@ impl Planner {
             data_checks: DataChecks::new(epoch),
             move_checks: DataChecks::new(epoch),
             switchovers: SortedMap::new(),
+            replica_lag: Default::default(),
             hung_disks: Default::default(),
             revision: RevisionWatch::default(),
             reboot: Default::default(),

@@ -108,6 +108,8 @@ impl Planner {
         let nodes = situations(view, next, cluster);
         let mut to_reboot = nodes_to_reboot(view, local);
         to_reboot.extend(updating_nodes(view, local));
+        self.replica_lag.drop_lagging_replicas(view, local, next, cluster, out);
+        self.plan_again_at(self.replica_lag.next_due());
         let elections = elect_primaries(view, local, next, cluster, &nodes, &to_reboot, out);
         let hindered = self.hindered(view, local, next);
         let may_run = may_run(view, local, &nodes, cluster);

@@ -1,11 +1,14 @@
-//! Whether a primary that starts again may open, by its data position and that of its standby.
+//! Copies with a score: whether their positions let a primary open, and a replica count.
 
-use super::fixture::{COMMITTED, Case, Scene};
+use super::fixture::{COMMITTED, Case, START, Scene};
 use crate::data::record::GrantState::Held;
-use crate::data::replication::{CopyReport, Ledger, LogPoint, Server, Standby, SyncState};
+use crate::data::replication::{
+    CopyReport, Ledger, LogPoint, Position, Server, Standby, SyncState,
+};
 use crate::outbox::Outbox;
 use crate::planning::managed_services::elect_primaries;
 use crate::planning::placement_input::situations;
+use crate::types::time::Span;
 
 /// The primary `a` has started with position 100. It was at 200 when its standby `b` last counted.
 fn restarted() -> Scene {
@@ -114,5 +117,43 @@ fn r29_a_restored_standby_counts_again_when_it_has_regained_its_data() {
     for (position, counts) in [(150, false), (200, true)] {
         copy(&mut scene, "b").data_position = Some(position);
         assert_eq!(plan(&mut scene).standing(&"b".into()).is_some(), counts, "{position}");
+    }
+}
+
+#[test]
+fn a_replica_that_stays_far_behind_does_not_count_until_it_has_caught_up() {
+    const FAR: u64 = 100 << 20;
+    fn reach(scene: &mut Scene, name: &str, position: u64) {
+        copy(scene, name).position = Some(Position(position));
+    }
+    let counts = |scene: &mut Scene| {
+        let Scene { base, local, planner, next, cluster } = scene;
+        planner.survey(base.view(), local, next, cluster, &mut Outbox::new());
+        ledger(scene).standing(&"b".into()).is_some()
+    };
+
+    let cases: [(Case, bool); 5] = [
+        (("its report is only older than the primary's", |s| reach(s, "b", FAR)), true),
+        (("the primary's log was reset", |s| reach(s, "a", FAR / 2)), true),
+        (("the primary hangs", |s| copy(s, "a").server = Server::Unknown), true),
+        (("it receives too slowly", |s| reach(s, "b", FAR / 2)), false),
+        (("it receives nothing", |_| {}), false),
+    ];
+    for ((what, change), expected) in cases {
+        let scene = &mut restarted();
+        (copy(scene, "a").server, copy(scene, "a").data_position) = (Server::Primary, Some(300));
+        copy(scene, "b").streams = true;
+        reach(scene, "a", FAR);
+        reach(scene, "b", 0);
+        assert!(counts(scene));
+        scene.base.env.now = START + Span::secs(30);
+        assert!(counts(scene));
+
+        scene.base.env.now = START + Span::secs(60);
+        reach(scene, "a", 2 * FAR);
+        change(scene);
+        assert_eq!(counts(scene), expected, "{what}");
+        reach(scene, "b", 2 * FAR);
+        assert!(counts(scene), "{what}");
     }
 }
