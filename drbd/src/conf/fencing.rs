@@ -25,6 +25,15 @@ pub fn fencing_policy<'a>(resource: &'a Resource, settings: &'a Settings) -> Opt
     settings.find_in(&["net", "disk"], "fencing").or_else(of_a_host)
 }
 
+/// Whether a Primary that loses its peer suspends its writes until crm's handler has answered.
+#[must_use]
+pub fn waits_for_our_handler(resource: &Resource) -> bool {
+    let policy = fencing_policy(resource, &resource.settings);
+    let handler = resource.settings.find("handlers", "fence-peer");
+    policy.is_some_and(|policy| policy.value == SAFE_POLICY)
+        && handler.is_some_and(|handler| is_ours(&handler.value))
+}
+
 pub(super) fn check(check: &mut Check<'_>, settings: &Settings) {
     let policy = fencing_policy(check.resource, settings);
     let place = policy.map(|policy| &policy.place);

@@ -21,7 +21,7 @@ mod tree;
 mod write;
 
 pub use check::{Context, check};
-pub use fencing::{SAFE_POLICY, fencing_policy};
+pub use fencing::{SAFE_POLICY, fencing_policy, waits_for_our_handler};
 pub use finding::{Finding, Harm, Place, Severity, SyntaxError};
 pub use lex::Word;
 pub use model::{Address, Configuration, Connection, Host, Resource, Setting, Settings, Volume};

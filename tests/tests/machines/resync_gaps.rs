@@ -1,4 +1,4 @@
-//! Two moments at which DRBD 8.4 calls a copy up to date, although the owner completes writes
+//! Moments at which DRBD 8.4 calls a copy up to date, although the owner completes writes
 //! without it and without the handler.
 
 use std::time::Instant;
@@ -16,6 +16,8 @@ const CUTS: u32 = 20;
 /// `P_STATE`, the length, padding, and "Secondary/Primary Connected UpToDate/UpToDate".
 pub(crate) const RESYNC_HAS_ENDED: [u8; 20] =
     [0x86, 0x20, 0xec, 0x20, 0, 0, 0, 0x0e, 0, 0, 0, 4, 0, 0, 0, 0, 0, 0x01, 0x10, 0xa6];
+/// Its last byte between two Secondaries.
+pub(crate) const BOTH_SECONDARY: u8 = 0xaa;
 /// The old magic number and `P_CONNECTION_FEATURES`, which each side sends once per handshake.
 const HANDSHAKE_BEGINS: [u8; 6] = [0x83, 0x74, 0x02, 0x67, 0xff, 0xfe];
 /// Counts in the device's last block, which the nearly empty filesystem does not use. Unlike a
@@ -71,6 +73,28 @@ fn i8_a_cut_as_the_resync_ends_leaves_the_stale_mark() {
         }
         println!("cut {round} of {CUTS} took {:.1?}", healed.elapsed());
     }
+}
+
+#[test]
+#[ignore = "long: two minutes; tests/run machines-long"]
+fn i8_a_resync_that_is_cut_while_the_group_is_stopped_gets_a_mark_before_the_start() {
+    let pair = &mut serving_on_alpha();
+    pair.nodes[ALPHA].ok("crm stop --yes web").unwrap();
+    let mut last_packet = RESYNC_HAS_ENDED;
+    last_packet[19] = BOTH_SECONDARY;
+    pair.lab.link(REPLICATION_LINK).cut_at("beta", "alpha", &last_packet, 1);
+    pair.nodes[BETA].ok("drbdadm invalidate r0").unwrap();
+    pair.nodes[BETA].until(&format!("{IS_ALONE} && {IS_UP_TO_DATE}"), LONG).unwrap();
+    pair.nodes[ALPHA].until("grep -q 'cs:WFConnection .*/Inconsistent' /proc/drbd", LONG).unwrap();
+
+    pair.nodes[ALPHA].ok("dmesg -c >/dev/null && crm start web").unwrap();
+    pair.wait_write();
+    let log = pair.nodes[ALPHA].ok("dmesg").unwrap();
+    let (before, _) = log.split_once("role( Secondary -> Primary )").expect(&log);
+    assert!(before.contains("the copy on beta is recorded as stale"), "{log}");
+
+    pair.nodes[ALPHA].power_cut().unwrap();
+    assert_beta_waits_for_alpha(pair);
 }
 
 /// The owner's daemon hangs, so its handler marks nothing while the standby reboots. The init

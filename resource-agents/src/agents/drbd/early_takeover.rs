@@ -10,11 +10,11 @@ use crm_collections::SortedMap;
 use crm_drbd::conf::early_takeover::{missing_in_file, missing_in_kernel};
 use crm_drbd::generation::Generation;
 use crm_drbd::health::{Condition, Effect};
-use crm_drbd::state::{Disk, Role};
+use crm_drbd::state::Role;
 use crm_drbd::{Resource, conf};
 
+use super::dead_peer;
 use super::tools::Tools;
-use super::{config_findings, dead_peer};
 use crate::contract::{Call, EarlyTakeover, Failure, Outcome, fingerprint};
 
 /// The generation that this node's copies must have, while the former owner is not cut off yet.
@@ -87,25 +87,6 @@ pub(super) fn cut_off_former_owner(call: &Call, tools: &Tools, generation: &str)
     }
     call.channel.progress("the former owner is cut off, and completes no more writes");
     Ok(())
-}
-
-/// DRBD promotes without its handler if it believes that the peer is behind. After a resync that was
-/// cut at its end, that peer calls itself up to date, so it needs a mark before the first write.
-pub(super) fn mark_outdated_peer(call: &Call, tools: &Tools, resource: &Resource) -> Outcome {
-    let name = &resource.name;
-    let is_behind =
-        resource.peer_copies().any(|copy| matches!(copy.disk, Disk::Inconsistent | Disk::Outdated));
-    if call.context.early_takeover == EarlyTakeover::Off || call.context.freshest || !is_behind {
-        return Ok(());
-    }
-
-    // Only a file that is known to be unsafe is outside the promise, and the status reports it.
-    let (file, _) = config_findings::check(tools, name);
-    if file.as_ref().and_then(missing_in_file).is_some() || !tools.is_8_4() {
-        return Ok(());
-    }
-    let what = format!("cannot have the peer's copy of {name} marked as stale");
-    tools.call_handler(name).map_err(|error| error.into_failure(&what).outside())
 }
 
 /// A takeover that ended before its promotion leaves a generation without writes. If the former

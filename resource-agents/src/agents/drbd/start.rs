@@ -2,15 +2,17 @@
 
 use std::time::Duration;
 
-use crm_drbd::Resource;
 use crm_drbd::refusal::Kind;
 use crm_drbd::state::{Connection, Disk, Role};
+use crm_drbd::{Resource, conf};
 
 use super::history::History;
 use super::tools::{ToolError, Tools};
-use super::{await_peer, dead_peer, early_takeover, peers, recorded_freshness, rollback};
+use super::{
+    await_peer, config_findings, dead_peer, early_takeover, peers, recorded_freshness, rollback,
+};
 use crate::contract::deadline::Pause;
-use crate::contract::{Call, DataHistory, Failure, Outcome};
+use crate::contract::{Call, DataHistory, EarlyTakeover, Failure, Outcome};
 
 pub(super) fn start(call: &Call, tools: &Tools, name: &str) -> Outcome {
     if call.context.data_history == DataHistory::RolledBack {
@@ -54,7 +56,7 @@ fn promote(call: &Call, tools: &Tools, name: &str, why: &mut Option<String>) -> 
             may_promote(call, name, &resource)?;
             ended = dead_peer::disconnect_if_dead(call, tools, name, &resource)?;
         }
-        early_takeover::mark_outdated_peer(call, tools, &resource)?;
+        mark_outdated_peer(call, tools, &resource)?;
         let refusal = match tools.promote(name, &resource) {
             Ok(()) => {
                 await_peer::note(call, &resource, ended);
@@ -93,6 +95,28 @@ fn may_promote(call: &Call, name: &str, resource: &Resource) -> Outcome {
         true => Ok(()),
         false => Err(Failure::generic(format!("{}: {}", cannot(name), answer.reason())).outside()),
     }
+}
+
+/// DRBD promotes without its handler if it believes that the peer is behind. After a resync that
+/// was cut at its end, that peer calls itself up to date, so it needs a mark before any write.
+fn mark_outdated_peer(call: &Call, tools: &Tools, resource: &Resource) -> Outcome {
+    let name = &resource.name;
+    let is_behind =
+        resource.peer_copies().any(|copy| matches!(copy.disk, Disk::Inconsistent | Disk::Outdated));
+    if call.context.freshest || !is_behind || !tools.is_8_4() {
+        return Ok(());
+    }
+
+    // The status reports a file without crm's handler. An early takeover presupposes it.
+    let has_handler = match config_findings::check(tools, name) {
+        (Some(file), _) => conf::waits_for_our_handler(&file),
+        (None, _) => call.context.early_takeover != EarlyTakeover::Off,
+    };
+    if !has_handler {
+        return Ok(());
+    }
+    let what = format!("cannot have the peer's copy of {name} marked as stale");
+    tools.call_handler(name).map_err(|error| error.into_failure(&what).outside())
 }
 
 /// The state after the promotion. Asking DRBD for it would delay the takeover.

@@ -5,12 +5,10 @@ use std::time::Instant;
 use crm_tests::machines::guarded_pair::{LONG, NAMES};
 
 use super::{DRBD_LINK, Scene};
-use crate::resync_gaps::RESYNC_HAS_ENDED;
+use crate::resync_gaps::{BOTH_SECONDARY, RESYNC_HAS_ENDED};
 
 const ALPHA: usize = 0;
 const BETA: usize = 1;
-/// The last byte of a state packet between two Secondaries.
-const BOTH_SECONDARY: u8 = 0xaa;
 
 #[test]
 #[ignore = "long: two minutes; tests/run machines-long"]
