@@ -71,6 +71,8 @@ struct Server<'a> {
     unconnected: PathBuf,
     /// Exists while the last promotion has not succeeded.
     unpromoted: PathBuf,
+    /// Exists while the last status check has waited for its whole timeout in vain.
+    unanswered: PathBuf,
     /// The attributes that describe where the log ended when the primary was stopped.
     final_position: PathBuf,
     is_mysql: bool,
@@ -90,8 +92,8 @@ impl<'a> Server<'a> {
                 instance.set_variable(name, &value);
             }
         }
-        let [follows, unconnected, unpromoted, final_position] =
-            ["follows", "unconnected", "unpromoted", "final-position"]
+        let [follows, unconnected, unpromoted, unanswered, final_position] =
+            ["follows", "unconnected", "unpromoted", "unanswered", "final-position"]
                 .map(|it| instance.directory.join(it));
         Ok(Server {
             call,
@@ -99,6 +101,7 @@ impl<'a> Server<'a> {
             follows,
             unconnected,
             unpromoted,
+            unanswered,
             final_position,
             is_mysql,
             is_redis,
@@ -179,7 +182,7 @@ impl<'a> Server<'a> {
                 channel.attribute("data", "primary");
                 self.publish();
                 republished.iter().flatten().for_each(|it| channel.attribute(REPUBLISHED, it));
-                self.report_primary(republished.err());
+                self.report_primary(republished.err())?;
             }
             Role::Replica => {
                 channel.attribute("data", "standby");
@@ -203,6 +206,8 @@ impl<'a> Server<'a> {
         let context = &self.call.context;
         let deadline = self.database().map_or(context.deadline, |_| context.probe_deadline());
         let monitor = self.instance.monitor_until(deadline)?;
+        let is_unanswered = monitor.code.is_none() && context.deadline.passed();
+        let _ = record(&self.unanswered, is_unanswered.then_some(""));
         self.instance.role_of(&monitor).map_err(|it| self.unless_slow(it, deadline))
     }
 
@@ -244,13 +249,22 @@ impl<'a> Server<'a> {
         Ok(text.filter(|text| Some(text.as_str()) != published))
     }
 
-    fn report_primary(&self, fault: Option<String>) {
-        let (Some(database), channel) = (self.database(), &self.call.channel) else { return };
+    fn report_primary(&self, fault: Option<String>) -> Outcome {
+        let (Some(database), channel) = (self.database(), &self.call.channel) else {
+            return Ok(());
+        };
         let deadline = self.call.context.deadline.for_probe();
         match fault.map_or_else(|| database.check_primary(deadline), Err) {
             Ok(position) => channel.attribute("position", position_text(position)),
-            Err(why) => channel.attribute("degraded", why),
+            Err(why) => {
+                // A server that has begun to hang since the agent's check has not passed this one.
+                if deadline.passed() {
+                    self.monitor_role()?;
+                }
+                channel.attribute("degraded", why);
+            }
         }
+        Ok(())
     }
 
     /// Returns the fault of a replica that has writes of its own.
@@ -527,8 +541,12 @@ impl<'a> Server<'a> {
             channel: channel.duplicate(),
         };
         let hurried = Instance::new(&hurried)?;
-        let code = hurried.monitor()?.code;
-        if code.is_none() && deadline.passed() && self.is_redis {
+        // One that has had a whole status timeout to answer does not get that time again.
+        let has_hung = self.is_redis && self.unanswered.exists();
+        let _ = state_files::remove(&self.unanswered);
+        let answer_by = if has_hung { deadline.for_probe() } else { deadline };
+        let code = hurried.monitor_until(answer_by)?.code;
+        if code.is_none() && answer_by.passed() && self.is_redis {
             self.kill_redis();
         }
         let mut drained = None;
