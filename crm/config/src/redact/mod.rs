@@ -17,6 +17,7 @@ pub use redactor::Redactor;
 
 use crate::diagnostic::Findings;
 use crate::yaml_tree::{Tree, Value};
+use crm_collections::SortedSet;
 use crm_metadata::{Kind, committed};
 use known::{SecretValue, names_secret};
 use values::{Hidden, Usage};
@@ -112,6 +113,13 @@ fn rewrite(text: &str, rule: Rule) -> Option<Redacted> {
         .collect();
     let mut hidden = writer.hidden.0;
     hidden.retain(|value| !names.iter().any(|name| name.contains(value.as_str())));
+    // A resource is often named after one of its parameters.
+    let is_name =
+        |setting: &&Setting| setting.key.starts_with("groups.") && setting.key.ends_with(".name");
+    let resources =
+        SortedSet::from_iter(writer.settings.iter().filter(is_name).map(|name| &name.masked));
+    hidden.retain(|value| !resources.contains(value));
+
     let secrets = writer.known.into_iter().flat_map(|value| value.secrets).collect();
     Some(Redacted { text: writer.text + "\n", secrets, hidden })
 }
@@ -256,6 +264,12 @@ checks:
         assert!(redacted.secrets.contains(&"SECRET5".to_owned()), "{:?}", redacted.secrets);
         assert!(!redacted.hidden.contains(&"on".to_owned()), "{:?}", redacted.hidden);
         assert!(redact("password: [SECRET").is_none());
+    }
+
+    #[test]
+    fn a_resources_name_stays_in_messages_although_a_parameter_repeats_it() {
+        let text = "groups: {g: {resources: ['ocf:a:b': {name: postfix, id: postfix, x: post}]}}";
+        assert_eq!(redact(text).expect("it is YAML").hidden, ["post"]);
     }
 
     #[test]
