@@ -218,7 +218,7 @@ fn placement_agrees_with_crm_simulate() {
             pacemaker(&File::new("cib.xml", xml.clone()), &Known::default(), &NoCatalog).unwrap();
         let (yaml, report) = (&imported.yaml, Report::of(&xml, &imported.findings));
         let cluster = crm_config::parse(yaml).unwrap();
-        match (report.has_warnings(), report.has_equal_scores()) {
+        match (report.allows_differences(&cib), report.has_equal_scores()) {
             (true, _) => reported += 1,
             (false, true) => tied += 1,
             (false, false) => exact += 1,
@@ -230,7 +230,8 @@ fn placement_agrees_with_crm_simulate() {
         let mut unexplained = failures.unexplained(&report);
 
         let steps = steps(&cib, &cluster, &folder);
-        differing += usize::from(report.has_warnings() && steps.iter().any(|it| it.1 != it.2));
+        differing +=
+            usize::from(report.allows_differences(&cib) && steps.iter().any(|it| it.1 != it.2));
         for (step, theirs, ours) in steps {
             if !is_explained(&cib, &report, &theirs, &ours) {
                 unexplained.push(format!("{step}: Pacemaker {theirs:?}, crm {ours:?}"));

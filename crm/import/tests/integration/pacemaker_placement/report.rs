@@ -23,8 +23,9 @@ impl Report {
         self.entries.iter().filter(move |(kind, _)| warns(*kind)).map(|(_, text)| text.as_str())
     }
 
-    pub(super) fn has_warnings(&self) -> bool {
-        self.warnings().next().is_some()
+    /// A general warning names no resource, and so allows no difference.
+    pub(super) fn allows_differences(&self, cib: &Cib) -> bool {
+        cib.primitives.iter().any(|primitive| self.explains_place(cib, primitive))
     }
 
     pub(super) fn has_equal_scores(&self) -> bool {
