@@ -2,6 +2,7 @@
 
 use crate::args::NodePaths;
 use crate::output::Failure;
+use crate::slow_work::with_progress;
 use crm_api::{
     Annotations, ApiError, Client, Exit, Refusal, Reply, Request, RevisionsReport, Snapshot,
 };
@@ -97,7 +98,8 @@ impl Session {
         let unavailable = |exit: Exit, reason: &str| {
             Failure::new(exit, format!("no preview can be made: {reason}"), "nothing was changed")
         };
-        let mut preview = match self.client.request(Request::Preview(Box::new(scenario))) {
+        let ask = || self.client.request(Request::Preview(Box::new(scenario)));
+        let mut preview = match with_progress("working out the preview", ask) {
             Ok(Reply::Preview(preview)) => *preview,
             Ok(other) => return Err(unexpected(&other)),
             Err(ApiError::Problem(problem)) if problem.kind == Refusal::BadRequest => {

@@ -24,6 +24,7 @@ mod output;
 mod paths;
 mod render;
 mod resource_checks;
+mod slow_work;
 mod started_at_boot;
 mod steps;
 

@@ -1,6 +1,7 @@
 //! Fetches a JSON document from each node, chunk by chunk, through the local daemon.
 
 use crate::args::NodePaths;
+use crate::slow_work::with_progress;
 use crm_api::{ApiError, Client, REPORT_PART_BYTES_MAX, Refusal, Reply, Request};
 use crm_core::types::id::NodeId;
 use serde::de::DeserializeOwned;
@@ -24,7 +25,9 @@ pub(crate) fn fetch_all<T: DeserializeOwned + Send>(
     std::thread::scope(|scope| {
         let start = |node: &NodeId| {
             let node = node.clone();
-            scope.spawn(move || fetch(place, |at| request(node.clone(), report, at), waits))
+            let what = format!("waiting for node {node}");
+            let work = move || fetch(place, |at| request(node.clone(), report, at), waits);
+            scope.spawn(move || with_progress(&what, work))
         };
         let threads: Vec<_> = nodes.iter().map(start).collect();
         let failed = |_| Err("its part could not be fetched".to_owned());

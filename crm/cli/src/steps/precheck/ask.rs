@@ -1,6 +1,7 @@
 //! Asks all nodes at once for their prechecks.
 
 use crate::args::NodePaths;
+use crate::slow_work::with_progress;
 use crm_api::{ApiError, Client, Refusal, Reply, Request};
 use crm_collections::SortedMap;
 use crm_core::data::readiness::{PRECHECK_MINOR, Precheck, PrecheckAnswer, PrecheckFindings};
@@ -93,7 +94,7 @@ fn ask(
     let request = Request::Precheck { node: node.clone(), precheck: Box::new(question.clone()) };
     let reply = Client::connect(place.socket()).and_then(|mut client| {
         client.set_timeout(DAEMON_TIMEOUT)?;
-        client.request(request)
+        with_progress(&format!("waiting for the prechecks on {node}"), || client.request(request))
     });
     match reply {
         Ok(Reply::Precheck(answer)) => Ok(answer),
