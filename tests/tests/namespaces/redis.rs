@@ -94,6 +94,32 @@ fn a_busy_primary_is_kept_and_a_hung_one_is_replaced_without_fencing() {
 }
 
 #[test]
+#[ignore = "takes minutes: tests/run imports"]
+fn a_replica_behind_a_slow_link_is_a_risk_until_it_has_caught_up() {
+    let lab = pair();
+    let beta = lab.node("beta");
+    beta.script(
+        "nft 'table inet slow { chain in { type filter hook input priority 0; \
+         tcp sport 6379 limit rate over 100 kbytes/second drop; }; }'",
+    );
+    let write_40_mb = "for i = 1, 400 do redis.call('set', 'big', string.rep('x', 100000)) end";
+    ask(&lab, WEB, &["eval", write_40_mb, "0"]);
+
+    lab.wait("the replica does not count", LIMIT, |lab| {
+        let service = lab.view().and_then(|mut status| status.services.pop()?.managed);
+        let Some(service) = service else { return false };
+        assert!(service.copies[&"beta".into()].streams, "it has lost its connection");
+        service.ledger.is_some_and(|ledger| ledger.standbys.is_empty())
+    });
+    let status = beta.run("crm", &["status"]).stdout;
+    assert!(status.contains("RISK"), "{status}");
+    say(status);
+
+    beta.script("nft delete table inet slow");
+    wait_standby(&lab, "beta");
+}
+
+#[test]
 fn r39_a_node_that_went_back_in_time_is_not_promoted_until_an_operator_confirms_its_copy() {
     let mut lab = pair();
     // In a quiet cluster, this file is all that tells a snapshot from the present.
