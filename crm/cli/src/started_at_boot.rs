@@ -6,7 +6,7 @@ use crm_agents::metadata::{ClaimKind, committed};
 use crm_config::{BootEntry, StartedAtBoot};
 use crm_core::model::{AgentClass, AgentRef, Cluster, Resource};
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// The directories with links to enabled units.
 const LINKS: [&str; 2] = ["etc/systemd/system", "lib/systemd/system"];
@@ -40,13 +40,26 @@ fn starters(root: &Path, resource: &Resource) -> Option<BootEntry> {
             let namesake = AgentRef { class: AgentClass::Own, name: name.to_owned() };
             let assumed = committed::assumed(&resource.agent.to_string()).cloned();
             let descriptions = [crate::agent_catalog::describe(&namesake), assumed];
-            let mut units = descriptions.into_iter().flatten().flat_map(|meta| meta.units);
-            units.find_map(|name| unit(root, &name))
+            let units = descriptions.into_iter().flatten().flat_map(|meta| meta.units);
+            units
+                .filter(|name| !starts_no_postgresql(root, name))
+                .find_map(|name| unit(root, &name))
         }
     };
     let mut mounts = resource.claims();
     mounts.retain(|claim| claim.kind == Some(ClaimKind::MountPoint));
     by_class.or_else(|| mounts.iter().find_map(|claim| mount(root, &claim.value)))
+}
+
+/// Debian's `postgresql.service` stays enabled, and each cluster's `start.conf` decides.
+fn starts_no_postgresql(root: &Path, unit: &str) -> bool {
+    let is_manual = |cluster: &PathBuf| {
+        let text = fs::read_to_string(cluster.join("start.conf")).unwrap_or_default();
+        text.lines().any(|line| matches!(line.trim(), "manual" | "disabled"))
+    };
+    let clusters =
+        Vec::from_iter(entries(root.join("etc/postgresql")).into_iter().flat_map(entries));
+    unit == "postgresql" && !clusters.is_empty() && clusters.iter().all(is_manual)
 }
 
 /// The unit's full name, if a target that is reached at boot wants it.
@@ -110,7 +123,7 @@ mod tests {
         let wants = root.join("etc/systemd/system/multi-user.target.wants");
         fs::create_dir_all(&wants).expect("directories");
         fs::create_dir_all(root.join("etc/rc3.d")).expect("directories");
-        for name in ["mariadb.service", "nginx.service", "masked.service"] {
+        for name in ["mariadb.service", "nginx.service", "masked.service", "postgresql.service"] {
             symlink(Path::new("/lib/systemd/system").join(name), wants.join(name)).expect("a link");
         }
         symlink("/dev/null", root.join("etc/systemd/system/masked.service")).expect("a link");
@@ -153,5 +166,15 @@ mod tests {
             none(),
         ];
         assert_eq!(found, wanted);
+
+        assert_eq!(starts("pgsql: /srv/a/pg"), one("postgresql.service"));
+        let cluster = root.join("etc/postgresql/15/main");
+        fs::create_dir_all(&cluster).expect("directories");
+        for (text, wanted) in
+            [("# manual\nauto\n", one("postgresql.service")), ("manual\n", none())]
+        {
+            fs::write(cluster.join("start.conf"), text).expect("a file");
+            assert_eq!(starts("pgsql: /srv/a/pg"), wanted);
+        }
     }
 }

@@ -252,7 +252,7 @@ fn devices<'a>(cluster: &'a Cluster, node: &NodeId) -> impl Iterator<Item = &'a 
 }
 
 impl fmt::Display for GroupBudget {
-    /// `db1: down for about 3s when its node dies (dead time 1s, fencing 2s), 21.700s at worst
+    /// `db1: down for about 3s when its node dies (dead time 1s, fencing 2s), 21.7s at worst
     /// (fencing 20s)`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}: ", self.group)?;
@@ -270,9 +270,9 @@ impl fmt::Display for GroupBudget {
             }
             Protection::NoOtherNode => return f.write_str("cannot move: no other node may run it"),
         };
-        let failover = self.failover.unwrap_or_default();
-        let at_worst = self.at_worst.unwrap_or_default();
-        write!(f, "moves within {failover} of its node's death ({how}), {at_worst} at worst")
+        let failover = self.failover.unwrap_or_default().as_secs_f64();
+        let at_worst = self.at_worst.unwrap_or_default().as_secs_f64();
+        write!(f, "moves within {failover}s of its node's death ({how}), {at_worst}s at worst")
     }
 }
 
@@ -297,7 +297,8 @@ impl GroupBudget {
             write!(f, ", about {off}s when its device reports that the power is off")?;
         }
         let slowest = self.failover.unwrap_or_default().saturating_sub(deadtime + tolerated);
-        write!(f, ", {} at worst (fencing {slowest}", self.at_worst.unwrap_or_default())?;
+        let at_worst = self.at_worst.unwrap_or_default().as_secs_f64();
+        write!(f, ", {at_worst}s at worst (fencing {slowest}")?;
         if self.pause > Span::ZERO {
             write!(f, ", wait in a tie {}", self.pause)?;
         }

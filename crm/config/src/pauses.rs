@@ -141,7 +141,7 @@ impl fmt::Display for PauseLimit {
             AfterPause::WatchdogResets => "its watchdog may reset it",
             AfterPause::UnfencedTakeover => "its groups are taken over without fencing",
         };
-        write!(f, "{}: {}; after a longer one {then}", self.node, self.longest)
+        write!(f, "{}: {}s; after a longer one {then}", self.node, self.longest.as_secs_f64())
     }
 }
 

@@ -12,11 +12,20 @@ pub(super) fn find_node<'a>(status: &'a Status, id: &NodeId) -> Option<&'a NodeS
     status.nodes.iter().find(|node| node.id == *id)
 }
 
+/// Whether `crm reboot` has put the node in standby, and will end that itself.
+pub(super) fn is_being_rebooted(status: &Status, id: &NodeId) -> bool {
+    status.reboot.as_ref().is_some_and(|run| run.owns_standby_of(id))
+}
+
 /// Everything that keeps the group off that node, as steps in the order in which they work.
 #[must_use]
 pub fn steps_to_allow(group: &GroupStatus, exclusion: &Exclusion, status: &Status) -> Vec<String> {
     let id = &exclusion.node;
     let node = find_node(status, id);
+    if is_being_rebooted(status, id) && node.is_some_and(|node| node.state != NodeState::Dead) {
+        return vec![format!("wait until `crm reboot` is done with {id}")];
+    }
+
     let mut steps = Vec::from_iter(node.and_then(bring_back));
     steps.extend(node.filter(|node| node.standby).map(|_| format!("`crm online {id}`")));
     let failed = match &exclusion.obstacle {

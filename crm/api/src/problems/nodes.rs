@@ -1,5 +1,6 @@
 //! Nodes that are silent, powered off, away, or reachable but not taking part in the cluster.
 
+use super::advice::is_being_rebooted;
 use super::{ClusterProblem, ProblemInput, ProblemKind, links, quorum};
 use crate::formatting::left;
 use crate::node_history::{Fenced, LastReport, NodeHistory};
@@ -7,6 +8,8 @@ use crm_core::data::status::event::{FenceCause, SilenceFinding};
 use crm_core::data::status::{FencingResult, NodeState, NodeStatus, Protection, Warning};
 use crm_core::types::id::NodeId;
 use std::time::Duration;
+
+const AWAIT_REBOOT: &str = "wait until `crm reboot` has brought it back";
 
 /// How long an unexpected restart is shown.
 const SHOWN: Duration = Duration::from_secs(3600);
@@ -86,6 +89,9 @@ fn problem(node: &NodeStatus, seen: ProblemInput<'_>) -> Option<ClusterProblem> 
                 links::finding(id, seen).map(|it| format!("; {it}")).unwrap_or_default()
             ))
             .next("switch it on if it is off; otherwise `systemctl start crmd` there, or check its network"),
+        NodeState::Left if is_being_rebooted(seen.status, id) => {
+            new(ProblemKind::NodeLeft).why("it is its turn in `crm reboot`").next(AWAIT_REBOOT)
+        }
         NodeState::Left => new(ProblemKind::NodeLeft)
             .why(match seen.background.order("leave", id.as_str()) {
                 Some(order) if order.by.contains('(') => format!("{} ran `crm leave` there; nothing failed", order.by),
@@ -125,6 +131,13 @@ fn is_left_on(node: &NodeStatus, seen: ProblemInput<'_>) -> bool {
 
 fn standby(node: &NodeStatus, seen: ProblemInput<'_>) -> ClusterProblem {
     let id = &node.id;
+    if is_being_rebooted(seen.status, id) {
+        return ClusterProblem::new(ProblemKind::NodeStandby(id.clone()))
+            .why("it is its turn in `crm reboot`")
+            .next(AWAIT_REBOOT)
+            .node(id);
+    }
+
     let order = seen.background.order("standby", id.as_str());
     let by = order.map_or("an operator", |order| &order.by);
     let found = ClusterProblem::new(ProblemKind::NodeStandby(id.clone()))

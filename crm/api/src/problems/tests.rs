@@ -1,5 +1,6 @@
 use super::*;
 use crm_core::data::packet::GroupPhase;
+use crm_core::data::reboot::{RebootRun, RebootStep};
 use crm_core::data::record::Failures;
 use crm_core::data::status::{
     GroupStatus, NeedState, NodeState, NodeStatus, Obstacle, Protection, UnmetNeed, Verdict,
@@ -515,5 +516,21 @@ fn a_one_way_link_is_blamed_on_a_firewall_unless_one_end_has_just_stalled() {
             now: Duration::from_secs(1000),
         });
         assert!(found.iter().any(|it| it.next.contains(advice)), "{advice}: {found:?}");
+    }
+}
+
+#[test]
+fn nobody_is_told_to_end_the_standby_of_a_node_that_is_being_rebooted() {
+    for (state, owns_standby) in
+        [(NodeState::Online, false), (NodeState::Online, true), (NodeState::Left, true)]
+    {
+        let mut status = status(vec![running("web", "alpha", unable(Obstacle::Standby))]);
+        status.nodes[1] = NodeStatus { standby: true, ..node("beta", state) };
+        let (remaining, step) = (vec!["beta".into()], RebootStep::Rebooting);
+        status.reboot =
+            Some(Box::new(RebootRun { remaining, step, owns_standby, ..RebootRun::default() }));
+
+        let told = lines(&status).join("\n");
+        assert_eq!(told.contains("`crm online beta`"), !owns_standby, "{told}");
     }
 }

@@ -52,12 +52,19 @@ impl IdealCluster {
                 (_, Some(_)) if risk.is_some() || former_name.is_some() => Impact::KeepsRunning,
                 _ => return None,
             };
-            let stop_reason = self.log.follower_reasons.get(id).or(stop_reasons.get(id));
+            // A follower is stopped while no node has the role, which is not why it moves.
+            let primary = cluster.group(id).and_then(|group| cluster.followed_primary(group));
+            let switchover = primary.and_then(|Group { id, .. }| {
+                let to = places.get(id).filter(|to| self.first_places.get(id) != Some(to))?;
+                Some(format!("it follows {id}, whose primary goes to {to}"))
+            });
+            let stop_reason =
+                switchover.as_ref().or(self.log.follower_reasons.get(id)).or(stop_reasons.get(id));
             let reason = match (effect, stop_reason, planner.choice(id)) {
                 _ if cluster.group(id).is_none() => "it is no longer configured".to_owned(),
                 (Impact::Moves | Impact::Restarts, Some(reason), _) => reason.clone(),
                 (Impact::Moves | Impact::Restarts, ..) if former_name.is_some() => {
-                    "its agents know their resources by the group's name".to_owned()
+                    "its agents or hooks know it by its name".to_owned()
                 }
                 (Impact::Restarts, ..) => {
                     self.log.restart_reasons.get(id).cloned().unwrap_or_default()

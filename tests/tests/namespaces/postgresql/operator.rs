@@ -82,6 +82,8 @@ fn a_switchover_copies_nothing_and_is_refused_while_the_standby_lags() {
     TWO.iter().for_each(|name| drop(pair.shell(name, &format!("touch main/{name}"))));
     for roles in [("beta", "alpha"), ("alpha", "beta")] {
         wait_possible(&pair.lab, "pg", roles.0);
+        let preview = pair.lab.node("alpha").crm(&["migrate", "pg", "--dry-run"]);
+        assert!(preview.contains(&format!("whose primary goes to {}", roles.0)), "{preview}");
         pair.lab.node("alpha").crm(&["migrate", "pg"]);
         assert_eq!(pair.wait_whole(), roles);
         traffic.goes_on(&pair, "switchover");
