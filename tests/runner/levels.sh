@@ -211,6 +211,7 @@ replicas() {
     need resource-agents /usr/lib/ocf/resource.d/heartbeat redis-server redis-server mariadb-server mariadbd nftables nft
     CRM_MYSQLD=$(conda_program mysql-server 8.0 mysqld)
     export CRM_MYSQLD
+    use_optimised_program
     nodes --ignored --nocapture replica_faults:: a_planned_move_loses_nothing mysql_sessions::
 }
 
