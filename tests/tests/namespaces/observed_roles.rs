@@ -208,9 +208,12 @@ fn steady_state_costs_nothing_that_grows() {
     let after = |count: u64| {
         pair.lab.wait("it looks", Duration::from_secs(240), |_| looks() >= count);
         let pid = node.daemon_pid().expect("crmd").to_string();
-        let script = "grep VmRSS /proc/$0/status | tr -dc 0-9; echo; ls /proc/$0/fd | wc -l";
+        // Several calls can be under way at once. A leak raises the lowest count too.
+        let script = "grep VmRSS /proc/$0/status | tr -dc 0-9; echo; \
+            for _ in $(seq 50); do ls /proc/$0/fd | wc -l; sleep 0.01; done | sort -n";
         let seen = node.run("sh", &["-c", script, &pid]).stdout;
         let numbers: Vec<u64> = seen.lines().filter_map(|line| line.trim().parse().ok()).collect();
+        say(format!("between {} and {} descriptors", numbers[1], numbers[numbers.len() - 1]));
         let roles = node.log().matches(" is primary here").count();
         (numbers[0], numbers[1], roles)
     };
@@ -221,8 +224,8 @@ fn steady_state_costs_nothing_that_grows() {
         "400 looks: memory {memory} to {memory_later} KiB, descriptors {files} to {files_later}"
     ));
     assert!(memory_later < memory + 1024, "{memory} to {memory_later} KiB");
-    // A look that is under way has some.
-    assert!(files_later <= files + 8, "{files} to {files_later}");
+    // A look that is under way has five.
+    assert!(files_later <= files + 5, "{files} to {files_later}");
     assert_eq!((told, told_later), (1, 1), "{}", node.log());
 }
 
