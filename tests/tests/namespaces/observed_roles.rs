@@ -224,7 +224,7 @@ fn steady_state_costs_nothing_that_grows() {
         "400 looks: memory {memory} to {memory_later} KiB, descriptors {files} to {files_later}"
     ));
     assert!(memory_later < memory + 1024, "{memory} to {memory_later} KiB");
-    // A look that is under way has five.
+    // A running status check holds five descriptors.
     assert!(files_later <= files + 5, "{files} to {files_later}");
     assert_eq!((told, told_later), (1, 1), "{}", node.log());
 }
