@@ -97,6 +97,22 @@ fn i8_a_resync_that_is_cut_while_the_group_is_stopped_gets_a_mark_before_the_sta
     assert_beta_waits_for_alpha(pair);
 }
 
+/// Both daemons hang during the resync, so no check sees it, and the copy gets no mark.
+#[test]
+#[ignore = "long: three minutes; tests/run machines-long"]
+fn i8_a_copy_whose_unmarked_resync_was_cut_at_its_end_is_not_promoted() {
+    let pair = &mut serving_on_alpha();
+    pair.on_both(&signal_daemon("STOP"));
+    pair.lab.link(REPLICATION_LINK).cut_at("beta", "alpha", &RESYNC_HAS_ENDED, 1);
+    pair.nodes[BETA].ok("drbdadm invalidate r0").unwrap();
+    wait_write_alone(pair);
+    pair.nodes[BETA].ok(IS_UP_TO_DATE).expect("DRBD does not know that a write is missing");
+
+    pair.nodes[ALPHA].power_cut().unwrap();
+    pair.nodes[BETA].ok(&signal_daemon("CONT")).unwrap();
+    assert_beta_waits_for_alpha(pair);
+}
+
 /// The owner's daemon hangs, so its handler marks nothing while the standby reboots. The init
 /// system brings the standby's copy up, and the owner dies just after their first handshake.
 #[test]
@@ -107,7 +123,7 @@ fn i8_a_standby_that_rebooted_beside_a_suspended_owner_is_not_promoted() {
     alpha.write_file("/root/counter.py", COUNTER).unwrap();
     alpha.spawn("exec python3 -IS /root/counter.py").unwrap();
     alpha.until("test -s /run/written", LONG / 4).unwrap();
-    alpha.ok("read loop </run/lab-crmd.pid; pkill -STOP -x -P $loop crmd").unwrap();
+    alpha.ok(&signal_daemon("STOP")).unwrap();
     pair.nodes[BETA].power_cut().unwrap();
     pair.nodes[ALPHA].until(IS_ALONE, LONG).unwrap();
     let before = pair.nodes[ALPHA].ok("tail -n 1 /run/written").unwrap();
@@ -129,6 +145,10 @@ fn i8_a_standby_that_rebooted_beside_a_suspended_owner_is_not_promoted() {
     let owner = pair.owner();
     let last_block = "tail -c 4096 /dev/drbd0 | head -n 1";
     assert!(number(&pair.nodes[owner].ok(last_block).unwrap()) >= in_flight);
+}
+
+fn signal_daemon(signal: &str) -> String {
+    format!("read loop </run/lab-crmd.pid; pkill -{signal} -x -P $loop crmd")
 }
 
 fn number(text: &str) -> u64 {

@@ -8,7 +8,6 @@ use std::os::unix::fs::MetadataExt;
 
 use crm_collections::SortedMap;
 use crm_drbd::conf::early_takeover::{missing_in_file, missing_in_kernel};
-use crm_drbd::generation::Generation;
 use crm_drbd::health::{Condition, Effect};
 use crm_drbd::state::Role;
 use crm_drbd::{Resource, conf};
@@ -110,7 +109,7 @@ fn has_empty_generation(tools: &Tools, resource: &Resource) -> bool {
     let mut has_own_generation = false;
     for volume in resource.volumes.values() {
         let Some(minor) = volume.minor else { return false };
-        let Some(identifiers) = identifiers(tools, minor) else { return false };
+        let Some(identifiers) = tools.generation(minor) else { return false };
 
         // A promotion without the peer would have recorded that peer as outdated.
         let was_promoted = identifiers.peer_outdated || identifiers.crashed_primary;
@@ -120,10 +119,6 @@ fn has_empty_generation(tools: &Tools, resource: &Resource) -> bool {
         has_own_generation |= identifiers.bitmap != 0;
     }
     has_own_generation
-}
-
-fn identifiers(tools: &Tools, minor: u32) -> Option<Generation> {
-    Generation::read(&tools.identifiers(minor).ok()?).ok()
 }
 
 /// This node's copy of one resource.
@@ -142,7 +137,7 @@ impl LocalCopy {
         let mut undiverged = Vec::new();
         for volume in resource.volumes.values() {
             let minor = volume.minor?;
-            let identifiers = identifiers(tools, minor)?;
+            let identifiers = tools.generation(minor)?;
             let shared = identifiers.up_to_date.then(|| identifiers.shared_with_peer())?;
             parts.insert(minor.to_string(), format!("{} {shared:?}", attachment(minor)?));
             undiverged.extend((identifiers.bitmap == 0).then_some(minor));

@@ -18,6 +18,7 @@ use super::disk_probe::DiskProbe;
 use super::hung_disk::HungDisks;
 use super::lost_address::Listening;
 use super::stalls::{HANGS_AFTER, Stalls};
+use super::unmarked_resync::UnmarkedResync;
 use crate::contract::Call;
 use crate::shared::state_files;
 
@@ -55,6 +56,7 @@ pub(super) struct History {
     pub(super) detach: HungDisks,
     pub(super) disk_probe: DiskProbe,
     pub(super) listening: Listening,
+    pub(super) unmarked_resync: UnmarkedResync,
     /// The role at the last check that could read it.
     pub(super) was_primary: bool,
 }
@@ -117,15 +119,14 @@ impl History {
     /// Without a fencing policy, DRBD calls a disk up to date as soon as it is attached.
     pub(super) fn eligibility(&self, resource: &Resource, record: RecordWord) -> Eligibility {
         match eligibility(resource, record) {
-            Eligibility::Yes if self.awaits_primary() && record != RecordWord::Freshest => {
+            answer if record == RecordWord::Freshest => answer,
+            Eligibility::Yes if self.awaits_primary() => {
                 Eligibility::Unknown("it has only just connected to the Primary".to_owned())
             }
-            Eligibility::Yes if self.is_unverified && record != RecordWord::Freshest => {
-                Eligibility::No(
-                    "its disk has not been compared with the peer's since it was attached"
-                        .to_owned(),
-                )
-            }
+            Eligibility::Yes if self.is_unverified => Eligibility::No(
+                "its disk has not been compared with the peer's since it was attached".to_owned(),
+            ),
+            Eligibility::Yes => self.unmarked_resync.objection().unwrap_or(Eligibility::Yes),
             answer => answer,
         }
     }
@@ -211,12 +212,12 @@ impl History {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use super::*;
     use crm_drbd::state::{Connection, Peer, PeerVolume, Volume};
 
     /// An up-to-date Secondary that has written so much, and the role of its peer if connected.
-    fn secondary(written_kib: u64, peer_role: Option<Role>) -> Resource {
+    pub(crate) fn secondary(written_kib: u64, peer_role: Option<Role>) -> Resource {
         let mut volume = Volume { disk: Disk::UpToDate, ..Volume::default() };
         volume.statistics.written_kib = Some(written_kib);
         let (connection, role, disk) = match peer_role {

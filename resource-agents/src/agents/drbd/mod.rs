@@ -25,6 +25,7 @@ mod start;
 mod status;
 mod stop;
 mod tools;
+mod unmarked_resync;
 
 use crate::metadata::{CAN_STOP, Kind, MetaData, Observe, Parameter};
 use std::time::Duration;

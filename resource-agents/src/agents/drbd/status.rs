@@ -11,7 +11,7 @@ use crm_drbd::state::{Connection, Resync, Role};
 use crm_drbd::{Eligibility, RecordWord, Resource, conf};
 
 use super::disk_probe::DiskAnswer;
-use super::history::History;
+use super::history::{History, since_boot};
 use super::stalls::HANGS_AFTER;
 use super::tools::Tools;
 use super::{
@@ -51,7 +51,7 @@ fn check_rolled_back(call: &Call, tools: &Tools, name: &str, history: &mut Histo
 }
 
 fn check(call: &Call, tools: &Tools, name: &str, history: &mut History) -> Outcome {
-    let channel = &call.channel;
+    let (channel, began) = (&call.channel, since_boot());
     rollback::release(call, tools, name);
     dead_peer::reconnect(call, tools, name);
     let mut found = tools.resource(name).inspect_err(|failure| {
@@ -94,6 +94,7 @@ fn check(call: &Call, tools: &Tools, name: &str, history: &mut History) -> Outco
     if disk == DiskAnswer::Works {
         channel.attribute("disk_answers", "yes");
     }
+    let doubt_ends = history.unmarked_resync.check(call, tools, &resource, config.as_ref(), began);
     channel.attribute("eligible", eligibility(call, &resource, history, disk));
     report_state(call, &resource);
 
@@ -121,6 +122,7 @@ fn check(call: &Call, tools: &Tools, name: &str, history: &mut History) -> Outco
             (history.disk_probe.awaits_read() || disk == DiskAnswer::Hangs)
                 .then_some(POLL_OPEN_READ),
             awaits_address,
+            doubt_ends,
             is_in_grace.then_some(POLL_LOST_PEER),
             (is_silent || history.awaits_primary()).then_some(POLL_SILENT_PEER),
             resync.map(|_| POLL_RESYNC),

@@ -4,6 +4,7 @@ use std::path::Path;
 use std::process::Command;
 
 use crm_drbd::conf::Address;
+use crm_drbd::generation::Generation;
 use crm_drbd::refusal::{Kind, Refusal};
 use crm_drbd::state::Role;
 use crm_drbd::tracker::Tracker;
@@ -106,8 +107,8 @@ impl Tools {
     }
 
     /// The generation identifiers of a volume, in DRBD 8.4.
-    pub(super) fn identifiers(&self, minor: u32) -> Result<String, ToolError> {
-        self.setup(&["get-gi", &minor.to_string()])
+    pub(super) fn generation(&self, minor: u32) -> Option<Generation> {
+        Generation::read(&self.setup(&["get-gi", &minor.to_string()]).ok()?).ok()
     }
 
     /// Makes a disconnected volume newer than its peer's copy, in DRBD 8.4.
