@@ -13,7 +13,7 @@ use super::mysql_history::{self, History, Promotion, Resume};
 use super::redis::{self, Redis};
 use super::{mysql_log, redis_position, tools};
 use crate::agents::Agent;
-use crate::contract::deadline::Deadline;
+use crate::contract::deadline::{Deadline, PROBE_TIMEOUT};
 use crate::contract::silence::Silent;
 use crate::contract::{Action, Call, Context, Exit, Failure, Outcome, Watch};
 use crate::metadata::{ActionSpec, DEMOTE, Kind, MetaData, PROMOTE, Parameter};
@@ -258,7 +258,8 @@ impl<'a> Server<'a> {
             Ok(position) => channel.attribute("position", position_text(position)),
             Err(why) => {
                 // A server that has begun to hang since the agent's check has not passed this one.
-                if deadline.passed() {
+                // Without the time to ask it again, a blocked query would count as such a hang.
+                if deadline.passed() && self.call.context.deadline.remaining() >= PROBE_TIMEOUT {
                     self.monitor_role()?;
                 }
                 channel.attribute("degraded", why);
