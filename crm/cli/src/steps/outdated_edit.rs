@@ -32,10 +32,11 @@ pub(super) fn check(
     let base = crm_daemon::base_of_edit(&place.state);
     let Some(base) = base.filter(|base| is_own && *base != digest(in_force.as_bytes())) else {
         let (number, nearest) = nearest(earlier, text, in_force)?;
-        say(format!(
-            "note: this undoes what was changed after revision {number}: {}",
-            names(&undone_keys(&nearest, in_force, text), 5)
-        ));
+        let keys = without_moved(undone_keys(&nearest, in_force, text), in_force, text);
+        if !keys.is_empty() {
+            let keys = names(&keys, 5);
+            say(format!("note: this undoes what was changed after revision {number}: {keys}"));
+        }
         return None;
     };
 
@@ -81,9 +82,34 @@ fn undone_keys(base: &str, in_force: &str, text: &str) -> Vec<String> {
     Vec::from_iter(&keys(base, in_force) & &keys(in_force, text))
 }
 
+/// Leaves out the keys whose values reappear in another group, as they do after a rename.
+fn without_moved(mut keys: Vec<String>, in_force: &str, text: &str) -> Vec<String> {
+    let changes = changed_values(in_force, text);
+    let within_group = |key: &str| key.splitn(3, '.').nth(2).map(str::to_owned);
+    let added = changes.iter().filter(|change| change.old.is_none());
+    let added = SortedSet::from_iter(added.map(|change| (within_group(&change.key), &change.new)));
+
+    for removed in changes.iter().filter(|change| change.new.is_none()) {
+        let key = within_group(&removed.key);
+        if key.is_some() && added.contains(&(key, &removed.old)) {
+            keys.retain(|key| *key != removed.key);
+        }
+    }
+    keys
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_rename_undoes_only_what_it_leaves_out() {
+        let base = "groups: {old: {restarts: 1}}";
+        let in_force = "groups: {old: {restarts: 1, priority: 2}}";
+        let undone = |text| without_moved(undone_keys(base, in_force, text), in_force, text);
+        assert_eq!(undone("groups: {new: {restarts: 1}}"), ["groups.old.priority"]);
+        assert!(undone("groups: {new: {restarts: 1, priority: 2}}").is_empty());
+    }
 
     #[test]
     fn only_an_edit_of_an_earlier_text_undoes_something() {
