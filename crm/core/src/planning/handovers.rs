@@ -2,6 +2,7 @@
 //!
 //! Nothing shows whether they are the same thing, so a change counts as a removal and an addition.
 
+use super::moved_resources::Replacement;
 use crate::consensus::View;
 use crate::data::config_change::Handover;
 use crate::data::record::Record;
@@ -58,6 +59,19 @@ pub(super) fn begin_handovers(
         };
         wait(losers, only_gain, false);
         wait(only_lose, both.clone(), false);
+
+        // A mutual wait can be skipped, so it does not suffice for a resource that may have moved.
+        let is_of_kind = |resource: &&Resource| counts(resource) && kinds(resource).contains(&kind);
+        let replacements = Vec::from_iter(both.iter().filter_map(|id| {
+            let lost = left(next.retired.get(id)?, after.group(id)).filter(is_of_kind);
+            let gained = left(after.group(id)?, before.group(id)).filter(is_of_kind);
+            Some((id, Replacement::new(lost, gained)))
+        }));
+        for (id, own) in &replacements {
+            let others = replacements.iter().filter(|(other, _)| other != id);
+            let sources = others.filter(|(_, other)| own.may_take_from(other));
+            wait(sources.map(|(id, _)| (*id).clone()).collect(), [(*id).clone()].into(), false);
+        }
         if allows_mutual && both.len() > 1 {
             wait(both.clone(), both, true);
         }

@@ -18,6 +18,7 @@ mod hung_disks;
 mod last_ran;
 pub(crate) mod managed_services;
 mod move_checks;
+mod moved_resources;
 mod needs;
 mod placement_input;
 pub(crate) mod planned_moves;

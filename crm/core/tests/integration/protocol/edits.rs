@@ -147,6 +147,44 @@ fn r34_a_group_does_not_stay_down_for_the_maintenance_of_another() {
     assert_eq!([lab.holders("x"), lab.holders("w")], [["a"], ["b"]], "{:#?}", lab.log);
 }
 
+/// Groups `g` and `h` run mounts with the options `1` and `2`, and `g` is in maintenance.
+fn two_mounts_and_a_maintenance() -> Lab {
+    let mut lab = settled("device a b c | g@a:of=x#1 h@b:of=y#2");
+    ask(&mut lab, "b", 1, Command::Maintain { group: "g".into(), on: true, lasts: None });
+    lab.run(Span::secs(1));
+    lab.done.clear();
+    lab
+}
+
+#[test]
+fn r34_a_setting_that_both_groups_have_does_not_make_one_wait() {
+    let mut lab = two_mounts_and_a_maintenance();
+    apply(&mut lab, "b", 2, "device a b c | g@a:of=v#1 h@b:of=w#1");
+    lab.run(Span::secs(4));
+    assert_eq!(lab.holders("w"), ["b"], "{:#?}", lab.log);
+}
+
+#[test]
+fn i1_a_group_that_takes_over_a_setting_keeps_running_until_the_other_has_stopped() {
+    let mut lab = two_mounts_and_a_maintenance();
+    apply(&mut lab, "b", 2, "device a b c | g@a:of=v#3 h@b:of=w#1-changed");
+    lab.run(Span::secs(4));
+    assert!(lab.done.is_empty(), "{:?}", lab.done);
+
+    ask(&mut lab, "b", 3, Command::Maintain { group: "g".into(), on: false, lasts: None });
+    lab.run(Span::secs(6));
+    assert_eq!([lab.holders("v"), lab.holders("w")], [["a"], ["b"]], "{:#?}", lab.log);
+}
+
+#[test]
+fn i1_a_swap_of_renamed_and_changed_resources_is_refused() {
+    let mut lab = two_mounts_and_a_maintenance();
+    apply(&mut lab, "b", 2, "device a b c | g@a:of=v#2 h@b:of=w#1");
+    lab.run(Span::secs(4));
+    assert!(matches!(lab.replies.last(), Some((.., Outcome::Refused { .. }))), "{:?}", lab.replies);
+    assert!(lab.done.is_empty(), "{:?}", lab.done);
+}
+
 #[test]
 fn r34_a_group_stops_waiting_when_an_edit_takes_the_gained_resource_away_again() {
     let mut lab = settled("device a b c | g@a:of=x");
