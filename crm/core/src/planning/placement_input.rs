@@ -420,10 +420,9 @@ fn phases(
     cluster: &Cluster,
     redefined: &SortedMap<GroupId, Stamp>,
 ) -> SortedMap<GroupId, GroupPhase> {
-    let reports = local.reports(view);
     let mut phases = SortedMap::new();
     for (group, grant) in &next.grants {
-        let report = reports.get(&grant.owner);
+        let report = local.last_report(view, &grant.owner);
         let phase = report.and_then(|report| report.groups.get(group)).map(|state| state.phase);
         // R17: a daemon that began a moment ago has not asked for the role yet. That is no
         // evidence against a running group.

@@ -72,7 +72,7 @@ fn i8_the_end_of_a_lease_and_a_clean_move_are_no_deaths() {
 
 #[test]
 fn i8_the_only_copy_that_is_not_recorded_as_stale_is_the_freshest() {
-    let mut lab = Lab::new("device a b c | db@a,b");
+    let mut lab = Lab::new("device a b c | db@a,b:of=copy");
     lab.run(Span::secs(5));
     let ban = |lab: &mut Lab, node: &str| {
         let command = Command::Ban {

@@ -106,3 +106,27 @@ fn a_group_that_fails_during_a_restart_of_its_base_starts_after_it() {
     let starts = Vec::from_iter(done.iter().filter(|step| step.starts_with("start")));
     assert_eq!(starts, ["start disk on a", "start db on a"]);
 }
+
+#[test]
+fn r38_a_coordinator_that_returns_stops_nothing_for_a_report_of_its_earlier_term() {
+    let mut lab = settled("none a b c d e | disk@e app@d:requires=disk");
+    let assert_leads = |lab: &Lab, node| assert_eq!(Vec::from_iter(lab.coordinators()), [node]);
+    ask(&mut lab, "a", 1, Command::Stop { group: "disk".into() });
+    lab.run(Span::secs(5));
+    assert_leads(&lab, "a");
+
+    lab.freeze("a");
+    lab.run(Span::secs(10));
+    lab.thaw("a");
+    lab.run(Span::secs(5));
+    ask(&mut lab, "a", 2, Command::Start { group: "disk".into() });
+    lab.run(Span::secs(5));
+    assert_leads(&lab, "b");
+
+    lab.done.clear();
+    lab.crash(&"b".into());
+    lab.run(Span::secs(10));
+    assert_leads(&lab, "a");
+    assert_eq!(lab.holders("app"), ["d"]);
+    assert!(lab.done.is_empty(), "{:?}", lab.done);
+}
