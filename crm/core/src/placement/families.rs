@@ -103,6 +103,17 @@ pub(super) fn keep_while(
 }
 
 impl Family {
+    /// Whether a member has its grant, and will run without further help.
+    pub(super) fn starts(&self, facts: &Facts<'_>) -> bool {
+        self.members.iter().any(|group| {
+            let state = &facts.groups[*group];
+            state.control == Control::Placement
+                && state.held_on().is_some()
+                && !facts.is_running(*group)
+                && !facts.is_blocked(*group)
+        })
+    }
+
     /// Whether an online node will soon know if it can run a member. Without waiting for that, the
     /// first answer would choose the target of a move, and a later one would cause another move.
     pub(super) fn is_undecided(&self, facts: &Facts<'_>) -> bool {

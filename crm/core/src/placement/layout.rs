@@ -109,7 +109,8 @@ impl Draft<'_, '_> {
             || (is_beside && facts.returns_to(group) == Some(node))
     }
 
-    /// An edit has tied two groups on different nodes. Both stay until it is known which can move.
+    /// An edit has tied two groups on different nodes. Both stay until it is known which can move,
+    /// and until the groups that start have done so, because they may yet have to make room.
     fn waits_to_meet(&self, base: GroupIndex, group: GroupIndex, node: NodeIndex) -> bool {
         let Scope { facts, family, .. } = self.scope;
         let base_node = self.layout.node(base);
@@ -117,7 +118,7 @@ impl Draft<'_, '_> {
             && base_node.is_some()
             && base_node == facts.groups[base].held_on()
             && facts.destination(group).is_none_or(|destination| destination == node)
-            && family.is_undecided(facts)
+            && (family.is_undecided(facts) || (facts.is_running(group) && family.starts(facts)))
     }
 
     /// Those of the groups that could be on this node together with their bases.

@@ -214,3 +214,15 @@ fn a_stop_returns_with_an_earlier_revision_but_not_with_the_name_alone() {
         assert_eq!(lab.holders("g").len(), copies, "{last}");
     }
 }
+
+#[test]
+fn a_working_group_joins_a_new_base_only_when_that_has_started() {
+    let mut lab = settled("device a b c | base@a:of=x,y app@b:of=unit1");
+    lab.stop_takes = Span::secs(3);
+    apply(&mut lab, "b", 1, "device a b c | base@a:of=v app@b:of=unit1:with=base");
+    lab.run(Span::secs(5));
+    assert_eq!(lab.holders("unit1"), ["b"], "{:?}", lab.done);
+
+    lab.run(Span::secs(10));
+    assert_eq!([lab.holders("v"), lab.holders("unit1")], [["a"], ["a"]], "{:#?}", lab.log);
+}
