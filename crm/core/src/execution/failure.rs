@@ -137,7 +137,7 @@ impl GroupState {
             return;
         }
         let (group, resource) = (self.id.clone(), self.resources[i].spec.id.clone());
-        if self.abandon_fallback(i) {
+        if self.yield_to_edit(i) {
             return duties.event(EventData::StartFailed { group, resource, reason });
         }
         duties.failure(&group, &resource, kind, &reason);

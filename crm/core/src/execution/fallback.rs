@@ -87,11 +87,13 @@ impl GroupState {
         self.fallback.stage = Stage::Starting;
     }
 
-    /// Lets the edit go ahead if it replaces the resource that has failed to start.
-    pub(super) fn abandon_fallback(&mut self, failed: usize) -> bool {
+    /// Lets the edit go ahead if it replaces the resource that has failed to start. That failure
+    /// says nothing about the new definition.
+    pub(super) fn yield_to_edit(&mut self, failed: usize) -> bool {
         let spec = &self.resources[failed].spec;
         let is_replaced = self.definition().all(|new| !new.is_same_thing(spec));
-        if !self.fallback.is_starting() || !is_replaced {
+        let is_due = self.fallback.is_starting() || self.edit.clearance() == Some(Clearance::Given);
+        if !is_due || !is_replaced {
             return false;
         }
         self.fallback.stage = Stage::Over;
