@@ -322,9 +322,13 @@ fn migrate(
         None => {
             let others = verdicts.iter().filter(|it| Some(&it.node) != owner.as_ref());
             let possible = others.clone().filter(|verdict| verdict.possible);
-            let mut possible = possible.map(|verdict| &verdict.node);
-            let admitted = possible.clone().find(|node| refusal(node).is_none());
-            let Some(other) = admitted.or(possible.next()) else {
+            let mut possible = Vec::from_iter(possible.map(|verdict| &verdict.node));
+
+            // A group that is about to get a node leaves that one, as it would a moment later.
+            let chosen = planner.choice(&group).and_then(|choice| choice.node.as_ref());
+            possible.sort_by_key(|node| owner.is_none() && Some(*node) == chosen);
+            let admitted = possible.iter().find(|node| refusal(node).is_none());
+            let Some(&other) = admitted.or(possible.first()) else {
                 let why: String = others
                     .filter(|_| cluster.managed_by(&group).is_some())
                     .filter_map(|one| Some(format!("; node {}", one.exclusion.as_ref()?)))
