@@ -41,6 +41,8 @@ pub(crate) struct NodeHealth {
     /// The daemons make readiness checks. Elsewhere they are off, because their reports would
     /// change the runs of known seeds.
     checks_readiness: bool,
+    /// How many prechecks of moves the daemons have made.
+    pub(crate) prechecks: u64,
     starts: SortedMap<GroupId, u64>,
     pub(crate) changes: u64,
     pub(crate) trial: Option<NeedTrial>,

@@ -6,7 +6,7 @@ use crate::queue::{Happening, Seat};
 use crate::world::World;
 use crm_core::Input;
 use crm_core::data::operation::{OpOutcome, OpResult, Operation};
-use crm_core::data::readiness::{Findings, ReadinessFault, ReadinessInput};
+use crm_core::data::readiness::{Findings, ReadinessFault, ReadinessInput, Subject};
 
 /// How often a daemon asks its core for the checks that are due.
 const TURN: Micros = SECOND / 2;
@@ -65,6 +65,9 @@ impl World {
         let Some(order) = daemon.and_then(|it| it.node.readiness_due(now, |_| true)) else {
             return;
         };
+        if matches!(order.subject, Subject::Start(_) | Subject::Stop(_)) {
+            self.health.prechecks += 1;
+        }
         let broken = order.resources.first().filter(|_| self.health.unready.contains(&seat));
         let faults = broken.map(|it| ReadinessFault::Invalid {
             resource: it.spec.id.clone(),

@@ -160,7 +160,8 @@ impl Operated for Simulated<'_> {
             let changes: u64 = world.machines.iter().map(|it| it.agents.changes).sum();
             let daemons = Vec::from_iter(world.machines.iter().map(|it| it.run));
             let calls = world.agent_log.as_ref().map(AgentLog::count);
-            (changes, calls, daemons, world.newest_committed().map(|(stamp, _)| stamp))
+            let stamp = world.newest_committed().map(|(stamp, _)| stamp);
+            (changes, calls, daemons, stamp, world.health.prechecks)
         };
         let (until, mut since) = (self.world.now + 300 * SECOND, self.world.now);
         while self.world.now < until {

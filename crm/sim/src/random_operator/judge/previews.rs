@@ -214,8 +214,13 @@ impl Step<'_> {
             let old = self.before.draft.unit(group.id);
             let entry = entry(preview, group).or_else(|| entry(preview, old?));
             let place = self.after.place(group);
+            let mut earlier_groups = self.before.draft.placed();
             let expected = match entry {
                 Some(entry) => entry.to.as_ref().map(NodeId::as_str),
+                // What ran before was another group.
+                None if old.is_none() && earlier_groups.any(|it| it.shares_a_resource(group)) => {
+                    None
+                }
                 None => self.before.place(old.unwrap_or(group)),
             };
             if entry.is_some() && place.is_some() && expected.is_some() {

@@ -105,6 +105,12 @@ impl Step<'_> {
             let server_stops =
                 server_stops.len().max(if has_rollout { server_starts.len() } else { 0 });
 
+            // The primary's restart for an edit is a demotion, which is no call of a standby.
+            let is_edited = self.before.draft.database_version != self.after.draft.database_version;
+            let is_demotion = |call: &Call| !call.starts && call.instance.resource == PRIMARY;
+            let restarts = is_database_used && is_edited && self.calls.iter().any(is_demotion);
+            let server_stops = server_stops + usize::from(restarts);
+
             self.coverage.borrow_mut().count_cause(FEW_STOPS, COUNTS[stops.min(3)]);
             let holds = stops <= 2 * commands + server_stops;
             let detail = format_args!("{} was stopped {stops} times", group.name);
