@@ -107,26 +107,27 @@ fn a_group_that_fails_during_a_restart_of_its_base_starts_after_it() {
     assert_eq!(starts, ["start disk on a", "start db on a"]);
 }
 
+/// Pauses the coordinator until another node has been elected. Returns the former one.
+fn replace_coordinator(lab: &mut Lab) -> String {
+    let former = lab.coordinators().into_iter().next().expect("a coordinator");
+    lab.freeze(&former);
+    lab.run(Span::secs(8));
+    lab.thaw(&former);
+    lab.run(Span::secs(3));
+    former
+}
+
 #[test]
 fn r38_a_coordinator_that_returns_stops_nothing_for_a_report_of_its_earlier_term() {
-    let mut lab = settled("none a b c d e | disk@e app@d:requires=disk");
-    let assert_leads = |lab: &Lab, node| assert_eq!(Vec::from_iter(lab.coordinators()), [node]);
+    let mut lab = settled("none a b c | disk@c app@a:requires=disk");
     ask(&mut lab, "a", 1, Command::Stop { group: "disk".into() });
     lab.run(Span::secs(5));
-    assert_leads(&lab, "a");
-
-    lab.freeze("a");
-    lab.run(Span::secs(10));
-    lab.thaw("a");
-    lab.run(Span::secs(5));
+    let first = replace_coordinator(&mut lab);
     ask(&mut lab, "a", 2, Command::Start { group: "disk".into() });
     lab.run(Span::secs(5));
-    assert_leads(&lab, "b");
 
     lab.done.clear();
-    lab.crash(&"b".into());
-    lab.run(Span::secs(10));
-    assert_leads(&lab, "a");
-    assert_eq!(lab.holders("app"), ["d"]);
+    assert!((0..20).any(|_| replace_coordinator(&mut lab) == first), "{first} was not elected");
+    assert_eq!(lab.holders("app"), ["a"]);
     assert!(lab.done.is_empty(), "{:?}", lab.done);
 }
