@@ -48,35 +48,68 @@ pub(super) fn begin_handovers(
         }
     }
 
+    let deferred = next.retired.keys().filter(|id| is_edit_deferred(next, id));
+    let deferred = SortedSet::from_iter(deferred.cloned());
     for (kind, losers) in losers {
         let Some(gainers) = gainers.get(&kind) else { continue };
-        let waiting = gainers.iter().filter(|(_, waits)| **waits).map(|(id, _)| (*id).clone());
-        let (both, only_gain): (SortedSet<_>, _) = waiting.partition(|id| losers.contains(id));
-        let only_lose = losers.iter().filter(|id| !gainers.contains_key(id)).cloned().collect();
-
-        let mut wait = |from, to, is_mutual| {
-            add_handover(&mut next.handovers, &kind, Handover { from, to, is_mutual });
-        };
-        wait(losers, only_gain, false);
-        wait(only_lose, both.clone(), false);
-
-        // A mutual wait can be skipped, so it does not suffice for a resource that may have moved.
         let is_of_kind = |resource: &&Resource| counts(resource) && kinds(resource).contains(&kind);
-        let replacements = Vec::from_iter(both.iter().filter_map(|id| {
-            let lost = left(next.retired.get(id)?, after.group(id)).filter(is_of_kind);
-            let gained = left(after.group(id)?, before.group(id)).filter(is_of_kind);
-            Some((id, Replacement::new(lost, gained)))
-        }));
-        for (id, own) in &replacements {
-            let others = replacements.iter().filter(|(other, _)| other != id);
-            let sources = others.filter(|(_, other)| own.may_take_from(other));
-            wait(sources.map(|(id, _)| (*id).clone()).collect(), [(*id).clone()].into(), false);
-        }
-        if allows_mutual && both.len() > 1 {
-            wait(both.clone(), both, true);
+        let replacement = |id: &GroupId| {
+            let (old, new) = (before.group(id), after.group(id));
+            let may_run = next.retired.get(id).map(Arc::as_ref).or(old);
+            let lost = may_run.into_iter().flat_map(|group| left(group, new));
+            let gained = new.into_iter().flat_map(|group| left(group, old));
+            Replacement::new(lost.filter(is_of_kind), gained.filter(is_of_kind))
+        };
+        for handover in waits_for_kind(&losers, gainers, &deferred, replacement) {
+            if allows_mutual || !handover.is_mutual {
+                add_handover(&mut next.handovers, &kind, handover);
+            }
         }
     }
     end_handovers(next);
+}
+
+/// Whether the group may keep its old resources until an operator acts.
+fn is_edit_deferred(record: &Record, id: &GroupId) -> bool {
+    record.intents.maintained.contains_key(id)
+        || record.last_ran.contains_key(id)
+        || record.awaited_handover(id).is_some()
+}
+
+/// Who waits for whom, among the groups that lose or gain resources of one kind.
+fn waits_for_kind<'a>(
+    losers: &SortedSet<GroupId>,
+    gainers: &SortedMap<&GroupId, bool>,
+    deferred: &SortedSet<GroupId>,
+    replacement: impl Fn(&GroupId) -> Replacement<'a>,
+) -> Vec<Handover> {
+    let waiting = gainers.iter().filter(|(_, waits)| **waits).map(|(id, _)| (*id).clone());
+    let (both, only_gain): (SortedSet<_>, SortedSet<_>) =
+        waiting.clone().partition(|id| losers.contains(id));
+    let only_lose = losers.iter().filter(|id| !gainers.contains_key(id)).cloned();
+    let (lose_later, lose_now): (SortedSet<_>, SortedSet<_>) =
+        only_lose.partition(|id| deferred.contains(id));
+
+    let one_way = |from, to| Handover { from, to, is_mutual: false };
+    let mut handovers = vec![
+        one_way(losers.difference(&lose_later).cloned().collect(), only_gain),
+        one_way(lose_now, both.clone()),
+    ];
+
+    // The other waits could last long, or form a cycle. They are for resources that may have moved.
+    let others = Vec::from_iter(lose_later.iter().chain(&both).map(|id| (id, replacement(id))));
+    for id in waiting {
+        let own = replacement(&id);
+        let sources =
+            others.iter().filter(|(other, lost)| **other != id && own.may_take_from(lost));
+        let sources = sources.map(|(other, _)| (*other).clone()).collect();
+        handovers.push(one_way(sources, [id].into()));
+    }
+
+    if both.len() > 1 {
+        handovers.push(Handover { from: both.clone(), to: both, is_mutual: true });
+    }
+    handovers
 }
 
 /// A group stops waiting once it has no resource of any agent that the awaited groups lose.

@@ -6,6 +6,9 @@
 use crate::model::Resource;
 use crm_collections::SortedSet;
 
+/// Stand for the names of a script's arguments.
+const POSITIONS: [&str; 6] = ["$1", "$2", "$3", "$4", "$5", "$6"];
+
 /// The resources of one agent that a group loses and gains in an edit.
 pub(super) struct Replacement<'a> {
     lost: Vec<Settings<'a>>,
@@ -32,23 +35,27 @@ impl<'a> Replacement<'a> {
     }
 }
 
-/// A resource's values and the words in them, each with the name of its parameter.
+/// A resource's values, their words, and the pairs of adjacent words. Each begins with the name of
+/// its parameter.
 struct Settings<'a> {
     names: SortedSet<&'a str>,
-    words: SortedSet<(&'a str, &'a str)>,
+    words: SortedSet<[&'a str; 3]>,
 }
 
 impl<'a> Settings<'a> {
     fn of(resource: &'a Resource) -> Settings<'a> {
         let parameters = resource.params.iter().map(|(name, value)| (name.as_str(), value));
-        let arguments = resource.args.iter().map(|value| ("", value));
+        let arguments = POSITIONS.into_iter().cycle().zip(&resource.args);
 
         let mut settings = Settings { names: SortedSet::new(), words: SortedSet::new() };
         for (name, value) in parameters.chain(arguments) {
             let parts = value.split(|c: char| !c.is_alphanumeric()).filter(|part| !part.is_empty());
-            let words = parts.chain(value.split_whitespace()).chain([value.as_str()]);
+            let words = parts.clone().chain(value.split_whitespace()).chain([value.as_str()]);
             settings.names.insert(name);
-            settings.words.extend(words.map(|word| (name, word)));
+            settings.words.extend(words.map(|word| [name, word, ""]));
+
+            let previous = std::iter::once("").chain(parts.clone());
+            settings.words.extend(previous.zip(parts).map(|(first, second)| [name, first, second]));
         }
         settings
     }

@@ -78,7 +78,14 @@ fn an_edit_of_a_group_that_does_not_work_is_not_held_up() {
 fn a_failed_start_counts_only_if_the_edit_keeps_that_resource() {
     for (edit, failures) in [("groups g: a b c x", 1), ("groups g: a b c#2", 0)] {
         let mut bench = check(UP);
-        for input in ["changed c", "c status not-running", "c stop done", edit, "c start failed"] {
+        for input in [
+            "changed c",
+            "c status not-running",
+            "c stop done",
+            "want hold",
+            edit,
+            "c start failed",
+        ] {
             bench.step(input);
         }
         assert_eq!(bench.executor.failures().len(), failures, "{edit}");

@@ -186,6 +186,24 @@ fn i1_a_swap_of_renamed_and_changed_resources_is_refused() {
 }
 
 #[test]
+fn i1_a_swap_of_resources_that_differ_only_in_the_order_of_words_is_refused() {
+    let mut lab = settled("device a b c | g@a:of=x#1-to-2 h@b:of=y#2-to-1");
+    apply(&mut lab, "b", 1, "device a b c | g@a:of=v#2-to-1-new h@b:of=w#1-to-2-new");
+    lab.run(Span::secs(4));
+    assert!(matches!(lab.replies.last(), Some((.., Outcome::Refused { .. }))), "{:?}", lab.replies);
+}
+
+#[test]
+fn r34_a_typo_holds_up_neither_an_unrelated_edit_nor_its_own_correction() {
+    let mut lab = checked("device a b c | g@a:of=x h@b:of=y", &NODES);
+    for (number, g, h, runs) in [(1, "typo", "y", "x"), (2, "typo", "w", "x"), (3, "v", "w", "v")] {
+        apply(&mut lab, "b", number, &format!("device a b c | g@a:of={g} h@b:of={h}"));
+        checking(&mut lab, &NODES, 4);
+        assert_eq!([lab.holders(runs), lab.holders(h)], [["a"], ["b"]], "{:#?}", lab.log);
+    }
+}
+
+#[test]
 fn r34_a_group_stops_waiting_when_an_edit_takes_the_gained_resource_away_again() {
     let mut lab = settled("device a b c | g@a:of=x");
     ask(&mut lab, "b", 1, Command::Maintain { group: "g".into(), on: true, lasts: None });
