@@ -4,6 +4,7 @@ use crate::protocol::cluster::Lab;
 use crate::protocol::common_steps::{apply, ask, settled};
 use crm_core::Input;
 use crm_core::data::command::Command;
+use crm_core::data::packet::Message;
 use crm_core::types::time::Span;
 
 /// A chain of three groups. The first two share a node.
@@ -127,6 +128,8 @@ fn r38_a_coordinator_that_returns_stops_nothing_for_a_report_of_its_earlier_term
     lab.run(Span::secs(5));
 
     lab.done.clear();
+    lab.loses =
+        Some(|from, packet| from.as_str() == "c" && matches!(packet.message, Message::Report(_)));
     assert!((0..20).any(|_| replace_coordinator(&mut lab) == first), "{first} was not elected");
     assert_eq!(lab.holders("app"), ["a"]);
     assert!(lab.done.is_empty(), "{:?}", lab.done);
