@@ -2,7 +2,7 @@
 //!
 //! Nothing shows whether they are the same thing, so a change counts as a removal and an addition.
 
-use super::moved_resources::Replacement;
+use super::moved_resources::{Replacement, possible_sources};
 use crate::consensus::View;
 use crate::data::config_change::Handover;
 use crate::data::record::Record;
@@ -85,25 +85,23 @@ fn waits_for_kind<'a>(
 ) -> Vec<Handover> {
     let waiting = gainers.iter().filter(|(_, waits)| **waits).map(|(id, _)| (*id).clone());
     let (both, only_gain): (SortedSet<_>, SortedSet<_>) =
-        waiting.clone().partition(|id| losers.contains(id));
+        waiting.partition(|id| losers.contains(id));
     let only_lose = losers.iter().filter(|id| !gainers.contains_key(id)).cloned();
     let (lose_later, lose_now): (SortedSet<_>, SortedSet<_>) =
         only_lose.partition(|id| deferred.contains(id));
 
     let one_way = |from, to| Handover { from, to, is_mutual: false };
     let mut handovers = vec![
-        one_way(losers.difference(&lose_later).cloned().collect(), only_gain),
+        one_way(losers.difference(&lose_later).cloned().collect(), only_gain.clone()),
         one_way(lose_now, both.clone()),
     ];
 
     // The other waits could last long, or form a cycle. They are for resources that may have moved.
-    let others = Vec::from_iter(lose_later.iter().chain(&both).map(|id| (id, replacement(id))));
-    for id in waiting {
-        let own = replacement(&id);
-        let sources =
-            others.iter().filter(|(other, lost)| **other != id && own.may_take_from(lost));
-        let sources = sources.map(|(other, _)| (*other).clone()).collect();
-        handovers.push(one_way(sources, [id].into()));
+    let compared = lose_later.iter().chain(&both).chain(&only_gain);
+    let replacements = Vec::from_iter(compared.map(|id| (id, replacement(id))));
+    for (id, sources) in possible_sources(&replacements) {
+        let sources = sources.into_iter().filter(|source| losers.contains(*source));
+        handovers.push(one_way(sources.cloned().collect(), [id.clone()].into()));
     }
 
     if both.len() > 1 {

@@ -4,7 +4,8 @@
 //! its new definition share. If a different resource has all of those too, they identify nothing.
 
 use crate::model::Resource;
-use crm_collections::SortedSet;
+use crate::types::id::GroupId;
+use crm_collections::{SortedMap, SortedSet};
 
 /// Stand for the names of a script's arguments.
 const POSITIONS: [&str; 6] = ["$1", "$2", "$3", "$4", "$5", "$6"];
@@ -25,18 +26,43 @@ impl<'a> Replacement<'a> {
             gained: gained.map(Settings::of).collect(),
         }
     }
+}
 
-    /// Whether this group may gain a resource that the other one loses.
-    pub(super) fn may_take_from(&self, other: &Replacement<'_>) -> bool {
-        // Each of these is configured together with the old resource, or with the new one.
-        let different = || self.lost.iter().chain(&other.gained);
-        let may_be_same = |old, new| !different().any(|third| third.has_all_shared_by(old, new));
-        other.lost.iter().any(|old| self.gained.iter().any(|new| may_be_same(old, new)))
+/// For each group that may gain a resource of other groups, those groups.
+pub(super) fn possible_sources<'g>(
+    groups: &[(&'g GroupId, Replacement<'_>)],
+) -> SortedMap<&'g GroupId, SortedSet<&'g GroupId>> {
+    let any_lost = Settings::any_of(groups.iter().flat_map(|(_, group)| &group.lost));
+    let any_gained = Settings::any_of(groups.iter().flat_map(|(_, group)| &group.gained));
+
+    // Most resources differ from all others at once. To compare each pair would take seconds.
+    let (mut leaving, mut arriving) = (Vec::new(), Vec::new());
+    for (id, group) in groups {
+        let lost = group.lost.iter().filter(|old| may_be_same(old, &any_gained, &group.gained));
+        leaving.extend(lost.map(|old| (*id, old, &group.gained)));
+        let gained = group.gained.iter().filter(|new| may_be_same(new, &any_lost, &group.lost));
+        arriving.extend(gained.map(|new| (*id, new, &group.lost)));
     }
+
+    let mut sources: SortedMap<&GroupId, SortedSet<&GroupId>> = SortedMap::new();
+    for (to, new, replaced) in arriving {
+        for &(from, old, successors) in &leaving {
+            if from != to && may_be_same(old, new, replaced) && may_be_same(old, new, successors) {
+                sources.entry(to).or_default().insert(from);
+            }
+        }
+    }
+    sources
+}
+
+/// Each of the `different` resources is configured together with one of the two.
+fn may_be_same(one: &Settings<'_>, other: &Settings<'_>, different: &[Settings<'_>]) -> bool {
+    !different.iter().any(|third| third.has_all_shared_by(one, other))
 }
 
 /// A resource's values, their words, and the pairs of adjacent words. Each begins with the name of
 /// its parameter.
+#[derive(Clone, Default)]
 struct Settings<'a> {
     names: SortedSet<&'a str>,
     words: SortedSet<[&'a str; 3]>,
@@ -47,7 +73,7 @@ impl<'a> Settings<'a> {
         let parameters = resource.params.iter().map(|(name, value)| (name.as_str(), value));
         let arguments = POSITIONS.into_iter().cycle().zip(&resource.args);
 
-        let mut settings = Settings { names: SortedSet::new(), words: SortedSet::new() };
+        let mut settings = Settings::default();
         for (name, value) in parameters.chain(arguments) {
             let parts = value.split(|c: char| !c.is_alphanumeric()).filter(|part| !part.is_empty());
             let words = parts.clone().chain(value.split_whitespace()).chain([value.as_str()]);
@@ -58,6 +84,18 @@ impl<'a> Settings<'a> {
             settings.words.extend(previous.zip(parts).map(|(first, second)| [name, first, second]));
         }
         settings
+    }
+
+    /// Shares with a resource all that any of these shares with it.
+    fn any_of(mut all: impl Iterator<Item = &'a Settings<'a>>) -> Settings<'a> {
+        let mut any = all.next().cloned().unwrap_or_default();
+        for settings in all {
+            any.names.retain(|name| settings.names.contains(name));
+            for word in &settings.words {
+                any.words.insert(*word);
+            }
+        }
+        any
     }
 
     /// Two resources also share the default of each parameter that neither sets.
