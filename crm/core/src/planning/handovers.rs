@@ -60,7 +60,17 @@ pub(super) fn begin_handovers(
             let gained = new.into_iter().flat_map(|group| left(group, old));
             Replacement::new(lost.filter(is_of_kind), gained.filter(is_of_kind))
         };
-        for handover in waits_for_kind(&losers, gainers, &deferred, replacement) {
+
+        // A resource without a successor in its group has probably moved, however it is written.
+        let count = |group: &Group| group.resources.iter().filter(is_of_kind).count();
+        let has_successors = |id: &&GroupId| {
+            let may_run = next.last_ran.get(*id).or(next.retired.get(*id));
+            after.group(id).map(count) >= may_run.map(|old| count(old))
+        };
+        let replace_later =
+            SortedSet::from_iter(losers.intersection(&deferred).filter(has_successors).cloned());
+
+        for handover in waits_for_kind(&losers, gainers, &replace_later, replacement) {
             if allows_mutual || !handover.is_mutual {
                 add_handover(&mut next.handovers, &kind, handover);
             }
@@ -80,7 +90,7 @@ fn is_edit_deferred(record: &Record, id: &GroupId) -> bool {
 fn waits_for_kind<'a>(
     losers: &SortedSet<GroupId>,
     gainers: &SortedMap<&GroupId, bool>,
-    deferred: &SortedSet<GroupId>,
+    replace_later: &SortedSet<GroupId>,
     replacement: impl Fn(&GroupId) -> Replacement<'a>,
 ) -> Vec<Handover> {
     let waiting = gainers.iter().filter(|(_, waits)| **waits).map(|(id, _)| (*id).clone());
@@ -88,7 +98,7 @@ fn waits_for_kind<'a>(
         waiting.partition(|id| losers.contains(id));
     let only_lose = losers.iter().filter(|id| !gainers.contains_key(id)).cloned();
     let (lose_later, lose_now): (SortedSet<_>, SortedSet<_>) =
-        only_lose.partition(|id| deferred.contains(id));
+        only_lose.partition(|id| replace_later.contains(id));
 
     let one_way = |from, to| Handover { from, to, is_mutual: false };
     let mut handovers = vec![

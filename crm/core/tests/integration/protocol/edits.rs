@@ -177,6 +177,20 @@ fn i1_a_group_that_takes_over_a_setting_keeps_running_until_the_other_has_stoppe
 }
 
 #[test]
+fn i1_a_resource_that_leaves_a_group_in_maintenance_is_awaited_however_it_is_written() {
+    let mut lab = settled("device a b c | g@a:of=k#0,x#1 h@b:of=y#2");
+    ask(&mut lab, "b", 1, Command::Maintain { group: "g".into(), on: true, lasts: None });
+    lab.run(Span::secs(1));
+    apply(&mut lab, "b", 2, "device a b c | g@a:of=k#0 h@b:of=w#one");
+    lab.run(Span::secs(4));
+    assert!(lab.holders("w").is_empty() && lab.holders("y") == ["b"], "{:#?}", lab.log);
+
+    ask(&mut lab, "b", 3, Command::Maintain { group: "g".into(), on: false, lasts: None });
+    lab.run(Span::secs(6));
+    assert_eq!(lab.holders("w"), ["b"], "{:#?}", lab.log);
+}
+
+#[test]
 fn i1_a_swap_of_renamed_and_changed_resources_is_refused() {
     let mut lab = two_mounts_and_a_maintenance();
     apply(&mut lab, "b", 2, "device a b c | g@a:of=v#2 h@b:of=w#1");
