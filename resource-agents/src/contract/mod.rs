@@ -210,8 +210,6 @@ pub(crate) struct Context {
     pub(crate) state_dir: PathBuf,
     /// The cluster state marks every other copy of the group's data as stale.
     pub(crate) freshest: bool,
-    /// The cluster state marks this node's copy as stale.
-    pub(crate) is_marked_stale: bool,
     pub(crate) data_history: DataHistory,
     pub(crate) successor: Option<Successor>,
     pub(crate) early_takeover: EarlyTakeover,
@@ -293,7 +291,6 @@ impl Context {
                 .flat_map(|all| all.split(' ').flat_map(str::parse))
                 .collect(),
             freshest: variable("CRM_DATA").as_deref() == Some("freshest"),
-            is_marked_stale: variable("CRM_DATA_MARK").as_deref() == Some("stale"),
             data_history: match variable("CRM_DATA_HISTORY").as_deref() {
                 Some("unchecked") => DataHistory::Unchecked,
                 Some("rolled-back") => DataHistory::RolledBack,

@@ -66,6 +66,9 @@ pub(crate) const WRITTEN: &str = "groups:
 const NAMES: [&str; 3] = ["alpha", "beta", "gamma"];
 
 pub(crate) const ALL_GOOD: &str = "[ \"$(drbdadm dstate all | sort -u)\" = UpToDate/UpToDate ]";
+/// A copy can take over two pings after its resync.
+pub(crate) const ALL_ELIGIBLE: &str =
+    "s=$(crm status --json) && ! echo \"$s\" | grep -qE '\"(not-eligible|eligibility-[a-z-]*)\"'";
 
 impl Light {
     /// Boots everything, with disks that hold what `fill` puts into a directory, founds the cluster and starts it.
@@ -150,6 +153,7 @@ impl Light {
             assert!(started.elapsed() < LONG, "still called stale: {:?}", self.banned());
             std::thread::sleep(Duration::from_millis(300));
         }
+        self.nodes[0].until(ALL_ELIGIBLE, LONG).unwrap();
     }
 
     /// I11: a healthy cluster passes its readiness checks.

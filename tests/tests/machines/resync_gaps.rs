@@ -41,6 +41,7 @@ for number in range(1, 100000):
     time.sleep(0.05)
 ";
 const IS_ALONE: &str = "grep -q 'cs:WFConnection' /proc/drbd";
+const ONE_IS_DEAD: &str = r#"crm status --json | grep -q '"state": *"dead"'"#;
 const IS_UP_TO_DATE: &str = "grep -q 'ds:UpToDate/' /proc/drbd";
 
 #[test]
@@ -103,14 +104,34 @@ fn i8_a_resync_that_is_cut_while_the_group_is_stopped_gets_a_mark_before_the_sta
 fn i8_a_copy_whose_unmarked_resync_was_cut_at_its_end_is_not_promoted() {
     let pair = &mut serving_on_alpha();
     pair.on_both(&signal_daemon("STOP"));
-    pair.lab.link(REPLICATION_LINK).cut_at("beta", "alpha", &RESYNC_HAS_ENDED, 1);
-    pair.nodes[BETA].ok("drbdadm invalidate r0").unwrap();
-    wait_write_alone(pair);
-    pair.nodes[BETA].ok(IS_UP_TO_DATE).expect("DRBD does not know that a write is missing");
+    cut_a_resync_at_its_end(pair);
 
     pair.nodes[ALPHA].power_cut().unwrap();
     pair.nodes[BETA].ok(&signal_daemon("CONT")).unwrap();
     assert_beta_waits_for_alpha(pair);
+}
+
+/// The init system brings the standby's copy up, and the resync is over before its daemon starts.
+#[test]
+#[ignore = "long: three minutes; tests/run machines-long"]
+fn i8_a_copy_whose_resync_was_cut_before_its_first_check_is_not_promoted() {
+    let pair = &mut serving_on_alpha();
+    pair.nodes[BETA].power_cut().unwrap();
+    wait_write_alone(pair);
+    pair.nodes[ALPHA].until(ONE_IS_DEAD, LONG).unwrap();
+    boot_without_daemon(&mut pair.nodes[BETA], Some(GOOD_DISK)).unwrap();
+    pair.nodes[BETA].ok("drbdadm up r0").unwrap();
+    pair.nodes[ALPHA].until(ALL_GOOD, LONG).unwrap();
+
+    pair.nodes[ALPHA].ok(&signal_daemon("STOP")).unwrap();
+    cut_a_resync_at_its_end(pair);
+    pair.nodes[ALPHA].power_cut().unwrap();
+    spawn_daemon(&mut pair.nodes[BETA]).unwrap();
+    pair.nodes[BETA].until("crm confirm-dead alpha --i-am-certain alpha", LONG).unwrap();
+    let refusal = "crm why web | grep 'resync was not confirmed' || grep ro:Primary /proc/drbd";
+    pair.nodes[BETA].until(refusal, LONG).unwrap();
+    let write = pair.client.wait_write(Instant::now(), LONG / 20);
+    assert!(write.is_err(), "beta serves a stale copy: {write:?}");
 }
 
 /// The owner's daemon hangs, so its handler marks nothing while the standby reboots. The init
@@ -147,6 +168,13 @@ fn i8_a_standby_that_rebooted_beside_a_suspended_owner_is_not_promoted() {
     assert!(number(&pair.nodes[owner].ok(last_block).unwrap()) >= in_flight);
 }
 
+fn cut_a_resync_at_its_end(pair: &mut RecordedPair) {
+    pair.lab.link(REPLICATION_LINK).cut_at("beta", "alpha", &RESYNC_HAS_ENDED, 1);
+    pair.nodes[BETA].ok("drbdadm invalidate r0").unwrap();
+    wait_write_alone(pair);
+    pair.nodes[BETA].ok(IS_UP_TO_DATE).expect("DRBD does not know that a write is missing");
+}
+
 fn signal_daemon(signal: &str) -> String {
     format!("read loop </run/lab-crmd.pid; pkill -{signal} -x -P $loop crmd")
 }
@@ -175,8 +203,7 @@ fn mark_of_beta(pair: &mut RecordedPair) -> Option<String> {
 /// Alpha is off, and its copy has writes that beta's lacks. Then it returns.
 fn assert_beta_waits_for_alpha(pair: &mut RecordedPair) {
     let waits = "crm status | grep '^DOWN.*proved dead and' || grep ro:Primary /proc/drbd";
-    let is_dead = r#"crm status --json | grep -q '"state": *"dead"'"#;
-    pair.nodes[BETA].until(is_dead, LONG).unwrap();
+    pair.nodes[BETA].until(ONE_IS_DEAD, LONG).unwrap();
     println!("{}", pair.nodes[BETA].until(waits, LONG).unwrap());
     let write = pair.client.wait_write(Instant::now(), LONG / 20);
     assert!(write.is_err(), "beta serves a stale copy: {write:?}");

@@ -1,4 +1,4 @@
-//! `crm migrate` to a node that has just started: waits a moment for its reports and its copy.
+//! `crm migrate` to a node that has just started or resynchronised: waits a moment for it.
 
 use crate::args::Waiting;
 use crate::daemon_client::Session;
@@ -10,7 +10,8 @@ use crm_core::types::id::{GroupId, NodeId};
 use std::time::{Duration, Instant};
 
 /// DRBD tries to connect every 10 seconds, and then resynchronises what the node has missed.
-const PATIENCE: Duration = Duration::from_secs(30);
+/// The copy counts up to 21 seconds after that.
+const PATIENCE: Duration = Duration::from_secs(50);
 /// For this long a node counts as just started.
 const RECENT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -40,10 +41,12 @@ pub(super) fn await_target(
             return Ok(());
         }
 
+        let settling = targets.clone().find(|target| has_just_caught_up(found, target));
         let mut late = targets.filter(|target| may_catch_up(found, target)).map(|it| &it.node);
         let background = session.background();
         let booting = late.clone().find(|node| has_just_started(&background, node));
-        let Some(node) = booting.filter(|_| began.elapsed() < patience) else {
+        let awaited = booting.or(settling.map(|target| &target.node));
+        let Some(node) = awaited.filter(|_| began.elapsed() < patience) else {
             let Some(node) = late.find(|node| is_copy_cut_off(found, node)) else {
                 return Ok(());
             };
@@ -54,10 +57,19 @@ pub(super) fn await_target(
         };
 
         if !std::mem::replace(&mut has_said, true) {
-            say(format!("  {node} has just started; waiting until it can run {group}"));
+            let event = if booting.is_some() { "started" } else { "caught up" };
+            say(format!("  {node} has just {event}; waiting until it can run {group}"));
         }
         std::thread::sleep(POLL_INTERVAL);
     }
+}
+
+/// The owner finds the copy up to date, and the target's own agent is not sure yet.
+fn has_just_caught_up(group: &GroupStatus, verdict: &Verdict) -> bool {
+    let obstacle = verdict.exclusion.as_ref().map(|exclusion| &exclusion.obstacle);
+    let of_owner = group.owner.as_ref().and_then(|owner| group.data.get(owner));
+    matches!(obstacle, Some(Obstacle::EligibilityUnknown { .. }))
+        && of_owner.is_some_and(|report| report.is_current(&verdict.node))
 }
 
 /// Whether the obstacle is one that every node has after a boot.

@@ -60,8 +60,6 @@ pub struct DataFacts {
     /// Every other node that may run the group is recorded to have a stale copy, and this one is
     /// not (I8): no newer data is anywhere.
     pub freshest: bool,
-    /// This node's own copy has a stale mark (R33).
-    pub is_marked_stale: bool,
     /// Unlike the other facts, this is also set before a record is applied (R39).
     pub history: DataHistory,
     /// Nodes that a device or the operator proved dead before this node was given the group, and

@@ -139,7 +139,6 @@ impl GroupState {
     pub(super) fn set_data_facts(&mut self, now: Time, word: DataFacts) {
         let is_off = |facts: &DataFacts| facts.early_takeover == EarlyTakeover::Off;
         if (word.freshest != self.word.freshest && self.all_stopped_from(0))
-            || word.is_marked_stale != self.word.is_marked_stale
             || is_off(&word) != is_off(&self.word)
         {
             self.check_data(now);

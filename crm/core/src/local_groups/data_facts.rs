@@ -62,7 +62,6 @@ fn recorded_facts(view: View<'_>, group: &Group, record: &Record) -> DataFacts {
         .filter(|guard| held.is_some() && guard.is_of_former_owner() && guard.owner != view.env.id);
     DataFacts {
         freshest,
-        is_marked_stale: is_banned(&view.env.id),
         early_takeover: guard.map_or(EarlyTakeover::Off, |guard| EarlyTakeover::FormerOwner {
             generation: guard.copy.generation().unwrap_or_default().to_owned(),
         }),

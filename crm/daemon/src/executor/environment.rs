@@ -15,8 +15,6 @@ pub(crate) const TOKEN: &str = "CRM_OPERATION";
 
 /// `freshest`: every other copy of the group's data is recorded as stale (I8).
 const DATA: &str = "CRM_DATA";
-/// `stale`: this node's copy is marked as stale (R33).
-const DATA_MARK: &str = "CRM_DATA_MARK";
 /// Set while this node's copy has gone back in time, or may have (R39).
 const DATA_HISTORY: &str = "CRM_DATA_HISTORY";
 /// Set while the group is frozen here, and a node with a working disk could take it over (R45).
@@ -57,7 +55,6 @@ pub(crate) fn environment(
     // Only the cluster may set these, so no parameter may supply them when it does not.
     all.remove(DATA);
     all.remove(DATA_HISTORY);
-    all.remove(DATA_MARK);
     all.remove(DATA_SUCCESSOR);
     all.remove(DATA_TAKEOVER);
     all.remove(DATA_GENERATION);
@@ -102,9 +99,6 @@ pub(crate) fn environment(
     }
     if operation.word.freshest {
         set(DATA, "freshest");
-    }
-    if operation.word.is_marked_stale {
-        set(DATA_MARK, "stale");
     }
     match operation.word.history {
         DataHistory::Intact => None,

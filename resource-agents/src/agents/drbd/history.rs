@@ -17,8 +17,8 @@ use super::config_findings::SafeSettings;
 use super::disk_probe::DiskProbe;
 use super::hung_disk::HungDisks;
 use super::lost_address::Listening;
+use super::resync_end::ResyncEnd;
 use super::stalls::{HANGS_AFTER, Stalls};
-use super::unmarked_resync::UnmarkedResync;
 use crate::contract::Call;
 use crate::shared::state_files;
 
@@ -56,7 +56,7 @@ pub(super) struct History {
     pub(super) detach: HungDisks,
     pub(super) disk_probe: DiskProbe,
     pub(super) listening: Listening,
-    pub(super) unmarked_resync: UnmarkedResync,
+    pub(super) resync_end: ResyncEnd,
     /// The role at the last check that could read it.
     pub(super) was_primary: bool,
 }
@@ -126,7 +126,7 @@ impl History {
             Eligibility::Yes if self.is_unverified => Eligibility::No(
                 "its disk has not been compared with the peer's since it was attached".to_owned(),
             ),
-            Eligibility::Yes => self.unmarked_resync.objection().unwrap_or(Eligibility::Yes),
+            Eligibility::Yes => self.resync_end.objection().unwrap_or(Eligibility::Yes),
             answer => answer,
         }
     }

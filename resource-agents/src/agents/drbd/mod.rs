@@ -18,6 +18,7 @@ mod hung_disk;
 mod lost_address;
 mod lvm;
 mod peers;
+mod resync_end;
 mod rollback;
 mod shutdown;
 mod stalls;
@@ -25,7 +26,6 @@ mod start;
 mod status;
 mod stop;
 mod tools;
-mod unmarked_resync;
 
 use crate::metadata::{CAN_STOP, Kind, MetaData, Observe, Parameter};
 use std::time::Duration;

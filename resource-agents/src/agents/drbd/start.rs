@@ -53,7 +53,7 @@ fn promote(call: &Call, tools: &Tools, name: &str, why: &mut Option<String>) -> 
             ended = true;
         } else if !ended {
             // A copy that was the newest just before the disconnect still is.
-            may_promote(call, name, &resource)?;
+            may_promote(call, tools, name, &resource)?;
             ended = dead_peer::disconnect_if_dead(call, tools, name, &resource)?;
         }
         mark_outdated_peer(call, tools, &resource)?;
@@ -87,9 +87,10 @@ fn promote(call: &Call, tools: &Tools, name: &str, why: &mut Option<String>) -> 
 
 /// Rechecks eligibility just before the promotion (I8). An outdated copy is an external fault,
 /// because it recovers by resynchronising with its peer.
-fn may_promote(call: &Call, name: &str, resource: &Resource) -> Outcome {
+fn may_promote(call: &Call, tools: &Tools, name: &str, resource: &Resource) -> Outcome {
     let mut history = History::load(call);
     history.observe_copy(Some(resource));
+    history.resync_end.check_before_promotion(call, tools, resource);
     let answer = history.eligibility(resource, recorded_freshness(call));
     match answer.is_yes() {
         true => Ok(()),

@@ -94,7 +94,7 @@ fn check(call: &Call, tools: &Tools, name: &str, history: &mut History) -> Outco
     if disk == DiskAnswer::Works {
         channel.attribute("disk_answers", "yes");
     }
-    let doubt_ends = history.unmarked_resync.check(call, tools, &resource, config.as_ref(), began);
+    let doubt_ends = history.resync_end.check(call, tools, &resource, config.as_ref(), began);
     channel.attribute("eligible", eligibility(call, &resource, history, disk));
     report_state(call, &resource);
 

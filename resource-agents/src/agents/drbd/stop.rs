@@ -5,6 +5,7 @@ use crm_drbd::Resource;
 use crm_drbd::refusal::Kind;
 use crm_drbd::state::Role;
 
+use super::history::History;
 use super::tools::{ToolError, Tools};
 use super::{device_holders, peers};
 use crate::contract::deadline::Pause;
@@ -43,6 +44,7 @@ fn demote(call: &Call, tools: &Tools, name: &str, why: &mut Option<String>) -> O
             Ok(()) if is_secondary(tools, name)? => {
                 // The link may have broken while the resources above this one were stopping.
                 peers::report_as_primary(call, &resource);
+                trust_copy(call, tools, &resource);
                 rejoin(call, tools, &resource);
                 return Ok(());
             }
@@ -67,6 +69,13 @@ fn demote(call: &Call, tools: &Tools, name: &str, why: &mut Option<String>) -> O
             return Err(Failure::generic(now));
         }
     }
+}
+
+/// Lets the group return at once, although resyncs have changed the copy's identifiers.
+fn trust_copy(call: &Call, tools: &Tools, resource: &Resource) {
+    let mut history = History::load(call);
+    history.resync_end.note_demotion(call, tools, resource);
+    history.store(call);
 }
 
 /// A former owner that has met the new one stands alone. It is usually reset, but one that has
