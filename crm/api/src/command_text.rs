@@ -51,6 +51,7 @@ pub fn describe_command(command: &Command) -> String {
             ServiceStep::Renew => format!("crm service rejoin {group} {node}"),
             ServiceStep::Promote => format!("crm service promote {group} {node}"),
         },
+        Command::RestartServers { group, .. } => format!("crm service restart {group}"),
         Command::StopCluster => "crm stop --all".to_owned(),
         Command::StartCluster => "crm start --all".to_owned(),
         Command::PromoteStale { group, node, .. } => format!("crm promote --stale {node} {group}"),

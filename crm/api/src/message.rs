@@ -8,6 +8,7 @@ use crate::{Annotations, ApiError, DownSince, LINE_BYTES_MAX, PROTOCOL_VERSION};
 use crm_core::data::command::{Command, Outcome};
 use crm_core::data::preview::{Preview, Scenario};
 use crm_core::data::readiness::{Precheck, PrecheckAnswer};
+use crm_core::data::replication::RestartMethod;
 use crm_core::data::revision::Revision;
 use crm_core::data::status::Status;
 use crm_core::data::status::event::Event;
@@ -215,6 +216,16 @@ fn names(command: &Command) -> Vec<&str> {
         | Command::Resynced { group, node }
         | Command::PromoteStale { group, node, ban: _ } => {
             vec![group.as_str(), node.as_str()]
+        }
+        Command::RestartServers { group, steps, timeout: _ } => {
+            let mut names = vec![group.as_str()];
+            for step in steps {
+                names.push(step.node.as_str());
+                if let RestartMethod::Switchover(to) = &step.method {
+                    names.push(to.as_str());
+                }
+            }
+            names
         }
         Command::Reboot { node } => node.iter().map(NodeId::as_str).collect(),
         Command::CancelReboot

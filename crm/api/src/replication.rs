@@ -25,7 +25,7 @@ pub fn stream<'a>(service: &'a ManagedStatus, node: &NodeId) -> Option<&'a Strea
 /// several standbys, the one with the most log takes over.
 #[must_use]
 pub fn can_take_over(service: &ManagedStatus, node: &NodeId) -> bool {
-    is_current(service, node)
+    service.is_current(node)
         && !service.never_promote.contains(node)
         && blocking_holder(service).is_none()
 }
@@ -36,37 +36,12 @@ pub fn can_copy(service: &ManagedStatus) -> bool {
     service.copies.values().all(|copy| copy.score.is_none())
 }
 
-/// Whether this node's standby does all that the configuration expects of it.
-#[must_use]
-pub fn is_ready(service: &ManagedStatus, node: &NodeId) -> bool {
-    match service.asynchronous.contains(node) {
-        true => service.copies.get(node).is_some_and(|copy| copy.streams),
-        false => is_current(service, node),
-    }
-}
-
-fn is_current(service: &ManagedStatus, node: &NodeId) -> bool {
-    let standing = service.ledger.as_ref().and_then(|ledger| ledger.standing(node));
-    matches!(standing, Some(SyncState::InSync | SyncState::Near)) && is_fit(service, node)
-}
-
-fn is_fit(service: &ManagedStatus, node: &NodeId) -> bool {
-    let copy = service.copies.get(node);
-    copy.is_some_and(|copy| {
-        copy.server == Server::Standby
-            && copy.unfit.is_none()
-            && !copy.behind
-            && !service.ledger.as_ref().is_some_and(|ledger| ledger.lacks_final_writes(copy))
-            && copy.score != Some(0)
-    })
-}
-
 /// R32: a standby that may be the only one with some commits, and that a failover could not use.
 #[must_use]
 pub fn blocking_holder(service: &ManagedStatus) -> Option<&NodeId> {
     let ledger = service.ledger.as_ref()?;
     let blocks = |node: &&NodeId| {
-        !is_fit(service, node) || ledger.has_rejoined(node) || service.never_promote.contains(node)
+        !service.is_fit(node) || ledger.has_rejoined(node) || service.never_promote.contains(node)
     };
     ledger.holders().into_iter().find(blocks)
 }

@@ -124,7 +124,9 @@ impl Session {
     /// Sends a command, and returns the daemon's message once it is committed.
     pub(crate) fn change(&mut self, command: Command) -> Result<String, Failure> {
         let repeating = match command {
-            Command::Restart { .. } | Command::Migrate { to: None, .. } => {
+            Command::Restart { .. }
+            | Command::RestartServers { .. }
+            | Command::Migrate { to: None, .. } => {
                 "repeating the command may interrupt the service a second time"
             }
             _ => SAFE_TO_REPEAT,

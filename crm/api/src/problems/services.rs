@@ -2,9 +2,7 @@
 
 use super::{ClusterProblem, ProblemKind, WHY_CHARS};
 use crate::formatting::clause;
-use crate::replication::{
-    blocking_holder, can_copy, can_take_over, is_ready, rollback, state, stream,
-};
+use crate::replication::{blocking_holder, can_copy, can_take_over, rollback, state, stream};
 use crm_core::data::replication::{Ledger, STANDBY, Server};
 use crm_core::data::status::{ManagedStatus, ServiceStatus, Status};
 use crm_core::model::SyncMode;
@@ -147,7 +145,7 @@ fn standbys_behind(
         let has_no_other_problem = managed.copies.get(*node).is_some_and(|it| it.problem.is_none());
         **node != ledger.primary
             && has_no_other_problem
-            && (hangs || !has_role || !is_ready(managed, node))
+            && (hangs || !has_role || !managed.is_ready(node))
     };
     let wanted = status.nodes.iter().filter(|node| !node.standby && !node.leaving);
     let id = &service.id;
@@ -190,7 +188,7 @@ fn of_copy(id: &ServiceId, managed: &ManagedStatus, node: &NodeId) -> Vec<Cluste
     }
     // A standby that is in sync has received them by now.
     let is_safe = managed.nodes.iter().any(|other| {
-        is_ready(managed, other)
+        managed.is_ready(other)
             && !managed.asynchronous.contains(other)
             && stream(managed, other).is_some_and(|one| one.streams)
     });

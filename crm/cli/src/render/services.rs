@@ -97,6 +97,9 @@ pub(crate) fn managed(service: &ServiceStatus) -> String {
         cell.to_owned()
     });
     notes.extend(server_settings::notes(all));
+    let run = all.ledger.as_ref().and_then(|ledger| ledger.restart_run.as_ref());
+    let step = run.and_then(|run| run.present_step());
+    notes.extend(step.map(|step| format!("`crm service restart` is at this step: {step}")));
     notes.extend(rollback(id, all).into_iter().flat_map(|(what, choices)| [what, choices]));
     match &all.ledger {
         None => notes.push(format!(

@@ -6,7 +6,7 @@ use super::everywhere::command_for_service;
 use super::maintenance_wait::{maintained_with, note_interrupted};
 use super::promote_stale::promote_stale;
 use super::revisions::apply_with_options;
-use super::service::{change_service, check_copies_again};
+use super::service::{begin_restart_run, change_service, check_copies_again};
 use super::stale_marks;
 use super::{Commands, Effect, has_device};
 use crate::consensus::View;
@@ -234,6 +234,10 @@ pub(crate) fn carry_out(
         Command::Service { group, node, step } => {
             not_in_maintenance(next, &group, &format!("service {group} is not changed now"))?;
             change_service(view, local, next, &cluster, (&group, &node), step)
+        }
+        Command::RestartServers { group, steps, timeout } => {
+            not_in_maintenance(next, &group, &format!("service {group} is not restarted now"))?;
+            begin_restart_run(view, next, &cluster, &group, steps, timeout)
         }
         Command::ConfirmDead { node } | Command::OverrideQuorum { node } => {
             // A node that was removed from the configuration may still own a group.

@@ -11,6 +11,8 @@ pub(crate) mod maintenance_wait;
 mod promote_stale;
 mod reachability;
 mod reboot;
+mod restart_run;
+mod restart_step;
 pub(crate) mod revisions;
 mod service;
 mod stale_marks;
@@ -22,7 +24,7 @@ use crate::data::packet::Message;
 use crate::data::status::Warning;
 use crate::local_groups::LocalGroups;
 use crate::outbox::Outbox;
-use crate::types::id::{Epoch, GroupId, Incarnation, NodeId, RequestId};
+use crate::types::id::{Epoch, GroupId, Incarnation, NodeId, RequestId, ServiceId, Stamp};
 use crate::types::time::{Span, Time};
 use apply::{is_surely_too_new, is_unknown_to};
 use crm_collections::SortedMap;
@@ -55,6 +57,8 @@ pub(crate) struct Commands {
     held: Vec<HeldMaintenance>,
     /// The first and the last time that a stale mark of each group had to wait (R41).
     withheld: SortedMap<GroupId, (Time, Time)>,
+    /// On the coordinator: the present step of each `crm service restart`, and when it was seen.
+    restart_steps: SortedMap<ServiceId, (Stamp, Time)>,
 }
 
 #[derive(Clone, Debug, Hash)]
@@ -461,6 +465,7 @@ impl Commands {
     pub(crate) fn drop_queue(&mut self, view: View<'_>, why: &str, out: &mut Outbox<Effect>) {
         self.queue_held_commands();
         self.held.clear();
+        self.restart_steps.clear();
         while let Some((origin, _)) = self.next_queued() {
             self.answer(view, &origin, Outcome::NoQuorum { reason: why.to_owned() }, out);
         }

@@ -3,11 +3,14 @@
 use crate::consensus::View;
 use crate::data::command::{Outcome, ServiceStep, refused};
 use crate::data::record::Record;
-use crate::data::replication::{CopyReport, Data, Ledger, Server, Standby, SyncState};
+use crate::data::replication::{
+    CopyReport, Data, Ledger, RestartRun, Server, ServerRestart, Standby, SyncState,
+};
 use crate::local_groups::LocalGroups;
 use crate::model::{Cluster, Service};
 use crate::planning::managed_services::forget_failures;
 use crate::types::id::{GroupId, NodeId};
+use crate::types::time::Span;
 
 /// The version of the protocol that knows ledgers.
 const MINOR: u8 = 3;
@@ -15,6 +18,8 @@ const MINOR: u8 = 3;
 const KNOWS_RESTART: u8 = 4;
 /// The version that knows a ledger without a system identifier.
 const KNOWS_ADOPTION: u8 = 4;
+/// The version in which the coordinator restarts all servers in turn.
+const KNOWS_RESTART_RUNS: u8 = 7;
 
 /// R30: an operator may have replaced the data of a stopped service, so earlier reports must not
 /// choose its primary.
@@ -130,6 +135,40 @@ pub(super) fn change_service(
             Ok(format!("the data of service {id} on node {node} count from now on"))
         }
     }
+}
+
+pub(super) fn begin_restart_run(
+    view: View<'_>,
+    next: &mut Record,
+    cluster: &Cluster,
+    id: &GroupId,
+    steps: Vec<ServerRestart>,
+    timeout: Span,
+) -> Result<String, Outcome> {
+    if let Some((old, _)) = view.too_old_for(KNOWS_RESTART_RUNS) {
+        let reason = format!("node {old} has not shown that it can restart the servers in turn");
+        let hint = "start crmd there, in this version; or run this command on an older node";
+        return Err(refused(reason, hint));
+    }
+
+    let refuse = |why: &str| {
+        let hint = format!("see `crm service status {id}`");
+        refused(format!("service {id} is not restarted: {why}"), &hint)
+    };
+    let service = cluster.managed_by(id).ok_or_else(|| refuse("it is no managed service"))?;
+    let ledger = next.ledgers.get_mut(&service.id).filter(|ledger| ledger.is_served());
+    let ledger = ledger.ok_or_else(|| refuse("it has no running primary"))?;
+    if ledger.restart_run.as_ref().is_some_and(|run| run.present_step().is_some()) {
+        return Err(refuse("a restart is under way"));
+    }
+    if steps.len() > 2 * service.nodes.len() {
+        return Err(refuse("no server needs more than two restarts"));
+    }
+
+    let (began, since) = (next.stamp, next.stamp);
+    let run = RestartRun { steps, timeout, began, since, ..RestartRun::default() };
+    ledger.restart_run = Some(Box::new(run));
+    Ok(format!("service {id} restarts, even if you interrupt this command"))
 }
 
 /// No other node may write while the cluster forgets what it knew about the data.

@@ -4,6 +4,7 @@
 //! change is committed (I5). Waiting until the cluster has carried it out is the CLI's work: it
 //! watches the status.
 
+use crate::data::replication::ServerRestart;
 use crate::types::id::{Digest, GroupId, Incarnation, NodeId, RequestId, Stamp};
 use crate::types::time::Span;
 use serde::{Deserialize, Serialize};
@@ -139,6 +140,16 @@ pub enum Command {
         node: Option<NodeId>,
     },
     CancelReboot,
+    /// Restarts servers of a managed service in this order.
+    RestartServers {
+        #[serde(default)]
+        group: GroupId,
+        #[serde(default)]
+        steps: Vec<ServerRestart>,
+        /// For each step.
+        #[serde(default)]
+        timeout: Span,
+    },
 }
 
 /// The operator's request for one node of a managed service.
@@ -180,6 +191,7 @@ impl Command {
         matches!(
             self,
             Command::Restart { .. }
+                | Command::RestartServers { .. }
                 | Command::Migrate { to: None, .. }
                 | Command::Fence { .. }
                 | Command::Service {

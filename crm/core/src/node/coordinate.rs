@@ -99,6 +99,7 @@ impl Node {
             let event = revisions::revert(self.base.view(), &mut next, failure);
             self.outputs.extend(event.map(|it| Output::Event(it.into())));
         }
+        self.advance_restart_runs(&mut next);
         self.plan_into(&mut next);
         if next.reboot.as_ref().is_some_and(|it| it.step != RebootStep::Failed && !it.is_dismissed)
         {
@@ -121,6 +122,27 @@ impl Node {
                 };
                 node.fences.power_on_after_takeover(view, runs, out)
             });
+        }
+    }
+
+    fn advance_restart_runs(&mut self, next: &mut Record) {
+        if next.ledgers.values().all(|ledger| ledger.restart_run.is_none()) {
+            return;
+        }
+        for service in self.snapshot().status(self.base.env.now).services {
+            let Some(servers) = &service.managed else { continue };
+            let due = self.run(|node, out| {
+                node.commands.advance_restart_run(
+                    node.base.view(),
+                    &node.local,
+                    &node.planner,
+                    &node.maintenance,
+                    next,
+                    (&service.id, servers),
+                    out,
+                )
+            });
+            self.planner.plan_again_at(due);
         }
     }
 

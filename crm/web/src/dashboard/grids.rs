@@ -182,7 +182,7 @@ fn role_cell(service: &ServiceStatus, node: &NodeStatus) -> Badge {
         None => Tone::Warn,
         _ if answer.problem.is_some() => Tone::Warn,
         Some("primary") => Tone::Active,
-        _ if managed.is_some_and(|it| !replication::is_ready(it, &node.id)) => Tone::Warn,
+        _ if managed.is_some_and(|it| !it.is_ready(&node.id)) => Tone::Warn,
         _ => Tone::Good,
     };
     tone.badge(answer.role.as_deref().unwrap_or("unknown"), detail.join("; "))

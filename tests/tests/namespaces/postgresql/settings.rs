@@ -123,6 +123,23 @@ fn one_command_restarts_in_the_order_that_the_limits_need() {
 }
 
 #[test]
+fn a_restart_goes_on_without_its_terminal() {
+    let pair = Pair::new(&["settings: {}"]);
+    assert_eq!(apply(&pair, "shared_buffers: 20MB").0, 0);
+    pair.lab.node("alpha").script(
+        "mkfifo /run/lock/output; crm service restart pg --yes 2>/run/lock/output & \
+         grep -q 'even if you interrupt' /run/lock/output && { kill -KILL $! || true; }",
+    );
+
+    pair.lab.wait("the end of the restart", LIMIT, |_| {
+        let run = pair.service().ledger.and_then(|ledger| ledger.restart_run);
+        run.is_some_and(|run| run.steps.is_empty())
+    });
+    assert_eq!(pair.wait_whole(), ("beta", "alpha"));
+    assert_eq!(show(&pair, "shared_buffers"), ["20MB", "20MB"]);
+}
+
+#[test]
 fn a_failing_validate_command_keeps_every_server_running() {
     let pair = Pair::new(&["validate: test ! -e /run/lock/broken"]);
     let (alpha, before) = (pair.lab.node("alpha"), servers(&pair));

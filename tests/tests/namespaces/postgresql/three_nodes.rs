@@ -1,6 +1,6 @@
 //! Three servers: commits that wait for one standby, asynchronous standbys, and a preferred primary.
 
-use crm_api::replication::{can_take_over, is_ready};
+use crm_api::replication::can_take_over;
 use crm_core::data::replication::Ledger;
 use crm_core::data::status::ManagedStatus;
 use crm_tests::namespaces::Options;
@@ -36,7 +36,7 @@ fn wait_whole(trio: &Pair, primary: &str) {
         let mut others = NODES.into_iter().filter(|node| *node != primary);
         ledger.primary.as_str() == primary
             && ledger.quorum.as_ref().is_none_or(|quorum| quorum.former.is_empty())
-            && others.all(|node| is_ready(service, &node.into()))
+            && others.all(|node| service.is_ready(&node.into()))
             && trio.lab.node(primary).has_address(WRITERS)
     });
 }

@@ -4,7 +4,7 @@ use super::target::Subject;
 use crate::output::{Failure, Output, say};
 use crm_api::Exit;
 use crm_api::formatting::lasting;
-use crm_api::replication::{bytes, is_ready, state, stream};
+use crm_api::replication::{bytes, state, stream};
 use crm_collections::SortedMap;
 use crm_core::data::replication::{Server, Stream};
 use crm_core::types::id::NodeId;
@@ -34,7 +34,7 @@ pub(super) fn until_ready(
     let mut deadline = Instant::now() + STANDSTILL;
     while Instant::now() < deadline {
         let seen = subject.managed()?;
-        if nodes.iter().all(|node| is_ready(&seen, node)) {
+        if nodes.iter().all(|node| seen.is_ready(node)) {
             return nodes.iter().try_for_each(|node| {
                 output.line(format!("{node} is a standby: {}", state(&seen, node)))
             });

@@ -152,6 +152,7 @@ const LATER: &[(&str, &str, usize, u8)] = &[
     ("NeedReport", "", 4, 5),
     ("DataReport", "", 6, 6),
     ("Command", "", 21, 6),
+    ("Command", "", 25, 7),
     ("Heartbeat", "", 22, 6),
     ("Heartbeat", "", 24, 7),
     ("Warning", "", 34, 7),

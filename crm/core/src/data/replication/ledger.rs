@@ -2,6 +2,7 @@
 
 use super::progress::{LogPoint, Progress, Rollback};
 use super::replica_report::{CopyReport, Data, Position};
+use super::restart_run::RestartRun;
 use super::sync_quorum::SyncQuorum;
 use crate::model::{Service, SyncMode};
 use crate::types::id::{NodeId, Stamp};
@@ -71,6 +72,7 @@ pub struct Ledger {
     /// The data position with which the primary may open after its start, because no standby has
     /// a later one.
     pub verified: Option<u64>,
+    pub restart_run: Option<Box<RestartRun>>,
 }
 
 /// One promotion: which node wrote this timeline, and where the timeline left the one before.

@@ -3,6 +3,7 @@
 //! - `ledger`: the record's facts about the service.
 //! - `replica_report`: each node's report about its copy of the data.
 //! - `settings_report`: the part of that report about the server's settings.
+//! - `restart_run`: how far `crm service restart` has come.
 //! - `progress`: the furthest known log positions, which reveal a copy that was restored from a
 //!   backup.
 //! - `sync_quorum`: which standbys a failover has to consult if commits wait for only one of them.
@@ -10,6 +11,7 @@
 mod ledger;
 mod progress;
 mod replica_report;
+mod restart_run;
 mod settings_report;
 mod sync_quorum;
 
@@ -17,6 +19,7 @@ pub use ledger::{Ledger, Promotion, Standby, SyncState};
 pub use progress::{LogPoint, Progress, Rollback};
 pub use replica_report::{CopyReport, Data, Position, Server, Stream};
 pub(crate) use replica_report::{published, why_failed};
+pub use restart_run::{RestartMethod, RestartRun, ServerRestart};
 pub use settings_report::SettingsReport;
 pub(crate) use sync_quorum::SyncOrder;
 pub use sync_quorum::SyncQuorum;

@@ -9,6 +9,7 @@
 pub mod event;
 mod needs;
 mod redundancy;
+mod standbys;
 
 mod reason;
 

@@ -41,6 +41,7 @@ mod removed_node;
 mod requires;
 mod roles;
 mod rollback;
+mod service_restart;
 mod short_configs;
 mod sole_voter;
 mod stale_copies;

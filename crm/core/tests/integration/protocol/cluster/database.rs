@@ -17,6 +17,8 @@ pub(crate) struct Database {
     pub(crate) awaits: SortedSet<NodeId>,
     /// The last request for a new copy that was carried out.
     pub(crate) renewed: Option<Stamp>,
+    /// How often the server was started.
+    pub(crate) starts: u32,
     pub(crate) end: Option<&'static str>,
     /// The system identifier, if a test has changed it.
     pub(crate) system: Option<&'static str>,
@@ -46,7 +48,7 @@ impl Lab {
                 return OpResult::of(OpOutcome::Failed { code: 1 });
             }
             Action::Start => {
-                machine.running.insert(service.to_owned());
+                database.starts += u32::from(machine.running.insert(service.to_owned()));
                 if roles.primary.as_ref() != Some(name) {
                     database.follows.clone_from(&roles.primary);
                     database.end = roles.renew.map_or(database.end, |_| source_end);
@@ -79,6 +81,7 @@ impl Lab {
             ("data", if database.follows.is_some() { "standby" } else { "primary" }),
             ("system", database.system.unwrap_or("1")),
             ("timeline", "1"),
+            ("settings", "checked"),
             ("position", database.end.unwrap_or(POSITION)),
             ("end", database.end.unwrap_or(POSITION)),
             ("streams", if source(name).is_some() { "yes" } else { "no" }),
