@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::path::Path;
+use std::time::Duration;
 
 use crate::common::{Answer, Resource, isolated, tool, wait_for};
 use crate::pgsql::{pid, version};
@@ -299,5 +300,22 @@ fn settings_that_cannot_be_checked_are_reported() {
         let seen = managed(&pair, "a", "a", &["work_mem=8MB"]).run("status").ok();
         assert_eq!(optional(&seen, "settings"), "", "{seen:#?}");
         assert!(attribute(&seen, "degraded").contains("pg_file_settings"), "{seen:#?}");
+    });
+}
+
+#[test]
+#[ignore = "needs postgresql: tests/run namespaces"]
+fn a_server_that_stops_answering_at_the_query_of_its_settings_is_checked_again_at_once() {
+    isolated(|directory| {
+        let pair = Pair::without_standby(directory, "allow_system_table_mods=on");
+        assert_ne!(optional(&accepted(&managed(&pair, "a", "a", &[])), "recheck_ms"), "0");
+
+        let hang = "CREATE OR REPLACE VIEW pg_catalog.pg_file_settings AS SELECT f.* \
+            FROM pg_show_all_file_settings() f, \
+            pg_sleep(60 * (current_query() LIKE '%ORDER BY seqno)%')::int)";
+        pair.sql("a", hang);
+        let node = managed(&pair, "a", "a", &["work_mem=8MB"]).timeout(Duration::from_secs(8));
+        let seen = node.run("status").ok();
+        assert!(seen.has_line("attribute recheck_ms 0"), "{seen:#?}");
     });
 }

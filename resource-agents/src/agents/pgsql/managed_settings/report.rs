@@ -95,7 +95,13 @@ pub(in crate::agents::pgsql) fn apply_and_report(
 ) -> Result<(), Failure> {
     let deadline = call.context.deadline.at_most(call.context.deadline.remaining() / 2);
     let session = Session::new(call, instance, pid, deadline);
-    let report = cached(&session).map_or_else(|| fresh(&session), Ok)?;
+    let report = cached(&session).map_or_else(|| fresh(&session), Ok);
+    if report.is_err() && deadline.passed() {
+        // The server may have begun to hang during this check.
+        call.channel.attribute("recheck_ms", 0);
+    }
+    let report = report?;
+
     let held =
         if report.lowered.is_empty() { Vec::new() } else { limits::held(instance, deadline) };
     let held: Vec<String> = held.iter().map(|(name, _)| (*name).to_owned()).collect();
