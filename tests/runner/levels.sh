@@ -228,6 +228,7 @@ postgresql() {
     local version
     for version in 13 14 15 16 17 18; do part "version-$version" tests/postgresql-versions "$version"; done
     part procedures nodes --ignored --nocapture postgresql::procedures postgresql::large
+    part soak nodes --ignored --nocapture postgresql::served::i8_soak
 }
 
 stores() {

@@ -234,6 +234,12 @@ fn a_primary_that_does_not_listen_on_its_address_is_down() {
 }
 
 #[test]
+#[ignore = "takes two minutes; tests/run postgresql"]
+fn i8_each_fault_loses_no_row_and_is_reported() {
+    Site::new().judge(FAULTS);
+}
+
+#[test]
 #[ignore = "a hundred faults take a quarter of an hour; tests/run postgresql"]
 fn i8_soak_of_random_faults_loses_no_row_and_reports_every_outage() {
     // A client of the laboratory runs for half an hour at most.
