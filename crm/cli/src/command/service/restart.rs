@@ -7,6 +7,7 @@
 //! 2. The primary, by a switchover. With a lowered limit it restarts in place, because no standby could have that value yet.
 //! 3. The standbys again, if they have kept lowered limits.
 
+use super::progress::POLL_INTERVAL;
 use super::target::{Subject, agree};
 use crate::args::{Consent, Restart};
 use crate::output::{Failure, Output, say};
@@ -24,7 +25,7 @@ use crm_core::data::status::ManagedStatus;
 use crm_core::model::Failback;
 use crm_core::types::id::{NodeId, Stamp};
 use crm_core::types::time::Span;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// The coordinator ends a step that takes too long, and says why. This waits for that answer.
 const ANSWER_MARGIN: Duration = Duration::from_secs(30);
@@ -36,7 +37,10 @@ pub(super) fn run(
 ) -> Result<(), Failure> {
     if run_of(&subject.managed()?).is_some_and(|run| run.present_step().is_some()) {
         say("an earlier restart is still under way");
-        follow(&mut subject, None, args.timeout)?;
+        follow(&mut subject, None, args)?;
+        if !args.pending {
+            return output.line("the earlier restart is done, and no second one was begun");
+        }
     }
 
     let (id, interval) =
@@ -74,9 +78,10 @@ pub(super) fn run(
     let timeout = Span::millis(args.timeout.as_millis() as u64);
     let earlier = run_of(&subject.managed()?).map(|run| run.began);
     say(subject.session.change(Command::RestartServers { group, steps, timeout })?);
-    follow(&mut subject, earlier, args.timeout)?;
+    follow(&mut subject, earlier, args)?;
 
     let seen = subject.managed()?;
+    notes(&seen).iter().for_each(say);
     for node in seen.nodes.iter().filter(|node| seen.is_ready(node)) {
         output.line(format!("{node} is a standby: {}", state(&seen, node)))?;
     }
@@ -88,7 +93,7 @@ fn run_of(seen: &ManagedStatus) -> Option<&RestartRun> {
 }
 
 /// Waits for the end of the run that began after the `earlier` one.
-fn follow(subject: &mut Subject, earlier: Option<Stamp>, timeout: Duration) -> Result<(), Failure> {
+fn follow(subject: &mut Subject, earlier: Option<Stamp>, args: &Restart) -> Result<(), Failure> {
     let id = subject.service.id.clone();
     let hint = format!("see `crm service status {id}`");
     let mut known = RestartRun::default();
@@ -97,7 +102,7 @@ fn follow(subject: &mut Subject, earlier: Option<Stamp>, timeout: Duration) -> R
             Some(step) => format!("now: {step}"),
             None => "the first step has not begun".to_owned(),
         };
-        wait(&mut subject.session, timeout + ANSWER_MARGIN, &hint, |status| {
+        let waited = wait(&mut subject.session, args.timeout + ANSWER_MARGIN, &hint, |status| {
             let service = status.services.iter().find(|service| service.id == id);
             match service.and_then(|service| run_of(service.managed.as_ref()?)) {
                 Some(run) if Some(run.began) > earlier && run.since > known.since => {
@@ -109,20 +114,35 @@ fn follow(subject: &mut Subject, earlier: Option<Stamp>, timeout: Duration) -> R
                 }
                 _ => Progress::Waiting(missing.clone()),
             }
-        })?;
+        });
+        match waited {
+            Err(failure) if failure.exit == Exit::NoDaemon => await_daemon(subject, failure)?,
+            other => other?,
+        }
 
         if let Some(reason) = known.failure {
             let exit = if known.has_timed_out { Exit::TimedOut } else { Exit::Failed };
-            let hint = format!(
-                "no further server was restarted; {hint}, and go on with `crm service restart \
-                 {id} --pending`"
-            );
+            let hint = format!("no further server was restarted; {hint}, and repeat the command");
             return Err(Failure::new(exit, reason, hint));
         }
-        if known.steps.is_empty() {
+        if known != RestartRun::default() && known.steps.is_empty() {
             return Ok(());
         }
     }
+}
+
+/// The run outlasts a reload of this node's daemon.
+fn await_daemon(subject: &mut Subject, mut failure: Failure) -> Result<(), Failure> {
+    let began = Instant::now();
+    while began.elapsed() < ANSWER_MARGIN {
+        std::thread::sleep(POLL_INTERVAL);
+        if subject.reconnect().is_ok() {
+            return Ok(());
+        }
+    }
+    let id = &subject.service.id;
+    failure.hint = format!("the restart goes on; see `crm service status {id}` on another node");
+    Err(failure)
 }
 
 fn runs(seen: &ManagedStatus, node: &NodeId) -> bool {

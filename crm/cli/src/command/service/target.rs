@@ -17,6 +17,7 @@ pub(super) struct Subject {
     pub(super) service: Service,
     /// The node on which the command runs.
     pub(super) own: NodeId,
+    place: NodePaths,
 }
 
 impl Subject {
@@ -40,7 +41,12 @@ impl Subject {
             };
             return Err(Failure::refused(format!("there is no managed service {name}"), hint));
         };
-        Ok(Subject { session, cluster, service, own })
+        Ok(Subject { session, cluster, service, own, place: place.clone() })
+    }
+
+    pub(super) fn reconnect(&mut self) -> Result<(), Failure> {
+        self.session = Session::open(&self.place)?;
+        self.session.status().map(drop)
     }
 
     pub(super) fn status(&mut self) -> Result<ServiceStatus, Failure> {
