@@ -3,6 +3,8 @@
 use crate::support::{TWO, say};
 use crm_api::server_settings::reports;
 use crm_tests::postgresql::{LIMIT, Load, Pair, WRITERS};
+use std::io::{BufRead, BufReader};
+use std::process::Stdio;
 use std::time::Instant;
 
 const RULES: &str = "hba: ['local all all trust', 'host all client 10.77.0.0/16 trust', \
@@ -137,6 +139,25 @@ fn a_restart_goes_on_without_its_terminal() {
     });
     assert_eq!(pair.wait_whole(), ("beta", "alpha"));
     assert_eq!(show(&pair, "shared_buffers"), ["20MB", "20MB"]);
+}
+
+#[test]
+#[ignore = "restarts the servers; tests/run postgresql"]
+fn the_command_follows_a_restart_through_a_restart_of_its_daemon() {
+    let mut pair = Pair::new(&[]);
+    let mut command = pair.lab.node("alpha").command("crm");
+    command.args(["service", "restart", "pg", "--yes"]).stderr(Stdio::piped());
+    let mut child = command.spawn().expect("the command");
+    let mut lines = BufReader::new(child.stderr.take().expect("a pipe")).lines();
+    lines.find(|line| line.as_ref().is_ok_and(|line| line.contains("now: restart the standby")));
+
+    pair.lab.node("alpha").crm(&["keep"]);
+    pair.lab.wait("the daemon ends", LIMIT, |lab| lab.node("alpha").daemon_pid().is_none());
+    pair.lab.node_mut("alpha").start_daemon(&[]);
+
+    let said = Vec::from_iter(lines.map_while(Result::ok));
+    assert!(child.wait().expect("its end").success(), "{said:#?}");
+    assert_eq!(pair.wait_whole(), ("beta", "alpha"));
 }
 
 #[test]
