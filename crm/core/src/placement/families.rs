@@ -6,6 +6,7 @@ use super::index::{GroupIndex, NodeIndex};
 use super::obstacle::beside_role;
 use super::preference::ReadinessRank;
 use super::situation::NodeSituation;
+use crate::data::packet::GroupPhase;
 use crate::data::status::NeedState;
 use crm_collections::SortedSet;
 use std::cell::OnceCell;
@@ -109,6 +110,7 @@ impl Family {
             let state = &facts.groups[*group];
             state.control == Control::Placement
                 && state.held_on().is_some()
+                && state.phase != GroupPhase::Failed
                 && !facts.is_running(*group)
                 && !facts.is_blocked(*group)
         })
