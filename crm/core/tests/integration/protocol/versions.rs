@@ -2,7 +2,8 @@
 
 use crate::protocol::cluster::Lab;
 use crate::protocol::common_steps::{apply, ask, once, stands};
-use crm_core::data::command::{Command, Outcome};
+use crm_core::data::command::{Command, Outcome, ServiceStep};
+use crm_core::data::replication::RestartMethod;
 use crm_core::data::status::NodeState;
 use crm_core::model::WITNESS;
 use crm_core::types::time::Span;
@@ -141,4 +142,25 @@ fn node_too_old_for_the_record_does_not_join_and_reports_why() {
     }
     ask(&mut lab, "b", 1, Command::ConfirmDead { node: "c".into() });
     assert!(refusal(&lab, 1).contains("node c is reachable"), "{}", refusal(&lab, 1));
+}
+
+#[test]
+fn a_restart_of_servers_in_turn_is_refused_until_the_last_node_is_upgraded() {
+    let mut lab = Lab::new("device a b c | db@a,c:sync=on");
+    lab.former.insert("c".into());
+    lab.run(Span::secs(4));
+    let steps = vec![RestartMethod::Standby.on(&"c".into())];
+    let restart = Command::RestartServers { group: "db".into(), steps, timeout: Span::secs(20) };
+
+    ask(&mut lab, "b", 1, restart.clone());
+    lab.run(Span::secs(2));
+    assert!(refusal(&lab, 1).starts_with("node c has not shown"), "{:?}", lab.replies);
+
+    upgrade(&mut lab, "c");
+    let init = Command::Service { group: "db".into(), node: "a".into(), step: ServiceStep::Init };
+    for (request, command) in [(2, init), (3, restart)] {
+        ask(&mut lab, "b", request, command);
+        lab.run(Span::secs(5));
+        assert!(is_done(&lab, request), "{:?}", lab.replies);
+    }
 }
