@@ -49,6 +49,8 @@ fn i8_without_sync_a_planned_move_loses_nothing() {
     let crm = |words: &[&str]| pair.lab.node("alpha").crm(words);
     load.wait_for(&pair.lab, 30);
     crm(&["standby", "alpha"]);
+    // Until then, the role would return to alpha as its first choice.
+    pair.wait_alone("beta");
     crm(&["online", "alpha"]);
     assert_eq!(pair.wait_whole(), ("beta", "alpha"));
 
