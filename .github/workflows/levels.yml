@@ -15,8 +15,8 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        # Left out: `load` needs a quiet machine, `drbd-9` its modules, and `stores` and `aarch64`
-        # micromamba. The workflow `tests` runs `lints`.
+        # Left out: `load` needs a quiet machine, and `drbd-9` its modules. The workflow `tests`
+        # runs `lints`.
         level:
           - unit
           - simulation
@@ -30,11 +30,13 @@ jobs:
           - imports
           - replicas
           - page
+          - stores
           - postgresql
           - long
           - machines-long
           - storage
           - debian-13
+          - aarch64
           - release
     container:
       image: rust:1-bookworm
@@ -46,5 +48,7 @@ jobs:
         with:
           fetch-depth: 0
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      # Four levels take servers or a toolchain from conda-forge.
+      - uses: mamba-org/setup-micromamba@v2
       - run: rustup component add clippy rustfmt
       - run: tests/run ${{ matrix.level }}
