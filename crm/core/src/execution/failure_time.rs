@@ -6,18 +6,26 @@ use crate::types::time::{Span, Time};
 #[derive(Clone, Debug, Default, Hash)]
 pub(super) struct FailureTime {
     worked_until: Option<Time>,
+    /// How long the last good check took.
+    check_took: Span,
     failed_by: Option<Time>,
 }
 
 impl FailureTime {
-    /// For a check, this is when it began: a server can hang after it has given the decisive answer.
     pub(super) fn worked(&mut self, at: Time) {
-        *self = FailureTime { worked_until: Some(at), failed_by: None };
+        self.check_passed(at, at);
+    }
+
+    /// Only its beginning counts: a server can fail after it has given the decisive answer.
+    pub(super) fn check_passed(&mut self, began: Time, ended: Time) {
+        let check_took = ended.since(began);
+        *self = FailureTime { worked_until: Some(began), check_took, failed_by: None };
     }
 
     /// An event has reported a change. If that was a failure, its time is known.
     pub(super) fn changed(&mut self, at: Time) {
-        *self = FailureTime { worked_until: Some(at), failed_by: Some(at) };
+        self.worked(at);
+        self.failed_by = Some(at);
     }
 
     pub(super) fn check_failed(&mut self, began: Time) {
@@ -29,5 +37,13 @@ impl FailureTime {
         let worked_until = self.worked_until?;
         let unknown = self.failed_by.map_or(Span::ZERO, |at| at.since(worked_until));
         Some(worked_until + Span(unknown.0 / 2))
+    }
+
+    /// The same for a hang. One that begins during a check can let it pass, but only slowly. So the
+    /// whole time of the last good check counts as part of the hang.
+    pub(super) fn estimate_hang(&self) -> Option<Time> {
+        let worked_until = self.worked_until?;
+        let pause = self.failed_by?.since(worked_until + self.check_took);
+        Some(worked_until + Span(pause.0 / 2))
     }
 }

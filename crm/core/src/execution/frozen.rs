@@ -51,8 +51,12 @@ impl GroupState {
         let resource = &mut self.resources[i];
         resource.next_check = resource.next_check.min(now + TOLERATED);
         let frozen = self.frozen.get_or_insert(Frozen { since, reason: None });
-        let lasted = whole_millis(now.since(frozen.since));
-        if lasted >= TOLERATED && frozen.reason.replace(reason.clone()).is_none() {
+        if now.since(frozen.since) >= TOLERATED && frozen.reason.replace(reason.clone()).is_none() {
+            // The first unanswered check can come a whole interval after the hang has begun.
+            if let Some(began) = resource.silence.and(resource.failure_time.estimate_hang()) {
+                frozen.since = frozen.since.min(began);
+            }
+            let lasted = whole_millis(now.since(frozen.since));
             let (group, resource) = (self.id.clone(), resource.spec.id.clone());
             duties.event(EventData::GroupFrozen { group, resource, reason, lasted });
         }

@@ -60,11 +60,15 @@ impl GroupState {
             Action::Stop | Action::Demote => self.stop_ended(now, i, result, duties),
             Action::Status | Action::Sync => self.status_ended(now, i, &open, result, duties),
         }
+        let was_frozen = self.frozen.is_some();
         self.update_frozen(now, i, duties);
 
         let resource = &mut self.resources[i];
-        if is_good(result) {
-            resource.failure_time.worked(if is_status { open.since } else { now });
+        // The time of a check that has waited for the end of an outage belongs to that outage.
+        if is_good(result) && is_status && !was_frozen {
+            resource.failure_time.check_passed(open.since, now);
+        } else if is_good(result) {
+            resource.failure_time.worked(now);
         }
         resource.read_peers(&open, result);
         resource.check_when_asked(now, result);

@@ -228,7 +228,7 @@ impl Executor {
             }
             ExecuteInput::Observed { group, resource, began, works } => {
                 match self.resource_mut(&group, &resource) {
-                    Some(observed) if works => observed.failure_time.worked(began),
+                    Some(observed) if works => observed.failure_time.check_passed(began, now),
                     Some(observed) => {
                         observed.failure_time.check_failed(began);
                         observed.observed_since = Some(began);

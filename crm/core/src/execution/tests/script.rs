@@ -39,6 +39,12 @@ pub(super) fn check(script: &str) -> Bench {
     bench
 }
 
+/// The script that adopts a group of `a`, up to its first poll.
+pub(super) const RUNS: &str = "
+    want run => a status
+    a status done => !adopted
+    +10s => a status";
+
 /// The script that brings a group of `a b c` up from nothing.
 pub(super) const UP: &str = "
     groups g: a b c => a status, b status, c status [unknown]

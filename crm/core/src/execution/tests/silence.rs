@@ -1,6 +1,6 @@
 //! A resource that does not answer, as opposed to one that answers with an error.
 
-use super::script::{Bench, check, cluster};
+use super::script::{Bench, RUNS, check, cluster};
 use crate::model::Resource;
 use crate::types::time::Span;
 use std::sync::Arc;
@@ -49,6 +49,45 @@ fn a_server_that_stays_silent_is_reported_at_once_and_restarted_after_its_time()
             assert!(bench.is_open("b stop"));
         }
     }
+}
+
+/// A server whose next status check is due in ten seconds.
+fn polled() -> Bench {
+    let mut bench = check("");
+    bench.executor.configure(bench.now, &cluster("g: a"));
+    bench.check(RUNS);
+    bench.check("a status done =>\n +10s => a status\n a status done =>");
+    bench
+}
+
+#[test]
+fn a_hang_dates_from_between_two_checks_or_from_a_check_that_it_has_slowed_down() {
+    for (last_good_check, lasted) in [("+0s", 8), ("+4s", 12)] {
+        let mut bench = polled();
+        for input in ["+10s", last_good_check, "a status done", "+10s", "+3s"] {
+            bench.step(input);
+        }
+        bench.step(&format!("a status {SILENT}"));
+        assert_eq!(bench.lasted["group-frozen"], Some(Span::secs(lasted)));
+    }
+}
+
+#[test]
+fn a_hang_does_not_reach_back_into_the_last_one() {
+    let (mut bench, silent) = (polled(), format!("a status {SILENT}"));
+    for input in ["+10s", "+3s", &silent, "+15s", "a status done", "+10s", "+3s", &silent] {
+        bench.step(input);
+    }
+    assert_eq!(bench.lasted["group-frozen"], Some(Span::secs(8)));
+}
+
+#[test]
+fn a_brief_silence_is_no_outage_however_long_ago_the_last_check_was() {
+    let mut bench = polled();
+    for input in ["+10s", "+1s", &format!("a status {SILENT}"), "a status done"] {
+        bench.step(input);
+    }
+    assert!(!bench.lasted.contains_key("group-frozen"));
 }
 
 #[test]

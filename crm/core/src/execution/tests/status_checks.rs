@@ -1,6 +1,6 @@
 //! When the executor calls `status`, and how it acts on the answer.
 
-use super::script::{UP, check, cluster};
+use super::script::{RUNS, UP, check, cluster};
 use crate::model::AgentClass;
 use crate::types::time::Span;
 use std::sync::Arc;
@@ -91,11 +91,6 @@ fn stopped_address_is_checked_often_only_where_it_could_not_run() {
          +1s => v status",
     );
 }
-
-const RUNS: &str = "
-    want run => a status
-    a status done => !adopted
-    +10s => a status";
 
 #[test]
 fn fully_watched_resource_is_polled_once_a_minute() {
