@@ -11,7 +11,7 @@ use crm_core::types::time::Span;
 use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 
-/// How long after a start the status may take to reflect it.
+/// How long after a start the status may take to reflect it, and the least time for one status.
 const SETTLES_WITHIN: Duration = Duration::from_secs(5);
 /// The first and the longest pause between two attempts.
 const AGAIN_AFTER: Duration = Duration::from_millis(200);
@@ -100,7 +100,8 @@ pub(super) async fn verify(
 
 /// Polls the status until it agrees or the operation times out; after a start, only for
 /// [`SETTLES_WITHIN`]. It checks at least once even if the script used all its time, so that a slow
-/// script is not trusted more than a fast one.
+/// script is not trusted more than a fast one. A check that has begun gets time to answer, because
+/// a failed stop can get the node fenced.
 async fn poll_status(
     context: &CallContext,
     operation: &Operation,
@@ -115,13 +116,9 @@ async fn poll_status(
     let mut contradiction = None;
     let mut pause = AGAIN_AFTER;
     for number in 0_u32.. {
-        let least = if number == 0 { SETTLES_WITHIN } else { Duration::ZERO };
-        let left = end.saturating_duration_since(Instant::now()).max(least);
+        let left = end.saturating_duration_since(Instant::now()).max(SETTLES_WITHIN);
         if cancelled.is_terminated() {
             return Verification::Confirmed;
-        }
-        if left.is_zero() {
-            break;
         }
         let token = format!("{token}.look{number}");
         let CallResult { result, explanation, .. } =
@@ -157,7 +154,6 @@ async fn poll_status(
         tokio::time::sleep(pause).await;
         pause = (pause * 3 / 2).min(AGAIN_AFTER_MAX);
     }
-    // Also reached if a busy machine overslept the deadline.
     contradiction.map_or(Verification::Confirmed, Verification::Contradicted)
 }
 

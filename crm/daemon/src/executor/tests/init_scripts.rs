@@ -76,6 +76,17 @@ fn a_stop_that_ends_before_the_service_is_waited_for() {
     assert_eq!(asked.lines().count(), 5);
 }
 
+/// A failed stop gets the node fenced, so a status that begins late must not time out for that.
+#[test]
+fn the_last_status_after_a_stop_has_time_to_answer() {
+    let dir = TempDir::new();
+    let body = "d=$(dirname $0); case $1 in stop) ;; status) \
+        [ -e $d/asked ] || { touch $d/asked; exit 0; }; sleep 3; exit 3 ;; esac";
+    script(dir.path(), "slow", body);
+    let stop = with_timeout("lsb:slow", Action::Stop, 3000);
+    assert_eq!(outcome(dir.path(), &stop), OpOutcome::Done);
+}
+
 /// For a resource never seen running here, the stop is the only evidence. An unknown status is
 /// therefore polled until the timeout.
 #[test]
