@@ -170,8 +170,11 @@ fn plan(
     let mut steps: Vec<ServerRestart> =
         standbys().filter(restarts_first).map(|node| Standby.on(node)).collect();
     if !only_pending || !of(primary).pending_restart.is_empty() {
-        let successor =
-            standbys().find(|node| may_switch && lowered.is_empty() && can_take_over(seen, node));
+        // Clients would not get the new value from a standby that overrides it.
+        let pending = &of(primary).pending_restart;
+        let successor = standbys()
+            .filter(|node| !of(node).overridden.keys().any(|name| pending.contains(name)))
+            .find(|node| may_switch && lowered.is_empty() && can_take_over(seen, node));
         steps.push(match successor {
             Some(to) => Switchover(to.clone()).on(primary),
             None => InPlace.on(primary),
@@ -235,5 +238,16 @@ mod tests {
         let mut alone = pair(&["up"], &[]);
         alone.copies.remove(&b());
         assert_eq!(steps(&alone), [InPlace.on(&a())]);
+    }
+
+    #[test]
+    fn a_standby_that_overrides_a_pending_setting_does_not_become_the_primary() {
+        let (a, b) = (NodeId::new("a"), NodeId::new("b"));
+        for (name, expected) in [("up", InPlace), ("other", Switchover(b.clone()))] {
+            let mut seen = pair(&["up"], &[]);
+            let standby = seen.copies.get_mut(&b).and_then(|copy| copy.settings.as_mut()).unwrap();
+            standby.overridden.insert(name.to_owned(), "postgresql.auto.conf".to_owned());
+            assert_eq!(plan(&seen, &a, true, true).last(), Some(&expected.on(&a)));
+        }
     }
 }
