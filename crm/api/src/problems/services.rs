@@ -39,8 +39,11 @@ pub(super) fn add(status: &Status, all: &mut Vec<ClusterProblem>) {
         if let Some(mut found) = found {
             let says_less = |other: &mut ClusterProblem| {
                 let of_these = other.groups.iter().all(|group| groups.contains(group));
-                let is_cause = matches!(other.kind, ProblemKind::CopyRolledBack { .. });
-                other.gravity >= found.gravity && !other.groups.is_empty() && of_these && !is_cause
+                let stays = matches!(
+                    other.kind,
+                    ProblemKind::CopyRolledBack { .. } | ProblemKind::SecondCopy { .. }
+                );
+                other.gravity >= found.gravity && !other.groups.is_empty() && of_these && !stays
             };
             let replaced: Vec<ClusterProblem> = all.extract_if(.., says_less).collect();
             if let Some(first) = replaced.into_iter().next() {

@@ -2,8 +2,10 @@ use super::*;
 use crm_core::data::packet::GroupPhase;
 use crm_core::data::reboot::{RebootRun, RebootStep};
 use crm_core::data::record::Failures;
+use crm_core::data::replication::{CopyReport, Ledger, Server};
 use crm_core::data::status::{
-    GroupStatus, NeedState, NodeState, NodeStatus, Obstacle, Protection, UnmetNeed, Verdict,
+    GroupStatus, ManagedStatus, NeedState, NodeState, NodeStatus, Obstacle, Protection,
+    ServiceStatus, UnmetNeed, Verdict,
 };
 use crm_core::types::time::Span;
 
@@ -77,6 +79,31 @@ fn a_group_that_follows_a_role_is_at_risk_only_when_the_other_node_has_none() {
         with(Obstacle::NoRole { service: service(), wanted: wanted() }),
         [ProblemKind::NoOtherNode(vec!["writers".into()])]
     );
+}
+
+#[test]
+fn a_missing_standby_does_not_hide_a_second_copy() {
+    let mut group = running("pg", "alpha", able("beta"));
+    group.elsewhere.insert("beta".into(), GroupPhase::Running);
+    let primary = CopyReport { server: Server::Primary, ..CopyReport::default() };
+    let managed = ManagedStatus {
+        nodes: vec!["alpha".into(), "beta".into()],
+        ledger: Some(Ledger::new("alpha".into(), "1")),
+        copies: [("alpha".into(), primary)].into(),
+        ..ManagedStatus::default()
+    };
+    let mut status = status(vec![group]);
+    status.services.push(ServiceStatus {
+        id: "pg".into(),
+        roles: [].into(),
+        reason: String::new(),
+        answers: [].into(),
+        managed: Some(managed),
+    });
+
+    let kinds = kinds(&status);
+    assert!(kinds.contains(&ProblemKind::NoStandby { service: "pg".into() }), "{kinds:?}");
+    assert!(kinds.iter().any(|kind| matches!(kind, ProblemKind::SecondCopy { .. })), "{kinds:?}");
 }
 
 #[test]
@@ -317,7 +344,7 @@ fn a_group_that_has_not_started_says_what_it_waits_for() {
         let mut group = GroupStatus::new("web".into());
         change(&mut group);
         let mut status = status(vec![group]);
-        status.services.push(crm_core::data::status::ServiceStatus {
+        status.services.push(ServiceStatus {
             id: "db".into(),
             roles: [("beta".into(), "standby".to_owned())].into(),
             reason: String::new(),
