@@ -446,7 +446,7 @@ events! {
         => "{by}: changes the keys of the {}, to key {key}",
            if *witness { "witness" } else { "nodes" };
     /// `keys` identify the alerts, so that no other node sends them again.
-    Info "alerted" AlertSent { message: String, keys: Vec<String> } => "alert sent: {message}";
+    Info "alerted" AlertSent { message: String, keys: Vec<String> } => "alert raised: {message}";
     Warning "alert-failed" AlertFailed { message: String } => "{message}";
     /// `id` names the alert and its recipient. `alert` is its content, for the other nodes.
     Warning "alert-failed" AlertUndelivered
