@@ -51,7 +51,7 @@ pub fn blocking_holder(service: &ManagedStatus) -> Option<&NodeId> {
 pub fn rollback(id: &ServiceId, service: &ManagedStatus) -> Option<(String, String)> {
     let ledger = service.ledger.as_ref()?;
     let (Rollback { found, expected, .. }, primary) = (ledger.rollback?, &ledger.primary);
-    if !ledger.data_positions.is_empty() {
+    if !ledger.data_positions.is_empty() || ledger.chosen_position.is_some() {
         return Some(older_than_standby(id, service, ledger));
     }
     let what = format!(
@@ -87,7 +87,8 @@ fn older_than_standby(
     let reported = |node: &NodeId| service.copies.get(node)?.data_position;
     let known = ledger.data_positions.iter();
     let newest = known.max_by_key(|(node, known)| reported(node).unwrap_or(**known));
-    let (primary, other) = (&ledger.primary, newest.map_or("NODE", |(node, _)| node.as_str()));
+    let newest = newest.map(|(node, _)| node).or(ledger.former.as_ref());
+    let (primary, other) = (&ledger.primary, newest.map_or("NODE", NodeId::as_str));
     let what = format!(
         "the data on {primary} are older than those on {other}, as after a restore from a backup \
          or the loss of its files"

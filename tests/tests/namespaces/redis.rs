@@ -9,6 +9,10 @@ use std::time::{Duration, Instant};
 const LIMIT: Duration = Duration::from_secs(120);
 
 fn pair() -> Laboratory {
+    pair_with("")
+}
+
+fn pair_with(more_groups: &str) -> Laboratory {
     let mut lab = Laboratory::new(Options::new(TWO, 1));
     let file = lab.directory.join("redis.conf");
     let settings =
@@ -17,7 +21,7 @@ fn pair() -> Laboratory {
     lab.found(&patient(&format!(
         "cluster: lab\n{}{HEARTBEAT}{}services:\n\
          \x20 kv: {{agent: ocf:heartbeat:redis, sync: off, user: root, rundir: /run/lock/redis, config: {}}}\n\
-         groups:\n  writers: {{follow: kv primary, resources: [vip: {WEB}/24]}}\n",
+         groups:\n  writers: {{follow: kv primary, resources: [vip: {WEB}/24]}}\n{more_groups}",
         lab.nodes_yaml(),
         lab.fencing_yaml("5s", "300ms"),
         file.display(),
@@ -68,6 +72,27 @@ fn a_crashed_primary_is_replaced_and_rejoins() {
     fails_over(&lab, "crash", "beta", || {
         lab.node("alpha").run("kill", &["-9", &pids(&lab, "alpha", "redis-server")[0]]);
     });
+    wait_standby(&lab, "alpha");
+}
+
+#[test]
+#[ignore = "takes minutes: tests/run imports"]
+fn r29_a_replica_that_loses_its_data_just_before_its_promotion_waits_for_an_operator() {
+    // The readers stop between the choice of the replica and its promotion.
+    let lab = pair_with(
+        "  readers: {follow: kv standby, resources: [process: {command: sleep 7001}],
+    before_stop: 'pkill -9 -x redis-server; sleep 3'}\n",
+    );
+    lab.wait_running("readers", "beta");
+    lab.node("alpha").run("kill", &["-9", &pids(&lab, "alpha", "redis-server")[0]]);
+    lab.wait("the status names the choices", LIMIT, |lab| {
+        assert!(!holds(lab.node("beta"), WEB), "the empty server was promoted");
+        let status = lab.node("alpha").run("crm", &["status"]).stdout;
+        status.contains("promote kv alpha") && lab.place("kv").is_none()
+    });
+
+    lab.node("alpha").crm(&["service", "promote", "kv", "beta", "--yes"]);
+    lab.wait("it serves", LIMIT, |lab| ask(lab, WEB, &["set", "written", "yes"]) == "OK");
     wait_standby(&lab, "alpha");
 }
 

@@ -64,15 +64,34 @@ pub(super) fn check_data_positions(
         ledger.verified = Some(found);
         return None;
     }
+    Some(note_rollback(ledger, service, found, expected))
+}
+
+/// R29: returns an event if the chosen standby has lost data before its promotion.
+pub(super) fn check_chosen_position(
+    next: &mut Record,
+    service: &Service,
+    copies: &Copies<'_>,
+) -> Option<EventData> {
+    let ledger = next.ledgers.get_mut(&service.id).filter(|ledger| ledger.rollback.is_none())?;
+    let expected = ledger.chosen_position?;
+    let grant = next.grants.get(&service.group_id())?;
+    let chosen = copies.get(&ledger.primary).copied().flatten()?;
+    let is_current = chosen.server == Server::Standby && chosen.under >= grant.since;
+    let found = chosen.data_position.filter(|found| is_current && *found < expected)?;
+    Some(note_rollback(ledger, service, found, expected))
+}
+
+fn note_rollback(ledger: &mut Ledger, service: &Service, found: u64, expected: u64) -> EventData {
     let point = |at| LogPoint { position: Position(at), ..LogPoint::default() };
     ledger.rollback =
         Some(Rollback { found: point(found), expected: point(expected), diverged: false });
-    Some(EventData::PrimaryRolledBack {
+    EventData::PrimaryRolledBack {
         node: ledger.primary.clone(),
         service: service.id.clone(),
         found: found.to_string(),
         expected: expected.to_string(),
-    })
+    }
 }
 
 /// Notes the position of a primary that serves for each standby that counts.

@@ -2,7 +2,7 @@
 //! sync.
 
 use super::Effect;
-use super::data_positions::{SOME_DATA, check_data_positions};
+use super::data_positions::{SOME_DATA, check_chosen_position, check_data_positions};
 use crate::consensus::View;
 use crate::data::record::{GrantState, Record};
 use crate::data::replication::{CopyReport, Ledger, Progress, Server, Stream, SyncState};
@@ -69,6 +69,7 @@ pub(super) fn elect_primaries(
         let mut notices = Vec::from_iter(note_rollback(next, service, &copies));
         if view.all_understand(KNOWS_DATA_POSITIONS) {
             note_republished(next, service, &copies);
+            notices.extend(check_chosen_position(next, service, &copies));
             notices.extend(check_data_positions(next, service, &copies, nodes));
         }
         let reported = note_primary_report(next, service, &copies, nodes, upgraded);
@@ -236,7 +237,12 @@ pub(super) fn note_chosen_positions(view: View<'_>, local: &LocalGroups, next: &
         let Some(chosen) = owner.filter(|owner| **owner != ledger.primary) else { continue };
 
         let copy = local.report_of(view, chosen).and_then(|report| report.copies.get(id));
-        let standby = copy.filter(|copy| copy.server == Server::Standby && copy.log().is_some());
+        let standby = copy.filter(|copy| copy.server == Server::Standby);
+        if view.all_understand(KNOWS_DATA_POSITIONS) {
+            ledger.chosen_position = standby.and_then(|copy| copy.data_position);
+        }
+
+        let standby = standby.filter(|copy| copy.log().is_some());
         let (Some(standby), Some(progress)) = (standby, &mut ledger.progress) else { continue };
         let Some(end) = standby.end.map(|end| standby.point(end)) else { continue };
         if standby.streams {

@@ -73,6 +73,8 @@ pub struct Ledger {
     /// a later one.
     pub verified: Option<u64>,
     pub restart_run: Option<Box<RestartRun>>,
+    /// The data position for which the cluster has chosen this primary, until it has opened.
+    pub chosen_position: Option<u64>,
 }
 
 /// One promotion: which node wrote this timeline, and where the timeline left the one before.
@@ -180,7 +182,7 @@ impl Ledger {
     pub(crate) fn force(&mut self, node: &NodeId, service: &Service, since: Stamp) {
         let restored = self.rollback.take().map(|_| self.primary.clone());
         self.hand_to(node, service, since);
-        self.progress = None;
+        (self.progress, self.chosen_position) = (None, None);
         let Some(restored) = restored else { return };
         // A restore forks the history within one timeline, which no rewind can undo.
         self.former = None;
@@ -198,6 +200,7 @@ impl Ledger {
         self.hand_to(node, service, since);
         self.system.clear();
         (self.former, self.progress, self.rollback) = (None, None, None);
+        self.chosen_position = None;
         for other in service.nodes.iter().filter(|other| *other != node) {
             self.renew.insert(other.clone(), since);
             self.names.insert(other.clone(), since);
@@ -238,7 +241,7 @@ impl Ledger {
 
     /// The primary has said that it takes writes, and on which timeline.
     pub(crate) fn open(&mut self, timeline: u32, fork: Option<Position>) {
-        (self.opened, self.former) = (true, None);
+        (self.opened, self.former, self.chosen_position) = (true, None, None);
         let promotion = Promotion { node: self.primary.clone(), timeline, fork };
         if self.promotions.last() != Some(&promotion) {
             self.promotions.push(promotion);

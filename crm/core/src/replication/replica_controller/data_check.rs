@@ -1,5 +1,6 @@
 //! R30 for services that rank by score: between its start and its promotion, a primary waits until
-//! the coordinator has compared its data position with those of its standbys.
+//! the coordinator has compared its data position with those of its standbys. A standby
+//! is promoted only with the data position for which it was chosen (R29).
 
 use super::{Orders, ROLLED_BACK, ReplicaController};
 use crate::data::operation::Action;
@@ -25,10 +26,10 @@ pub(super) enum DataVerdict {
 }
 
 impl ReplicaController {
-    /// The ledger, if the executor starts a primary that has had standbys with data positions.
+    /// The ledger, if the executor starts a primary for which it has data positions.
     fn ledger_to_check<'a>(&self, orders: &Orders<'a>) -> Option<&'a Ledger> {
         let starts = self.asked.as_ref().is_some_and(|asked| asked.action == Action::Start);
-        orders.ledger.filter(|it| starts && orders.names_own() && !it.data_positions.is_empty())
+        orders.ledger.filter(|it| starts && orders.names_own() && known_positions(it).count() > 0)
     }
 
     /// The server runs, and the next status check reads its data position.
@@ -46,6 +47,12 @@ impl ReplicaController {
             return DataVerdict::Refuse(ROLLED_BACK);
         }
 
+        // A standby that has kept running costs the failover no further status check.
+        let found = self.copy.as_ref().and_then(|copy| copy.data_position);
+        if ledger.chosen_position.is_some() && found >= ledger.chosen_position {
+            return DataVerdict::Proceed;
+        }
+
         let server = self.server();
         if self.data_check.is_none() && matches!(server, Server::Standby | Server::Starting) {
             self.begin_data_check(orders);
@@ -57,7 +64,7 @@ impl ReplicaController {
             return DataVerdict::Wait;
         }
 
-        let Some(found) = self.copy.as_ref().and_then(|copy| copy.data_position) else {
+        let Some(found) = found else {
             check.failed_checks += 1;
             self.stale = check.failed_checks < CHECKS_MAX;
             return match self.stale {
@@ -72,10 +79,14 @@ impl ReplicaController {
             DataVerdict::Proceed
         } else if may_wait {
             DataVerdict::Wait
-        } else if ledger.data_positions.values().all(|known| found >= *known) {
+        } else if known_positions(ledger).all(|known| found >= *known) {
             DataVerdict::Proceed
         } else {
-            DataVerdict::Refuse("a standby that has not answered may have newer data")
+            DataVerdict::Refuse("a node that has not answered may have newer data")
         }
     }
+}
+
+fn known_positions(ledger: &Ledger) -> impl Iterator<Item = &u64> {
+    ledger.data_positions.values().chain(&ledger.chosen_position)
 }

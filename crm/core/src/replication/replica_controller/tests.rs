@@ -257,6 +257,31 @@ fn r29_a_stopped_standby_without_a_position_is_checked_after_its_start() {
 }
 
 #[test]
+fn r29_a_standby_with_a_score_is_promoted_only_with_the_data_for_which_it_was_chosen() {
+    for (after_restart, is_promoted) in [(None, true), (Some("200"), true), (Some("0"), false)] {
+        let mut standby = Standby::new();
+        standby.vacate();
+        let check = standby.next_check(true);
+        standby.answer(&check, &[("score", "1"), ("data_position", "200")]);
+        standby.obeyed.version += 1;
+        standby.ledger =
+            Ledger { chosen_position: Some(200), ..Ledger::new(NodeId::new("beta"), "") };
+        standby.controller.ask(Operation { action: Action::Start, ..check });
+
+        if let Some(position) = after_restart {
+            standby.controller.hint();
+            standby.is_found_stopped(false);
+            standby.starts();
+            let check = standby.next_check(false);
+            standby.answer(&check, &[("score", "1"), ("data_position", position)]);
+            // No coordinator answers.
+            standby.now += service().timeouts.start;
+        }
+        assert_eq!(standby.promotes(), is_promoted, "{after_restart:?}");
+    }
+}
+
+#[test]
 fn r29_a_chosen_standby_that_keeps_stopping_fails_its_promotion() {
     let mut standby = Standby::chosen();
     standby.is_found_stopped(true);
