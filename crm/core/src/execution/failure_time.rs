@@ -40,10 +40,12 @@ impl FailureTime {
     }
 
     /// The same for a hang. One that begins during a check can let it pass, but only slowly. So the
-    /// whole time of the last good check counts as part of the hang.
-    pub(super) fn estimate_hang(&self) -> Option<Time> {
+    /// whole time of the last good check counts as part of the hang. `None` if a check before the
+    /// first unanswered one has failed in another way, because the resource did not hang then.
+    pub(super) fn estimate_hang(&self, unanswered_since: Time) -> Option<Time> {
         let worked_until = self.worked_until?;
-        let pause = self.failed_by?.since(worked_until + self.check_took);
+        let failed_by = self.failed_by.filter(|at| *at >= unanswered_since)?;
+        let pause = failed_by.since(worked_until + self.check_took);
         Some(worked_until + Span(pause.0 / 2))
     }
 }

@@ -53,7 +53,8 @@ impl GroupState {
         let frozen = self.frozen.get_or_insert(Frozen { since, reason: None });
         if now.since(frozen.since) >= TOLERATED && frozen.reason.replace(reason.clone()).is_none() {
             // The first unanswered check can come a whole interval after the hang has begun.
-            if let Some(began) = resource.silence.and(resource.failure_time.estimate_hang()) {
+            let estimate = resource.failure_time.estimate_hang(frozen.since);
+            if let Some(began) = resource.silence.and(estimate) {
                 frozen.since = frozen.since.min(began);
             }
             let lasted = whole_millis(now.since(frozen.since));

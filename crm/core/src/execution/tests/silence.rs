@@ -82,6 +82,16 @@ fn a_hang_does_not_reach_back_into_the_last_one() {
 }
 
 #[test]
+fn a_hang_does_not_reach_back_into_a_shortage_that_was_excused() {
+    let mut bench = polled();
+    for input in ["+10s", "a status failed/shortage=yes", "+1s", "+3s"] {
+        bench.step(input);
+    }
+    bench.step(&format!("a status {SILENT}"));
+    assert_eq!(bench.lasted["group-frozen"], Some(Span::secs(3)));
+}
+
+#[test]
 fn a_brief_silence_is_no_outage_however_long_ago_the_last_check_was() {
     let mut bench = polled();
     for input in ["+10s", "+1s", &format!("a status {SILENT}"), "a status done"] {
