@@ -36,6 +36,8 @@ groups:
     resources: [vip: 10.9.0.101/24]
 ";
 
+const ALERTS: &str = "alerts: [{command: 'echo \"$CRM_ALERT_TEXT\" >>/root/pages', on: [risk]}]\n";
+
 const OWN_COMMANDS: &str =
     "reboot: {update: sh /root/update, command: sh /root/reboot, timeout: 10m}";
 const MANUAL: &str = include_str!("../../../docs/how-to/planned-work.md");
@@ -193,7 +195,7 @@ impl Site {
 
         busy.until("drbdadm cstate r0 | grep -x Connected", LONG).unwrap();
         assert_eq!(busy.run_within(FILL, LONG).unwrap().code, 0);
-        busy.write_file("/etc/crm/cluster.yaml", &format!("{CLUSTER}{reboot}\n")).unwrap();
+        busy.write_file("/etc/crm/cluster.yaml", &format!("{CLUSTER}{ALERTS}{reboot}\n")).unwrap();
         busy.ok("crm init && systemctl start crmd").unwrap();
         idle.write_file("/etc/crm/authkeys", &busy.ok("cat /etc/crm/authkeys").unwrap()).unwrap();
         idle.ok("chmod 600 /etc/crm/authkeys && crm join 10.9.0.1 && systemctl start crmd")
@@ -212,9 +214,12 @@ impl Site {
         SHOP.wait_rows(&mut self.client, 2);
     }
 
-    /// Returns the summary.
+    /// Returns the summary. Also asserts that nobody is paged.
     fn reboot_all(&mut self) -> String {
         self.begin();
+        for node in [&mut self.idle, &mut self.busy] {
+            node.ok(": >/root/pages").unwrap();
+        }
         for node in [&mut self.idle, &mut self.busy] {
             node.wait_reset(LONG).unwrap();
         }
@@ -222,6 +227,9 @@ impl Site {
         std::mem::swap(&mut self.busy, &mut self.idle);
         let summary = self.ends_with("the reboot is complete");
         self.idle.wait_booted().unwrap();
+        for node in [&mut self.idle, &mut self.busy] {
+            assert_eq!(node.ok("cat /root/pages").unwrap(), "");
+        }
         summary
     }
 

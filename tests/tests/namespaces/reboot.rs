@@ -2,7 +2,7 @@
 
 use super::support::{TWO, WEB, bring_home, patient, with_device};
 use crm_core::data::reboot::RebootStep;
-use crm_tests::namespaces::{Laboratory, Options};
+use crm_tests::namespaces::{Laboratory, Options, Pager};
 use crm_tests::postgresql::Pair;
 use std::time::{Duration, Instant};
 
@@ -16,7 +16,7 @@ fn pair(update: &str, timeout: &str) -> Laboratory {
         "  web: {{prefer: alpha, resources: [vip: {WEB}/24]}}
 reboot: {{update: '{update}', command: pkill -x crmd, timeout: {timeout}}}\n"
     );
-    lab.found(&patient(&with_device(&lab, &text)));
+    lab.found(&(patient(&with_device(&lab, &text)) + &Pager::yaml(&lab)));
     bring_home(&lab, "web", "alpha");
     lab.node("alpha").crm(&["online", "beta", "--wait"]);
     lab
@@ -66,6 +66,28 @@ fn r44_a_pair_is_rebooted_with_one_move() {
         events.contains("complete; rebooted: beta, alpha; web moved from alpha to beta, outage"),
         "{events}"
     );
+}
+
+#[test]
+fn a_reboot_pages_nobody_until_it_fails() {
+    let lab = pair("true", "20s");
+    let mut pager = Pager::default();
+    pager.keep_running(&lab);
+    begin(&lab, "beta");
+    await_shutdown(&lab, "beta");
+    lab.power_off("beta");
+
+    let risks = |lab: &Laboratory| {
+        let pages = Pager::pages(lab).into_iter();
+        Vec::from_iter(pages.filter(|page| page.state == "firing").map(|page| page.key))
+    };
+    lab.wait("the run fails", LIMIT, |lab| {
+        let risks = risks(lab);
+        let has_ended = lab.node("alpha").status().reboot.is_some_and(|run| run.has_ended());
+        assert!(has_ended || risks.is_empty(), "{risks:?}");
+        has_ended
+    });
+    lab.wait("the absence is reported", LIMIT, |lab| risks(lab).contains(&"node/beta".to_owned()));
 }
 
 #[test]

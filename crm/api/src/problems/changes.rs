@@ -4,7 +4,7 @@ use super::{ClusterProblem, ProblemKind, WHY_CHARS};
 use crate::formatting;
 use crm_core::data::packet::{GroupPhase, RestartValidation};
 use crm_core::data::reboot::RebootStep;
-use crm_core::data::status::{GroupStatus, Status};
+use crm_core::data::status::{GroupStatus, Status, Warning};
 use crm_core::types::id::{GroupId, NodeId, ServiceId};
 
 pub(super) fn problems(status: &Status) -> impl Iterator<Item = ClusterProblem> {
@@ -103,5 +103,29 @@ pub(super) fn is_in_maintenance(problem: &ClusterProblem, status: &Status) -> bo
         Some(service) => is_excused(&GroupId::new(service.as_str())),
         None if matches!(problem.kind, ProblemKind::NoQuorum { .. }) => false,
         None => !problem.groups.is_empty() && problem.groups.iter().all(is_excused),
+    }
+}
+
+/// Whether it only says that a node is away for `crm reboot`, or has yet to catch up. The run began
+/// with full redundancy, and fails with an alert of its own unless that returns in time.
+pub(super) fn is_caused_by_reboot(problem: &ClusterProblem, status: &Status) -> bool {
+    let run = status.reboot.as_ref().filter(|run| !run.has_ended());
+    let Some(away) = run.and_then(|run| run.node().or(run.rebooted.last())) else { return false };
+    match &problem.kind {
+        ProblemKind::NodeLeft(node)
+        | ProblemKind::NodeUnseen(node)
+        | ProblemKind::NodeJoining(node)
+        | ProblemKind::NodeNotVoting(node)
+        | ProblemKind::AlertServiceStopped(node)
+        | ProblemKind::StandbyBehind { node, .. }
+        | ProblemKind::Warning(Warning::LinkDown { node, .. }) => node == away,
+        ProblemKind::NoOtherNode(_) | ProblemKind::NoStandby { .. } => true,
+        // An address or a server is not degraded by the absence of another node.
+        ProblemKind::GroupDegraded { group, resource, .. } => {
+            let groups = status.groups.iter().filter(|it| it.id == *group);
+            let mut resources = groups.flat_map(|it| &it.resources);
+            resources.any(|it| it.id == *resource && it.agent == "drbd")
+        }
+        _ => false,
     }
 }

@@ -65,7 +65,7 @@ pub struct ClusterProblem {
     #[serde(flatten, serialize_with = "ProblemKind::code_and_details")]
     pub kind: ProblemKind,
     pub gravity: Gravity,
-    /// It concerns only what is in maintenance, so it pages nobody.
+    /// It concerns only what is in maintenance or follows from `crm reboot`, so it pages nobody.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub in_maintenance: bool,
     /// `kind` as text: `db is down`.
@@ -141,7 +141,8 @@ pub fn problems(seen: ProblemInput<'_>) -> Vec<ClusterProblem> {
     all.extend(recovered::problems(seen));
 
     for problem in &mut all {
-        problem.in_maintenance = changes::is_in_maintenance(problem, seen.status);
+        problem.in_maintenance = changes::is_in_maintenance(problem, seen.status)
+            || changes::is_caused_by_reboot(problem, seen.status);
     }
     // That a group has no other node follows from the lines about those nodes.
     all.sort_by_key(|it| (it.gravity, matches!(it.kind, ProblemKind::NoOtherNode(_))));

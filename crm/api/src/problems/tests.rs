@@ -561,3 +561,22 @@ fn nobody_is_told_to_end_the_standby_of_a_node_that_is_being_rebooted() {
         assert_eq!(told.contains("`crm online beta`"), !owns_standby, "{told}");
     }
 }
+
+#[test]
+fn a_reboot_pages_only_if_it_has_failed_or_the_node_has_not_left_in_order() {
+    for (step, state, pages) in [
+        (RebootStep::Rebooting, NodeState::Left, false),
+        (RebootStep::Rebooting, NodeState::Lost, true),
+        (RebootStep::Failed, NodeState::Left, true),
+        // Its turn has not come yet.
+        (RebootStep::AwaitingRedundancy, NodeState::Left, true),
+    ] {
+        let mut status = status(vec![running("web", "alpha", unable(Obstacle::Standby))]);
+        status.nodes[1] = NodeStatus { standby: true, ..node("beta", state) };
+        let remaining = vec!["beta".into()];
+        status.reboot = Some(Box::new(RebootRun { remaining, step, ..RebootRun::default() }));
+
+        let found = found(&status);
+        assert_eq!(found.iter().any(|it| it.urgency() != Gravity::Note), pages, "{found:#?}");
+    }
+}
