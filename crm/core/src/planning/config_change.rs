@@ -29,7 +29,8 @@ pub(crate) fn check_change(
     if let Some([one, other]) = mutual_wait(&next, after) {
         return Err(refused(
             format!("groups {one} and {other} both lose and gain resources, which could run twice"),
-            "first apply a configuration without the old resources, and then add the new ones",
+            "change one group at a time; for a swap, first apply a configuration without the old \
+             resources, and then add the new ones",
         ));
     }
     if let Some((name, service)) = name_in_use(&next, after) {

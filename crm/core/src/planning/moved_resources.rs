@@ -2,6 +2,8 @@
 //!
 //! What identifies a resource, such as a directory or a port, is among the words that its old and
 //! its new definition share. If a different resource has all of those too, they identify nothing.
+//! Disks are the exception: two names of one disk need not share a word, and a second mount would
+//! destroy its data.
 
 use crate::model::Resource;
 use crate::types::id::GroupId;
@@ -14,6 +16,9 @@ const POSITIONS: [&str; 6] = ["$1", "$2", "$3", "$4", "$5", "$6"];
 pub(super) struct Replacement<'a> {
     lost: Vec<Settings<'a>>,
     gained: Vec<Settings<'a>>,
+    /// It stops mounting a disk, or begins to. Other changes to a mount do not count.
+    loses_disk: bool,
+    gains_disk: bool,
 }
 
 impl<'a> Replacement<'a> {
@@ -21,11 +26,19 @@ impl<'a> Replacement<'a> {
         lost: impl Iterator<Item = &'a Resource>,
         gained: impl Iterator<Item = &'a Resource>,
     ) -> Replacement<'a> {
+        let (lost, gained) = (Vec::from_iter(lost), Vec::from_iter(gained));
+        let (old_disks, new_disks) = (disks(&lost), disks(&gained));
         Replacement {
-            lost: lost.map(Settings::of).collect(),
-            gained: gained.map(Settings::of).collect(),
+            lost: lost.into_iter().map(Settings::of).collect(),
+            gained: gained.into_iter().map(Settings::of).collect(),
+            loses_disk: !old_disks.is_subset(&new_disks),
+            gains_disk: !new_disks.is_subset(&old_disks),
         }
     }
+}
+
+fn disks(resources: &[&Resource]) -> SortedSet<String> {
+    resources.iter().filter_map(|it| it.disk_mount()).map(|(device, _)| device).collect()
 }
 
 /// For each group that may gain a resource of other groups, those groups.
@@ -51,6 +64,11 @@ pub(super) fn possible_sources<'g>(
                 sources.entry(to).or_default().insert(from);
             }
         }
+    }
+
+    for (to, _) in groups.iter().filter(|(_, group)| group.gains_disk) {
+        let others = groups.iter().filter(|(from, group)| from != to && group.loses_disk);
+        sources.entry(*to).or_default().extend(others.map(|(from, _)| *from));
     }
     sources
 }

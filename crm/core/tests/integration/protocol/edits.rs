@@ -191,6 +191,38 @@ fn i1_a_resource_that_leaves_a_group_in_maintenance_is_awaited_however_it_is_wri
 }
 
 #[test]
+fn i1_a_disk_is_not_mounted_while_another_group_may_have_it_under_another_name() {
+    let mut lab = settled("device a b c | g@a:of=mount1#sda h@b:of=mount2#sdb");
+    ask(&mut lab, "b", 1, Command::Maintain { group: "g".into(), on: true, lasts: None });
+    lab.run(Span::secs(1));
+    lab.done.clear();
+    let both = "device a b c | g@a:of=mount1#sdc h@b:of=mount3#alias";
+    apply(&mut lab, "b", 2, both);
+    lab.run(Span::secs(4));
+    assert!(matches!(lab.replies.last(), Some((.., Outcome::Refused { .. }))), "{:?}", lab.replies);
+
+    apply(&mut lab, "b", 3, "device a b c | g@a:of=mount1#sdc h@b:of=mount2#sdb");
+    lab.run(Span::secs(4));
+    apply(&mut lab, "b", 4, both);
+    lab.run(Span::secs(4));
+    assert!(lab.done.is_empty(), "{:?}", lab.done);
+
+    ask(&mut lab, "b", 5, Command::Maintain { group: "g".into(), on: false, lasts: None });
+    lab.run(Span::secs(6));
+    assert_eq!(lab.holders("mount3"), ["b"], "{:#?}", lab.log);
+}
+
+#[test]
+fn r34_a_mount_that_keeps_its_disk_does_not_wait_for_another_groups_disk() {
+    let mut lab = settled("device a b c | g@a:of=mount1#sda h@b:of=mount2#sdb");
+    ask(&mut lab, "b", 1, Command::Maintain { group: "g".into(), on: true, lasts: None });
+    lab.run(Span::secs(1));
+    apply(&mut lab, "b", 2, "device a b c | g@a:of=mount1#sdc h@b:of=mount3#sdb");
+    lab.run(Span::secs(4));
+    assert_eq!(lab.holders("mount3"), ["b"], "{:#?}", lab.log);
+}
+
+#[test]
 fn i1_a_swap_of_renamed_and_changed_resources_is_refused() {
     let mut lab = two_mounts_and_a_maintenance();
     apply(&mut lab, "b", 2, "device a b c | g@a:of=v#2 h@b:of=w#1");

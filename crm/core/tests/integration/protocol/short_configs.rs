@@ -241,7 +241,7 @@ fn observed(id: ServiceId) -> Service {
 
 /// `x` is something of that name, `data…` always of data, `copy…` and `port…` observed everywhere;
 /// `x#1` and `x#2` are one mount with two sets of options. `unit…` is a systemd unit, and
-/// `checked…` an init script with a `check`.
+/// `checked…` an init script with a `check`. `mount…#sda` mounts the disk `sda`.
 fn resource(word: &str, protection: &str) -> Resource {
     let (name, options) = word.split_once('#').unwrap_or((word, ""));
     let class = match name {
@@ -255,6 +255,8 @@ fn resource(word: &str, protection: &str) -> Resource {
         (name, [("check", "true".to_owned())].to_vec())
     } else if options.is_empty() {
         ("vip", [("of", name.to_owned())].to_vec())
+    } else if name.starts_with("mount") {
+        ("filesystem", [("at", format!("/{name}")), ("device", format!("/dev/{options}"))].to_vec())
     } else {
         ("filesystem", [("at", format!("/{name}")), ("options", options.to_owned())].to_vec())
     };
