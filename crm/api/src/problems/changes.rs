@@ -118,7 +118,11 @@ pub(super) fn is_caused_by_reboot(problem: &ClusterProblem, status: &Status) -> 
         | ProblemKind::NodeNotVoting(node)
         | ProblemKind::AlertServiceStopped(node)
         | ProblemKind::StandbyBehind { node, .. }
+        | ProblemKind::ServiceCheck { node, .. }
+        | ProblemKind::NotReady { node, .. }
         | ProblemKind::Warning(Warning::LinkDown { node, .. }) => node == away,
+        ProblemKind::ServiceUnhealthy { nodes, .. }
+        | ProblemKind::NodeCheckUnknown { nodes, .. } => nodes.iter().all(|node| node == away),
         ProblemKind::NoOtherNode(_) | ProblemKind::NoStandby { .. } => true,
         // An address or a server is not degraded by the absence of another node.
         ProblemKind::GroupDegraded { group, resource, .. } => {
