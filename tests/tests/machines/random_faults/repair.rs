@@ -21,6 +21,8 @@ const RECONNECT: &str = "case $(drbdadm cstate r0) in StandAlone) drbdadm connec
 /// DRBD 8.4 calls a Secondary without disk and connection `Unconfigured`.
 const REATTACH: &str =
     "case $(drbdadm dstate r0) in Diskless* | Unconfigured* | '') drbdadm attach r0; esac";
+const INVALIDATE: &str = "case $(drbdadm dstate r0) in Inconsistent*) ;; \
+    *) drbdadm disconnect r0; drbdadm invalidate r0; esac";
 const DISCARD: &str = "drbdadm disconnect r0; drbdadm connect --discard-my-data r0";
 
 impl Trial {
@@ -61,6 +63,7 @@ impl Trial {
     fn check_health(&mut self) -> Result<Vec<Acknowledgement>, String> {
         let owner = self.pair.owner();
         let status = status(&mut self.pair.nodes[owner]).ok_or("no status")?;
+        self.invalidate_blocking_copy(&status);
         let commands = pending_commands(&status);
         if status["quorum"] == true && !commands.is_empty() {
             self.command(owner, &commands.join("; "));
@@ -84,6 +87,17 @@ impl Trial {
             return Err(format!("{} {group}", status["problems"]));
         }
         self.pair.missing().map_err(|error| error.to_string())
+    }
+
+    /// With Pacemaker's handler, DRBD promotes no copy without its peer. So the status, which asks
+    /// for this step only once the group runs, never does. The manual asks for it in any case.
+    fn invalidate_blocking_copy(&mut self, status: &Value) {
+        let group = &status["groups"][0];
+        let is_refused = self.file == ResourceFile::Pacemaker && !is_empty(&group["failures"]);
+        let is_blocking = |node: &usize| is_refused && !group["bans"][NAMES[*node]].is_null();
+        if let Some(node) = self.round.reverted.filter(is_blocking) {
+            self.command(node, INVALIDATE);
+        }
     }
 
     fn writes_to_both(&self) -> bool {
