@@ -4,7 +4,7 @@ use crm_tests::machines::Specification;
 
 use crate::drbd::BOTH_GOOD;
 use crate::layout;
-use crate::minimal_nodes::ALL_ELIGIBLE;
+use crate::minimal_nodes::wait_eligible;
 use crate::pair::{LONG, Pair, fetch};
 
 const CHAPTER: &str = include_str!("../../../docs/layouts/container.md");
@@ -61,7 +61,7 @@ fn a_container_is_restarted_when_it_hangs_and_keeps_its_data_through_a_move_and_
     wait_served(&mut pair, "beta", 3);
 
     pair.alpha.until(BOTH_GOOD, LONG).unwrap();
-    pair.alpha.until(ALL_ELIGIBLE, LONG).unwrap();
+    wait_eligible(&mut pair.alpha);
     pair.beta.power_cut().unwrap();
     wait_served(&mut pair, "alpha", 4);
 }

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use crm_tests::machines::Machine;
 
-use crate::minimal_nodes::ALL_ELIGIBLE;
+use crate::minimal_nodes::wait_eligible;
 use crate::pair::{LONG, Pair};
 
 /// Both copies are connected and good.
@@ -146,7 +146,7 @@ pub(crate) fn wait_nobody_banned(pair: &mut Pair) {
     loop {
         let banned = banned(&mut pair.beta);
         if banned.is_empty() {
-            pair.beta.until(ALL_ELIGIBLE, LONG).unwrap();
+            wait_eligible(&mut pair.beta);
             return;
         }
         assert!(started.elapsed() < LONG, "the copies on {banned:?} are still called stale");

@@ -66,9 +66,6 @@ pub(crate) const WRITTEN: &str = "groups:
 const NAMES: [&str; 3] = ["alpha", "beta", "gamma"];
 
 pub(crate) const ALL_GOOD: &str = "[ \"$(drbdadm dstate all | sort -u)\" = UpToDate/UpToDate ]";
-/// A copy can take over two pings after its resync.
-pub(crate) const ALL_ELIGIBLE: &str =
-    "s=$(crm status --json) && ! echo \"$s\" | grep -qE '\"(not-eligible|eligibility-[a-z-]*)\"'";
 
 impl Light {
     /// Boots everything, with disks that hold what `fill` puts into a directory, founds the cluster and starts it.
@@ -153,7 +150,7 @@ impl Light {
             assert!(started.elapsed() < LONG, "still called stale: {:?}", self.banned());
             std::thread::sleep(Duration::from_millis(300));
         }
-        self.nodes[0].until(ALL_ELIGIBLE, LONG).unwrap();
+        wait_eligible(&mut self.nodes[0]);
     }
 
     /// I11: a healthy cluster passes its readiness checks.
@@ -256,3 +253,22 @@ pub(crate) fn fetch(file: &str) -> String {
 /// I11: succeeds once the status has no problem with readiness.
 pub(crate) const IS_READY: &str = "s=$(crm status --json) && ! echo \"$s\" | \
     grep -qE '\"(not-ready|readiness-unknown|node-unfit|second-copy|large-datagrams-lost)\"'";
+
+/// A copy can take over two pings after its resync. Only the verdicts count, because the earlier
+/// decisions in the status name the obstacles of their time.
+pub(crate) fn wait_eligible(node: &mut Machine) {
+    let is_eligible = |group: &serde_json::Value| {
+        let verdicts = group["verdicts"].to_string();
+        !verdicts.contains("\"not-eligible\"") && !verdicts.contains("\"eligibility-")
+    };
+    let started = Instant::now();
+    loop {
+        let said = node.run("crm status --json 2>/dev/null").unwrap().text;
+        let status: serde_json::Value = serde_json::from_str(&said).unwrap_or_default();
+        if status["groups"].as_array().is_some_and(|groups| groups.iter().all(is_eligible)) {
+            return;
+        }
+        assert!(started.elapsed() < LONG, "{}: a copy is not eligible: {said}", node.name());
+        std::thread::sleep(Duration::from_millis(300));
+    }
+}

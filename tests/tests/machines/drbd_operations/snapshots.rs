@@ -94,5 +94,5 @@ fn wait_healthy(pair: &mut RecordedPair) {
     while status(node).is_none_or(|it| it["groups"][0]["bans"] != serde_json::json!({})) {
         assert!(began.elapsed() < LONG, "a stale mark stays");
     }
-    node.until(crate::minimal_nodes::ALL_ELIGIBLE, LONG).unwrap();
+    crate::minimal_nodes::wait_eligible(node);
 }
