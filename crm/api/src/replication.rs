@@ -51,7 +51,10 @@ pub fn blocking_holder(service: &ManagedStatus) -> Option<&NodeId> {
 pub fn rollback(id: &ServiceId, service: &ManagedStatus) -> Option<(String, String)> {
     let ledger = service.ledger.as_ref()?;
     let (Rollback { found, expected, .. }, primary) = (ledger.rollback?, &ledger.primary);
-    if !ledger.data_positions.is_empty() || ledger.chosen_position.is_some() {
+    if ledger.chosen_position.is_some() {
+        return Some(lost_before_promotion(id, ledger));
+    }
+    if !ledger.data_positions.is_empty() {
         return Some(older_than_standby(id, service, ledger));
     }
     let what = format!(
@@ -78,6 +81,17 @@ pub fn rollback(id: &ServiceId, service: &ManagedStatus) -> Option<(String, Stri
     Some((what, choices))
 }
 
+/// Like [`rollback`], for a chosen standby. The former primary is stopped, so its data are unknown.
+fn lost_before_promotion(id: &ServiceId, ledger: &Ledger) -> (String, String) {
+    let (chosen, former) = (&ledger.primary, ledger.former.as_ref().map_or("NODE", NodeId::as_str));
+    let what = format!("the standby on {chosen} lacks data that it had to have for its promotion");
+    let choices = format!(
+        "check what {former} still has on disk; `crm service promote {id} {former}` goes on with \
+         that, and `crm service promote {id} {chosen}` gives it up"
+    );
+    (what, choices)
+}
+
 /// Like [`rollback`], for a service whose copies are compared by their data positions.
 fn older_than_standby(
     id: &ServiceId,
@@ -87,8 +101,7 @@ fn older_than_standby(
     let reported = |node: &NodeId| service.copies.get(node)?.data_position;
     let known = ledger.data_positions.iter();
     let newest = known.max_by_key(|(node, known)| reported(node).unwrap_or(**known));
-    let newest = newest.map(|(node, _)| node).or(ledger.former.as_ref());
-    let (primary, other) = (&ledger.primary, newest.map_or("NODE", NodeId::as_str));
+    let (primary, other) = (&ledger.primary, newest.map_or("NODE", |(node, _)| node.as_str()));
     let what = format!(
         "the data on {primary} are older than those on {other}, as after a restore from a backup \
          or the loss of its files"

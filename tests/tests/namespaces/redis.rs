@@ -7,17 +7,19 @@ use crm_tests::namespaces::{Laboratory, Options};
 use std::time::{Duration, Instant};
 
 const LIMIT: Duration = Duration::from_secs(120);
+/// Such a replica cannot report its data position while it has no primary.
+const NO_STALE_READS: &str = "replica-serve-stale-data no\n";
 
 fn pair() -> Laboratory {
-    pair_with("")
+    pair_with("", "")
 }
 
-fn pair_with(more_groups: &str) -> Laboratory {
+fn pair_with(more_settings: &str, more_groups: &str) -> Laboratory {
     let mut lab = Laboratory::new(Options::new(TWO, 1));
     let file = lab.directory.join("redis.conf");
     let settings =
         "save \"\"\nprotected-mode no\nrepl-diskless-sync-delay 0\nrepl-diskless-load swapdb\n";
-    std::fs::write(&file, settings).expect("written");
+    std::fs::write(&file, [settings, more_settings].concat()).expect("written");
     lab.found(&patient(&format!(
         "cluster: lab\n{}{HEARTBEAT}{}services:\n\
          \x20 kv: {{agent: ocf:heartbeat:redis, sync: off, user: root, rundir: /run/lock/redis, config: {}}}\n\
@@ -77,9 +79,25 @@ fn a_crashed_primary_is_replaced_and_rejoins() {
 
 #[test]
 #[ignore = "takes minutes: tests/run imports"]
+fn r29_a_replica_that_refuses_stale_reads_is_promoted_unless_it_loses_its_data() {
+    let lab = pair_with(NO_STALE_READS, "");
+    fails_over(&lab, "crash", "beta", || {
+        lab.node("alpha").run("kill", &["-9", &pids(&lab, "alpha", "redis-server")[0]]);
+    });
+    drop(lab);
+
+    lose_data_before_promotion(NO_STALE_READS);
+}
+
+#[test]
 fn r29_a_replica_that_loses_its_data_just_before_its_promotion_waits_for_an_operator() {
+    lose_data_before_promotion("");
+}
+
+fn lose_data_before_promotion(settings: &str) {
     // The readers stop between the choice of the replica and its promotion.
     let lab = pair_with(
+        settings,
         "  readers: {follow: kv standby, resources: [process: {command: sleep 7001}],
     before_stop: 'pkill -9 -x redis-server; sleep 3'}\n",
     );

@@ -153,6 +153,7 @@ fn resolve_rollback(next: &mut Record, service: &Service, copies: &Copies<'_>) -
     ledger.rollback = None;
     if chosen != ledger.primary {
         ledger.hand_to(&chosen, service, next.stamp);
+        ledger.chosen_position = Some(newest);
     }
     forget_failures(next, &group, &chosen);
     Some(())

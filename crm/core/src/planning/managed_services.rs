@@ -239,7 +239,9 @@ pub(super) fn note_chosen_positions(view: View<'_>, local: &LocalGroups, next: &
         let copy = local.report_of(view, chosen).and_then(|report| report.copies.get(id));
         let standby = copy.filter(|copy| copy.server == Server::Standby);
         if view.all_understand(KNOWS_DATA_POSITIONS) {
-            ledger.chosen_position = standby.and_then(|copy| copy.data_position);
+            // A Redis may be set to refuse all reads while it has no primary.
+            let reported = standby.and_then(|copy| copy.data_position);
+            ledger.chosen_position = reported.or(ledger.data_positions.get(chosen).copied());
         }
 
         let standby = standby.filter(|copy| copy.log().is_some());

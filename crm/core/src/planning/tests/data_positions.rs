@@ -6,7 +6,7 @@ use crate::data::replication::{
     CopyReport, Ledger, LogPoint, Position, Server, Standby, SyncState,
 };
 use crate::outbox::Outbox;
-use crate::planning::managed_services::elect_primaries;
+use crate::planning::managed_services::{elect_primaries, note_chosen_positions};
 use crate::planning::placement_input::situations;
 use crate::types::time::Span;
 
@@ -104,6 +104,22 @@ fn r30_the_newer_standby_takes_over_unless_the_restore_may_be_deliberate() {
             expected,
             "{what}"
         );
+        assert_eq!(ledger.chosen_position, (expected == Some("b")).then_some(300), "{what}");
+    }
+}
+
+#[test]
+fn r29_a_standby_that_was_chosen_without_a_position_needs_the_recorded_one() {
+    for (when_chosen, later, is_refused) in
+        [(None, 200, false), (None, 150, true), (Some(150), 150, false), (Some(300), 200, true)]
+    {
+        let scene = &mut restarted();
+        scene.grant("db", "b", Held);
+        copy(scene, "b").data_position = when_chosen;
+        note_chosen_positions(scene.base.view(), &scene.local, &mut scene.next);
+
+        copy(scene, "b").data_position = Some(later);
+        assert_eq!(plan(scene).rollback.is_some(), is_refused, "{when_chosen:?}, {later}");
     }
 }
 
