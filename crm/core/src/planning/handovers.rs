@@ -26,7 +26,8 @@ pub(super) fn begin_handovers(
     let counts = |resource: &&Resource| !resource.is_like_an_address() && !resource.is_hook();
     // The wait for a name that passes from one group to another is never skipped.
     let kinds = |resource: &Resource| {
-        [resource.agent.to_string(), format!("{} {}", resource.agent, resource.id)]
+        let name = format!("{} {}", resource.agent, resource.id);
+        Vec::from_iter(kinds_of(resource).chain([name]))
     };
     let mut losers: SortedMap<String, SortedSet<GroupId>> = SortedMap::new();
     for (id, old) in &next.retired {
@@ -79,6 +80,12 @@ pub(super) fn begin_handovers(
     end_handovers(next);
 }
 
+/// Two resources can be the same thing if they have the same agent, or if both mount a disk.
+fn kinds_of(resource: &Resource) -> impl Iterator<Item = String> + use<> {
+    let disk = resource.disk_mount().map(|_| "any mounted disk".to_owned());
+    std::iter::once(resource.agent.to_string()).chain(disk)
+}
+
 /// Whether the group may keep its old resources until an operator acts.
 fn is_edit_deferred(record: &Record, id: &GroupId) -> bool {
     record.intents.maintained.contains_key(id)
@@ -120,16 +127,17 @@ fn waits_for_kind<'a>(
     handovers
 }
 
-/// A group stops waiting once it has no resource of any agent that the awaited groups lose.
+/// A group stops waiting once it has no resource of any kind that the awaited groups lose.
 fn release_needless_waits(next: &mut Record, after: &Cluster) {
     let Record { handovers, retired, .. } = next;
     for Handover { from, to, .. } in handovers.values_mut() {
         let awaited = from.iter().filter_map(|id| retired.get(id));
         let lost = awaited.flat_map(|old| left(old, after.group(&old.id)));
-        let agents = SortedSet::from_iter(lost.map(|resource| &resource.agent));
-        let has_such_agent =
-            |group: &Group| group.resources.iter().any(|resource| agents.contains(&resource.agent));
-        to.retain(|id| after.group(id).is_none_or(has_such_agent));
+        let kinds = SortedSet::from_iter(lost.flat_map(kinds_of));
+        let has_such_kind = |group: &Group| {
+            group.resources.iter().flat_map(kinds_of).any(|kind| kinds.contains(&kind))
+        };
+        to.retain(|id| after.group(id).is_none_or(has_such_kind));
     }
 }
 

@@ -12,7 +12,7 @@ use crm_collections::{SortedMap, SortedSet};
 /// Stand for the names of a script's arguments.
 const POSITIONS: [&str; 6] = ["$1", "$2", "$3", "$4", "$5", "$6"];
 
-/// The resources of one agent that a group loses and gains in an edit.
+/// The resources of one kind that a group loses and gains in an edit.
 pub(super) struct Replacement<'a> {
     lost: Vec<Settings<'a>>,
     gained: Vec<Settings<'a>>,

@@ -213,6 +213,31 @@ fn i1_a_disk_is_not_mounted_while_another_group_may_have_it_under_another_name()
 }
 
 #[test]
+fn i1_a_disk_that_moves_to_another_agent_under_another_name_is_unmounted_first() {
+    let mut lab = settled("device a b c | g@a:of=x,ocf1#sda h@b:of=y");
+    ask(&mut lab, "b", 1, Command::Maintain { group: "g".into(), on: true, lasts: None });
+    for (number, unrelated) in [(2, ""), (3, " other@c:of=unit")] {
+        lab.run(Span::secs(1));
+        let config = format!("device a b c | g@a:of=x h@b:of=y,mount2#alias{unrelated}");
+        apply(&mut lab, "b", number, &config);
+        lab.run(Span::secs(4));
+        assert!(lab.holders("mount2").is_empty(), "{:?}", lab.done);
+    }
+
+    ask(&mut lab, "b", 4, Command::Maintain { group: "g".into(), on: false, lasts: None });
+    lab.run(Span::secs(6));
+    assert_eq!(lab.holders("mount2"), ["b"], "{:#?}", lab.log);
+}
+
+#[test]
+fn r34_two_groups_that_keep_their_disks_may_change_the_agent_in_one_edit() {
+    let mut lab = settled("device a b c | g@a:of=ocf1#sda h@b:of=ocf2#sdb");
+    apply(&mut lab, "b", 1, "device a b c | g@a:of=mount1#sda h@b:of=mount2#sdb");
+    lab.run(Span::secs(4));
+    assert_eq!([lab.holders("mount1"), lab.holders("mount2")], [["a"], ["b"]], "{:?}", lab.replies);
+}
+
+#[test]
 fn r34_a_mount_that_keeps_its_disk_does_not_wait_for_another_groups_disk() {
     let mut lab = settled("device a b c | g@a:of=mount1#sda h@b:of=mount2#sdb");
     ask(&mut lab, "b", 1, Command::Maintain { group: "g".into(), on: true, lasts: None });

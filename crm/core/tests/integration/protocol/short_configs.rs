@@ -241,12 +241,14 @@ fn observed(id: ServiceId) -> Service {
 
 /// `x` is something of that name, `data…` always of data, `copy…` and `port…` observed everywhere;
 /// `x#1` and `x#2` are one mount with two sets of options. `unit…` is a systemd unit, and
-/// `checked…` an init script with a `check`. `mount…#sda` mounts the disk `sda`.
+/// `checked…` an init script with a `check`. `mount…#sda` mounts the disk `sda`, and so does
+/// `ocf…#sda` with another agent.
 fn resource(word: &str, protection: &str) -> Resource {
     let (name, options) = word.split_once('#').unwrap_or((word, ""));
     let class = match name {
         _ if name.starts_with("unit") => AgentClass::Systemd,
         _ if name.starts_with("checked") => AgentClass::Lsb,
+        _ if name.starts_with("ocf") => AgentClass::Ocf { provider: "heartbeat".into() },
         _ => AgentClass::Own,
     };
     let (agent, params) = if class == AgentClass::Systemd {
@@ -255,6 +257,9 @@ fn resource(word: &str, protection: &str) -> Resource {
         (name, [("check", "true".to_owned())].to_vec())
     } else if options.is_empty() {
         ("vip", [("of", name.to_owned())].to_vec())
+    } else if name.starts_with("ocf") {
+        let params = [("directory", format!("/{name}")), ("device", format!("/dev/{options}"))];
+        ("Filesystem", params.to_vec())
     } else if name.starts_with("mount") {
         ("filesystem", [("at", format!("/{name}")), ("device", format!("/dev/{options}"))].to_vec())
     } else {
