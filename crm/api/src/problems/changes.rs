@@ -124,9 +124,10 @@ pub(super) fn is_caused_by_reboot(problem: &ClusterProblem, status: &Status) -> 
         ProblemKind::ServiceUnhealthy { nodes, .. }
         | ProblemKind::NodeCheckUnknown { nodes, .. } => nodes.iter().all(|node| node == away),
         ProblemKind::NoOtherNode(_) | ProblemKind::NoStandby { .. } => true,
-        // An address or a server is not degraded by the absence of another node.
-        ProblemKind::GroupDegraded { group, resource, .. } => {
+        // The absence of another node does not degrade an address, a server or the owner's disk.
+        ProblemKind::GroupDegraded { group, node, resource, .. } => {
             let groups = status.groups.iter().filter(|it| it.id == *group);
+            let groups = groups.filter(|it| it.data.get(node).is_none_or(|own| !own.incomplete));
             let mut resources = groups.flat_map(|it| &it.resources);
             resources.any(|it| it.id == *resource && it.agent == "drbd")
         }

@@ -5,7 +5,7 @@ use crm_core::data::record::Failures;
 use crm_core::data::replication::{CopyReport, Ledger, Server};
 use crm_core::data::status::{
     GroupStatus, ManagedStatus, NeedState, NodeState, NodeStatus, Obstacle, Protection,
-    ServiceStatus, UnmetNeed, Verdict,
+    ResourcePhase, ResourceStatus, ServiceStatus, UnmetNeed, Verdict,
 };
 use crm_core::types::time::Span;
 
@@ -578,5 +578,28 @@ fn a_reboot_pages_only_if_it_has_failed_or_the_node_has_not_left_in_order() {
 
         let found = found(&status);
         assert_eq!(found.iter().any(|it| it.urgency() != Gravity::Note), pages, "{found:#?}");
+    }
+}
+
+#[test]
+fn a_reboot_does_not_excuse_a_lost_disk_of_the_serving_node() {
+    for has_lost_disk in [false, true] {
+        let mut group = running("web", "alpha", unable(Obstacle::Standby));
+        group.data.entry("alpha".into()).or_default().incomplete = has_lost_disk;
+        group.resources.push(ResourceStatus {
+            id: "data".into(),
+            agent: "drbd".into(),
+            phase: ResourcePhase::Running,
+            reason: None,
+            restarts: 0,
+            attributes: [("degraded".into(), "there is only one copy".into())].into(),
+        });
+        let mut status = status(vec![group]);
+        let (remaining, step) = (vec!["beta".into()], RebootStep::Rebooting);
+        status.reboot = Some(Box::new(RebootRun { remaining, step, ..RebootRun::default() }));
+
+        let found = found(&status);
+        let degraded = found.iter().find(|it| matches!(it.kind, ProblemKind::GroupDegraded { .. }));
+        assert_eq!(degraded.map(|it| it.urgency() != Gravity::Note), Some(has_lost_disk));
     }
 }
