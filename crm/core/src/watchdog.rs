@@ -6,12 +6,13 @@
 
 use crate::consensus::View;
 use crate::data::output::{Output, WatchdogDuty};
-use crate::data::packet::{GroupPhase, Report};
+use crate::data::packet::{GroupPhase, GroupReport, Report};
 use crate::data::status::event::EventData;
 use crate::env::Env;
 use crate::model::LeaseTimes;
 use crate::outbox::Outbox;
 use crate::rules::Rule;
+use crate::types::id::GroupId;
 use crate::types::time::{Span, Time};
 use std::hash::Hash;
 
@@ -166,8 +167,17 @@ impl Watchdog {
                 });
             has_failed || (state.phase.is_active() && record.is_displaced(group, &view.env.id))
         });
-        let quiet = record.intents.maintenance.is_some();
-        failed && self.armed && !quiet
+
+        // A maintenance puts the reset off, unless two nodes could answer for an address meanwhile.
+        let may_keep_address = |(id, state): (&GroupId, &GroupReport)| {
+            state.phase.is_active()
+                && record.is_displaced(id, &view.env.id)
+                && cluster.group(id).is_some_and(|group| !group.stops_addresses_first())
+        };
+        failed
+            && self.armed
+            && (record.intents.maintenance.is_none()
+                || own_report.groups.iter().any(may_keep_address))
     }
 
     fn report_unfed_watchdog(

@@ -2,9 +2,11 @@
 
 use crm_tests::machines::guarded_pair::NAMES;
 
-use super::{DRBD_LINK, HANG_DAEMON, Scene};
+use super::{Address, DRBD_LINK, HANG_DAEMON, Scene};
 
 const NO_ADDRESS: &str = "! ip -o address | grep -q 10.9.0.100/";
+/// Nothing else demotes a Primary whose writes are suspended.
+const WAS_RESET: &str = "! grep -qs ' 0: .*ro:Primary' /proc/drbd";
 
 #[test]
 #[ignore = "long: six minutes; tests/run machines-long"]
@@ -33,12 +35,17 @@ fn r46_the_standby_takes_over_early_and_the_old_owner_rejoins() {
     scene.pair.nodes[scene.owner].power_cut().unwrap();
     scene.expect_early("a power cut of the follower", |_| {});
 
-    scene.pause(scene.owner, true);
-    scene.expect_early("a pause with a stopped clock", |scene| {
-        scene.run(scene.standby(), "crm maintenance on");
+    resume_in_maintenance(scene, "a pause with a stopped clock", |scene| {
         scene.pause(scene.owner, false);
-        scene.run(scene.owner, &format!("grep -q ' 0: .*ro:Primary' /proc/drbd && {NO_ADDRESS}"));
-        scene.run(scene.standby(), "crm maintenance off");
+        let state = scene.run(scene.owner, &format!("{NO_ADDRESS} && grep ' 0: ' /proc/drbd"));
+        assert!(state.contains("ro:Primary"), "it was reset during the maintenance: {state}");
+    });
+
+    // A machine that never hears of the maintenance goes by its lease.
+    resume_in_maintenance(scene, "a pause that ends in isolation", |scene| {
+        scene.isolate(scene.owner);
+        scene.pause(scene.owner, false);
+        scene.run(scene.owner, &format!("{WAS_RESET} && {NO_ADDRESS}"));
     });
 
     scene.isolate(scene.owner);
@@ -54,6 +61,25 @@ fn r46_the_standby_takes_over_early_and_the_old_owner_rejoins() {
     scene.run(scene.owner, HANG_DAEMON);
     scene.pair.lab.link(DRBD_LINK).cut_both(NAMES[0], NAMES[1]);
     scene.expect_early("one of two volumes stays connected", |_| {});
+}
+
+#[test]
+#[ignore = "long: two minutes; tests/run machines-long"]
+fn r46_an_old_owner_whose_address_waits_for_a_hanging_stop_is_reset_during_a_maintenance() {
+    resume_in_maintenance(&mut Scene::with(Address::BeforeServers), "a pause", |scene| {
+        scene.pause(scene.owner, false);
+        scene.run(scene.owner, &format!("{WAS_RESET} && {NO_ADDRESS}"));
+    });
+}
+
+/// Pauses the owner until the standby has taken over, and calls `resume` during a maintenance.
+fn resume_in_maintenance(scene: &mut Scene, what: &str, resume: impl FnOnce(&mut Scene)) {
+    scene.pause(scene.owner, true);
+    scene.expect_early(what, |scene| {
+        scene.run(scene.standby(), "crm maintenance on");
+        resume(scene);
+        scene.run(scene.standby(), "crm maintenance off");
+    });
 }
 
 #[test]

@@ -24,6 +24,12 @@ mv /run/after /run/after.used && . /run/after.used
 exit $code
 ";
 
+/// Where the address stands among the resources of `web`.
+enum Address {
+    BeforeServers,
+    Last,
+}
+
 /// The cluster, and the node on which `web` ran when it had last settled.
 struct Scene {
     pair: GuardedPair,
@@ -37,6 +43,16 @@ struct Scene {
 
 impl Scene {
     fn new() -> Scene {
+        Scene::with(Address::Last)
+    }
+
+    fn with(address: Address) -> Scene {
+        let vip = "- vip: 10.9.0.100/24";
+        let (early_vip, last_vip) = match address {
+            Address::BeforeServers => (vip, ""),
+            Address::Last => ("", vip),
+        };
+
         // The emulated processors need longer times than the layout's. The watchdog wait is 21 s.
         let configuration = format!(
             "{NODES}heartbeat: {{keepalive: 250ms, warntime: 1s, deadtime: 2s, tolerated_pause: 2s,
@@ -50,9 +66,10 @@ groups:
       - drbd: {{name: data, drbd_resource: r0}}
       - drbd: {{name: logs, drbd_resource: r1}}
       - filesystem: {{device: /dev/drbd0, at: /srv, type: ext4}}
+      {early_vip}
       - process: {{name: counter, command: {COUNTER} 0 1}}
       - process: {{name: server, command: {SERVER} {RECORDS}}}
-      - vip: 10.9.0.100/24
+      {last_vip}
   files:
     prefer: [beta, alpha]
     early_takeover: true

@@ -13,8 +13,12 @@ use crm_core::types::time::Span;
 const EARLY: Span = Span::secs(5);
 
 fn guarded(owner: &str, standby: &str) -> Lab {
+    guarded_with(owner, standby, "copy")
+}
+
+fn guarded_with(owner: &str, standby: &str, resources: &str) -> Lab {
     let order = format!("{owner},{standby}");
-    let groups = format!("db@{order}:only:early:of=copy web@{order}:only");
+    let groups = format!("db@{order}:only:early:of={resources} web@{order}:only");
     let mut lab = Lab::new(&format!("none P=3 a+ b+ c+ | {groups}"));
     for node in [owner, standby] {
         set(&mut lab, node, "peers", "peer=current");
@@ -229,4 +233,23 @@ fn r46_a_group_returns_if_its_new_owner_dies_before_its_first_check() {
     lab.crash(&"a".into());
     lab.run(Span::secs(60));
     assert_eq!(lab.holders("copy"), ["b"]);
+}
+
+#[test]
+fn r46_a_maintenance_spares_a_former_owner_only_if_its_address_stops_first() {
+    for (resources, resets) in [("copy,unit,port-address", 0), ("copy,port-address,unit", 1)] {
+        let mut lab = guarded_with("a", "b", resources);
+        lab.freeze("a");
+        set(&mut lab, "b", "peers", "peer=behind");
+        until(&mut lab, |lab| lab.holders("unit").len() == 2 && is_stale(lab, "a"));
+        ask(&mut lab, "b", 1, Command::Maintenance { on: true, lasts: None });
+        until(&mut lab, |lab| lab.record().intents.maintenance.is_some());
+
+        // Only the first stop ends in time.
+        lab.stop_takes = Span::secs(15);
+        lab.thaw("a");
+        lab.run(Span::secs(20));
+        assert_eq!(lab.holders("port-address"), ["b"], "{resources}: {:#?}", lab.log);
+        assert_eq!(logged(&lab, "RESET"), resets, "{resources}: {:#?}", lab.log);
+    }
 }
