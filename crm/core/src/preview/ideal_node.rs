@@ -266,7 +266,10 @@ impl IdealNode {
             let lacks_base = self.lacks_base(group, record, cluster)
                 || (!runs && group.needs.iter().any(is_awaited));
             let starts = starts && !lacks_base;
-            log.groups.extend(stops.then(|| self.step(id, true)));
+            // A node that has just booted will find the groups of other nodes stopped.
+            let is_unchecked = state.phase == GroupPhase::Unknown
+                && record.owner(id).is_some_and(|owner| *owner != self.id);
+            log.groups.extend((stops && !is_unchecked).then(|| self.step(id, true)));
             log.groups.extend(starts.then(|| self.step(id, false)));
 
             let is_hindered =

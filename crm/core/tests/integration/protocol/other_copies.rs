@@ -5,6 +5,7 @@ use crate::protocol::common_steps::{ask, logged, once, settled, until};
 use crm_collections::SortedSet;
 use crm_core::data::command::Command;
 use crm_core::data::packet::{Message, Packet};
+use crm_core::data::preview::{Impact, Scenario};
 use crm_core::types::time::Span;
 use crm_core::{Input, Shutdown};
 
@@ -161,4 +162,23 @@ fn r22_a_copy_that_was_started_during_a_maintenance_is_stopped_before_the_owner_
         assert_eq!(lab.holders("db"), [owner], "{}", lab.log.join("\n"));
         once(&lab);
     }
+}
+
+#[test]
+fn i12_a_preview_does_not_take_an_unchecked_group_on_a_booted_node_for_a_restart() {
+    let mut lab = settled("device a b c | db@a");
+    lab.crash(&"c".into());
+    lab.run(Span::secs(5));
+    lab.hanging_calls.insert("c".into());
+    lab.boot(&"c".into());
+    lab.run(Span::secs(3));
+
+    let effects = |command| {
+        let coordinator = lab.machines[&"b".into()].node.clone().expect("a node");
+        let preview = coordinator.dry_run(Scenario::Command(command));
+        assert_eq!(preview.refusal, None);
+        Vec::from_iter(preview.groups.iter().map(|change| change.effect))
+    };
+    assert_eq!(effects(Command::Restart { group: "db".into() }), [Impact::Restarts]);
+    assert_eq!(effects(Command::Online { node: "c".into() }), []);
 }
