@@ -13,7 +13,7 @@ pub(crate) fn draw(checks: &[DeviceCheck], status: &Status, problems: &[ClusterP
         return String::new();
     };
     let mut text = format!(
-        "in a tie, the side that runs fewer groups waits {wait:#} before it fences, unless a device reports that the power is off\n"
+        "in a tie, the side that runs fewer groups waits {wait:#} before it fences, unless a device proves that the power is off\n"
     );
     // A drill empties a node and switches it off, which is bad advice during a fault.
     let is_whole =

@@ -189,7 +189,7 @@ events! {
     // Fencing
     Info "tie-waits" TieWaits { nodes: SortedSet<NodeId>, wait: Span }
         => "{} has precedence in a tie, so this node waits {wait:#} before it fences, unless a \
-            device reports that the power is off",
+            device proves that the power is off",
            list(nodes);
     Info "tie-waits" TieWaitsForTurn { wait: Span }
         => "it is the other side's turn to fence: this node waits {wait:#}";
