@@ -81,10 +81,11 @@ pub fn rollback(id: &ServiceId, service: &ManagedStatus) -> Option<(String, Stri
     Some((what, choices))
 }
 
-/// Like [`rollback`], for a chosen standby. The former primary is stopped, so its data are unknown.
+/// Like [`rollback`], for a node that is to be promoted. The former primary is stopped, so its data
+/// are unknown.
 fn lost_before_promotion(id: &ServiceId, ledger: &Ledger) -> (String, String) {
     let (chosen, former) = (&ledger.primary, ledger.former.as_ref().map_or("NODE", NodeId::as_str));
-    let what = format!("the standby on {chosen} lacks data that it had to have for its promotion");
+    let what = format!("the server on {chosen} lacks data that it had to have for its promotion");
     let choices = format!(
         "check what {former} still has on disk; `crm service promote {id} {former}` goes on with \
          that, and `crm service promote {id} {chosen}` gives it up"

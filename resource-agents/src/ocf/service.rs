@@ -147,6 +147,10 @@ impl<'a> Server<'a> {
             && self.mysql_promotion().is_none_or(|it| it.is_followed())
     }
 
+    fn has_failed_promotion(&self) -> bool {
+        self.unpromoted.exists() && self.instance.other_primary().is_none()
+    }
+
     fn status(&self) -> Outcome {
         let (mut role, channel) = (self.monitor_role(), &self.call.channel);
         // An overload may have ended between the agent's check and the question about it.
@@ -167,8 +171,7 @@ impl<'a> Server<'a> {
         match role {
             Role::Stopped => {
                 // After a failed promotion, `standby` lets the role return to the previous primary.
-                let has_failed =
-                    self.unpromoted.exists() && self.instance.other_primary().is_none();
+                let has_failed = self.has_failed_promotion();
                 channel.attribute("data", if has_failed { "standby" } else { "primary" });
                 let stored = state_files::load(&self.final_position).ok().flatten();
                 for (name, value) in
@@ -568,6 +571,9 @@ impl<'a> Server<'a> {
         } else if code == Some(0) && self.is_mysql && self.instance.other_primary().is_none() {
             // The agent takes a primary that was made read-only for a replica.
             drained = Some(Mysql.drain(deadline).ok());
+        } else if code == Some(0) && self.is_redis && self.has_failed_promotion() {
+            // The former primary has stopped, so this may be the only copy.
+            redis::save_for_restart(deadline);
         }
 
         // The replicas' positions say nothing about a log that was reset since the last check.

@@ -297,6 +297,18 @@ fn a_former_primary_gets_what_was_written_before_its_successor_restarted() {
 
 #[test]
 #[ignore = "takes a minute: tests/run imports"]
+fn r29_after_a_failed_promotion_the_role_returns_to_the_former_primary() {
+    let pair = Pair::serving();
+    let revoke = "SET sql_log_bin=0; REVOKE SUPER, READ_ONLY ADMIN ON *.* FROM repl@localhost";
+    pair.ask_node("beta", revoke).expect("revoked");
+    pair.fails_over("failed switchover", "alpha", || {
+        let output = pair.lab.node("alpha").run("crm", &["migrate", "db", "beta", "--yes"]);
+        assert!(output.stderr.contains("promote of"), "{}{}", output.stdout, output.stderr);
+    });
+}
+
+#[test]
+#[ignore = "takes a minute: tests/run imports"]
 fn a_diverged_former_primary_is_reported_and_counts_again_after_a_new_copy() {
     let pair = Pair::serving();
     // This order stands for one that had not reached the standby.

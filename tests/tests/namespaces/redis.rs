@@ -115,6 +115,38 @@ fn lose_data_before_promotion(settings: &str) {
 }
 
 #[test]
+#[ignore = "takes a minute: tests/run imports"]
+fn r29_after_a_failed_promotion_the_role_returns_to_a_primary_that_has_saved_its_data() {
+    let lab = pair_with("save 3600 1\ndir /run/lock/redis\n", "");
+    fails_over(&lab, "failed switchover", "alpha", || fail_promotion(&lab));
+    wait_standby(&lab, "beta");
+}
+
+#[test]
+fn r29_a_failed_promotion_loses_nothing_even_without_persistence() {
+    let lab = pair_with("dir /run/lock/redis\n", "");
+    let (alpha, beta) = (lab.node("alpha"), lab.node("beta"));
+    fail_promotion(&lab);
+    lab.wait("the status names the choices", LIMIT, |lab| {
+        assert!(!holds(alpha, WEB), "the empty server was promoted");
+        beta.run("crm", &["status"]).stdout.contains("promote kv beta") && lab.place("kv").is_none()
+    });
+
+    fails_over(&lab, "the operator's choice", "beta", || {
+        beta.crm(&["service", "promote", "kv", "beta", "--yes"]);
+    });
+    wait_standby(&lab, "alpha");
+}
+
+/// Switches over to a replica that refuses its promotion until it is restarted.
+fn fail_promotion(lab: &Laboratory) {
+    let rule = ["acl", "setuser", "default", "-slaveof", "-replicaof"];
+    assert_eq!(ask(lab, &lab.address("beta", 0), &rule), "OK");
+    let output = lab.node("alpha").run("crm", &["migrate", "kv", "beta", "--yes"]);
+    assert!(output.stderr.contains("NOPERM"), "{}{}", output.stdout, output.stderr);
+}
+
+#[test]
 #[ignore = "takes minutes: tests/run imports"]
 fn a_busy_primary_is_kept_and_a_hung_one_is_replaced_without_fencing() {
     let lab = pair();

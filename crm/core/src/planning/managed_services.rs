@@ -241,7 +241,9 @@ pub(super) fn note_chosen_positions(view: View<'_>, local: &LocalGroups, next: &
         if view.all_understand(KNOWS_DATA_POSITIONS) {
             // A Redis may be set to refuse all reads while it has no primary.
             let reported = standby.and_then(|copy| copy.data_position);
-            ledger.chosen_position = reported.or(ledger.data_positions.get(chosen).copied());
+            let position = reported.or(ledger.data_positions.get(chosen).copied());
+            // After a failed promotion, the former primary needs what its successor had.
+            ledger.chosen_position = position.max(ledger.chosen_position);
         }
 
         let standby = standby.filter(|copy| copy.log().is_some());

@@ -181,8 +181,11 @@ impl Ledger {
     /// An operator has decided that the data on `node` count, whatever they lack.
     pub(crate) fn force(&mut self, node: &NodeId, service: &Service, since: Stamp) {
         let restored = self.rollback.take().map(|_| self.primary.clone());
+        let has_positions = !self.data_positions.is_empty() || self.chosen_position.is_some();
         self.hand_to(node, service, since);
         (self.progress, self.chosen_position) = (None, None);
+        // If this promotion fails, no position is left to check the former primary's data against.
+        self.former.take_if(|_| has_positions);
         let Some(restored) = restored else { return };
         // A restore forks the history within one timeline, which no rewind can undo.
         self.former = None;

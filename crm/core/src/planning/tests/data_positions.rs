@@ -6,7 +6,7 @@ use crate::data::replication::{
     CopyReport, Ledger, LogPoint, Position, Server, Standby, SyncState,
 };
 use crate::outbox::Outbox;
-use crate::planning::managed_services::{elect_primaries, note_chosen_positions};
+use crate::planning::managed_services::{elect_primaries, note_chosen_positions, note_grants};
 use crate::planning::placement_input::situations;
 use crate::types::time::Span;
 
@@ -120,6 +120,40 @@ fn r29_a_standby_that_was_chosen_without_a_position_needs_the_recorded_one() {
 
         copy(scene, "b").data_position = Some(later);
         assert_eq!(plan(scene).rollback.is_some(), is_refused, "{when_chosen:?}, {later}");
+    }
+}
+
+#[test]
+fn r29_after_a_failed_promotion_the_former_primary_needs_the_data_of_its_successor() {
+    let choose = |scene: &mut Scene, name: &str| {
+        scene.grant("db", name, Held);
+        note_chosen_positions(scene.base.view(), &scene.local, &mut scene.next);
+        note_grants(&mut scene.next, &scene.cluster);
+    };
+
+    for (when_chosen, later, is_refused) in
+        [(None, 300, false), (Some(400), 400, false), (None, 0, true), (Some(100), 100, true)]
+    {
+        let scene = &mut restarted();
+        choose(scene, "b");
+        copy(scene, "a").data_position = when_chosen;
+        choose(scene, "a");
+
+        let former = copy(scene, "a");
+        (former.data_position, former.under) = (Some(later), COMMITTED);
+        assert_eq!(plan(scene).rollback.is_some(), is_refused, "{when_chosen:?}, {later}");
+    }
+}
+
+#[test]
+fn r29_an_operators_choice_is_not_undone_in_favour_of_data_that_cannot_be_checked() {
+    for (has_positions, may_go_back) in [(false, true), (true, false)] {
+        let scene = &mut restarted();
+        let service = scene.cluster.managed().next().expect("a service").clone();
+        let ledger = ledger(scene);
+        ledger.data_positions.retain(|_, _| has_positions);
+        ledger.force(&"b".into(), &service, COMMITTED);
+        assert_eq!(ledger.former.is_some(), may_go_back);
     }
 }
 
