@@ -6,10 +6,10 @@
 
 use crate::consensus::View;
 use crate::data::output::{Output, WatchdogDuty};
-use crate::data::packet::{GroupPhase, GroupReport, Report};
+use crate::data::packet::{GroupPhase, Report};
 use crate::data::status::event::EventData;
 use crate::env::Env;
-use crate::model::LeaseTimes;
+use crate::model::{LeaseTimes, Resource};
 use crate::outbox::Outbox;
 use crate::rules::Rule;
 use crate::types::id::GroupId;
@@ -55,12 +55,13 @@ impl Watchdog {
     }
 
     /// Feeds or disarms the watchdog, or lets it expire, depending on the lease and the local
-    /// groups.
-    pub(crate) fn update(
+    /// groups. `active` are the resources that may still run here.
+    pub(crate) fn update<'a>(
         &mut self,
         view: View<'_>,
         nothing_runs: bool,
         own_report: &Report,
+        active: impl Iterator<Item = (&'a GroupId, &'a Resource)>,
         out: &mut Outbox,
     ) {
         let has = has_watchdog(view.env);
@@ -74,8 +75,10 @@ impl Watchdog {
             out.output(Output::Watchdog(WatchdogDuty::Disarm));
             return;
         }
-        let may = self.may_feed(view, nothing_runs, own_report, has, leased);
-        self.report_unfed_watchdog(view, own_report, may, out);
+
+        let needs_reset = self.is_to_be_reset(view, own_report, active);
+        let may = self.may_feed(view, nothing_runs, needs_reset, has, leased);
+        self.report_unfed_watchdog(view, needs_reset, may, out);
         if may && self.fed.is_none_or(|at| view.env.now >= at + self.feeding(view.env)) {
             let margin = *self.margin.get_or_insert(view.env.timing.watchdog);
             self.fed = Some(view.env.now);
@@ -113,7 +116,7 @@ impl Watchdog {
         &self,
         view: View<'_>,
         nothing_runs: bool,
-        own_report: &Report,
+        needs_reset: bool,
         has: bool,
         leased: bool,
     ) -> bool {
@@ -126,7 +129,7 @@ impl Watchdog {
             // configured.
             let ticks = has || self.armed || self.inherited;
             // R21: without a fencing device, the watchdog ends a group that cannot be stopped.
-            return ticks && !self.is_to_be_reset(view, own_report);
+            return ticks && !needs_reset;
         }
 
         // H16: an instance that never had a lease does not feed the watchdog.
@@ -157,7 +160,12 @@ impl Watchdog {
     /// group and has no fencing device, or another node owns the group by now because this instance
     /// was counted as dead and kept running (AS2, AS4). After an early takeover the stop is likely to
     /// hang, even if the new owner gives up, so its timeout is not awaited (R46).
-    fn is_to_be_reset(&self, view: View<'_>, own_report: &Report) -> bool {
+    fn is_to_be_reset<'a>(
+        &self,
+        view: View<'_>,
+        own_report: &Report,
+        mut active: impl Iterator<Item = (&'a GroupId, &'a Resource)>,
+    ) -> bool {
         let (Some(cluster), Some(record)) = (&view.env.config, view.record()) else { return false };
         let by_device = cluster.has_device(&view.env.id);
         let failed = own_report.groups.iter().any(|(group, state)| {
@@ -169,21 +177,20 @@ impl Watchdog {
         });
 
         // A maintenance puts the reset off, unless two nodes could answer for an address meanwhile.
-        let may_keep_address = |(id, state): (&GroupId, &GroupReport)| {
-            state.phase.is_active()
+        let may_keep_address = |(id, resource): (&GroupId, &Resource)| {
+            resource.attracts_clients()
                 && record.is_displaced(id, &view.env.id)
                 && cluster.group(id).is_some_and(|group| !group.stops_addresses_first())
         };
         failed
             && self.armed
-            && (record.intents.maintenance.is_none()
-                || own_report.groups.iter().any(may_keep_address))
+            && (record.intents.maintenance.is_none() || active.any(may_keep_address))
     }
 
     fn report_unfed_watchdog(
         &mut self,
         view: View<'_>,
-        own_report: &Report,
+        needs_reset: bool,
         may: bool,
         out: &mut Outbox,
     ) {
@@ -195,10 +202,7 @@ impl Watchdog {
             return;
         }
         let timeout = self.margin.unwrap_or(view.env.timing.watchdog);
-        out.event(EventData::WatchdogExpiring {
-            stop_failed: self.is_to_be_reset(view, own_report),
-            timeout,
-        });
+        out.event(EventData::WatchdogExpiring { stop_failed: needs_reset, timeout });
     }
 
     pub(crate) fn deadline(&self, env: &Env) -> Option<Time> {

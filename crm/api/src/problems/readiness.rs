@@ -109,7 +109,7 @@ fn line(
                      `crm confirm-dead {id}`"
                 ),
                 None if is_former_owner => format!("wait until the watchdog has reset {id}"),
-                Some(_) if is_former_owner => format!("reboot {id}"),
+                Some(_) if is_former_owner => format!("reboot {id}, unless its watchdog resets it"),
                 Some(_) => format!("stop it on {id}, or `crm maintenance off` does"),
                 None => repair(id, fault),
             };

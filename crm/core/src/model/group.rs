@@ -4,7 +4,6 @@ use super::Resource;
 use crate::types::hashing::hash_by;
 use crate::types::id::{GroupId, NodeId, ServiceId};
 use crate::types::time::Span;
-use crm_metadata::ClaimKind;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
@@ -130,9 +129,7 @@ impl Group {
 
     /// Whether its addresses are its last resources, so that no other stop can hold theirs up.
     pub(crate) fn stops_addresses_first(&self) -> bool {
-        self.resources.is_sorted_by_key(|resource| {
-            resource.is_like_an_address() || resource.claims_a(ClaimKind::Address)
-        })
+        self.resources.is_sorted_by_key(Resource::attracts_clients)
     }
 
     /// Whether `only_preferred` allows the group on that node.

@@ -5,7 +5,7 @@ use crate::types::hashing::hash_by;
 use crate::types::id::ResourceId;
 use crate::types::time::Span;
 use crm_collections::SortedMap;
-use crm_metadata::Claim;
+use crm_metadata::{Claim, ClaimKind};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::sync::Arc;
@@ -132,6 +132,11 @@ impl Resource {
     #[must_use]
     pub fn is_like_an_address(&self) -> bool {
         self.observe_everywhere && self.stateless
+    }
+
+    /// Whether clients reach the node through it, so that it does harm on a second node.
+    pub(crate) fn attracts_clients(&self) -> bool {
+        self.is_like_an_address() || self.claims_a(ClaimKind::Address)
     }
 
     /// A script or a unit may create any network interface, and another agent one that it names.

@@ -240,6 +240,7 @@ impl Node {
                     node.base.view(),
                     node.local.nothing_runs(&node.base.env),
                     node.local.report(),
+                    node.local.executor().active_resources(),
                     out,
                 )
             });

@@ -236,8 +236,12 @@ fn r46_a_group_returns_if_its_new_owner_dies_before_its_first_check() {
 }
 
 #[test]
-fn r46_a_maintenance_spares_a_former_owner_only_if_its_address_stops_first() {
-    for (resources, resets) in [("copy,unit,port-address", 0), ("copy,port-address,unit", 1)] {
+fn r46_a_maintenance_spares_a_former_owner_only_if_it_gives_its_address_up() {
+    for (resources, hanging, resets) in [
+        ("copy,unit,port-address", "unit", 0),
+        ("copy,port-address,unit", "copy", 0),
+        ("copy,port-address,unit", "unit", 1),
+    ] {
         let mut lab = guarded_with("a", "b", resources);
         lab.freeze("a");
         set(&mut lab, "b", "peers", "peer=behind");
@@ -245,11 +249,11 @@ fn r46_a_maintenance_spares_a_former_owner_only_if_its_address_stops_first() {
         ask(&mut lab, "b", 1, Command::Maintenance { on: true, lasts: None });
         until(&mut lab, |lab| lab.record().intents.maintenance.is_some());
 
-        // Only the first stop ends in time.
-        lab.stop_takes = Span::secs(15);
+        lab.hanging_stop = Some(hanging);
         lab.thaw("a");
         lab.run(Span::secs(20));
-        assert_eq!(lab.holders("port-address"), ["b"], "{resources}: {:#?}", lab.log);
-        assert_eq!(logged(&lab, "RESET"), resets, "{resources}: {:#?}", lab.log);
+        let case = format!("{hanging} hangs in {resources}: {:#?}", lab.log);
+        assert_eq!(lab.holders("port-address"), ["b"], "{case}");
+        assert_eq!(logged(&lab, "RESET"), resets, "{case}");
     }
 }

@@ -90,6 +90,8 @@ pub(crate) struct Lab {
     pub(crate) asked_to_start: Vec<(NodeId, String, SortedMap<NodeId, Stored>)>,
     /// How long a stop takes.
     pub(crate) stop_takes: Span,
+    /// The resource whose stop takes an hour.
+    pub(crate) hanging_stop: Option<&'static str>,
     pub(crate) cancelled_calls: usize,
     /// Whose watchdog somebody else has open: so many tries to feed it fail.
     pub(crate) busy_dogs: SortedMap<NodeId, u32>,
@@ -182,6 +184,7 @@ impl Lab {
             watching: false,
             asked_to_start: vec![],
             stop_takes: Span::millis(20),
+            hanging_stop: None,
             cancelled_calls: 0,
             busy_dogs: SortedMap::new(),
             slow_disks: SortedMap::new(),
@@ -370,8 +373,12 @@ impl Lab {
                     }
                     // R4.
                     assert!(name.as_str() != crm_core::model::WITNESS, "a witness calls {op:?}");
-                    let takes =
-                        if op.action == Action::Stop { self.stop_takes } else { Span::millis(20) };
+                    let hangs = self.hanging_stop == Some(op.resource.as_str());
+                    let takes = match op.action {
+                        Action::Stop if hangs => Span::secs(3600),
+                        Action::Stop => self.stop_takes,
+                        _ => Span::millis(20),
+                    };
                     self.ops.push_back((now + takes, name.clone(), *op));
                     self.ops.make_contiguous().sort_by_key(|(at, ..)| *at);
                 }
