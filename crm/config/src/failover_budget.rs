@@ -252,12 +252,12 @@ fn devices<'a>(cluster: &'a Cluster, node: &NodeId) -> impl Iterator<Item = &'a 
 }
 
 impl fmt::Display for GroupBudget {
-    /// `db1: down for about 3s when its node dies (dead time 1s, fencing 2s), 21.7s at worst
+    /// `db1: down for about 3s when its node dies (dead time 1s, fencing 2s), 22s at worst
     /// (fencing 20s)`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}: ", self.group)?;
         if let Some(early) = self.early {
-            write!(f, "moves {early} after its node's death (early takeover); otherwise ")?;
+            write!(f, "moves {early:#} after its node's death (early takeover); otherwise ")?;
         }
         let how = match self.protection {
             Protection::Device => return self.by_device(f),
@@ -270,10 +270,16 @@ impl fmt::Display for GroupBudget {
             }
             Protection::NoOtherNode => return f.write_str("cannot move: no other node may run it"),
         };
-        let failover = self.failover.unwrap_or_default().as_secs_f64();
-        let at_worst = self.at_worst.unwrap_or_default().as_secs_f64();
-        write!(f, "moves within {failover}s of its node's death ({how}), {at_worst}s at worst")
+        let (failover, at_worst) = (rounded_up(self.failover), rounded_up(self.at_worst));
+        write!(f, "moves within {failover:#} of its node's death ({how}), {at_worst:#} at worst")
     }
+}
+
+/// A limit as a message shows it. Rounding it down would promise too much.
+fn rounded_up(limit: Option<Span>) -> Span {
+    let limit = limit.unwrap_or_default();
+    let unit = if limit < Span::secs(10) { Span::millis(100) } else { Span::secs(1) };
+    unit * limit.0.div_ceil(unit.0)
 }
 
 impl GroupBudget {
@@ -289,18 +295,17 @@ impl GroupBudget {
             write!(f, "tolerated pause {tolerated}, ")?;
         }
         if wait > Span::ZERO {
-            write!(f, "wait in a tie {wait}, ")?;
+            write!(f, "wait in a tie {wait:#}, ")?;
         }
-        write!(f, "fencing {device})")?;
+        write!(f, "fencing {device:#})")?;
         if let Some(status) = spares_wait {
             let off = about(deadtime + status);
             write!(f, ", about {off}s when its device reports that the power is off")?;
         }
         let slowest = self.failover.unwrap_or_default().saturating_sub(deadtime + tolerated);
-        let at_worst = self.at_worst.unwrap_or_default().as_secs_f64();
-        write!(f, ", {at_worst}s at worst (fencing {slowest}")?;
+        write!(f, ", {:#} at worst (fencing {slowest}", rounded_up(self.at_worst))?;
         if self.pause > Span::ZERO {
-            write!(f, ", wait in a tie {}", self.pause)?;
+            write!(f, ", wait in a tie {:#}", self.pause)?;
         }
         f.write_str(")")
     }

@@ -127,7 +127,7 @@ impl PauseLimit {
             let PauseLimit { node, longest, .. } = self;
             format!(
                 "node {node} is a virtual machine, which may pause for {usual}, but it survives \
-                 only {longest}; set `heartbeat: {{{settings}}}`"
+                 only {longest:#}; set `heartbeat: {{{settings}}}`"
             )
         })
     }
@@ -141,7 +141,9 @@ impl fmt::Display for PauseLimit {
             AfterPause::WatchdogResets => "its watchdog may reset it",
             AfterPause::UnfencedTakeover => "its groups are taken over without fencing",
         };
-        write!(f, "{}: {}s; after a longer one {then}", self.node, self.longest.as_secs_f64())
+        // Rounded down, so that it promises no more than the node survives.
+        let seconds = (self.longest.as_millis() / 100) as f64 / 10.0;
+        write!(f, "{}: {seconds}s; after a longer one {then}", self.node)
     }
 }
 

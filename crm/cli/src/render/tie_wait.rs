@@ -47,7 +47,9 @@ pub(crate) fn advice(checks: &[DeviceCheck], status: &Status) -> Vec<String> {
         }
         let decides = checks.iter().all(|other| other.level == 1 || acts(other) < acts(check));
         let gain = match decides && wait > shortest {
-            true => format!("drills of all nodes can save up to {}", wait.saturating_sub(shortest)),
+            true => {
+                format!("drills of all nodes can save up to {:#}", wait.saturating_sub(shortest))
+            }
             false => "a drill shows whether the wait is long enough".to_owned(),
         };
         Some(format!(
@@ -83,7 +85,7 @@ pub(crate) fn advice_unmeasured(cluster: &Cluster, budgets: &[GroupBudget]) -> V
     }
     if lines.is_empty() {
         lines.push(format!(
-            "the devices' times are assumed; the running cluster measures them, which can save up to {saves} (`crm fence-drill NODE --cycle`)"
+            "the devices' times are assumed; the running cluster measures them, which can save up to {saves:#} (`crm fence-drill NODE --cycle`)"
         ));
     }
     lines

@@ -54,7 +54,7 @@ fn budgets_follow_the_protection() {
         "data: down for about 11s when its node hangs (dead time 1s, tolerated pause 3s, \
          wait in a tie 5s, fencing 2s), \
          about 2s when its device reports that the power is off, \
-         49.7s at worst (fencing 20s, wait in a tie 25s)"
+         50s at worst (fencing 20s, wait in a tie 25s)"
     );
     let unknown = format!("cluster: x\n{NODES}{}{group}", devices.replace("fence_ilo", "fence_x"));
     let said = budget(&parse(&unknown).unwrap())[0].to_string();
