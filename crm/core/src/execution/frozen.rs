@@ -19,7 +19,7 @@ pub(super) const FROZEN: &str = "frozen";
 /// For how long it has been so, if the agent knows that.
 const FROZEN_MS: &str = "frozen_ms";
 /// A shorter pause is normal, for example while DRBD's `fence-peer` handler runs.
-const TOLERATED: Span = Span::secs(2);
+pub(crate) const TOLERATED_FREEZE: Span = Span::secs(2);
 
 #[derive(Clone, Debug, Hash)]
 pub(super) struct Frozen {
@@ -49,9 +49,11 @@ impl GroupState {
         }
 
         let resource = &mut self.resources[i];
-        resource.next_check = resource.next_check.min(now + TOLERATED);
+        resource.next_check = resource.next_check.min(now + TOLERATED_FREEZE);
         let frozen = self.frozen.get_or_insert(Frozen { since, reason: None });
-        if now.since(frozen.since) >= TOLERATED && frozen.reason.replace(reason.clone()).is_none() {
+        if now.since(frozen.since) >= TOLERATED_FREEZE
+            && frozen.reason.replace(reason.clone()).is_none()
+        {
             // The first unanswered check can come a whole interval after the hang has begun.
             let estimate = resource.failure_time.estimate_hang(frozen.since);
             if let Some(began) = resource.silence.and(estimate) {

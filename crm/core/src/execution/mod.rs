@@ -42,6 +42,7 @@ mod withdrawal;
 pub(crate) use change::{Change, GroupOrders, Present, next_change};
 pub use executor::Executor;
 pub(crate) use executor::{OperatorOrders, Orders};
+pub(crate) use frozen::TOLERATED_FREEZE;
 pub(crate) use health_check::Alternative;
 pub(crate) use order::{Dependent, Ties};
 pub(crate) use validation::Restart;

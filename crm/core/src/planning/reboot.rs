@@ -9,6 +9,7 @@ use crate::data::reboot::{KEPT_RUN_MINOR, RebootRun, RebootStep};
 use crate::data::record::Record;
 use crate::data::status::Status;
 use crate::data::status::event::EventData;
+use crate::execution::TOLERATED_FREEZE;
 use crate::local_groups::LocalGroups;
 use crate::model::{Cluster, SyncMode};
 use crate::placement::{NodeSituation, Refusal, why_not_empty};
@@ -229,7 +230,7 @@ impl StepWatch {
             status.groups.iter().filter(|group| group.frozen.is_some() && !run.has_ended());
         let frozen = Vec::from_iter(frozen.map(|group| &group.id));
         for id in &frozen {
-            self.frozen_since.entry((*id).clone()).or_insert(now);
+            self.frozen_since.entry((*id).clone()).or_insert(now - TOLERATED_FREEZE);
         }
         self.end_waits(now, run, |id| !frozen.contains(&id));
     }
@@ -322,5 +323,24 @@ pub(crate) fn begin_step(
         RebootStep::Failed => EventData::RebootFailed { message },
         _ if run.has_ended() => EventData::RebootEnded { message },
         _ => EventData::RebootProgress { message: run.to_string() },
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::data::status::GroupStatus;
+
+    #[test]
+    fn a_wait_of_writes_includes_the_time_before_it_was_reported() {
+        let (mut watch, mut run) = (StepWatch::default(), RebootRun::default());
+        for (second, frozen) in [(10, true), (12, true), (13, false), (20, false)] {
+            let frozen = frozen.then(|| "I/O is suspended".to_owned());
+            let groups = vec![GroupStatus { id: "db".into(), frozen, ..GroupStatus::default() }];
+            let (now, status) =
+                (Time(0) + Span::secs(second), Status { groups, ..Status::default() });
+            watch.measure_waiting_writes(now, &status, &mut run);
+        }
+        assert_eq!(run.summary(), ["writes to db waited over 5.0 s"]);
     }
 }
