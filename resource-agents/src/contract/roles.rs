@@ -19,8 +19,6 @@ pub(crate) struct Roles {
     pub(crate) joining: bool,
     /// The choice of a primary waits for this status check.
     pub(crate) urgent: bool,
-    /// The primary that stops is to start again with its own data.
-    pub(crate) resumes: bool,
     /// Identifies an operator's request for a new copy on this node.
     pub(crate) renew: Option<String>,
     /// The nodes for which the primary's commits wait.
@@ -57,7 +55,6 @@ impl Roles {
             peers: given("CRM_ROLE_PEERS"),
             joining: given("CRM_ROLE_JOINING").is_some(),
             urgent: given("CRM_ROLE_URGENT").is_some(),
-            resumes: given("CRM_ROLE_RESUMES").is_some(),
             sync_required: given("CRM_ROLE_SYNC_REQUIRED").is_some(),
             sync_any: given("CRM_ROLE_SYNC_ANY").is_some(),
             renew: given("CRM_ROLE_RENEW"),

@@ -565,14 +565,15 @@ impl<'a> Server<'a> {
             let is_paused = self.is_redis && redis::pause_writes(context.deadline);
             let is_closed = is_paused || hurried.act(DEMOTE).is_ok();
             drained = self.database().map(|it| it.drain(deadline).ok().filter(|_| is_closed));
-            if self.is_redis && context.roles.resumes {
+            // In a switchover too, because the successor may fail before it has a replica.
+            if self.is_redis {
                 redis::save_for_restart(deadline);
             }
         } else if code == Some(0) && self.is_mysql && self.instance.other_primary().is_none() {
             // The agent takes a primary that was made read-only for a replica.
             drained = Some(Mysql.drain(deadline).ok());
         } else if code == Some(0) && self.is_redis && self.has_failed_promotion() {
-            // The former primary has stopped, so this may be the only copy.
+            // The former primary may have crashed, and left this as the only copy.
             redis::save_for_restart(deadline);
         }
 

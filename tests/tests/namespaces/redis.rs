@@ -1,5 +1,5 @@
-//! The layout docs/layouts/redis.md, with Debian's unmodified agent. The servers keep nothing on
-//! disk, so a key survives only if the right one is promoted.
+//! The layout docs/layouts/redis.md, with Debian's unmodified agent. The servers have no
+//! persistence, so a key survives only if the right one is promoted.
 
 use super::support::{HEARTBEAT, TWO, WEB, bring_back, holds, patient, pids, say, wait_whole};
 use crm_core::data::replication::Server;
@@ -17,8 +17,9 @@ fn pair() -> Laboratory {
 fn pair_with(more_settings: &str, more_groups: &str) -> Laboratory {
     let mut lab = Laboratory::new(Options::new(TWO, 1));
     let file = lab.directory.join("redis.conf");
-    let settings =
-        "save \"\"\nprotected-mode no\nrepl-diskless-sync-delay 0\nrepl-diskless-load swapdb\n";
+    // Each node has its own `/run`, so a server finds only its own snapshot.
+    let settings = "save \"\"\ndir /run/lock/redis\nprotected-mode no\n\
+                    repl-diskless-sync-delay 0\nrepl-diskless-load swapdb\n";
     std::fs::write(&file, [settings, more_settings].concat()).expect("written");
     lab.found(&patient(&format!(
         "cluster: lab\n{}{HEARTBEAT}{}services:\n\
@@ -115,17 +116,18 @@ fn lose_data_before_promotion(settings: &str) {
 }
 
 #[test]
-#[ignore = "takes a minute: tests/run imports"]
-fn r29_after_a_failed_promotion_the_role_returns_to_a_primary_that_has_saved_its_data() {
-    let lab = pair_with("save 3600 1\ndir /run/lock/redis\n", "");
+fn r29_after_a_failed_promotion_the_role_returns_to_the_former_primary_with_its_data() {
+    let lab = pair();
     fails_over(&lab, "failed switchover", "alpha", || fail_promotion(&lab));
     wait_standby(&lab, "beta");
 }
 
 #[test]
-fn r29_a_failed_promotion_loses_nothing_even_without_persistence() {
-    let lab = pair_with("dir /run/lock/redis\n", "");
+#[ignore = "takes a minute: tests/run imports"]
+fn r29_a_failed_promotion_loses_nothing_even_if_the_former_primary_could_not_save() {
+    let lab = pair();
     let (alpha, beta) = (lab.node("alpha"), lab.node("beta"));
+    assert_eq!(ask(&lab, WEB, &["acl", "setuser", "default", "-bgsave", "-save"]), "OK");
     fail_promotion(&lab);
     lab.wait("the status names the choices", LIMIT, |lab| {
         assert!(!holds(alpha, WEB), "the empty server was promoted");
