@@ -140,7 +140,7 @@ fn r6_status_check_and_verify_go_by_what_the_nodes_measured() {
         let act = Span::millis(act.as_micros().div_ceil(1000));
         status.contains(&format!("waits {wait:#} before it fences"))
             && [&status, &check].iter().all(|said| said.contains("can save up to"))
-            && check.contains(&format!("wait in a tie {wait}"))
+            && check.contains(&format!("wait in a tie {wait:#}"))
             && verify.contains(&format!("a device powers a machine off within {act} "))
     });
 }
