@@ -96,14 +96,24 @@ fn r29_a_replica_that_loses_its_data_just_before_its_promotion_waits_for_an_oper
 }
 
 fn lose_data_before_promotion(settings: &str) {
-    // The readers stop between the choice of the replica and its promotion.
+    // The promotion waits for the readers to stop.
     let lab = pair_with(
         settings,
         "  readers: {follow: kv standby, resources: [process: {command: sleep 7001}],
-    before_stop: 'pkill -9 -x redis-server; sleep 3'}\n",
+    before_stop: 'until [ -e /run/lock/go-on ]; do sleep 0.1; done'}\n",
     );
     lab.wait_running("readers", "beta");
     lab.node("alpha").run("kill", &["-9", &pids(&lab, "alpha", "redis-server")[0]]);
+    let service = || lab.view().and_then(|mut status| status.services.pop()?.managed);
+    lab.wait("the replica is chosen", LIMIT, |_| {
+        service().and_then(|it| it.ledger).is_some_and(|it| it.primary.as_str() == "beta")
+    });
+    lab.node("beta").run("kill", &["-9", &pids(&lab, "beta", "redis-server")[0]]);
+    lab.wait("its crash is noticed", LIMIT, |_| {
+        service().is_some_and(|it| it.copies[&"beta".into()].server != Server::Standby)
+    });
+    lab.node("beta").script("touch /run/lock/go-on");
+
     lab.wait("the status names the choices", LIMIT, |lab| {
         assert!(!holds(lab.node("beta"), WEB), "the empty server was promoted");
         let status = lab.node("alpha").run("crm", &["status"]).stdout;
