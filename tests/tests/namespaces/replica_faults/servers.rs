@@ -146,12 +146,19 @@ impl Kind {
         self.ask(lab, replica, commands).expect("the replica disconnects");
     }
 
+    /// A new connection saves the wait for TCP's retransmissions.
     pub(super) fn reconnect(self, lab: &Laboratory, replica: &str, how: Break) {
+        // Redis 7.0 never applies a write again if a working link is killed at the end of the
+        // agent's `CLIENT PAUSE`, so this comes before the repair.
+        if self == Kind::Redis {
+            self.ask(lab, replica, "CLIENT KILL TYPE master\nCONFIG SET masterauth secret");
+        }
         if how != Break::Misconfigured {
             shell(lab, replica, "nft delete table ip fault");
         }
-        // This also saves the wait for TCP's retransmissions. It fails if the replica was promoted.
-        let redis = "CONFIG SET masterauth secret\nCLIENT KILL TYPE master";
-        self.ask(lab, replica, self.either("STOP SLAVE IO_THREAD; START SLAVE", redis));
+        if self == Kind::Mariadb {
+            // It fails if the replica was promoted.
+            self.ask(lab, replica, "STOP SLAVE IO_THREAD; START SLAVE");
+        }
     }
 }
