@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 const CLIENTS: usize = 1000;
 const PATIENCE: Duration = Duration::from_secs(30);
+const LISTED_AFTER_MS: u64 = 6_000;
 
 pub(crate) fn measure(rounds: usize, table: &mut Table) {
     let hanging = [("never", false), ("on_stop", true)]
@@ -67,6 +68,8 @@ fn planned_move(lab: &Laboratory) -> Duration {
 /// The time of the takeover, and from then to the last reset.
 fn death(lab: &mut Laboratory) -> (Duration, Duration) {
     let (owner, clients) = connect(lab);
+    // A burst overflows the queue of arrivals, so only the next listing has all connections.
+    lab.beats(&owner, LISTED_AFTER_MS / SLOW.keepalive);
     let _server = setup::serve(lab, setup::other(&owner));
     let echo = Echo::start(lab.client_process(), setup::asked(PORT));
     let (begun, reset) = time_resets(&clients, || kill(lab, &owner));
