@@ -106,7 +106,8 @@ fn lose_data_before_promotion(settings: &str) {
     lab.node("alpha").run("kill", &["-9", &pids(&lab, "alpha", "redis-server")[0]]);
     let service = || lab.view().and_then(|mut status| status.services.pop()?.managed);
     lab.wait("the replica is chosen", LIMIT, |_| {
-        service().and_then(|it| it.ledger).is_some_and(|it| it.primary.as_str() == "beta")
+        let ledger = service().and_then(|service| service.ledger);
+        ledger.is_some_and(|ledger| ledger.primary.as_str() == "beta")
     });
     lab.node("beta").run("kill", &["-9", &pids(&lab, "beta", "redis-server")[0]]);
     lab.wait("its crash is noticed", LIMIT, |_| {
