@@ -178,9 +178,7 @@ impl Watchdog {
 
         // A maintenance puts the reset off, unless two nodes could answer for an address meanwhile.
         let may_keep_address = |(id, resource): (&GroupId, &Resource)| {
-            resource.attracts_clients()
-                && record.is_displaced(id, &view.env.id)
-                && cluster.group(id).is_some_and(|group| !group.stops_addresses_first())
+            resource.attracts_clients() && record.is_displaced(id, &view.env.id)
         };
         failed
             && self.armed

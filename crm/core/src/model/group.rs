@@ -127,11 +127,6 @@ impl Group {
         self.resources.iter().any(Resource::has_copies)
     }
 
-    /// Whether its addresses are its last resources, so that no other stop can hold theirs up.
-    pub(crate) fn stops_addresses_first(&self) -> bool {
-        self.resources.is_sorted_by_key(Resource::attracts_clients)
-    }
-
     /// Whether `only_preferred` allows the group on that node.
     #[must_use]
     pub fn may_run_on(&self, node: &NodeId) -> bool {

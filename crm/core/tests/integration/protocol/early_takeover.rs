@@ -257,3 +257,19 @@ fn r46_a_maintenance_spares_a_former_owner_only_if_it_gives_its_address_up() {
         assert_eq!(logged(&lab, "RESET"), resets, "{case}");
     }
 }
+
+#[test]
+fn r46_a_maintenance_does_not_spare_a_former_owner_whose_address_fails_to_stop() {
+    let mut lab = guarded_with("a", "b", "copy,unit,port-address");
+    lab.freeze("a");
+    set(&mut lab, "b", "peers", "peer=behind");
+    until(&mut lab, |lab| lab.holders("unit").len() == 2 && is_stale(lab, "a"));
+    ask(&mut lab, "b", 1, Command::Maintenance { on: true, lasts: None });
+    until(&mut lab, |lab| lab.record().intents.maintenance.is_some());
+
+    lab.stop_fails = Some("a".into());
+    lab.thaw("a");
+    lab.run(Span::secs(20));
+    assert_eq!(lab.holders("port-address"), ["b"], "{:#?}", lab.log);
+    assert_eq!(logged(&lab, "RESET"), 1, "{:#?}", lab.log);
+}
