@@ -38,7 +38,10 @@ impl GroupState {
             Some((i, by_agent.or_else(|| it.unanswered().filter(|_| !is_hindered))?))
         });
         let Some((i, (since, reason))) = found else {
-            if let Some(Frozen { since, reason: Some(_) }) = self.frozen.take() {
+            // After a failure or a stop, the outage goes on until the group runs again.
+            if let Some(Frozen { since, reason: Some(_) }) = self.frozen.take()
+                && self.phase() == GroupPhase::Running
+            {
                 let (group, lasted) = (self.id.clone(), whole_millis(now.since(since)));
                 duties.event(EventData::GroupThawed { group, lasted });
             }

@@ -129,6 +129,25 @@ fn a_server_that_answers_again_in_time_is_left_alone() {
 }
 
 #[test]
+fn a_frozen_group_that_fails_or_stops_has_not_thawed() {
+    let frozen = || {
+        let mut bench = running("a b", |_| {});
+        assert_eq!(answer(&mut bench, 6, ["done", SILENT]), ["2 group-frozen"]);
+        bench
+    };
+    assert_eq!(
+        answer(&mut frozen(), 1, ["done", "not-running"]),
+        ["1 resource-failed", "1 resource-restarting"]
+    );
+
+    let mut bench = frozen();
+    let inputs = ["want stop", "b status cancelled", "b stop done", "a stop done"];
+    let made = Vec::from_iter(inputs.into_iter().flat_map(|input| bench.step(input)));
+    assert!(made.contains(&"!group-stopped".to_owned()), "{made:?}");
+    assert!(!made.contains(&"!group-thawed".to_owned()), "{made:?}");
+}
+
+#[test]
 fn the_second_check_gets_the_rest_of_the_time() {
     let mut bench = running("a b", |_| {});
     bench.step("+5s");
