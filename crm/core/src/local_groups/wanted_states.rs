@@ -7,6 +7,7 @@ use super::shutdown::shutdown_wants_stop;
 use super::ties::ties;
 use super::{Effect, LocalGroups};
 use crate::consensus::View;
+use crate::data::packet::FailureKind;
 use crate::data::record::{Failures, GrantState, Record};
 use crate::env::Env;
 use crate::execution::{OperatorOrders, Orders, Want};
@@ -140,12 +141,14 @@ impl LocalGroups {
         {
             // These failures were counted in a record that this node missed. Any that the present
             // record lacks were cleared in between. The record keeps nothing for a dropped group
-            // without an owner, so their absence proves nothing there.
+            // without an owner, nor a former owner's failed stop (R46), so their absence proves
+            // nothing there.
             let counted = self.executor.failures().iter().filter(|f| f.number <= *number);
-            let kept = |group: &GroupId| {
-                applied.cluster.group(group).is_some() || record.owner(group).is_some()
+            let kept = |group: &GroupId, kind: FailureKind| {
+                (applied.cluster.group(group).is_some() || record.owner(group).is_some())
+                    && !(kind == FailureKind::Stop && record.is_displaced(group, &view.env.id))
             };
-            for group in counted.map(|failure| &failure.group).filter(|group| kept(group)) {
+            for group in counted.filter(|it| kept(&it.group, it.kind)).map(|it| &it.group) {
                 if !self.failures_known.contains(group) {
                     self.failures_known.push(group.clone());
                 }

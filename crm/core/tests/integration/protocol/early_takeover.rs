@@ -272,4 +272,5 @@ fn r46_a_maintenance_does_not_spare_a_former_owner_whose_address_fails_to_stop()
     lab.run(Span::secs(20));
     assert_eq!(lab.holders("port-address"), ["b"], "{:#?}", lab.log);
     assert_eq!(logged(&lab, "RESET"), 1, "{:#?}", lab.log);
+    assert_eq!(logged(&lab, "stop of port-address"), 1, "{:#?}", lab.log);
 }
