@@ -42,13 +42,10 @@ pub(super) fn read(
     }
 }
 
-/// The time that Heartbeat derives from `deadtime`.
+/// The time that Heartbeat derives from a `deadtime` of up to 10 s. Above that it uses `deadtime`
+/// itself, of which `crm check` would warn.
 fn default_initdead(deadtime: Span) -> Span {
-    match deadtime.as_millis() {
-        ..6000 => Span::secs(12),
-        milliseconds @ 6000..=10_000 => Span::millis(2 * milliseconds),
-        _ => deadtime,
-    }
+    (deadtime * 2).max(Span::secs(12))
 }
 
 /// Carries over Heartbeat's times exactly, as far as they are consistent. Its defaults are written out, because ours are much shorter.
@@ -73,9 +70,7 @@ pub(super) fn translate(file: &Configuration, draft: &mut Draft) -> Pace {
     }
     let mut initdead = read(file, &["initdead"], notes);
     if let Some(time) = initdead.take_if(|it| it.span < pace.deadtime) {
-        notes.push(
-            time.at.left("it is shorter than deadtime, so Heartbeat's default is used instead"),
-        );
+        notes.push(time.at.left("it is shorter than deadtime, so a default is used instead"));
     }
     let initdead = initdead.or_else(|| {
         let (span, at) = (default_initdead(pace.deadtime), deadtime.as_ref()?.at.clone());

@@ -13,10 +13,11 @@ pub(super) fn translate(machines: &[Machine], draft: &mut Draft) {
             duration(*time)
         )));
     }
-    // A machine that boots alone takes the addresses after the same silence.
+    // In keepalived, a machine that boots alone takes the addresses after the same silence. Ours
+    // waits at least twice as long, because `crm check` warns of less.
     let delay = machines.iter().map(|machine| machine.startup_delay).max().unwrap_or(0);
     draft.heartbeat.push(Setting::new("deadtime", duration(*shortest), at));
-    draft.heartbeat.push(Setting::new("initdead", duration(shortest + delay), at));
+    draft.heartbeat.push(Setting::new("initdead", duration(shortest + delay.max(*shortest)), at));
 }
 
 pub(super) fn duration(milliseconds: u64) -> String {

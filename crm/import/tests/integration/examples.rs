@@ -28,6 +28,8 @@ fn every_configuration_becomes_the_expected_one() {
                 let errors =
                     checked.diagnostics.iter().filter(|found| found.severity == Severity::Error);
                 assert_eq!(errors.count(), 0, "{name}: {}", imported.yaml);
+                let warnings = format!("{:?}", checked.diagnostics);
+                assert!(!warnings.contains("`initdead` is short"), "{name}: {warnings}");
                 for finding in imported.findings.iter().filter(|it| it.kind.needs_decision()) {
                     let words = finding.why.split(' ').next().unwrap();
                     assert!(imported.yaml.contains(words), "{name}: {finding}");
