@@ -157,6 +157,18 @@ fn a_forced_disconnect_is_always_followed_by_a_reconnect() {
     assert_eq!(stand_in.count("drbdadm connect r0"), 2, "once it listens, that is enough");
 }
 
+#[test]
+fn r46_nobody_is_advised_to_reconnect_a_copy_that_an_early_takeover_has_disconnected() {
+    let stand_in = StandIn::new().found_in("14-split-brain.b");
+    for (generation, advises) in [("drbd/r0/0123456789abcdef", false), ("", true)] {
+        let resource =
+            r0(&stand_in).with("data_takeover", "former-owner").with("data_generation", generation);
+        let status = resource.run("status").ok();
+        let degraded = attribute(&status, "degraded");
+        assert_eq!(degraded.contains("drbdadm connect"), advises, "{degraded}");
+    }
+}
+
 /// The former Primary froze, resumed and was rejected, which leaves DRBD StandAlone.
 #[test]
 fn a_standalone_survivor_reconnects_until_its_peer_has_returned() {

@@ -24,6 +24,13 @@ pub(super) fn awaited_generation(call: &Call) -> Option<&str> {
     }
 }
 
+/// Describes a connection that this agent has ended for the takeover, and will restore itself.
+pub(super) fn deliberate_disconnect(call: &Call, resource: &Resource) -> Option<Condition> {
+    let text = "it is disconnected until the early takeover has ended, and then reconnects";
+    (awaited_generation(call).is_some() && resource.stands_alone())
+        .then(|| Effect::Degraded.because(text))
+}
+
 /// Reports the attribute `generation` if the copy is up to date and its settings are safe. Returns
 /// what the operator has to change for that.
 pub(super) fn report(

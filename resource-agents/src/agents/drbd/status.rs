@@ -165,7 +165,7 @@ fn eligibility(
     disk: DiskAnswer,
 ) -> Eligibility {
     // In an early takeover the copy stands alone, and the start compares its generation.
-    let is_cut_off = early_takeover::awaited_generation(call).is_some() && resource.stands_alone();
+    let is_cut_off = early_takeover::deliberate_disconnect(call, resource).is_some();
     let record = if is_cut_off { RecordWord::Freshest } else { recorded_freshness(call) };
     let answer = history.eligibility(resource, record);
     // The usual advice would be to attach the disk again.
@@ -194,7 +194,9 @@ fn running_conditions(
     disk_hangs: bool,
 ) -> Vec<Condition> {
     let name = &resource.name;
-    let mut all = conditions(resource, config.map_or(Quorum::Majority, conf::Resource::quorum));
+    // It comes first, because the usual advice would be to reconnect.
+    let mut all = Vec::from_iter(early_takeover::deliberate_disconnect(call, resource));
+    all.extend(conditions(resource, config.map_or(Quorum::Majority, conf::Resource::quorum)));
     if let Some(lasted) = history.io_hangs(resource).filter(|_| resource.role == Role::Primary) {
         match disk_hangs {
             // It comes first, because it also keeps DRBD from ending a suspension.
