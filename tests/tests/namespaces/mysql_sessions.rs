@@ -80,6 +80,10 @@ fn sessions_with_work_get_their_time(mut lab: Laboratory, disk: &Disk, server: &
         status.contains("move-fault") && dry_run.contains(words)
     };
     assert!(!lab.node("alpha").run("crm", &["status"]).stdout.contains("move-fault"));
+    // A drain that is cancelled leaves MariaDB's plugin installed. MySQL skips this comment.
+    sql(&lab, "beta", "DO 0; /*M! UNINSTALL SONAME IF EXISTS 'metadata_lock_info' */");
+    sql(&lab, "beta", "REVOKE SELECT, INSERT ON *.* FROM root@localhost");
+    lab.wait("the locks are missed", LIMIT, |lab| tells(lab, "cannot see who holds a lock"));
     sql(&lab, "beta", "REVOKE PROCESS ON *.* FROM root@localhost");
     lab.wait("the privilege is missed", LIMIT, |lab| tells(lab, "lacks the privilege PROCESS"));
     sql(&lab, "beta", "ALTER USER root@localhost IDENTIFIED BY 'a password'");

@@ -24,6 +24,16 @@ const PRIVILEGES: [&[&str]; 3] = [
     &["SUPER", "CONNECTION ADMIN", "CONNECTION_ADMIN"],
     &["SUPER", "SYSTEM_VARIABLES_ADMIN"],
 ];
+/// The sessions that hold a lock on MySQL. InnoDB does not know of a transaction that has touched
+/// no table yet.
+const MYSQL_HOLDERS: &str = "SELECT processlist_id FROM performance_schema.threads \
+    WHERE processlist_id IS NOT NULL AND thread_id IN ( \
+    SELECT owner_thread_id FROM performance_schema.metadata_locks UNION \
+    SELECT thread_id FROM performance_schema.events_transactions_current \
+    WHERE state = 'ACTIVE')";
+/// Only a plugin, which comes with MariaDB, shows who holds a lock outside a transaction.
+const MARIADB_HOLDERS: &str = "SELECT thread_id FROM information_schema.metadata_lock_info";
+
 const RESTORED: [&str; 4] = [
     "innodb_max_dirty_pages_pct",
     "innodb_max_dirty_pages_pct_lwm",
@@ -96,30 +106,58 @@ pub(super) fn restore_if_abandoned(call: &Call, instance: &Instance) {
 
 /// Why `prepare` or `drain` would fail for this account. `None` also if the server does not tell.
 pub(super) fn missing_privilege(instance: &Instance, deadline: Deadline) -> Option<String> {
-    let grants = execute(instance, "SHOW GRANTS", deadline.at_most(GRANTS_TIMEOUT)).ok()?;
-    let missing = first_missing(&grants)?.join(" or ");
+    let deadline = deadline.at_most(GRANTS_TIMEOUT);
+    let rows = execute(instance, "SELECT VERSION()$$SHOW GRANTS", deadline).ok()?;
+    let (version, grants) = rows.split_once('\n')?;
+    let is_mariadb = version.contains("MariaDB");
+
+    // The plugin may be installed for good, which makes the privileges unnecessary.
+    let holders = if is_mariadb { MARIADB_HOLDERS } else { MYSQL_HOLDERS };
+    let sees_locks = || execute(instance, &format!("{holders} LIMIT 0"), deadline).is_ok();
+    let missing = first_missing(grants)
+        .map(|names| names.join(" or "))
+        .or_else(|| missing_for_locks(grants, is_mariadb).filter(|_| !sees_locks()))?;
     Some(format!("the account in `client_options` lacks the privilege {missing}"))
 }
 
 fn first_missing(grants: &str) -> Option<&'static [&'static str]> {
-    let global = grants.lines().filter_map(|it| it.strip_prefix("GRANT ")?.split_once(" ON *.* "));
-    let granted = Vec::from_iter(global.flat_map(|(list, _)| list.split(',').map(str::trim)));
+    let granted = granted_on(grants, &["*.*"]);
     if granted.is_empty() || granted.contains(&"ALL PRIVILEGES") {
         return None;
     }
     PRIVILEGES.into_iter().find(|names| !names.iter().any(|name| granted.contains(name)))
 }
 
+/// Without it, a drain also ends idle sessions that hold a lock.
+fn missing_for_locks(grants: &str, is_mariadb: bool) -> Option<String> {
+    let (needed, database, table): (&[&str], _, _) = match is_mariadb {
+        true => (&["INSERT", "DELETE"], "mysql", "plugin"),
+        false => (&["SELECT"], "performance_schema", "metadata_locks"),
+    };
+    let objects = ["*.*", &format!("{database}.*"), &format!("{database}.{table}")];
+    let granted = granted_on(grants, &objects);
+    if granted.is_empty() || granted.contains(&"ALL PRIVILEGES") {
+        return None;
+    }
+
+    let missing = needed.iter().find(|name| !granted.contains(name))?;
+    Some(format!("{missing} on {database}.{table}, so a drain cannot see who holds a lock"))
+}
+
+/// The privileges that `SHOW GRANTS` lists for any of these objects.
+fn granted_on<'a>(grants: &'a str, objects: &[&str]) -> Vec<&'a str> {
+    let lists = grants.lines().filter_map(|line| {
+        let (list, rest) = line.strip_prefix("GRANT ")?.split_once(" ON ")?;
+        let object = rest.split(' ').next()?.replace(['`', '"'], "");
+        objects.contains(&object.as_str()).then_some(list)
+    });
+    lists.flat_map(|list| list.split(',').map(str::trim)).collect()
+}
+
 pub(super) fn drain(call: &Call, instance: &Instance) -> Outcome {
     let run = |text: &str| execute(instance, text, call.context.deadline);
     if !run("SELECT VERSION()")?.contains("MariaDB") {
-        // InnoDB does not know of a transaction that has touched no table yet.
-        let holders = "SELECT processlist_id FROM performance_schema.threads \
-            WHERE processlist_id IS NOT NULL AND thread_id IN ( \
-            SELECT owner_thread_id FROM performance_schema.metadata_locks UNION \
-            SELECT thread_id FROM performance_schema.events_transactions_current \
-            WHERE state = 'ACTIVE')";
-        let holders = run(holders).is_ok().then_some(holders);
+        let holders = run(MYSQL_HOLDERS).is_ok().then_some(MYSQL_HOLDERS);
         return idle_sessions::drain(call, |round| {
             let ids = run(&format!("{} LIMIT 200", idle_sessions(round, holders)))?;
             let kills = ids.lines().flat_map(str::parse::<u64>).map(|id| format!("KILL {id}$$"));
@@ -129,11 +167,9 @@ pub(super) fn drain(call: &Call, instance: &Instance) -> Outcome {
         });
     }
 
-    // Only a plugin, which comes with MariaDB, shows who holds a lock outside a transaction.
-    let holders = "SELECT thread_id FROM information_schema.metadata_lock_info";
-    let is_installed_here = run(holders).is_err()
+    let is_installed_here = run(MARIADB_HOLDERS).is_err()
         && run("SET lock_wait_timeout = 1$$INSTALL SONAME 'metadata_lock_info'").is_ok();
-    let holders = run(holders).is_ok().then_some(holders);
+    let holders = run(MARIADB_HOLDERS).is_ok().then_some(MARIADB_HOLDERS);
     let drained = idle_sessions::drain(call, |round| {
         // One statement leaves a session hardly any time to become busy. 1094: it has ended.
         run(&format!(
@@ -191,6 +227,23 @@ mod tests {
             ("GRANT PROCESS, CONNECTION ADMIN ON *.* TO a", Some(PRIVILEGES[2])),
         ] {
             assert_eq!(first_missing(grants), missing, "{grants}");
+        }
+    }
+
+    #[test]
+    fn the_privileges_to_see_locks_count_on_the_table_its_database_or_everything() {
+        for (more, is_mariadb, missing) in [
+            ("", true, Some("INSERT")),
+            ("GRANT INSERT ON `mysql`.* TO a", true, Some("DELETE")),
+            ("GRANT INSERT, DELETE ON `shop`.* TO a", true, Some("INSERT")),
+            ("GRANT INSERT, DELETE ON `mysql`.`plugin` TO a", true, None),
+            ("GRANT ALL PRIVILEGES ON `mysql`.* TO a", true, None),
+            ("GRANT INSERT, DELETE ON *.* TO a", false, Some("SELECT")),
+            ("GRANT SELECT ON `performance_schema`.* TO a", false, None),
+        ] {
+            let grants = format!("GRANT PROCESS, SUPER ON *.* TO a\n{more}");
+            let found = missing_for_locks(&grants, is_mariadb);
+            assert_eq!(found.as_deref().and_then(|it| it.split(' ').next()), missing, "{more}");
         }
     }
 }
