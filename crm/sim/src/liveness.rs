@@ -306,10 +306,13 @@ impl World {
             machine.daemon.as_ref().is_some_and(|daemon| {
                 let status = daemon.node.status(machine.clock.read(self.now));
                 // Of others it may know what was long ago.
-                status.groups.iter().any(|group| {
-                    group.phase == GroupPhase::StopFailed
-                        && group.owner.as_ref() == Some(&machine.id)
-                })
+                let mut services =
+                    status.everywhere.iter().filter_map(|service| service.nodes.get(&machine.id));
+                services.any(|report| report.phase == Some(GroupPhase::StopFailed))
+                    || status.groups.iter().any(|group| {
+                        group.phase == GroupPhase::StopFailed
+                            && group.owner.as_ref() == Some(&machine.id)
+                    })
             })
         })
     }
