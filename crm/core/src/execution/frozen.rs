@@ -91,8 +91,9 @@ pub(super) fn freeze_followers(
 ) {
     let frozen = groups.iter().filter_map(|(id, it)| Some((id.clone(), it.frozen.clone()?)));
     let outages = Vec::from_iter(frozen.filter(|(_, it)| it.reason.is_some()));
+    let still_waiting = followers_of_failed_primaries(groups);
 
-    for state in groups.values_mut() {
+    for state in groups.values_mut().filter(|it| !still_waiting.contains(&it.id)) {
         let follow = state.follow.as_ref().filter(|it| it.role == PRIMARY);
         let service =
             follow.filter(|_| state.announced == GroupPhase::Running).map(|it| &it.service);
@@ -116,6 +117,21 @@ pub(super) fn freeze_followers(
         }
         state.frozen_by_primary = cause;
     }
+}
+
+/// Frozen followers whose primary has since failed or stopped. They thaw when it runs again.
+fn followers_of_failed_primaries(groups: &SortedMap<GroupId, GroupState>) -> Vec<GroupId> {
+    let primary_is_down = |follower: &GroupState| {
+        let follow = follower.follow.as_ref();
+        let primary = follow.and_then(|it| groups.get(&GroupId::new(it.service.as_str())));
+        primary.is_some_and(|it| it.phase() != GroupPhase::Running)
+    };
+    groups
+        .values()
+        .filter(|it| it.frozen_by_primary.is_some() && it.announced == GroupPhase::Running)
+        .filter(|it| primary_is_down(it))
+        .map(|it| it.id.clone())
+        .collect()
 }
 
 fn whole_millis(span: Span) -> Span {

@@ -1,7 +1,9 @@
 //! A resource that does not answer, as opposed to one that answers with an error.
 
 use super::script::{Bench, RUNS, check, cluster};
-use crate::model::Resource;
+use crate::data::replication::PRIMARY;
+use crate::execution::Want;
+use crate::model::{Follow, Resource};
 use crate::types::time::Span;
 use std::sync::Arc;
 
@@ -145,6 +147,34 @@ fn a_frozen_group_that_fails_or_stops_has_not_thawed() {
     let made = Vec::from_iter(inputs.into_iter().flat_map(|input| bench.step(input)));
     assert!(made.contains(&"!group-stopped".to_owned()), "{made:?}");
     assert!(!made.contains(&"!group-thawed".to_owned()), "{made:?}");
+}
+
+#[test]
+fn the_address_of_a_frozen_primary_thaws_only_once_the_primary_serves() {
+    let frozen = || {
+        let (mut bench, mut cluster) = (check("groups =>"), cluster("g: a b / h: address"));
+        let follow = Follow { service: "g".into(), role: PRIMARY.into(), otherwise: None };
+        Arc::make_mut(&mut cluster).groups[1].follow = Some(follow);
+        bench.executor.configure(bench.now, &cluster);
+        bench.executor.want(bench.now, &[("g".into(), Want::Run), ("h".into(), Want::Run)].into());
+        for input in ["changed a", "a status done", "b status done", "address status done"] {
+            bench.step(input);
+        }
+        bench.step("changed b");
+        assert_eq!(answer(&mut bench, 6, ["done", SILENT]), ["2 group-frozen"; 2]);
+        bench
+    };
+    assert_eq!(answer(&mut frozen(), 1, ["done", "done"]), ["1 group-thawed"; 2]);
+
+    let mut bench = frozen();
+    assert_eq!(
+        answer(&mut bench, 1, ["done", "not-running"]),
+        ["1 resource-failed", "1 resource-restarting"]
+    );
+    bench.check(
+        "b stop done => unwatch b, b start
+         b start done => !group-running, !group-thawed",
+    );
 }
 
 #[test]
