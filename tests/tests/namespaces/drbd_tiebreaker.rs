@@ -145,6 +145,10 @@ fn the_advice_about_a_standby_that_starts_fits_each_step() {
     let status = |lab: &Laboratory| lab.node("alpha").run("crm", &["status"]).stdout;
     let limit = Duration::from_secs(30);
     lab.node_mut("beta").kill_daemon();
+    // A check that outlives its daemon would record again that the resource is up.
+    lab.wait("no agent runs on beta", limit, |lab| {
+        lab.node("beta").run("pgrep", &["-f", "^crm-agent drbd status"]).code == 1
+    });
     // As after a boot, the resource has yet to be brought up.
     let forget = "find ${CRM_RUN:-/run/crm}/agents -name '*.up' -delete";
     assert_eq!(lab.node("beta").run("sh", &["-c", forget]).code, 0);

@@ -102,9 +102,10 @@ fn r30_a_restored_primary_stays_closed_until_the_operator_chooses_either_copy() 
     back_up(&pair, "beta");
     commit(&pair, "beta", 2);
     crm(&["maintenance", "on"]);
+    // `rm -r` could fail, because a check of the disk may still be using a file in the directory.
     pair.shell(
         "beta",
-        "pg_ctl stop; rm -r main; mv backup main; touch main/recovery.signal; \
+        "pg_ctl stop; mv main replaced; mv backup main; touch main/recovery.signal; \
         pg_ctl start -l log -o '-c restore_command=false'",
     );
     pair.lab.wait("the recovered server is seen", LIMIT, |_| {
