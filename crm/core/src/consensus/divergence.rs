@@ -37,9 +37,10 @@ impl Consensus {
             return true;
         }
 
-        // A record remembers only its last ancestors. Once a divergence is known, a history that is
-        // too short to show it does not end it.
-        let continues = |committed| match has_refused {
+        // A record remembers only its last ancestors. If a divergence is known or likely, a history
+        // that is too short to show it proves nothing.
+        let needs_proof = has_refused || self.was_replaced_in(record);
+        let continues = |committed| match needs_proof {
             true => record.history.contains(&committed),
             false => record.descends_from(committed),
         };
@@ -51,13 +52,22 @@ impl Consensus {
         }
 
         let reason = format!(
-            "this node and node {from} have parted histories: each has changes that the other \
-             lacks, so this node stops everything. Decide whose changes to keep, then empty the \
-             state directories of the other side and join its nodes again"
+            "this node and node {from} have parted histories: each may have changes that the \
+             other lacks, so this node stops everything. Decide whose changes to keep, then empty \
+             the state directories of the other side and join its nodes again"
         );
         let fork = Fork { reason, node: from.clone(), winner: epoch, refused: true };
         self.give_way_to(env, members, record.stamp, fork, out);
         true
+    }
+
+    /// Whether that record follows a `crm confirm-dead`, and has none of the voters that this node
+    /// knows. Those voters could commit changes that no voter of that record has seen.
+    fn was_replaced_in(&self, record: &Record) -> bool {
+        self.record().is_some_and(|own| {
+            is_after_a_confirmation(record.stamp, own.stamp)
+                && own.voters.keys().all(|voter| !record.voters.contains_key(voter))
+        })
     }
 
     /// Gives way if a peer with a newer record serves a group that this node serves too. Without a
