@@ -93,7 +93,8 @@ fn confirm_dead_risks(node: &str, silent: Option<Span>, has_coordinator: bool) -
     } else {
         format!(
             "There is no coordinator: this side would continue with its own copy of the cluster state. What {node} has acknowledged\nsince the two last \
-             ran together may be lost: operators' changes, and its data."
+             ran together may be lost: operators' changes, and its data.\n\
+             Switch {node} on again only while it can reach this node. Otherwise it may continue by itself."
         )
     };
     format!(
