@@ -11,7 +11,7 @@
 use super::election::is_after_a_confirmation;
 use super::{Consensus, Effect, View};
 use crate::data::packet::Heartbeat;
-use crate::data::record::{Fork, Record};
+use crate::data::record::{Fork, Record, Voters};
 use crate::data::status::event::EventData;
 use crate::env::Env;
 use crate::membership::Membership;
@@ -37,14 +37,12 @@ impl Consensus {
             return true;
         }
 
-        // A record remembers only its last ancestors. If a divergence is known or likely, a history
-        // that is too short to show it proves nothing.
-        let needs_proof = has_refused || self.was_replaced_in(record);
-        let continues = |committed| match needs_proof {
-            true => record.history.contains(&committed),
-            false => record.descends_from(committed),
+        // Once a divergence is known, a history that is too short to show it proves nothing.
+        let continues = match self.store.newest.committed {
+            Some(committed) if has_refused => record.history.contains(&committed),
+            _ => self.view(env, members).is_continued_by(record),
         };
-        if self.store.newest.committed.is_none_or(continues) || !Rule::HistoriesStayApart.holds() {
+        if continues || !Rule::HistoriesStayApart.holds() {
             if self.authority.reunite() {
                 out.push(Effect::Reunited);
             }
@@ -59,15 +57,6 @@ impl Consensus {
         let fork = Fork { reason, node: from.clone(), winner: epoch, refused: true };
         self.give_way_to(env, members, record.stamp, fork, out);
         true
-    }
-
-    /// Whether that record follows a `crm confirm-dead`, and has none of the voters that this node
-    /// knows. Those voters could commit changes that no voter of that record has seen.
-    fn was_replaced_in(&self, record: &Record) -> bool {
-        self.record().is_some_and(|own| {
-            is_after_a_confirmation(record.stamp, own.stamp)
-                && own.voters.keys().all(|voter| !record.voters.contains_key(voter))
-        })
     }
 
     /// Gives way if a peer with a newer record serves a group that this node serves too. Without a
@@ -168,6 +157,37 @@ impl Consensus {
 }
 
 impl View<'_> {
+    /// Whether a newer record contains every change that this node knows to be committed.
+    pub(super) fn is_continued_by(self, newer: &Record) -> bool {
+        let Some(committed) = self.stored().committed else { return true };
+        match newer.history.front() {
+            Some((oldest, _)) if committed.0 < *oldest => {
+                let follows_confirmation = is_after_a_confirmation(*oldest, committed.0);
+                newer.descends_from(committed)
+                    && !self.may_lack_changes(newer, follows_confirmation)
+            }
+            _ => newer.descends_from(committed),
+        }
+    }
+
+    /// The history of `newer` does not reach back to this node's record, so only the voters can show
+    /// whether the other side has continued from it.
+    fn may_lack_changes(self, newer: &Record, follows_confirmation: bool) -> bool {
+        // Whatever the witness has, a node has too, and that node reports it.
+        let Some(own) = self.record().filter(|_| !self.env.is_witness()) else { return false };
+        let remaining = |voters: &Voters| {
+            voters.iter().filter(|(node, store)| newer.voters.get(*node) == Some(store)).count()
+        };
+
+        if follows_confirmation {
+            // Any half of the voters includes one that has accepted each committed change.
+            [&own.voters, &own.old_voters].into_iter().any(|it| 2 * remaining(it) < it.len())
+        } else {
+            // If each side has confirmed the other dead, their epochs are close together.
+            own.voters.contains_key(&self.env.id) && remaining(&own.voters) == 0
+        }
+    }
+
     /// The epoch whose records this node refuses, because they are of another history.
     pub(crate) fn refused_epoch(self) -> Option<Epoch> {
         self.consensus.authority.fork().filter(|it| it.refused).map(|it| it.winner)

@@ -38,6 +38,6 @@ impl<'a> View<'a> {
     /// H35: a node without a vote of its own takes one only from a record of its own history.
     pub(super) fn would_vote_in_another_history(self, newest: &Record) -> bool {
         self.record().is_some_and(|own| !own.voters.contains_key(&self.env.id))
-            && self.stored().committed.is_some_and(|own| !newest.descends_from(own))
+            && !self.is_continued_by(newest)
     }
 }

@@ -245,10 +245,7 @@ impl View<'_> {
 
         let Role::Candidate(candidate) = &self.consensus.election.role else { return true };
         let Some((_, sent)) = candidate.votes.get(name) else { return true };
-        sent.as_ref().is_some_and(|sent| {
-            sent.stamp >= reported
-                && self.stored().committed.is_none_or(|own| sent.descends_from(own))
-        })
+        sent.as_ref().is_some_and(|sent| sent.stamp >= reported && self.is_continued_by(sent))
     }
 
     /// The state of the peers that may have continued without this node.

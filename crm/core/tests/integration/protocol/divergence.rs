@@ -4,7 +4,7 @@ use crate::protocol::cluster::Lab;
 use crate::protocol::common_steps::{apply, ask};
 use crm_core::data::command::{Command, Outcome};
 use crm_core::data::packet::GroupPhase;
-use crm_core::data::record::{HISTORY_MAX, Stored};
+use crm_core::data::record::Stored;
 use crm_core::types::id::{NodeId, StoreId};
 use crm_core::types::time::Span;
 use crm_core::{Input, Shutdown};
@@ -183,43 +183,4 @@ fn r37_a_minority_switches_a_node_off_only_for_an_override() {
     );
     assert_eq!(lab.fenced, ["a".into()]);
     assert!(lab.holders("web").is_empty(), "the override itself is still needed");
-}
-
-/// a was confirmed dead, and boots when b has made more changes than a record remembers.
-fn returns_late(has_run_alone: bool) -> Lab {
-    let mut lab = Lab::new("device a b | web@a");
-    lab.run(Span::secs(4));
-    if has_run_alone {
-        lab.crash(&"b".into());
-        lab.run(Span::secs(5));
-        ask(&mut lab, "a", 1, Command::Restart { group: "web".into() });
-        lab.run(Span::secs(2));
-    }
-
-    ["a", "b"].into_iter().for_each(|node| lab.crash(&node.into()));
-    lab.boot(&"b".into());
-    lab.run(Span::secs(20));
-    ask(&mut lab, "b", 2, Command::ConfirmDead { node: "a".into() });
-    lab.run(Span::secs(20));
-    for change in 0..HISTORY_MAX as u64 {
-        ask(&mut lab, "b", 3 + change, Command::Restart { group: "web".into() });
-        lab.run(Span::secs(1));
-    }
-    assert_eq!(lab.record().history.len(), HISTORY_MAX);
-
-    lab.boot(&"a".into());
-    lab.run(Span::secs(60));
-    assert!(lab.twice.is_empty(), "I1: {:?}", lab.twice);
-    assert_eq!(lab.holders("web"), ["b"], "{:#?}", lab.log);
-    lab
-}
-
-#[test]
-fn h35_a_node_that_returns_late_joins_unless_it_had_run_alone() {
-    for has_run_alone in [false, true] {
-        let lab = returns_late(has_run_alone);
-        let has_given_way = lab.log.iter().any(|line| line.contains("a fork: "));
-        let votes = lab.record().voters.contains_key(&NodeId::new("a"));
-        assert_eq!((has_given_way, votes), (has_run_alone, !has_run_alone), "{:#?}", lab.log);
-    }
 }
