@@ -60,7 +60,7 @@ fn status(options: &WitnessOptions, json: bool, output: &mut Output) -> Result<E
 /// Whether it votes in every cluster, and each has a quorum.
 fn healthy(report: &WitnessReport) -> bool {
     let votes = report.clusters.iter().all(|cluster| {
-        cluster.problem.is_none()
+        render::witness::problem(cluster).is_none()
             && cluster.status.as_ref().is_some_and(|status| {
                 status.quorum && status.witness.as_ref().is_some_and(|witness| witness.voter)
             })

@@ -3,7 +3,7 @@
 use super::table::table;
 use crate::output::{Output, Tone};
 use crm_api::{WitnessCluster, WitnessReport};
-use crm_core::data::status::{NodeState, NodeStatus};
+use crm_core::data::status::{NodeState, NodeStatus, Warning};
 
 pub(crate) fn draw(report: &WitnessReport, output: &Output) -> String {
     let rows: Vec<Vec<String>> = report
@@ -29,7 +29,7 @@ pub(crate) fn draw(report: &WitnessReport, output: &Output) -> String {
         _ => cell.to_owned(),
     });
     for cluster in &report.clusters {
-        if let Some(problem) = &cluster.problem {
+        if let Some(problem) = problem(cluster) {
             let line = format!("cluster {}: {problem}\n", cluster.cluster);
             text.push_str(&format!("{} {line}", output.tone(Tone::Bad, "error:")));
         }
@@ -53,8 +53,28 @@ pub(crate) fn draw(report: &WitnessReport, output: &Output) -> String {
     text
 }
 
+/// What the operator has to repair on the witness's machine.
+pub(crate) fn problem(cluster: &WitnessCluster) -> Option<String> {
+    let divergence = has_diverged(cluster).then(|| {
+        format!(
+            "the nodes have continued without changes that this witness has seen, so they do not \
+             count its vote. Once they have all joined one side, stop crm-witness, delete {}, and \
+             start it again",
+            cluster.state_file
+        )
+    });
+    cluster.problem.clone().or(divergence)
+}
+
+fn has_diverged(cluster: &WitnessCluster) -> bool {
+    let mut warnings = cluster.status.iter().flat_map(|status| &status.warning_details);
+    warnings.any(|warning| matches!(warning, Warning::HistoriesDiverged { .. }))
+}
+
 fn state(cluster: &WitnessCluster) -> (Tone, &'static str) {
-    let Some(status) = &cluster.status else { return (Tone::Bad, "does not vote") };
+    let Some(status) = cluster.status.as_ref().filter(|_| !has_diverged(cluster)) else {
+        return (Tone::Bad, "does not vote");
+    };
     match status.witness.as_ref() {
         Some(witness) if witness.voter => (Tone::Good, "votes"),
         Some(witness) if witness.state == NodeState::Online => (Tone::Warn, "is joining"),
@@ -72,5 +92,34 @@ fn node(node: &NodeStatus) -> String {
         (NodeState::Joining, _) => format!("{id} (joining)"),
         (NodeState::Unseen, _) => format!("{id} (no heartbeats yet)"),
         _ => format!("{id} (silent)"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crm_core::data::status::Status;
+
+    /// The text for a witness whose own record gives it a vote.
+    fn drawn(warning_details: Vec<Warning>) -> String {
+        let online = NodeStatus::new("witness".into(), NodeState::Online);
+        let witness = Some(NodeStatus { voter: true, ..online });
+        let cluster = WitnessCluster {
+            state_file: "/var/lib/crm-witness/shop/state".to_owned(),
+            status: Some(Box::new(Status { witness, warning_details, ..Status::default() })),
+            ..WitnessCluster::default()
+        };
+        let report = WitnessReport { clusters: vec![cluster], ..WitnessReport::default() };
+        draw(&report, &Output::plain())
+    }
+
+    #[test]
+    fn a_diverged_witness_does_not_claim_to_vote_and_names_the_file_to_delete() {
+        let healthy = drawn(Vec::new());
+        assert!(healthy.contains("votes") && !healthy.contains("error:"), "{healthy}");
+
+        let diverged = drawn(vec![Warning::HistoriesDiverged { reason: String::new() }]);
+        assert!(diverged.contains("does not vote"), "{diverged}");
+        assert!(diverged.contains("delete /var/lib/crm-witness/shop/state"), "{diverged}");
     }
 }
