@@ -51,8 +51,8 @@ impl Consensus {
 
         let reason = format!(
             "this node and node {from} have parted histories: each may have changes that the \
-             other lacks, so this node stops everything. Decide whose changes to keep, then empty \
-             the state directories of the other side and join its nodes again"
+             other lacks, so this node stops everything. Decide whose changes to keep. On the side \
+             that you give up, usually this one, empty the state directories and join again"
         );
         let fork = Fork { reason, node: from.clone(), winner: epoch, refused: true };
         self.give_way_to(env, members, record.stamp, fork, out);
@@ -173,10 +173,12 @@ impl View<'_> {
     /// The history of `newer` does not reach back to this node's record, so only the voters can show
     /// whether the other side has continued from it.
     fn may_lack_changes(self, newer: &Record, follows_confirmation: bool) -> bool {
-        // Whatever the witness has, a node has too, and that node reports it.
+        // Whatever the witness has, a node has too, and that node reports it. So the witness joins
+        // without a proof, and its vote in `newer` proves nothing to others.
         let Some(own) = self.record().filter(|_| !self.env.is_witness()) else { return false };
         let remaining = |voters: &Voters| {
-            voters.iter().filter(|(node, store)| newer.voters.get(*node) == Some(store)).count()
+            let nodes = voters.iter().filter(|(node, _)| node.as_str() != WITNESS);
+            nodes.filter(|(node, store)| newer.voters.get(*node) == Some(store)).count()
         };
 
         if follows_confirmation {

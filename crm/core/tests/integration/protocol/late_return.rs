@@ -127,7 +127,8 @@ fn h35_an_overridden_majority_gives_way_except_for_the_witness() {
         boot(&mut lab, &["b"]);
         override_quorum(&mut lab, "b", &["a", third]);
         outgrow_the_history(&mut lab, "b");
-        boot(&mut lab, &["a", third]);
+        boot(&mut lab, &[third]);
+        boot(&mut lab, &["a"]);
         let has_given_way = |node: &&str| lab.machines[&NodeId::new(node)].disk.fork.is_some();
         assert_eq!(Vec::from_iter(["a", "b", third].into_iter().filter(has_given_way)), expected);
         assert_eq!(lab.holders("web"), ["b"], "{:#?}", lab.log);
