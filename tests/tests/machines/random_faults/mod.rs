@@ -57,6 +57,7 @@ struct Round {
     links_cut: [bool; 2],
     failed_disk: Option<usize>,
     reverted: Option<usize>,
+    reverted_copy_is_invalidated: bool,
     replication_broken: bool,
     maintenance: bool,
     standby: [bool; 2],

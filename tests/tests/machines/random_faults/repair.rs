@@ -21,7 +21,8 @@ const RECONNECT: &str = "case $(drbdadm cstate r0) in StandAlone) drbdadm connec
 /// DRBD 8.4 calls a Secondary without disk and connection `Unconfigured`.
 const REATTACH: &str =
     "case $(drbdadm dstate r0) in Diskless* | Unconfigured* | '') drbdadm attach r0; esac";
-const INVALIDATE: &str = "case $(drbdadm dstate r0) in Inconsistent*) ;; \
+/// Fails during a resync, which may be only a partial one.
+const INVALIDATE: &str = "case $(drbdadm dstate r0) in Inconsistent*) false ;; \
     *) drbdadm disconnect r0; drbdadm invalidate r0; esac";
 const DISCARD: &str = "drbdadm disconnect r0; drbdadm connect --discard-my-data r0";
 
@@ -92,11 +93,16 @@ impl Trial {
     /// With Pacemaker's handler, DRBD promotes no copy without its peer. So the status, which asks
     /// for this step only once the group runs, never does. The manual asks for it in any case.
     fn invalidate_blocking_copy(&mut self, status: &Value) {
+        // A repetition would disconnect the copy just when the next start needs it.
+        if self.round.reverted_copy_is_invalidated {
+            return;
+        }
+
         let group = &status["groups"][0];
         let is_refused = self.file == ResourceFile::Pacemaker && !is_empty(&group["failures"]);
         let is_blocking = |node: &usize| is_refused && !group["bans"][NAMES[*node]].is_null();
         if let Some(node) = self.round.reverted.filter(is_blocking) {
-            self.command(node, INVALIDATE);
+            self.round.reverted_copy_is_invalidated = self.command(node, INVALIDATE) == Some(0);
         }
     }
 
