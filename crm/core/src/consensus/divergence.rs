@@ -38,10 +38,9 @@ impl Consensus {
         }
 
         // Once a divergence is known, a history that is too short to show it proves nothing.
-        let continues = match self.store.newest.committed {
-            Some(committed) if has_refused => record.history.contains(&committed),
-            _ => self.view(env, members).is_continued_by(record),
-        };
+        let is_shown = self.store.newest.committed.is_none_or(|it| record.history.contains(&it));
+        let continues =
+            (is_shown || !has_refused) && self.view(env, members).is_continued_by(record);
         if continues || !Rule::HistoriesStayApart.holds() {
             if self.authority.reunite() {
                 out.push(Effect::Reunited);
@@ -157,36 +156,37 @@ impl Consensus {
 }
 
 impl View<'_> {
-    /// Whether a newer record contains every change that this node knows to be committed.
+    /// Whether a newer record contains every change of this node that may have been committed.
     pub(super) fn is_continued_by(self, newer: &Record) -> bool {
         let Some(committed) = self.stored().committed else { return true };
-        match newer.history.front() {
-            Some((oldest, _)) if committed.0 < *oldest => {
-                let follows_confirmation = is_after_a_confirmation(*oldest, committed.0);
-                newer.descends_from(committed)
-                    && !self.may_lack_changes(newer, follows_confirmation)
-            }
-            _ => newer.descends_from(committed),
-        }
+        newer.descends_from(committed) && !self.may_lack_changes(newer, committed.0)
     }
 
-    /// The history of `newer` does not reach back to this node's record, so only the voters can show
-    /// whether the other side has continued from it.
-    fn may_lack_changes(self, newer: &Record, follows_confirmation: bool) -> bool {
+    /// The history of `newer` may be too short to show this node's last change, or may leave it
+    /// out. That change can be committed without this node knowing. Then only the voters can show
+    /// that nothing is lost.
+    fn may_lack_changes(self, newer: &Record, committed: Stamp) -> bool {
         // Whatever the witness has, a node has too, and that node reports it. So the witness joins
         // without a proof, and its vote in `newer` proves nothing to others.
         let Some(own) = self.record().filter(|_| !self.env.is_witness()) else { return false };
+        let stamps = || newer.history.iter().map(|(stamp, _)| *stamp).chain([newer.stamp]);
+        let change = own.last_change().max(committed);
+        let Some(next) = stamps().find(|it| *it >= change).filter(|it| *it != change) else {
+            return false;
+        };
+
         let remaining = |voters: &Voters| {
             let nodes = voters.iter().filter(|(node, _)| node.as_str() != WITNESS);
             nodes.filter(|(node, store)| newer.voters.get(*node) == Some(store)).count()
         };
-
-        if follows_confirmation {
-            // Any half of the voters includes one that has accepted each committed change.
+        if is_after_a_confirmation(next, committed) {
+            // Any half of the voters includes one that has accepted each committed change. That
+            // one took part in the election, or has passed this check since.
             [&own.voters, &own.old_voters].into_iter().any(|it| 2 * remaining(it) < it.len())
         } else {
             // If each side has confirmed the other dead, their epochs are close together.
-            own.voters.contains_key(&self.env.id) && remaining(&own.voters) == 0
+            let is_too_short = stamps().all(|it| it > committed);
+            is_too_short && own.voters.contains_key(&self.env.id) && remaining(&own.voters) == 0
         }
     }
 

@@ -18,9 +18,20 @@ impl Record {
     /// the armed instances and the remains of earlier configurations.
     #[must_use]
     pub fn fingerprint(&self) -> u64 {
+        self.fingerprint_with(self.stamp)
+    }
+
+    /// The last version that changed more than the stamp, as far as the fingerprints show.
+    pub(crate) fn last_change(&self) -> Stamp {
+        let ancestors = self.history.iter().rev();
+        let same = ancestors.take_while(|(stamp, known)| self.fingerprint_with(*stamp) == *known);
+        same.last().map_or(self.stamp, |(stamp, _)| *stamp)
+    }
+
+    fn fingerprint_with(&self, stamp: Stamp) -> u64 {
         // Named one by one: the author of a new field must decide here whether it is hashed.
         let Record {
-            stamp,
+            stamp: _,
             voters,
             old_voters,
             config,
@@ -48,7 +59,7 @@ impl Record {
             guards: _,
         } = self;
         let mut all = Fnv::default();
-        all.tag(1).stamp(*stamp);
+        all.tag(1).stamp(stamp);
         all.tag(2).voters(voters);
         all.tag(3).voters(old_voters);
         all.tag(4).wide(config.digest.0);

@@ -1,8 +1,9 @@
-//! A node returns when the others have made more changes than a record remembers (H35).
+//! A node returns after an operator has let the others continue without it, perhaps for more
+//! changes than a record remembers (H35).
 
 use crate::protocol::cluster::Lab;
 use crate::protocol::common_steps::ask;
-use crm_core::data::command::Command;
+use crm_core::data::command::{Command, Outcome};
 use crm_core::data::record::HISTORY_MAX;
 use crm_core::types::id::NodeId;
 use crm_core::types::time::Span;
@@ -10,7 +11,7 @@ use crm_core::{Input, Shutdown};
 
 /// A running cluster in which only an operator can prove a node dead.
 fn cluster(nodes: &str) -> Lab {
-    let mut lab = Lab::new(&format!("device {nodes} | web@a"));
+    let mut lab = Lab::new(&format!("device {nodes} | web@a mail@a"));
     lab.run(Span::secs(5));
     lab.fence_fails = true;
     lab
@@ -151,4 +152,117 @@ fn h35_of_two_nodes_that_confirmed_each_other_dead_the_older_gives_way() {
     lab.cut.clear();
     boot(&mut lab, &[older]);
     assert_diverged(&lab, &[older]);
+}
+
+/// Stops `mail` behind the back of the survivors, and crashes the other nodes as soon as the
+/// operator is told that it is done. Returns false if that does not happen.
+fn crash_during_a_change(lab: &mut Lab, dead: &[&str], survivors: &[&str]) -> bool {
+    for survivor in survivors {
+        dead.iter().for_each(|node| lab.cut(survivor, node));
+    }
+    ask(lab, dead[0], 1, Command::Stop { group: "mail".into() });
+    let is_done = (0..50).any(|_| {
+        lab.run(Span::millis(1));
+        matches!(lab.replies[..], [(_, _, Outcome::Done { .. })])
+    });
+
+    crash(lab, dead);
+    lab.cut.clear();
+    is_done
+}
+
+/// The nodes, a majority of them that includes the coordinator, and the rest.
+const LOST_MAJORITIES: [(&str, &[&str], &[&str]); 4] = [
+    ("a b c", &["a", "b"], &["c"]),
+    ("a b c", &["b", "a"], &["c"]),
+    ("a b witness", &["b", "witness"], &["a"]),
+    ("a b c d e", &["a", "b", "c"], &["d", "e"]),
+];
+
+/// A node stores that a change is committed only with its next write, so no disk may show it.
+#[test]
+fn h35_an_override_never_loses_an_acknowledged_change_without_a_report() {
+    for (nodes, dead, survivors) in LOST_MAJORITIES {
+        for is_the_last_late in [false, true] {
+            let mut lab = cluster(nodes);
+            assert!(crash_during_a_change(&mut lab, dead, survivors), "{nodes}: {:?}", lab.replies);
+            override_quorum(&mut lab, survivors[0], dead);
+
+            dead[1..].iter().for_each(|node| boot(&mut lab, &[node]));
+            if is_the_last_late {
+                outgrow_the_history(&mut lab, survivors[0]);
+            }
+            boot(&mut lab, &dead[..1]);
+
+            let has_given_way = |node: &&str| lab.machines[&NodeId::new(node)].disk.fork.is_some();
+            assert!(
+                dead.iter().all(|it| has_given_way(it) || *it == "witness"),
+                "{nodes}: {dead:?}"
+            );
+            assert_eq!(lab.holders("web").len(), 1, "{:#?}", lab.log);
+            assert!(lab.twice.is_empty(), "I1: {:?}", lab.twice);
+        }
+    }
+}
+
+#[test]
+fn h35_a_later_election_does_not_take_back_a_node_whose_last_change_is_missing() {
+    let mut lab = cluster("a b c");
+    assert!(crash_during_a_change(&mut lab, &["a", "b"], &["c"]));
+    override_quorum(&mut lab, "c", &["a", "b"]);
+    boot(&mut lab, &["a", "b"]);
+
+    lab.restart_daemon(&"c".into());
+    lab.run(Span::secs(30));
+    assert_diverged(&lab, &["a", "b"]);
+}
+
+#[test]
+fn h35_the_last_node_of_a_pair_gives_way_only_if_it_made_a_change_after_its_peer_left() {
+    for (left, last) in [("a", "b"), ("b", "a")] {
+        for has_changed in [false, true] {
+            let mut lab = cluster("a b");
+            lab.handle(&left.into(), Input::Shutdown { how: Shutdown::Leave });
+            lab.run(Span::secs(5));
+            crash(&mut lab, &[left]);
+            if has_changed {
+                tell(&mut lab, last, Command::Standby { node: left.into() });
+            }
+            crash(&mut lab, &[last]);
+
+            boot(&mut lab, &[left]);
+            confirm_dead(&mut lab, left, &[last]);
+            boot(&mut lab, &[last]);
+            assert_diverged(&lab, has_changed.then_some(last).as_slice());
+        }
+    }
+}
+
+#[test]
+fn h35_an_overridden_majority_without_changes_of_its_own_joins() {
+    for (nodes, dead, survivors) in LOST_MAJORITIES {
+        let mut lab = cluster(nodes);
+        crash(&mut lab, dead);
+        override_quorum(&mut lab, survivors[0], dead);
+        dead.iter().for_each(|node| boot(&mut lab, &[node]));
+        assert_diverged(&lab, &[]);
+    }
+}
+
+#[test]
+fn h35_a_proposal_that_a_quorum_has_dropped_is_no_divergence_after_a_later_override() {
+    let mut lab = cluster("a b c");
+    let coordinator = lab.status("a").coordinator.expect("a coordinator");
+    let others =
+        Vec::from_iter(["a", "b", "c"].into_iter().filter(|it| coordinator.as_str() != *it));
+    assert!(!crash_during_a_change(&mut lab, &[coordinator.as_str()], &others));
+    let proposal = lab.machines[&coordinator].disk.record.as_ref().expect("a record");
+    assert!(!proposal.intents.stopped.is_empty());
+    confirm_dead(&mut lab, others[0], &[coordinator.as_str()]);
+
+    crash(&mut lab, &[others[1]]);
+    override_quorum(&mut lab, others[0], &[coordinator.as_str(), others[1]]);
+    boot(&mut lab, &[coordinator.as_str()]);
+    boot(&mut lab, &[others[1]]);
+    assert_diverged(&lab, &[]);
 }
