@@ -87,9 +87,9 @@ fn r20_a_node_that_sends_with_another_key_is_not_confirmed_dead() {
     assert!(refusal.contains("still sends packets"), "{refusal}");
 }
 
-#[test]
-fn h35_the_overridden_side_stops_when_the_network_heals_and_can_join_again() {
-    let mut lab = gamma_is_cut_off();
+/// Both sides have served and gamma goes on. Also returns the processes of its server.
+fn after_a_divergence() -> (Laboratory, Vec<String>) {
+    let lab = gamma_is_cut_off();
     confirm(&lab, "alpha", &["--ignore-device"], 5);
     confirm(&lab, "beta", &["--ignore-device"], 0);
     lab.node("alpha").crm(&["standby", "beta"]);
@@ -103,6 +103,15 @@ fn h35_the_overridden_side_stops_when_the_network_heals_and_can_join_again() {
         status.contains("histories-diverged") && !lab.node("alpha").has_address(WEB)
     });
     assert!(pids(&lab, "alpha", "lab-web").is_empty());
+    (lab, server)
+}
+
+#[test]
+fn h35_the_overridden_side_stops_when_the_network_heals_and_can_join_again() {
+    let (mut lab, server) = after_a_divergence();
+    lab.wait("gamma sends the operator to alpha", LIMIT, |lab| {
+        lab.node("gamma").run("crm", &["status"]).stdout.contains("run `crm status` on alpha")
+    });
 
     for name in ["alpha", "beta"] {
         lab.node_mut(name).kill_daemon();
@@ -115,4 +124,21 @@ fn h35_the_overridden_side_stops_when_the_network_heals_and_can_join_again() {
     }
     wait_whole(&lab);
     assert_eq!(pids(&lab, "gamma", "lab-web"), server, "{}", lab.logs());
+}
+
+#[test]
+fn h35_the_stopped_side_says_how_to_take_over_when_the_serving_side_dies() {
+    let (lab, _) = after_a_divergence();
+    lab.power_off("gamma");
+    for name in ["alpha", "beta"] {
+        lab.wait("the status names the command", LIMIT, |lab| {
+            lab.node(name).run("crm", &["status"]).stdout.contains("`crm confirm-dead gamma`")
+        });
+    }
+    assert!(!lab.node("alpha").has_address(WEB));
+
+    let words = ["confirm-dead", "gamma", "--i-am-certain", "gamma", "--ignore-device"];
+    let codes = ["alpha", "beta"].map(|name| lab.node(name).run("crm", &words).code);
+    assert_eq!(codes, [5, 0], "{}", lab.logs());
+    lab.wait_running("web", "alpha");
 }

@@ -2,7 +2,9 @@
 
 use crate::formatting::names;
 use crm_core::data::compat::status::last_failure;
-use crm_core::data::status::{Exclusion, GroupStatus, NodeState, NodeStatus, Obstacle, Status};
+use crm_core::data::status::{
+    Exclusion, GroupStatus, NodeState, NodeStatus, Obstacle, Status, Warning,
+};
 use crm_core::types::id::NodeId;
 
 /// How many nodes one line explains. `crm why` has all of them.
@@ -26,7 +28,7 @@ pub fn steps_to_allow(group: &GroupStatus, exclusion: &Exclusion, status: &Statu
         return vec![format!("wait until `crm reboot` is done with {id}")];
     }
 
-    let mut steps = Vec::from_iter(node.and_then(bring_back));
+    let mut steps = Vec::from_iter(node.and_then(|node| bring_back(node, status)));
     steps.extend(node.filter(|node| node.standby).map(|_| format!("`crm online {id}`")));
     let failed = match &exclusion.obstacle {
         Obstacle::Failed { group, .. } => Some(group),
@@ -66,8 +68,11 @@ pub fn steps_to_allow(group: &GroupStatus, exclusion: &Exclusion, status: &Statu
     }]
 }
 
-fn bring_back(node: &NodeStatus) -> Option<String> {
+fn bring_back(node: &NodeStatus, status: &Status) -> Option<String> {
     let id = &node.id;
+    if status.warning_details.contains(&Warning::NotFollowing { node: id.clone() }) {
+        return Some(format!("run `crm status` on {id}, and do what it says"));
+    }
     Some(match node.state {
         NodeState::Online if node.leaving => {
             format!("when `crmd` on {id} has stopped, `systemctl start crmd` there")

@@ -45,6 +45,11 @@ pub(super) fn problem(seen: ProblemInput<'_>) -> Option<ClusterProblem> {
                     "correct the key or the setting that the line above names; `crm status` on another node shows what runs",
                 ));
             }
+            Warning::HistoriesDiverged { .. } if !status.nodes.iter().all(is_heard) => {
+                return Some(
+                    problem.why(cause.to_string()).next(take_over_after_divergence(status)),
+                );
+            }
             _ => {
                 "fix that first; the other nodes may be well, and `crm status` there shows what runs"
             }
@@ -97,6 +102,16 @@ pub(super) fn problem(seen: ProblemInput<'_>) -> Option<ClusterProblem> {
         ),
         None => format!("{check}, then follow the lines below"),
     }))
+}
+
+/// A node that has given way never takes over by itself, even if the serving side falls silent.
+fn take_over_after_divergence(status: &Status) -> String {
+    let silent = status.nodes.iter().filter(|it| !is_heard(it)).map(|it| &it.id);
+    format!(
+        "`crm status` on the other side shows what runs. Only if that side is off for good, and \
+         you give up its changes: {}",
+        confirmations(silent, "")
+    )
 }
 
 fn confirmations<'a>(nodes: impl Iterator<Item = &'a NodeId>, option: &str) -> String {
