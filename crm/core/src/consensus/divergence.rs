@@ -170,7 +170,10 @@ impl View<'_> {
         // without a proof, and its vote in `newer` proves nothing to others.
         let Some(own) = self.record().filter(|_| !self.env.is_witness()) else { return false };
         let stamps = || newer.history.iter().map(|(stamp, _)| *stamp).chain([newer.stamp]);
-        let change = own.last_change().max(committed);
+        if stamps().any(|it| it == own.stamp) {
+            return false;
+        }
+        let change = own.last_change_for(&self.env.id).max(committed);
         let Some(next) = stamps().find(|it| *it >= change).filter(|it| *it != change) else {
             return false;
         };

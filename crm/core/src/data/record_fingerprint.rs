@@ -10,7 +10,7 @@ use crate::data::record::{
     Failures, Grant, GrantState, Intents, Maintenance, Record, RoleGrant, Voters,
 };
 use crate::data::replication::Ledger;
-use crate::types::id::Stamp;
+use crate::types::id::{NodeId, Stamp};
 use crm_collections::{SortedMap, SortedSet};
 
 impl Record {
@@ -21,11 +21,17 @@ impl Record {
         self.fingerprint_with(self.stamp)
     }
 
-    /// The last version that changed more than the stamp, as far as the fingerprints show.
-    pub(crate) fn last_change(&self) -> Stamp {
-        let ancestors = self.history.iter().rev();
-        let same = ancestors.take_while(|(stamp, known)| self.fingerprint_with(*stamp) == *known);
-        same.last().map_or(self.stamp, |(stamp, _)| *stamp)
+    /// The last version with a change that this node would miss after its return. An election
+    /// changes only the stamp, and the node's request to leave ends when it returns.
+    pub(crate) fn last_change_for(&self, node: &NodeId) -> Stamp {
+        let mut returned = self.clone();
+        returned.intents.leaving.remove(node);
+
+        let is_alike = |(stamp, known): &&(Stamp, u64)| {
+            [self, &returned].iter().any(|it| it.fingerprint_with(*stamp) == *known)
+        };
+        let oldest_alike = self.history.iter().rev().take_while(is_alike).last();
+        oldest_alike.map_or(self.stamp, |(stamp, _)| *stamp)
     }
 
     fn fingerprint_with(&self, stamp: Stamp) -> u64 {
@@ -232,12 +238,12 @@ macro_rules! as_name {
         })+
     };
 }
-as_name!(crate::types::id::NodeId crate::types::id::GroupId crate::types::id::ServiceId);
+as_name!(NodeId crate::types::id::GroupId crate::types::id::ServiceId);
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::types::id::{Epoch, GroupId, Incarnation, NodeId, StoreId};
+    use crate::types::id::{Epoch, GroupId, Incarnation, StoreId};
     use crate::types::time::Span;
 
     fn full() -> Record {

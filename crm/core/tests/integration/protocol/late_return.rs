@@ -28,6 +28,12 @@ fn crash(lab: &mut Lab, nodes: &[&str]) {
     lab.run(Span::secs(20));
 }
 
+fn leave(lab: &mut Lab, node: &str) {
+    lab.handle(&node.into(), Input::Shutdown { how: Shutdown::Leave });
+    lab.run(Span::secs(5));
+    crash(lab, &[node]);
+}
+
 fn boot(lab: &mut Lab, nodes: &[&str]) {
     nodes.iter().for_each(|node| lab.boot(&NodeId::new(node)));
     lab.run(Span::secs(30));
@@ -222,9 +228,7 @@ fn h35_the_last_node_of_a_pair_gives_way_only_if_it_made_a_change_after_its_peer
     for (left, last) in [("a", "b"), ("b", "a")] {
         for has_changed in [false, true] {
             let mut lab = cluster("a b");
-            lab.handle(&left.into(), Input::Shutdown { how: Shutdown::Leave });
-            lab.run(Span::secs(5));
-            crash(&mut lab, &[left]);
+            leave(&mut lab, left);
             if has_changed {
                 tell(&mut lab, last, Command::Standby { node: left.into() });
             }
@@ -236,6 +240,21 @@ fn h35_the_last_node_of_a_pair_gives_way_only_if_it_made_a_change_after_its_peer
             assert_diverged(&lab, has_changed.then_some(last).as_slice());
         }
     }
+}
+
+#[test]
+fn h35_leaving_a_stopped_cluster_as_its_last_node_is_no_change() {
+    let mut lab = cluster("a b");
+    tell(&mut lab, "b", Command::StopCluster);
+    assert_eq!(lab.coordinators(), ["b".to_owned()].into());
+    leave(&mut lab, "a");
+    leave(&mut lab, "b");
+
+    boot(&mut lab, &["a"]);
+    confirm_dead(&mut lab, "a", &["b"]);
+    tell(&mut lab, "a", Command::StartCluster);
+    boot(&mut lab, &["b"]);
+    assert_diverged(&lab, &[]);
 }
 
 #[test]
