@@ -108,7 +108,11 @@ fn problem(node: &NodeStatus, seen: ProblemInput<'_>) -> Option<ClusterProblem> 
         }
         NodeState::Online if !node.voter && !node.never_votes && votes_elsewhere(seen) => {
             // That node does not get its vote back by waiting, as its own line says.
-            if seen.status.warning_details.contains(&Warning::StateRolledBack { node: id.clone() }) {
+            let causes = [
+                Warning::StateRolledBack { node: id.clone() },
+                Warning::NotFollowing { node: id.clone() },
+            ];
+            if causes.iter().any(|it| seen.status.warning_details.contains(it)) {
                 return node.standby.then(|| standby(node, seen));
             }
             new(ProblemKind::NodeNotVoting)

@@ -5,6 +5,7 @@
 
 use super::reason::join;
 use crate::data::witness_store::StoreFault;
+use crate::model::WITNESS;
 use crate::types::id::{GroupId, NodeId, ServiceId};
 use crate::types::time::Span;
 use serde::{Deserialize, Serialize};
@@ -74,8 +75,8 @@ pub enum Warning {
     )]
     UnknownNode { node: NodeId },
     #[error(
-        "node {node} is reachable but does not accept the cluster state: `crm status` there shows \
-         why"
+        "node {node} is reachable but does not accept the cluster state: `{}` there shows why",
+        if .node.as_str() == WITNESS { "crm witness status" } else { "crm status" }
     )]
     NotFollowing { node: NodeId },
     #[error(
