@@ -3,7 +3,7 @@
 
 use crate::commands::Commands;
 use crate::consensus::View;
-use crate::data::packet::Message;
+use crate::data::packet::{GroupPhase, Message};
 use crate::data::planned_move::PLANNED_MINOR;
 use crate::data::record::Record;
 use crate::data::status::event::EventData;
@@ -11,6 +11,7 @@ use crate::local_groups::LocalGroups;
 use crate::local_groups::shutdown::longest_stop;
 use crate::model::WITNESS;
 use crate::outbox::Outbox;
+use crate::planning::planned_moves::holder;
 use crate::types::hashing::hash_by;
 use crate::types::id::{NodeId, RequestId};
 use crate::types::time::{Span, Time};
@@ -18,19 +19,26 @@ use crate::types::time::{Span, Time};
 /// Added to the time that the local groups may take to stop, one after another.
 const MARGIN: Span = Span::secs(15);
 
+/// R47: how long a group keeps serving here while another copy catches up. Together with the
+/// longest stop, this stays within the 15 minutes that the daemon allows for a shutdown.
+const LONGEST_WAIT_FOR_COPIES: Span = Span::secs(240);
+
 /// Time between two requests to leave.
 const ASK_EVERY: Span = Span::secs(1);
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Leaving {
+    /// When the daemon ends at the latest.
     until: Option<Time>,
+    /// Set while the node has time to wait for other copies.
+    waits_until: Option<Time>,
     asked: Option<Time>,
     /// How often the node has asked again.
     repeats: u64,
     leaderless_since: Option<Time>,
 }
 
-hash_by!(Leaving: until asked leaderless_since; without repeats);
+hash_by!(Leaving: until waits_until asked leaderless_since; without repeats);
 
 /// The effects of leaving on the other components.
 #[derive(Debug)]
@@ -38,6 +46,8 @@ pub(crate) enum Effect {
     Begun,
     /// Ask the coordinator to let this node leave.
     Ask(RequestId),
+    /// The time to wait for other copies is over.
+    StopWaiting,
     StepDown,
     Halt {
         reason: String,
@@ -49,6 +59,7 @@ impl Leaving {
     /// Returns the number of the first request.
     fn begin(&mut self, now: Time, until: Time) -> RequestId {
         (self.until, self.asked) = (Some(until), Some(now));
+        self.waits_until = Some(now + LONGEST_WAIT_FOR_COPIES);
         self.request()
     }
 
@@ -56,9 +67,8 @@ impl Leaving {
         self.until.is_some()
     }
 
-    /// When the daemon ends at the latest.
-    pub(crate) fn until(&self) -> Option<Time> {
-        self.until
+    pub(crate) fn deadline(&self) -> Option<Time> {
+        self.until.into_iter().chain(self.waits_until).min()
     }
 
     /// The number of the last request. These numbers count down from the highest one, which no
@@ -102,7 +112,8 @@ impl Leaving {
         commands: &Commands,
         out: &mut Outbox<Effect>,
     ) {
-        let Some(until) = self.until() else { return };
+        self.wait_for_copies(view, local, out);
+        let Some(until) = self.until else { return };
 
         // A record without a configuration in force: which groups run here is not known (R14).
         let readable = view.env.config.is_some() || view.record().is_none();
@@ -211,6 +222,26 @@ impl Leaving {
                 peers.for_each(|(name, _)| out.send(name, Message::Farewell));
             }
             out.push(Effect::Halt { reason: "left in order".to_owned(), failed: false });
+        }
+    }
+
+    /// R47: the time for which the coordinator keeps a group here does not count against its stop.
+    fn wait_for_copies(&mut self, view: View<'_>, local: &LocalGroups, out: &mut Outbox<Effect>) {
+        let (Some(limit), now) = (self.waits_until, view.env.now) else { return };
+        let is_kept = view.applied().is_some_and(|applied| {
+            applied.cluster.groups.iter().any(|group| {
+                applied.cluster.has_data_copies(group)
+                    && holder(&applied.record, &group.id) == Some(&view.env.id)
+                    && local.executor().phase(&group.id) == GroupPhase::Running
+            })
+        });
+        if is_kept {
+            self.until = self.until.max(Some(now.min(limit) + longest_stop(view) + MARGIN));
+        }
+
+        if limit <= now {
+            self.waits_until = None;
+            out.push(Effect::StopWaiting);
         }
     }
 

@@ -144,11 +144,21 @@ fn standby(node: &NodeStatus, seen: ProblemInput<'_>) -> ClusterProblem {
 
     let order = seen.background.order("standby", id.as_str());
     let by = order.map_or("an operator", |order| &order.by);
-    let found = ClusterProblem::new(ProblemKind::NodeStandby(id.clone()))
-        .why(format!(
-            "{by} ran `crm standby {id}`, so it takes no groups; that does not end by itself"
-        ))
-        .next(format!("when the work on {id} is done: `crm online {id}`"));
+    let found = ClusterProblem::new(ProblemKind::NodeStandby(id.clone()));
+    let mut groups = seen.status.groups.iter();
+    let found = match groups.find(|group| group.owner.as_ref() == Some(id) && !group.ending) {
+        Some(kept) => found
+            .why(format!(
+                "{by} ran `crm standby {id}`, but it still serves {}: {}",
+                kept.id, kept.reason
+            ))
+            .next(format!("do not switch {id} off yet; `crm online {id}` calls the standby off")),
+        None => found
+            .why(format!(
+                "{by} ran `crm standby {id}`, so it takes no groups; that does not end by itself"
+            ))
+            .next(format!("when the work on {id} is done: `crm online {id}`")),
+    };
     found.node(id).since(order.map(|order| order.at), seen.now)
 }
 

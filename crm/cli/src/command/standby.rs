@@ -11,6 +11,7 @@ use crate::steps::script_result::PreviewResult;
 use crate::steps::wait::{Progress, limit, not_in_maintenance, wait};
 use crm_api::{Exit, formatting};
 use crm_core::data::command::Command;
+use crm_core::data::packet::GroupPhase;
 use crm_core::data::preview::Impact;
 use crm_core::data::status::{GroupStatus, NodeState, Status};
 use crm_core::types::id::{GroupId, NodeId};
@@ -25,7 +26,7 @@ pub(super) fn begin(
     output: &mut Output,
 ) -> Result<Exit, Failure> {
     let is_empty = |status: &Status| {
-        let describe = |group: &GroupStatus| match group.ending || group.data.is_empty() {
+        let describe = |group: &GroupStatus| match group.ending || !has_copies(status, group) {
             true => group.id.to_string(),
             false => format!("{} ({})", group.id, group.reason),
         };
@@ -63,13 +64,20 @@ pub(super) fn begin(
     if waiting.no_wait {
         return done(output, &said);
     }
+
+    let moving = Vec::from_iter(groups_on(&status, id).map(|group| &group.id));
     let mut was_in_standby = false;
-    wait(session, limit(waiting), "`crm status` shows what is left there", |status| {
+    let hint = "do not switch the node off yet; `crm status` shows what is left there, and \
+                `crm stop GROUP` stops a group that no other node can serve";
+    wait(session, limit(waiting), hint, |status| {
         let is_in_standby = status.nodes.iter().any(|node| node.id == *id && node.standby);
         was_in_standby |= is_in_standby;
         match was_in_standby && !is_in_standby {
             true => Progress::Failed(format!("`crm online {id}` has called the standby off")),
-            false => is_empty(status),
+            false => match is_empty(status) {
+                Progress::Done => have_arrived(status, &moving),
+                other => other,
+            },
         }
     })?;
     done(output, &format!("node {id} runs nothing"))
@@ -117,6 +125,26 @@ fn await_redundancy(session: &mut Session, waiting: Waiting) -> Result<(), Failu
             None => Progress::Done,
         }
     })
+}
+
+fn has_copies(status: &Status, group: &GroupStatus) -> bool {
+    let mut managed = status.services.iter().filter(|service| service.managed.is_some());
+    !group.data.is_empty() || managed.any(|service| service.id.as_str() == group.id.as_str())
+}
+
+/// A group with replicated data comes back to the node in standby if it cannot start elsewhere.
+fn have_arrived(status: &Status, groups: &[&GroupId]) -> Progress {
+    let is_under_way = |group: &&GroupStatus| {
+        let has_target = group.verdicts.iter().any(|verdict| verdict.possible);
+        has_copies(status, group)
+            && has_target
+            && !group.stopped_by_operator
+            && group.phase != GroupPhase::Running
+    };
+    match groups.iter().filter_map(|id| find_group(status, id)).find(is_under_way) {
+        Some(group) => Progress::Waiting(format!("{} does not run elsewhere yet", group.id)),
+        None => Progress::Done,
+    }
 }
 
 fn groups_on<'a>(status: &'a Status, id: &'a NodeId) -> impl Iterator<Item = &'a GroupStatus> {

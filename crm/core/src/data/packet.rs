@@ -338,6 +338,9 @@ pub struct Report {
     /// The sender is the first daemon instance since its machine booted.
     #[serde(default)]
     pub is_first_since_boot: bool,
+    /// The sender is shutting down, and still has time to wait for other copies (R47).
+    #[serde(default)]
+    pub waits_for_copies: bool,
 }
 
 impl Report {
@@ -521,7 +524,7 @@ hash_by!(Heartbeat: sent heard epoch stamp obeyed store config coordinator leadi
     serving miswired receiving_you progress witness_store;
     without beat writes report report_seen keys duplicate config_differs counters config_outdated);
 hash_by!(Report: readiness obeyed refuses groups services needs armed leaving eligible failures
-    copies devices_act reboot is_updating is_first_since_boot;
+    copies devices_act reboot is_updating is_first_since_boot waits_for_copies;
     without number reprobed);
 
 impl OtherCopy {

@@ -72,6 +72,8 @@ pub(crate) struct LocalGroups {
     devices_act: Span,
     /// This is the first daemon since the machine booted.
     first_since_boot: bool,
+    /// This node leaves, and still has time to wait for other copies (R47).
+    waits_for_copies: bool,
     /// The coordinator's last list of other nodes' copies of the groups that are granted to this
     /// node (R22). `None` until there is one.
     other_copies: Option<OtherCopies>,
@@ -117,6 +119,7 @@ impl LocalGroups {
             roles: SortedMap::new(),
             devices_act: Span::ZERO,
             first_since_boot,
+            waits_for_copies: false,
             other_copies: None,
             established: SortedMap::new(),
             maintenance_ended: None,

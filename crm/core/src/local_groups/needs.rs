@@ -4,7 +4,7 @@
 //! A service needs neither a grant nor a lease, because copies on several nodes are what it is for.
 
 use super::LocalGroups;
-use super::orders::{ServiceFacts, grant_on, service_want, users_of};
+use super::orders::{ServiceFacts, has_granted_user, service_want, users_of};
 use super::repair_without_quorum::operator_forbids;
 use crate::consensus::View;
 use crate::data::checks::Health;
@@ -138,9 +138,9 @@ impl LocalGroups {
             // Without a coordinator, no node would order the start that follows.
             stops_for_restart: self.stops_for_restart(record, cluster, id, &view.env.id)
                 && view.lease_holds(),
-            is_in_use: self.is_in_use(id, record, cluster)
-                || is_kept_for_a_user(view, id, record, cluster),
-            ignores_standby: self.ignores_standby(view),
+            is_in_use: self.is_in_use(id, record, cluster),
+            ignores_standby: self.ignores_standby(view)
+                || has_granted_user(record, cluster, id, &view.env.id),
         };
         service_want(record, id, &view.env.id, facts)
     }
@@ -224,21 +224,6 @@ fn earlier_names(view: View<'_>) -> Vec<(&GroupId, &GroupId)> {
     let Some((record, cluster)) = view.last_known_state() else { return Vec::new() };
     let services = record.rollouts.keys().filter(|id| cluster.managed_by(id).is_none());
     services.filter_map(|id| Some((id, &record.earlier_definition(id, &view.env.id)?.id))).collect()
-}
-
-/// A group may stay on a node in standby (R33), and is stopped for a moment when it restarts there.
-fn is_kept_for_a_user(
-    view: View<'_>,
-    service: &GroupId,
-    record: &Record,
-    cluster: &Cluster,
-) -> bool {
-    let mut users = cluster.dependents(service.as_str());
-    record.intents.standby.contains(&view.env.id)
-        && !(view.members.is_leaving() || view.fork().is_some())
-        && users.any(|it| {
-            !record.intents.in_maintenance(&it.id) && grant_on(record, it, &view.env.id).is_some()
-        })
 }
 
 fn is_at_rest(phase: GroupPhase) -> bool {

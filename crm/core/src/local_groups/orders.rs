@@ -49,7 +49,8 @@ pub(crate) struct ServiceFacts {
     pub(crate) stops_for_restart: bool,
     /// A group that needs it may run on the node.
     pub(crate) is_in_use: bool,
-    /// R44: the node is in standby only for `crm reboot`, and has to stand in for its peer.
+    /// The node has to serve although it is in standby: it stands in for its peer during
+    /// `crm reboot` (R44), or has the last good copy of a group that needs the service (R47).
     pub(crate) ignores_standby: bool,
 }
 
@@ -62,6 +63,18 @@ pub(crate) fn users_of<'a>(
     let removed = record.retired.values().filter(|it| cluster.group(&it.id).is_none());
     let removed = removed.filter(|it| it.needs.iter().any(|need| need == service.as_str()));
     cluster.dependents(service.as_str()).chain(removed.map(AsRef::as_ref))
+}
+
+/// Whether a group that needs the service is to run on this node.
+pub(crate) fn has_granted_user(
+    record: &Record,
+    cluster: &Cluster,
+    service: &GroupId,
+    node: &NodeId,
+) -> bool {
+    cluster.dependents(service.as_str()).any(|group| {
+        !record.intents.in_maintenance(&group.id) && grant_on(record, group, node).is_some()
+    })
 }
 
 pub(crate) fn service_want(

@@ -105,11 +105,13 @@ pub(super) fn is_banned(view: View<'_>, group: &Group, record: &Record) -> bool 
 pub(super) fn operator_forbids(env: &Env, group: &GroupId, record: &Record) -> bool {
     let intents = &record.intents;
     let is_rebooted = record.reboot.as_ref().is_some_and(|run| run.owns_standby_of(&env.id));
+    // R47: a standby ends the grants, except those of groups that no other node can serve.
+    let is_kept = held_since(env, group, record).is_some();
     intents.stopped.contains(group)
         || intents.cluster_stopped
         || intents.in_maintenance(group)
         || record.awaited_handover(group).is_some()
-        || (intents.standby.contains(&env.id) && !is_rebooted)
+        || (intents.standby.contains(&env.id) && !is_rebooted && !is_kept)
 }
 
 /// An operator may have stopped the group in that record, or confirmed this node dead.

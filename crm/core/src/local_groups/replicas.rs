@@ -218,6 +218,7 @@ impl LocalGroups {
             ledger,
             obeyed: view.applied().map(|_| record.stamp),
             granted,
+            leaves,
             resumes: intents.stops(group)
                 || (!leaves
                     && record.grants.get(group).is_some_and(|it| it.state == GrantState::Held)),

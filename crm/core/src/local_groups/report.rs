@@ -44,6 +44,7 @@ impl LocalGroups {
             reboot: self.reboot.report(view),
             is_updating: self.reboot.is_updating(),
             is_first_since_boot: self.first_since_boot,
+            waits_for_copies: self.waits_for_copies,
         };
         if report == self.report {
             return;

@@ -13,6 +13,11 @@ use crm_collections::{SortedMap, SortedSet};
 use std::sync::Arc;
 
 impl LocalGroups {
+    pub(crate) fn set_waits_for_copies(&mut self, waits: bool) {
+        self.waits_for_copies = waits;
+        self.report_again();
+    }
+
     /// All groups must stop, including dropped ones. A group is held until the groups that start
     /// after it have stopped. A failed stop delays no other group.
     pub(super) fn stop_in_turn(

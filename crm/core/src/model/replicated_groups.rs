@@ -16,6 +16,11 @@ impl Cluster {
         }
     }
 
+    /// Whether the group's data have a copy on each node. This includes PostgreSQL.
+    pub(crate) fn has_data_copies(&self, group: &Group) -> bool {
+        self.managed_by(&group.id).is_some() || self.is_replicated(group)
+    }
+
     pub(crate) fn replicated_groups(&self) -> impl Iterator<Item = &Group> {
         self.groups.iter().filter(|group| self.is_replicated(group))
     }

@@ -306,9 +306,10 @@ impl Route<leaving::Effect> for Node {
         match effect {
             Effect::Begun => {
                 self.base.members.announce_leave();
-                self.local.report_again();
+                self.local.set_waits_for_copies(true);
                 self.local.reconsider();
             }
+            Effect::StopWaiting => self.local.set_waits_for_copies(false),
             Effect::Ask(request) => {
                 let command = Command::Leave { node: self.base.env.id.clone() };
                 self.run(|node, out| {

@@ -178,7 +178,7 @@ impl Node {
             self.local.deadline(&self.base.env),
             self.planner.deadline(self.base.view(), self.commands.has_queued()),
             self.commands.deadline(),
-            self.leaving.until(),
+            self.leaving.deadline(),
         ];
         deadlines.into_iter().flatten().min().map(|at| at.max(self.base.env.now))
     }

@@ -57,16 +57,15 @@ pub(super) fn lasting(facts: &Facts<'_>, group: GroupIndex, node: NodeIndex) -> 
     let here = &facts.nodes[node];
     let refusal = || facts.bad_copy(group, node);
     let group = &facts.groups[group];
-    let is_kept =
-        || group.owned_by() == Some(node) && facts.situation.kept.contains(&group.spec.id);
-    if here.standby && !is_kept() {
+    let is_kept = facts.situation.kept.get(&group.spec.id) == Some(here.id);
+    if here.standby && !is_kept {
         return Some(Obstacle::Standby);
     }
-    if here.leaving {
+    if here.leaving && !is_kept {
         return Some(Obstacle::Leaving);
     }
     if let Some(fault) = facts.situation.to_reboot.get(here.id)
-        && !is_kept()
+        && !is_kept
     {
         return Some(Obstacle::NotEligible { reason: fault.clone() });
     }

@@ -41,9 +41,9 @@ pub struct Situation<'a> {
     /// The nodes that get no group until they have rebooted (R45) or their update has ended (R44),
     /// each with the reason.
     pub to_reboot: &'a SortedMap<NodeId, String>,
-    /// Groups that may stay on an owner that is in standby or needs a reboot, because no other node
-    /// can take them yet (R33, R45).
-    pub kept: &'a SortedSet<GroupId>,
+    /// Groups that may run on a node although it is in standby, leaves or needs a reboot, because
+    /// no other node can take them yet (R45, R47).
+    pub kept: &'a SortedMap<GroupId, NodeId>,
     pub needs: &'a NeedsSituation,
     /// The nodes that are not known to be ready for a group (I11).
     pub unready: &'a SortedMap<GroupId, SortedMap<NodeId, Readiness>>,

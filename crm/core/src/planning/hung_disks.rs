@@ -5,6 +5,7 @@
 //! disk that works. The owner cannot know that, because its reads never reach the other disk.
 
 use super::data_checks::{Purpose, Question};
+use super::last_good_copy::Kept;
 use super::planned_moves::holder;
 use super::{Effect, Planner};
 use crate::consensus::View;
@@ -144,19 +145,19 @@ pub(super) fn nodes_to_reboot(view: View<'_>, local: &LocalGroups) -> SortedMap<
     nodes.collect()
 }
 
-/// The groups that stay on a node that needs a reboot, because they would otherwise be down. Each
-/// comes with that reason.
+/// The groups that stay on a node that needs a reboot, because they would otherwise be down.
 pub(super) fn kept_until_reboot(
     next: &Record,
     to_reboot: &SortedMap<NodeId, String>,
     placement: &Placement,
-) -> SortedMap<GroupId, Reasons> {
+) -> SortedMap<GroupId, Kept> {
     let unplaced = placement.groups.iter().filter(|(_, choice)| choice.node.is_none());
     let kept = unplaced.filter_map(|(id, _)| {
         let owner = holder(next, id).filter(|owner| to_reboot.contains_key(*owner))?;
         let text = format!("it stays on {owner}, which needs a reboot: no other node can run it");
         let may_stay = !next.intents.empties(owner) && !next.intents.stops(id);
-        may_stay.then(|| (id.clone(), Reasons(vec![Reason::Other { text }])))
+        let reason = Reasons(vec![Reason::Other { text }]);
+        may_stay.then(|| (id.clone(), Kept { node: owner.clone(), reason }))
     });
     kept.collect()
 }

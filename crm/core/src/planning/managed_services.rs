@@ -27,6 +27,8 @@ const KNOWS_PUBLISHED: u8 = 5;
 const KNOWS_INTERRUPTIONS: u8 = 6;
 /// The protocol version that knows [`Ledger::data_positions`] and [`CopyReport::republished`].
 const KNOWS_DATA_POSITIONS: u8 = 7;
+/// The protocol version that knows [`Ledger::shutdown_point`].
+const KNOWS_SHUTDOWN_POINT: u8 = 8;
 
 pub(super) type Situations = SortedMap<NodeId, NodeSituation>;
 /// The online nodes of a service, each with its last report.
@@ -83,6 +85,9 @@ pub(super) fn elect_primaries(
                 note_interruptions(ledger, |node| *copies.get(node)?, next.stamp);
             }
             note_primary_stop(next, service, &copies);
+        }
+        if view.all_understand(KNOWS_SHUTDOWN_POINT) {
+            note_shutdown_point(next, service, &copies);
         }
         notices.extend(reported.unwrap_or_default());
         events.extend(notices.into_iter().map(|data| Event::from(data).group(&service.group_id())));
@@ -228,6 +233,24 @@ fn note_primary_stop(next: &mut Record, service: &Service, copies: &Copies<'_>) 
     }
 }
 
+/// Records where the log of a primary ends whose node leaves, because its report leaves with it.
+fn note_shutdown_point(next: &mut Record, service: &Service, copies: &Copies<'_>) {
+    let Some(ledger) = next.ledgers.get_mut(&service.id) else { return };
+    let stop_ordered = match next.grants.get(&service.group_id()) {
+        Some(grant) => (grant.state == GrantState::Ending).then_some(grant.since),
+        None => ledger.vacant,
+    };
+    let Some(primary) = copies.get(&ledger.primary).copied().flatten() else { return };
+    if stop_ordered.is_none_or(|ordered| primary.under < ordered) {
+        return;
+    }
+
+    let is_final = primary.server == Server::Stopped
+        && ledger.defect(primary).is_none()
+        && next.intents.leaving.contains(&ledger.primary);
+    ledger.shutdown_point = primary.shutdown_point().filter(|_| is_final);
+}
+
 /// R29: records the position for which a standby has just been chosen. Its node confirms that
 /// position before the promotion. An incomplete last record does not count, because an ordinary
 /// restart may discard it.
@@ -268,6 +291,7 @@ pub(super) fn note_grants(next: &mut Record, cluster: &Cluster) {
         };
         ledger.vacant = None;
         ledger.failing_back &= grant.state != GrantState::Held;
+        ledger.shutdown_point.take_if(|_| grant.state == GrantState::Held);
         // Until the primary serves, the check of its data position needs to know of a clean stop.
         let is_checked = !ledger.data_positions.is_empty();
         if grant.state == GrantState::Held && !is_checked {

@@ -15,6 +15,7 @@ mod groups_under_way;
 mod guards;
 mod handovers;
 mod hung_disks;
+mod last_good_copy;
 mod last_ran;
 pub(crate) mod managed_services;
 mod move_checks;
@@ -32,6 +33,7 @@ pub(crate) mod rolling_restart;
 pub(crate) mod rollout;
 mod second_copies;
 mod shared_faults;
+mod shutdown_wait;
 mod stale_copies;
 mod stop_proof;
 mod switchovers;
@@ -93,8 +95,10 @@ pub(crate) struct Planner {
     needs: NeedTimers,
     data_checks: DataChecks,
     move_checks: DataChecks,
-    /// The position that a successor must receive before a primary leaves a node in standby.
+    /// The position that a successor must receive before a primary leaves an emptied node.
     switchovers: SortedMap<GroupId, Position>,
+    last_good_copies: last_good_copy::LastGoodCopies,
+    shutdown_waits: shutdown_wait::ShutdownWaits,
     replica_lag: replica_lag::ReplicaLag,
     hung_disks: hung_disks::HungDisks,
     revision: RevisionWatch,
@@ -123,7 +127,7 @@ pub(crate) struct Planner {
 // The placement is derived from the other fields, and the decisions are only displayed.
 hash_by!(Planner: dirty plan_at failing_since waiting needs data_checks retries tolerated rollouts
     passed_trials awaits_groups_until redefined instructed move_checks
-    revision reboot switchovers replica_lag hung_disks;
+    revision reboot switchovers last_good_copies shutdown_waits replica_lag hung_disks;
     without placement inputs given_up decisions move_log is_dry_run);
 
 /// The effects of planning on the other components.
@@ -154,6 +158,8 @@ impl Planner {
             data_checks: DataChecks::new(epoch),
             move_checks: DataChecks::new(epoch),
             switchovers: SortedMap::new(),
+            last_good_copies: Default::default(),
+            shutdown_waits: Default::default(),
             replica_lag: Default::default(),
             hung_disks: Default::default(),
             revision: RevisionWatch::default(),

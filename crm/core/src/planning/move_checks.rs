@@ -129,8 +129,8 @@ pub(super) fn delay_moves(
     let mut kept = SortedSet::new();
     for (group, reason) in delays {
         let owner = next.owner(&group);
-        // In a standby, the followers have nowhere to go until their primary has moved.
-        let mut tied = if owner.is_some_and(|owner| next.intents.standby.contains(owner)) {
+        // On an emptied node, the followers have nowhere to go until their primary has moved.
+        let mut tied = if owner.is_some_and(|owner| next.intents.empties(owner)) {
             cluster.tied_to_with_followers(&group)
         } else {
             cluster.tied_to(&group)

@@ -3,9 +3,10 @@
 use super::data_checks::Question;
 use super::handovers::held_up;
 use super::hung_disks::{kept_until_reboot, nodes_to_reboot};
+use super::last_good_copy::Kept;
 use super::managed_services::elect_primaries;
 use super::move_checks::delay_moves;
-use super::stale_copies::kept_in_standby;
+use super::planned_moves::Scene;
 use super::stop_proof::{MayRun, may_run};
 use super::watchdog_proof::is_proved_reset;
 use super::{Effect, Planner};
@@ -35,7 +36,7 @@ pub(crate) struct Survey {
     elections: SortedMap<GroupId, Election>,
     hindered: SortedMap<GroupId, Hindered>,
     needs: NeedsSituation,
-    to_reboot: SortedMap<NodeId, String>,
+    pub(super) to_reboot: SortedMap<NodeId, String>,
     questions: Vec<Question>,
 }
 
@@ -52,7 +53,7 @@ pub(super) struct Inputs {
     retried: SortedMap<GroupId, SortedSet<NodeId>>,
     restarting: SortedSet<GroupId>,
     to_reboot: SortedMap<NodeId, String>,
-    kept: SortedSet<GroupId>,
+    kept: SortedMap<GroupId, NodeId>,
     needs: NeedsSituation,
     unready: SortedMap<GroupId, SortedMap<NodeId, Readiness>>,
     roles: SortedMap<ServiceId, SortedMap<NodeId, String>>,
@@ -148,20 +149,11 @@ impl Planner {
             inputs.eligible.entry((*group).clone()).or_default().insert((*node).clone(), assumed);
         }
 
-        let mut placement = place(&inputs.situation(next, cluster, &self.placement.steps));
-        let mut kept = kept_until_reboot(next, &survey.to_reboot, &placement);
-        kept.extend(kept_in_standby(view, local, next, cluster, &survey.nodes, &placement));
-        if !kept.is_empty() {
-            inputs.kept = kept.keys().cloned().collect();
-            placement = place(&inputs.situation(next, cluster, &self.placement.steps));
-            for (id, reason) in kept {
-                if let Some(choice) = placement.groups.get_mut(&id)
-                    && choice.node.as_ref() == next.owner(&id)
-                {
-                    choice.reason = reason;
-                }
-            }
-        }
+        let scene = Scene { view, local, cluster };
+        self.shutdown_waits.update(scene, next);
+        self.plan_again_at(self.shutdown_waits.next_due());
+        let mut placement = self.place_with_kept_groups(scene, next, survey, &mut inputs);
+        self.shutdown_waits.log_waits(&inputs.kept, out);
         self.inputs = Some(Arc::new(inputs));
 
         for (group, choice) in &mut placement.groups {
@@ -179,14 +171,43 @@ impl Planner {
         self.time_failbacks(view.env, cluster, &survey.needs, &placement);
 
         let of_disks = self.find_successors(view, local, next, cluster, &placement, out);
-        let (of_moves, mut delays) =
-            self.unconfirmed_moves(view, local, next, &survey.nodes, &placement);
-        delays.extend(self.unconfirmed_switchovers(view, local, next, cluster, &placement));
+        let (of_moves, mut delays) = self.unconfirmed_moves(scene, next, &survey.nodes, &placement);
+        delays.extend(self.unconfirmed_switchovers(scene, next, &placement));
         delays.extend(self.check_own_moves(view, local, next, cluster, &placement, out));
         delay_moves(view, local, next, cluster, delays, &mut placement);
 
         let questions = [survey.questions.clone(), of_disks, of_moves].concat();
         self.request_data_checks(view.env, questions, out);
+        placement
+    }
+
+    /// Places the groups. If that would leave one down only because its node is to be emptied, the
+    /// groups are placed again, and that one may stay.
+    fn place_with_kept_groups(
+        &mut self,
+        scene: Scene<'_>,
+        next: &Record,
+        survey: &Survey,
+        inputs: &mut Inputs,
+    ) -> Placement {
+        let (cluster, steps) = (scene.cluster, &self.placement.steps);
+        let first = place(&inputs.situation(next, cluster, steps));
+        let mut kept = kept_until_reboot(next, &survey.to_reboot, &first);
+        let shutdowns = &self.shutdown_waits;
+        kept.extend(self.last_good_copies.kept_groups(scene, next, survey, shutdowns, &first));
+        if kept.is_empty() {
+            return first;
+        }
+
+        inputs.kept = kept.iter().map(|(id, kept)| (id.clone(), kept.node.clone())).collect();
+        let mut placement = place(&inputs.situation(next, cluster, steps));
+        for (id, Kept { node, reason }) in kept {
+            if let Some(choice) = placement.groups.get_mut(&id)
+                && choice.node == Some(node)
+            {
+                choice.reason = reason;
+            }
+        }
         placement
     }
 
@@ -255,7 +276,7 @@ impl Planner {
             hindered: survey.hindered.clone(),
             retried: self.retried(view.env.now),
             to_reboot: survey.to_reboot.clone(),
-            kept: SortedSet::new(),
+            kept: SortedMap::new(),
             needs: survey.needs.clone(),
             unready,
             roles,

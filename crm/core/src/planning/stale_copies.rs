@@ -2,22 +2,21 @@
 //! and delays a planned move until the owner has confirmed that the target has every write.
 
 use super::data_checks::{Purpose, Question};
+use super::last_good_copy::stays_for_copy;
 use super::move_checks::{Delay, serving_node};
-use super::switchovers::{future_successor, stays_for_standby};
+use super::planned_moves::Scene;
 use super::{Effect, Planner};
 use crate::consensus::View;
 use crate::data::data_report::{DataReport, PeerCopy};
-use crate::data::packet::GroupPhase;
-use crate::data::record::{GrantState, Record};
+use crate::data::record::Record;
 use crate::data::stale_mark::MarkKind;
 use crate::data::status::event::EventData;
-use crate::data::status::{Obstacle, Reason, Reasons};
 use crate::env::Env;
 use crate::local_groups::LocalGroups;
-use crate::model::{Cluster, Group};
+use crate::model::Cluster;
 use crate::outbox::Outbox;
-use crate::placement::{Choice, NodeSituation, Placement};
-use crate::types::id::{GroupId, NodeId};
+use crate::placement::{NodeSituation, Placement};
+use crate::types::id::NodeId;
 use crm_collections::{SortedMap, SortedSet};
 
 impl Planner {
@@ -64,12 +63,12 @@ impl Planner {
     /// The checks that the wanted moves need, and the moves that are not known to lose nothing.
     pub(super) fn unconfirmed_moves(
         &self,
-        view: View<'_>,
-        local: &LocalGroups,
+        scene: Scene<'_>,
         next: &Record,
         nodes: &SortedMap<NodeId, NodeSituation>,
         placement: &Placement,
     ) -> (Vec<Question>, Vec<Delay>) {
+        let Scene { view, local, .. } = scene;
         let (mut questions, mut delayed) = (Vec::new(), Vec::new());
         for (group, choice) in &placement.groups {
             let Some(owner) = serving_node(view, local, next, group) else { continue };
@@ -84,8 +83,9 @@ impl Planner {
             if let Some(to) = &choice.node {
                 let purpose = Purpose::Move { to: to.clone() };
                 let question = Question { asked: owner.clone(), group: group.clone(), purpose };
-                if !(self.is_answered(&question, data) && data.is_current(to)) {
-                    delayed.push((group.clone(), stays_for_copy(owner, group, to)));
+                let is_confirmed = self.is_answered(&question, data) && data.is_current(to);
+                if !is_confirmed && !self.shutdown_waits.has_given_up(group, to) {
+                    delayed.push((group.clone(), stays_for_copy(scene, owner, group, to)));
                 }
                 questions.push(question);
             }
@@ -119,62 +119,6 @@ impl Planner {
     }
 }
 
-/// The groups that stay on an owner in standby, because only a resync or a standby that has to
-/// catch up stands in the way of their move. Each comes with that reason.
-pub(super) fn kept_in_standby(
-    view: View<'_>,
-    local: &LocalGroups,
-    next: &Record,
-    cluster: &Cluster,
-    nodes: &SortedMap<NodeId, NodeSituation>,
-    placement: &Placement,
-) -> SortedMap<GroupId, Reasons> {
-    let owner_in_standby = |id: &GroupId| {
-        let grant = next.grants.get(id).filter(|grant| grant.state == GrantState::Held)?;
-        // A node in standby starts no service for it.
-        let needs = &local.last_report(view, &grant.owner)?.needs;
-        let is_missing = |need: &String| {
-            needs.get(need).is_some_and(|report| report.phase == Some(GroupPhase::Stopped))
-                && !next.intents.stopped.contains(&GroupId::new(need))
-        };
-        if cluster.group(id)?.needs.iter().any(is_missing) {
-            return None;
-        }
-
-        let is_online = nodes.get(&grant.owner) == Some(&NodeSituation::Online);
-        (is_online && next.intents.standby.contains(&grant.owner) && !next.intents.stops(id))
-            .then_some(&grant.owner)
-    };
-
-    let mut kept = SortedMap::new();
-    for (id, choice) in placement.groups.iter().filter(|(_, choice)| choice.node.is_none()) {
-        let Some((owner, group)) = owner_in_standby(id).zip(cluster.group(id)) else { continue };
-        let reason = match cluster.managed_by(id) {
-            Some(service) => future_successor(service, choice)
-                .filter(|to| group.may_run_on(to))
-                .map(|to| stays_for_standby(owner, id, to)),
-            None => local
-                .data_of(view, owner, id)
-                .and_then(|data| lacks_only_data(group, choice, data))
-                .map(|to| stays_for_copy(owner, id, to)),
-        };
-        let Some(reason) = reason else { continue };
-
-        let staying = cluster.tied_to_with_followers(id);
-        for tied in staying.into_iter().filter(|tied| owner_in_standby(tied) == Some(owner)) {
-            kept.entry(tied.clone()).or_insert_with(|| reason.clone());
-        }
-    }
-    kept
-}
-
-fn stays_for_copy(owner: &NodeId, group: &GroupId, to: &NodeId) -> Reasons {
-    let text = format!(
-        "it stays on {owner} until the copy of {group} on {to} is confirmed to be up to date"
-    );
-    Reasons(vec![Reason::Other { text }])
-}
-
 /// Only the owner marks other copies, and only while its own has no mark. So one copy always
 /// stays unmarked.
 pub(super) fn mark_stale_copies(
@@ -201,20 +145,4 @@ pub(super) fn mark_stale_copies(
         next.mark(&group, &node, MarkKind::Behind, &reason);
         out.event(EventData::CopyStale { group, node, owner });
     }
-}
-
-/// A node that could take the group over once its copy is up to date.
-fn lacks_only_data<'a>(group: &Group, choice: &'a Choice, data: &DataReport) -> Option<&'a NodeId> {
-    use Obstacle::{Banned, EligibilityNotReported, EligibilityUnknown, NotEligible};
-    for exclusion in choice.verdicts.iter().filter_map(|verdict| verdict.exclusion.as_ref()) {
-        let node = &exclusion.node;
-        let is_about_data = matches!(
-            exclusion.obstacle,
-            Banned { .. } | NotEligible { .. } | EligibilityUnknown { .. } | EligibilityNotReported
-        );
-        if is_about_data && group.may_run_on(node) && data.peers.contains_key(node) {
-            return Some(node);
-        }
-    }
-    None
 }

@@ -11,7 +11,9 @@ use crate::data::record::{GrantState, Record};
 use crate::data::status::{NeedReport, NeedState};
 use crate::execution::{GroupOrders, Present, Want};
 use crate::local_groups::known_groups::groups_of;
-use crate::local_groups::orders::{Permission, ServiceFacts, group_want, service_want, users_of};
+use crate::local_groups::orders::{
+    Permission, ServiceFacts, group_want, has_granted_user, service_want, users_of,
+};
 use crate::model::{Cluster, Group};
 use crate::types::id::{GroupId, NodeId, ServiceId};
 use crm_collections::{SortedMap, SortedSet};
@@ -413,7 +415,7 @@ impl IdealNode {
             is_removed: !cluster.has_service_on(id, &self.id),
             stops_for_restart: intents.rolling.get(id).is_some_and(|it| it.stops(&self.id)),
             is_in_use: !users.is_empty(),
-            ignores_standby: false,
+            ignores_standby: has_granted_user(record, cluster, id, &self.id),
         };
         let orders = GroupOrders {
             want: service_want(record, id, &self.id, facts),

@@ -3,12 +3,13 @@
 //! The role never passes from one node to another in one record. First the old primary's grant ends
 //! with a proof. Then every node reads its position anew, and the coordinator compares them.
 //!
-//! The rule does not depend on why the role moves. A standby needs its entry in the ledger
-//! (`recorded`), and a working server that is not known to lack writes (`promotable`). If no
-//! standby qualifies, only the previous primary is eligible.
+//! The rule does not depend on why the role moves. A standby needs a working server that is not
+//! known to lack writes (`promotable`). It also needs its entry in the ledger (`recorded`), or the
+//! last record of the stopped primary (`has_all_writes`). If no standby qualifies, only the
+//! previous primary is eligible.
 
 use crate::data::packet::Eligibility;
-use crate::data::replication::{CopyReport, Data, Position, Server};
+use crate::data::replication::{CopyReport, Data, LogPoint, Position, Server};
 use crate::data::replication::{Ledger, SyncState};
 use crate::model::{Service, SyncMode};
 use crate::rules::Rule;
@@ -244,13 +245,7 @@ impl Candidates<'_> {
                 "its log ends at {log}, but {missing} was acknowledged in its name"
             ));
         }
-        let has_shutdown = old.is_some_and(|old| {
-            self.primary_defect().is_none()
-                && self.ledger.standbys.contains_key(node)
-                && old.timeline == copy.timeline
-                && old.stopped_at.is_some_and(|last| copy.position > Some(last))
-        });
-        if has_shutdown || !Rule::InSyncIsRecorded.holds() {
+        if self.has_all_writes(node, copy, old) || !Rule::InSyncIsRecorded.holds() {
             return Ok(position);
         }
         if self.ledger.quorum.is_some() && Rule::HoldersAreConsulted.holds() {
@@ -264,5 +259,25 @@ impl Candidates<'_> {
             return Err(format!("it may lack commits that node {} has", self.ledger.primary));
         }
         Ok(position)
+    }
+
+    /// Whether the standby has the last record of a primary that has stopped cleanly. It then needs
+    /// no entry in the ledger.
+    fn has_all_writes(&self, node: &NodeId, copy: &CopyReport, old: Option<&CopyReport>) -> bool {
+        let end = match old {
+            Some(old) => old.shutdown_point().filter(|_| self.primary_defect().is_none()),
+            None => self.ledger.shutdown_point,
+        };
+        let has_reached = |end: LogPoint| {
+            let log = copy.position.map(|position| copy.point(position));
+            log.is_some_and(|log| log.timeline == end.timeline && log.contains(&end))
+        };
+
+        // The positions of a copy that has to be replaced belong to another history.
+        let has_diverged =
+            self.ledger.renew.contains_key(node) || self.ledger.has_fallen_back(node, copy);
+        let is_excluded =
+            self.service.sync != SyncMode::Off && self.service.policy.asynchronous.contains(node);
+        end.is_some_and(has_reached) && !has_diverged && !is_excluded
     }
 }

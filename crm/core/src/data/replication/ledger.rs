@@ -75,6 +75,9 @@ pub struct Ledger {
     pub restart_run: Option<Box<RestartRun>>,
     /// The data position for which the cluster has chosen this primary, until it has opened.
     pub chosen_position: Option<u64>,
+    /// Where the log ends of a primary that has stopped cleanly, and whose node has left. A standby
+    /// that has reached this point has everything.
+    pub shutdown_point: Option<LogPoint>,
 }
 
 /// One promotion: which node wrote this timeline, and where the timeline left the one before.
@@ -213,7 +216,7 @@ impl Ledger {
     /// The data on `node` count from now on. Every standby has to catch up with them anew.
     pub(crate) fn hand_to(&mut self, node: &NodeId, service: &Service, since: Stamp) {
         self.former = Some(std::mem::replace(&mut self.primary, node.clone()));
-        (self.opened, self.published) = (false, None);
+        (self.opened, self.published, self.shutdown_point) = (false, None, None);
         let acknowledged = self.progress.take().and_then(|mut old| old.acknowledged.remove(node));
         self.progress = acknowledged.map(|written| Progress::new(since, written));
         self.renew.remove(node);

@@ -49,6 +49,8 @@ pub(crate) struct Orders<'a> {
     pub(crate) granted: bool,
     /// No other node takes the role if it stops here, as in a restart or an operator's stop.
     pub(crate) resumes: bool,
+    /// This node shuts down.
+    pub(crate) leaves: bool,
     /// The executor's view of the role here.
     pub(crate) phase: GroupPhase,
     pub(crate) may_start: bool,

@@ -30,7 +30,7 @@ impl ReplicaController {
         let done =
             result.outcome == OpOutcome::Done || (stops && result.outcome == OpOutcome::NotRunning);
         let reads_final_position =
-            stops && done && self.service.sync == SyncMode::Off && self.server() != Server::Stopped;
+            stops && done && self.successor_needs_end(orders) && self.server() != Server::Stopped;
         (self.stale, self.pause, self.stalled, self.silence) = (true, EAGER, None, None);
         match call.action {
             Action::Start if done && call.asked && !call.cancelled => {
@@ -75,6 +75,15 @@ impl ReplicaController {
             (false, true) => {}
             (false, false) => self.tried(orders, call.action, (!done).then(|| why_failed(&result))),
         }
+    }
+
+    /// Whether the choice of a successor may depend on where the primary's log ends. A node that
+    /// leaves cannot report that later.
+    fn successor_needs_end(&self, orders: &Orders<'_>) -> bool {
+        let is_in_sync =
+            |node| orders.ledger.and_then(|it| it.standing(node)) == Some(SyncState::InSync);
+        let mut others = self.service.nodes.iter().filter(|node| *node != orders.own);
+        self.service.sync == SyncMode::Off || (orders.leaves && !others.all(is_in_sync))
     }
 
     /// A call of the controller's own has ended. A start counts as a try until the standby streams,

@@ -41,6 +41,7 @@ impl Standby {
             ledger: Some(&self.ledger),
             obeyed: Some(self.obeyed),
             granted: false,
+            leaves: false,
             resumes: false,
             phase: GroupPhase::Stopped,
             may_start: true,

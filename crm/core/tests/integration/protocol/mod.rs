@@ -25,6 +25,7 @@ mod founded_twice;
 mod handover;
 mod heartbeat_reply;
 mod hung_disks;
+mod last_good_copy;
 mod late_return;
 mod leaving;
 mod maintenance;

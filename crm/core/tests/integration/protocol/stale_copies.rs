@@ -126,8 +126,8 @@ fn r33_a_group_returns_if_the_target_falls_behind_during_the_stop() {
 }
 
 #[test]
-fn r33_standby_waits_for_the_resync_but_a_stop_and_a_shutdown_do_not() {
-    for end in ["resync", "stop", "shutdown"] {
+fn r33_standby_waits_for_the_resync_but_a_stop_does_not() {
+    for end in ["resync", "stop"] {
         let mut lab = pair("a", "b");
         set(&mut lab, "a", "peers", "peer=behind");
         ask(&mut lab, "a", 1, Command::Standby { node: "a".into() });
@@ -136,8 +136,7 @@ fn r33_standby_waits_for_the_resync_but_a_stop_and_a_shutdown_do_not() {
 
         match end {
             "resync" => set(&mut lab, "a", "peers", "peer=current"),
-            "stop" => ask(&mut lab, "a", 2, Command::Stop { group: "db".into() }),
-            _ => lab.handle(&"a".into(), Input::Shutdown { how: Shutdown::Leave }),
+            _ => ask(&mut lab, "a", 2, Command::Stop { group: "db".into() }),
         }
         lab.run(Span::secs(15));
         assert_eq!(

@@ -359,6 +359,9 @@ events! {
             went back in time";
     Info "copy-current" CopyCurrent { group: GroupId, node: NodeId }
         => "the copy of group {group} on {node} is up to date again";
+    Info "shutdown-waits" ShutdownWaits { group: GroupId, node: NodeId, owner: NodeId }
+        => "the shutdown of {owner} waits for up to 4 minutes while the copy of {group} on {node} \
+            catches up; `crm stop {group}` ends the wait";
     Warning "degraded" Degraded { group: GroupId, resource: ResourceId, message: String }
         => "{message}";
     Info "degraded-over" DegradedOver { group: GroupId, resource: ResourceId, message: String }

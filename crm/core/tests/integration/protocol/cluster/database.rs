@@ -20,6 +20,10 @@ pub(crate) struct Database {
     /// How often the server was started.
     pub(crate) starts: u32,
     pub(crate) end: Option<&'static str>,
+    /// What the primary knows this standby to have.
+    pub(crate) flushed: Option<&'static str>,
+    /// The last record of a primary that has stopped cleanly.
+    pub(crate) last_record: Option<&'static str>,
     /// The system identifier, if a test has changed it.
     pub(crate) system: Option<&'static str>,
 }
@@ -75,7 +79,8 @@ impl Lab {
             self.machines[node].database.follows.as_ref().filter(|from| runs(node) && runs(from))
         };
         let standbys = self.machines.keys().filter(|node| source(node) == Some(name));
-        let standbys: Vec<_> = standbys.map(|node| format!("{node}={POSITION}")).collect();
+        let flushed = |node: &NodeId| self.machines[node].database.flushed.unwrap_or(POSITION);
+        let standbys: Vec<_> = standbys.map(|node| format!("{node}={}", flushed(node))).collect();
         let awaits: Vec<_> = database.awaits.iter().map(NodeId::as_str).collect();
         let attributes = [
             ("data", if database.follows.is_some() { "standby" } else { "primary" }),
@@ -84,6 +89,7 @@ impl Lab {
             ("settings", "checked"),
             ("position", database.end.unwrap_or(POSITION)),
             ("end", database.end.unwrap_or(POSITION)),
+            ("stopped_at", database.last_record.filter(|_| !runs(name)).unwrap_or_default()),
             ("streams", if source(name).is_some() { "yes" } else { "no" }),
             ("standbys", &standbys.join(" ")),
             ("awaits", &awaits.join(" ")),
