@@ -208,7 +208,7 @@ imports() {
 
 replicas() {
     namespaces_packages
-    need resource-agents /usr/lib/ocf/resource.d/heartbeat redis-server redis-server mariadb-server mariadbd nftables nft
+    need resource-agents /usr/lib/ocf/resource.d/heartbeat redis-server redis-server mariadb-server mariadbd nftables nft tini tini
     CRM_MYSQLD=$(conda_program mysql-server 8.0 mysqld)
     export CRM_MYSQLD
     use_optimised_program
@@ -229,6 +229,7 @@ postgresql() {
     for version in 13 14 15 16 17 18; do part "version-$version" tests/postgresql-versions "$version"; done
     part procedures nodes --ignored --nocapture postgresql::procedures postgresql::large
     part soak nodes --ignored --nocapture postgresql::served::i8_soak
+    part ordinary-days nodes --ignored --nocapture postgresql::ordinary_days::
 }
 
 stores() {

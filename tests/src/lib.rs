@@ -6,6 +6,7 @@ pub mod machines;
 #[cfg(test)]
 mod manual;
 pub mod namespaces;
+pub mod ordinary_days;
 pub mod postgresql;
 pub mod proxy_pair;
 pub mod random;

@@ -10,6 +10,7 @@ mod busy_filesystem;
 mod causes;
 mod clones;
 mod database;
+mod database_site;
 mod drbd_tiebreaker;
 mod durable_commands;
 mod faulty_agents;

@@ -6,6 +6,7 @@
 
 mod inject;
 mod judge;
+mod ordinary_days;
 mod plan;
 mod repair;
 

@@ -7,6 +7,7 @@ mod failover;
 mod large;
 mod loss;
 mod operator;
+mod ordinary_days;
 mod procedures;
 mod restores;
 mod served;

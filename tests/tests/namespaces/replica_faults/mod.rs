@@ -8,6 +8,7 @@
 //! - A copy that was wiped or restored from a backup costs no row that the other one has shown.
 //! - While the status is clean, both copies have the same rows.
 
+mod ordinary_days;
 mod servers;
 mod writer;
 

@@ -94,7 +94,7 @@ impl Kind {
         }
     }
 
-    fn either<T>(self, mariadb: T, redis: T) -> T {
+    pub(super) fn either<T>(self, mariadb: T, redis: T) -> T {
         if self == Kind::Mariadb { mariadb } else { redis }
     }
 
@@ -106,13 +106,17 @@ impl Kind {
         self.either("mariadbd", "redis-server")
     }
 
-    /// Runs commands on a node's server, one on each line.
-    pub(super) fn ask(self, lab: &Laboratory, node: &str, commands: &str) -> Option<String> {
-        let client = self.either(
+    /// The command that connects to the server of the node on which it runs.
+    pub(super) fn client(self) -> &'static str {
+        self.either(
             "mariadb --no-defaults -N -S /run/lock/mysqld/socket",
             "env REDISCLI_AUTH=secret redis-cli -s /run/lock/redis/redis.sock",
-        );
-        let script = format!("echo '{commands}' | timeout 20 {client}");
+        )
+    }
+
+    /// Runs commands on a node's server, one on each line.
+    pub(super) fn ask(self, lab: &Laboratory, node: &str, commands: &str) -> Option<String> {
+        let script = format!("echo '{commands}' | timeout 20 {}", self.client());
         let done = lab.node(node).try_run("sh", &["-c", &script])?;
         (done.code == 0 && done.stderr.is_empty()).then_some(done.stdout)
     }

@@ -5,7 +5,7 @@ use super::servers::Kind;
 use crate::support::WEB;
 use crm_collections::SortedSet;
 use crm_tests::namespaces::{Laboratory, in_network_of};
-use std::io::{BufRead, BufReader, Read, Write};
+use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -25,8 +25,8 @@ impl Writer {
             while let Some(acknowledged) = acknowledged.upgrade() {
                 number += 1;
                 connection = connection
-                    .or_else(|| connect(kind))
-                    .filter(|it| write(kind, it, number).is_some());
+                    .or_else(|| connect(kind).ok())
+                    .filter(|it| write(kind, it, number).is_ok());
                 acknowledged.lock().expect("the rows").extend(connection.as_ref().map(|_| number));
                 std::thread::sleep(PAUSE);
             }
@@ -44,10 +44,10 @@ impl Writer {
     }
 }
 
-fn connect(kind: Kind) -> Option<TcpStream> {
-    let address = SocketAddr::new(WEB.parse().ok()?, kind.port());
-    let stream = TcpStream::connect_timeout(&address, TIMEOUT).ok()?;
-    stream.set_read_timeout(Some(TIMEOUT)).ok()?;
+pub(super) fn connect(kind: Kind) -> io::Result<TcpStream> {
+    let address = SocketAddr::new(WEB.parse().map_err(io::Error::other)?, kind.port());
+    let stream = TcpStream::connect_timeout(&address, TIMEOUT)?;
+    stream.set_read_timeout(Some(TIMEOUT))?;
     match kind {
         Kind::Redis => redis_request(&stream, "AUTH secret", "+OK")?,
         Kind::Mariadb => {
@@ -57,10 +57,10 @@ fn connect(kind: Kind) -> Option<TcpStream> {
             mysql_request(&stream, 1, &login)?;
         }
     }
-    Some(stream)
+    Ok(stream)
 }
 
-fn write(kind: Kind, stream: &TcpStream, number: u64) -> Option<()> {
+pub(super) fn write(kind: Kind, stream: &TcpStream, number: u64) -> io::Result<()> {
     match kind {
         Kind::Redis => redis_request(stream, &format!("SADD orders {number}"), ":1"),
         // A replica that has crashed may apply its last transaction twice.
@@ -72,20 +72,26 @@ fn write(kind: Kind, stream: &TcpStream, number: u64) -> Option<()> {
     }
 }
 
-fn redis_request(mut stream: &TcpStream, command: &str, expected: &str) -> Option<()> {
-    stream.write_all(format!("{command}\r\n").as_bytes()).ok()?;
-    (BufReader::new(stream).lines().next()?.ok()? == expected).then_some(())
+fn redis_request(mut stream: &TcpStream, command: &str, expected: &str) -> io::Result<()> {
+    stream.write_all(format!("{command}\r\n").as_bytes())?;
+    let mut answer = String::new();
+    BufReader::new(stream).read_line(&mut answer)?;
+    if answer.trim_end() == expected { Ok(()) } else { Err(io::Error::other(answer)) }
 }
 
 /// Succeeds if the server answers with OK.
-fn mysql_request(mut stream: &TcpStream, sequence: u8, body: &[u8]) -> Option<()> {
-    stream.write_all(&[&[u8::try_from(body.len()).ok()?, 0, 0, sequence], body].concat()).ok()?;
-    (mysql_packet(stream)?.first() == Some(&0)).then_some(())
+fn mysql_request(mut stream: &TcpStream, sequence: u8, body: &[u8]) -> io::Result<()> {
+    let length = u8::try_from(body.len()).map_err(io::Error::other)?;
+    stream.write_all(&[&[length, 0, 0, sequence], body].concat())?;
+    match mysql_packet(stream)?.as_slice() {
+        [0, ..] => Ok(()),
+        answer => Err(io::Error::other(String::from_utf8_lossy(answer))),
+    }
 }
 
-fn mysql_packet(mut stream: &TcpStream) -> Option<Vec<u8>> {
+fn mysql_packet(mut stream: &TcpStream) -> io::Result<Vec<u8>> {
     let mut header = [0; 4];
-    stream.read_exact(&mut header).ok()?;
+    stream.read_exact(&mut header)?;
     let mut body = vec![0; u16::from_le_bytes([header[0], header[1]]).into()];
-    stream.read_exact(&mut body).ok().map(|()| body)
+    stream.read_exact(&mut body).map(|()| body)
 }

@@ -1,0 +1,139 @@
+use super::*;
+
+const ALPHA: usize = 0;
+const BETA: usize = 1;
+const SECOND: Duration = Duration::from_secs(1);
+
+/// A whole pair in which alpha serves. Each event takes a second.
+struct Story {
+    judge: Judge,
+    now: Instant,
+    copies: [SortedSet<u64>; 2],
+    rows: u64,
+}
+
+impl Story {
+    fn new() -> Story {
+        let (detection, initdead, resources) = (SECOND * 5, SECOND * 10, SECOND * 20);
+        let (times, now) = (Times { detection, initdead, resources, poll: SECOND }, Instant::now());
+        let judge = Judge::new(times, false, now);
+        let mut story = Story { judge, now, copies: Default::default(), rows: 0 };
+        assert_eq!(story.write(ALPHA, "first", &[ALPHA, BETA]), None);
+        story.judge.set_whole(true);
+        story
+    }
+
+    fn write(&mut self, node: usize, instance: &str, copies: &[usize]) -> Option<Failure> {
+        self.now += SECOND;
+        self.rows += 1;
+        copies.iter().for_each(|copy| _ = self.copies[*copy].insert(self.rows));
+        let instance = instance.to_owned();
+        self.judge.acknowledge(Write { row: self.rows, node, instance, at: self.now })
+    }
+
+    fn then(mut self, node: usize, events: &[Event]) -> Story {
+        for event in events {
+            self.now += SECOND;
+            assert_eq!(self.judge.record(node, *event, self.now), None);
+        }
+        self
+    }
+
+    fn after(&self, seconds: u32) -> Verdict {
+        let rows = |node: usize| Some(self.copies[node].clone());
+        self.judge.judge_outage(self.now + SECOND * seconds, rows)
+    }
+}
+
+const SHUTDOWN: &[Event] = &[Event::ShutdownBegan, Event::Halted];
+const RETURN: &[Event] = &[Event::Booted, Event::Joined];
+
+#[test]
+fn an_outage_beside_a_good_copy_fails_after_the_documented_time() {
+    let story = Story::new().then(ALPHA, &[Event::PowerCut]);
+    assert_eq!(story.after(24), Verdict::Pending);
+    assert_eq!(story.after(26), Verdict::Failed(Failure::DownBesideGoodCopy(BETA)));
+}
+
+#[test]
+fn a_copy_that_lacks_a_row_or_is_in_standby_need_not_serve() {
+    let mut behind = Story::new();
+    behind.write(ALPHA, "first", &[ALPHA]);
+    assert_eq!(behind.then(ALPHA, SHUTDOWN).after(60), Verdict::NoGoodCopy);
+
+    let in_standby = Story::new().then(BETA, &[Event::Standby]).then(ALPHA, SHUTDOWN);
+    assert_eq!(in_standby.after(60), Verdict::NoGoodCopy);
+}
+
+#[test]
+fn an_owner_in_standby_must_serve_while_it_has_the_only_good_copy() {
+    let mut story = Story::new().then(ALPHA, &[Event::Standby]);
+    story.write(ALPHA, "first", &[ALPHA]);
+    let story = story.then(BETA, SHUTDOWN);
+    assert_eq!(story.after(60), Verdict::Failed(Failure::DownBesideGoodCopy(ALPHA)));
+    assert_eq!(story.then(BETA, &[Event::Standby]).after(60), Verdict::NoGoodCopy);
+}
+
+#[test]
+fn a_shutdown_that_the_peer_has_seen_is_no_excuse_but_a_power_cut_is() {
+    let catching_up = || Story::new().then(BETA, SHUTDOWN).then(BETA, RETURN);
+    let failed = Verdict::Failed(Failure::DownBesideGoodCopy(BETA));
+    assert_eq!(catching_up().then(ALPHA, SHUTDOWN).after(60), failed);
+
+    let excused = Verdict::Excusable(BETA, vec![Excuse::PeerMayHaveNewerData]);
+    assert_eq!(catching_up().then(ALPHA, &[Event::PowerCut]).after(60), excused);
+}
+
+#[test]
+fn a_node_that_ran_alone_and_lost_its_power_must_continue_after_its_boot() {
+    let both_off = || {
+        let mut story = Story::new().then(BETA, SHUTDOWN);
+        story.write(ALPHA, "first", &[ALPHA, BETA]);
+        story.then(ALPHA, &[Event::PowerCut])
+    };
+    let last = both_off().then(ALPHA, &[Event::Booted]);
+    assert_eq!(last.after(34), Verdict::Pending);
+    assert_eq!(last.after(36), Verdict::Failed(Failure::DownBesideGoodCopy(ALPHA)));
+
+    let excuses = vec![Excuse::PeerMayHaveContinued, Excuse::PeerMayHaveNewerData];
+    assert_eq!(
+        both_off().then(BETA, &[Event::Booted]).after(60),
+        Verdict::Excusable(BETA, excuses)
+    );
+}
+
+#[test]
+fn after_a_shutdown_of_the_site_nothing_is_excused_once_both_nodes_are_on() {
+    let one = Story::new().then(BETA, SHUTDOWN).then(ALPHA, SHUTDOWN).then(ALPHA, &[Event::Booted]);
+    assert_eq!(one.after(60), Verdict::Excusable(ALPHA, vec![Excuse::PeerMayBeBooting]));
+
+    let both = one.then(BETA, &[Event::Booted]);
+    assert_eq!(both.after(60), Verdict::Failed(Failure::DownBesideGoodCopy(ALPHA)));
+}
+
+#[test]
+fn the_serving_node_is_stopped_only_for_a_reason_of_its_own() {
+    let stopped = Some(Failure::ServingNodeStopped(ALPHA));
+    assert_eq!(Story::new().then(BETA, SHUTDOWN).write(ALPHA, "second", &[ALPHA]), stopped);
+    assert_eq!(Story::new().then(ALPHA, &[Event::Standby]).write(BETA, "second", &[BETA]), None);
+
+    let Story { mut judge, now, .. } = Story::new();
+    assert_eq!(judge.record(BETA, Event::SwitchedOff, now), None);
+    let switched_off = Some(Failure::ServingNodeSwitchedOff(ALPHA));
+    assert_eq!(judge.record(ALPHA, Event::SwitchedOff, now), switched_off);
+}
+
+#[test]
+fn only_a_crash_with_asynchronous_replication_may_lose_rows() {
+    let verdict = |is_asynchronous, events| {
+        let mut story = Story::new();
+        story.judge.is_asynchronous = is_asynchronous;
+        story.write(ALPHA, "first", &[ALPHA]);
+        let mut story = story.then(ALPHA, events);
+        story.write(BETA, "second", &[BETA]);
+        story.judge.verify(|node| Some(story.copies[node].clone()))
+    };
+    assert_eq!(verdict(true, &[Event::PowerCut]), None);
+    assert_eq!(verdict(true, SHUTDOWN), Some(Failure::RowsLost(BETA, 1)));
+    assert_eq!(verdict(false, &[Event::PowerCut]), Some(Failure::RowsLost(BETA, 1)));
+}

@@ -1,0 +1,255 @@
+//! Watches the machines and the client, tells the judge, and does what the status asks for.
+
+use super::judge::{Event, Excuse, Failure, Judge, Power, Verdict};
+use super::node::NodeView;
+use super::report::Report;
+use super::site::{NAMES, Site};
+use crm_collections::SortedSet;
+use serde_json::Value;
+use std::time::{Duration, Instant, SystemTime};
+
+/// Reading a stopped copy starts a server, so the contents are kept for this long.
+const CONTENTS_LAST: Duration = Duration::from_secs(8);
+
+pub(super) struct Watch<S> {
+    pub(super) site: S,
+    pub(super) judge: Judge,
+    pub(super) report: Report,
+    /// Empty for a machine that is off.
+    pub(super) views: [NodeView; 2],
+    /// Clients are unserved, and no node that may run the group has every row.
+    pub(super) lacks_good_copy: bool,
+    contents: [Option<(Instant, Option<SortedSet<u64>>)>; 2],
+    /// The commands that the status has named, and the operator has given, in this outage.
+    followed: Vec<String>,
+    repaired: Option<Instant>,
+    label: String,
+    diary: String,
+}
+
+impl<S: Site> Watch<S> {
+    pub(super) fn new(site: S, label: String) -> Self {
+        Watch {
+            judge: Judge::new(site.times(), site.is_asynchronous(), Instant::now()),
+            site,
+            report: Report::default(),
+            views: Default::default(),
+            lacks_good_copy: false,
+            contents: Default::default(),
+            followed: Vec::new(),
+            repaired: None,
+            label,
+            diary: String::new(),
+        }
+    }
+
+    pub(super) fn log(&mut self, text: &str) {
+        let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+        let line = format!("{} {}: {text}\n", crm_api::rfc3339(now), self.label);
+        print!("{line}");
+        self.diary.push_str(&line);
+    }
+
+    /// Runs a command, and returns its exit code unless the machine is off.
+    pub(super) fn command(&mut self, node: usize, command: &str) -> Option<i32> {
+        let (code, output) = self.site.run(node, &format!("timeout 30 {command} 2>&1"))?;
+        let remark = if code == 0 { "" } else { output.trim() };
+        self.log(&format!("  `{command}` on {}: {code} {remark}", NAMES[node]));
+        Some(code)
+    }
+
+    pub(super) fn record(&mut self, node: usize, event: Event) -> Result<(), Failure> {
+        // The judge must know the earlier writes first.
+        self.take_writes()?;
+        if !matches!(event, Event::Joined | Event::AwaitsReboot) {
+            self.log(&format!("  {}: {event:?}", NAMES[node]));
+            self.lacks_good_copy = false;
+        }
+        self.judge.record(node, event, Instant::now()).map_or(Ok(()), Err)
+    }
+
+    pub(super) fn power_on(&mut self, node: usize) -> Result<(), Failure> {
+        self.site.power_on(node);
+        self.record(node, Event::Booted)
+    }
+
+    pub(super) fn power_off(&mut self, node: usize, event: Event) -> Result<(), Failure> {
+        self.site.power_off(node);
+        self.views[node] = NodeView::default();
+        self.record(node, event)
+    }
+
+    pub(super) fn is_whole(&self) -> bool {
+        let is_there = |node| self.judge.power(node) == Power::On && !self.judge.in_standby(node);
+        (0..2).all(|node| is_there(node) && self.views[node].is_clean())
+    }
+
+    /// Whether a node has to be emptied and joined anew, and the judge accepts the reason.
+    pub(super) fn has_diverged(&self) -> bool {
+        let reports = |node: usize| self.views[node].has_problem("histories-diverged");
+        (0..2).any(|node| reports(node) && self.judge.may_have_diverged(node))
+    }
+
+    /// Checks everything once.
+    pub(super) fn poll(&mut self) -> Result<(), Failure> {
+        (0..2).try_for_each(|node| self.poll_machine(node))?;
+        self.judge.set_whole(self.is_whole());
+        self.take_writes()?;
+
+        if !self.judge.is_served(Instant::now()) {
+            return self.judge_outage();
+        }
+        self.lacks_good_copy = false;
+        self.contents = Default::default();
+        self.followed.clear();
+        self.judge.verify(|node| self.site.rows(node)).map_or(Ok(()), Err)?;
+        self.repair();
+        Ok(())
+    }
+
+    fn poll_machine(&mut self, node: usize) -> Result<(), Failure> {
+        if self.judge.power(node) == Power::Off {
+            return Ok(());
+        }
+        if !self.site.is_on(node) {
+            self.report.count("nodes that were fenced while they were on", 1);
+            return self.power_off(node, Event::SwitchedOff);
+        }
+        let Some(view) = NodeView::of(&mut self.site, node) else { return Ok(()) };
+        let jobs = view.jobs_done.saturating_sub(self.views[node].jobs_done);
+        self.report.count("backups and bulk loads that succeeded", jobs);
+
+        if view.has_joined() {
+            self.record(node, Event::Joined)?;
+        }
+        for awaited in (0..2).filter(|it| view.will_reboot(*it)) {
+            self.record(awaited, Event::AwaitsReboot)?;
+        }
+        if view.is_leaving && self.judge.power(node) == Power::On {
+            self.record(node, Event::ShutdownBegan)?;
+        }
+        if !view.has_halted {
+            self.views[node] = view;
+            return Ok(());
+        }
+
+        self.power_off(node, Event::Halted)?;
+        if view.boots_again { self.power_on(node) } else { Ok(()) }
+    }
+
+    fn take_writes(&mut self) -> Result<(), Failure> {
+        for write in self.site.take_writes() {
+            let outage = self.judge.outage(write.at);
+            self.report.longest_outage = self.report.longest_outage.max(outage);
+            self.report.count("rows acknowledged", 1);
+            if write.node != self.judge.owner() || outage > self.site.times().detection {
+                self.log(&format!("  {} serves after {outage:.1?}", NAMES[write.node]));
+            }
+            self.judge.acknowledge(write).map_or(Ok(()), Err)?;
+        }
+        Ok(())
+    }
+
+    fn judge_outage(&mut self) -> Result<(), Failure> {
+        let now = Instant::now();
+        let rows = |node: usize| {
+            let known = &mut self.contents[node];
+            known.take_if(|(read, _)| read.elapsed() > CONTENTS_LAST);
+            let read = || {
+                let rows = self.site.rows(node);
+                (Instant::now(), rows)
+            };
+            known.get_or_insert_with(read).1.clone()
+        };
+        let verdict = self.judge.judge_outage(now, rows);
+
+        let lacked = std::mem::replace(&mut self.lacks_good_copy, verdict == Verdict::NoGoodCopy);
+        if self.lacks_good_copy && !lacked {
+            self.log("  no node that may run the group has every row");
+            let is_left_behind = self.judge.is_left_behind();
+            self.report.count("shutdowns that left a present copy behind", is_left_behind.into());
+        }
+        match verdict {
+            Verdict::Pending | Verdict::NoGoodCopy => Ok(()),
+            Verdict::Excusable(node, excuses) => self.follow_advice(node, excuses),
+            Verdict::Failed(failure) => Err(failure),
+        }
+    }
+
+    /// An excuse counts only if the status names a command, and the service is back after it.
+    fn follow_advice(&mut self, node: usize, excuses: Vec<Excuse>) -> Result<(), Failure> {
+        let is_new = |command: &str| !self.followed.iter().any(|it| it == command);
+        let with_advice = |excuse: &Excuse| {
+            let advice = self.views[node].advice(|it| excuse.is_settled_by(it, node) && is_new(it));
+            Some((*excuse, advice?))
+        };
+        let Some((excuse, advice)) = excuses.iter().find_map(with_advice) else {
+            let is_overdue = self.judge.is_overdue(Instant::now());
+            return if is_overdue { Err(Failure::NoAdvice(node, excuses)) } else { Ok(()) };
+        };
+
+        let (verb, last) = advice.rsplit_once(' ').unwrap_or_default();
+        let options = match excuse {
+            Excuse::PeerMayHaveContinued => format!("--i-am-certain {last}"),
+            Excuse::PeerMayBeBooting => "--no-wait".to_owned(),
+            _ if verb.starts_with("crm service") => "--no-wait --yes".to_owned(),
+            _ => format!("--no-wait --i-am-certain {last}"),
+        };
+        self.command(node, &format!("{} {options}", advice.replace("NODE", NAMES[node])));
+        self.followed.push(advice);
+        self.report.count(format!("excuse {excuse:?}"), 1);
+        self.record(node, Event::AdviceFollowed)
+    }
+
+    /// While clients are served, the operator repairs what the status asks for. The status
+    /// gets some time to notice a repair.
+    fn repair(&mut self) {
+        let owner = self.judge.owner();
+        let is_recent = |at: Instant| at.elapsed() < self.site.times().resources * 2;
+        let is_away = |node| self.judge.power(node) != Power::On;
+        if self.repaired.is_some_and(is_recent) || (0..2).any(is_away) {
+            return;
+        }
+        for problem in Vec::from_iter(self.views[owner].problems().cloned()) {
+            let command = match problem["code"].as_str() {
+                Some("reboot-failed") => Some("crm reboot --cancel"),
+                Some("failed-on-node") => Some("crm clear"),
+                _ => None,
+            };
+            let done = command.filter(|command| self.command(owner, command) == Some(0));
+            if let Some(repair) = done.or_else(|| self.site.repair(&problem)) {
+                self.log(&format!("  repaired: {}: {}", problem["what"], problem["why"]));
+                self.report.count(format!("repair: {repair}"), 1);
+                self.repaired = Some(Instant::now());
+                return;
+            }
+        }
+    }
+
+    /// Ends the work with this cluster. After a failure, a file keeps everything that explains it.
+    pub(super) fn finish(mut self, result: Result<(), Failure>) -> Report {
+        self.report.count("rows lost by asynchronous replication", self.judge.lost_rows);
+        self.report.count("repair: a new cluster after a divergence", self.has_diverged().into());
+        let Err(failure) = result else { return self.report };
+
+        let path = crm_test_support::scratch_root().join(format!("crm-days-{}.log", self.label));
+        let line = format!("{failure}; see {}", path.display());
+        self.log(&format!("FAILED: {line}"));
+        let mut text = self.diary.clone();
+        for (node, name) in NAMES.iter().enumerate() {
+            let script = "exec 2>&1; crm status; crm why; crm status --json";
+            let (_, status) = self.site.run(node, script).unwrap_or_default();
+            text += &format!("---- {name}: status\n{status}\n---- {name}: log\n");
+            text += &self.site.log(node);
+        }
+        std::fs::write(&path, text).expect("the file for the logs");
+
+        let is_stuck = matches!(failure, Failure::DownBesideGoodCopy(_) | Failure::NoRest);
+        let mut statuses = self.views.iter().map(|view| &view.status).filter(|_| is_stuck);
+        match statuses.find_map(|status: &Value| self.site.agent_fault(status)) {
+            Some(fault) => self.report.agent_faults.push(format!("{fault}: {line}")),
+            None => self.report.failures.push(line),
+        }
+        self.report
+    }
+}
