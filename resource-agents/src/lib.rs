@@ -27,7 +27,7 @@ mod dispatch;
 mod parameter_fault;
 mod supervised;
 
-pub use agents::vip::{announce_own_address, answer_for};
+pub use agents::vip::{Neighbours, announce_own_address, answer_for, ask_neighbours};
 pub use shared::idle_sessions::OPEN_SESSIONS;
 
 pub use agents::process::batch_probe;

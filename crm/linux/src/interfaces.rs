@@ -20,6 +20,12 @@ impl InterfaceAddress {
     pub fn interface(&self) -> &str {
         self.label.split(':').next().unwrap_or(&self.label)
     }
+
+    /// Whether its interface has a carrier, and leads to other machines.
+    pub fn is_connected(&self) -> bool {
+        self.flags.contains(InterfaceFlags::IFF_RUNNING)
+            && !self.flags.contains(InterfaceFlags::IFF_LOOPBACK)
+    }
 }
 
 /// All addresses in the kernel's order, including loopback and interfaces that are down.

@@ -8,6 +8,7 @@
 
 #![cfg_attr(not(feature = "campaigns"), allow(dead_code))]
 
+mod address_probes;
 pub mod agents;
 pub mod assumptions;
 pub mod clock;

@@ -141,6 +141,10 @@ impl World {
                 let at = self.now + if answered { MILLI } else { SECOND };
                 self.queue.push(at, Happening::PingEnds { seat, run, answered });
             }
+            Output::ProbeAddresses { request, addresses } => {
+                let finding = self.probe_addresses(seat, &addresses);
+                self.give_later(seat, Input::AddressesProbed { request, finding });
+            }
             Output::WitnessStore(request) => self.ask_store(seat, *request),
             Output::Reply { request, outcome } => self.answered(seat, request, outcome),
             Output::Event(event) => {

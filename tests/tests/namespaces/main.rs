@@ -20,6 +20,7 @@ mod fence_race;
 mod fence_waits;
 mod frozen;
 mod full_disk;
+mod going_alone;
 mod health_checks;
 mod import;
 mod intruder;

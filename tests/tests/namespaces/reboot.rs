@@ -1,6 +1,6 @@
 //! `crm reboot`. These nodes share one kernel, so a file stands in for the boot id.
 
-use super::support::{TWO, WEB, bring_home, patient, with_device};
+use super::support::{BLOCK_HEARTBEATS, TWO, WEB, bring_home, patient, wait_logged, with_device};
 use crm_core::data::reboot::RebootStep;
 use crm_tests::namespaces::{Laboratory, Options, Pager};
 use crm_tests::postgresql::Pair;
@@ -155,7 +155,9 @@ fn r44_a_node_gets_no_group_until_its_update_has_ended_also_after_a_timeout() {
 fn r44_a_node_stands_in_for_a_peer_that_hangs_as_soon_as_its_update_has_ended() {
     let lab = pair(SLOW_UPDATE, "2m");
     begin_update_of_beta(&lab);
+    // A machine that hangs does not answer for its address either.
     lab.node("alpha").script("pkill -STOP -x crmd");
+    lab.isolate("alpha", 0, true);
     lab.wait("the peer is lost", LIMIT, |lab| lab.node("beta").log().contains("peer-lost"));
     let until = Instant::now() + Duration::from_secs(10);
     lab.wait("its turns have passed", LIMIT, |_| Instant::now() > until);
@@ -164,6 +166,22 @@ fn r44_a_node_stands_in_for_a_peer_that_hangs_as_soon_as_its_update_has_ended() 
     lab.node("beta").script("rmdir /run/lock/busy");
     lab.wait("it serves", LIMIT, |lab| lab.node("beta").has_address(WEB));
     assert_eq!(lab.fenced(), ["alpha"]);
+}
+
+#[test]
+fn r44_an_update_that_cuts_the_link_does_not_cost_the_serving_node() {
+    // The nodes notice the silence before the update ends.
+    let lab = pair(&format!("{BLOCK_HEARTBEATS} && sleep 5"), "2m");
+    begin(&lab, "beta");
+    wait_logged(&lab, "beta", "peer-lost");
+    let until = Instant::now() + Duration::from_secs(20);
+    lab.wait("its turns have passed", LIMIT, |_| Instant::now() > until);
+    assert!(!lab.fenced().contains(&"alpha".to_owned()), "{}", lab.logs());
+    assert!(lab.node("alpha").has_address(WEB), "{}", lab.logs());
+    wait_logged(&lab, "beta", &format!("another machine answers for {WEB}"));
+
+    lab.power_off("alpha");
+    lab.wait("the idle node stands in", LIMIT, |lab| lab.node("beta").has_address(WEB));
 }
 
 #[test]

@@ -16,6 +16,11 @@ pub(crate) const WEB: &str = "10.77.0.100";
 pub(crate) const HEARTBEAT: &str =
     "heartbeat: {keepalive: 100ms, warntime: 400ms, deadtime: 1s, initdead: 5s}\n";
 
+/// A firewall whose rules lack the cluster's port. Everything else passes.
+pub(crate) const BLOCK_HEARTBEATS: &str = "nft \"table inet wall { \
+    chain in { type filter hook input priority 0; udp dport 694 drop; }; \
+    chain out { type filter hook output priority 0; udp dport 694 drop; }; }\"";
+
 /// Heartbeats in which whatever was to happen would have: two seconds.
 pub(crate) const A_WHILE: u64 = 20;
 

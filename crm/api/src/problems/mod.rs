@@ -251,12 +251,8 @@ fn warning(warning: &Warning, seen: ProblemInput<'_>) -> Option<ClusterProblem> 
         | Warning::PacketsRejected { .. }
         | Warning::NoFencing => None,
         Warning::NotJoined { .. } if !seen.status.quorum => None,
-        // These would blame the other nodes.
-        Warning::AwaitsNewerState { .. } | Warning::AwaitsSuccessors { .. }
-            if quorum::is_own_fault(seen) =>
-        {
-            None
-        }
+        // This would blame the other nodes.
+        Warning::AwaitsNewerState { .. } if quorum::is_own_fault(seen) => None,
         Warning::LinkDown { node, link, .. } => links::silent_link(problem, node, *link, seen),
         Warning::ConfigNotApplied { node } => {
             let what =

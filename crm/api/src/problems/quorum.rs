@@ -69,7 +69,8 @@ pub(super) fn problem(seen: ProblemInput<'_>) -> Option<ClusterProblem> {
     if let Some(wait) = warnings.iter().find(|it| matches!(it, Warning::AwaitsSuccessors { .. }))
         && missing.is_empty()
     {
-        let next = "bring the other nodes up; the cluster then forms by itself";
+        let next = "bring the other nodes up, or repair the links to them; the cluster then forms \
+                    by itself";
         return Some(problem.why(wait.to_string()).next(next));
     }
     if missing.is_empty() {

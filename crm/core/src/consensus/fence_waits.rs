@@ -46,6 +46,10 @@ pub(super) struct FenceWaits {
 }
 
 impl FenceWaits {
+    pub(super) fn lacks_network(&self) -> bool {
+        self.own.lacks_network
+    }
+
     pub(super) fn listen_from(&mut self, env: &Env, from: Time) {
         let pause = env.timing.tolerated_pause;
         self.listens_until = (pause > Span::ZERO).then(|| from + pause);
@@ -189,7 +193,11 @@ impl View<'_> {
 
     /// Whether it is a node of a pair that is in standby and runs nothing.
     fn is_idle(self, node: &NodeId) -> bool {
-        let (Some(record), Some(applied)) = (self.record(), self.applied()) else { return false };
+        self.record().is_some_and(|record| self.is_idle_in(record, node))
+    }
+
+    fn is_idle_in(self, record: &Record, node: &NodeId) -> bool {
+        let Some(applied) = self.applied() else { return false };
         record.intents.standby.contains(node)
             && record.grants.values().all(|grant| grant.owner != *node)
             && record.voters.len() <= 2
@@ -197,10 +205,21 @@ impl View<'_> {
             && self.all_wait_alike()
     }
 
-    /// R44: such a node stands in for a silent peer, as soon as its update has ended.
+    /// R44: once its update has ended, such a node stands in for a peer that is gone.
     fn is_idle_for_reboot(self, node: &NodeId) -> bool {
         let run = self.record().and_then(|record| record.reboot.as_ref());
         run.is_some_and(|run| run.owns_standby_of(node))
+    }
+
+    /// Whether this node is idle for a reboot. As the coordinator it ends the run when its peer
+    /// falls silent, but cannot commit that. So the applied record counts too.
+    pub(super) fn is_being_rebooted(self) -> bool {
+        let me = &self.env.id;
+        let mut records = self.record().into_iter().chain(self.applied().map(|it| &*it.record));
+        records.any(|record| {
+            record.reboot.as_ref().is_some_and(|run| run.owns_standby_of(me))
+                && self.is_idle_in(record, me)
+        })
     }
 
     fn has_applied_newest(self) -> bool {
@@ -215,10 +234,10 @@ impl View<'_> {
             return false;
         };
         if !missing.iter().all(|node| self.is_idle(node)) {
-            let stands_in = self.is_idle_for_reboot(&self.env.id)
-                && !self.consensus.waits.own.is_out_of_service
-                && self.versions_of_members().values().all(|minor| *minor >= KEPT_RUN_MINOR);
-            return self.is_idle(&self.env.id) && !stands_in;
+            return match self.is_being_rebooted() {
+                true => !self.stands_in_for(missing),
+                false => self.is_idle(&self.env.id),
+            };
         }
 
         let waits = &self.consensus.waits;
@@ -227,6 +246,14 @@ impl View<'_> {
             && !self.is_recent(waits.last_command)
             && self.has_applied_newest()
             && !missing.iter().any(is_awaited)
+    }
+
+    /// R44: the update itself may have cut the link, so silence does not show that a peer is gone.
+    fn stands_in_for(self, missing: &SortedSet<NodeId>) -> bool {
+        !self.consensus.waits.own.is_out_of_service
+            && self.versions_of_members().values().all(|minor| *minor >= KEPT_RUN_MINOR)
+            && missing.iter().all(|node| self.shows_by_an_address(node))
+            && self.may_go_on_alone()
     }
 
     /// Whether the other side is known to abstain, so that every turn is this node's.

@@ -13,6 +13,7 @@ mod election_state;
 pub(crate) mod fence_slots;
 pub(crate) mod fence_waits;
 mod follower;
+mod going_alone;
 mod heartbeats;
 mod lease;
 mod no_coordinator;
@@ -59,6 +60,7 @@ pub(crate) struct Consensus {
     /// together.
     confirmations: SortedMap<NodeId, Confirmation>,
     waits: fence_waits::FenceWaits,
+    probes: going_alone::AddressProbes,
     /// The state of the generator that spreads the election timers.
     random: u64,
 }
@@ -122,6 +124,7 @@ impl Consensus {
             authority: Authority::default(),
             confirmations: SortedMap::new(),
             waits: Default::default(),
+            probes: Default::default(),
             random: seed | 1,
         }
     }
@@ -198,6 +201,7 @@ impl Consensus {
         }
         self.store.after_stall(now, gap);
         if gap >= env.timing.deadtime {
+            self.probes.after_stall();
             self.waits.listen_from(env, now + env.timing.keepalive * 2);
         }
         out.push(Effect::ReviewGroups);
@@ -222,8 +226,8 @@ impl Consensus {
 
 impl Hash for Consensus {
     fn hash<H: Hasher>(&self, state: &mut H) {
-        let Consensus { store, election, authority, confirmations, waits, .. } = self;
-        (store, confirmations, waits).hash(state);
+        let Consensus { store, election, authority, confirmations, waits, probes, .. } = self;
+        (store, confirmations, waits, probes).hash(state);
 
         (&election.role, election.highest_epoch(), election.stand_at).hash(state);
         election.leader.as_ref().map(|it| (&it.node, it.epoch, it.heard)).hash(state);

@@ -1,6 +1,7 @@
 //! Everything that can happen to a node. The shell creates these inputs, and the core learns
 //! nothing in any other way.
 
+use crate::data::address_probe::AddressFinding;
 use crate::data::checks::{CheckRun, Health, LastProbe};
 use crate::data::command::Command;
 use crate::data::operation::OpResult;
@@ -50,6 +51,8 @@ pub enum Input {
     DevicesAct { within: Span },
     /// The address of `tiebreak` answered, or did not.
     Pinged { answered: bool },
+    /// The result of a [`crate::Output::ProbeAddresses`].
+    AddressesProbed { request: Time, finding: AddressFinding },
     /// An operator's command.
     Operator { request: RequestId, command: Command },
     /// A client asks for the fullest status available. Answered by [`crate::Output::Status`].

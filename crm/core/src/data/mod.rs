@@ -1,5 +1,6 @@
 //! The plain data that nodes store, send to each other and exchange with their shells.
 
+pub mod address_probe;
 pub mod checks;
 pub mod command;
 pub mod compat;

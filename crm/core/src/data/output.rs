@@ -4,6 +4,7 @@
 //! need not be finished before later outputs; whatever depends on it is held back by the core
 //! itself until [`crate::Input::Written`].
 
+use crate::data::address_probe::GroupAddress;
 use crate::data::checks::{CheckOrder, CheckRun};
 use crate::data::command::Outcome;
 use crate::data::operation::Operation;
@@ -80,6 +81,12 @@ pub enum Output {
     /// Ask the tie-break address for an answer.
     Ping {
         address: String,
+    },
+    /// Find out whether other machines answer for these addresses, and whether this one has a
+    /// network. Always answer with [`crate::Input::AddressesProbed`].
+    ProbeAddresses {
+        request: Time,
+        addresses: Vec<GroupAddress>,
     },
     /// A device silenced a reachable node this long after the order. The shell should store the
     /// measurement.

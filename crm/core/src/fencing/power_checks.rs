@@ -79,7 +79,8 @@ impl Fences {
         let missing = match weigh(record, &here, &view.proved(), true) {
             _ if view.stays_stopped(record) => return Vec::new(),
             _ if !view.tie_authority() => {
-                view.silent_successors().into_iter().filter(|it| view.may_be_booting(it)).collect()
+                let waits = |it: &NodeId| view.may_be_booting(it) || view.has_found_an_obstacle();
+                view.silent_successors().into_iter().filter(waits).collect()
             }
             Weight::Tie(missing) => match view.turn(&missing) {
                 Turn::Later { at } if at.since(view.env.now) > view.env.timing.deadtime => missing,
@@ -214,7 +215,7 @@ impl Fences {
         if let Some(look) = self.looks.get_mut(target) {
             (look.off, look.again) = (None, view.env.now + AGAIN);
         }
-        if view.may_be_booting(target) {
+        if view.may_be_booting(target) || view.silent_successors().contains(target) {
             out.push(Effect::PowerReported(target.clone(), None));
         }
         if view.is_candidate() {

@@ -48,6 +48,9 @@ impl Node {
                 self.local.on_reboot_command_ended(since, error)
             }
             Input::DevicesAct { within } => self.local.on_devices_measured(within),
+            Input::AddressesProbed { request, finding } => self.run(|node, out| {
+                node.base.consensus.on_addresses_probed(&node.base.env, request, finding, out)
+            }),
             Input::Pinged { answered } => {
                 self.local.on_silence_pinged(answered);
                 self.run(|node, out| node.fences.on_coordinator_pinged(answered, out));

@@ -212,6 +212,9 @@ impl Node {
         self.run(|node, out| node.base.members.review_history(&node.base.env, has_applied, out));
         self.review_own_standing();
         self.note_own_state();
+        self.run(|node, out| {
+            node.base.consensus.probe_addresses(&node.base.env, &node.base.members, out)
+        });
         for target in self.fences.targets() {
             self.run(|node, out| node.fences.advance_attempt(node.base.view(), &target, out));
         }

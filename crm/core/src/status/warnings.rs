@@ -19,6 +19,11 @@ impl Snapshot<'_> {
             warnings.push(excluded);
         } else if !status.quorum {
             warnings.push(self.view.why_no_coordinator());
+            // The only voter has given this reason above.
+            if self.view.silent_successors().is_empty() {
+                let reason = self.view.why_not_alone();
+                warnings.extend(reason.map(|reason| Warning::AwaitsSuccessors { reason }));
+            }
             warnings.extend(self.votes_lost_with_disks());
             let voters = self.view.record().into_iter().flat_map(|record| record.voters.keys());
             let silent =

@@ -4,6 +4,7 @@
 //! agent messages cannot starve the rest or the timers. The loop has real-time priority, so it must
 //! never spin: it sleeps whenever nothing is due.
 
+mod address_probes;
 mod confirm_dead;
 mod dry_runs;
 pub(crate) mod loop_event;

@@ -1,7 +1,7 @@
 //! Carries out the core's outputs, in order.
 
 use crate::control::Operators;
-use crate::event_loop::Daemon;
+use crate::event_loop::{Daemon, address_probes};
 use crate::executor::client_addresses::ClientAddresses;
 use crate::log::timing::mark;
 use crate::masking::READER_MASKING_MINOR;
@@ -98,6 +98,10 @@ impl Daemon {
                     self.parts.processes.drill(target, true, tokio::sync::oneshot::channel().0)
                 }
                 Output::Ping { address } => self.ping(address),
+                Output::ProbeAddresses { request, addresses } => {
+                    let links = self.parts.links.report(&self.node.refused()).links;
+                    address_probes::start(request, addresses, &links, self.parts.to_loop.clone());
+                }
                 Output::Reply { request, outcome } => {
                     self.requests.answer(request, Reply::Outcome(outcome));
                 }

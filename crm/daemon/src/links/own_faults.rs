@@ -62,17 +62,13 @@ async fn report_changes(mut links: watch::Receiver<Vec<LinkCounters>>, to_loop: 
 }
 
 fn faults(links: &[LinkCounters], own: &[InterfaceAddress]) -> SortedMap<u8, LinkFault> {
-    let is_connected = |address: &InterfaceAddress| {
-        address.flags.contains(InterfaceFlags::IFF_RUNNING)
-            && !address.flags.contains(InterfaceFlags::IFF_LOOPBACK)
-    };
     let fault = |link: &LinkCounters| {
         let address = link.address.parse::<SocketAddr>().ok().map(|socket| socket.ip());
         let found = own.iter().find(|candidate| Some(candidate.ip) == address);
         match (found, address) {
             (Some(found), _) if !found.flags.contains(InterfaceFlags::IFF_RUNNING) => {
                 let interface = found.interface().to_owned();
-                let offline = !own.iter().any(is_connected);
+                let offline = !own.iter().any(InterfaceAddress::is_connected);
                 Some(match found.flags.contains(InterfaceFlags::IFF_UP) {
                     true => LinkFault::NoCarrier { interface, offline },
                     false => LinkFault::InterfaceDown { interface },

@@ -314,6 +314,7 @@ impl Voter {
                 Output::ChangeKeys { .. } => {}
                 Output::Cancel { .. } | Output::CancelFence { .. } | Output::Ping { .. } => {}
                 Output::Run(_)
+                | Output::ProbeAddresses { .. }
                 | Output::RunHook(_)
                 | Output::StartCheck(_)
                 | Output::StopCheck { .. }

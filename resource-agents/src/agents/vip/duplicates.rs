@@ -82,18 +82,24 @@ impl<'a> Prober<'a> {
         }
     }
 
-    /// Waits until a former owner has given the address up, or has been reset.
-    pub(super) fn await_free(&self, deadline: Deadline) -> Result<(), Failure> {
-        let (mut silent, mut pause) = (0, Pause::slow());
-        while silent < SILENT_PROBES {
-            silent += 1;
+    /// Another machine that has the address, unless several probes in a row go unanswered.
+    pub(super) fn find_holder(&self) -> Result<Option<OtherHolder>, Failure> {
+        for _ in 0..SILENT_PROBES {
             if let Some(holder) = self.ask(None, PROBE_TIME)?
                 && self.is_real(holder, ANSWER_TIME)?
             {
-                silent = 0;
-                if !pause.sleep(deadline) {
-                    return Err(self.in_use(holder).outside());
-                }
+                return Ok(Some(holder));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Waits until a former owner has given the address up, or has been reset.
+    pub(super) fn await_free(&self, deadline: Deadline) -> Result<(), Failure> {
+        let mut pause = Pause::slow();
+        while let Some(holder) = self.find_holder()? {
+            if !pause.sleep(deadline) {
+                return Err(self.in_use(holder).outside());
             }
         }
         Ok(())

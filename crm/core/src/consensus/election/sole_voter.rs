@@ -19,6 +19,8 @@
 //!   planned power-down it gets longer (`fence_waits.rs`).
 //! - For a peer without a device, this node waits for `initdead` and no longer. Nothing could prove
 //!   that peer dead, and this node's record is committed.
+//! - Neither wait ends while another machine answers for the groups' addresses, or while this node
+//!   has no network (`going_alone.rs`).
 //! - A reachable peer that has applied no record yet may have just restarted its daemon. All its
 //!   groups may still run under a history of its own. So this node leads only with that peer's
 //!   vote, although the quorum does not need it. A peer that is the only voter of its own record
@@ -213,7 +215,7 @@ impl Consensus {
 
 impl View<'_> {
     /// R16: true if this instance has not joined a cluster yet and is the only voter of its record.
-    fn checks_peers_first(self, record: &Record) -> bool {
+    pub(in crate::consensus) fn checks_peers_first(self, record: &Record) -> bool {
         !self.consensus.authority.joined
             && Rule::AloneLooksFirst.holds()
             && self.consensus.alone_votes_in(self.env, record)
@@ -292,7 +294,7 @@ impl View<'_> {
 
         let cluster = self.env.config.as_ref();
         let provable = |name: &&NodeId| cluster.is_some_and(|cluster| cluster.has_device(name));
-        if self.env.now >= from {
+        if self.env.now >= from && self.may_go_on_alone() {
             silent = silent.iter().filter(provable).cloned().collect();
         }
         match (passed.is_empty(), silent.is_empty()) {
@@ -316,7 +318,7 @@ impl View<'_> {
         let hands_off = self.record().is_none_or(|record| {
             self.stays_stopped(record) || record.intents.maintenance.is_some()
         });
-        self.env.now >= from && !hands_off
+        self.env.now >= from && !hands_off && self.may_go_on_alone()
     }
 
     /// The peers that this node waits for although it is the only voter.
@@ -361,12 +363,16 @@ impl View<'_> {
             PossibleSuccessors::Silent(names, from) => {
                 let is_stopped = self.record().is_some_and(|record| self.stays_stopped(record));
                 let start = "`crm start --all` here switches it off and continues without it";
-                let until = if is_stopped {
+                let until = if let Some(reason) = self.why_not_alone() {
+                    reason
+                } else if is_stopped {
                     format!("the cluster is stopped; {start}")
                 } else if self.env.now < from && names.iter().any(|it| self.may_be_booting(it)) {
                     format!("it gets another {:#} to boot; {start}", from.since(self.env.now))
                 } else if self.env.now < from {
                     format!("it waits for another {:#} (initdead)", from.since(self.env.now))
+                } else if !self.may_go_on_alone() {
+                    "it checks whether another machine answers for the groups' addresses".to_owned()
                 } else if self.may_fence_successors(from) {
                     "it has them fenced first".to_owned()
                 } else {

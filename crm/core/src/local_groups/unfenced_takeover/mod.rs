@@ -165,6 +165,7 @@ impl LocalGroups {
             .groups
             .iter()
             .filter(|group| self.takes_at(view, group).is_some_and(|at| at <= view.env.now))
+            .filter(|group| self.is_left_running(&group.id) || view.may_start_alone(group))
             .map(|group| {
                 let from = record.owner(&group.id).filter(|owner| **owner != view.env.id);
                 (group.id.clone(), from.cloned())
@@ -251,12 +252,14 @@ impl LocalGroups {
         }
 
         // The previous daemon took it, and has already waited for the other node.
-        let phase = self.executor.phase(id);
-        let is_left_running =
-            !self.first_since_boot && phase != GroupPhase::Unknown && !phase.is_stopped();
-        let waits = !has_joined && !is_left_running;
+        let waits = !has_joined && !self.is_left_running(id);
         let after_boot = view.env.started + view.env.timing.initdead;
         Some(if waits { after_boot.max(earliest) } else { earliest })
+    }
+
+    fn is_left_running(&self, id: &GroupId) -> bool {
+        let phase = self.executor.phase(id);
+        !self.first_since_boot && phase != GroupPhase::Unknown && !phase.is_stopped()
     }
 
     /// Whether all that the group must run with or start after is here, or can be taken too.

@@ -22,6 +22,7 @@ mod failed_fencing;
 mod failures;
 mod fence_command;
 mod founded_twice;
+mod going_alone;
 mod handover;
 mod heartbeat_reply;
 mod hung_disks;

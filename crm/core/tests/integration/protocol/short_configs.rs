@@ -3,8 +3,8 @@
 use crm_collections::{SortedMap, SortedSet};
 use crm_core::model::{
     AgentClass, AgentRef, Check, Cluster, Failback, FenceDevice, Fencing, Follow, Group,
-    NamedCheck, Newer, NodeSpec, OnFail, Probe, Resource, Service, ServiceKind, SyncMode, Timeouts,
-    Timing,
+    NamedCheck, Newer, NodeSpec, OnFail, PlannedWork, Probe, Resource, Service, ServiceKind,
+    SyncMode, Timeouts, Timing,
 };
 use crm_core::types::id::{GroupId, NodeId, ServiceId};
 use crm_core::types::time::Span;
@@ -188,11 +188,17 @@ pub(crate) fn parse(text: &str) -> Result<Cluster, String> {
         everywhere: Vec::new(),
         operate_only: Vec::new(),
         reset_connections: Default::default(),
-        planned: Default::default(),
+        planned: with_update(),
         newer,
         risks: Vec::new(),
         readiness: Default::default(),
     })
+}
+
+fn with_update() -> PlannedWork {
+    let mut planned = PlannedWork::default();
+    planned.reboot.update = Some("upgrade".to_owned());
+    planned
 }
 
 fn link_check() -> NamedCheck {
@@ -242,7 +248,7 @@ fn observed(id: ServiceId) -> Service {
 /// `x` is something of that name, `data…` always of data, `copy…` and `port…` observed everywhere;
 /// `x#1` and `x#2` are one mount with two sets of options. `unit…` is a systemd unit, and
 /// `checked…` an init script with a `check`. `mount…#sda` mounts the disk `sda`, and so does
-/// `ocf…#sda` with another agent.
+/// `ocf…#sda` with another agent. `ip7` is the address 10.0.1.7.
 fn resource(word: &str, protection: &str) -> Resource {
     let (name, options) = word.split_once('#').unwrap_or((word, ""));
     let class = match name {
@@ -255,6 +261,8 @@ fn resource(word: &str, protection: &str) -> Resource {
         (name, Vec::new())
     } else if class == AgentClass::Lsb {
         (name, [("check", "true".to_owned())].to_vec())
+    } else if let Some(number) = name.strip_prefix("ip") {
+        ("vip", [("address", format!("10.0.1.{number}"))].to_vec())
     } else if options.is_empty() {
         ("vip", [("of", name.to_owned())].to_vec())
     } else if name.starts_with("ocf") {

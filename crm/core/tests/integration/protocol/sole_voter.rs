@@ -11,7 +11,7 @@ use crm_core::types::time::Span;
 use crm_core::{Input, Shutdown};
 
 /// b has left in order, a is the only voter, and both are off.
-fn a_alone(config: &str) -> Lab {
+pub(crate) fn a_alone(config: &str) -> Lab {
     let mut lab = Lab::new(config);
     lab.run(Span::secs(4));
     lab.handle(&"b".into(), Input::Shutdown { how: Shutdown::Leave });

@@ -202,6 +202,14 @@ events! {
     Info "fence-waits" StandbyLeftOn { node: NodeId }
         => "node {node} is not switched off, because one of the two nodes is in standby and runs \
             nothing";
+    Warning "waits-alone" AddressesAnswer { nodes: SortedSet<NodeId>, addresses: SortedSet<String> }
+        => "another machine answers for {}, so this node does not take over from {}; repair the \
+            heartbeat links", Vec::from_iter(addresses.iter().cloned()).join(", "), list(nodes);
+    Warning "waits-alone" AloneWithoutNetwork { nodes: SortedSet<NodeId> }
+        => "this node cannot reach its clients, so it does not take over from {}; repair its \
+            network", list(nodes);
+    Info "may-go-on-alone" MayGoOnAlone { nodes: SortedSet<NodeId> }
+        => "there is no longer a reason to think that {} may be serving", list(nodes);
     Info "powering-on" PoweringOn { node: NodeId }
         => "the takeover is complete, so node {node} is switched on again";
     Warning "fencing" Fencing { node: NodeId, agents: Vec<String>, cause: FenceCause }

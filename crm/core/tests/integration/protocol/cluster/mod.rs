@@ -420,6 +420,10 @@ impl Lab {
                         self.handle(name, Input::Fenced { request, result });
                     }
                 }
+                Output::ProbeAddresses { request, addresses } => {
+                    let finding = self.probe_addresses(name, &addresses);
+                    self.handle(name, Input::AddressesProbed { request, finding });
+                }
                 Output::Cancel { .. } => self.cancelled_calls += 1,
                 Output::PowerOn { target } => self.boot(&target),
                 Output::StartCheck(order) => {

@@ -1,6 +1,8 @@
 //! Delivers or drops packets between two machines.
 
 use super::{Lab, Machine, Sent};
+use crm_collections::SortedSet;
+use crm_core::data::address_probe::{AddressFinding, GroupAddress};
 use crm_core::data::encoding::{read_packet, write_packet};
 use crm_core::data::packet::{Message, Packet};
 use crm_core::types::id::{LinkId, NodeId};
@@ -18,6 +20,23 @@ impl Machine {
 }
 
 impl Lab {
+    /// A cut stops only the cluster's own packets. The resource `ip7` has the address 10.0.1.7.
+    pub(super) fn probe_addresses(&self, by: &NodeId, all: &[GroupAddress]) -> AddressFinding {
+        if self.unplugged.contains(by) {
+            return AddressFinding::NoNetwork;
+        }
+        let is_answered = |address: &String| {
+            let holders = self.holders(&address.replace("10.0.1.", "ip"));
+            let mut holders = holders.iter().map(|it| NodeId::new(it));
+            holders.any(|it| it != *by && !self.unplugged.contains(&it))
+        };
+        let answered = all.iter().map(|it| it.address.clone()).filter(is_answered);
+        match SortedSet::from_iter(answered) {
+            answered if answered.is_empty() => AddressFinding::Unanswered,
+            answered => AddressFinding::Answered(answered),
+        }
+    }
+
     /// What arrives of a packet where versions differ, if anything does.
     fn translate(
         &mut self,
