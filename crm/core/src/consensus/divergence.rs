@@ -159,7 +159,10 @@ impl View<'_> {
     /// Whether a newer record contains every change of this node that may have been committed.
     pub(super) fn is_continued_by(self, newer: &Record) -> bool {
         let Some(committed) = self.stored().committed else { return true };
-        newer.descends_from(committed) && !self.may_lack_changes(newer, committed.0)
+        let lacks_only_shutdown =
+            self.stored().before_shutdown.is_some_and(|it| newer.history.contains(&it));
+        lacks_only_shutdown
+            || (newer.descends_from(committed) && !self.may_lack_changes(newer, committed.0))
     }
 
     /// The history of `newer` may be too short to show this node's last change, or may leave it

@@ -134,7 +134,21 @@ impl Consensus {
     }
 
     /// Makes this the newest record. Returns whether its configuration is another one.
-    pub(super) fn replace_record(&mut self, record: Record, out: &mut Outbox<Effect>) -> bool {
+    pub(super) fn replace_record(
+        &mut self,
+        env: &Env,
+        members: &Membership,
+        record: Record,
+        out: &mut Outbox<Effect>,
+    ) -> bool {
+        // Only a node that votes alone commits records that no other node has. Beside an older
+        // node, the state file must stay readable for that node's release.
+        let before_shutdown = self.store.newest.before_shutdown_with(&env.id, &record);
+        self.store.newest.before_shutdown = before_shutdown.filter(|_| {
+            let versions = self.view(env, members).versions_of_members();
+            self.votes_alone(env) && versions.values().all(|minor| *minor >= LASTING_FAULTS_MINOR)
+        });
+
         let new_config = self.record().is_none_or(|own| own.config.digest != record.config.digest);
         out.push(Effect::RecordReplaced { needs: record.needs });
         self.store.newest.record = Some(record);

@@ -12,6 +12,7 @@ pub mod guard;
 pub(crate) mod input;
 pub mod operation;
 pub(crate) mod output;
+mod own_shutdown;
 pub mod packet;
 pub mod planned_move;
 pub mod preview;

@@ -335,6 +335,10 @@ pub struct Stored {
     /// The daemon instance that the cluster has admitted in place of this machine's (R27).
     #[serde(default)]
     pub refused_for: Option<Incarnation>,
+    /// Set if the record differs from this earlier one only by this node's own shutdown (H35).
+    /// Release 0.5.0 skips and drops this field, which can only cost a manual join.
+    #[serde(default)]
+    pub before_shutdown: Option<(Stamp, u64)>,
 }
 
 /// Why a node gives way to another side.
@@ -364,6 +368,7 @@ impl Stored {
             company: SortedMap::new(),
             fork: None,
             refused_for: None,
+            before_shutdown: None,
         }
     }
 
@@ -545,7 +550,7 @@ impl std::hash::Hash for Stored {
     fn hash<H: std::hash::Hasher>(&self, state: &mut H) {
         (self.store, self.epoch, &self.vote, &self.record, &self.company).hash(state);
         (self.fork.as_ref().map(|it| (it.winner, it.refused)), self.refused_for).hash(state);
-        self.committed.map(|(stamp, _)| stamp).hash(state);
+        [self.committed, self.before_shutdown].map(|it| it.map(|(stamp, _)| stamp)).hash(state);
         let one = |record: &Record| self.committed.is_none_or(|known| record.descends_from(known));
         self.record.as_ref().is_none_or(one).hash(state);
     }

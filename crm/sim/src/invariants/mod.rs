@@ -9,7 +9,7 @@ use crate::world::World;
 use crm_collections::{SortedMap, SortedSet};
 use crm_core::Output;
 use crm_core::data::packet::Message;
-use crm_core::data::record::{HISTORY_MAX, Record};
+use crm_core::data::record::{HISTORY_MAX, Intents, Record};
 use crm_core::data::status::Status;
 use crm_core::model::{SyncMode, WITNESS};
 use crm_core::types::id::{NodeId, Stamp, StoreId};
@@ -173,19 +173,34 @@ pub(crate) fn who_knows_that_another_went_on_does_not(world: &mut World, seat: S
 
 /// H35: a record that this store knows to be committed is in the past of what replaces it.
 pub(crate) fn parted_histories_are_never_merged(world: &mut World, seat: Seat, record: &Record) {
-    let machine = &world.machines[seat];
-    let Some(known) = machine.disk.durable().committed else { return };
+    let Some(known) = world.machines[seat].disk.durable().committed else { return };
     if world.ghost.lost.is_none() {
         return;
     }
-    world.figures.coverage.count("parted_histories_are_never_merged", None);
-    if !record.descends_from(known) {
+    let excuse = lacks_only_a_shutdown(world, seat, record).then_some("it had only shut down");
+    let machine = &world.machines[seat];
+    world.figures.coverage.count("parted_histories_are_never_merged", excuse);
+    if !record.descends_from(known) && excuse.is_none() {
         let detail = format!(
             "{} knows {} to be committed and takes {}, which does not descend from it",
             machine.id, known.0, record.stamp
         );
         world.blame("parted_histories_are_never_merged", detail);
     }
+}
+
+/// Whether the node's record has nothing beyond an ancestor of `newer` but the end of its groups.
+fn lacks_only_a_shutdown(world: &World, seat: Seat, newer: &Record) -> bool {
+    let stored = world.machines[seat].disk.durable();
+    let ancestor = stored.before_shutdown.filter(|it| newer.history.contains(it));
+    let ancestor = ancestor.and_then(|(stamp, _)| world.ghost.records.get(&stamp));
+    ancestor.zip(stored.record.as_ref()).is_some_and(|(ancestor, own)| {
+        let old = &ancestor.record;
+        let intents = Intents { leaving: old.intents.leaving.clone(), ..own.intents.clone() };
+        (&intents, &own.bans, &own.voters) == (&old.intents, &old.bans, &old.voters)
+            && own.config == old.config
+            && own.grants.keys().all(|group| own.owner(group) == old.owner(group))
+    })
 }
 
 /// I5, in the operator's terms: what was answered `done` stays until somebody asks otherwise.

@@ -3,6 +3,7 @@
 
 use crate::protocol::cluster::Lab;
 use crate::protocol::common_steps::ask;
+use crate::protocol::managed_services::served;
 use crm_core::data::command::{Command, Outcome};
 use crm_core::data::record::HISTORY_MAX;
 use crm_core::types::id::NodeId;
@@ -240,6 +241,93 @@ fn h35_the_last_node_of_a_pair_gives_way_only_if_it_made_a_change_after_its_peer
             assert_diverged(&lab, has_changed.then_some(last).as_slice());
         }
     }
+}
+
+/// `left` has gone first, and `last` has given these commands and shut down. Then `left` has
+/// continued after a confirmation, and `last` has returned.
+fn return_after_shutdown(mut lab: Lab, left: &str, last: &str, commands: &[Command]) -> Lab {
+    leave(&mut lab, left);
+    for command in commands {
+        tell(&mut lab, last, command.clone());
+        assert!(
+            matches!(lab.replies.last(), Some((.., Outcome::Done { .. }))),
+            "{:?}",
+            lab.replies
+        );
+    }
+    leave(&mut lab, last);
+
+    boot(&mut lab, &[left]);
+    confirm_dead(&mut lab, left, &[last]);
+    tell(&mut lab, left, Command::Restart { group: "web".into() });
+    boot(&mut lab, &[last]);
+    lab
+}
+
+#[test]
+fn h35_a_node_whose_only_change_was_its_shutdown_joins() {
+    for (left, last) in [("a", "b"), ("b", "a")] {
+        assert_diverged(&return_after_shutdown(cluster("a b"), left, last, &[]), &[]);
+    }
+}
+
+#[test]
+fn h35_a_shutdown_hides_neither_a_command_nor_a_stale_mark() {
+    let stop = Command::Stop { group: "mail".into() };
+    assert_diverged(&return_after_shutdown(cluster("a b"), "b", "a", &[stop]), &["a"]);
+
+    let mut lab = cluster("a b");
+    leave(&mut lab, "b");
+    lab.stop_takes = Span::secs(2);
+    lab.handle(&"a".into(), Input::Shutdown { how: Shutdown::Leave });
+    lab.run(Span::millis(500));
+    let (group, node, by) = ("mail".into(), "b".into(), "a".into());
+    tell(&mut lab, "a", Command::Ban { group, node, by, reason: "cut off".into() });
+    lab.run(Span::secs(10));
+    assert!(lab.record().is_stale(&"mail".into(), &"b".into()), "{:?}", lab.replies);
+    crash(&mut lab, &["a"]);
+
+    boot(&mut lab, &["b"]);
+    confirm_dead(&mut lab, "b", &["a"]);
+    boot(&mut lab, &["a"]);
+    assert_diverged(&lab, &["a"]);
+}
+
+#[test]
+fn h35_a_node_that_has_served_again_since_its_shutdown_gives_way() {
+    let mut lab = cluster("a b");
+    leave(&mut lab, "b");
+    leave(&mut lab, "a");
+    boot(&mut lab, &["a"]);
+    confirm_dead(&mut lab, "a", &["b"]);
+    assert_eq!(lab.holders("web"), ["a"]);
+    leave(&mut lab, "a");
+
+    boot(&mut lab, &["b"]);
+    confirm_dead(&mut lab, "b", &["a"]);
+    boot(&mut lab, &["a"]);
+    assert_diverged(&lab, &["a"]);
+}
+
+#[test]
+fn h35_a_database_primary_whose_only_change_was_its_shutdown_joins() {
+    let mut lab = served("device a b | db@a,b:sync=on web@a");
+    // The primary's node coordinates, so the standby takes its own removal with it.
+    lab.restart_daemon(&"b".into());
+    lab.run(Span::secs(10));
+    assert_eq!(lab.coordinators(), ["a".to_owned()].into());
+    lab.fence_fails = true;
+    assert_diverged(&return_after_shutdown(lab, "b", "a", &[]), &[]);
+}
+
+#[test]
+fn h35_a_shutdown_beside_an_older_release_writes_nothing_new() {
+    let mut lab = Lab::new("device a b | web@a");
+    lab.former.insert("b".into());
+    lab.run(Span::secs(5));
+    leave(&mut lab, "b");
+    leave(&mut lab, "a");
+    assert_eq!(lab.machines[&NodeId::new("a")].disk.before_shutdown, None);
 }
 
 #[test]
