@@ -8,7 +8,7 @@ use crm_collections::SortedMap;
 use crm_core::Input;
 use crm_core::data::command::{Command, Outcome};
 use crm_core::data::preview::Preview;
-use crm_core::types::id::{Epoch, GroupId, RequestId};
+use crm_core::types::id::{Epoch, GroupId, NodeId, RequestId};
 
 /// What operators wait for.
 #[derive(Clone, Debug, Default)]
@@ -28,6 +28,8 @@ struct Open {
     seat: Seat,
     run: u32,
     promise: Option<(String, bool)>,
+    /// The target of `crm fence`.
+    fences: Option<NodeId>,
 }
 
 impl Operator {
@@ -54,6 +56,14 @@ impl World {
         let mut open = self.operator.open.iter();
         open.any(|(request, open)| {
             request.0 <= self.operator.earlier && self.machines[open.seat].runs(open.run)
+        })
+    }
+
+    /// Whether an operator is waiting for the answer to `crm fence` for this machine.
+    pub(crate) fn is_fencing_ordered(&self, target: Seat) -> bool {
+        self.operator.open.values().any(|open| {
+            open.fences.as_ref() == Some(&self.machines[target].id)
+                && self.machines[open.seat].runs(open.run)
         })
     }
 
@@ -122,7 +132,11 @@ impl World {
             entry.open.insert(request, *value);
         }
         let run = self.machines[seat].run;
-        self.operator.open.insert(request, Open { seat, run, promise });
+        let fences = match &command {
+            Command::Fence { node } => Some(node.clone()),
+            _ => None,
+        };
+        self.operator.open.insert(request, Open { seat, run, promise, fences });
         self.trace.note(&[13, seat as u64, self.now]);
         let id = self.machines[seat].id.clone();
         let text = crm_api::describe_command(&command);
@@ -137,7 +151,7 @@ impl World {
         self.machines[seat].daemon.as_ref()?;
         let request = self.operator.next_request();
         let run = self.machines[seat].run;
-        self.operator.open.insert(request, Open { seat, run, promise: None });
+        self.operator.open.insert(request, Open { seat, run, promise: None, fences: None });
         self.trace.note(&[14, seat as u64, self.now]);
         let id = self.machines[seat].id.clone();
         self.trace.line(self.now, id.as_str(), "handler", format_args!("{request}: {command:?}"));

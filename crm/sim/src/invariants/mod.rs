@@ -284,7 +284,11 @@ pub(crate) fn a_minority_fences_nobody(world: &mut World, by: Seat, target: Seat
     let Some(record) = record.filter(|record| record.voters.len() >= 3) else { return };
     // A configuration may let fewer vote than there are machines.
     let all = record.voters.len();
-    world.judges("a_minority_fences_nobody", None);
+    // The rule limits what a coordinator concludes from silence, and not what an operator orders.
+    let excuse = world.is_fencing_ordered(target).then_some("an operator has run `crm fence`");
+    if !world.judges("a_minority_fences_nobody", excuse) {
+        return;
+    }
 
     let lately = world.cluster.timing.deadtime.as_micros();
     let near: SortedSet<NodeId> = (0..world.parties())
