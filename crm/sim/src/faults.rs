@@ -162,6 +162,12 @@ pub enum Kind {
         seat: Seat,
     },
     Drbd(crate::drbd::DrbdFault),
+    /// A backup keeps the machine's disks busy.
+    Backup {
+        seat: Seat,
+    },
+    /// The clients write faster than a copy can follow.
+    BulkLoad,
     /// Once, when something particular happens while the fault lasts.
     When {
         trigger: Trigger,
@@ -255,6 +261,8 @@ impl Kind {
             Kind::DeadService { .. } => "dead-service",
             Kind::Unready { .. } => "unready",
             Kind::Drbd(_) => "drbd",
+            Kind::Backup { .. } => "backup",
+            Kind::BulkLoad => "bulk-load",
             Kind::When { .. } => "when",
         }
     }

@@ -38,6 +38,19 @@ pub enum Belief {
     Doubtful,
 }
 
+/// The true state of one machine's copy of replicated data.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct CopyState {
+    /// It holds every acknowledged write.
+    pub(crate) is_complete: bool,
+    /// The clients' writes go to this copy.
+    pub(crate) is_written: bool,
+    /// It receives data from the copy that is written.
+    pub(crate) is_receiving: bool,
+    /// It has caught up, and writes wait for it if the replication is synchronous.
+    pub(crate) is_in_sync: bool,
+}
+
 /// A resource on one machine.
 pub type LocalResource = (Seat, GroupId, ResourceId);
 

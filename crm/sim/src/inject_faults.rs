@@ -108,6 +108,8 @@ impl World {
             Kind::DeadService { seat, service } => self.service_dies(seat, service, true),
             Kind::Unready { seat } => self.set_unready(seat, true),
             Kind::Drbd(fault) => self.set_drbd_fault(fault, true),
+            Kind::Backup { seat } => self.set_backup(seat, true),
+            Kind::BulkLoad => self.load.is_bulk = true,
             Kind::When { skip, .. } => {
                 self.armed.insert(number, skip);
             }
@@ -140,6 +142,8 @@ impl World {
             Kind::DeadService { seat, service } => self.repair_service(seat, service),
             Kind::Unready { seat } => self.set_unready(seat, false),
             Kind::Drbd(fault) => self.set_drbd_fault(fault, false),
+            Kind::Backup { seat } => self.set_backup(seat, false),
+            Kind::BulkLoad => self.load.is_bulk = false,
             Kind::Leave { seat } if self.machines[seat].daemon_ended => {
                 self.power_off(seat, "shut down");
                 self.queue.push(self.now + SECOND, Happening::PowerOn { seat });

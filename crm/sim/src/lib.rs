@@ -62,6 +62,7 @@ mod database;
 mod definitions;
 mod event_handlers;
 mod inject_faults;
+mod load;
 mod mirrored_disks;
 mod needs;
 mod node_shell;

@@ -217,7 +217,8 @@ fn directed(arguments: &Arguments, runner: &Runner, name: &str) -> Result<bool, 
     let seeds = arguments.from..arguments.from.saturating_add(arguments.seeds);
     let totals = directed_campaign(course, seeds, arguments.workers.clamp(1, 64), runner)?;
     for Failure { plan, violation, .. } in &totals.failures {
-        println!("seed {}: {}: {}", plan.seed, violation.invariant, violation.detail);
+        let (seed, layout) = (plan.seed, plan.layout.name);
+        println!("seed {seed} on {layout}: {}: {}", violation.invariant, violation.detail);
     }
     let Totals { runs, led, violations, figures, .. } = &totals;
     print!("{}", figures.coverage);

@@ -63,6 +63,7 @@ pub struct World {
     pub(crate) databases: Vec<crate::database::Database>,
     pub(crate) mirrors: crate::mirrored_disks::Mirrors,
     pub(crate) drbd: crate::drbd::Drbd,
+    pub(crate) load: crate::load::Load,
     /// Packets are neither sealed nor opened, machines have the one true clock, and whatever starts
     /// starts in step: for a search, in which equal states must be seen to be equal.
     pub unsealed: bool,
@@ -233,6 +234,7 @@ impl World {
             databases: Vec::new(),
             mirrors: Default::default(),
             drbd: Default::default(),
+            load: Default::default(),
             unsealed,
             healed: false,
             armed: SortedMap::new(),
@@ -284,7 +286,7 @@ impl World {
         self.queue.push(self.plan.heals, Happening::Heals);
         self.queue.push(30 * SECOND, Happening::Weighs);
         self.install_databases();
-        self.install_drbd();
+        self.install_drbd(|group| group.early_takeover);
         if !self.cluster.everywhere.is_empty() {
             self.enable_readiness();
         }

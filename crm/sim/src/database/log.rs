@@ -1,7 +1,7 @@
 //! The write-ahead log of one copy: timelines that follow one another, and where the last one ends.
 
 /// Tells one timeline from every other one. Two timelines may have the same number, as in PostgreSQL.
-pub(super) type Line = u32;
+pub(crate) type Line = u32;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Log {

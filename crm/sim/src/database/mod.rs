@@ -25,6 +25,8 @@ const TURN: Micros = 100 * MILLI;
 const WRITE: u64 = 8192;
 /// A standby that is behind receives up to this many writes each turn.
 const CATCH_UP: u64 = 12;
+/// The writes of one turn during a bulk load.
+const BULK_WRITES: u64 = 20;
 /// A standby that lacks no more bytes than this has caught up.
 const NEAR: u64 = 50 * WRITE;
 /// The default `max_lag_age`, and a status check.
@@ -107,6 +109,11 @@ impl Database {
         clone.map(|_| &self.copies[&primary]).or(standby.map(|it| it.1)).map(|copy| copy.log.end)
     }
 
+    /// Whether so much is unacknowledged that a bulk load waits for its last commit.
+    fn holds_commits(&self, primary: Seat) -> bool {
+        self.copies[&primary].log.end > self.last_acknowledged().1 + NEAR
+    }
+
     fn has_every_write(&self, log: &Log) -> bool {
         self.acknowledged.iter().all(|(line, at)| log.has(*line, *at))
     }
@@ -159,11 +166,13 @@ impl World {
             let writes = |seat: &&Seat| self.serves(number, **seat, **seat);
             let primaries: Vec<Seat> = seats.iter().filter(writes).copied().collect();
             for seat in &primaries {
-                self.databases[number].copy(*seat).log.end += WRITE;
+                let is_bulk = self.load.is_bulk && !self.databases[number].holds_commits(*seat);
+                let writes = if is_bulk { BULK_WRITES } else { 1 };
+                self.databases[number].copy(*seat).log.end += writes * WRITE;
                 self.count_database_checks(number, *seat);
             }
             for seat in seats {
-                let most = self.random.agents.below(CATCH_UP) * WRITE;
+                let most = self.random.agents.below(CATCH_UP) * WRITE / self.load.slowdown(seat);
                 self.replicate(number, seat, most);
             }
             primaries.into_iter().for_each(|seat| self.databases[number].acknowledge(seat));

@@ -1,6 +1,8 @@
 //! The promises about a managed service, checked against the model's true state.
 
 use super::Database;
+use super::log::Line;
+use crate::ground_truth::CopyState;
 use crate::queue::Seat;
 use crate::world::World;
 use crm_core::data::replication::{Data, PRIMARY, STANDBY, SyncState};
@@ -158,6 +160,27 @@ impl World {
 }
 
 impl Database {
+    /// The last write that a client was told is safe. With `sync: off`, a failover may have lost
+    /// writes of an earlier timeline, which no longer count.
+    pub(crate) fn last_acknowledged(&self) -> (Line, u64) {
+        self.acknowledged.last_key_value().map(|(line, at)| (*line, *at)).unwrap_or_default()
+    }
+
+    pub(crate) fn copy_state(&self, seat: Seat) -> Option<CopyState> {
+        let copy = self.copies.get(&seat)?;
+        let (line, position) = self.last_acknowledged();
+        let is_complete =
+            matches!(copy.data, Data::Primary | Data::Standby) && copy.log.has(line, position);
+
+        let source = copy.follows.and_then(|it| self.copies.get(&it)).filter(|_| copy.streams);
+        let is_in_sync = source.is_some_and(|source| match self.service.sync {
+            SyncMode::Off => source.log.end <= copy.log.end + super::NEAR,
+            _ => is_complete && source.awaits.contains(&copy.name),
+        });
+        let (is_written, is_receiving) = (copy.is_primary(), copy.streams);
+        Some(CopyState { is_complete, is_written, is_receiving, is_in_sync })
+    }
+
     /// Whether this copy was the last to be the primary, or follows one that runs.
     pub(crate) fn is_current(&self, seat: Seat) -> bool {
         self.copies.get(&seat).is_some_and(|copy| {

@@ -7,7 +7,7 @@ use super::{
     watchdog_feeding,
 };
 use super::{last_survivors, optional_moves, other_copies, survivor, two_sides, witness_store};
-use super::{platform, promotions, restarts};
+use super::{ordinary_days, platform, promotions, restarts};
 use crate::random_operator::{Setup, simulated};
 
 /// A directed plan.
@@ -101,6 +101,8 @@ pub enum Course {
     SweepCalls(&'static str),
     /// I12: a hundred random edits and commands.
     Operator(Setup),
+    /// I4: overlapping planned work and power cuts. The seed chooses the layout.
+    OrdinaryDays,
 }
 
 /// Every directed plan: name, plan, layout.
@@ -183,6 +185,7 @@ pub const COURSES: &[(&str, Course, &str)] = &[
     ("random-replicated", Course::Operator(Setup::Replicated), "pair-empty"),
     ("random-postgresql", Course::Operator(Setup::Postgresql), "pg-empty"),
     ("random-proxy", Course::Operator(Setup::Proxy), "unfenced-empty"),
+    ("ordinary-days", Course::OrdinaryDays, "pair"),
 ];
 
 impl Course {
@@ -234,6 +237,7 @@ impl Course {
             Course::Early(case) => early_takeover::run(driver, case),
             Course::Advice(_) => last_survivors::follow_advice(driver),
             Course::Operator(setup) => simulated::run(&mut driver.world, setup),
+            Course::OrdinaryDays => ordinary_days::run(driver),
             Course::TwoSides(_) => two_sides::meet_again(driver),
             Course::UnsentRecord => restarts::unsent_record(driver),
             Course::HalfStartedAddress => promotions::half_started_address(driver),

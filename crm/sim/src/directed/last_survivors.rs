@@ -8,7 +8,7 @@ use crate::fence::Device;
 use crate::ground_truth::Lost;
 use crate::queue::Seat;
 use crate::world::World;
-use crm_api::{DownSince, ProblemInput, problems};
+use crm_api::{ClusterProblem, DownSince, ProblemInput, problems};
 use crm_core::data::command::Command;
 use crm_core::data::status::{Status, Warning};
 use crm_core::types::id::{Epoch, NodeId};
@@ -114,17 +114,19 @@ fn own_view(world: &World, seat: Seat) -> Option<Status> {
 }
 
 /// What `crm status` shows there: the coordinator's view, if there is one.
-fn status(world: &World, seat: Seat) -> Option<Status> {
+pub(super) fn status(world: &World, seat: Seat) -> Option<Status> {
     let own = own_view(world, seat)?;
     own.coordinator.as_ref().and_then(|node| own_view(world, world.seat_of(node)?)).or(Some(own))
 }
 
-/// The commands in the advice of `crm status`.
-fn advised(status: &Status) -> Vec<String> {
+pub(super) fn problems_of(status: &Status) -> Vec<ClusterProblem> {
     let (down_since, background) = (&DownSince::new(), &Default::default());
-    let seen =
-        ProblemInput { status, devices: &[], down_since, background, now: Default::default() };
-    let texts = problems(seen).into_iter().map(|problem| problem.next);
+    problems(ProblemInput { status, devices: &[], down_since, background, now: Default::default() })
+}
+
+/// The commands in the advice of `crm status`.
+pub(super) fn advised(status: &Status) -> Vec<String> {
+    let texts = problems_of(status).into_iter().map(|problem| problem.next);
     let quoted =
         |text: String| Vec::from_iter(text.split('`').skip(1).step_by(2).map(str::to_owned));
     let mut commands = Vec::new();

@@ -19,6 +19,7 @@ mod last_survivors;
 mod layouts;
 mod lease_chain;
 mod optional_moves;
+mod ordinary_days;
 mod other_copies;
 mod platform;
 mod promotions;
@@ -67,6 +68,7 @@ impl Course {
             layout: match self {
                 Course::Noise | Course::PowerDown => platform::layout(seed),
                 Course::LongestPauses => platform::armed_layout(seed),
+                Course::OrdinaryDays => ordinary_days::layout(seed),
                 _ => self.layout()?,
             },
             profile: Profile::Mixed,

@@ -83,7 +83,7 @@ impl World {
         let Some(child) = self.machines[seat].agents.children().get(&number) else { return false };
         let (key, action) = (child.key.clone(), child.action);
         let Some(facts) = self.drbd.calls.get(&(seat, key.clone())).cloned() else { return false };
-        let group = self.cluster.group(&key.0).filter(|group| group.early_takeover);
+        let group = self.cluster.group(&key.0).filter(|group| self.drbd.has_volume(&group.id));
         let spec = group.and_then(|group| group.resources.iter().find(|it| it.id == key.1));
         let Some(is_address) = spec.map(|spec| spec.is_like_an_address()) else { return false };
 
@@ -258,8 +258,11 @@ impl World {
             side.is_attached && side.disk != Disk::Inconsistent && !side.is_unverified;
         let is_fit = is_check && !side.is_unverified && !side.is_unsafe;
         let generation = side.generation().filter(|_| is_fit);
+        let progress = self.drbd.resources[at].volume.resync_progress();
 
         let attributes = [
+            ("recheck_ms", progress.is_some().then(|| "3000".to_owned())),
+            ("resync_progress", progress),
             ("peers", Some(format!("{peer}={copy}"))),
             (
                 "eligible",

@@ -1,5 +1,5 @@
-//! DRBD 8.4 with crm's handler, for the groups with `early_takeover` (R46). Such a group may run on
-//! two nodes, so it is judged by its completed writes.
+//! DRBD 8.4 with crm's handler, for the ordinary days and for the groups with `early_takeover`
+//! (R46). Such a group may run on two nodes, so it is judged by its completed writes.
 
 mod agent;
 mod faults;
@@ -10,11 +10,13 @@ pub(crate) use faults::{LAYOUT, draw};
 
 use crate::agents::Key;
 use crate::clock::{MILLI, Micros};
+use crate::ground_truth::CopyState;
 use crate::queue::{Happening, Seat};
 use crate::world::World;
 use agent::{AgentState, Answer};
 use crm_collections::SortedMap;
 use crm_core::data::operation::DataFacts;
+use crm_core::model::Group;
 use crm_core::types::id::GroupId;
 use volume::{Link, Volume};
 
@@ -64,6 +66,34 @@ impl Drbd {
         self.promoted.get(group).is_some_and(|last| *last != seat)
     }
 
+    fn has_volume(&self, group: &GroupId) -> bool {
+        self.resources.iter().any(|resource| resource.key.0 == *group)
+    }
+
+    /// Whether a copy on this machine has not been compared with its peer since it was attached.
+    pub(crate) fn is_unverified(&self, seat: Seat) -> bool {
+        let is_unverified =
+            |it: &Replicated| Some(it.volume.sides[it.side_of(seat)?].is_unverified);
+        self.resources.iter().any(|resource| is_unverified(resource) == Some(true))
+    }
+
+    /// The number of writes that every volume has completed.
+    pub(crate) fn completed_writes(&self) -> u64 {
+        self.resources.iter().map(|it| it.volume.completed).min().unwrap_or_default()
+    }
+
+    /// The state of all volumes together, if the machine has a copy of each.
+    pub(crate) fn copy_state(&self, seat: Seat) -> Option<CopyState> {
+        let states = self.resources.iter().map(|it| Some(it.volume.copy_state(it.side_of(seat)?)));
+        let both = |a: CopyState, b: CopyState| CopyState {
+            is_complete: a.is_complete && b.is_complete,
+            is_written: a.is_written || b.is_written,
+            is_receiving: a.is_receiving && b.is_receiving,
+            is_in_sync: a.is_in_sync && b.is_in_sync,
+        };
+        states.reduce(|a, b| Some(both(a?, b?)))?
+    }
+
     pub(crate) fn power_off(&mut self, seat: Seat) {
         self.calls.retain(|(at, _), _| *at != seat);
         for resource in &mut self.resources {
@@ -75,9 +105,9 @@ impl Drbd {
 }
 
 impl World {
-    pub(crate) fn install_drbd(&mut self) {
-        let cluster = self.cluster.clone();
-        for group in cluster.groups.iter().filter(|group| group.early_takeover) {
+    pub(crate) fn install_drbd(&mut self, is_modelled: fn(&Group) -> bool) {
+        let (cluster, known) = (self.cluster.clone(), self.drbd.resources.len());
+        for group in cluster.groups.iter().filter(|group| is_modelled(group)) {
             let nodes = cluster.nodes.iter().filter(|node| group.may_run_on(&node.id));
             let seats = Vec::from_iter(nodes.filter_map(|node| self.seat_of(&node.id)));
             let Ok(seats) = <[Seat; 2]>::try_from(seats) else { continue };
@@ -91,7 +121,7 @@ impl World {
                 announced: Default::default(),
             }));
         }
-        if !self.drbd.resources.is_empty() {
+        if known == 0 && !self.drbd.resources.is_empty() {
             self.queue.push(TURN, Happening::DrbdTurn);
         }
     }
@@ -101,7 +131,10 @@ impl World {
         for at in 0..self.drbd.resources.len() {
             let seats = self.drbd.resources[at].seats;
             let (runs, is_open) = (seats.map(|seat| self.is_running(seat)), self.is_link_open(at));
-            self.drbd.resources[at].volume.advance(self.now, TURN, runs, is_open);
+            let slowdown = self.load.slowdown(seats[0]).max(self.load.slowdown(seats[1]));
+            let volume = &mut self.drbd.resources[at].volume;
+            volume.update_backlog(TURN, self.load.is_bulk, slowdown);
+            volume.advance(self.now, TURN, runs, is_open);
 
             for own in (0..2).filter(|own| runs[*own]) {
                 self.follow_role(at, own);

@@ -3,12 +3,16 @@
 //! A Primary writes all the time. The data is only a count of the completed writes that a copy has.
 
 use crate::clock::{MILLI, Micros, SECOND};
+use crate::ground_truth::CopyState;
 use crm_core::rules::Rule;
 
 /// How long a side needs to notice that its peer is silent.
 const TIMEOUT: Micros = 3 * SECOND;
 const CONNECT_INTERVAL: Micros = 2 * SECOND;
 const RESYNC: Micros = 400 * MILLI;
+/// The time that a resync needs for what a bulk load writes in one unit of time.
+const BULK_FACTOR: u64 = 3;
+const RESYNC_BYTES_PER_MICROSECOND: u64 = 50;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Disk {
@@ -114,6 +118,9 @@ pub(super) struct Volume {
     pub(super) is_link_broken: bool,
     /// The target, and when it is done.
     resync: Option<(usize, Micros)>,
+    /// How much longer the resync takes because of bulk loads, and the most that this has been.
+    backlog: Micros,
+    whole_backlog: Micros,
     /// The source of a resync that has ended, while the packet that says so is on its way.
     uninformed: Option<usize>,
     next_handshake: Micros,
@@ -121,6 +128,39 @@ pub(super) struct Volume {
 }
 
 impl Volume {
+    pub(super) fn copy_state(&self, own: usize) -> CopyState {
+        let (side, peer) = (&self.sides[own], &self.sides[1 - own]);
+        let is_complete = side.disk != Disk::Inconsistent && side.writes == self.completed;
+        let is_receiving = !side.is_primary && self.is_connected();
+        let is_in_sync = is_receiving && is_complete && !peer.peer_is_behind;
+        CopyState { is_complete, is_written: side.is_primary, is_receiving, is_in_sync }
+    }
+
+    fn is_connected(&self) -> bool {
+        self.sides.iter().all(|side| side.link == Link::Connected && side.silent_for == 0)
+    }
+
+    /// What a bulk load writes without the peer makes the next resync longer. An interrupted resync
+    /// continues where it was.
+    pub(super) fn update_backlog(&mut self, step: Micros, is_bulk: bool, slowdown: u64) {
+        let writes_alone = |side: &Side| side.is_primary && side.peer_is_behind;
+        if self.resync.is_some() && self.is_connected() {
+            self.backlog = self.backlog.saturating_sub(step / slowdown);
+        } else if is_bulk && self.sides.iter().any(writes_alone) {
+            self.backlog += BULK_FACTOR * step;
+        }
+        self.whole_backlog =
+            if self.backlog > 0 { self.whole_backlog.max(self.backlog) } else { 0 };
+    }
+
+    /// The agent's attribute for a resync that lasts long enough to be seen.
+    pub(super) fn resync_progress(&self) -> Option<String> {
+        self.resync?;
+        let done = 1000 - (self.backlog * 1000).checked_div(self.whole_backlog)?;
+        let (bytes, seconds) = (self.backlog * RESYNC_BYTES_PER_MICROSECOND, self.backlog / SECOND);
+        Some(format!("done_per_mille={done} left_bytes={bytes} left_seconds={seconds}"))
+    }
+
     /// Lets `step` pass for the sides whose machines run. `is_open` says whether packets pass.
     pub(super) fn advance(&mut self, now: Micros, step: Micros, runs: [bool; 2], is_open: bool) {
         let is_open = is_open && runs == [true, true];
@@ -227,7 +267,7 @@ impl Volume {
             self.handshake(now);
         }
 
-        let ended = self.resync.take_if(|(_, ends)| now >= *ends);
+        let ended = self.resync.take_if(|(_, ends)| now >= *ends && self.backlog == 0);
         if self.sides.iter().any(|side| side.link != Link::Connected) {
             return;
         }

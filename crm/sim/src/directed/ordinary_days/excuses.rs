@@ -1,0 +1,111 @@
+//! The facts that crm cannot know. Only these excuse an outage beside a complete copy.
+
+use super::scene::{Node, Scene};
+use crate::clock::{Micros, SECOND};
+use crate::fence::Device;
+use crate::queue::Seat;
+use crate::world::World;
+use crm_core::model::WaitFor;
+
+/// The time that the cluster may need to notice a change and to record it: a status check of each
+/// side, and a commit.
+pub(super) const NOTICE: Micros = 15 * SECOND;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Excuse {
+    NoMajority,
+    BootedAlone {
+        peer: Seat,
+    },
+    NoProofOfDeath {
+        silent: Seat,
+    },
+    /// It was shut down, and its BMC does not answer.
+    MayBeBooting {
+        silent: Seat,
+    },
+    MayHaveWrittenAlone,
+    /// A node has booted, and its DRBD has not met the peer since. The peer has no stale mark.
+    DrbdHasNotCompared,
+    OtherStandbyMayHaveMore,
+    WorkMayGoOn {
+        in_standby: Seat,
+    },
+}
+
+impl Excuse {
+    pub(super) fn unknown_fact(self) -> &'static str {
+        match self {
+            Excuse::NoMajority => "whether the silent majority serves",
+            Excuse::BootedAlone { .. } => "whether the silent peer went on while this node was off",
+            Excuse::NoProofOfDeath { .. } => "whether a silent machine without a BMC is off",
+            Excuse::MayBeBooting { .. } => "whether a machine that was shut down is booting",
+            Excuse::DrbdHasNotCompared => "whether DRBD's absent peer is newer, after a boot",
+            Excuse::MayHaveWrittenAlone => "whether the lost owner had written alone",
+            Excuse::OtherStandbyMayHaveMore => "whether an absent standby has later commits",
+            Excuse::WorkMayGoOn { .. } => "whether the work on a node in standby is done",
+        }
+    }
+
+    /// The beginning of the command that the status must name.
+    pub(super) fn command(self, world: &World) -> String {
+        let name = |seat: Seat| &world.machines[seat].id;
+        match self {
+            Excuse::NoMajority => "crm confirm-dead ".to_owned(),
+            Excuse::BootedAlone { peer: seat } | Excuse::NoProofOfDeath { silent: seat } => {
+                format!("crm confirm-dead {}", name(seat))
+            }
+            Excuse::MayBeBooting { silent } => format!("crm fence {}", name(silent)),
+            Excuse::WorkMayGoOn { in_standby } => format!("crm online {}", name(in_standby)),
+            _ if world.databases.is_empty() => "crm promote --stale ".to_owned(),
+            _ => "crm service promote ".to_owned(),
+        }
+    }
+}
+
+/// Everything that crm would have to know to serve from the complete copy on this machine.
+pub(super) fn find(world: &World, scene: &Scene, seat: Seat) -> Vec<Excuse> {
+    let (own, writer) = (&scene.nodes[seat], &scene.nodes[scene.last_writer]);
+    let mut excuses = Vec::new();
+    let is_alone = has_stored_that_it_is_alone(world, seat);
+    if scene.nodes.len() > 2 && !scene.has_majority() && !is_alone {
+        excuses.push(Excuse::NoMajority);
+    }
+
+    let is_silent = |it: &(Seat, &Node)| !it.1.is_present && !it.1.is_confirmed_dead;
+    for (other, node) in scene.nodes.iter().enumerate().filter(is_silent) {
+        let have_met = node.went_at > own.came_at + NOTICE / 3;
+        if scene.nodes.len() == 2 && !have_met && !is_alone {
+            excuses.push(Excuse::BootedAlone { peer: other });
+        }
+        if world.plan.layout.device && world.devices.moods.get(&other) == Some(&Device::Fails) {
+            excuses.push(Excuse::NoProofOfDeath { silent: other });
+            excuses.extend((!node.was_cut_off).then_some(Excuse::MayBeBooting { silent: other }));
+        }
+    }
+
+    if !writer.is_present && writer.was_cut_off && own.in_sync_for < NOTICE {
+        excuses.push(Excuse::MayHaveWrittenAlone);
+    }
+    let has_marks = world.newest_committed().is_some_and(|(_, record)| !record.bans.is_empty());
+    let is_peer_absent = scene.nodes.iter().any(|node| node.copy.is_some() && !node.is_present);
+    if world.drbd.is_unverified(seat) && is_peer_absent && !has_marks {
+        excuses.push(Excuse::DrbdHasNotCompared);
+    }
+    let waits_for_one = world.cluster.managed().any(|it| it.policy.wait_for == WaitFor::One);
+    let absent = scene.nodes.iter().filter(|node| !node.is_present).count();
+    if waits_for_one && !writer.is_present && absent > 1 {
+        excuses.push(Excuse::OtherStandbyMayHaveMore);
+    }
+    if own.is_in_standby {
+        excuses.push(Excuse::WorkMayGoOn { in_standby: seat });
+    }
+    excuses
+}
+
+fn has_stored_that_it_is_alone(world: &World, seat: Seat) -> bool {
+    let machine = &world.machines[seat];
+    machine.disk.durable().record.as_ref().is_some_and(|record| {
+        record.voters.keys().chain(record.old_voters.keys()).all(|voter| *voter == machine.id)
+    })
+}
