@@ -132,9 +132,10 @@ impl Watchdog {
             return ticks && !needs_reset;
         }
 
-        // H16: an instance that never had a lease does not feed the watchdog.
+        // H16: an instance that never had a lease does not feed a watchdog on which the others may
+        // rely. Any other one it keeps feeding, as the earlier instance did without a lease.
         if !self.armed {
-            return false;
+            return self.inherited && view.record().is_some() && !self.watchdog_may_count(view);
         }
         if nothing_runs || !self.lease_protects(view) {
             return true;
@@ -222,11 +223,10 @@ impl Watchdog {
 
     /// Whether the other nodes may take this node's silence for a reset by its watchdog (R13).
     pub(crate) fn watchdog_may_count(&self, view: View<'_>) -> bool {
-        let has_one = self.is_in_use(view.env);
+        let (id, has_one) = (&view.env.id, self.is_in_use(view.env));
         let applied = view.applied().map(|applied| &*applied.record);
         applied.into_iter().chain(view.record()).any(|record| {
-            record.armed.contains_key(&view.env.id)
-                || (has_one && record.voters.len().max(record.old_voters.len()) >= 3)
+            record.armed.contains_key(id) || (has_one && record.may_rely_on_watchdog(id))
         })
     }
 

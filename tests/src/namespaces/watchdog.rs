@@ -39,11 +39,12 @@ impl Watchdogs {
         let directory = Path::new("/dev/shm").join(name).with_extension("watchdogs");
         std::fs::create_dir_all(&directory).expect("a directory below /dev/shm");
         let library = laboratory.join("watchdog.so");
-        let source = concat!(env!("CARGO_MANIFEST_DIR"), "/src/namespaces/watchdog.c");
+        let sources = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/namespaces");
         let done = Command::new("cc")
             .args(["-shared", "-fPIC", "-O1", "-o"])
             .arg(&library)
-            .args([source, "-ldl"])
+            .args(["watchdog.c", "busy_disk.c"].map(|file| sources.join(file)))
+            .arg("-ldl")
             .output()
             .expect("cc, with which Rust links");
         assert!(done.status.success(), "cc: {}", String::from_utf8_lossy(&done.stderr));

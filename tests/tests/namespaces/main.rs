@@ -7,6 +7,7 @@ mod blocked_log;
 mod bmc;
 mod both_active;
 mod busy_filesystem;
+mod busy_reload;
 mod causes;
 mod clones;
 mod database;

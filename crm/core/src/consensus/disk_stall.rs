@@ -112,7 +112,9 @@ impl View<'_> {
         };
         let peers = self.peers().values().filter(|peer| peer.alive);
         let is_awaited = peers.filter_map(|peer| peer.heartbeat.as_ref()).any(awaits_vote);
-        let is_idle = self.applied().is_none_or(|it| it.record.groups_run_by(&self.env.id) == 0);
+        // After a reload, groups run although this instance has applied no record yet.
+        let known = self.last_known_state();
+        let is_idle = known.is_none_or(|(record, _)| record.groups_run_by(&self.env.id) == 0);
         if is_awaited && is_idle { STUCK_IF_AWAITED } else { STUCK }
     }
 

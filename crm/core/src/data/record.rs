@@ -522,6 +522,18 @@ impl Record {
         self.grants.values().filter(|grant| &grant.owner == node).count()
     }
 
+    /// Whether a stop has failed on the group's owner, and is not settled yet (R21).
+    pub(crate) fn has_failed_to_stop(&self, group: &GroupId) -> bool {
+        let failures = self.owner(group).and_then(|owner| self.failures.get(group)?.get(owner));
+        failures.is_some_and(|failures| failures.stop_failed)
+    }
+
+    /// Whether the others count on this node's watchdog, or may come to once it is armed (R13).
+    #[must_use]
+    pub fn may_rely_on_watchdog(&self, node: &NodeId) -> bool {
+        self.armed.contains_key(node) || self.voters.len().max(self.old_voters.len()) >= 3
+    }
+
     /// Whether both records agree on which nodes may be fenced, and on who has the first turn in a
     /// tie. [`TieWait`] is left out, because successive values are compatible.
     pub(crate) fn fences_like(&self, other: &Record) -> bool {

@@ -270,6 +270,10 @@ impl LocalGroups {
         env.config.is_some() && self.executor.everything_stopped()
     }
 
+    pub(crate) fn is_first_since_boot(&self) -> bool {
+        self.first_since_boot
+    }
+
     pub(crate) fn on_finished(&mut self, env: &Env, op: OpId, result: OpResult) {
         if let Some(reason) = result.attributes.get(NEEDS_REBOOT) {
             self.needs_reboot.get_or_insert_with(|| reason.clone());

@@ -191,9 +191,11 @@ impl Membership {
         has_applied: bool,
         out: &mut Outbox<Effect>,
     ) {
+        // A restarted daemon leaves its counter out until its first write.
+        let is_complete = |beat: &Heartbeat| beat.counters.is_some() || beat.writes > 0;
         let is_compared = || {
             let mut nodes = self.peers.iter().filter(|(name, _)| name.as_str() != WITNESS);
-            nodes.clone().any(|(_, peer)| peer.heartbeat.is_some())
+            nodes.clone().any(|(_, peer)| peer.heartbeat.as_ref().is_some_and(is_complete))
                 && !nodes.any(|(name, _)| self.went_back(env, name))
         };
         let is_starting = !has_applied && env.now.since(env.started) < env.timing.initdead;

@@ -33,6 +33,11 @@ impl Node {
             return;
         }
 
+        // R39: an earlier instance in this boot may have left its counter unsynced. The shell syncs
+        // it before the first write of the state.
+        let is_synced = self.local.is_first_since_boot() || self.base.view().durable().writes > 0;
+        let counters = self.base.members.counter_report(&self.base.env, to).filter(|_| is_synced);
+
         let mut heartbeat = Heartbeat {
             report: self.local.report().number,
             taken: self.local.taken_groups(),
@@ -42,7 +47,7 @@ impl Node {
             config_differs: self.draft.differs().is_some(),
             config_outdated: self.draft.is_outdated(),
             witness_store: self.witness_store.report(),
-            counters: self.base.members.counter_report(&self.base.env, to),
+            counters,
             ..self.base.view().heartbeat_for(to)
         };
         if let Some(leading) = &mut heartbeat.leading {

@@ -131,14 +131,10 @@ fn check(options: &Options) -> Result<StartupState, String> {
     if let Some(problem) = witness_key_problem {
         warnings.push(EventData::KeysRefused { message: problem });
     }
-    let directory = options.state.display().to_string();
     if identity.host_name_differs {
         let (host_name, name) = (own_name.to_string(), id.clone());
-        warnings.push(EventData::HostNameChanged { host_name, name, directory: directory.clone() });
-    }
-    // A full disk must not keep the node from starting.
-    if let Err(error) = state_owner::remember(&options.state, &id, &stored) {
-        warnings.push(EventData::NodeNameNotSaved { directory, error: error.to_string() });
+        let directory = options.state.display().to_string();
+        warnings.push(EventData::HostNameChanged { host_name, name, directory });
     }
     let incarnation = Incarnation(random::bits()?);
     // A reboot removes this directory, and every release creates it before starting a resource.
@@ -218,7 +214,8 @@ fn parts(
     events.borrow_mut().attach_history(files.clone());
     Ok(Parts {
         links,
-        writer: StoreWriter::start(
+        writer: StoreWriter::start_after(
+            first_syncs(options, checked, to_loop.clone()),
             StateFile::new(&options.state),
             to_loop.clone(),
             checked.lock.take(),
@@ -240,6 +237,27 @@ fn parts(
         events,
         to_loop,
     })
+}
+
+/// The work that must precede the first write of the state. It runs in the writer's thread, because
+/// a busy disk must not delay the first heartbeat.
+fn first_syncs(
+    options: &Options,
+    checked: &StartupState,
+    to_loop: LoopSender,
+) -> impl FnOnce() -> Result<(), String> + use<> {
+    let (state, id, store) = (options.state.clone(), checked.id.clone(), checked.stored.store);
+    move || {
+        let directory = state.display().to_string();
+        disk_counters::sync(&state)
+            .map_err(|error| format!("{directory}/counters cannot be written: {error}"))?;
+
+        // A full disk must not keep the node from starting.
+        if let Err(error) = state_owner::remember(&state, &id, store) {
+            to_loop.event(EventData::NodeNameNotSaved { directory, error: error.to_string() });
+        }
+        Ok(())
+    }
 }
 
 async fn run(
@@ -288,6 +306,9 @@ async fn run(
         daemon.send_last_history(inbox).await;
     } else {
         drop(inbox);
+    }
+    if daemon.shutdown == Some(Shutdown::Keep) {
+        daemon.parts.writer.abandon();
     }
     systemd_notify::stopping("ending");
     // This tells clients that still wait for an answer that the daemon is exiting.

@@ -9,7 +9,7 @@ use crate::startup::node_name::OwnName;
 use crate::store::{StateFile, replace_file};
 use crm_core::data::record::Stored;
 use crm_core::model::Cluster;
-use crm_core::types::id::NodeId;
+use crm_core::types::id::{NodeId, StoreId};
 use crm_linux::interfaces;
 use std::io;
 use std::net::IpAddr;
@@ -66,15 +66,15 @@ fn owners(state: &Path, stored: &Stored) -> Vec<NodeId> {
     let text = std::fs::read_to_string(file(state)).unwrap_or_default();
     let noted = text.split_once(' ').map(|(node, _)| NodeId::new(node));
     // The file may be left over from a store that was moved away.
-    noted.filter(|node| text == line(node, stored)).into_iter().chain(voters).collect()
+    noted.filter(|node| text == line(node, stored.store)).into_iter().chain(voters).collect()
 }
 
 /// Records the owner, unless it is already recorded.
 ///
 /// # Errors
 /// The file cannot be written.
-pub(crate) fn remember(state: &Path, node: &NodeId, stored: &Stored) -> io::Result<()> {
-    let line = line(node, stored);
+pub(crate) fn remember(state: &Path, node: &NodeId, store: StoreId) -> io::Result<()> {
+    let line = line(node, store);
     if std::fs::read_to_string(file(state)).is_ok_and(|text| text == line) {
         return Ok(());
     }
@@ -85,8 +85,8 @@ fn file(state: &Path) -> PathBuf {
     state.join("node")
 }
 
-fn line(node: &NodeId, stored: &Stored) -> String {
-    format!("{node} {:032x}\n", stored.store.0)
+fn line(node: &NodeId, store: StoreId) -> String {
+    format!("{node} {:032x}\n", store.0)
 }
 
 /// Whether an interface has one of the node's link addresses. A test bind would prove nothing with
@@ -103,7 +103,6 @@ pub(crate) fn has_link_address(cluster: &Cluster, node: &NodeId) -> bool {
 mod tests {
     use super::*;
     use crm_core::data::record::Record;
-    use crm_core::types::id::StoreId;
     use crm_test_support::TempDir;
 
     /// This machine has alpha's address.
@@ -135,11 +134,11 @@ mod tests {
     fn a_node_without_a_vote_is_remembered_as_long_as_its_store_and_its_name_last() {
         let dir = TempDir::new();
         let stored = store("beta", 8);
-        remember(dir.path(), &NodeId::new("alpha"), &stored).expect("written");
+        remember(dir.path(), &NodeId::new("alpha"), stored.store).expect("written");
         assert!(node("beta", dir.path(), &stored).is_err());
         let another = Stored { store: StoreId(9), ..stored.clone() };
         assert_eq!(node("beta", dir.path(), &another).as_deref(), Ok("beta"));
-        remember(dir.path(), &NodeId::new("dropped"), &stored).expect("written");
+        remember(dir.path(), &NodeId::new("dropped"), stored.store).expect("written");
         assert_eq!(node("beta", dir.path(), &stored).as_deref(), Ok("beta"));
     }
 }

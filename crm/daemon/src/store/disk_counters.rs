@@ -50,7 +50,8 @@ impl CounterWriter {
     }
 }
 
-/// A missing file counts as zero, because a snapshot may be older than the file.
+/// A missing file counts as zero, because a snapshot may be older than the file. The values may not
+/// be durable until [`sync`] has returned.
 ///
 /// # Errors
 /// The file cannot be read.
@@ -60,9 +61,6 @@ pub(crate) fn load(state: &Path, own_store: StoreId) -> io::Result<DiskCounters>
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(counters),
         other => other?,
     };
-    // The last daemon may have died before its sync. If that value were reported, a power cut
-    // would look like a rollback.
-    file.sync_data()?;
     let mut bytes = Vec::new();
     file.take(FILE_BYTES_MAX).read_to_end(&mut bytes)?;
 
@@ -75,11 +73,19 @@ pub(crate) fn load(state: &Path, own_store: StoreId) -> io::Result<DiskCounters>
             None => {}
         }
     }
-    // A higher value is written only after the directory was synced.
-    if counters.own <= 1 {
-        sync_directory(state)?;
-    }
     Ok(counters)
+}
+
+/// Syncs what the last daemon may have left unsynced. If such a value were reported, a power cut
+/// would look like a rollback. The first write of the state follows, and syncs the directory.
+///
+/// # Errors
+/// The file cannot be synced.
+pub(crate) fn sync(state: &Path) -> io::Result<()> {
+    match File::open(state.join(FILE)) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        file => file?.sync_data(),
+    }
 }
 
 fn parse_line(line: &[u8]) -> Option<(StoreId, u64, Option<NodeId>)> {

@@ -46,6 +46,24 @@ impl StoreWriter {
         D: Disk + Send + 'static,
         L: Send + 'static,
     {
+        StoreWriter::start_after(|| Ok(()), store, to_loop, lock)
+    }
+
+    /// Like [`StoreWriter::start`], but the thread runs `prepare` before its first write. An error
+    /// of it counts as a failed write.
+    ///
+    /// # Errors
+    /// The thread cannot be started.
+    pub(crate) fn start_after<D, L>(
+        prepare: impl FnOnce() -> Result<(), String> + Send + 'static,
+        store: StateFile<D>,
+        to_loop: LoopSender,
+        lock: L,
+    ) -> io::Result<StoreWriter>
+    where
+        D: Disk + Send + 'static,
+        L: Send + 'static,
+    {
         let slot: Arc<(Mutex<Slot>, Condvar)> = Arc::default();
         let theirs = slot.clone();
         let thread = std::thread::Builder::new()
@@ -53,7 +71,10 @@ impl StoreWriter {
             .stack_size(STACK_BYTES)
             .spawn(move || {
                 crate::system::realtime::set_thread_priority();
-                work(&store, &theirs, &to_loop);
+                match prepare() {
+                    Ok(()) => work(&store, &theirs, &to_loop),
+                    Err(reason) => to_loop.input(Input::WriteFailed { reason }),
+                }
                 drop(lock);
                 let (slot, condvar) = &*theirs;
                 slot.lock().unwrap_or_else(PoisonError::into_inner).gone = true;
@@ -69,7 +90,7 @@ impl StoreWriter {
         condvar.notify_all();
     }
 
-    /// After a disk failure: do not wait for the last write on exit.
+    /// Does not wait for the last write on exit. No other node has been told of that write.
     pub(crate) fn abandon(&mut self) {
         self.thread = None;
     }
@@ -147,6 +168,21 @@ mod tests {
                 break;
             }
         }
+    }
+
+    #[test]
+    fn r39_no_write_is_answered_unless_the_preparation_has_succeeded() {
+        let dir = TempDir::new();
+        let store = StateFile::new(dir.path());
+        let (to_loop, mut inbox) = LoopSender::channel();
+        let prepare = || Err("not synced".to_owned());
+        let writer = StoreWriter::start_after(prepare, store.clone(), to_loop, ()).expect("thread");
+        writer.write(WriteId(1), Box::new(Stored::new(StoreId(1))));
+        drop(writer);
+
+        let answer = inbox.blocking_recv();
+        assert!(matches!(answer, Some(LoopEvent::Input(Input::WriteFailed { .. }))), "{answer:?}");
+        assert_eq!(store.load(), Ok(None));
     }
 
     #[test]

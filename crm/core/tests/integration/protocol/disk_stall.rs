@@ -164,3 +164,17 @@ fn as1_short_stalls_do_not_hide_a_hanging_disk() {
     assert!(stalls >= 8, "{stalls}");
     assert!(ended.is_some_and(|ended| ended < Span::secs(270)), "{ended:?}");
 }
+
+/// The shorter limit is for a node that runs nothing.
+#[test]
+fn a_restarted_owner_waits_as_long_for_its_disk_as_the_earlier_instance() {
+    for owner in ["a", "b"] {
+        let mut lab = Lab::new(&format!("device a b | web@{owner}"));
+        lab.run(Span::secs(6));
+        lab.slow_disks.insert(owner.into(), Span::secs(60));
+        lab.restart_daemon(&owner.into());
+        lab.run(Span::secs(59));
+        assert!(said(&lab, "its disk hangs").is_empty(), "{:#?}", lab.log);
+        assert_eq!(lab.holders("web"), [owner]);
+    }
+}

@@ -272,3 +272,42 @@ fn r13_renewal_does_not_move_the_start_of_a_lease_backwards() {
     lab.run(Span::secs(60));
     taken_over_once(&lab, "g", "c");
 }
+
+/// A write takes two syncs of ten seconds each.
+const BUSY_DISK: Span = Span::secs(20);
+
+#[test]
+fn a_new_instance_feeds_a_watchdog_on_which_no_node_relies_while_its_disk_is_busy() {
+    const PAIR: &str = "device L=3 S=2 W=4 a+ b+ | f@a g@b";
+    // One of the two is the coordinator. The second text leaves the watchdogs armed.
+    for node in ["a", "b"] {
+        for edited in [None, Some(PAIR.replace('+', ""))] {
+            let mut lab = Lab::new(PAIR);
+            lab.run(Span::secs(6));
+            edited.iter().for_each(|text| apply(&mut lab, "a", 1, text));
+            lab.run(Span::secs(2));
+            assert!(lab.machines[&node.into()].dog.is_some());
+
+            lab.done.clear();
+            lab.slow_disks.insert(node.into(), BUSY_DISK);
+            lab.restart_daemon(&node.into());
+            lab.run(Span::secs(100));
+            lab.slow_disks.clear();
+            lab.run(Span::secs(60));
+
+            let log = lab.log.join("\n");
+            assert!(!log.contains("RESET") && lab.fenced.is_empty(), "{node}\n{log}");
+            assert!(lab.done.is_empty() && lab.status(node).quorum, "{node}\n{log}");
+        }
+    }
+}
+
+#[test]
+fn h16_a_new_instance_without_a_lease_does_not_feed_a_watchdog_on_which_the_others_rely() {
+    let mut lab = Lab::new("none L=3 S=2 W=4 a+ b+ witness | g@a");
+    lab.run(Span::secs(6));
+    cut_off(&mut lab, "a");
+    lab.restart_daemon(&"a".into());
+    lab.run(Span::secs(60));
+    taken_over_once(&lab, "g", "a");
+}

@@ -1,6 +1,6 @@
 //! `crmd --check`: tests whether this program could start here and rejoin the cluster.
 
-use super::{LAST_WITHOUT_CHECK, Successor};
+use super::{LAST_WITHOUT_CHECK, Successor, disk_speed};
 use crate::fencing::watchdog::Watchdog;
 use crate::startup::preflight::{self, Preflight};
 use crate::startup::state_owner;
@@ -28,7 +28,8 @@ pub(crate) fn run(options: &Options) -> Result<String, String> {
     if options.for_older_release {
         check_older_release(&found)?;
     }
-    let successor = Successor { node: found.identity.node, stamp: found.stored.stamp() };
+    let (node, stamp) = (found.identity.node, found.stored.stamp());
+    let successor = Successor { node, stamp, has_timed_disk: true };
     match options.for_reload {
         Some(_) => serde_json::to_string(&successor).map_err(|error| error.to_string()),
         None => Ok(format!("crmd can start here as node {}", successor.node)),
@@ -50,16 +51,18 @@ fn check_membership(options: &Options, found: &Preflight) -> Result<(), String> 
         ));
     }
     let is_armed = Watchdog::was_left_armed(&options.watchdog_marker());
-    match node.watchdog.as_deref().filter(|_| is_armed) {
-        Some(device) => access(device, AccessFlags::W_OK).map_err(|error| {
+    if let Some(device) = node.watchdog.as_deref().filter(|_| is_armed) {
+        access(device, AccessFlags::W_OK).map_err(|error| {
             format!(
                 "the watchdog is armed and {device} cannot be opened ({}), so the machine would \
                  be reset\nhint: restore the device file",
                 error.desc()
             )
-        }),
-        None => Ok(()),
+        })?;
     }
+
+    disk_speed::longest_write(&cluster, record, &node.id, is_armed)
+        .map_or(Ok(()), |limit| disk_speed::check(&options.state, limit))
 }
 
 /// Refuses situations that this program handles but the older release does not.

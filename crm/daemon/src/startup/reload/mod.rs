@@ -6,6 +6,7 @@
 //! JSON and exits with 0, or prints the reason and exits with 1.
 
 pub(crate) mod check;
+mod disk_speed;
 mod older_daemon;
 pub(crate) mod successor;
 
@@ -33,6 +34,9 @@ pub(crate) struct Successor {
     node: NodeId,
     /// The version of the cluster state that it finds on disk.
     stamp: Stamp,
+    /// Releases before 0.6.0 do not time the disk.
+    #[serde(default)]
+    has_timed_disk: bool,
 }
 
 impl Successor {
@@ -75,7 +79,7 @@ impl Successor {
 
 fn timeout_message() -> String {
     format!(
-        "`crmd --check` did not finish within {} s\nhint: check for a hanging disk or mount",
+        "`crmd --check` did not finish within {} s\nhint: check for a busy or hanging disk or mount",
         CHECK_TIMEOUT.as_secs()
     )
 }

@@ -31,9 +31,16 @@ async fn ask(context: &CallContext) -> Result<Successor, String> {
     if code == Some(USAGE) && has_no_check(context, program).await? {
         // This is a downgrade to a release without `--check`, so this program checks for it.
         arguments.push("--for-older-release".to_owned());
-        (code, output) = run(context, Path::new(THIS_PROGRAM), arguments).await?;
+        (code, output) = run(context, Path::new(THIS_PROGRAM), arguments.clone()).await?;
     }
-    Successor::read(code, &output)
+    let successor = Successor::read(code, &output)?;
+
+    if !successor.has_timed_disk {
+        // This is a downgrade, and the earlier release needs a quick disk too.
+        let (code, output) = run(context, Path::new(THIS_PROGRAM), arguments).await?;
+        Successor::read(code, &output)?;
+    }
+    Ok(successor)
 }
 
 async fn has_no_check(context: &CallContext, program: &Path) -> Result<bool, String> {
