@@ -49,7 +49,7 @@ fi
 %preun
 if [ "$1" = 0 ]; then
     if [ -d /run/systemd/system ]; then
-        systemctl stop %{units} || :
+        systemctl stop %{units} crm-tunnels.target || :
     fi
     systemctl --quiet disable %{units} || :
 fi
@@ -68,6 +68,8 @@ fi
 /usr/lib/crm
 /usr/lib/firewalld/services/crm.xml
 /usr/lib/systemd/system/*.service
+/usr/lib/systemd/system/*.service.d
+/usr/lib/systemd/system/*.target
 /usr/lib/sysusers.d/crm.conf
 /usr/share/crm
 /usr/share/man/man*/*

@@ -13,7 +13,7 @@ use crm_core::data::status::event::{EventData, SilenceFinding};
 use crm_core::model::Cluster;
 use crm_core::types::id::NodeId;
 use crm_core::types::time::Span;
-use std::net::SocketAddr;
+use std::net::{SocketAddr, UdpSocket};
 use std::time::Duration;
 use tokio::task::{spawn_blocking, spawn_local};
 
@@ -39,6 +39,14 @@ struct Path {
     link: u8,
     from: SocketAddr,
     to: SocketAddr,
+}
+
+impl Path {
+    /// Whether this machine has its own address on the link, and a route to the other end. If not,
+    /// the kernel drops the packets that arrive, whatever the firewall says. Nothing is sent.
+    fn exists(&self) -> bool {
+        UdpSocket::bind((self.to.ip(), 0)).and_then(|socket| socket.connect(self.from)).is_ok()
+    }
 }
 
 #[derive(Debug)]
@@ -183,11 +191,13 @@ async fn round(
 
 async fn watch(paths: Vec<Path>, window: Duration) -> Option<Vec<Path>> {
     let open = |path: Path| Some((path, PacketTap::open(path.from.ip(), path.to).ok()?));
-    let taps = spawn_blocking(move || Vec::from_iter(paths.into_iter().filter_map(open)));
+    let paths = paths.into_iter().filter(Path::exists);
+    let taps = spawn_blocking(move || Vec::from_iter(paths.filter_map(open)));
     let taps = taps.await.ok();
     tokio::time::sleep(window).await;
     let arrived = move || {
-        let arrived = taps?.into_iter().filter(|(_, tap)| tap.has_seen_a_packet());
+        let arrived =
+            taps?.into_iter().filter(|(path, tap)| tap.has_seen_a_packet() && path.exists());
         Some(arrived.map(|(path, _)| path).collect())
     };
     let arrived = spawn_blocking(arrived).await.ok()?;
