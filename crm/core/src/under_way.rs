@@ -116,7 +116,8 @@ impl<'a> Progress<'a> {
 
         let is_ending = grant.state != GrantState::Held;
         // It is part of a move, and stops as soon as the groups that depend on it have.
-        let is_next = self.choice(id).is_some_and(|choice| choice.stops_after.is_some());
+        let is_next =
+            self.first_to_stop(id).is_some_and(|first| !self.record.has_failed_to_stop(&first));
         match state.phase {
             GroupPhase::StopFailed => Activity::Resting,
             GroupPhase::Stopped | GroupPhase::Failed if is_ending => {
@@ -129,6 +130,12 @@ impl<'a> Progress<'a> {
             GroupPhase::Stopped => Activity::Due,
             _ => Activity::Changing,
         }
+    }
+
+    /// The end of the chain of groups that stop before this one.
+    fn first_to_stop(self, id: &GroupId) -> Option<GroupId> {
+        let earlier = |id: &GroupId| self.choice(id)?.stops_after.clone();
+        std::iter::successors(earlier(id), earlier).take(self.cluster.groups.len()).last()
     }
 
     fn activity_while_down(self, group: &Group) -> Activity {

@@ -1,8 +1,9 @@
-//! `crm clear` resets the failures of a group and its count of restarts in place.
+//! `crm clear` resets the failures of a group and its count of restarts in place. If the group is
+//! named, it also ends its migration.
 
 use super::Effect;
 use crate::consensus::View;
-use crate::data::record::Record;
+use crate::data::record::{GrantState, Record};
 use crate::model::Cluster;
 use crate::outbox::Outbox;
 use crate::types::id::{GroupId, NodeId};
@@ -42,13 +43,7 @@ pub(crate) fn clear(
         next.intents.forget.extend(services.cloned());
     }
 
-    // The pin that a migration leaves against `failback: auto` is removed only if the group is
-    // named.
-    let held = group.is_some_and(|group| {
-        let there = next.owner(group) == next.intents.pins.get(group);
-        there && next.intents.pins.remove(group).is_some()
-    });
-    let and = if held { "; `crm migrate` no longer holds it on its node" } else { "" };
+    let and = group.and_then(|group| end_migration(next, cluster, group, node)).unwrap_or_default();
 
     match group.and_then(|name| cluster.everywhere_service(name.as_str())) {
         Some(service) => {
@@ -56,4 +51,30 @@ pub(crate) fn clear(
         }
         None => format!("{cleared} failures cleared{and}"),
     }
+}
+
+/// Removes the group's pin, unless the group has already begun to leave its node. Returns what the
+/// reply says about that.
+fn end_migration(
+    next: &mut Record,
+    cluster: &Cluster,
+    group: &GroupId,
+    only_on: Option<&NodeId>,
+) -> Option<String> {
+    let target = next.intents.pins.get(group)?.clone();
+    let grant = next.grants.get(group)?;
+    if grant.owner == target {
+        // The pin has kept `failback: auto` from undoing the move.
+        next.intents.pins.remove(group);
+        return Some("; `crm migrate` no longer holds it on its node".to_owned());
+    }
+    if grant.state != GrantState::Held || only_on.is_some() {
+        return None;
+    }
+
+    // The pin of a group that shares its node would still take it along.
+    let colocated = cluster.colocated(group);
+    next.intents.pins.remove(group);
+    next.intents.pins.retain(|other, node| *node != target || !colocated.contains(other));
+    Some(format!("; its move to node {target} is called off"))
 }

@@ -20,7 +20,7 @@ pub(crate) struct Ties {
     pub(crate) bases: Vec<GroupId>,
     /// The groups that require it and may run.
     pub(crate) dependents: Vec<(GroupId, Dependent)>,
-    /// How long they can take to stop. The base waits no longer than that.
+    /// How long they can take to stop. The base waits no longer, unless one has failed to stop.
     pub(crate) longest_wait: Span,
 }
 
@@ -30,6 +30,8 @@ pub(crate) enum Dependent {
     RunsElsewhere,
     /// This does not delay a start, because the stop may need the base to be back.
     StopsElsewhere,
+    /// Its stop has failed. This does not delay a start either.
+    StuckElsewhere,
 }
 
 #[derive(Clone, Debug, Default, Hash)]
@@ -47,6 +49,8 @@ struct Others {
     waiting_base: Option<GroupId>,
     delays_stop: Option<GroupId>,
     delays_start: Option<GroupId>,
+    /// A dependent whose stop has failed.
+    stuck: Option<GroupId>,
 }
 
 /// A base's wait for its dependents.
@@ -59,6 +63,8 @@ enum Wait {
         end: Time,
         stops: bool,
     },
+    /// A stop waits without a limit, because a dependent has failed to stop.
+    ForStuck,
     Expired,
 }
 
@@ -70,13 +76,17 @@ impl Order {
     pub(super) fn waits_until(&self) -> Option<Time> {
         match self.wait {
             Wait::Until { end, .. } => Some(end),
-            Wait::No | Wait::Expired => None,
+            Wait::No | Wait::ForStuck | Wait::Expired => None,
         }
     }
 
+    pub(super) fn waits(&self) -> bool {
+        matches!(self.wait, Wait::Until { .. } | Wait::ForStuck)
+    }
+
     pub(super) fn reason(&self) -> Option<String> {
-        let Others { missing_base, waiting_base, delays_stop, .. } = &self.others;
-        let dependent = delays_stop.as_ref().filter(|_| self.waits_until().is_some());
+        let Others { missing_base, waiting_base, delays_stop, stuck, .. } = &self.others;
+        let dependent = stuck.as_ref().or(delays_stop.as_ref()).filter(|_| self.waits());
         let dependent = dependent.map(|id| format!("group {id}, which requires it, stops first"));
         let base = waiting_base.as_ref().or(missing_base.as_ref());
         dependent.or_else(|| base.map(|id| format!("it waits for group {id}")))
@@ -95,21 +105,28 @@ impl GroupState {
             && self.floor().is_none()
             && self.resources.iter().all(ResourceState::is_up);
 
+        let stops = step.and_then(|step| self.interrupts(step));
         self.order.wait = match self.order.wait {
             _ if is_whole || self.maintenance => Wait::No,
             Wait::Until { stops, .. } if !is_delayed(stops) => Wait::No,
             Wait::Until { end, .. } if end <= now => Wait::Expired,
             Wait::Expired if !is_delayed(true) => Wait::No,
+            // The dependent's next attempt gets the full time again.
+            Wait::ForStuck if others.stuck.is_none() || stops == Some(false) => Wait::No,
             wait => wait,
         };
         if self.order.wait == Wait::No
-            && let Some(stops) = step.and_then(|step| self.interrupts(step))
+            && let Some(stops) = stops
             && is_delayed(stops)
         {
             self.order.wait = Wait::Until { end: now + self.order.ties.longest_wait, stops };
         }
 
-        let waits = self.order.waits_until().is_some();
+        if others.stuck.is_some() && !self.maintenance && stops == Some(true) {
+            self.order.wait = Wait::ForStuck;
+        }
+
+        let waits = self.order.waits();
         step.filter(|step| match step {
             Step::Start(_) | Step::CancelForStart(_) => {
                 !waits && self.order.others.missing_base.is_none()
@@ -146,14 +163,19 @@ pub(super) fn review_order(groups: &mut SortedMap<GroupId, GroupState>) -> bool 
         let Ties { bases, dependents, .. } = &group.order.ties;
         let waits_for_it = |id: &&GroupId| {
             groups.get(*id).is_some_and(|base| {
-                base.order.waits_until().is_some()
+                base.order.waits()
                     && base.order.ties.dependents.iter().any(|(id, _)| *id == group.id)
             })
         };
         let mut running = dependents
             .iter()
             .filter(|(id, place)| *place != Dependent::Here || !phase(id).is_stopped());
+        let is_stuck = |(id, place): &&(GroupId, Dependent)| match place {
+            Dependent::Here => phase(id) == GroupPhase::StopFailed,
+            _ => *place == Dependent::StuckElsewhere,
+        };
         Others {
+            stuck: dependents.iter().find(is_stuck).map(|(id, _)| id.clone()),
             missing_base: bases
                 .iter()
                 .find(|id| !groups.get(*id).is_some_and(GroupState::serves))
@@ -161,7 +183,7 @@ pub(super) fn review_order(groups: &mut SortedMap<GroupId, GroupState>) -> bool 
             waiting_base: bases.iter().find(waits_for_it).cloned(),
             delays_stop: running.clone().next().map(|(id, _)| id.clone()),
             delays_start: running
-                .find(|(_, place)| *place != Dependent::StopsElsewhere)
+                .find(|(_, place)| matches!(place, Dependent::Here | Dependent::RunsElsewhere))
                 .map(|(id, _)| id.clone()),
         }
     };

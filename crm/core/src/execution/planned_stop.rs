@@ -82,7 +82,7 @@ impl GroupState {
 
     /// Whether its planned stop only waits so far: for its own drain, or for its followers.
     pub(super) fn can_resume(&self) -> bool {
-        let waits = self.planned.is_draining() || self.order.waits_until().is_some();
+        let waits = self.planned.is_draining() || self.order.waits();
         waits && self.stage() == Some(MoveStage::Stopping) && self.is_serving()
     }
 

@@ -49,7 +49,7 @@ impl GroupState {
         let stopping = self.resources.iter().any(|r| r.phase == ResourcePhase::Stopping);
         let restarts = self.floor().is_some() && !self.maintenance;
         match goal {
-            _ if self.order.waits_until().is_some() => GroupPhase::Stopping,
+            _ if self.order.waits() => GroupPhase::Stopping,
             Want::Run | Want::Hold if up && !restarts => GroupPhase::Running,
             Want::Stop => GroupPhase::Stopping,
             Want::Hold if stopping && self.floor().is_none() => GroupPhase::Stopping,

@@ -19,7 +19,8 @@ impl LocalGroups {
     }
 
     /// All groups must stop, including dropped ones. A group is held until the groups that start
-    /// after it have stopped. A failed stop delays no other group.
+    /// after it have stopped. A failed stop holds only the groups that the stuck one requires
+    /// (R38), and none if another machine may run them too.
     pub(super) fn stop_in_turn(
         &self,
         view: View<'_>,
@@ -27,16 +28,19 @@ impl LocalGroups {
     ) -> SortedMap<GroupId, Want> {
         let cluster = &known_groups(view, cluster);
         let reports = self.executor.reports();
+        let may_run_elsewhere = view.members.is_refused() || view.fork().is_some();
         let mut held: SortedSet<GroupId> = SortedSet::new();
         let mut wants = SortedMap::new();
         for group in stop_order(cluster).iter().filter_map(|id| cluster.group(id)) {
             let want = if held.contains(&group.id) { Want::Hold } else { Want::Stop };
             wants.insert(group.id.clone(), want);
-            let goes_on = reports.get(&group.id).is_some_and(|report| {
-                !report.phase.is_stopped() && report.phase != GroupPhase::StopFailed
-            });
-            if goes_on {
-                held.extend(group.starts_after.iter().cloned());
+            match reports.get(&group.id).map(|report| report.phase) {
+                Some(GroupPhase::StopFailed) if may_run_elsewhere => {}
+                Some(GroupPhase::StopFailed) => held.extend(group.requires.iter().cloned()),
+                Some(phase) if !phase.is_stopped() => {
+                    held.extend(group.starts_after.iter().cloned());
+                }
+                _ => {}
             }
         }
         wants

@@ -52,6 +52,7 @@ pub(super) fn ties(
             if let Some(place) = place_of(view, record, &group.id).filter(|_| is_awaited) {
                 let ties = ties.entry(base.clone()).or_default();
                 ties.dependents.push((group.id.clone(), place));
+                ties.dependents.extend(stuck_above(view, record, cluster, group));
                 ties.longest_wait = ties.longest_wait.max(longest_stop(view, cluster, group));
             }
         }
@@ -65,6 +66,9 @@ fn place_of(view: View<'_>, record: &Record, group: &GroupId) -> Option<Dependen
     if grant.owner == view.env.id {
         return Some(Dependent::Here);
     }
+    if record.has_failed_to_stop(group) {
+        return Some(Dependent::StuckElsewhere);
+    }
     let can_be_stopped =
         view.coordinator().is_some() && view.members.is_reachable(view.env, &grant.owner);
     can_be_stopped.then_some(match grant.state {
@@ -73,8 +77,20 @@ fn place_of(view: View<'_>, record: &Record, group: &GroupId) -> Option<Dependen
     })
 }
 
-/// The time for stopping a group and all that require it, with a dead time for each hand-over.
-fn longest_stop(view: View<'_>, cluster: &Cluster, group: &Group) -> Span {
+/// The groups that require this one and have failed to stop. It waits for them, and so do its bases.
+fn stuck_above(
+    view: View<'_>,
+    record: &Record,
+    cluster: &Cluster,
+    group: &Group,
+) -> Vec<(GroupId, Dependent)> {
+    let above = with_dependents(cluster, group).into_iter().skip(1).map(|it| &it.id);
+    let stuck = above.filter(|id| record.has_failed_to_stop(id));
+    stuck.filter_map(|id| Some((id.clone(), place_of(view, record, id)?))).collect()
+}
+
+/// The group itself, and then all that require it, directly or not.
+fn with_dependents<'a>(cluster: &'a Cluster, group: &'a Group) -> Vec<&'a Group> {
     let (mut found, mut at) = (vec![group], 0);
     while let Some(base) = found.get(at).copied() {
         for dependent in cluster.requiring(&base.id) {
@@ -84,6 +100,12 @@ fn longest_stop(view: View<'_>, cluster: &Cluster, group: &Group) -> Span {
         }
         at += 1;
     }
+    found
+}
+
+/// The time for stopping a group and all that require it, with a dead time for each hand-over.
+fn longest_stop(view: View<'_>, cluster: &Cluster, group: &Group) -> Span {
+    let found = with_dependents(cluster, group);
     let stops = found.iter().flat_map(|it| &it.resources).map(stop_time);
     let handovers = found.iter().map(|it| {
         view.env.timing.deadtime

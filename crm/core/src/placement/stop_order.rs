@@ -56,8 +56,9 @@ fn start_order(needs: &PerGroup<Vec<GroupIndex>>) -> Vec<GroupIndex> {
 
 /// Groups that are to leave their owner, each with one that starts after it and stops first.
 ///
-/// No group waits for a silent owner or a failed stop. A group that stays where it is delays no
-/// other, because `starts_after` only orders starts.
+/// No group waits for a silent owner. A group that stays where it is delays no other, because
+/// `starts_after` only orders starts. A group whose stop has failed delays only those that it
+/// requires (R38), until its node is proved off or an operator clears the failure.
 pub(super) fn stops_after(
     facts: &Facts<'_>,
     decisions: &PerGroup<Decision<'_>>,
@@ -75,11 +76,12 @@ pub(super) fn stops_after(
         let state = &facts.groups[group];
         is_up(group) || (state.held && state.owned_by().is_some())
     };
+    let is_stuck = |group: GroupIndex| has_failed_to_stop(facts, group);
     let dependents: Vec<GroupIndex> = facts
         .groups
         .indices()
         .filter(|group| !facts.groups[*group].spec.starts_after.is_empty())
-        .filter(|group| may_be_up(*group) && stops(*group))
+        .filter(|group| is_stuck(*group) || (may_be_up(*group) && stops(*group)))
         .collect();
     if dependents.is_empty() {
         return Vec::new();
@@ -93,7 +95,11 @@ pub(super) fn stops_after(
 
     let mut found = SortedMap::new();
     for dependent in dependents {
-        for base in &needs[dependent] {
+        let bases = match is_stuck(dependent) {
+            true => &facts.groups[dependent].requires,
+            false => &needs[dependent],
+        };
+        for base in bases {
             // In a cycle, one group has to be first.
             if start_position[*base] < start_position[dependent]
                 && is_up(*base)
@@ -105,4 +111,13 @@ pub(super) fn stops_after(
         }
     }
     found.into_iter().collect()
+}
+
+/// A node that falls silent after a failed stop may still run the group.
+fn has_failed_to_stop(facts: &Facts<'_>, group: GroupIndex) -> bool {
+    let Hold::Stuck { owner, why, .. } = facts.groups[group].hold else { return false };
+    let id = facts.group_id(group);
+    let failures = facts.situation.failures.get(id).and_then(|nodes| nodes.get(owner));
+    (why == Stuck::StopFailed || failures.is_some_and(|failures| failures.stop_failed))
+        && !is_left_alone(facts, group)
 }

@@ -186,7 +186,7 @@ fn end_dropped_groups(
 }
 
 /// Whether another dropped group that starts after this one must stop first. As with configured
-/// groups, there is no wait for a silent owner or a failed stop. An owner that has not checked
+/// groups, there is no wait for a silent owner. An owner that has not checked
 /// yet may be running it.
 fn stops_later(
     view: View<'_>,
@@ -207,13 +207,18 @@ fn stops_later(
         dependent.requires.iter().any(|base| ends || will_end(base))
     });
 
+    let has_no_owner = |base: &GroupId| next.owner(base).is_none();
     after.chain(dependents.map(|dependent| &dependent.id)).any(|other| {
         let Some(owner) = next.owner(other) else { return false };
         let is_reachable =
             matches!(nodes.get(owner), Some(NodeSituation::Online | NodeSituation::Joining));
         let state = reports.get(owner).and_then(|report| report.groups.get(other));
-        let has_yet_to_stop = state
-            .is_none_or(|state| !state.phase.is_stopped() && state.phase != GroupPhase::StopFailed);
+        // R38: a failed stop is awaited only for a group that the stuck one requires.
+        let is_required = next.retired.get(other).is_some_and(|it| it.requires.contains(group))
+            || cluster.group(other).is_some_and(|it| it.requires.iter().any(has_no_owner));
+        let has_yet_to_stop = state.is_none_or(|state| {
+            !state.phase.is_stopped() && (is_required || state.phase != GroupPhase::StopFailed)
+        });
         is_reachable && has_yet_to_stop
     })
 }

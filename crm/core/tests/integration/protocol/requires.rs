@@ -2,10 +2,10 @@
 
 use crate::protocol::cluster::Lab;
 use crate::protocol::common_steps::{apply, ask, settled};
-use crm_core::Input;
 use crm_core::data::command::Command;
 use crm_core::data::packet::Message;
 use crm_core::types::time::Span;
+use crm_core::{Input, Shutdown};
 
 /// A chain of three groups. The first two share a node.
 const CHAIN: &str = "device a b c | disk@a,b db@a,b:requires=disk app@c:requires=db";
@@ -133,4 +133,79 @@ fn r38_a_coordinator_that_returns_stops_nothing_for_a_report_of_its_earlier_term
     assert!((0..20).any(|_| replace_coordinator(&mut lab) == first), "{first} was not elected");
     assert_eq!(lab.holders("app"), ["a"]);
     assert!(lab.done.is_empty(), "{:?}", lab.done);
+}
+
+/// Without fencing devices, so that only an operator settles a failed stop.
+const UNFENCED: &str = "none a b c | disk@a,b db@a,b:requires=disk app@c:requires=db";
+
+/// Lets the stop of `stuck` fail after the event. Ten minutes are longer than any stop timeout.
+fn with_failed_stop(config: &str, stuck: &'static str, event: impl FnOnce(&mut Lab)) -> Lab {
+    let mut lab = settled(config);
+    lab.failing_stop = Some(stuck);
+    lab.done.clear();
+    event(&mut lab);
+    lab.run(Span::secs(600));
+    lab
+}
+
+fn stops_of(lab: &Lab) -> Vec<&str> {
+    lab.done.iter().filter_map(|step| step.strip_prefix("stop ")).collect()
+}
+
+#[test]
+fn r38_a_base_waits_for_a_failed_stop_until_the_operator_clears_it() {
+    let commands = [
+        Command::Stop { group: "disk".into() },
+        Command::Restart { group: "disk".into() },
+        Command::Migrate { group: "disk".into(), to: Some("b".into()) },
+        Command::Standby { node: "a".into() },
+        Command::StopCluster,
+    ];
+    for command in commands {
+        for (stuck, stopped) in [("app", &[][..]), ("db", &["app on c"])] {
+            let mut lab = with_failed_stop(UNFENCED, stuck, |it| ask(it, "b", 1, command.clone()));
+            assert_eq!(stops_of(&lab), stopped, "{command:?}, {stuck}");
+
+            lab.failing_stop = None;
+            ask(&mut lab, "b", 2, Command::Clear { group: Some(stuck.into()), node: None });
+            lab.run(Span::secs(20));
+            // The dependents may start once more, while the target of a move is checked again.
+            let stops = stops_of(&lab);
+            assert!(
+                stops.ends_with(&["app on c", "db on a", "disk on a"]),
+                "{command:?}: {stops:?}"
+            );
+        }
+    }
+}
+
+#[test]
+fn r38_the_fencing_of_a_stuck_dependent_ends_the_wait_of_its_base() {
+    let lab = with_failed_stop(CHAIN, "app", |lab| {
+        ask(lab, "b", 1, Command::Standby { node: "a".into() });
+    });
+    assert_eq!(lab.fenced, ["c".into()]);
+    assert_eq!([lab.holders("disk"), lab.holders("db")], [["b"], ["b"]]);
+}
+
+#[test]
+fn r38_a_leaving_node_exits_without_stopping_the_base_of_a_stuck_dependent() {
+    for nodes in ["a", "a b c"] {
+        let config = format!("none {nodes} | disk@a db@a:requires=disk log@a web@a:after=log");
+        for (stuck, left) in [("db", &["db", "disk"][..]), ("web", &["web"])] {
+            let lab = with_failed_stop(&config, stuck, |lab| {
+                lab.handle(&"a".into(), Input::Shutdown { how: Shutdown::Leave });
+            });
+            let machine = &lab.machines[&"a".into()];
+            assert_eq!(Vec::from_iter(&machine.running), left, "{nodes}");
+            assert!(machine.node.is_none(), "the wait has no end");
+        }
+    }
+}
+
+#[test]
+fn r38_a_base_that_is_dropped_with_its_dependent_waits_for_its_failed_stop() {
+    let config = "none a b c | disk@a db@a:requires=disk";
+    let lab = with_failed_stop(config, "db", |lab| apply(lab, "b", 1, "none a b c | other@b"));
+    assert_eq!(lab.holders("disk"), ["a"]);
 }

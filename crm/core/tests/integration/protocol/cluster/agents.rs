@@ -62,6 +62,12 @@ impl Lab {
             Action::Stop if machine.stops_fail || self.stop_fails.as_ref() == Some(&name) => {
                 OpOutcome::Failed { code: 1 }
             }
+            Action::Stop
+                if self.failing_stop == Some(op.group.as_str())
+                    && machine.running.contains(&key) =>
+            {
+                OpOutcome::Failed { code: 1 }
+            }
             Action::Stop => {
                 machine.begun.remove(&own);
                 if machine.running.remove(&key) {

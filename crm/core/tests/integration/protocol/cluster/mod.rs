@@ -92,6 +92,8 @@ pub(crate) struct Lab {
     pub(crate) stop_takes: Span,
     /// The resource whose stop takes an hour.
     pub(crate) hanging_stop: Option<&'static str>,
+    /// The group whose stop fails and leaves it running.
+    pub(crate) failing_stop: Option<&'static str>,
     pub(crate) cancelled_calls: usize,
     /// Whose watchdog somebody else has open: so many tries to feed it fail.
     pub(crate) busy_dogs: SortedMap<NodeId, u32>,
@@ -185,6 +187,7 @@ impl Lab {
             asked_to_start: vec![],
             stop_takes: Span::millis(20),
             hanging_stop: None,
+            failing_stop: None,
             cancelled_calls: 0,
             busy_dogs: SortedMap::new(),
             slow_disks: SortedMap::new(),
