@@ -9,7 +9,7 @@ use crate::data::record::Record;
 use crate::data::status::event::EventData;
 use crate::local_groups::LocalGroups;
 use crate::local_groups::shutdown::longest_stop;
-use crate::model::WITNESS;
+use crate::model::{SyncMode, WITNESS};
 use crate::outbox::Outbox;
 use crate::planning::planned_moves::holder;
 use crate::types::hashing::hash_by;
@@ -36,9 +36,11 @@ pub(crate) struct Leaving {
     /// How often the node has asked again.
     repeats: u64,
     leaderless_since: Option<Time>,
+    /// Since when the node waits only for the removal of its standbys from the ledgers.
+    agreed_since: Option<Time>,
 }
 
-hash_by!(Leaving: until waits_until asked leaderless_since; without repeats);
+hash_by!(Leaving: until waits_until asked leaderless_since agreed_since; without repeats);
 
 /// The effects of leaving on the other components.
 #[derive(Debug)]
@@ -210,10 +212,13 @@ impl Leaving {
             // is added.
             let sole = record.voters.len() == 1 && record.voters.contains_key(&view.env.id);
             let bound = owns || sole || (pair && bound_by_pair) || awaits_witness(view, record);
-            record.intents.leaving.contains(&view.env.id) && !bound
+
+            // A proposal that only this node has would look like a divergence at its return.
+            let is_proposing = view.coordinating().is_some() && record.stamp != view.stamp();
+            record.intents.leaving.contains(&view.env.id) && !bound && !is_proposing
         });
 
-        if agreed {
+        if agreed && !self.awaits_ledger(view) {
             out.push(Effect::StepDown);
             if view.coordinating().is_some() {
                 let peers = view.members.versions().iter().filter(|(name, minor)| {
@@ -223,6 +228,21 @@ impl Leaving {
             }
             out.push(Effect::Halt { reason: "left in order".to_owned(), failed: false });
         }
+    }
+
+    /// Gives the cluster a moment to record that this node's standbys no longer count. The node
+    /// then knows at its next boot that they are stale, and lacks no change of the other node.
+    fn awaits_ledger(&mut self, view: View<'_>) -> bool {
+        let (me, now) = (&view.env.id, view.env.now);
+        let still_counts = view.applied().is_some_and(|applied| {
+            applied.cluster.managed().any(|service| {
+                let ledger = applied.record.ledgers.get(&service.id);
+                service.sync != SyncMode::Required
+                    && holder(&applied.record, &service.group_id()).is_some()
+                    && ledger.is_some_and(|ledger| ledger.standbys.contains_key(me))
+            })
+        });
+        still_counts && now.since(*self.agreed_since.get_or_insert(now)) < view.env.timing.deadtime
     }
 
     /// R47: the time for which the coordinator keeps a group here does not count against its stop.

@@ -164,7 +164,11 @@ fn awaited_node<'a>(
 /// The node whose copy the record shows to be the newest. This outlasts a reboot of all nodes.
 fn last_writer<'a>(scene: Scene<'a>, next: &'a Record, group: &Group) -> Option<&'a NodeId> {
     if let Some(service) = scene.cluster.managed_by(&group.id) {
-        return Some(&next.ledgers.get(&service.id)?.primary);
+        // A successor that has not opened has written nothing.
+        let ledger = next.ledgers.get(&service.id)?;
+        let former = ledger.former.as_ref().filter(|_| !ledger.opened);
+        let is_in_standby = |node: &&NodeId| next.intents.standby.contains(*node);
+        return former.filter(is_in_standby).or(Some(&ledger.primary));
     }
 
     // Only an owner makes such marks, and never for its own copy.

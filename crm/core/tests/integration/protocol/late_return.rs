@@ -311,13 +311,18 @@ fn h35_a_node_that_has_served_again_since_its_shutdown_gives_way() {
 
 #[test]
 fn h35_a_database_primary_whose_only_change_was_its_shutdown_joins() {
-    let mut lab = served("device a b | db@a,b:sync=on web@a");
-    // The primary's node coordinates, so the standby takes its own removal with it.
-    lab.restart_daemon(&"b".into());
-    lab.run(Span::secs(10));
-    assert_eq!(lab.coordinators(), ["a".to_owned()].into());
-    lab.fence_fails = true;
-    assert_diverged(&return_after_shutdown(lab, "b", "a", &[]), &[]);
+    for coordinator in ["a", "b"] {
+        let mut lab = served("device a b | db@a,b:sync=on web@a");
+        if coordinator == "a" {
+            leave(&mut lab, "b");
+            boot(&mut lab, &["b"]);
+        }
+        assert_eq!(lab.coordinators(), [coordinator.to_owned()].into());
+        lab.fence_fails = true;
+        let lab = return_after_shutdown(lab, "b", "a", &[]);
+        assert_diverged(&lab, &[]);
+        assert_eq!(lab.primaries("db"), ["a"], "the standby knew that it was stale");
+    }
 }
 
 #[test]
