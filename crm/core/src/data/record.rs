@@ -30,6 +30,9 @@ pub(crate) const LASTING_FAULTS_MINOR: u8 = 7;
 /// The protocol version that added [`Intents::interrupted`].
 pub(crate) const INTERRUPTED_MINOR: u8 = 7;
 
+/// The protocol version that added [`Record::complete_copies`].
+pub(crate) const COMPLETE_COPIES_MINOR: u8 = 8;
+
 /// Voters, each bound to the store it votes with (H22).
 pub type Voters = SortedMap<NodeId, StoreId>;
 
@@ -97,6 +100,9 @@ pub struct Record {
     pub last_ran: SortedMap<GroupId, Arc<Group>>,
     #[serde(default)]
     pub guards: SortedMap<GroupId, Guard>,
+    /// For a replicated group without a grant: the nodes that shut down with every write (R48).
+    #[serde(default)]
+    pub complete_copies: SortedMap<GroupId, SortedSet<NodeId>>,
 }
 
 /// The last known state of a group on a node that does not own it.
@@ -554,7 +560,7 @@ impl Record {
 hash_by!(ConfigText: digest; without text);
 hash_by!(Record: stamp voters old_voters config intents failures failures_counted bans grants roles
     armed retired tie_wait ledgers rollouts handovers revisions probation moves reboot
-    second_copies last_ran guards;
+    second_copies last_ran guards complete_copies;
     without history needs seal);
 
 /// Fingerprints are left out of the hash: they only show whether histories have diverged.

@@ -63,6 +63,7 @@ impl Record {
             second_copies: _,
             last_ran: _,
             guards: _,
+            complete_copies: _,
         } = self;
         let mut all = Fnv::default();
         all.tag(1).stamp(stamp);

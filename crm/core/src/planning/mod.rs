@@ -1,6 +1,7 @@
 //! Planning: turns placement's choices into safe changes of the record (R11, R14, R18, R19).
 
 mod adoption;
+mod complete_copies;
 pub(crate) mod config_change;
 mod data_checks;
 mod data_positions;
@@ -293,6 +294,7 @@ fn planned_cluster(env: &Env, current: &Record, next: &Record) -> Option<Arc<Clu
 pub(crate) fn finish_plan(view: View<'_>, next: &mut Record) -> bool {
     last_ran::reserve_resources(view, next);
     guards::note_displaced_owners(next);
+    complete_copies::forget_written_copies(view, next);
     let Record { retired, grants, .. } = next;
     retired.retain(|group, _| grants.contains_key(group));
     rollout::end_rollouts(next);
@@ -365,6 +367,7 @@ fn differs(current: &Record, next: &Record) -> bool {
         second_copies,
         last_ran,
         guards,
+        complete_copies,
         // Compared below, without the parts that need no new record.
         ledgers: _,
         // These follow from the other fields and from the previous record.
@@ -395,5 +398,6 @@ fn differs(current: &Record, next: &Record) -> bool {
         || current.second_copies != *second_copies
         || current.last_ran != *last_ran
         || current.guards != *guards
+        || current.complete_copies != *complete_copies
         || managed_services::ledgers_differ(current, next)
 }

@@ -1,5 +1,6 @@
 //! The coordinator's input to placement: the state of each node, and the nodes' reports.
 
+use super::complete_copies::update_complete_copies;
 use super::data_checks::Question;
 use super::handovers::held_up;
 use super::hung_disks::{kept_until_reboot, nodes_to_reboot};
@@ -107,6 +108,7 @@ impl Planner {
         questions.extend(self.update_guards(view, local, next, cluster));
 
         let nodes = situations(view, next, cluster);
+        update_complete_copies(view, local, next, cluster, &nodes, out);
         let mut to_reboot = nodes_to_reboot(view, local);
         to_reboot.extend(updating_nodes(view, local));
         self.replica_lag.drop_lagging_replicas(view, local, next, cluster, out);

@@ -169,6 +169,7 @@ const LATER: &[(&str, &str, usize, u8)] = &[
     ("ReadinessReport", "", 3, 6),
     ("Stored", "", 7, 7),
     ("Record", "", 23, 7),
+    ("Record", "", 26, 8),
     ("Handover", "", 2, 7),
     ("Report", "", 15, 7),
     ("Report", "", 17, 8),

@@ -7,6 +7,7 @@ mod clear_command;
 mod cluster;
 mod committed_commands;
 mod common_steps;
+mod complete_copies;
 mod config_changes;
 mod crash_loop;
 mod disk_stall;
