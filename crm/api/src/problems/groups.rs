@@ -213,6 +213,11 @@ fn reported(group: &GroupStatus) -> Option<&str> {
     })
 }
 
+/// What to do if the node with the other copy does not return.
+fn stale_advice(group: &GroupStatus) -> Option<String> {
+    group.reasons.0.iter().find(|it| **it == Reason::OnlyStaleCopies).map(Reason::to_string)
+}
+
 fn exclusions(group: &GroupStatus) -> Vec<&Exclusion> {
     group.verdicts.iter().filter_map(|it| it.exclusion.as_ref()).collect()
 }
@@ -226,8 +231,11 @@ fn starting(group: &GroupStatus, on: &str, seen: ProblemInput<'_>) -> Finding {
         let others = exclusions(group);
         let others = (!others.is_empty()).then(|| obstacles(&others, seen.status));
         let others = after("; it stays there because ", others.as_deref());
-        return down(format!("it cannot work on {on} now: {fault}{others}"))
-            .next("repair that fault (other lines may name its source); GROUP then starts by itself, and no command is needed");
+        let found = down(format!("it cannot work on {on} now: {fault}{others}"));
+        return match stale_advice(group) {
+            Some(stale) => found.next(format!("bring the node with the other copy back; {stale}")),
+            None => found.next("repair that fault (other lines may name its source); GROUP then starts by itself, and no command is needed"),
+        };
     }
     let step = progress(group, seen.background);
     let step = after(", ", step.as_deref().or(reported(group)));
@@ -422,16 +430,11 @@ fn nowhere(group: &GroupStatus, status: &Status) -> Finding {
     let excluded = exclusions(group);
     if !excluded.is_empty() && excluded.len() == group.verdicts.len() {
         let found = down(obstacles(&excluded, status));
-        return match group.bans.is_empty() {
-            true => {
-                let stale = group.reasons.0.iter().find(|it| **it == Reason::OnlyStaleCopies);
-                let stale = after("; ", stale.map(Reason::to_string).as_deref());
-                found.next(ways_out(group, &excluded, status) + &stale)
-            }
-            false => {
-                found.next("bring the node with the newer copy back; `crm why GROUP` names it")
-            }
+        let next = match group.bans.is_empty() {
+            true => ways_out(group, &excluded, status),
+            false => "bring the node with the newer copy back; `crm why GROUP` names it".to_owned(),
         };
+        return found.next(next + &after("; ", stale_advice(group).as_deref()));
     }
     let is_heard = |id: &&NodeId| find_node(status, id).is_some_and(|node| !is_silent(node));
     let why = if let Some(node) = group.elsewhere.keys().find(is_heard) {

@@ -273,7 +273,7 @@ fn warning(warning: &Warning, seen: ProblemInput<'_>) -> Option<ClusterProblem> 
             )),
         ),
         Warning::FencingFailed { node, .. } => Some(problem.node(node).next(format!(
-            "check {node}, then repair the device or the network to it; if {node} is still silent then, the cluster switches it off and takes over by itself"
+            "check {node}, then repair the device or the network to it; if {node} is still silent then, the cluster switches it off and takes over by itself. Only if it is certainly off: `crm confirm-dead {node}`"
         ))),
         Warning::WitnessStoreLost { .. }
         | Warning::WitnessStoreRefused { .. }

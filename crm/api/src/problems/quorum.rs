@@ -69,8 +69,14 @@ pub(super) fn problem(seen: ProblemInput<'_>) -> Option<ClusterProblem> {
     if let Some(wait) = warnings.iter().find(|it| matches!(it, Warning::AwaitsSuccessors { .. }))
         && missing.is_empty()
     {
-        let next = "bring the other nodes up, or repair the links to them; the cluster then forms \
-                    by itself";
+        let silent = status.nodes.iter().filter(|it| !is_heard(it)).map(|it| &it.id);
+        let mut next = "bring the other nodes up, or repair the links to them; the cluster then \
+                        forms by itself"
+            .to_owned();
+        let commands = confirmations(silent, "");
+        if !commands.is_empty() {
+            next += &format!(". Only if they are certainly off: {commands}");
+        }
         return Some(problem.why(wait.to_string()).next(next));
     }
     if missing.is_empty() {

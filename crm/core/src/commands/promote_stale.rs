@@ -7,6 +7,7 @@ use super::execute::{known_group, known_node};
 use crate::consensus::View;
 use crate::data::command::{Outcome, refused};
 use crate::data::guard::GuardedCopy;
+use crate::data::packet::GroupPhase;
 use crate::data::record::Record;
 use crate::data::stale_mark::MarkKind;
 use crate::local_groups::LocalGroups;
@@ -29,7 +30,10 @@ pub(super) fn promote_stale(
         let hint = format!("use `crm service promote {group} {node}`");
         return Err(refused(format!("{group} is a managed service"), &hint));
     }
-    if let Some(owner) = next.owner(&group) {
+    // After a power cut, the owner itself may wait in vain for the other copy.
+    let state = local.report_of(view, &node).and_then(|report| report.groups.get(&group));
+    let is_starting = state.is_some_and(|state| state.phase == GroupPhase::Starting);
+    if let Some(owner) = next.owner(&group).filter(|owner| **owner != node || !is_starting) {
         return Err(refused(
             format!("group {group} is granted to node {owner}"),
             &format!("if {owner} is off for good: `crm confirm-dead {owner}`"),

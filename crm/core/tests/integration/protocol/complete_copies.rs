@@ -94,3 +94,20 @@ fn r48_a_copy_proves_nothing_after_a_power_cut_a_maintenance_an_edit_or_a_confir
         assert!(!boot_alone(&mut lab, "a", "b"), "{case}");
     }
 }
+
+#[test]
+fn h24_an_owner_that_cannot_start_without_the_absent_copy_can_be_promoted() {
+    let mut lab = serving("a", "b");
+    let promote = || Command::PromoteStale { group: "db".into(), node: "a".into(), ban: None };
+    lab.crash(&"b".into());
+    ask(&mut lab, "c", 1, promote());
+    lab.run(Span::secs(30));
+    assert!(!is_stale(&lab, "b"), "a running group needs no promotion");
+
+    lab.unplugged.insert("a".into());
+    ask(&mut lab, "c", 2, Command::Restart { group: "db".into() });
+    lab.run(Span::secs(30));
+    assert_eq!(lab.record().owner(&"db".into()), Some(&"a".into()));
+    ask(&mut lab, "c", 3, promote());
+    until(&mut lab, |lab| is_stale(lab, "b"));
+}
