@@ -1,6 +1,7 @@
 //! Fencing requests and proofs (R6, R12, R21, R25, R26, H5, H7, H27, H30).
 
 mod attempt;
+mod failed_stops;
 mod miswired_devices;
 mod power_checks;
 mod power_on;
@@ -9,6 +10,7 @@ mod targets;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use failed_stops::others_could_take_over;
 pub(crate) use miswired_devices::compare_verdicts;
 pub(crate) use targets::report_wait;
 

@@ -1,6 +1,6 @@
 //! Which nodes a coordinator fences, and when (H30, R21).
 
-use super::{Effect, Fences, Why};
+use super::{Effect, Fences, Why, others_could_take_over};
 use crate::consensus::View;
 use crate::consensus::fence_slots::Turn;
 use crate::consensus::quorum::{Weight, weigh};
@@ -85,6 +85,7 @@ impl Fences {
                     && record.owner(group) == Some(name)
                     && peer.report.as_ref().is_some_and(|report| is_stuck(report, group))
             });
+            let stop_failed = stop_failed && others_could_take_over(view, record, &cluster, name);
             // H35: a diverged node stops its groups without an order in the record.
             let cannot_give_way = view.is_refused_by(name)
                 && peer.report.as_ref().is_some_and(|report| {
@@ -158,7 +159,9 @@ impl Fences {
         {
             return false;
         }
-        if !view.another_can_lead(view.stamp()) {
+        if !view.another_can_lead(view.stamp())
+            || !others_could_take_over(view, record, cluster, &view.env.id)
+        {
             return false;
         }
         self.gave_way = Some(view.env.now);

@@ -10,6 +10,7 @@ use crate::data::record::{Grant, GrantState, Record};
 use crate::data::status::{
     Exclusion, GroupStatus, Obstacle, Reason, Reasons, Status, WithoutQuorum,
 };
+use crate::fencing::others_could_take_over;
 use crate::local_groups::other_node;
 use crate::model::{Fencing, Group};
 use crate::placement::removed_resources::Leftovers;
@@ -119,7 +120,9 @@ impl Snapshot<'_> {
         }
 
         let data = self.data_status(spec);
-        if self.awaits_absent_copy(&reasons, &data) && !reasons.contains(&Reason::OnlyStaleCopies) {
+        let awaits_copy = self.awaits_absent_copy(&reasons, &data)
+            || self.owner_awaits_absent_copy(id, record, &reasons, &data);
+        if awaits_copy && !reasons.contains(&Reason::OnlyStaleCopies) {
             reasons.push(Reason::OnlyStaleCopies);
         }
 
@@ -197,6 +200,23 @@ impl Snapshot<'_> {
         };
         let is_absent = |it: &Exclusion| !self.view.members.is_reachable(self.view.env, &it.node);
         excluded.iter().any(refuses) && excluded.iter().any(is_absent)
+    }
+
+    /// Whether the owner cannot start, and has not compared its copy with an absent one.
+    fn owner_awaits_absent_copy(
+        &self,
+        id: &GroupId,
+        record: &Record,
+        reasons: &[Reason],
+        data: &SortedMap<NodeId, DataReport>,
+    ) -> bool {
+        let own = record.owner(id).and_then(|owner| data.get(owner));
+        let is_awaited = |node: &NodeId| {
+            !record.is_stale(id, node) && !self.view.members.is_reachable(self.view.env, node)
+        };
+        matches!(reasons.first(), Some(Reason::AwaitsExternalFault { .. }))
+            && own
+                .is_some_and(|own| own.peers.keys().any(|it| is_awaited(it) && !own.is_current(it)))
     }
 
     /// The readiness of the reachable nodes, and the second copies of silent ones (R22).
@@ -289,9 +309,9 @@ impl Snapshot<'_> {
     /// R21: the node is fenced or reset, if possible. Otherwise only the operator can help.
     fn after_failed_stop(&self, group: &GroupId, owner: &NodeId, record: &Record) -> Reason {
         let device = self.view.env.config.as_ref().is_some_and(|cluster| cluster.has_device(owner));
-        let another =
-            *owner != self.view.env.id || self.view.peers().values().any(|peer| peer.alive);
-        if !record.intents.in_maintenance(group) && device && another {
+        let cluster = self.view.env.config.as_ref();
+        let helps = cluster.is_some_and(|it| others_could_take_over(self.view, record, it, owner));
+        if !record.intents.in_maintenance(group) && device && helps {
             return Reason::OwnerIsFenced { node: owner.clone() };
         }
         if !record.intents.in_maintenance(group) && !device && record.armed.contains_key(owner) {
