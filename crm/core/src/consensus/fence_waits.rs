@@ -1,19 +1,23 @@
 //! Why a silent node is not switched off yet: it may be paused, be booting after a planned
 //! power-down, or hold nothing up (R40). These rules only delay a fencing. They prove nothing.
 
-use super::{Consensus, View};
+use super::{Consensus, Effect, View};
 use crate::data::reboot::KEPT_RUN_MINOR;
 use crate::data::record::Record;
 use crate::env::Env;
 use crate::membership::Membership;
+use crate::membership::peer::Peer;
+use crate::outbox::Outbox;
 use crate::types::id::{NodeId, Stamp};
 use crate::types::time::{Span, Time};
-use crm_collections::SortedSet;
+use crm_collections::{SortedMap, SortedSet};
 
 /// The first protocol version whose nodes wait in a tie by these rules.
 const WAITS_MINOR: u8 = 6;
 /// How much later than this one a server may be up when a site is powered on.
 const SLOWEST_BOOT: Span = Span::secs(600);
+/// How long the daemon may take to start once its machine has a network.
+const SLOWEST_DAEMON_START: Span = Span::secs(60);
 /// How long a machine may take to power itself off after its daemon has left.
 const SLOWEST_SHUTDOWN: Span = Span::secs(180);
 /// A command may time out before this node's turn comes. Its repetition should succeed.
@@ -39,6 +43,8 @@ pub(super) struct FenceWaits {
     last_command: Option<Time>,
     last_cluster_start: Option<Time>,
     follows_power_down: bool,
+    /// Since when the machine of each silent node has answered pings.
+    machines_up: SortedMap<NodeId, Time>,
     tiebreak_fails: bool,
     /// While this node was paused or had no network, it could hear nobody. So its peers get their
     /// pause from the end of that.
@@ -63,6 +69,21 @@ impl FenceWaits {
 }
 
 impl Consensus {
+    pub(crate) fn on_machine_probed(
+        &mut self,
+        env: &Env,
+        node: NodeId,
+        is_up: bool,
+        out: &mut Outbox<Effect>,
+    ) {
+        if is_up {
+            self.waits.machines_up.entry(node).or_insert(env.now);
+        } else {
+            self.waits.machines_up.remove(&node);
+        }
+        out.push(Effect::Replan);
+    }
+
     /// `None`: no peer is silent. Returns whether the state has changed.
     pub(crate) fn note_own_state(
         &mut self,
@@ -161,15 +182,24 @@ impl View<'_> {
         }
         match self.peers().get(node).and_then(|peer| peer.reported_off) {
             Some(off) if off.is_provable => timing.deadtime,
-            None if !self.is_cluster_started() => usual.max(SLOWEST_BOOT),
+            None if !self.is_cluster_started() => usual.max(self.longest_boot(node)),
             _ => usual,
         }
     }
 
+    /// A machine that has a network is at the end of its boot.
+    fn longest_boot(self, node: &NodeId) -> Span {
+        let up = self.consensus.waits.machines_up.get(node);
+        let left = up.map(|since| since.since(self.env.started) + SLOWEST_DAEMON_START);
+        left.unwrap_or(SLOWEST_BOOT).min(SLOWEST_BOOT)
+    }
+
     /// Whether the site was powered down in order, and fencing could catch this node in its boot.
     pub(crate) fn may_be_booting(self, node: &NodeId) -> bool {
+        let (now, deadtime) = (self.env.now, self.env.timing.deadtime);
+        let sends = |peer: &Peer| peer.links.iter().any(|link| link.delivers(now, deadtime));
         self.consensus.waits.follows_power_down
-            && self.peers().get(node).is_some_and(|peer| peer.heard.is_none())
+            && self.peers().get(node).is_some_and(|peer| peer.heard.is_none() && !sends(peer))
             && self.env.config.as_ref().is_some_and(|cluster| cluster.has_device(node))
     }
 

@@ -51,6 +51,8 @@ pub enum Input {
     DevicesAct { within: Span },
     /// The address of `tiebreak` answered, or did not.
     Pinged { answered: bool },
+    /// The machine of a silent node has begun or ceased to answer pings. This only ends waits.
+    MachineProbed { node: NodeId, is_up: bool },
     /// The result of a [`crate::Output::ProbeAddresses`].
     AddressesProbed { request: Time, finding: AddressFinding },
     /// An operator's command.

@@ -51,6 +51,9 @@ impl Node {
             Input::AddressesProbed { request, finding } => self.run(|node, out| {
                 node.base.consensus.on_addresses_probed(&node.base.env, request, finding, out)
             }),
+            Input::MachineProbed { node: name, is_up } => self.run(|node, out| {
+                node.base.consensus.on_machine_probed(&node.base.env, name, is_up, out)
+            }),
             Input::Pinged { answered } => {
                 self.local.on_silence_pinged(answered);
                 self.run(|node, out| node.fences.on_coordinator_pinged(answered, out));

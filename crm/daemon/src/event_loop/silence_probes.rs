@@ -9,6 +9,7 @@ use crate::system::icmp::{self, PingError};
 use crate::system::packet_tap::PacketTap;
 use crm_api::LinkCounters;
 use crm_collections::SortedMap;
+use crm_core::Input;
 use crm_core::data::status::event::{EventData, SilenceFinding};
 use crm_core::model::Cluster;
 use crm_core::types::id::NodeId;
@@ -147,6 +148,8 @@ impl SilenceProbes {
         let paths = self.paths.get(&node)?.clone();
         spawn_local(round(node.clone(), number, paths, Some(window), to_loop.clone()));
         let finding = finding.filter(|new| silence.reported.replace(*new) != Some(*new))?;
+        let is_up = finding != SilenceFinding::NoAnswer;
+        to_loop.input(Input::MachineProbed { node: node.clone(), is_up });
         Some(EventData::SilenceProbed { node, finding })
     }
 

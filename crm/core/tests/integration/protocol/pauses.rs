@@ -131,6 +131,21 @@ fn r40_after_a_power_down_a_peer_may_boot_until_the_operator_starts_the_cluster(
 }
 
 #[test]
+fn r40_after_a_power_down_a_machine_that_answers_pings_gets_a_minute_to_start_its_daemon() {
+    for stays_up in [false, true] {
+        let mut lab = after_power_down(false, FenceResult::On);
+        lab.run(Span::secs(100));
+        lab.handle(&"a".into(), Input::MachineProbed { node: "b".into(), is_up: true });
+        lab.run(Span::secs(55));
+        assert_eq!(lab.fenced, []);
+
+        lab.handle(&"a".into(), Input::MachineProbed { node: "b".into(), is_up: stays_up });
+        lab.run(Span::secs(45));
+        assert_eq!(lab.holders("db"), Vec::from_iter(stays_up.then_some("a")));
+    }
+}
+
+#[test]
 fn r40_after_a_power_down_a_peer_that_is_off_delays_nothing() {
     let mut lab = after_power_down(false, FenceResult::Off);
     assert!(until(&mut lab, |lab| lab.holders("db") == ["a"]) < Span::secs(3));
