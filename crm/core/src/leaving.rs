@@ -9,7 +9,7 @@ use crate::data::record::Record;
 use crate::data::status::event::EventData;
 use crate::local_groups::LocalGroups;
 use crate::local_groups::shutdown::longest_stop;
-use crate::model::{SyncMode, WITNESS};
+use crate::model::{Service, SyncMode, WITNESS};
 use crate::outbox::Outbox;
 use crate::planning::planned_moves::holder;
 use crate::types::hashing::hash_by;
@@ -36,7 +36,7 @@ pub(crate) struct Leaving {
     /// How often the node has asked again.
     repeats: u64,
     leaderless_since: Option<Time>,
-    /// Since when the node waits only for the removal of its standbys from the ledgers.
+    /// Since when the node waits only for an update of the ledgers.
     agreed_since: Option<Time>,
 }
 
@@ -230,19 +230,23 @@ impl Leaving {
         }
     }
 
-    /// Gives the cluster a moment to record that this node's standbys no longer count. The node
-    /// then knows at its next boot that they are stale, and lacks no change of the other node.
+    /// Gives the cluster a moment to update the ledgers by this node's last reports:
+    ///
+    /// - Its standby no longer counts. It then knows at its next boot that the copy is stale, and
+    ///   lacks no change of the other node.
+    /// - If its promotion has not taken effect, the role goes back to the former primary.
     fn awaits_ledger(&mut self, view: View<'_>) -> bool {
         let (me, now) = (&view.env.id, view.env.now);
-        let still_counts = view.applied().is_some_and(|applied| {
-            applied.cluster.managed().any(|service| {
-                let ledger = applied.record.ledgers.get(&service.id);
-                service.sync != SyncMode::Required
-                    && holder(&applied.record, &service.group_id()).is_some()
-                    && ledger.is_some_and(|ledger| ledger.standbys.contains_key(me))
-            })
-        });
-        still_counts && now.since(*self.agreed_since.get_or_insert(now)) < view.env.timing.deadtime
+        let Some(applied) = view.applied() else { return false };
+        let is_outdated = |service: &Service| {
+            let Some(ledger) = applied.record.ledgers.get(&service.id) else { return false };
+            let still_counts = service.sync != SyncMode::Required
+                && holder(&applied.record, &service.group_id()).is_some()
+                && ledger.standbys.contains_key(me);
+            still_counts || (ledger.primary == *me && ledger.former.is_some())
+        };
+        applied.cluster.managed().any(is_outdated)
+            && now.since(*self.agreed_since.get_or_insert(now)) < view.env.timing.deadtime
     }
 
     /// R47: the time for which the coordinator keeps a group here does not count against its stop.

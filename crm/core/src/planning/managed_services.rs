@@ -44,6 +44,7 @@ pub(super) fn elect_primaries(
     to_reboot: &SortedMap<NodeId, String>,
     out: &mut Outbox<Effect>,
 ) -> SortedMap<GroupId, Election> {
+    let nodes = &without_diverged_nodes(view, nodes);
     forget_dropped_ledgers(view, local, next, cluster);
     drop_refused_restarts(view, local, next);
     if !Rule::PromotionAwaitsProof.holds() {
@@ -96,6 +97,17 @@ pub(super) fn elect_primaries(
 
     events.into_iter().for_each(|event| out.event(event));
     elections
+}
+
+/// A node whose cluster state has diverged runs no server and never joins, so nothing waits for it.
+fn without_diverged_nodes(view: View<'_>, nodes: &Situations) -> Situations {
+    let mut nodes = nodes.clone();
+    for (name, situation) in nodes.iter_mut().filter(|(_, it)| **it == NodeSituation::Joining) {
+        if view.is_refused_by(name) {
+            *situation = NodeSituation::Lost;
+        }
+    }
+    nodes
 }
 
 /// The ledger of a dropped service stays until the nodes have stopped its servers.

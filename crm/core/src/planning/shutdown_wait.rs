@@ -120,6 +120,7 @@ impl ShutdownWaits {
 /// When a UPS shuts the whole site down, no node waits for another.
 fn is_staying(Scene { view, local, .. }: Scene<'_>, next: &Record, node: &NodeId) -> bool {
     view.members.is_reachable(view.env, node)
+        && !view.is_refused_by(node)
         && !next.intents.empties(node)
         && !local.report_of(view, node).is_some_and(|report| report.leaving)
 }

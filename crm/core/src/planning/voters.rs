@@ -66,9 +66,15 @@ impl Planner {
             self.plan_again_at(Some(view.env.now + view.env.timing.keepalive));
         }
         let parting = parting.filter(|(_, stays)| !view.reaches_witness(stays));
-        let drops_witness = parting
-            .as_ref()
-            .is_some_and(|(leaves, _)| has_left(view, local, next, leaves, &present));
+        // Without the vote of a node that has just exited, the proposal would block all others.
+        let is_still_here = |node: &NodeId| {
+            let heard = view.peers().get(node).and_then(|peer| peer.heard);
+            *node == view.env.id
+                || heard.is_some_and(|at| view.env.now.since(at) <= view.env.timing.keepalive)
+        };
+        let drops_witness = parting.as_ref().is_some_and(|(leaves, _)| {
+            has_left(view, local, next, leaves, &present) && is_still_here(leaves)
+        });
 
         if let Some((node, cause)) =
             voter_to_drop(view, witness_store, next, cluster, &present, drops_witness)

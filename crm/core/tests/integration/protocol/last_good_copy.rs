@@ -294,3 +294,40 @@ fn i8_the_end_of_the_log_proves_nothing_once_the_primary_has_served_again() {
     lab.run(Span::secs(30));
     assert!(lab.primaries("db").is_empty());
 }
+
+#[test]
+fn r21_a_failed_stop_gets_its_node_fenced_only_when_another_can_take_over() {
+    for ((owner, other), is_stale) in ORDERS.into_iter().flat_map(|it| [(it, true), (it, false)]) {
+        let mut lab = if is_stale { resyncing(owner, other) } else { pair(owner, other) };
+        if !is_stale {
+            standby(&mut lab, 1, owner, other);
+        }
+        lab.failing_stop = Some("web");
+        ask(&mut lab, owner, 2, Command::Restart { group: "web".into() });
+        lab.run(Span::secs(90));
+        assert!(lab.fenced.is_empty() && lab.holders("server") == [owner], "{:#?}", lab.log);
+
+        set(&mut lab, owner, "peers", "peer=current");
+        ask(&mut lab, owner, 3, Command::Online { node: other.into() });
+        until(&mut lab, |lab| lab.holders("server") == [other]);
+        assert_eq!(lab.fenced, [owner.into()]);
+    }
+}
+
+#[test]
+fn r47_the_former_primary_serves_again_if_its_successor_leaves_before_the_promotion() {
+    let mut lab = served("device a b | db@a,b:sync=on rw:of=ip:follow=db/primary");
+    // The former primary coordinates.
+    power_off(&mut lab, "b");
+    lab.boot(&"b".into());
+    lab.run(Span::secs(20));
+
+    ask(&mut lab, "a", 2, Command::Migrate { group: "db".into(), to: Some("b".into()) });
+    while lab.record().owner(&"db".into()) != Some(&"b".into()) {
+        lab.run(Span::millis(1));
+    }
+    lab.refuses.insert("b".into());
+    power_off(&mut lab, "b");
+    until(&mut lab, |lab| is_served_by(lab, "a"));
+    once(&lab);
+}

@@ -326,6 +326,23 @@ fn h35_a_database_primary_whose_only_change_was_its_shutdown_joins() {
 }
 
 #[test]
+fn r47_a_shutdown_does_not_wait_for_the_copy_on_a_diverged_node() {
+    let mut lab = served("device a b | db@a,b:sync=on web@a");
+    crash(&mut lab, &["a"]);
+    crash(&mut lab, &["b"]);
+    lab.fence_fails = true;
+    boot(&mut lab, &["a"]);
+    confirm_dead(&mut lab, "a", &["b"]);
+    boot(&mut lab, &["b"]);
+    assert_diverged(&lab, &["b"]);
+    assert_eq!(lab.primaries("db"), ["a"]);
+
+    lab.handle(&"a".into(), Input::Shutdown { how: Shutdown::Leave });
+    lab.run(Span::secs(5));
+    assert!(lab.machines[&"a".into()].node.is_none(), "{:#?}", lab.log);
+}
+
+#[test]
 fn h35_a_shutdown_beside_an_older_release_writes_nothing_new() {
     let mut lab = Lab::new("device a b | web@a");
     lab.former.insert("b".into());
