@@ -49,6 +49,8 @@ pub(crate) struct CopyState {
     pub(crate) is_receiving: bool,
     /// It has caught up, and writes wait for it if the replication is synchronous.
     pub(crate) is_in_sync: bool,
+    /// It still has much to receive before a new write reaches it.
+    pub(crate) is_lagging: bool,
 }
 
 /// A resource on one machine.

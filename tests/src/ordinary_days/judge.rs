@@ -89,7 +89,7 @@ struct History {
     crashed: Option<Instant>,
     /// It last went off by a shutdown.
     has_halted: bool,
-    /// It has served or taken an operator's command while its peer was away.
+    /// It has served, fenced or taken an operator's command while its peer was away.
     has_acted_alone: bool,
     /// Its peer may have changed the cluster state since they were last in contact.
     may_be_outdated: bool,
@@ -166,8 +166,11 @@ impl Judge {
             }
             Event::ShutdownBegan => self.begin_absence(node, Power::Leaving, now),
             Event::Halted => {
+                let peer = &self.nodes[1 - node];
+                let may_have_fenced = peer.power == Power::Off && !peer.has_halted;
                 let own = &mut self.nodes[node];
                 (own.power, own.has_served, own.has_halted) = (Power::Off, false, true);
+                own.has_acted_alone |= may_have_fenced;
             }
             Event::PowerCut | Event::SwitchedOff => {
                 self.begin_absence(node, Power::Off, now);
@@ -239,6 +242,11 @@ impl Judge {
     pub(super) fn note_change_by(&mut self, node: usize) {
         let peer = &self.nodes[1 - node];
         self.nodes[node].has_acted_alone = peer.power == Power::Off || peer.is_joining;
+    }
+
+    /// A new daemon does not fence a peer that it has never met.
+    pub(super) fn note_reload(&mut self, node: usize, now: Instant) {
+        self.nodes[node].may_be_outdated |= self.has_just_crashed(1 - node, now);
     }
 
     /// Whether the node can have changes of its own, which `crm confirm-dead` has given up. A

@@ -129,10 +129,12 @@ impl<S: Site> Operator<S> {
             Power::On if judge.in_standby(peer) => views[peer].has_joined(),
             Power::On => self.watch.is_whole() && !views[owner].has_problem("rebooting"),
         };
+        // A silent node in standby is not fenced until the other one needs its vote.
+        let is_vote_missed = judge.power(peer) == Power::Off && judge.in_standby(peer);
         is_settled
             && judge.is_served(Instant::now())
             && judge.power(owner) == Power::On
-            && views[owner].has_joined()
+            && (views[owner].has_joined() || is_vote_missed)
             && !views.iter().any(|view| view.has_job)
     }
 
@@ -198,7 +200,11 @@ impl<S: Site> Operator<S> {
                 let nodes = if self.rng.u8(..3) == 0 { "--all" } else { name };
                 watch.command(terminal, &format!("crm reboot {nodes} --yes --no-wait"));
             }
-            Step::Reload => _ = watch.command(node, "crm keep"),
+            Step::Reload => {
+                if watch.command(node, "crm keep") == Some(0) {
+                    watch.judge.note_reload(node, Instant::now());
+                }
+            }
 
             Step::Shutdown | Step::Reboot => {
                 watch.record(node, Event::ShutdownBegan)?;

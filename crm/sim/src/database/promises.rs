@@ -173,12 +173,13 @@ impl Database {
             matches!(copy.data, Data::Primary | Data::Standby) && copy.log.has(line, position);
 
         let source = copy.follows.and_then(|it| self.copies.get(&it)).filter(|_| copy.streams);
+        let is_lagging = source.is_some_and(|source| source.log.end > copy.log.end + super::NEAR);
         let is_in_sync = source.is_some_and(|source| match self.service.sync {
-            SyncMode::Off => source.log.end <= copy.log.end + super::NEAR,
+            SyncMode::Off => !is_lagging,
             _ => is_complete && source.awaits.contains(&copy.name),
         });
         let (is_written, is_receiving) = (copy.is_primary(), copy.streams);
-        Some(CopyState { is_complete, is_written, is_receiving, is_in_sync })
+        Some(CopyState { is_complete, is_written, is_receiving, is_in_sync, is_lagging })
     }
 
     /// Whether this copy was the last to be the primary, or follows one that runs.

@@ -90,6 +90,7 @@ impl Drbd {
             is_written: a.is_written || b.is_written,
             is_receiving: a.is_receiving && b.is_receiving,
             is_in_sync: a.is_in_sync && b.is_in_sync,
+            is_lagging: a.is_lagging || b.is_lagging,
         };
         states.reduce(|a, b| Some(both(a?, b?)))?
     }

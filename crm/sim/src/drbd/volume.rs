@@ -133,7 +133,8 @@ impl Volume {
         let is_complete = side.disk != Disk::Inconsistent && side.writes == self.completed;
         let is_receiving = !side.is_primary && self.is_connected();
         let is_in_sync = is_receiving && is_complete && !peer.peer_is_behind;
-        CopyState { is_complete, is_written: side.is_primary, is_receiving, is_in_sync }
+        let (is_written, is_lagging) = (side.is_primary, is_receiving && !is_in_sync);
+        CopyState { is_complete, is_written, is_receiving, is_in_sync, is_lagging }
     }
 
     fn is_connected(&self) -> bool {

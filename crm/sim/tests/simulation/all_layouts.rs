@@ -138,6 +138,11 @@ fn r46_no_completed_write_is_lost_whatever_clocks_and_watchdogs_do() {
 }
 
 #[test]
+fn i4_clients_are_served_on_ordinary_days() {
+    follow(Course::OrdinaryDays, 0..260);
+}
+
+#[test]
 fn r36_a_delayed_failback_is_no_ping_pong() {
     follow(Course::DelayedFailback, 0..5);
 }

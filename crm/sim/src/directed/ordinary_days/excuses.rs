@@ -20,13 +20,15 @@ pub(super) enum Excuse {
     NoProofOfDeath {
         silent: Seat,
     },
-    /// It was shut down, and its BMC does not answer.
+    /// It was shut down or has not been seen yet, and its BMC does not report that it is off.
     MayBeBooting {
         silent: Seat,
     },
     MayHaveWrittenAlone,
     /// A node has booted, and its DRBD has not met the peer since. The peer has no stale mark.
     DrbdHasNotCompared,
+    /// The resync ended, and its source went before its daemon could confirm that.
+    ResyncEndedUnseen,
     OtherStandbyMayHaveMore,
     WorkMayGoOn {
         in_standby: Seat,
@@ -39,8 +41,9 @@ impl Excuse {
             Excuse::NoMajority => "whether the silent majority serves",
             Excuse::BootedAlone { .. } => "whether the silent peer went on while this node was off",
             Excuse::NoProofOfDeath { .. } => "whether a silent machine without a BMC is off",
-            Excuse::MayBeBooting { .. } => "whether a machine that was shut down is booting",
+            Excuse::MayBeBooting { .. } => "whether a silent machine is booting",
             Excuse::DrbdHasNotCompared => "whether DRBD's absent peer is newer, after a boot",
+            Excuse::ResyncEndedUnseen => "whether the last resync ended before its source went",
             Excuse::MayHaveWrittenAlone => "whether the lost owner had written alone",
             Excuse::OtherStandbyMayHaveMore => "whether an absent standby has later commits",
             Excuse::WorkMayGoOn { .. } => "whether the work on a node in standby is done",
@@ -74,13 +77,19 @@ pub(super) fn find(world: &World, scene: &Scene, seat: Seat) -> Vec<Excuse> {
 
     let is_silent = |it: &(Seat, &Node)| !it.1.is_present && !it.1.is_confirmed_dead;
     for (other, node) in scene.nodes.iter().enumerate().filter(is_silent) {
-        let have_met = node.went_at > own.came_at + NOTICE / 3;
-        if scene.nodes.len() == 2 && !have_met && !is_alone {
+        let have_met = node.went_at > own.started_at + NOTICE / 3;
+        if (scene.nodes.len() == 2 || !has_vote(world, seat)) && !have_met && !is_alone {
             excuses.push(Excuse::BootedAlone { peer: other });
         }
-        if world.plan.layout.device && world.devices.moods.get(&other) == Some(&Device::Fails) {
+        if !world.plan.layout.device {
+            continue;
+        }
+        let device_fails = world.devices.moods.get(&other) == Some(&Device::Fails);
+        if device_fails {
             excuses.push(Excuse::NoProofOfDeath { silent: other });
-            excuses.extend((!node.was_cut_off).then_some(Excuse::MayBeBooting { silent: other }));
+        }
+        if (device_fails || world.machines[other].powered) && !(have_met && node.was_cut_off) {
+            excuses.push(Excuse::MayBeBooting { silent: other });
         }
     }
 
@@ -92,6 +101,12 @@ pub(super) fn find(world: &World, scene: &Scene, seat: Seat) -> Vec<Excuse> {
     if world.drbd.is_unverified(seat) && is_peer_absent && !has_marks {
         excuses.push(Excuse::DrbdHasNotCompared);
     }
+    let id = &world.machines[seat].id;
+    let record = world.newest_committed().map(|(_, record)| record);
+    let is_marked = record.is_some_and(|it| it.bans.values().any(|marks| marks.contains_key(id)));
+    if is_marked && is_peer_absent && own.in_sync_for < NOTICE {
+        excuses.push(Excuse::ResyncEndedUnseen);
+    }
     let waits_for_one = world.cluster.managed().any(|it| it.policy.wait_for == WaitFor::One);
     let absent = scene.nodes.iter().filter(|node| !node.is_present).count();
     if waits_for_one && !writer.is_present && absent > 1 {
@@ -101,6 +116,12 @@ pub(super) fn find(world: &World, scene: &Scene, seat: Seat) -> Vec<Excuse> {
         excuses.push(Excuse::WorkMayGoOn { in_standby: seat });
     }
     excuses
+}
+
+/// A node that has left a pair gets its vote back a moment after its return.
+fn has_vote(world: &World, seat: Seat) -> bool {
+    let machine = &world.machines[seat];
+    machine.disk.durable().record.as_ref().is_some_and(|it| it.voters.contains_key(&machine.id))
 }
 
 fn has_stored_that_it_is_alone(world: &World, seat: Seat) -> bool {

@@ -93,6 +93,8 @@ impl Judge {
             world.judges(HANDS_OVER, None);
         } else if is_overtaken {
             world.judges(HANDS_OVER, Some("which step the operator would take next"));
+        } else if is_shutdown && scene.nodes.len() > 2 && !scene.has_majority() {
+            world.judges(HANDS_OVER, Some(Excuse::NoMajority.unknown_fact()));
         } else if world.now > at + OUTAGE_MAX {
             let (name, at) = (&world.machines[from].id, at / SECOND);
             let why = if is_shutdown { "its shutdown" } else { "its standby" };
@@ -108,7 +110,7 @@ impl Judge {
         let has_good_copy =
             |seat: &Seat| scene.nodes[*seat].is_staying() && scene.nodes[*seat].is_complete();
         let good = Vec::from_iter((0..scene.nodes.len()).filter(has_good_copy));
-        let is_wanted = scene.nodes.iter().any(|it| it.copy.is_some() && !it.is_in_standby);
+        let is_wanted = scene.is_service_wanted() && !scene.awaits_required_standby(world);
         let is_served = scene.is_served(world.now);
         if is_served || good.is_empty() || !is_wanted || !scene.has_enough_nodes(world) {
             if self.outage.take().is_some() && is_served && !self.is_outage_excused {
@@ -131,11 +133,11 @@ impl Judge {
     }
 }
 
-/// After a boot, a node waits `initdead` for the machines that are missing.
+/// After a boot or a reload, a daemon waits `initdead` for the machines that are missing.
 fn end_of_boot_wait(world: &World, scene: &Scene) -> Micros {
     let is_one_missing = scene.nodes.iter().any(|node| !node.is_present);
     let present = scene.nodes.iter().filter(|node| node.is_present && is_one_missing);
-    let ends = present.map(|node| node.came_at + world.cluster.timing.initdead.as_micros());
+    let ends = present.map(|node| node.started_at + world.cluster.timing.initdead.as_micros());
     ends.max().unwrap_or_default()
 }
 

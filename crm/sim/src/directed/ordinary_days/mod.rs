@@ -108,6 +108,7 @@ impl Day<'_> {
             | Excuse::MayBeBooting { .. }
             | Excuse::MayHaveWrittenAlone
             | Excuse::DrbdHasNotCompared
+            | Excuse::ResyncEndedUnseen
             | Excuse::OtherStandbyMayHaveMore => {}
         }
     }
@@ -131,9 +132,11 @@ impl Day<'_> {
     fn is_at_rest(&self) -> bool {
         let (world, scene) = (&self.driver.world, &self.scene);
         let run = world.newest_committed().and_then(|(_, record)| record.reboot.as_ref());
+        // A run of `crm reboot` waits for a node that an operator has put in standby.
+        let may_await_operator = scene.nodes.iter().any(|node| node.is_in_standby);
         let is_busy = world.load.is_bulk
             || !world.load.backups.is_empty()
-            || run.is_some_and(|run| !run.has_ended())
+            || (run.is_some_and(|run| !run.has_ended()) && !may_await_operator)
             || self.machines.states.iter().any(|state| *state != State::Up);
 
         let is_settled = |(seat, node): (usize, &scene::Node)| {

@@ -28,6 +28,7 @@ pub(super) struct Scene {
 pub(super) struct Node {
     /// Its daemon runs, or is being reloaded.
     pub(super) is_present: bool,
+    is_powered: bool,
     pub(super) is_leaving: bool,
     pub(super) is_updating: bool,
     /// By an operator's command, and not for `crm reboot`.
@@ -39,6 +40,8 @@ pub(super) struct Node {
     pub(super) changed_at: Micros,
     pub(super) came_at: Micros,
     pub(super) went_at: Micros,
+    /// When its daemon last started, also by a reload.
+    pub(super) started_at: Micros,
     /// When it last was in standby for any reason, or was shutting down.
     pub(super) asked_to_go_at: Option<Micros>,
     /// For how long its copy has been receiving and in sync, counted while another is written.
@@ -123,6 +126,13 @@ impl Scene {
         if node.availability() != before {
             (node.changed_at, self.changed_at) = (world.now, world.now);
         }
+        // Its fencing device may come and go with it.
+        if std::mem::replace(&mut node.is_powered, machine.powered) != machine.powered {
+            self.changed_at = world.now;
+        }
+        if matches!(state, State::Reloading { .. }) || (node.is_present && !was_present) {
+            node.started_at = world.now;
+        }
         if node.is_present && !was_present {
             (node.came_at, node.was_cut_off, node.is_confirmed_dead) = (world.now, false, false);
         } else if was_present && !node.is_present {
@@ -144,6 +154,19 @@ impl Scene {
     pub(super) fn has_enough_nodes(&self, world: &World) -> bool {
         let needs_two = world.cluster.managed().any(|it| it.sync == SyncMode::Required);
         !needs_two || self.nodes.iter().filter(|node| node.may_run()).count() > 1
+    }
+
+    /// With `sync: required`, each commit waits until a standby has caught up.
+    pub(super) fn awaits_required_standby(&self, world: &World) -> bool {
+        let copies = || self.nodes.iter().filter_map(|node| node.copy).filter(|it| !it.is_written);
+        world.cluster.managed().any(|it| it.sync == SyncMode::Required)
+            && copies().any(|copy| copy.is_lagging)
+            && !copies().any(|copy| copy.is_in_sync && !copy.is_lagging)
+    }
+
+    /// An operator who puts every node in standby wants the service to stop.
+    pub(super) fn is_service_wanted(&self) -> bool {
+        self.nodes.iter().any(|node| node.copy.is_some() && !node.is_in_standby)
     }
 
     pub(super) fn has_majority(&self) -> bool {
