@@ -47,7 +47,7 @@ pub(super) enum Failure {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Excuse {
     /// The node has booted alone, and its peer may have continued without it.
-    PeerMayHaveContinued,
+    BootedAlone,
     /// Both nodes were shut down, and no device tells whether the peer is off or boots slowly.
     PeerMayBeBooting,
     /// The peer is off, and may have acknowledged writes that this copy lacks.
@@ -342,7 +342,7 @@ impl Judge {
     fn excuses(&self, node: usize) -> Vec<Excuse> {
         let (own, peer) = (&self.nodes[node], &self.nodes[1 - node]);
         let facts = [
-            (Excuse::PeerMayHaveContinued, own.may_be_outdated),
+            (Excuse::BootedAlone, own.may_be_outdated),
             (Excuse::PeerMayBeBooting, own.is_joining && own.has_halted && peer.has_halted),
             (Excuse::PeerMayHaveNewerData, peer.left_unknown_data),
         ];
@@ -356,7 +356,7 @@ impl Excuse {
     pub(super) fn is_settled_by(self, command: &str, node: usize) -> bool {
         let words = Vec::from_iter(command.split(' '));
         match (self, words.as_slice()) {
-            (Excuse::PeerMayHaveContinued, ["crm", "confirm-dead", peer]) => *peer != NAMES[node],
+            (Excuse::BootedAlone, ["crm", "confirm-dead", peer]) => *peer != NAMES[node],
             (Excuse::PeerMayBeBooting, ["crm", "start", "--all"]) => true,
             (
                 Excuse::PeerMayHaveNewerData,

@@ -190,7 +190,7 @@ impl<S: Site> Watch<S> {
 
         let (verb, last) = advice.rsplit_once(' ').unwrap_or_default();
         let options = match excuse {
-            Excuse::PeerMayHaveContinued => format!("--i-am-certain {last}"),
+            Excuse::BootedAlone => format!("--i-am-certain {last}"),
             Excuse::PeerMayBeBooting => "--no-wait".to_owned(),
             _ if verb.starts_with("crm service") => "--no-wait --yes".to_owned(),
             _ => format!("--no-wait --i-am-certain {last}"),

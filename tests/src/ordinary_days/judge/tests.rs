@@ -95,7 +95,7 @@ fn a_node_that_ran_alone_and_lost_its_power_must_continue_after_its_boot() {
     assert_eq!(last.after(34), Verdict::Pending);
     assert_eq!(last.after(36), Verdict::Failed(Failure::DownBesideGoodCopy(ALPHA)));
 
-    let excuses = vec![Excuse::PeerMayHaveContinued, Excuse::PeerMayHaveNewerData];
+    let excuses = vec![Excuse::BootedAlone, Excuse::PeerMayHaveNewerData];
     assert_eq!(
         both_off().then(BETA, &[Event::Booted]).after(60),
         Verdict::Excusable(BETA, excuses)
