@@ -178,7 +178,13 @@ impl Judge {
                 own.left_unknown_data |= !self.is_whole;
                 (own.crashed, own.has_served, own.has_halted) = (Some(now), false, false);
             }
-            Event::Standby | Event::Online => self.nodes[node].in_standby = event == Event::Standby,
+            Event::Standby => {
+                self.nodes[node].in_standby = true;
+                // Its asynchronous replica stops, and misses the end of the peer's shutdown.
+                let peer = &mut self.nodes[1 - node];
+                peer.left_unknown_data |= self.is_asynchronous && peer.power == Power::Leaving;
+            }
+            Event::Online => self.nodes[node].in_standby = false,
             Event::AwaitsReboot | Event::AdviceFollowed => {}
         }
 

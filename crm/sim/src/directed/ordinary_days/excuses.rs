@@ -25,6 +25,7 @@ pub(super) enum Excuse {
         silent: Seat,
     },
     MayHaveWrittenAlone,
+    MayHaveBeenPromoted,
     /// A node has booted, and its DRBD has not met the peer since. The peer has no stale mark.
     DrbdHasNotCompared,
     /// The resync ended, and its source went before its daemon could confirm that.
@@ -44,6 +45,7 @@ impl Excuse {
             Excuse::MayBeBooting { .. } => "whether a silent machine is booting",
             Excuse::DrbdHasNotCompared => "whether DRBD's absent peer is newer, after a boot",
             Excuse::ResyncEndedUnseen => "whether the last resync ended before its source went",
+            Excuse::MayHaveBeenPromoted => "whether a successor had written before it died",
             Excuse::MayHaveWrittenAlone => "whether the lost owner had written alone",
             Excuse::OtherStandbyMayHaveMore => "whether an absent standby has later commits",
             Excuse::WorkMayGoOn { .. } => "whether the work on a node in standby is done",
@@ -95,6 +97,11 @@ pub(super) fn find(world: &World, scene: &Scene, seat: Seat) -> Vec<Excuse> {
 
     if !writer.is_present && writer.was_cut_off && own.in_sync_for < NOTICE {
         excuses.push(Excuse::MayHaveWrittenAlone);
+    }
+    let has_died = |node: &Node| !node.is_present && node.was_cut_off_in_outage;
+    if !world.databases.is_empty() && scene.nodes.iter().any(|it| it.copy.is_some() && has_died(it))
+    {
+        excuses.push(Excuse::MayHaveBeenPromoted);
     }
     let has_marks = world.newest_committed().is_some_and(|(_, record)| !record.bans.is_empty());
     let is_peer_absent = scene.nodes.iter().any(|node| node.copy.is_some() && !node.is_present);

@@ -107,6 +107,7 @@ impl Day<'_> {
             Excuse::NoMajority
             | Excuse::MayBeBooting { .. }
             | Excuse::MayHaveWrittenAlone
+            | Excuse::MayHaveBeenPromoted
             | Excuse::DrbdHasNotCompared
             | Excuse::ResyncEndedUnseen
             | Excuse::OtherStandbyMayHaveMore => {}

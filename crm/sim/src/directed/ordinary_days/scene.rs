@@ -49,6 +49,8 @@ pub(super) struct Node {
     pub(super) in_sync_for: Micros,
     /// It lost its power while its copy was written, or before its daemon could report the stop.
     pub(super) was_cut_off: bool,
+    /// It lost its power while no machine served, so it may have been taking over.
+    pub(super) was_cut_off_in_outage: bool,
     /// The operator has run `crm confirm-dead` since it went.
     pub(super) is_confirmed_dead: bool,
 }
@@ -137,6 +139,7 @@ impl Scene {
             (node.came_at, node.was_cut_off, node.is_confirmed_dead) = (world.now, false, false);
         } else if was_present && !node.is_present {
             (node.went_at, node.was_cut_off) = (world.now, !machine.powered);
+            node.was_cut_off_in_outage = node.was_cut_off && self.server.is_none();
         }
     }
 
