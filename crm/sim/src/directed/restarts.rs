@@ -14,10 +14,10 @@ const RECOVERY_MAX: Micros = 180 * SECOND;
 /// A change is over when none of its steps has happened for this long.
 const QUIET: Micros = 3 * SECOND;
 
-/// R16: the coordinator of a pair leaves, and has stored a record that it never sent. The only voter
-/// restarts before it is elected.
+/// R16: the coordinator of a pair crashes while it leaves, and has stored a record that its peer
+/// never gets. The only voter restarts before it is elected.
 pub(super) fn unsent_record(driver: &mut Driver) -> Option<()> {
-    // The last write survives the daemon's exit only by chance.
+    // The command may come too late, or the peer's disk may be the faster one.
     for _ in 0..30 {
         driver.settles()?;
         let leaves = leader(&driver.world)?;
@@ -30,9 +30,16 @@ pub(super) fn unsent_record(driver: &mut Driver) -> Option<()> {
             record.as_ref().is_some_and(|it| it.voters.len() == 1 && it.old_voters.len() == 1)
         })?;
         driver.world.wish(leaves, Wish::Clear);
-        driver.until(60 * SECOND, |world| world.machines[leaves].daemon.is_none())?;
+        let before = on_disk(&driver.world, leaves);
+        driver.until(60 * SECOND, |world| {
+            world.machines[leaves].daemon.is_none() || on_disk(world, leaves) > before
+        })?;
 
-        let is_ahead = on_disk(&driver.world, leaves) > on_disk(&driver.world, stays);
+        let is_ahead =
+            on_disk(&driver.world, leaves) > before && on_disk(&driver.world, stays) == before;
+        if driver.world.machines[leaves].daemon.is_some() {
+            driver.world.end_daemon(leaves, "daemon crash");
+        }
         driver.world.end_daemon(stays, "daemon crash");
         recovers(driver)?;
         if is_ahead {
