@@ -9,7 +9,7 @@ use crate::data::record::Record;
 use crate::data::status::event::EventData;
 use crate::local_groups::LocalGroups;
 use crate::local_groups::shutdown::longest_stop;
-use crate::model::{Service, SyncMode, WITNESS};
+use crate::model::WITNESS;
 use crate::outbox::Outbox;
 use crate::planning::planned_moves::holder;
 use crate::types::hashing::hash_by;
@@ -230,22 +230,12 @@ impl Leaving {
         }
     }
 
-    /// Gives the cluster a moment to update the ledgers by this node's last reports:
-    ///
-    /// - Its standby no longer counts. It then knows at its next boot that the copy is stale, and
-    ///   lacks no change of the other node.
-    /// - If its promotion has not taken effect, the role goes back to the former primary.
+    /// If this node's promotion has not taken effect, its last report lets the role go back to the
+    /// former primary. That report is awaited for a moment.
     fn awaits_ledger(&mut self, view: View<'_>) -> bool {
         let (me, now) = (&view.env.id, view.env.now);
-        let Some(applied) = view.applied() else { return false };
-        let is_outdated = |service: &Service| {
-            let Some(ledger) = applied.record.ledgers.get(&service.id) else { return false };
-            let still_counts = service.sync != SyncMode::Required
-                && holder(&applied.record, &service.group_id()).is_some()
-                && ledger.standbys.contains_key(me);
-            still_counts || (ledger.primary == *me && ledger.former.is_some())
-        };
-        applied.cluster.managed().any(is_outdated)
+        let mut ledgers = view.applied().into_iter().flat_map(|it| it.record.ledgers.values());
+        ledgers.any(|ledger| ledger.primary == *me && ledger.former.is_some())
             && now.since(*self.agreed_since.get_or_insert(now)) < view.env.timing.deadtime
     }
 
