@@ -17,14 +17,14 @@ use crate::state::{
 pub fn read(text: &str) -> Result<DrbdState, Unreadable> {
     let unreadable = || Unreadable::new("the JSON of `drbdsetup status --json`", text);
     let value: Value = serde_json::from_str(text).map_err(|_| unreadable())?;
-    let mut picture = DrbdState::new();
+    let mut drbd_state = DrbdState::new();
     for value in value.as_array().ok_or_else(unreadable)? {
         let resource = resource(value).ok_or_else(unreadable)?;
-        if picture.insert(resource.name.clone(), resource).is_some() {
+        if drbd_state.insert(resource.name.clone(), resource).is_some() {
             return Err(unreadable());
         }
     }
-    Ok(picture)
+    Ok(drbd_state)
 }
 
 fn resource(value: &Value) -> Option<Resource> {

@@ -20,21 +20,21 @@ enum Scope {
 /// # Errors
 /// A line that is none of the tool's, such as an error message.
 pub fn read(text: &str) -> Result<DrbdState, Unreadable> {
-    let mut picture = DrbdState::new();
+    let mut drbd_state = DrbdState::new();
     let mut place = Scope::Nowhere;
     for line in text.lines().take(MOST_LINES) {
         // `# No currently configured DRBD found.`
         if line.trim().is_empty() || line.starts_with('#') {
             continue;
         }
-        place = self::line(&mut picture, place, line)
+        place = self::line(&mut drbd_state, place, line)
             .ok_or_else(|| Unreadable::new("a line of `drbdsetup status`", line))?;
     }
-    picture.values_mut().for_each(complete);
-    Ok(picture)
+    drbd_state.values_mut().for_each(complete);
+    Ok(drbd_state)
 }
 
-fn line(picture: &mut DrbdState, place: Scope, line: &str) -> Option<Scope> {
+fn line(drbd_state: &mut DrbdState, place: Scope, line: &str) -> Option<Scope> {
     let indent = line.len() - line.trim_start_matches(' ').len();
     let mut words: Vec<&str> = line.split_whitespace().collect();
     let name = words.first().copied().filter(|word| !word.contains(':'));
@@ -51,20 +51,20 @@ fn line(picture: &mut DrbdState, place: Scope, line: &str) -> Option<Scope> {
     let place = match (indent, name, place) {
         (0, Some(name), _) if !pairs.is_empty() => {
             let fresh = Resource { name: clip(name), ..Resource::default() };
-            if picture.insert(name.to_owned(), fresh).is_some() {
+            if drbd_state.insert(name.to_owned(), fresh).is_some() {
                 return None;
             }
             Scope::Resource(name.to_owned())
         }
         (2, Some(peer), place) if !pairs.is_empty() => {
             let resource = place.resource()?;
-            let peers = &mut picture.get_mut(&resource)?.peers;
+            let peers = &mut drbd_state.get_mut(&resource)?.peers;
             peers.insert(peer.to_owned(), Default::default()).is_none().then_some(())?;
             Scope::Peer(resource, peer.to_owned())
         }
         (2, None, place) if matches!(first, "volume" | "disk") => {
             let (resource, volume) = (place.resource()?, number()?);
-            let volumes = &mut picture.get_mut(&resource)?.volumes;
+            let volumes = &mut drbd_state.get_mut(&resource)?.volumes;
             volumes.insert(volume, Default::default()).is_none().then_some(())?;
             Scope::Volume(resource, volume)
         }
@@ -72,7 +72,7 @@ fn line(picture: &mut DrbdState, place: Scope, line: &str) -> Option<Scope> {
             if matches!(first, "volume" | "replication" | "peer-disk") =>
         {
             let volume = number()?;
-            let volumes = &mut picture.get_mut(&resource)?.peers.get_mut(&peer)?.volumes;
+            let volumes = &mut drbd_state.get_mut(&resource)?.peers.get_mut(&peer)?.volumes;
             volumes.insert(volume, Default::default()).is_none().then_some(())?;
             Scope::PeerVolume(resource, peer, volume)
         }
@@ -81,13 +81,13 @@ fn line(picture: &mut DrbdState, place: Scope, line: &str) -> Option<Scope> {
         _ => return None,
     };
     for (key, value) in pairs {
-        set(picture, &place, key, value)?;
+        set(drbd_state, &place, key, value)?;
     }
     Some(place)
 }
 
-fn set(picture: &mut DrbdState, place: &Scope, key: &str, value: &str) -> Option<()> {
-    let resource = picture.get_mut(&place.resource()?)?;
+fn set(drbd_state: &mut DrbdState, place: &Scope, key: &str, value: &str) -> Option<()> {
+    let resource = drbd_state.get_mut(&place.resource()?)?;
     match place {
         Scope::Nowhere => return None,
         Scope::Resource(_) => fields::resource(resource, key, value),

@@ -124,7 +124,7 @@ pub enum Lost {
 /// The state of DRBD on this node, as the events tell it.
 #[derive(Debug)]
 pub struct Tracker {
-    picture: DrbdState,
+    drbd_state: DrbdState,
     /// A dump that has not ended.
     dump: Option<DrbdState>,
     lost: Option<Lost>,
@@ -132,7 +132,7 @@ pub struct Tracker {
 
 impl Default for Tracker {
     fn default() -> Tracker {
-        Tracker { picture: DrbdState::new(), dump: None, lost: Some(Lost::NoDump) }
+        Tracker { drbd_state: DrbdState::new(), dump: None, lost: Some(Lost::NoDump) }
     }
 }
 
@@ -155,8 +155,8 @@ impl Tracker {
     /// # Errors
     /// It is not known to be whole; on [`Lost::Misfit`] start the source again and call
     /// [`Tracker::restart`].
-    pub fn picture(&self) -> Result<&DrbdState, &Lost> {
-        self.lost.as_ref().map_or(Ok(&self.picture), Err)
+    pub fn drbd_state(&self) -> Result<&DrbdState, &Lost> {
+        self.lost.as_ref().map_or(Ok(&self.drbd_state), Err)
     }
 
     /// Takes one line, without or with its end, and says what has changed by it.
@@ -191,9 +191,9 @@ impl Tracker {
             }
             Event::DumpEnds => {
                 let fresh = self.dump.take().unwrap_or_default();
-                let before = std::mem::replace(&mut self.picture, fresh);
+                let before = std::mem::replace(&mut self.drbd_state, fresh);
                 self.lost = None;
-                Ok(between_pictures(&before, &self.picture))
+                Ok(between_states(&before, &self.drbd_state))
             }
             Event::Object { verb: Verb::Exists, object, fields } => {
                 let dump = self.dump.get_or_insert_default();
@@ -205,15 +205,15 @@ impl Tracker {
                     return Err(format!("a change inside a dump: {}", clip(line)));
                 }
                 let name = object.resource();
-                let before = self.picture.get(name).cloned();
-                put(&mut self.picture, verb, object, &fields)
+                let before = self.drbd_state.get(name).cloned();
+                put(&mut self.drbd_state, verb, object, &fields)
                     .map_err(|why| format!("{why}: {}", clip(line)))?;
-                let mut changes = match (&before, self.picture.get(name)) {
+                let mut changes = match (&before, self.drbd_state.get(name)) {
                     (None, None) => Vec::new(),
                     (before, after) => between(name, before.as_ref(), after),
                 };
                 if let Some(new) = fields.get("new_name").filter(|_| verb == Verb::Rename) {
-                    changes.extend(between(new, None, self.picture.get(*new)));
+                    changes.extend(between(new, None, self.drbd_state.get(*new)));
                 }
                 Ok(changes)
             }
@@ -234,16 +234,16 @@ impl<'a> Object<'a> {
 
 /// Applies one event to the state.
 fn put(
-    picture: &mut DrbdState,
+    drbd_state: &mut DrbdState,
     verb: Verb,
     object: Object<'_>,
     fields: &SortedMap<&str, &str>,
 ) -> Result<(), &'static str> {
     let name = object.resource();
     if let Object::Resource(_) = object {
-        return put_resource(picture, verb, name, fields);
+        return put_resource(drbd_state, verb, name, fields);
     }
-    let resource = picture.get_mut(name).ok_or("its resource is unknown")?;
+    let resource = drbd_state.get_mut(name).ok_or("its resource is unknown")?;
     match object {
         Object::Resource(_) => Ok(()),
         Object::Device { volume, .. } => {
@@ -278,22 +278,22 @@ fn put(
 }
 
 fn put_resource(
-    picture: &mut DrbdState,
+    drbd_state: &mut DrbdState,
     verb: Verb,
     name: &str,
     fields: &SortedMap<&str, &str>,
 ) -> Result<(), &'static str> {
     if verb == Verb::Rename {
         let new = fields.get("new_name").ok_or("the new name is missing")?;
-        let mut resource = picture.remove(name).ok_or("it is unknown")?;
+        let mut resource = drbd_state.remove(name).ok_or("it is unknown")?;
         resource.name = (*new).to_owned();
-        picture.insert((*new).to_owned(), resource);
+        drbd_state.insert((*new).to_owned(), resource);
         return Ok(());
     }
-    if picture.len() >= MOST_RESOURCES && !picture.contains_key(name) {
+    if drbd_state.len() >= MOST_RESOURCES && !drbd_state.contains_key(name) {
         return Err("there are too many resources");
     }
-    if let Some(resource) = entry(picture, verb, name.to_owned())? {
+    if let Some(resource) = entry(drbd_state, verb, name.to_owned())? {
         resource.name = name.to_owned();
         fields.iter().for_each(|(key, value)| crate::fields::resource(resource, key, value));
     }
@@ -328,7 +328,7 @@ fn fill<T>(thing: Option<&mut T>, fields: &SortedMap<&str, &str>, set: fn(&mut T
     }
 }
 
-fn between_pictures(before: &DrbdState, after: &DrbdState) -> Vec<Change> {
+fn between_states(before: &DrbdState, after: &DrbdState) -> Vec<Change> {
     let gone = before.keys().filter(|name| !after.contains_key(*name));
     let names = gone.chain(after.keys());
     names.flat_map(|name| between(name, before.get(name), after.get(name))).collect()

@@ -57,13 +57,16 @@ pub(crate) fn group_of(condition: &str) -> Option<GroupId> {
 
 /// The alert for each present condition. Of several problems with one condition, the first counts.
 /// The caller completes each text, and appends the next step.
-pub(crate) fn present(picture: &Snapshot, problems: &[ClusterProblem]) -> SortedMap<String, Alert> {
+pub(crate) fn present(
+    snapshot: &Snapshot,
+    problems: &[ClusterProblem],
+) -> SortedMap<String, Alert> {
     let mut all = SortedMap::new();
     for problem in problems.iter().filter(|problem| problem.gravity != Gravity::Note) {
         let json = serde_json::json!(problem);
         let code = json["code"].as_str().unwrap_or_default();
         let mut add = |kind, key: String, group: Option<&GroupId>| {
-            let of_group = picture.status.groups.iter().find(|it| Some(&it.id) == group);
+            let of_group = snapshot.status.groups.iter().find(|it| Some(&it.id) == group);
             let about =
                 group.filter(|_| problem.groups.len() > 1).map(|group| format!("{group}: "));
             let text = about.unwrap_or_default() + &line(problem);
@@ -75,7 +78,7 @@ pub(crate) fn present(picture: &Snapshot, problems: &[ClusterProblem]) -> Sorted
                 code: Some(code.to_owned()),
                 cause: if problem.why.is_empty() { &problem.what } else { &problem.why }.clone(),
                 next: problem.next.clone(),
-                ..Alert::notice(kind, key, text, picture.now)
+                ..Alert::notice(kind, key, text, snapshot.now)
             });
         };
         let kind = kind_of(problem.gravity);
@@ -83,7 +86,7 @@ pub(crate) fn present(picture: &Snapshot, problems: &[ClusterProblem]) -> Sorted
             (ProblemKind::NoQuorum { .. }, _) => add(AlertKind::QuorumLost, QUORUM.into(), None),
             (ProblemKind::NoOtherNode(_), _) => add(AlertKind::NoOtherNode, ALONE.into(), None),
             // Without a coordinator, nothing is known of the groups of any other node.
-            (ProblemKind::GroupUnknown(_), _) if !picture.status.complete => {}
+            (ProblemKind::GroupUnknown(_), _) if !snapshot.status.complete => {}
             // This node's own fault has an alert, and the group's node reports an outage.
             (ProblemKind::GroupOutOfSight(_), _) => {}
             // Each end of a link names the other one.

@@ -21,8 +21,8 @@ pub(crate) struct Duty {
 }
 
 impl Duty {
-    pub(crate) fn of(picture: &Snapshot) -> Duty {
-        let status = &picture.status;
+    pub(crate) fn of(snapshot: &Snapshot) -> Duty {
+        let status = &snapshot.status;
         let coordinator = status.coordinator.as_ref().filter(|_| status.quorum);
         let online = status.nodes.iter().filter(|node| node.state == NodeState::Online);
         let mut able: Vec<NodeId> = online.map(|node| node.id.clone()).collect();
@@ -36,7 +36,7 @@ impl Duty {
         };
         let earlier_release_sends = able.first().is_some_and(|first| !is_current(first));
         able.retain(|node| {
-            is_current(node) && !picture.background.without_alert_service.contains(node)
+            is_current(node) && !snapshot.background.without_alert_service.contains(node)
         });
         let voters = || status.nodes.iter().chain(&status.witness).filter(|node| node.voter);
         let reachable = voters().filter(|node| node.state == NodeState::Online).count();

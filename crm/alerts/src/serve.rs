@@ -93,21 +93,21 @@ impl Service {
         self.resume(&watch);
         let (mut config, mut repeated): (Option<Digest>, _) = (None, Instant::now());
         loop {
-            let picture = Snapshot::ask(&mut self.connect()?)?;
-            if config.replace(picture.status.config) != Some(picture.status.config)
+            let snapshot = Snapshot::ask(&mut self.connect()?)?;
+            if config.replace(snapshot.status.config) != Some(snapshot.status.config)
                 && !self.configure()?
             {
                 return Ok(());
             }
-            if self.check(&mut watch, &picture, &mut newest, &arrivals)? {
+            if self.check(&mut watch, &snapshot, &mut newest, &arrivals)? {
                 continue;
             }
-            self.test_if_requested(watch.marks.test_requested, &picture);
-            self.redeliver(&watch, &picture)?;
+            self.test_if_requested(watch.marks.test_requested, &snapshot);
+            self.redeliver(&watch, &snapshot)?;
             if repeated.elapsed() >= REPEAT {
                 repeated = Instant::now();
                 for alert in watch.own_open_alerts() {
-                    let alert = Alert { cluster: picture.status.cluster.clone(), ..alert };
+                    let alert = Alert { cluster: snapshot.status.cluster.clone(), ..alert };
                     self.queues.iter().for_each(|queue| queue.repeat(&alert));
                 }
             }
@@ -124,7 +124,7 @@ impl Service {
     fn check(
         &self,
         watch: &mut Watch,
-        picture: &Snapshot,
+        snapshot: &Snapshot,
         newest: &mut Newest,
         arrivals: &Receiver<Arrival>,
     ) -> Result<bool, ApiError> {
@@ -132,23 +132,24 @@ impl Service {
         if watch.is_disordered() {
             *newest = self.read(watch)?;
         }
-        let wall = u64::try_from(picture.now.as_micros()).unwrap_or(u64::MAX);
-        let now = picture.background.clock.unwrap_or(wall);
-        let steps = watch.check(picture, now);
+        let wall = u64::try_from(snapshot.now.as_micros()).unwrap_or(u64::MAX);
+        let now = snapshot.background.clock.unwrap_or(wall);
+        let steps = watch.check(snapshot, now);
         let has_sent = !steps.is_empty();
         for step in steps {
-            self.send(step, watch, picture, now)?;
+            self.send(step, watch, snapshot, now)?;
         }
         Ok(has_sent)
     }
 
-    fn test_if_requested(&mut self, requested: u64, picture: &Snapshot) {
-        let age = picture.background.clock.unwrap_or(u64::MAX).saturating_sub(requested);
+    fn test_if_requested(&mut self, requested: u64, snapshot: &Snapshot) {
+        let age = snapshot.background.clock.unwrap_or(u64::MAX).saturating_sub(requested);
         let is_new = std::mem::replace(&mut self.tested, requested) < requested;
         if !is_new || Duration::from_micros(age) > delivery_test::TIMEOUT {
             return;
         }
-        let alert = Alert::test(&picture.status.cluster, picture.status.node.clone(), picture.now);
+        let alert =
+            Alert::test(&snapshot.status.cluster, snapshot.status.node.clone(), snapshot.now);
         // One key for all nodes, so that a pager opens one incident.
         let alert = Alert { key: format!("test/{}", requested / 1_000_000), ..alert };
         for (index, queue) in self.queues.iter().enumerate() {
@@ -156,12 +157,12 @@ impl Service {
         }
     }
 
-    fn redeliver(&mut self, watch: &Watch, picture: &Snapshot) -> Result<(), ApiError> {
+    fn redeliver(&mut self, watch: &Watch, snapshot: &Snapshot) -> Result<(), ApiError> {
         let recipients = Vec::from_iter(self.queues.iter().map(|queue| &queue.spec));
-        let (all, now) = (&picture.background.undelivered_alerts, picture.background.clock);
+        let (all, now) = (&snapshot.background.undelivered_alerts, snapshot.background.clock);
         let is_open = |key: &str| watch.marks.has_open_alert(key);
         for task in
-            self.redelivery.due(all, &recipients, &Duty::of(picture), is_open, now.unwrap_or(0))
+            self.redelivery.due(all, &recipients, &Duty::of(snapshot), is_open, now.unwrap_or(0))
         {
             match task {
                 Task::Try(recipient, alert) => self.queues[recipient].redeliver(*alert),
@@ -269,18 +270,18 @@ impl Service {
         &self,
         step: Step,
         watch: &mut Watch,
-        picture: &Snapshot,
+        snapshot: &Snapshot,
         now: u64,
     ) -> Result<(), ApiError> {
         // The note comes first, so that no other node sends the same.
         for text in notes(&step) {
             let event = parse_alert_note(&text).into();
             note(&self.control, Request::Alerted { text, failed: false })?;
-            let (time, on) = (crm_api::rfc3339(picture.now), picture.status.node.clone());
+            let (time, on) = (crm_api::rfc3339(snapshot.now), snapshot.status.node.clone());
             watch.marks.tell(&StampedEvent { number: now, time, on, event });
         }
         if let Some(alert) = step.alert {
-            let alert = Alert { cluster: picture.status.cluster.clone(), ..alert };
+            let alert = Alert { cluster: snapshot.status.cluster.clone(), ..alert };
             let recipients = self.queues.iter().filter(|queue| alert.is_for(&queue.spec));
             recipients.for_each(|queue| self.put(queue, &alert));
         }

@@ -57,12 +57,12 @@ pub fn describe_command(command: &Command) -> String {
         Command::PromoteStale { group, node, .. } => format!("crm promote --stale {node} {group}"),
         Command::Remove { node } => format!("remove node {node}"),
         Command::Leave { node } => format!("let node {node} leave"),
-        Command::Ban { group, node, by, reason } => {
+        Command::MarkStale { group, node, by, reason } => {
             let reason: String = reason.chars().take(REASON_CHARS).collect();
             let reason = reason.replace(char::is_control, " ");
             format!("mark the copy of {group} on {node} as stale, as {by} reports: {reason}")
         }
-        Command::LiftBan { group, node, .. } => {
+        Command::LiftStaleMark { group, node, .. } => {
             format!("mark the copy of {group} on {node} as up to date")
         }
     }
@@ -93,15 +93,15 @@ mod tests {
         let (by, reason) = ("alpha".into(), "link\nlost".to_owned());
         for (command, text) in [
             (
-                Command::Ban { group: group(), node: node(), by, reason },
+                Command::MarkStale { group: group(), node: node(), by, reason },
                 "mark the copy of db on beta as stale, as alpha reports: link lost",
             ),
             (
-                Command::LiftBan { group: group(), node: node(), ban: String::new() },
+                Command::LiftStaleMark { group: group(), node: node(), mark: String::new() },
                 "mark the copy of db on beta as up to date",
             ),
             (
-                Command::PromoteStale { group: group(), node: node(), ban: None },
+                Command::PromoteStale { group: group(), node: node(), mark: None },
                 "crm promote --stale beta db",
             ),
             (Command::Leave { node: node() }, "let node beta leave"),

@@ -105,7 +105,8 @@ pub struct DeviceCheck {
     /// It can be asked without powering anything off: a fence agent, or a `command` with `check`.
     pub checkable: bool,
     /// Seconds since it was asked last.
-    pub looked_secs: Option<u64>,
+    #[serde(rename = "looked_secs")]
+    pub checked_secs: Option<u64>,
     /// Seconds since it last answered that it can be used.
     pub proved_secs: Option<u64>,
     /// The power state that it reported then.

@@ -208,13 +208,13 @@ fn names(command: &Command) -> Vec<&str> {
             let group = group.as_ref().map(GroupId::as_str);
             group.into_iter().chain(node.as_ref().map(NodeId::as_str)).collect()
         }
-        Command::Ban { group, node, by, reason: _ } => {
+        Command::MarkStale { group, node, by, reason: _ } => {
             vec![group.as_str(), node.as_str(), by.as_str()]
         }
-        Command::LiftBan { group, node, ban: _ }
+        Command::LiftStaleMark { group, node, mark: _ }
         | Command::Service { group, node, step: _ }
         | Command::Resynced { group, node }
-        | Command::PromoteStale { group, node, ban: _ } => {
+        | Command::PromoteStale { group, node, mark: _ } => {
             vec![group.as_str(), node.as_str()]
         }
         Command::RestartServers { group, steps, timeout: _ } => {

@@ -43,7 +43,7 @@ impl Session {
     }
 
     /// The status, plus the device checks and annotations that are shown with it.
-    pub(crate) fn picture(&mut self) -> Result<Snapshot, Failure> {
+    pub(crate) fn snapshot(&mut self) -> Result<Snapshot, Failure> {
         Ok(Snapshot::ask(&mut self.client)?)
     }
 

@@ -7,7 +7,7 @@ use crm_core::model::{Cluster, Fencing};
 use crm_core::types::time::Span;
 
 /// The local daemon's status, if it runs the same cluster with the same fencing devices.
-pub(crate) fn picture(place: &NodePaths, cluster: &Cluster) -> Option<Snapshot> {
+pub(crate) fn snapshot(place: &NodePaths, cluster: &Cluster) -> Option<Snapshot> {
     let Fencing::Devices { devices, .. } = &cluster.fencing else { return None };
     let mut session = Session::open(place).ok()?;
     let running = crm_config::parse(&session.config().ok()??).ok()?;
@@ -15,10 +15,10 @@ pub(crate) fn picture(place: &NodePaths, cluster: &Cluster) -> Option<Snapshot> 
     if running.name != cluster.name || in_force != devices {
         return None;
     }
-    session.picture().ok()
+    session.snapshot().ok()
 }
 
 /// The time that the slowest device needs to power its node off.
-pub(crate) fn devices_act(picture: &Snapshot) -> Option<Span> {
-    picture.status.fencing_times?.devices_act
+pub(crate) fn devices_act(snapshot: &Snapshot) -> Option<Span> {
+    snapshot.status.fencing_times?.devices_act
 }

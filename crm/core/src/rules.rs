@@ -140,10 +140,10 @@ pub enum Rule {
     RoleIsFollowed,
     /// H24: a banned node is not granted the group. Otherwise the group can serve a stale copy of
     /// its data.
-    BanIsHeeded,
+    StaleMarkIsHeeded,
     /// H24: a request to lift a ban names the ban that its sender saw, and lifts no later one.
     /// Otherwise a delayed request lets a stale copy be served.
-    LiftNamesItsBan,
+    LiftNamesItsMark,
     /// AS1: a node treats a disk that does not answer as failed. Otherwise its heartbeats continue
     /// while it can write nothing, and no peer takes over.
     StuckDiskFails,

@@ -70,8 +70,8 @@ impl<'a> Progress<'a> {
     /// Whether the group's owner has reported that all of it runs under the present grant.
     pub(crate) fn runs(self, id: &GroupId) -> bool {
         let grant = self.record.grants.get(id).filter(|it| it.state == GrantState::Held);
-        let report =
-            grant.and_then(|grant| self.report(&grant.owner).filter(|it| it.obeyed >= grant.since));
+        let report = grant
+            .and_then(|grant| self.report(&grant.owner).filter(|it| it.applied >= grant.since));
         report.and_then(|it| it.groups.get(id)).is_some_and(|it| it.phase == GroupPhase::Running)
     }
 
@@ -98,7 +98,7 @@ impl<'a> Progress<'a> {
     fn activity_on_owner(self, group: &Group, grant: &Grant) -> Activity {
         let id = &group.id;
         let Some(report) = self.report(&grant.owner) else { return Activity::Resting };
-        let Some(state) = report.groups.get(id).filter(|_| report.obeyed >= grant.since) else {
+        let Some(state) = report.groups.get(id).filter(|_| report.applied >= grant.since) else {
             return Activity::Changing;
         };
 

@@ -57,7 +57,7 @@ pub struct Child {
     /// Its configuration cannot work, so it does not succeed unnoticed when it is killed.
     is_misconfigured: bool,
     /// It fails for a cause outside its resource.
-    is_hindered: bool,
+    has_external_fault: bool,
     pub timed_out: bool,
     pub cancelled: bool,
 }
@@ -190,7 +190,7 @@ impl Agents {
             roles,
             outcome,
             is_misconfigured: false,
-            is_hindered: false,
+            has_external_fault: false,
             timed_out: false,
             cancelled: false,
         };
@@ -243,10 +243,10 @@ impl Agents {
         }
     }
 
-    pub(crate) fn mark_hindered(&mut self, child: u64) {
+    pub(crate) fn mark_external_fault(&mut self, child: u64) {
         self.mark_failing(child);
         if let Some(child) = self.children.get_mut(&child) {
-            child.is_hindered = true;
+            child.has_external_fault = true;
         }
     }
 
@@ -273,7 +273,7 @@ impl Agents {
         let after = match child.action {
             Action::Start if done => State::Running,
             Action::Start if before == State::Running => before,
-            Action::Start if child.is_hindered => State::Stopped,
+            Action::Start if child.has_external_fault => State::Stopped,
             Action::Start if killed && !child.is_misconfigured => {
                 any(random, [State::Stopped, State::Partial, State::Running])
             }
@@ -297,7 +297,7 @@ impl Agents {
         // Model disks have no replicas: whoever answers could serve the data. Read only where a
         // resource is observed everywhere.
         result.attributes.insert("eligible".to_owned(), "yes".to_owned());
-        if child.is_hindered {
+        if child.has_external_fault {
             result.attributes.insert("outside".to_owned(), "it waits for another node".to_owned());
         }
         Some((child, result))

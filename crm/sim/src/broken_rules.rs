@@ -278,7 +278,7 @@ pub fn all() -> Vec<Broken> {
         ),
         row(
             "ban-ignored",
-            &[BanIsHeeded],
+            &[StaleMarkIsHeeded],
             "pair",
             None,
             0,
@@ -406,7 +406,7 @@ pub fn all() -> Vec<Broken> {
         directed("told-too-soon", &[AuthorityAwaitsMove], Course::BackTooSoon, 20, ONE_NODE),
         directed("alone-looks-nowhere", &[AloneLooksFirst], Course::BackAlone, 20, ONE_NODE),
         directed("start-beside-a-copy", &[StartAwaitsReports], Course::CopyAtBoot, 20, ONE_NODE),
-        directed("lift-overtaken", &[LiftNamesItsBan], Course::LateLift, 20, FRESH),
+        directed("lift-overtaken", &[LiftNamesItsMark], Course::LateLift, 20, FRESH),
         directed(
             "company-not-asked",
             &[CompanyIsAsked, StartAwaitsReports],
@@ -597,7 +597,7 @@ pub fn all() -> Vec<Broken> {
         early("mark-before-generation", &[GenerationPrecedesMark], EarlyCase::StandbyReboots),
         early("promotion-without-mark", &[PromotionMarksOutdatedPeer], EarlyCase::CutBeforeStart),
         early("diskless-owner-thaws", &[OwnerWithoutDataIsSuspended], EarlyCase::OwnerLosesDisk),
-        early("guard-ignores-marks", &[BanIsHeeded], EarlyCase::MarkedFirst),
+        early("guard-ignores-marks", &[StaleMarkIsHeeded], EarlyCase::MarkedFirst),
     ]
 }
 

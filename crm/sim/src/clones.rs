@@ -77,7 +77,7 @@ impl World {
         let in_service = self.machines.iter().all(|machine| {
             let now = machine.clock.read(self.now);
             let status = machine.daemon.as_ref().map(|daemon| daemon.node.status(now));
-            let follows = status.is_some_and(|it| it.quorum && it.obeyed != Default::default());
+            let follows = status.is_some_and(|it| it.quorum && it.applied != Default::default());
             follows && machine.frozen_until.is_none()
         });
         in_service && self.network.is_fair()

@@ -37,9 +37,9 @@ pub enum Begin {
     /// One node is founded, the others join it.
     Joined,
     /// As founded, and the first group is banned from a machine (H24).
-    Banned { node: Seat },
+    Stale { node: Seat },
     /// The same for every group.
-    AllBanned { node: Seat },
+    AllStale { node: Seat },
 }
 
 /// Which faults are likely.
@@ -156,7 +156,7 @@ impl Plan {
         let begin = match random.below(8) {
             0 => Begin::Joined,
             1 | 2 if layout.nodes.len() > 1 && !layout.roles && layout.file.is_none() => {
-                Begin::Banned { node: random.index(layout.nodes.len()) }
+                Begin::Stale { node: random.index(layout.nodes.len()) }
             }
             _ => Begin::Founded,
         };

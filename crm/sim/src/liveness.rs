@@ -362,9 +362,9 @@ impl World {
     fn can_run(&self, group: &Group) -> bool {
         let first = self.cluster.groups.first().is_some_and(|first| first.id == group.id);
         (0..self.plan.layout.nodes.len()).any(|seat| {
-            let banned = (first && self.plan.begin == Begin::Banned { node: seat })
-                || self.plan.begin == Begin::AllBanned { node: seat };
-            !self.machines[seat].lost && !banned
+            let stale = (first && self.plan.begin == Begin::Stale { node: seat })
+                || self.plan.begin == Begin::AllStale { node: seat };
+            !self.machines[seat].lost && !stale
         })
     }
 
@@ -388,7 +388,7 @@ impl World {
                     name(status.coordinator.as_ref()),
                     status.epoch,
                     status.stamp,
-                    status.obeyed,
+                    status.applied,
                     here.map(|g| format!("owner {}, {}", name(g.owner.as_ref()), g.reason))
                         .unwrap_or_default()
                 )

@@ -399,7 +399,7 @@ fn brief(message: &Message) -> String {
         Message::Report(report) => {
             let groups: Vec<String> =
                 report.groups.iter().map(|(id, g)| format!("{id}={}", json(&g.phase))).collect();
-            format!("report {} applied {} {}", report.number, report.obeyed, groups.join(" "))
+            format!("report {} applied {} {}", report.number, report.applied, groups.join(" "))
         }
         Message::Forward { request, command, .. } => {
             format!("forward {request} {}", crm_api::describe_command(command))

@@ -179,13 +179,13 @@ impl World {
         record.voters.clone_from(&voters);
         record.old_voters.clone_from(&voters);
         let (node, count) = match plan.begin {
-            Begin::Banned { node } => (node, 1),
-            Begin::AllBanned { node } => (node, plan.layout.groups.len()),
+            Begin::Stale { node } => (node, 1),
+            Begin::AllStale { node } => (node, plan.layout.groups.len()),
             Begin::Founded | Begin::Joined => (0, 0),
         };
         for group in plan.layout.groups.iter().take(count) {
-            let ban = [(ids[node].clone(), "lacks acknowledged writes".to_owned())].into();
-            record.bans.insert(GroupId::new(group.name), ban);
+            let mark = [(ids[node].clone(), "lacks acknowledged writes".to_owned())].into();
+            record.stale_marks.insert(GroupId::new(group.name), mark);
         }
         if plan.begin == Begin::Joined {
             record.voters.retain(|id, _| *id == ids[0]);

@@ -8,11 +8,11 @@ use crm_api::{Gravity, Snapshot, is_served};
 use crm_core::data::replication::{PRIMARY, STANDBY};
 use crm_core::data::status::Status;
 
-pub(crate) fn answer(rest: &str, query: &str, picture: &Snapshot) -> Response {
-    let status = &picture.status;
+pub(crate) fn answer(rest: &str, query: &str, snapshot: &Snapshot) -> Response {
+    let status = &snapshot.status;
     let name = match rest.strip_prefix('/') {
-        None if rest.is_empty() => return cluster(picture),
-        Some("") => return cluster(picture),
+        None if rest.is_empty() => return cluster(snapshot),
+        Some("") => return cluster(snapshot),
         Some(name) => name,
         None => {
             return Response::text(
@@ -55,8 +55,8 @@ fn role(status: &Status, name: &str, wanted: &str) -> Response {
     }
 }
 
-fn cluster(picture: &Snapshot) -> Response {
-    match picture.problems().iter().find(|problem| problem.gravity == Gravity::Down) {
+fn cluster(snapshot: &Snapshot) -> Response {
+    match snapshot.problems().iter().find(|problem| problem.gravity == Gravity::Down) {
         Some(problem) => Response::text(503, format!("{}\n", problem.line(None))),
         None => Response::text(200, "all groups are served\n"),
     }
@@ -102,7 +102,7 @@ mod tests {
             phase: GroupPhase::Running,
             ..GroupStatus::new("web".into())
         };
-        let mut picture = Snapshot {
+        let mut snapshot = Snapshot {
             status: Status {
                 node: Some("beta".into()),
                 quorum: true,
@@ -115,15 +115,15 @@ mod tests {
             background: crm_api::Annotations::default(),
             now: Duration::ZERO,
         };
-        let code = |picture: &Snapshot, rest, query| answer(rest, query, picture).status;
-        assert_eq!(code(&picture, "/web", ""), 200);
-        assert_eq!(code(&picture, "", ""), 200);
-        assert_eq!(code(&picture, "/wob", ""), 404);
-        assert_eq!(code(&picture, "y", ""), 404);
-        picture.status.node = Some("alpha".into());
-        assert_eq!((code(&picture, "/web", ""), code(&picture, "/web", "anywhere")), (503, 200));
+        let code = |snapshot: &Snapshot, rest, query| answer(rest, query, snapshot).status;
+        assert_eq!(code(&snapshot, "/web", ""), 200);
+        assert_eq!(code(&snapshot, "", ""), 200);
+        assert_eq!(code(&snapshot, "/wob", ""), 404);
+        assert_eq!(code(&snapshot, "y", ""), 404);
+        snapshot.status.node = Some("alpha".into());
+        assert_eq!((code(&snapshot, "/web", ""), code(&snapshot, "/web", "anywhere")), (503, 200));
         // The last report of a silent node may be outdated.
-        picture.status.nodes[0].state = NodeState::Lost;
-        assert_eq!((code(&picture, "/web", "anywhere"), code(&picture, "", "")), (503, 503));
+        snapshot.status.nodes[0].state = NodeState::Lost;
+        assert_eq!((code(&snapshot, "/web", "anywhere"), code(&snapshot, "", "")), (503, 503));
     }
 }

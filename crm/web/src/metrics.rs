@@ -37,20 +37,20 @@ fn escaped(value: &str) -> String {
     value.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n")
 }
 
-pub(crate) fn draw(snapshot: Option<&CachedStatus>, outages: &OutageLog) -> String {
+pub(crate) fn draw(cached: Option<&CachedStatus>, outages: &OutageLog) -> String {
     let mut page = Page::default();
-    let is_up = f64::from(u8::from(snapshot.is_some()));
+    let is_up = f64::from(u8::from(cached.is_some()));
     page.put("crm_up", "Whether the daemon of this node answers.", &[], is_up);
-    if let Some(snapshot) = snapshot {
-        let status = &snapshot.picture.status;
-        cluster(&mut page, snapshot);
+    if let Some(cached) = cached {
+        let status = &cached.snapshot.status;
+        cluster(&mut page, cached);
         nodes(&mut page, status);
         links(&mut page, status);
-        groups(&mut page, snapshot, outages);
+        groups(&mut page, cached, outages);
         replicated_data(&mut page, status);
         services(&mut page, status);
-        devices(&mut page, snapshot);
-        own(&mut page, snapshot);
+        devices(&mut page, cached);
+        own(&mut page, cached);
     }
     if let Some(bytes) = resident() {
         page.put("crm_web_resident_bytes", "Memory of this service.", &[], bytes);
@@ -62,8 +62,8 @@ fn flag(value: bool) -> f64 {
     f64::from(u8::from(value))
 }
 
-fn cluster(page: &mut Page, snapshot: &CachedStatus) {
-    let status = &snapshot.picture.status;
+fn cluster(page: &mut Page, cached: &CachedStatus) {
+    let status = &cached.snapshot.status;
     page.put(
         "crm_quorum",
         "Whether a coordinator with a quorum is known.",
@@ -72,7 +72,7 @@ fn cluster(page: &mut Page, snapshot: &CachedStatus) {
     );
     let on = flag(status.maintenance.is_some());
     page.put("crm_maintenance", "Whether maintenance is on.", &[], on);
-    let problems = snapshot.picture.problems();
+    let problems = cached.snapshot.problems();
     for (gravity, word) in
         [(Gravity::Down, "down"), (Gravity::Risk, "risk"), (Gravity::Note, "note")]
     {
@@ -146,18 +146,18 @@ fn links(page: &mut Page, status: &Status) {
     }
 }
 
-fn groups(page: &mut Page, snapshot: &CachedStatus, outages: &OutageLog) {
-    let picture = &snapshot.picture;
-    for group in &picture.status.groups {
+fn groups(page: &mut Page, cached: &CachedStatus, outages: &OutageLog) {
+    let snapshot = &cached.snapshot;
+    for group in &snapshot.status.groups {
         let owner = group.owner.as_ref().map_or("", |owner| owner.as_str());
         let labels = [("group", group.id.as_str()), ("node", owner)];
-        let runs = flag(is_served(group, &picture.status));
+        let runs = flag(is_served(group, &snapshot.status));
         page.put("crm_group_running", "Whether a group runs, and where.", &labels, runs);
     }
-    for group in &picture.status.groups {
+    for group in &snapshot.status.groups {
         let since =
-            picture.down_since.get(&group.id).filter(|_| !is_served(group, &picture.status));
-        let secs = since.map_or(0.0, |since| picture.now.saturating_sub(*since).as_secs_f64());
+            snapshot.down_since.get(&group.id).filter(|_| !is_served(group, &snapshot.status));
+        let secs = since.map_or(0.0, |since| snapshot.now.saturating_sub(*since).as_secs_f64());
         let help = "For how long nobody has served a group.";
         page.put("crm_group_down_seconds", help, &[("group", group.id.as_str())], secs);
     }
@@ -170,7 +170,7 @@ fn groups(page: &mut Page, snapshot: &CachedStatus, outages: &OutageLog) {
         let secs = totals.down.as_secs_f64();
         page.put("crm_group_outage_seconds_total", help, &[("group", group.as_str())], secs);
     }
-    for (group, all) in &picture.background.availability {
+    for (group, all) in &snapshot.background.availability {
         for (name, period) in [("day", all.day), ("week", all.week), ("month", all.month)] {
             let Some(percent) = period.percent() else { continue };
             let help = "The share of a period in which a group was served, as far as the history covers it.";
@@ -178,7 +178,7 @@ fn groups(page: &mut Page, snapshot: &CachedStatus, outages: &OutageLog) {
             page.put("crm_group_availability_ratio", help, &labels, percent / 100.0);
         }
     }
-    for group in &picture.status.groups {
+    for group in &snapshot.status.groups {
         for (node, readiness) in &group.readiness {
             let help =
                 "Whether a node has passed the readiness checks of a group that it does not run.";
@@ -186,14 +186,14 @@ fn groups(page: &mut Page, snapshot: &CachedStatus, outages: &OutageLog) {
             page.put("crm_standby_ready", help, &labels, flag(readiness.is_ready()));
         }
     }
-    for need in picture.status.checks.iter().chain(&picture.status.everywhere) {
+    for need in snapshot.status.checks.iter().chain(&snapshot.status.everywhere) {
         for (node, report) in &need.nodes {
             let help = "Whether a named check, or a service that runs on every node, is healthy.";
             let labels = [("name", need.name.as_str()), ("node", node.as_str())];
             page.put("crm_need_healthy", help, &labels, flag(report.state == NeedState::Healthy));
         }
     }
-    for budget in snapshot.cluster.as_deref().into_iter().flat_map(crm_config::budget) {
+    for budget in cached.cluster.as_deref().into_iter().flat_map(crm_config::budget) {
         if let Some(span) = budget.failover {
             let help = "From the death of a node to the start of its group elsewhere, at worst.";
             let labels = [("group", budget.group.as_str())];
@@ -203,11 +203,17 @@ fn groups(page: &mut Page, snapshot: &CachedStatus, outages: &OutageLog) {
 }
 
 fn replicated_data(page: &mut Page, status: &Status) {
-    for group in status.groups.iter().filter(|it| !it.data.is_empty() || !it.bans.is_empty()) {
+    for group in status.groups.iter().filter(|it| !it.data.is_empty() || !it.stale_marks.is_empty())
+    {
         for node in &status.nodes {
             let help = "Whether a node's copy of a group's data is marked as stale.";
             let labels = [("group", group.id.as_str()), ("node", node.id.as_str())];
-            page.put("crm_copy_stale", help, &labels, flag(group.bans.contains_key(&node.id)));
+            page.put(
+                "crm_copy_stale",
+                help,
+                &labels,
+                flag(group.stale_marks.contains_key(&node.id)),
+            );
         }
     }
 
@@ -293,11 +299,11 @@ fn services(page: &mut Page, status: &Status) {
     }
 }
 
-fn devices(page: &mut Page, snapshot: &CachedStatus) {
-    let devices = &snapshot.picture.devices;
+fn devices(page: &mut Page, cached: &CachedStatus) {
+    let devices = &cached.snapshot.devices;
     for device in devices {
         let level = device.number();
-        let mut miswired = snapshot.picture.status.miswired.iter();
+        let mut miswired = cached.snapshot.status.miswired.iter();
         let is_miswired = miswired.any(|it| it.node == device.node && it.number == level);
         let ok = flag(device.problem.is_none() && !is_miswired);
         let labels =
@@ -320,8 +326,8 @@ fn devices(page: &mut Page, snapshot: &CachedStatus) {
     }
 }
 
-fn own(page: &mut Page, snapshot: &CachedStatus) {
-    let Some(version) = &snapshot.version else { return };
+fn own(page: &mut Page, cached: &CachedStatus) {
+    let Some(version) = &cached.version else { return };
     let labels = [("version", &*version.version), ("node", version.node.as_str())];
     page.put("crm_daemon_info", "The daemon of this node.", &labels, 1.0);
     page.put("crm_daemon_uptime_seconds", "Since its start.", &[], version.uptime_secs as f64);

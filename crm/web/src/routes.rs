@@ -40,8 +40,8 @@ pub(crate) fn answer(target: &str, source: &Source) -> Response {
             body: metrics::draw(source.now().as_deref().ok(), &source.past().outages),
         },
         "/status.json" | "/dashboard.json" => match source.now() {
-            Ok(snapshot) if path == "/status.json" => status(&snapshot, source),
-            Ok(snapshot) => json(&dashboard::of(&snapshot, &source.past())),
+            Ok(cached) if path == "/status.json" => status(&cached, source),
+            Ok(cached) => json(&dashboard::of(&cached, &source.past())),
             Err(problem) => Response {
                 status: 503,
                 kind: "application/json",
@@ -54,18 +54,18 @@ pub(crate) fn answer(target: &str, source: &Source) -> Response {
                 "there are /, /status.json, /metrics, /health, /health/GROUP and /health/SERVICE/ROLE\n",
             ),
             (Some(_), Err(problem)) => Response::text(503, format!("{problem}\n")),
-            (Some(rest), Ok(snapshot)) => health::answer(rest, query, &snapshot.picture),
+            (Some(rest), Ok(cached)) => health::answer(rest, query, &cached.snapshot),
         },
     }
 }
 
-fn status(snapshot: &CachedStatus, source: &Source) -> Response {
+fn status(cached: &CachedStatus, source: &Source) -> Response {
     let past = source.past();
     let everything = Everything {
-        status: &snapshot.picture.status,
-        problems: snapshot.picture.problems(),
-        devices: &snapshot.picture.devices,
-        availability: &snapshot.picture.background.availability,
+        status: &cached.snapshot.status,
+        problems: cached.snapshot.problems(),
+        devices: &cached.snapshot.devices,
+        availability: &cached.snapshot.background.availability,
         interruptions: past.outages.all().collect(),
         events: past.events.iter().collect(),
     };

@@ -23,7 +23,7 @@ const DAY: Duration = Duration::from_secs(86_400);
 /// One answer of the daemon.
 #[derive(Clone, Debug)]
 pub(crate) struct CachedStatus {
-    pub(crate) picture: Snapshot,
+    pub(crate) snapshot: Snapshot,
     pub(crate) version: Option<VersionReport>,
     /// The configuration in force.
     pub(crate) config: Option<String>,
@@ -79,7 +79,7 @@ impl Source {
     fn ask(&self, before: Option<&CachedStatus>) -> Result<CachedStatus, ApiError> {
         let mut client = Client::connect_masked(&self.control)?;
         client.set_timeout(Duration::from_secs(5))?;
-        let picture = Snapshot::ask(&mut client)?;
+        let snapshot = Snapshot::ask(&mut client)?;
         let version = match client.request(Request::Version) {
             Ok(Reply::Version(version)) => Some(version),
             _ => None,
@@ -92,7 +92,7 @@ impl Source {
             Some(before) => before.cluster.clone(),
             None => config.as_deref().and_then(|text| crm_config::parse(text).ok()).map(Arc::new),
         };
-        Ok(CachedStatus { picture, version, config, cluster })
+        Ok(CachedStatus { snapshot, version, config, cluster })
     }
 
     /// Returns when the history must be read again: entries were missed, or came out of order.

@@ -23,8 +23,8 @@ fn recorded_streams_are_tracked() {
     for name in ["events2-stream.a", "events2-stream.b", "events2-stream-statistics.b"] {
         let mut tracker = Tracker::new();
         let changes = follow(&mut tracker, &common::text(&format!("8.4/{name}.txt")));
-        let picture = tracker.picture().expect("whole");
-        assert!(picture.contains_key("r0"), "{name}");
+        let drbd_state = tracker.drbd_state().expect("whole");
+        assert!(drbd_state.contains_key("r0"), "{name}");
         let told = told(&changes);
         for expected in [
             "appeared",
@@ -47,7 +47,7 @@ fn events_of_8_4_for_a_destroyed_connection_do_not_break_the_stream() {
     for expected in ["fence-peer answered 1792", "role Secondary -> Primary"] {
         assert!(told.iter().any(|line| line == expected), "{expected}: {told:#?}");
     }
-    let peer = &tracker.picture().expect("whole")["r0"].peers["peer"];
+    let peer = &tracker.drbd_state().expect("whole")["r0"].peers["peer"];
     assert_eq!(
         (&peer.connection, &peer.volumes[&0].disk),
         (&Connection::Connecting, &Disk::Outdated)
@@ -78,7 +78,7 @@ fn changes_include_the_previous_value() {
     let (dump, life) = text.split_once("exists -\n").expect("a dump");
     let first = follow(&mut tracker, dump);
     assert!(first.is_empty(), "nothing is told before the dump is whole");
-    assert_eq!(tracker.picture(), Err(&Lost::NoDump));
+    assert_eq!(tracker.drbd_state(), Err(&Lost::NoDump));
     let whole = tracker.line("exists -").expect("fits");
     assert!(told(&whole).contains(&"disk 1 (not said) -> Inconsistent".to_owned()));
     let changes = told(&follow(&mut tracker, life));
@@ -114,7 +114,7 @@ fn changes_include_the_previous_value() {
             "is gone",
         ]
     );
-    assert!(tracker.picture().expect("whole").is_empty());
+    assert!(tracker.drbd_state().expect("whole").is_empty());
 }
 
 const DUMP: &str = "exists resource name:r0 role:Primary suspended:no\n\
@@ -127,7 +127,7 @@ fn new_dump_replaces_the_state_and_reports_the_difference() {
     let mut tracker = Tracker::new();
     follow(&mut tracker, DUMP);
     tracker.restart();
-    assert!(tracker.picture().is_err(), "what is not known to be so is not told");
+    assert!(tracker.drbd_state().is_err(), "what is not known to be so is not told");
     let later = DUMP.replace("Primary", "Secondary").replace("UpToDate", "Outdated");
     let changes = follow(&mut tracker, &later);
     assert_eq!(told(&changes), ["role Primary -> Secondary", "disk 0 UpToDate -> Outdated"]);
@@ -155,12 +155,12 @@ fn unexpected_line_invalidates_the_state() {
         if fits {
             continue;
         }
-        assert!(matches!(tracker.picture(), Err(Lost::Misfit(_))), "{line}");
+        assert!(matches!(tracker.drbd_state(), Err(Lost::Misfit(_))), "{line}");
         // Even a line that would fit changes nothing now; only a new start does.
         assert!(tracker.line("change resource name:r0 role:Secondary").is_err(), "{line}");
         tracker.restart();
         follow(&mut tracker, DUMP);
-        assert_eq!(tracker.picture().expect("whole")["r0"].role, Role::Primary, "{line}");
+        assert_eq!(tracker.drbd_state().expect("whole")["r0"].role, Role::Primary, "{line}");
     }
 }
 
@@ -180,11 +180,11 @@ fn truncated_dump_leaves_the_state_unknown() {
     tracker.restart();
     tracker.line("exists resource name:r0 role:Primary suspended:no").expect("fits");
     tracker.restart();
-    assert!(tracker.picture().is_err());
+    assert!(tracker.drbd_state().is_err());
     follow(&mut tracker, DUMP);
-    let picture = tracker.picture().expect("whole");
-    assert_eq!(picture["r0"].volumes[&0].disk, Disk::UpToDate);
-    assert_eq!(picture["r0"].peers["peer"].connection, Connection::Connected);
+    let drbd_state = tracker.drbd_state().expect("whole");
+    assert_eq!(drbd_state["r0"].volumes[&0].disk, Disk::UpToDate);
+    assert_eq!(drbd_state["r0"].peers["peer"].connection, Connection::Connected);
 }
 
 #[test]
@@ -192,11 +192,11 @@ fn a_connection_that_was_cut_before_the_dump_has_no_name_until_it_is_made_again(
     let mut tracker = Tracker::new();
     let dump = common::answer("14-split-brain.a", "drbdsetup events2").output;
     follow(&mut tracker, &dump);
-    assert!(tracker.picture().expect("whole")["r0"].stands_alone());
+    assert!(tracker.drbd_state().expect("whole")["r0"].stands_alone());
     let again = "create connection name:r0 peer-node-id:0 conn-name:peer connection:Connecting \
                  role:Unknown";
     tracker.line(again).expect("fits");
-    let picture = tracker.picture().expect("whole");
-    assert_eq!(picture["r0"].peers.keys().collect::<Vec<_>>(), ["peer"]);
-    assert!(!picture["r0"].stands_alone());
+    let drbd_state = tracker.drbd_state().expect("whole");
+    assert_eq!(drbd_state["r0"].peers.keys().collect::<Vec<_>>(), ["peer"]);
+    assert!(!drbd_state["r0"].stands_alone());
 }

@@ -17,14 +17,14 @@ const PUNCTUATION: &[u8] = b" \n:/-,.%()[]{};\"\\#0919azZ\t\0";
 
 /// Everything that reads text from outside; what comes of it is used in full.
 fn read_with_everything(text: &str) {
-    let mut pictures: Vec<DrbdState> = Vec::new();
+    let mut drbd_states: Vec<DrbdState> = Vec::new();
     if let Ok(proc) = proc_drbd::read(text) {
         let minors: SortedMap<u32, u32> =
             proc.devices.keys().map(|minor| (*minor, *minor)).collect();
-        pictures.push(SortedMap::from([("r".to_owned(), proc.resource("r", &minors))]));
+        drbd_states.push(SortedMap::from([("r".to_owned(), proc.resource("r", &minors))]));
     }
-    pictures.extend(status::read(text));
-    pictures.extend(json::read(text));
+    drbd_states.extend(status::read(text));
+    drbd_states.extend(json::read(text));
     let mut tracker = Tracker::new();
     for line in text.lines() {
         match tracker.line(line) {
@@ -32,8 +32,8 @@ fn read_with_everything(text: &str) {
             Err(_) => tracker.restart(),
         }
     }
-    pictures.extend(tracker.picture().cloned());
-    for resource in pictures.iter().flat_map(SortedMap::values) {
+    drbd_states.extend(tracker.drbd_state().cloned());
+    for resource in drbd_states.iter().flat_map(SortedMap::values) {
         let answer = eligibility(resource, RecordWord::Silent);
         let good = resource.volumes.values().all(|volume| volume.disk == Disk::UpToDate);
         assert!(!answer.is_yes() || good, "{resource:#?} is eligible");

@@ -171,8 +171,8 @@ fn an_online_verify_is_no_resync() {
     assert_eq!(device.resync, None);
     let text = "r0 role:Primary\n  disk:UpToDate\n  beta role:Secondary\n    \
                 replication:VerifyS peer-disk:UpToDate done:12.34\n";
-    let picture = crm_drbd::status::read(text).expect("readable");
-    assert_eq!(picture["r0"].peers["beta"].volumes[&0].resync, None);
+    let drbd_state = crm_drbd::status::read(text).expect("readable");
+    assert_eq!(drbd_state["r0"].peers["beta"].volumes[&0].resync, None);
 }
 
 #[test]

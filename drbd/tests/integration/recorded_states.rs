@@ -12,9 +12,9 @@ use crm_drbd::{RecordWord, answers, json, proc_drbd, status};
 const EVENTS: &[&str] = &["drbdsetup events2 --now --stat", "drbdsetup events2"];
 const STATUS: &[&str] = &["drbdsetup status", "drbdadm status"];
 
-fn one(picture: &DrbdState) -> Resource {
-    assert_eq!(picture.keys().collect::<Vec<_>>(), ["r0"]);
-    picture["r0"].clone()
+fn one(drbd_state: &DrbdState) -> Resource {
+    assert_eq!(drbd_state.keys().collect::<Vec<_>>(), ["r0"]);
+    drbd_state["r0"].clone()
 }
 
 fn from_events(text: &str) -> Resource {
@@ -22,7 +22,7 @@ fn from_events(text: &str) -> Resource {
     for line in text.lines() {
         tracker.line(line).unwrap_or_else(|error| panic!("{error}"));
     }
-    one(tracker.picture().expect("whole"))
+    one(tracker.drbd_state().expect("whole"))
 }
 
 #[test]
@@ -114,7 +114,7 @@ fn resource_that_is_down_has_no_state() {
     for line in answer("00-module-loaded.a", "drbdsetup events2").output.lines() {
         tracker.line(line).expect("fits");
     }
-    assert!(tracker.picture().expect("whole").is_empty());
+    assert!(tracker.drbd_state().expect("whole").is_empty());
     assert!(status::read("# No currently configured DRBD found.\n").expect("fits").is_empty());
 }
 
@@ -132,8 +132,8 @@ fn the_texts_of_9_agree() {
     let json = json::read(&common::text("9/status.json")).expect("readable");
     let verbose = status::read(&common::text("9/status.txt")).expect("readable");
     let short = status::read(&common::text("9/short.txt")).expect("readable");
-    for picture in [&json, &verbose, &short] {
-        let r0 = &picture["r0"];
+    for drbd_state in [&json, &verbose, &short] {
+        let r0 = &drbd_state["r0"];
         assert_eq!(r0.role, Role::Secondary);
         assert!(r0.suspended.is_empty());
         assert_eq!(r0.volumes[&1].disk, Disk::Inconsistent);
@@ -144,7 +144,7 @@ fn the_texts_of_9_agree() {
         assert_eq!(r0.peers["gamma"].role, Role::Unseen);
         let answer = eligibility(r0, RecordWord::Silent);
         assert!(answer.reason().contains("resync from beta is 45.7 % done"), "{answer}");
-        let r1 = &picture["r1"];
+        let r1 = &drbd_state["r1"];
         assert_eq!(r1.suspended.iter().collect::<Vec<_>>(), ["quorum"]);
         assert_eq!(eligibility(r1, RecordWord::Silent).word(), "no", "it lost its quorum");
     }

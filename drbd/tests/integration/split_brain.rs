@@ -17,7 +17,7 @@ fn recorded(state: &str) -> Recorded {
     for line in first_answer(state, &events).output.lines() {
         tracker.line(line).expect("fits");
     }
-    let resource = tracker.picture().expect("whole")["r0"].clone();
+    let resource = tracker.drbd_state().expect("whole")["r0"].clone();
     let generation = Generation::read(&answer(state, "drbdadm get-gi").output).expect("read");
     Recorded { resource, generations: vec![(0, generation)] }
 }

@@ -40,7 +40,7 @@ exists -
     for line in text.lines() {
         tracker.line(line).expect(line);
     }
-    tracker.picture().expect("a whole dump")["r0"].clone()
+    tracker.drbd_state().expect("a whole dump")["r0"].clone()
 }
 
 fn level(resource: &Resource, quorum: Quorum) -> &'static str {

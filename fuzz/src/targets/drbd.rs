@@ -12,17 +12,17 @@ use crm_collections::SortedMap;
 pub fn feed(data: &[u8]) {
     let Some((kind, data)) = data.split_first() else { return };
     let Ok(text) = std::str::from_utf8(data) else { return };
-    let mut pictures: Vec<DrbdState> = Vec::new();
+    let mut drbd_states: Vec<DrbdState> = Vec::new();
     match kind % 5 {
         0 => {
             if let Ok(proc) = proc_drbd::read(text) {
                 let minors: SortedMap<u32, u32> =
                     proc.devices.keys().map(|minor| (*minor, *minor)).collect();
-                pictures.push(SortedMap::from([("r".to_owned(), proc.resource("r", &minors))]));
+                drbd_states.push(SortedMap::from([("r".to_owned(), proc.resource("r", &minors))]));
             }
         }
-        1 => pictures.extend(status::read(text)),
-        2 => pictures.extend(json::read(text)),
+        1 => drbd_states.extend(status::read(text)),
+        2 => drbd_states.extend(json::read(text)),
         3 => {
             let mut tracker = Tracker::new();
             for line in text.lines() {
@@ -31,7 +31,7 @@ pub fn feed(data: &[u8]) {
                     Err(_) => tracker.restart(),
                 }
             }
-            pictures.extend(tracker.picture().cloned());
+            drbd_states.extend(tracker.drbd_state().cloned());
         }
         _ => {
             let _ = (answers::role(text), answers::dstate(text), answers::cstate(text));
@@ -39,9 +39,9 @@ pub fn feed(data: &[u8]) {
             drop(Refusal::read(11, text).to_string());
         }
     }
-    let named = pictures.iter().flat_map(SortedMap::keys);
+    let named = drbd_states.iter().flat_map(SortedMap::keys);
     planted::reached({ named }.any(|name| name.bytes().any(|byte| byte.is_ascii_uppercase())));
-    for resource in pictures.iter().flat_map(SortedMap::values) {
+    for resource in drbd_states.iter().flat_map(SortedMap::values) {
         let answer = eligibility(resource, RecordWord::Silent);
         let good = resource.volumes.values().all(|volume| volume.disk == Disk::UpToDate);
         assert!(!answer.is_yes() || good, "{resource:#?} is eligible");

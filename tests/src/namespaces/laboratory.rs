@@ -224,7 +224,7 @@ impl Laboratory {
             lab.view_of(names).is_some_and(|status| {
                 status.quorum
                     && status.nodes.len() == names.len()
-                    && status.nodes.iter().all(|n| n.voter && n.obeyed == Some(status.stamp))
+                    && status.nodes.iter().all(|n| n.voter && n.applied == Some(status.stamp))
             })
         });
     }

@@ -103,10 +103,10 @@ impl Pair {
                 status.nodes.iter().all(|node| {
                     // The view may still show the run before a restart, so the node is asked too.
                     let agrees = |own: Status| {
-                        node.incarnation == Some(own.incarnation) && own.obeyed == status.stamp
+                        node.incarnation == Some(own.incarnation) && own.applied == status.stamp
                     };
                     node.voter
-                        && node.obeyed == Some(status.stamp)
+                        && node.applied == Some(status.stamp)
                         && lab.node(node.id.as_str()).try_status().is_some_and(agrees)
                 })
             };

@@ -141,7 +141,7 @@ impl ProxyPair {
             let possible =
                 group.map_or(0, |it| it.verdicts.iter().filter(|it| it.possible).count());
             possible == 2
-                && status.nodes.iter().all(|node| node.voter && node.obeyed == Some(status.stamp))
+                && status.nodes.iter().all(|node| node.voter && node.applied == Some(status.stamp))
                 && lab.place("front").is_some_and(|(_, running)| running)
         });
     }

@@ -136,8 +136,8 @@ pub(crate) fn wait_writes(pair: &mut Pair, after: &str) {
 pub(crate) fn banned(node: &mut Machine) -> Vec<String> {
     let said = node.ok("crm status --json").unwrap();
     let status: serde_json::Value = serde_json::from_str(&said).unwrap();
-    let bans = status["groups"][0]["bans"].as_object();
-    bans.unwrap_or_else(|| panic!("no bans in {said}")).keys().cloned().collect()
+    let stale_marks = status["groups"][0]["bans"].as_object();
+    stale_marks.unwrap_or_else(|| panic!("no bans in {said}")).keys().cloned().collect()
 }
 
 /// DRBD's handler asks for that once the resync is over.

@@ -163,9 +163,11 @@ impl Light {
         let said = self.nodes[0].ok("crm status --json").unwrap();
         let status: serde_json::Value = serde_json::from_str(&said).unwrap();
         let groups = status["groups"].as_array().unwrap_or_else(|| panic!("no groups in {said}"));
-        let bans = groups.iter().map(|group| group["bans"].as_object());
-        let bans = bans.flat_map(|bans| bans.unwrap_or_else(|| panic!("no bans in {said}")).keys());
-        bans.cloned().collect()
+        let stale_marks = groups.iter().map(|group| group["bans"].as_object());
+        let stale_marks = stale_marks.flat_map(|stale_marks| {
+            stale_marks.unwrap_or_else(|| panic!("no bans in {said}")).keys()
+        });
+        stale_marks.cloned().collect()
     }
 
     /// Waits until the service answers from `node`, as the client sees it.

@@ -172,7 +172,9 @@ fn apply_while_one_dies(lab: &mut Laboratory, number: usize, death: Death) {
     lab.wait("those that are left go on under one configuration", Duration::from_secs(60), |lab| {
         let all: Vec<_> = left.iter().filter_map(|name| lab.node(name).try_status()).collect();
         all.len() == left.len()
-            && all.iter().all(|s| s.quorum && s.config == all[0].config && s.obeyed == all[0].stamp)
+            && all
+                .iter()
+                .all(|s| s.quorum && s.config == all[0].config && s.applied == all[0].stamp)
             && all.iter().all(|status| is_settled(status, dies))
     });
     let of_left = lab.node(&left[0]).crm(&["config"]);

@@ -82,7 +82,7 @@ fn a_tiebreaker_is_no_copy(nodes: &[&str]) {
     let check = |lab: &Laboratory| lab.node("alpha").run("crm", &["status"]).stdout;
     let banned = |lab: &Laboratory| -> Vec<String> {
         let groups = lab.node("alpha").status().groups;
-        groups.iter().flat_map(|group| group.bans.keys().map(ToString::to_string)).collect()
+        groups.iter().flat_map(|group| group.stale_marks.keys().map(ToString::to_string)).collect()
     };
     lab.beats("alpha", 10);
     assert!(!check(&lab).contains("degraded"), "{}", check(&lab));

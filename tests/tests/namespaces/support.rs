@@ -80,11 +80,11 @@ pub(crate) fn wait_whole(lab: &Laboratory) {
             status.nodes.iter().all(|node| {
                 // The view may still show the run before a restart, so the node is asked too.
                 let agrees = |own: Status| {
-                    node.incarnation == Some(own.incarnation) && own.obeyed == status.stamp
+                    node.incarnation == Some(own.incarnation) && own.applied == status.stamp
                 };
                 node.voter
                     && node.state == NodeState::Online
-                    && node.obeyed == Some(status.stamp)
+                    && node.applied == Some(status.stamp)
                     && lab.node(node.id.as_str()).try_status().is_some_and(agrees)
             })
         })
@@ -144,7 +144,7 @@ pub(crate) fn decisions(status: &Status) -> String {
     let nodes: Vec<_> =
         status.nodes.iter().map(|n| (&n.id, n.state, n.voter, n.incarnation)).collect();
     let groups: Vec<_> = status.groups.iter().map(|g| (&g.id, &g.owner, g.phase)).collect();
-    let record = (status.epoch, status.stamp, status.obeyed, &status.coordinator);
+    let record = (status.epoch, status.stamp, status.applied, &status.coordinator);
     format!("{record:?} {nodes:?} {groups:?}")
 }
 

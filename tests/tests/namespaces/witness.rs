@@ -181,7 +181,7 @@ fn one_witness_of_two_clusters_decides_in_each_and_its_loss_moves_nothing() {
         lab.wait("both obey the newest record", Duration::from_secs(20), |lab| {
             let status = lab.node(node).status();
             let mut own = status.nodes.iter().filter(|n| pair.iter().any(|p| *p == *n.id.as_str()));
-            own.all(|node| node.obeyed == Some(status.stamp))
+            own.all(|node| node.applied == Some(status.stamp))
         });
     }
     let before = of(&lab);

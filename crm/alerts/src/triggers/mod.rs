@@ -132,29 +132,29 @@ impl Watch {
     }
 
     /// The caller writes each step's note, and passes it to [`Watch::marks`].
-    pub(crate) fn check(&mut self, picture: &Snapshot, now: u64) -> Vec<Step> {
+    pub(crate) fn check(&mut self, snapshot: &Snapshot, now: u64) -> Vec<Step> {
         self.now = now;
-        let duty = Duty::of(picture);
+        let duty = Duty::of(snapshot);
         if duty != self.duty {
             (self.duty, self.calm_since) = (duty, now);
         }
-        for group in picture.status.groups.iter().filter(|it| is_served(it, &picture.status)) {
+        for group in snapshot.status.groups.iter().filter(|it| is_served(it, &snapshot.status)) {
             group
                 .owner
                 .iter()
                 .for_each(|owner| self.notices.outages.assume_served(&group.id, owner));
         }
-        self.silences.update(&picture.status, now);
+        self.silences.update(&snapshot.status, now);
         let (marks, horizon) = (&self.marks, self.horizon());
         self.notices.pending.retain(|it| it.number > horizon && !marks.has_notice(&it.alert.key));
-        let mut steps = Vec::from_iter(self.silenced(&picture.status));
-        let present = self.present(picture);
-        self.note_changes(&present, &picture.status);
+        let mut steps = Vec::from_iter(self.silenced(&snapshot.status));
+        let present = self.present(snapshot);
+        self.note_changes(&present, &snapshot.status);
         if now.saturating_sub(self.calm_since) < HANDOVER {
             return steps;
         }
         steps.extend(self.openings(&present));
-        steps.extend(self.resolutions(picture));
+        steps.extend(self.resolutions(snapshot));
         // Notices depend on the marks of `down` alerts, so they wait for the next check.
         if steps.is_empty() && self.duty.is_sender() && !self.duty.earlier_release_sends {
             steps = self.due_notices();
@@ -206,16 +206,16 @@ impl Watch {
     }
 
     /// The conditions of the problem list, and outages that were over before it showed them.
-    fn present(&self, picture: &Snapshot) -> SortedMap<String, Alert> {
+    fn present(&self, snapshot: &Snapshot) -> SortedMap<String, Alert> {
         let (expected, problems): (Vec<_>, Vec<_>) =
-            picture.problems().into_iter().partition(|problem| problem.in_maintenance);
+            snapshot.problems().into_iter().partition(|problem| problem.in_maintenance);
         // A maintenance raises no alert, and resolves none either.
-        let mut present = conditions::present(picture, &expected);
+        let mut present = conditions::present(snapshot, &expected);
         present.retain(|name, _| self.marks.open(name).is_some());
-        present.extend(conditions::present(picture, &problems));
+        present.extend(conditions::present(snapshot, &problems));
         let down: Vec<GroupId> = present.keys().filter_map(|it| conditions::group_of(it)).collect();
 
-        for group in picture.status.groups.iter().map(|group| &group.id) {
+        for group in snapshot.status.groups.iter().map(|group| &group.id) {
             let name = conditions::down(group);
             if let Some(alert) = present.get_mut(&name) {
                 if let Some(outage) = self.going_on(group) {
@@ -355,7 +355,7 @@ impl Watch {
         steps.map(step).collect()
     }
 
-    fn resolutions(&self, picture: &Snapshot) -> Vec<Step> {
+    fn resolutions(&self, snapshot: &Snapshot) -> Vec<Step> {
         let mut by_key: SortedMap<&str, Vec<(&String, &Open)>> = SortedMap::new();
         for (name, open) in self.marks.all_open() {
             by_key.entry(&open.alert.key).or_default().push((name, open));
@@ -370,7 +370,7 @@ impl Watch {
             let ended = over.iter().map(|(name, _)| marks::ended(name));
             let marks = ended.chain([marks::description(&open.alert)]).collect();
             steps.push(match all.len() - over.len() {
-                0 => Step::sending(self.resolution(name, open, picture), marks),
+                0 => Step::sending(self.resolution(name, open, snapshot), marks),
                 left => {
                     let message = format!("none yet; {left} problems of the alert {key} remain");
                     Step { message, marks, alert: None }
@@ -380,7 +380,7 @@ impl Watch {
         steps
     }
 
-    fn resolution(&self, name: &str, open: &Open, picture: &Snapshot) -> Alert {
+    fn resolution(&self, name: &str, open: &Open, snapshot: &Snapshot) -> Alert {
         let first = &open.alert;
         let absent_since = self.changed.get(&marks::ended(name)).copied().unwrap_or(self.now);
         let open_for = Duration::from_micros(absent_since.saturating_sub(open.number));
@@ -397,7 +397,7 @@ impl Watch {
             },
             groups: Vec::from_iter(first.group.clone()),
             // Never in the future, or Alertmanager would keep the alert until then.
-            at: picture.now.min(first.at + open_for),
+            at: snapshot.now.min(first.at + open_for),
             lasted: Some(lasted),
             ..first.clone()
         };
@@ -411,8 +411,9 @@ impl Watch {
             .filter(|past| !past.stopped && past.ended_number > Some(open.number));
         let earlier = self.unreported(&group).filter(|past| past.ended_number <= Some(open.number));
         let outages: Vec<&Interruption> = earlier.chain(later).collect();
-        let found = picture.status.groups.iter().find(|it| it.id == group);
-        let on = found.filter(|it| is_served(it, &picture.status)).and_then(|it| it.owner.as_ref());
+        let found = snapshot.status.groups.iter().find(|it| it.id == group);
+        let on =
+            found.filter(|it| is_served(it, &snapshot.status)).and_then(|it| it.owner.as_ref());
         if !outages.is_empty() {
             alert.lasted = Some(outages.iter().map(|past| past.lasted(past.began)).sum());
         }

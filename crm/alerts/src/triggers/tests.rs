@@ -10,7 +10,7 @@ use crm_core::types::time::Span;
 const NODES: [&str; 3] = ["alpha", "beta", "gamma"];
 
 struct Cluster {
-    picture: Snapshot,
+    snapshot: Snapshot,
     /// What only beta sees.
     beta_devices: Vec<DeviceCheck>,
     history: Vec<StampedEvent>,
@@ -37,7 +37,7 @@ impl Cluster {
             ..Status::default()
         };
         // The wall clock stands still, since nothing may depend on it.
-        let picture = Snapshot {
+        let snapshot = Snapshot {
             status,
             devices: Vec::new(),
             down_since: DownSince::new(),
@@ -46,7 +46,7 @@ impl Cluster {
         };
         let watches = NODES.map(|_| Watch::new(0));
         let mut cluster = Cluster {
-            picture,
+            snapshot,
             beta_devices: Vec::new(),
             history: Vec::new(),
             watches,
@@ -71,15 +71,15 @@ impl Cluster {
     }
 
     fn runs(&mut self, index: usize, on: &str) {
-        let group = &mut self.picture.status.groups[index];
+        let group = &mut self.snapshot.status.groups[index];
         (group.phase, group.owner) = (GroupPhase::Running, Some(on.into()));
         let group = group.id.clone();
         self.log(on, EventData::GroupRunning { group, lasted: Span::ZERO });
     }
 
     fn fails(&mut self, index: usize) {
-        self.picture.status.groups[index].phase = GroupPhase::Failed;
-        let group = self.picture.status.groups[index].id.clone();
+        self.snapshot.status.groups[index].phase = GroupPhase::Failed;
+        let group = self.snapshot.status.groups[index].id.clone();
         self.log(
             "gamma",
             EventData::GroupFailed { group, resource: "app".into(), reason: String::new() },
@@ -99,12 +99,12 @@ impl Cluster {
         for _ in 0..secs * 4 {
             self.now += SECOND / 4;
             for (index, node) in NODES.into_iter().enumerate() {
-                let mut picture = self.picture.clone();
-                picture.status.node = Some(node.into());
-                picture
+                let mut snapshot = self.snapshot.clone();
+                snapshot.status.node = Some(node.into());
+                snapshot
                     .devices
                     .extend(self.beta_devices.iter().filter(|_| node == "beta").cloned());
-                for Step { message, marks, alert } in self.watches[index].check(&picture, self.now)
+                for Step { message, marks, alert } in self.watches[index].check(&snapshot, self.now)
                 {
                     self.log(node, EventData::AlertSent { message, keys: marks });
                     self.sent.extend(alert.map(|alert| (node, alert)));
@@ -126,14 +126,14 @@ fn a_group_that_fails_again_and_again_is_one_problem_whoever_sends() {
     assert_eq!(cluster.pass(5), ["alpha down down/web", "alpha failed"]);
     for _ in 0..3 {
         cluster.log("alpha", EventData::Retrying { group: "web".into(), next_in: Span::ZERO });
-        cluster.picture.status.groups[0].phase = GroupPhase::Starting;
+        cluster.snapshot.status.groups[0].phase = GroupPhase::Starting;
         assert_eq!(cluster.pass(3), [""; 0]);
         cluster.runs(0, "gamma");
         assert_eq!(cluster.pass(5), [""; 0]);
         cluster.fails(0);
         cluster.restart_services();
     }
-    cluster.picture.status.coordinator = Some("beta".into());
+    cluster.snapshot.status.coordinator = Some("beta".into());
     assert_eq!(cluster.pass(5), [""; 0]);
     cluster.runs(0, "gamma");
     assert_eq!(cluster.pass(40), ["beta repaired down/web", "beta repaired"]);
@@ -146,7 +146,7 @@ fn a_group_that_fails_again_and_again_is_one_problem_whoever_sends() {
 fn a_short_move_is_a_notice_and_an_outage_that_no_check_saw_is_still_reported() {
     let mut cluster = Cluster::with(&["web"]);
     cluster.log("gamma", EventData::GroupStopping { group: "web".into() });
-    cluster.picture.status.groups[0].phase = GroupPhase::Stopping;
+    cluster.snapshot.status.groups[0].phase = GroupPhase::Stopping;
     assert_eq!(cluster.pass(1), [""; 0]);
     cluster.runs(0, "beta");
     assert_eq!(cluster.pass(5), ["alpha moved"]);
@@ -159,16 +159,16 @@ fn a_short_move_is_a_notice_and_an_outage_that_no_check_saw_is_still_reported() 
 #[test]
 fn a_node_that_is_silent_then_off_then_joining_is_one_risk_and_a_lost_quorum_ends_none() {
     let mut cluster = Cluster::with(&[]);
-    cluster.picture.status.nodes[2].state = NodeState::Lost;
+    cluster.snapshot.status.nodes[2].state = NodeState::Lost;
     assert_eq!(cluster.pass(10), ["alpha risk node/gamma"]);
     for state in [NodeState::Dead, NodeState::Joining] {
-        cluster.picture.status.nodes[2].state = state;
+        cluster.snapshot.status.nodes[2].state = state;
         assert_eq!(cluster.pass(10), [""; 0]);
     }
-    cluster.picture.status.nodes[2].state = NodeState::Online;
-    cluster.picture.status.quorum = false;
+    cluster.snapshot.status.nodes[2].state = NodeState::Online;
+    cluster.snapshot.status.quorum = false;
     assert_eq!(cluster.pass(10), ["alpha quorum-lost quorum"]);
-    cluster.picture.status.quorum = true;
+    cluster.snapshot.status.quorum = true;
     assert_eq!(cluster.pass(10), ["alpha repaired node/gamma", "alpha repaired quorum"]);
 }
 
@@ -185,13 +185,13 @@ fn a_risk_that_only_another_node_sees_is_opened_and_resolved_by_that_node() {
 #[test]
 fn another_node_sends_if_the_coordinator_has_no_alert_service_or_an_earlier_release() {
     let mut cluster = Cluster::with(&["web"]);
-    cluster.picture.background.without_alert_service.insert("alpha".into());
+    cluster.snapshot.background.without_alert_service.insert("alpha".into());
     assert_eq!(cluster.pass(10), ["beta risk alert-service-stopped/alpha"]);
-    let mut picture = cluster.picture.clone();
-    picture.status.node = Some("beta".into());
-    picture.background = Annotations::default();
-    picture.status.versions.insert("alpha".into(), 3);
-    let duty = Duty::of(&picture);
+    let mut snapshot = cluster.snapshot.clone();
+    snapshot.status.node = Some("beta".into());
+    snapshot.background = Annotations::default();
+    snapshot.status.versions.insert("alpha".into(), 3);
+    let duty = Duty::of(&snapshot);
     assert!(duty.is_sender() && duty.earlier_release_sends);
 }
 
@@ -226,14 +226,14 @@ fn the_alerts_of_both_sides_of_a_split_are_resolved() {
 #[test]
 fn a_group_in_maintenance_pages_nobody_and_the_others_still_do() {
     let mut cluster = Cluster::with(&["database", "web"]);
-    cluster.picture.status.maintained.insert("database".into(), None);
+    cluster.snapshot.status.maintained.insert("database".into(), None);
     cluster.fails(0);
     assert_eq!(cluster.pass(60), [""; 0]);
     cluster.fails(1);
     assert_eq!(cluster.pass(5), ["alpha down down/web", "alpha failed"]);
 
     // It has some time to come back, and its outage is not reported afterwards either.
-    cluster.picture.status.maintained.clear();
+    cluster.snapshot.status.maintained.clear();
     assert_eq!(cluster.pass(5), [""; 0]);
     cluster.runs(0, "gamma");
     assert_eq!(cluster.pass(60), [""; 0]);
@@ -244,13 +244,13 @@ fn a_group_in_maintenance_pages_nobody_and_the_others_still_do() {
 #[test]
 fn a_cluster_in_maintenance_pages_for_its_nodes_and_later_for_what_stays_down() {
     let mut cluster = Cluster::with(&["database", "web"]);
-    cluster.picture.status.maintenance = Some(String::new());
+    cluster.snapshot.status.maintenance = Some(String::new());
     (0..2).for_each(|index| cluster.fails(index));
     assert_eq!(cluster.pass(60), [""; 0]);
-    cluster.picture.status.nodes[1].state = NodeState::Lost;
+    cluster.snapshot.status.nodes[1].state = NodeState::Lost;
     assert_eq!(cluster.pass(10), ["alpha risk node/beta"]);
 
     cluster.runs(1, "gamma");
-    cluster.picture.status.maintenance = None;
+    cluster.snapshot.status.maintenance = None;
     assert_eq!(cluster.pass(20), ["alpha down down/database"]);
 }

@@ -69,7 +69,8 @@ pub(super) struct GroupLog {
     #[serde(rename = "hindrance")]
     external_fault: Option<String>,
     /// An external fault has begun the open interruption, and nothing else has happened since.
-    only_hindered: bool,
+    #[serde(rename = "only_hindered")]
+    only_external_fault: bool,
     /// Frozen I/O has begun the open interruption, and nothing has been stopped since.
     only_frozen: bool,
     /// When a fencing device was last asked to power its node off.
@@ -309,7 +310,7 @@ impl GroupLog {
         match code {
             EventCode::GroupRunning | EventCode::GroupAdopted => {
                 self.confirm(at);
-                if self.only_hindered {
+                if self.only_external_fault {
                     self.open.take_if(|open| open.age(at.number) < NOTICEABLE);
                 }
                 // A restart after an external fault has no event of its own at its beginning.
@@ -340,7 +341,7 @@ impl GroupLog {
                         format!("{resource} could not work on {on}: {reason}"),
                         true,
                     );
-                    self.only_hindered = true;
+                    self.only_external_fault = true;
                 }
             }
             EventCode::ResourceRestarting
@@ -352,7 +353,7 @@ impl GroupLog {
                 if serves {
                     self.confirm(at);
                 }
-                (self.only_hindered, self.only_frozen) = (false, false);
+                (self.only_external_fault, self.only_frozen) = (false, false);
                 // A planned move becomes a fault when a step of it fails.
                 if let EventData::StartFailed { reason, .. } | EventData::StopFailed { reason, .. } =
                     &event.data
@@ -401,7 +402,7 @@ impl GroupLog {
                 };
                 // It has run there until now.
                 self.forget_silence();
-                (self.only_hindered, self.only_frozen) = (false, false);
+                (self.only_external_fault, self.only_frozen) = (false, false);
                 if self.open.is_none() {
                     let open = self.begin(group, at, cause, false);
                     (open.by_operator, open.stopped) = (by_operator, stopped);
@@ -456,7 +457,7 @@ impl GroupLog {
 
     /// Ends the open interruption. `to` serves the group from now on.
     fn close(&mut self, to: Option<&NodeId>, at: Moment, keep: usize) {
-        (self.only_hindered, self.only_frozen) = (false, false);
+        (self.only_external_fault, self.only_frozen) = (false, false);
         let Some(mut open) = self.open.take() else { return };
         self.downtime.add(self.stretch(&open, at.number));
         self.wanted_again = None;

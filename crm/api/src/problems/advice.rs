@@ -39,17 +39,17 @@ pub fn steps_to_allow(group: &GroupStatus, exclusion: &Exclusion, status: &Statu
         return steps;
     }
     vec![match &exclusion.obstacle {
-        Obstacle::Banned { .. } if group.data.get(id).is_some_and(|it| !it.resyncs.is_empty()) => {
+        Obstacle::Stale { .. } if group.data.get(id).is_some_and(|it| !it.resyncs.is_empty()) => {
             "wait for the resync".to_owned()
         }
-        Obstacle::Banned { .. } if group.data.is_empty() && exclusion.colocated.is_none() => {
+        Obstacle::Stale { .. } if group.data.is_empty() && exclusion.colocated.is_none() => {
             format!(
                 "bring the copy on {id} up to date; if {0} no longer has a replicated resource, \
                  then run `crm clear {0} --node {id} --resynced`",
                 group.id
             )
         }
-        Obstacle::Banned { .. } | Obstacle::BadCopy { .. } => {
+        Obstacle::Stale { .. } | Obstacle::BadCopy { .. } => {
             format!("bring the copy on {id} up to date; `crm drbd status` there shows its state")
         }
         Obstacle::OtherRole { service, .. }

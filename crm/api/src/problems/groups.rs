@@ -378,7 +378,7 @@ fn on_silent_node(owner: &NodeStatus, group: &GroupStatus, seen: ProblemInput<'_
 
 fn are_all_other_copies_stale(group: &GroupStatus, owner: &NodeId) -> bool {
     let mut others = group.verdicts.iter().filter(|verdict| verdict.node != *owner);
-    let is_stale = |verdict: &Verdict| group.bans.contains_key(&verdict.node);
+    let is_stale = |verdict: &Verdict| group.stale_marks.contains_key(&verdict.node);
     let may_never_run_it = |verdict: &Verdict| {
         let obstacle = verdict.exclusion.as_ref().map(|exclusion| &exclusion.obstacle);
         matches!(obstacle, Some(Obstacle::NotPreferred { .. }))
@@ -430,7 +430,7 @@ fn nowhere(group: &GroupStatus, status: &Status) -> Finding {
     let excluded = exclusions(group);
     if !excluded.is_empty() && excluded.len() == group.verdicts.len() {
         let found = down(obstacles(&excluded, status));
-        let next = match group.bans.is_empty() {
+        let next = match group.stale_marks.is_empty() {
             true => ways_out(group, &excluded, status),
             false => "bring the node with the newer copy back; `crm why GROUP` names it".to_owned(),
         };

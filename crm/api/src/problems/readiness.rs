@@ -97,7 +97,7 @@ fn line(
             let is_former_owner = status.groups.iter().any(|group| {
                 groups.contains(&group.id)
                     && group.takeover.is_some()
-                    && group.bans.contains_key(id)
+                    && group.stale_marks.contains_key(id)
             });
             let why = match is_former_owner {
                 true => "it is left from an early takeover, and can complete no write",

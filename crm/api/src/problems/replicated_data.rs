@@ -3,7 +3,7 @@
 use super::{ClusterProblem, ProblemKind, is_served, is_successor};
 use crate::formatting::lasting;
 use crm_collections::SortedMap;
-use crm_core::data::compat::status::ban_reason;
+use crm_core::data::compat::status::mark_reason;
 use crm_core::data::data_report::{DataFinding, FindingLevel, Resync};
 use crm_core::data::stale_mark::MarkKind;
 use crm_core::data::status::{GroupStatus, NodeState, Status};
@@ -25,12 +25,13 @@ pub(super) fn problems(status: &Status) -> Vec<ClusterProblem> {
 }
 
 fn rollbacks(group: &GroupStatus, status: &Status) -> impl Iterator<Item = ClusterProblem> {
-    let marks = group.bans.iter().filter(|(_, it)| MarkKind::of(it) == MarkKind::NeedsFullResync);
+    let marks =
+        group.stale_marks.iter().filter(|(_, it)| MarkKind::of(it) == MarkKind::NeedsFullResync);
     marks.map(|(node, mark)| {
         let kind = ProblemKind::CopyRolledBack { group: group.id.clone(), node: node.clone() };
         ClusterProblem::new(kind)
             .node(node)
-            .why(ban_reason(mark))
+            .why(mark_reason(mark))
             .next(resync_advice(group, node, status))
     })
 }
@@ -49,7 +50,7 @@ fn resync_advice(group: &GroupStatus, node: &NodeId, status: &Status) -> String 
         };
     }
     if !is_served(group, status)
-        || group.owner.as_ref().is_none_or(|it| group.bans.contains_key(it))
+        || group.owner.as_ref().is_none_or(|it| group.stale_marks.contains_key(it))
     {
         return format!(
             "keep this copy until {id} runs on another node; if no better copy is left, run \

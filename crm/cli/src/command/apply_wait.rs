@@ -43,7 +43,7 @@ fn judge(status: &Status, cluster: &Cluster, committed: Stamp) -> Progress {
         return Progress::Waiting("there is no quorum".to_owned());
     }
     let mut online = status.nodes.iter().filter(|node| node.state == NodeState::Online);
-    if let Some(node) = online.find(|node| node.obeyed < Some(committed)) {
+    if let Some(node) = online.find(|node| node.applied < Some(committed)) {
         return Progress::Waiting(format!("node {} has not applied the change yet", node.id));
     }
 

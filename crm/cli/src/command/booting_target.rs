@@ -77,7 +77,7 @@ fn may_catch_up(group: &GroupStatus, verdict: &Verdict) -> bool {
     let Some(exclusion) = &verdict.exclusion else { return false };
     match exclusion.obstacle {
         Obstacle::Joining | Obstacle::EligibilityNotReported => true,
-        Obstacle::Banned { .. }
+        Obstacle::Stale { .. }
         | Obstacle::NotEligible { .. }
         | Obstacle::EligibilityUnknown { .. } => {
             group.data.values().any(|report| report.peers.contains_key(&verdict.node))

@@ -46,9 +46,9 @@ pub(crate) fn run(place: &NodePaths, args: Check, output: &mut Output) -> Result
         it.warning(checked.cluster.as_ref()?, here.node.as_ref() == Some(&it.node) && is_virtual())
     }));
     let warnings = count(Severity::Warning) + not_ready.len() + drbd.len() + short_pauses.len();
-    let picture =
-        checked.cluster.as_ref().and_then(|cluster| fence_timings::picture(place, cluster));
-    let acting = picture.as_ref().and_then(fence_timings::devices_act);
+    let snapshot =
+        checked.cluster.as_ref().and_then(|cluster| fence_timings::snapshot(place, cluster));
+    let acting = snapshot.as_ref().and_then(fence_timings::devices_act);
     let budgets = checked.cluster.as_ref().map(|cluster| crm_config::budget_by(cluster, acting));
     let budgets = budgets.unwrap_or_default();
     let mut uncovered =
@@ -88,8 +88,8 @@ pub(crate) fn run(place: &NodePaths, args: Check, output: &mut Output) -> Result
         for budget in &budgets {
             output.line(format!("  {budget}"))?;
         }
-        let advice = match (&picture, &checked.cluster) {
-            (Some(picture), _) => tie_wait::advice(&picture.devices, &picture.status),
+        let advice = match (&snapshot, &checked.cluster) {
+            (Some(snapshot), _) => tie_wait::advice(&snapshot.devices, &snapshot.status),
             (None, Some(cluster)) => tie_wait::advice_unmeasured(cluster, &budgets),
             (None, None) => Vec::new(),
         };
@@ -120,10 +120,10 @@ fn is_virtual() -> bool {
 /// What the readiness checks of the running cluster have found, if the file describes that cluster.
 fn not_ready(place: &NodePaths, cluster: Option<&Cluster>) -> Vec<String> {
     use ProblemKind::{DataRisk, LargeDatagramsLost, NodeUnfit, NotReady, SecondCopy, SetupFault};
-    let picture = Session::open(place).and_then(|mut session| session.picture()).ok();
-    let picture = picture.filter(|it| cluster.is_some_and(|own| own.name == it.status.cluster));
-    let problems = picture.as_ref().map(|picture| picture.problems()).unwrap_or_default();
-    let own_node = picture.as_ref().and_then(|picture| picture.status.node.as_ref());
+    let snapshot = Session::open(place).and_then(|mut session| session.snapshot()).ok();
+    let snapshot = snapshot.filter(|it| cluster.is_some_and(|own| own.name == it.status.cluster));
+    let problems = snapshot.as_ref().map(|snapshot| snapshot.problems()).unwrap_or_default();
+    let own_node = snapshot.as_ref().and_then(|snapshot| snapshot.status.node.as_ref());
     let found = problems.iter().filter(|it| {
         // This command has just made these checks itself.
         if matches!(&it.kind, SetupFault { node, .. } if Some(node) == own_node) {

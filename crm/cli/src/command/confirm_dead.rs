@@ -18,8 +18,8 @@ pub(super) fn confirm_dead(
     output: &mut Output,
 ) -> Result<Exit, Failure> {
     let (node, overrides) = (args.node.as_str(), args.override_quorum);
-    let picture = session.picture()?;
-    let status = &picture.status;
+    let snapshot = session.snapshot()?;
+    let status = &snapshot.status;
     let Some(found) =
         status.nodes.iter().chain(&status.witness).find(|found| found.id.as_str() == node)
     else {
@@ -35,7 +35,7 @@ pub(super) fn confirm_dead(
     let can_go_on = overrides || status.quorum || hears_half_of_the_voters(status);
     let switches_off = needs_switching_off(session, &found.id, &args, can_go_on)?;
     if !switches_off {
-        check_signs_of_life(&picture, &found.id)?;
+        check_signs_of_life(&snapshot, &found.id)?;
     }
 
     say(confirm_dead_risks(node, found.silent_for, status.quorum));
@@ -64,15 +64,15 @@ pub(super) fn confirm_dead(
 }
 
 /// A node counts as silent although its packets arrive, if this node cannot use them.
-fn check_signs_of_life(picture: &Snapshot, node: &NodeId) -> Result<(), Failure> {
-    if picture.status.warning_details.contains(&Warning::PacketsRejected { node: node.clone() }) {
+fn check_signs_of_life(snapshot: &Snapshot, node: &NodeId) -> Result<(), Failure> {
+    if snapshot.status.warning_details.contains(&Warning::PacketsRejected { node: node.clone() }) {
         return Err(Failure::refused(
             format!("node {node} still sends packets, which this node rejects, so it is not dead"),
             "`crm status` names the key or setting to correct. If you have just switched it off, try again in 15 s",
         ));
     }
     // This finding comes from the history, and may be outdated.
-    for problem in picture.problems() {
+    for problem in snapshot.problems() {
         if matches!(&problem.kind, ProblemKind::HeartbeatsDropped { from, .. } if from.contains(node))
         {
             say(format!("warning: {}: {}", problem.what, problem.why));

@@ -45,11 +45,11 @@ pub(super) fn run(
         |status| runs(status, &group, Some(&node)),
     )?;
     let names = session.config()?.map(|text| copies_of(&text, &group)).unwrap_or_default();
-    let picture = match names.is_empty() {
+    let drbd_state = match names.is_empty() {
         true => DrbdState::new(),
-        false => crm_agents::agents::drbd::picture(TIME).map_err(Failure::failed)?,
+        false => crm_agents::agents::drbd::drbd_state(TIME).map_err(Failure::failed)?,
     };
-    let outdated = outdated(&names, &picture)?;
+    let outdated = outdated(&names, &drbd_state)?;
     warn(&status, found, &node, &outdated);
     let typed = match &args.i_am_certain {
         Some(typed) => typed.clone(),
@@ -60,9 +60,9 @@ pub(super) fn run(
     if typed.trim() != group.as_str() {
         return Err(Failure::refused("the name does not match", "nothing was changed"));
     }
-    let ban = found.bans.get(&node).cloned();
+    let mark = found.stale_marks.get(&node).cloned();
     let said =
-        session.change(Command::PromoteStale { group: group.clone(), node: node.clone(), ban })?;
+        session.change(Command::PromoteStale { group: group.clone(), node: node.clone(), mark })?;
     output.line(&said)?;
     for name in &outdated {
         force_up_to_date(name)?;
@@ -75,12 +75,12 @@ pub(super) fn run(
 }
 
 /// The resources that DRBD would not promote unless forced. Fails for a partly synchronised copy, which is unusable.
-fn outdated<'a>(names: &'a [String], picture: &DrbdState) -> Result<Vec<&'a str>, Failure> {
+fn outdated<'a>(names: &'a [String], drbd_state: &DrbdState) -> Result<Vec<&'a str>, Failure> {
     // No resync helps if the other copy lacks one of the volumes.
-    let can_resync = names.iter().all(|name| picture.get(name).and_then(good_peer).is_some());
+    let can_resync = names.iter().all(|name| drbd_state.get(name).and_then(good_peer).is_some());
     let mut outdated = Vec::new();
     for name in names {
-        let resource = picture.get(name).ok_or_else(|| {
+        let resource = drbd_state.get(name).ok_or_else(|| {
             Failure::refused(
                 format!("{name} is not up on this node"),
                 format!("`drbdadm up {name}`"),
@@ -125,9 +125,9 @@ fn unusable(resource: &Resource) -> Option<String> {
 }
 
 fn warn(status: &Status, group: &GroupStatus, node: &NodeId, outdated: &[&str]) {
-    let known = group.bans.get(node).map_or_else(
+    let known = group.stale_marks.get(node).map_or_else(
         || "the cluster has no record of missing writes".to_owned(),
-        |ban| format!("it lacks what was written since {ban}"),
+        |mark| format!("it lacks what was written since {mark}"),
     );
     say(format!("the copy of group {} on {node}: {known}", group.id));
     for name in outdated {
@@ -167,7 +167,7 @@ mod tests {
     use super::*;
     use crm_drbd::state::{Peer, PeerVolume, Volume};
 
-    fn picture(disk: &str, role: &str) -> DrbdState {
+    fn drbd_state(disk: &str, role: &str) -> DrbdState {
         let mut resource = Resource { role: Role::read(role), ..Resource::default() };
         resource.volumes.insert(0, Volume { disk: Disk::read(disk), ..Volume::default() });
         DrbdState::from([("r0".to_owned(), resource)])
@@ -177,13 +177,13 @@ mod tests {
     fn h24_incomplete_copy_cannot_be_promoted() {
         let names = ["r0".to_owned()];
         for (disk, forced) in [("UpToDate", false), ("Consistent", false), ("Outdated", true)] {
-            let found = outdated(&names, &picture(disk, "Secondary")).expect(disk);
+            let found = outdated(&names, &drbd_state(disk, "Secondary")).expect(disk);
             assert_eq!(!found.is_empty(), forced, "{disk}");
         }
         for disk in ["Inconsistent", "Diskless", "Failed", "Negotiating", "DUnknown", "Novel"] {
-            assert!(outdated(&names, &picture(disk, "Secondary")).is_err(), "{disk}");
+            assert!(outdated(&names, &drbd_state(disk, "Secondary")).is_err(), "{disk}");
         }
-        assert!(outdated(&names, &picture("UpToDate", "Primary")).is_err(), "it is in use");
+        assert!(outdated(&names, &drbd_state("UpToDate", "Primary")).is_err(), "it is in use");
         assert!(outdated(&names, &DrbdState::new()).is_err(), "it is not up");
     }
 
@@ -195,13 +195,13 @@ mod tests {
             (Connection::Connected, Disk::Outdated, false),
             (Connection::Connecting, Disk::DUnknown, false),
         ] {
-            let mut picture = picture("UpToDate", "Secondary");
+            let mut drbd_state = drbd_state("UpToDate", "Secondary");
             let mut peer = Peer { connection, ..Peer::default() };
             peer.volumes.insert(0, PeerVolume { disk, ..PeerVolume::default() });
-            if let Some(resource) = picture.get_mut("r0") {
+            if let Some(resource) = drbd_state.get_mut("r0") {
                 resource.peers.insert("alpha".to_owned(), peer);
             }
-            assert_eq!(outdated(&names, &picture).is_err(), refused);
+            assert_eq!(outdated(&names, &drbd_state).is_err(), refused);
         }
     }
 }

@@ -118,8 +118,8 @@ fn subject(place: &NodePaths, file: Option<&Path>) -> Result<Subject, Failure> {
 /// Sets the fencing devices' power-off time: the given one, or else the one that this node's cluster has measured.
 fn timed(place: &NodePaths, subject: Subject, given: Option<Duration>) -> Result<Subject, Failure> {
     let Some(given) = given else {
-        let picture = fence_timings::picture(place, &subject.cluster);
-        return Ok(subject.with_devices_act(picture.as_ref().and_then(fence_timings::devices_act)));
+        let snapshot = fence_timings::snapshot(place, &subject.cluster);
+        return Ok(subject.with_devices_act(snapshot.as_ref().and_then(fence_timings::devices_act)));
     };
     let given = Span::micros(u64::try_from(given.as_micros()).unwrap_or(u64::MAX));
     let timeouts = subject.cluster.fencing.all_devices().map(|device| device.timeout);

@@ -32,12 +32,12 @@ pub(crate) fn run(place: &NodePaths, args: Args, output: &mut Output) -> Result<
     }
     let mut session = Session::open(place)?;
     loop {
-        let picture = session.picture()?;
-        let problems = picture.problems();
-        let (status, devices) = (&picture.status, &picture.devices);
+        let snapshot = session.snapshot()?;
+        let problems = snapshot.problems();
+        let (status, devices) = (&snapshot.status, &snapshot.devices);
         if args.json {
             let sockets = if args.links { Some(sockets(&mut session)?) } else { None };
-            let known = &picture.background.availability;
+            let known = &snapshot.background.availability;
             let availability =
                 status.groups.iter().filter_map(|group| known.get_key_value(&group.id)).collect();
             output.json(&Printed {
@@ -49,7 +49,7 @@ pub(crate) fn run(place: &NodePaths, args: Args, output: &mut Output) -> Result<
             })?;
         } else {
             let mut text =
-                render::status::draw(&picture, &problems, args.all, args.verbose, output);
+                render::status::draw(&snapshot, &problems, args.all, args.verbose, output);
             if !devices.is_empty() {
                 text.push('\n');
                 text.push_str(&render::devices::draw(devices, status, output));
@@ -74,9 +74,9 @@ pub(crate) fn run(place: &NodePaths, args: Args, output: &mut Output) -> Result<
 
 /// `--check`: always prints one line on standard output, and uses the exit codes of monitoring plug-ins.
 fn check(place: &NodePaths, output: &mut Output) -> Result<Exit, Failure> {
-    let asked = Session::open(place).and_then(|mut session| session.picture());
+    let asked = Session::open(place).and_then(|mut session| session.snapshot());
     let (line, code) = match asked {
-        Ok(picture) => render::nagios::draw(&picture.status, &picture.problems()),
+        Ok(snapshot) => render::nagios::draw(&snapshot.status, &snapshot.problems()),
         Err(failure) => {
             let reason = failure.reason.replace(['\n', '|'], " ");
             (format!("CRM UNKNOWN - {reason}"), render::nagios::UNKNOWN)

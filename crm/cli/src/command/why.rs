@@ -13,21 +13,21 @@ use crm_core::data::status::{GroupStatus, NeedStatus, NodeStatus, Status};
 const TOLD: usize = 3;
 
 pub(crate) fn run(place: &NodePaths, args: &Why, output: &mut Output) -> Result<Exit, Failure> {
-    let picture = Session::open(place)?.picture()?;
-    let group = match find(&picture, &args.group) {
+    let snapshot = Session::open(place)?.snapshot()?;
+    let group = match find(&snapshot, &args.group) {
         Ok(group) => group,
         Err(failure) => {
             let need =
-                needs(&picture.status).find(|need| need.name == args.group).ok_or(failure)?;
-            return explain_need(need.clone(), &picture, args, output);
+                needs(&snapshot.status).find(|need| need.name == args.group).ok_or(failure)?;
+            return explain_need(need.clone(), &snapshot, args, output);
         }
     };
     if let Some(node) = &args.node {
-        let node = find_node(&picture.status, node)?;
+        let node = find_node(&snapshot.status, node)?;
         if args.json {
             output.json(&group.verdicts.iter().find(|verdict| verdict.node == node.id))?;
         } else {
-            output.text(&render::why_not::draw(group, node, &picture.status))?;
+            output.text(&render::why_not::draw(group, node, &snapshot.status))?;
         }
     } else if args.json {
         output.json(group)?;
@@ -36,7 +36,7 @@ pub(crate) fn run(place: &NodePaths, args: &Why, output: &mut Output) -> Result<
         for event in history(place, None, false)? {
             outages.tell(&event?);
         }
-        output.text(&render::why::draw(group, &picture, &outages, args.verbose, output))?;
+        output.text(&render::why::draw(group, &snapshot, &outages, args.verbose, output))?;
     }
     Ok(Exit::Done)
 }
@@ -47,11 +47,11 @@ fn needs(status: &Status) -> impl Iterator<Item = &NeedStatus> {
 
 fn explain_need(
     mut need: NeedStatus,
-    picture: &Snapshot,
+    snapshot: &Snapshot,
     args: &Why,
     output: &mut Output,
 ) -> Result<Exit, Failure> {
-    let node = args.node.as_ref().map(|name| find_node(&picture.status, name)).transpose()?;
+    let node = args.node.as_ref().map(|name| find_node(&snapshot.status, name)).transpose()?;
     need.nodes.retain(|id, _| node.is_none_or(|node| node.id == *id));
     if args.json {
         output.json(&need)?;
@@ -61,7 +61,7 @@ fn explain_need(
             "{id} reports nothing on {name}: it is unreachable, or does not run it"
         ))?;
     } else {
-        output.text(&render::needs::why(&need, picture, output))?;
+        output.text(&render::needs::why(&need, snapshot, output))?;
     }
     Ok(Exit::Done)
 }
@@ -73,9 +73,9 @@ fn find_node<'a>(status: &'a Status, name: &str) -> Result<&'a NodeStatus, Failu
     })
 }
 
-fn find<'a>(picture: &'a Snapshot, name: &str) -> Result<&'a GroupStatus, Failure> {
-    let groups = &picture.status.groups;
-    if picture.status.cluster.is_empty() {
+fn find<'a>(snapshot: &'a Snapshot, name: &str) -> Result<&'a GroupStatus, Failure> {
+    let groups = &snapshot.status.groups;
+    if snapshot.status.cluster.is_empty() {
         let hint = "`crm status` shows what it waits for";
         return Err(Failure::refused(
             "this node has not joined a cluster, so it knows no groups",
@@ -85,7 +85,7 @@ fn find<'a>(picture: &'a Snapshot, name: &str) -> Result<&'a GroupStatus, Failur
     groups.iter().find(|group| group.id.as_str() == name).ok_or_else(|| {
         let names: Vec<&str> = groups.iter().map(|group| group.id.as_str()).collect();
         let mut hint = format!("groups: {}", names.join(", "));
-        let others: Vec<&str> = needs(&picture.status).map(|need| need.name.as_str()).collect();
+        let others: Vec<&str> = needs(&snapshot.status).map(|need| need.name.as_str()).collect();
         if !others.is_empty() {
             hint += &format!("; on every node: {}", others.join(", "));
         }

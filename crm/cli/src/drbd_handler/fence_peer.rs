@@ -70,7 +70,8 @@ fn lost_tiebreaker(call: &Call) -> Option<String> {
     if loaded.starts_with("version: 8.") {
         return None;
     }
-    let resource = crm_agents::agents::drbd::picture(TOOL_TIMEOUT).ok()?.remove(&call.resource)?;
+    let resource =
+        crm_agents::agents::drbd::drbd_state(TOOL_TIMEOUT).ok()?.remove(&call.resource)?;
     let (name, peer) = resource.peers.into_iter().find(|(name, peer)| match call.peer_id {
         Some(id) => peer.node_id == Some(id),
         None => call.peer.as_ref() == Ok(name),
@@ -95,7 +96,7 @@ fn is_primary(call: &Call) -> bool {
     if let Some(is_primary) = serves(&file, &call.minors) {
         return is_primary;
     }
-    let Ok(state) = crm_agents::agents::drbd::picture(TOOL_TIMEOUT) else { return false };
+    let Ok(state) = crm_agents::agents::drbd::drbd_state(TOOL_TIMEOUT) else { return false };
     state.get(&call.resource).is_some_and(|resource| resource.role == Role::Primary)
 }
 
@@ -121,7 +122,7 @@ fn mark_peer_stale(call: &Call) -> Result<(NodeId, u8), HandlerError> {
     if view.status.nodes.iter().any(|node| node.id == peer && could_take_over(node)) {
         std::thread::sleep(REPORT_TIME);
     }
-    let mark = Command::Ban {
+    let mark = Command::MarkStale {
         group: view.group.clone(),
         node: peer.clone(),
         by: view.me.clone(),
@@ -138,7 +139,7 @@ fn check_may_mark(view: &ClusterView) -> Result<(), HandlerError> {
     let group = view
         .group()
         .ok_or_else(|| HandlerError::Transient("the group is not known yet".to_owned()))?;
-    if group.bans.contains_key(&view.me) {
+    if group.stale_marks.contains_key(&view.me) {
         return Err(HandlerError::Permanent(format!(
             "the copy on this node, {}, is the stale one",
             view.me

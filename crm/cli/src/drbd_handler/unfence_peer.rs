@@ -80,11 +80,12 @@ fn remove_stale_marks(call: &Call, group: Option<GroupId>) -> Result<String, Han
     }
     let is_for_all_copies = group.is_some();
     let (mut client, view) = connect(call, group)?;
-    let marks = view.group().map(|group| group.bans.clone()).unwrap_or_default();
+    let marks = view.group().map(|group| group.stale_marks.clone()).unwrap_or_default();
     if marks.is_empty() {
         return Ok("no copy is banned".to_owned());
     }
-    let state = crm_agents::agents::drbd::picture(TOOL_TIMEOUT).map_err(HandlerError::Transient)?;
+    let state =
+        crm_agents::agents::drbd::drbd_state(TOOL_TIMEOUT).map_err(HandlerError::Transient)?;
     let stale: SortedSet<NodeId> = marks.keys().cloned().collect();
 
     let checks_every_node = is_for_all_copies && !view.copies.is_empty();
@@ -95,7 +96,8 @@ fn remove_stale_marks(call: &Call, group: Option<GroupId>) -> Result<String, Han
         }
         match check_all_resources(&view, &state, &node, &stale) {
             Ok(()) => {
-                let command = Command::LiftBan { group: view.group.clone(), node, ban: mark };
+                let command =
+                    Command::LiftStaleMark { group: view.group.clone(), node, mark: mark };
                 messages.push(commit(&mut client, command)?);
             }
             Err(error) => failure = Some(error),

@@ -69,7 +69,7 @@ mod tests {
             level: 1,
             agent: "fence_redfish".to_owned(),
             checkable: true,
-            looked_secs: Some(3),
+            checked_secs: Some(3),
             proved_secs: Some(200),
             on: Some(true),
             problem: None,

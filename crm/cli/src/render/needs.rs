@@ -62,8 +62,8 @@ pub(super) fn of_group(group: &GroupStatus, status: &Status) -> String {
 }
 
 /// `crm why` for a service or a check: its state on each node with the whole reason, and its problems.
-pub(crate) fn why(need: &NeedStatus, picture: &Snapshot, output: &Output) -> String {
-    let (name, status) = (&need.name, &picture.status);
+pub(crate) fn why(need: &NeedStatus, snapshot: &Snapshot, output: &Output) -> String {
+    let (name, status) = (&need.name, &snapshot.status);
     let kind = if status.checks.iter().any(|it| it.name == *name) { "check" } else { "service" };
     let mut text = format!("{}\n", output.tone(Tone::Strong, &format!("{kind} {name}")));
     for (node, report) in &need.nodes {
@@ -78,7 +78,7 @@ pub(crate) fn why(need: &NeedStatus, picture: &Snapshot, output: &Output) -> Str
     if !status.complete {
         text.push_str("  (this node knows only itself: no coordinator answers)\n");
     }
-    let problems = picture.problems();
+    let problems = snapshot.problems();
     let own = problems.iter().filter(|problem| concerns(problem, name));
     super::why::section(&mut text, "problem", own.map(super::problems::line));
     text

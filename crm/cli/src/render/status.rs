@@ -12,24 +12,24 @@ use crm_core::data::status::{GroupStatus, NodeState, NodeStatus, Status};
 const GROUPS_BESIDE: usize = 6;
 
 pub(crate) fn draw(
-    picture: &Snapshot,
+    snapshot: &Snapshot,
     problems: &[ClusterProblem],
     all: bool,
     verbose: bool,
     output: &Output,
 ) -> String {
-    let problems = super::problems::draw(&picture.status.cluster, problems, output);
-    format!("{problems}\n{}", draw_cluster(picture, all, verbose, output))
+    let problems = super::problems::draw(&snapshot.status.cluster, problems, output);
+    format!("{problems}\n{}", draw_cluster(snapshot, all, verbose, output))
 }
 
 /// Everything below the problems.
 pub(crate) fn draw_cluster(
-    picture: &Snapshot,
+    snapshot: &Snapshot,
     all: bool,
     verbose: bool,
     output: &Output,
 ) -> String {
-    let status = &picture.status;
+    let status = &snapshot.status;
     if status.cluster.is_empty() {
         let node = status.node.as_ref().map_or("", |node| node.as_str());
         return format!("node {node} is not in a cluster yet, so it knows no nodes or groups\n");
@@ -39,7 +39,7 @@ pub(crate) fn draw_cluster(
     text.push_str(&format!("protection: {}\n{}\n", status.protection, takeovers(status)));
     text.push_str(&nodes(status, output));
     text.push('\n');
-    text.push_str(&groups::draw(status, &picture.background, all, output));
+    text.push_str(&groups::draw(status, &snapshot.background, all, output));
     text.push_str(&super::services::draw(status, output));
     text.push_str(&super::needs::draw(status, output));
     text
@@ -51,7 +51,7 @@ fn heading(status: &Status, verbose: bool, output: &Output) -> String {
         (Some(node), true) => output.tone(Tone::Good, &format!("quorum, coordinated by {node}")),
         _ => output.tone(Tone::Bad, "no quorum"),
     };
-    let version = format!("epoch {}, cluster state version {}; ", status.epoch, status.obeyed);
+    let version = format!("epoch {}, cluster state version {}; ", status.epoch, status.applied);
     format!(
         "cluster {}: {quorum} ({}seen from {local}{})\n",
         output.tone(Tone::Strong, &status.cluster),

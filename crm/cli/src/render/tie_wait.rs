@@ -108,7 +108,7 @@ mod tests {
             level,
             agent: "fence_ipmilan".to_owned(),
             checkable: true,
-            looked_secs: Some(3),
+            checked_secs: Some(3),
             proved_secs: Some(3),
             on: Some(true),
             problem: None,

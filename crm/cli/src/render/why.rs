@@ -10,7 +10,7 @@ use crm_api::{
     ClusterProblem, Gravity, Interruption, OutageLog, ProblemKind, Snapshot, degradations,
     is_served,
 };
-use crm_core::data::compat::status::{ban_reason, last_failure};
+use crm_core::data::compat::status::{last_failure, mark_reason};
 use crm_core::data::readiness::Readiness;
 use crm_core::data::status::{
     Decision, Exclusion, GroupStatus, NodeState, Obstacle, Reason, ResourcePhase, Status,
@@ -23,25 +23,25 @@ const MENTIONED_CHARS: usize = 100;
 
 pub(crate) fn draw(
     group: &GroupStatus,
-    picture: &Snapshot,
+    snapshot: &Snapshot,
     outages: &OutageLog,
     verbose: bool,
     output: &Output,
 ) -> String {
     let short = |text: &str| mention(group, text);
-    let state = GroupState::of(group, &picture.status);
-    let problems = picture.problems();
+    let state = GroupState::of(group, &snapshot.status);
+    let problems = snapshot.problems();
     // What this node has recorded since then is its own outage, not the group's.
     let is_out_of_sight = problems
         .iter()
         .any(|it| matches!(&it.kind, ProblemKind::GroupOutOfSight(all) if all.contains(&group.id)));
-    let copies = other_copies(group, &picture.status);
+    let copies = other_copies(group, &snapshot.status);
     let place = match &group.owner {
         Some(owner) if is_out_of_sight => {
             format!("{}: unknown; it last ran on {owner}, and probably still does", group.id)
         }
         Some(owner) if state == GroupState::Unknown && copies.is_none() => {
-            format!("{}: {}", group.id, not_heard(owner, &picture.status))
+            format!("{}: {}", group.id, not_heard(owner, &snapshot.status))
         }
         Some(owner) => format!("{}: {} on {owner}", group.id, state.word()),
         None => format!("{}: {}", group.id, state.word()),
@@ -50,15 +50,15 @@ pub(crate) fn draw(
     let mut text = format!("{}\n", output.tone(Tone::Strong, &place));
     text.push_str(&format!(
         "  {}\n",
-        short(&super::groups::reason(group, &picture.status, &picture.background))
+        short(&super::groups::reason(group, &snapshot.status, &snapshot.background))
     ));
-    text.push_str(&how_it_came(group, &picture.status, outages));
-    text.push_str(&super::services::followed(group, &picture.status));
-    text.push_str(&super::needs::of_group(group, &picture.status));
-    if !picture.status.complete {
+    text.push_str(&how_it_came(group, &snapshot.status, outages));
+    text.push_str(&super::services::followed(group, &snapshot.status));
+    text.push_str(&super::needs::of_group(group, &snapshot.status));
+    if !snapshot.status.complete {
         text.push_str("  (this node knows only itself: no coordinator answers)\n");
     }
-    if let Some(time) = super::status::takeover_time(group, &picture.status) {
+    if let Some(time) = super::status::takeover_time(group, &snapshot.status) {
         text.push_str(&format!("  takeover: {time}\n"));
     }
     if let Some(node) = &group.pinned_to {
@@ -72,14 +72,14 @@ pub(crate) fn draw(
         outages
             .of(&group.id)
             .filter(|past| {
-                past.ended.is_some() || !is_served(group, &picture.status) && !is_out_of_sight
+                past.ended.is_some() || !is_served(group, &snapshot.status) && !is_out_of_sight
             })
-            .map(|past| interruption(past, picture.now, &short)),
+            .map(|past| interruption(past, snapshot.now, &short)),
     );
     // During maintenance, an outage is counted only when it is handled.
     let is_uncounted =
-        !is_served(group, &picture.status) && picture.status.in_maintenance(&group.id);
-    let availability = picture
+        !is_served(group, &snapshot.status) && snapshot.status.in_maintenance(&group.id);
+    let availability = snapshot
         .background
         .availability
         .get(&group.id)
@@ -110,7 +110,7 @@ pub(crate) fn draw(
         exclusions.filter(|it| it.node == *node).any(|it| {
             matches!(
                 it.obstacle,
-                Obstacle::Failed { .. } | Obstacle::ExternalFault { .. } | Obstacle::Banned { .. }
+                Obstacle::Failed { .. } | Obstacle::ExternalFault { .. } | Obstacle::Stale { .. }
             )
         })
     };
@@ -118,7 +118,7 @@ pub(crate) fn draw(
         group.readiness.iter().filter(|(node, it)| it.obstacle().is_some() || !is_ruled_out(node));
     let readiness = readiness.flat_map(|(node, it)| {
         let head = if it.is_ready() { format!("{node}: ready") } else { format!("{node}: {it}") };
-        let evidence = crm_api::standby_evidence(group, node, picture);
+        let evidence = crm_api::standby_evidence(group, node, snapshot);
         [head].into_iter().chain(evidence.into_iter().map(|line| format!("  {line}")))
     });
     section(&mut text, "readiness", readiness);
@@ -126,7 +126,7 @@ pub(crate) fn draw(
     section(
         &mut text,
         "banned",
-        group.bans.iter().map(|(n, r)| format!("on {n}: {}", ban_reason(r))),
+        group.stale_marks.iter().map(|(n, r)| format!("on {n}: {}", mark_reason(r))),
     );
     section(
         &mut text,
@@ -134,7 +134,7 @@ pub(crate) fn draw(
         group.elsewhere.iter().map(|(n, p)| format!("on {n}: {}", crate::group_state::phase(*p))),
     );
     if !group.resources.is_empty() {
-        text.push_str(&format!("\n{}", resources(group, picture)));
+        text.push_str(&format!("\n{}", resources(group, snapshot)));
     }
     section(
         &mut text,
@@ -217,13 +217,13 @@ fn after_why(problem: &ClusterProblem) -> ClusterProblem {
 
 /// The status has the states of one node: this one if it owns the group or has no coordinator,
 /// and else the coordinator. They say nothing about a group that another node owns.
-fn resources(group: &GroupStatus, picture: &Snapshot) -> String {
-    let status = &picture.status;
+fn resources(group: &GroupStatus, snapshot: &Snapshot) -> String {
+    let status = &snapshot.status;
     let is_local = group.owner == status.node || !status.complete;
     let reporter = if is_local { status.node.as_ref() } else { status.coordinator.as_ref() };
     let elsewhere = group.owner.as_ref().filter(|owner| Some(*owner) != reporter);
     let has_fault = group.reasons.0.iter().any(|reason| matches!(reason, Reason::Reported { .. }));
-    let degraded = degradations(group, &picture.background);
+    let degraded = degradations(group, &snapshot.background);
     let rows = group.resources.iter().map(|resource| {
         let state = match elsewhere {
             Some(_) if is_served(group, status) && !has_fault => "running (as its group)",

@@ -37,7 +37,7 @@ impl<'a> RestartProgress<'a> {
             (self.is_reloaded, self.has_begun, self.polls) = (true, false, 0);
         }
 
-        if owner.is_none_or(|node| node.obeyed >= Some(self.ordered)) {
+        if owner.is_none_or(|node| node.applied >= Some(self.ordered)) {
             match status
                 .groups
                 .iter()
@@ -92,7 +92,7 @@ mod tests {
     fn status(daemon: u8, phase: GroupPhase) -> Status {
         let node = NodeStatus {
             incarnation: Some(Incarnation(daemon.into())),
-            obeyed: Some(Stamp::default()),
+            applied: Some(Stamp::default()),
             ..NodeStatus::new("alpha".into(), NodeState::Online)
         };
         let web =

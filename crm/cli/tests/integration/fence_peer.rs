@@ -35,12 +35,15 @@ struct Daemon {
     told: Arc<Mutex<Told>>,
 }
 
-fn status(owner: Option<&str>, bans: &[&str], beta: NodeState) -> Status {
+fn status(owner: Option<&str>, stale_marks: &[&str], beta: NodeState) -> Status {
     let node = |id: &str, state: NodeState| NodeStatus::new(id.into(), state);
     let data = GroupStatus {
         owner: owner.map(NodeId::new),
         phase: GroupPhase::Unknown,
-        bans: bans.iter().map(|node| (NodeId::new(node), "stale".to_owned())).collect(),
+        stale_marks: stale_marks
+            .iter()
+            .map(|node| (NodeId::new(node), "stale".to_owned()))
+            .collect(),
         ..GroupStatus::new("data".into())
     };
     Status {
@@ -161,7 +164,7 @@ fn i8_owner_records_the_stale_peer_before_it_resumes_io() {
         assert_eq!(fence(&daemon, &stand_in, "r0"), code, "{beta:?}");
         let changes = daemon.changes();
         assert!(
-            matches!(changes.as_slice(), [Change::Ban { group, node, by, .. }]
+            matches!(changes.as_slice(), [Change::MarkStale { group, node, by, .. }]
                 if group.as_str() == "data" && node.as_str() == "beta" && by.as_str() == "alpha"),
             "{changes:?}"
         );
@@ -193,7 +196,7 @@ fn i8_the_peer_is_known_by_any_form_of_its_host_name() {
             .envs([("DRBD_RESOURCE", "r0"), ("DRBD_PEER", host)])
             .status();
         let banned = daemon.changes().into_iter().find_map(|change| match change {
-            Change::Ban { node, .. } => Some(node.to_string()),
+            Change::MarkStale { node, .. } => Some(node.to_string()),
             _ => None,
         });
         (status.expect("runs").code(), banned)
@@ -214,7 +217,7 @@ fn i8_of_several_peers_the_lost_one_alone_is_banned() {
     assert_eq!(fence_by_number(&daemon, &stand_in, "1"), 4);
     let changes = daemon.changes();
     assert!(
-        matches!(changes.as_slice(), [Change::Ban { node, .. }] if node.as_str() == "beta"),
+        matches!(changes.as_slice(), [Change::MarkStale { node, .. }] if node.as_str() == "beta"),
         "{changes:?}"
     );
     for nobody in ["7", ""] {
@@ -283,7 +286,7 @@ fn a_ban_is_lifted_once_drbd_says_that_the_copy_is_good() {
     }
     let changes = daemon.changes();
     assert!(
-        matches!(changes.as_slice(), [Change::LiftBan { group, node, .. }]
+        matches!(changes.as_slice(), [Change::LiftStaleMark { group, node, .. }]
             if group.as_str() == "data" && node.as_str() == "alpha"),
         "{changes:?}"
     );
@@ -306,7 +309,7 @@ fn h24_a_ban_that_came_after_the_resync_is_lifted_when_the_daemon_asks() {
     let stand_in = stand_in.found_in("04-uptodate-both-secondary.a");
     assert_eq!(once(&stand_in), 0);
     assert!(
-        matches!(daemon.changes().as_slice(), [Change::LiftBan { .. }]),
+        matches!(daemon.changes().as_slice(), [Change::LiftStaleMark { .. }]),
         "{:?}",
         daemon.changes()
     );

@@ -1,9 +1,9 @@
 //! Checks which changes a new configuration may make while groups run.
 
-use super::banned_data::{
+use super::reachability::{CutOff, cut_off};
+use super::stale_data::{
     data_dropped_in_maintenance, data_moved_in_maintenance, stale_copy_at_stake,
 };
-use super::reachability::{CutOff, cut_off};
 use crate::consensus::View;
 use crate::data::command::{Command, Outcome, refused};
 use crate::data::encoding;

@@ -38,7 +38,7 @@ impl Commands {
         command: &Command,
         out: &mut Outbox<Effect>,
     ) -> Option<Outcome> {
-        let Command::Ban { group, node, by, .. } = command else { return None };
+        let Command::MarkStale { group, node, by, .. } = command else { return None };
         let (cluster, now) = (view.env.config.as_ref()?, view.env.now);
         let earlier = self.withheld.remove(group).filter(|it| now.since(it.1) < REPEATED_WITHIN);
         let group = cluster.group(group)?;

@@ -1,12 +1,12 @@
 //! The coordinator writes each command into the next record, or refuses it with a reason.
 
-use super::banned_data::dropped_data_in_use;
 use super::clear::clear;
 use super::everywhere::command_for_service;
 use super::maintenance_wait::{maintained_with, note_interrupted};
 use super::promote_stale::promote_stale;
 use super::revisions::apply_with_options;
 use super::service::{begin_restart_run, change_service, check_copies_again};
+use super::stale_data::dropped_data_in_use;
 use super::stale_marks;
 use super::{Commands, Effect, has_device};
 use crate::consensus::View;
@@ -45,7 +45,7 @@ impl Commands {
             return None;
         }
 
-        if let Command::LiftBan { group, node, .. } = &command
+        if let Command::LiftStaleMark { group, node, .. } = &command
             && next.is_stale(group, node)
             && !stale_marks::may_confirm(view, local, next, group, origin.node(&view.env.id))
         {
@@ -217,19 +217,21 @@ pub(crate) fn carry_out(
 
             Ok(clear(view, next, &cluster, group.as_ref(), node.as_ref(), out))
         }
-        Command::Ban { group, node, by, reason } => {
+        Command::MarkStale { group, node, by, reason } => {
             known_group(&cluster, &group)?;
             known_node(&cluster, &node)?;
             stale_marks::mark(view, local, next, (&group, &node), &by, &reason)
         }
-        Command::LiftBan { group, node, ban } => stale_marks::lift(next, &group, &node, &ban),
+        Command::LiftStaleMark { group, node, mark } => {
+            stale_marks::lift(next, &group, &node, &mark)
+        }
         Command::Resynced { group, node } => {
             known_group(&cluster, &group)?;
             known_node(&cluster, &node)?;
             stale_marks::confirm_full_resync(view, local, next, &cluster, &group, &node)
         }
-        Command::PromoteStale { group, node, ban } => {
-            promote_stale(view, local, next, &cluster, (group, node), ban.as_deref())
+        Command::PromoteStale { group, node, mark } => {
+            promote_stale(view, local, next, &cluster, (group, node), mark.as_deref())
         }
         Command::Service { group, node, step } => {
             not_in_maintenance(next, &group, &format!("service {group} is not changed now"))?;

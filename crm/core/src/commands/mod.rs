@@ -2,7 +2,6 @@
 //! committed (I5).
 
 mod apply;
-mod banned_data;
 mod clear;
 mod cut_off_owner;
 mod everywhere;
@@ -15,6 +14,7 @@ mod restart_run;
 mod restart_step;
 pub(crate) mod revisions;
 mod service;
+mod stale_data;
 mod stale_marks;
 
 use crate::consensus::{OVERRIDE_HOLDS, View};

@@ -14,7 +14,7 @@ use crate::local_groups::LocalGroups;
 use crate::model::Cluster;
 use crate::types::id::{GroupId, NodeId};
 
-/// `ban` is the ban that the operator saw on this copy. The command is refused if another ban
+/// `mark` is the ban that the operator saw on this copy. The command is refused if another ban
 /// is in force now.
 pub(super) fn promote_stale(
     view: View<'_>,
@@ -22,7 +22,7 @@ pub(super) fn promote_stale(
     next: &mut Record,
     cluster: &Cluster,
     (group, node): (GroupId, NodeId),
-    ban: Option<&str>,
+    mark: Option<&str>,
 ) -> Result<String, Outcome> {
     known_group(cluster, &group)?;
     known_node(cluster, &node)?;
@@ -46,19 +46,19 @@ pub(super) fn promote_stale(
         cluster.nodes.iter().map(|node| &node.id).filter(move |id| may_run(id))
     };
     let others: Vec<&NodeId> = copies().filter(|id| **id != node).collect();
-    let banned = |id: &NodeId| next.bans.get(&group).and_then(|nodes| nodes.get(id));
-    let now = banned(&node).map(String::as_str);
+    let stale = |id: &NodeId| next.stale_marks.get(&group).and_then(|nodes| nodes.get(id));
+    let now = stale(&node).map(String::as_str);
     let reports = local.reports(view);
     let word = |id: &NodeId| reports.get(id).and_then(|report| report.eligible.get(&group));
 
-    if now.is_none() && others.iter().all(|id| banned(id).is_some()) {
+    if now.is_none() && others.iter().all(|id| stale(id).is_some()) {
         // R46: after a mark that only expressed doubt, this copy would wait for the other one.
         if let Some(guard) = next.guards.get_mut(&group) {
             guard.copy = GuardedCopy::Decided;
         }
         return Ok(format!("the copy of group {group} on {node} is already the only valid one"));
     }
-    if now != ban {
+    if now != mark {
         return Err(refused(
             format!("the state of the copy of {group} on {node} has changed meanwhile"),
             &format!("check `crm why {group}` again"),
@@ -80,7 +80,7 @@ pub(super) fn promote_stale(
     // The group waits for a reachable node that has a better copy or has not reported yet.
     let better = others.iter().find(|id| {
         let said_no = word(id).is_some_and(|word| word.eligible == Some(false));
-        view.members.is_reachable(view.env, id) && banned(id).is_none() && !said_no
+        view.members.is_reachable(view.env, id) && stale(id).is_none() && !said_no
     });
     if let Some(better) = better {
         return Err(refused(
@@ -97,7 +97,7 @@ pub(super) fn promote_stale(
         Some(spec) if next.needs_full_resync(&group, &node) => {
             (MarkKind::NeedsFullResync, cluster.copy_holders(spec).collect())
         }
-        _ => (MarkKind::Behind, others.into_iter().filter(|id| banned(id).is_none()).collect()),
+        _ => (MarkKind::Behind, others.into_iter().filter(|id| stale(id).is_none()).collect()),
     };
     for other in outdated {
         next.mark(&group, other, kind, &format!("an operator promoted the older copy on {node}"));

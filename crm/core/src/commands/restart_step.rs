@@ -40,7 +40,7 @@ impl Step<'_> {
         }
         let Some(ordered) = run.ordered else { return self.command().map(Next::Order) };
 
-        let report = self.progress.report(node).filter(|report| report.obeyed >= ordered);
+        let report = self.progress.report(node).filter(|report| report.applied >= ordered);
         await_that(report.is_some(), format!("{node} does not report"))?;
         match &self.restart.method {
             RestartMethod::Standby | RestartMethod::StandbyAfterPrimary => {

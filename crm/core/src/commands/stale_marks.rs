@@ -2,7 +2,7 @@
 
 use crate::consensus::View;
 use crate::data::command::{Outcome, refused};
-use crate::data::compat::status::ban_reason;
+use crate::data::compat::status::mark_reason;
 use crate::data::data_report::OWNER_CONFIRMS_MINOR;
 use crate::data::record::Record;
 use crate::data::stale_mark::MarkKind;
@@ -13,7 +13,7 @@ use crate::types::id::{GroupId, NodeId};
 use std::sync::Arc;
 
 /// The longest reason for a ban that a record keeps, in characters.
-const BAN_REASON_MAX: usize = 200;
+const MARK_REASON_MAX: usize = 200;
 
 /// The owner `by` is about to write without the copy on `node`.
 pub(super) fn mark(
@@ -24,7 +24,7 @@ pub(super) fn mark(
     by: &NodeId,
     reason: &str,
 ) -> Result<String, Outcome> {
-    may_ban(next, group, node, by)?;
+    may_mark(next, group, node, by)?;
     let has_another_copy = local.has_another_copy(view, group, by, node)
         && !view.members.went_back(view.env, by)
         && !next.needs_full_resync(group, by);
@@ -36,13 +36,13 @@ pub(super) fn mark(
     }
 
     if !next.needs_full_resync(group, node) {
-        let reason: String = reason.chars().take(BAN_REASON_MAX).collect();
+        let reason: String = reason.chars().take(MARK_REASON_MAX).collect();
         next.mark(group, node, MarkKind::Behind, &reason);
     }
     Ok(format!("group {group} does not run on {node} until its copy is up to date again"))
 }
 
-fn may_ban(next: &Record, group: &GroupId, node: &NodeId, by: &NodeId) -> Result<(), Outcome> {
+fn may_mark(next: &Record, group: &GroupId, node: &NodeId, by: &NodeId) -> Result<(), Outcome> {
     let hint = "only the node that owns the group may report a stale copy";
     match next.owner(group) {
         Some(owner) if owner == by && by != node => Ok(()),
@@ -87,10 +87,10 @@ pub(super) fn lift(
             "`crm status` shows the command",
         ));
     }
-    let now = next.bans.get(group).and_then(|nodes| nodes.get(node));
-    if let Some(newer) = now.filter(|now| *now != seen && Rule::LiftNamesItsBan.holds()) {
+    let now = next.stale_marks.get(group).and_then(|nodes| nodes.get(node));
+    if let Some(newer) = now.filter(|now| *now != seen && Rule::LiftNamesItsMark.holds()) {
         return Err(refused(
-            format!("the copy of group {group} on {node} was banned again: {}", ban_reason(newer)),
+            format!("the copy of group {group} on {node} was banned again: {}", mark_reason(newer)),
             "check the copy again: the last check is older than this ban",
         ));
     }

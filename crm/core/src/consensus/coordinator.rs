@@ -248,7 +248,7 @@ impl Consensus {
             .peers()
             .get(from)
             .and_then(|peer| peer.heartbeat.as_ref())
-            .is_some_and(|beat| beat.obeyed == stamp);
+            .is_some_and(|beat| beat.applied == stamp);
         if self.coordinating().is_some_and(|c| c.committed == Some(stamp)) && !has_applied {
             out.push(Effect::RepeatCommit(from.clone()));
         }

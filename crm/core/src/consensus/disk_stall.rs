@@ -107,7 +107,7 @@ impl View<'_> {
     fn store_limit(self) -> Span {
         let own = self.durable();
         let awaits_vote = |beat: &Heartbeat| {
-            let is_undecided = beat.obeyed < beat.stamp || beat.stamp.epoch < beat.epoch;
+            let is_undecided = beat.applied < beat.stamp || beat.stamp.epoch < beat.epoch;
             is_undecided && (beat.epoch, beat.stamp) > (own.epoch, own.stamp)
         };
         let peers = self.peers().values().filter(|peer| peer.alive);

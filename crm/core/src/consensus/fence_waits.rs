@@ -119,7 +119,7 @@ impl View<'_> {
         let beats = self.peers().values().filter_map(|peer| peer.heartbeat.as_ref());
         let all_are_new = self.applied().is_none()
             && self.coordinator().is_some()
-            && beats.map(|beat| beat.obeyed).max() == Some(Stamp::default());
+            && beats.map(|beat| beat.applied).max() == Some(Stamp::default());
         (left >= 2 && left * 2 >= nodes) || (left >= 1 && all_are_new)
     }
 

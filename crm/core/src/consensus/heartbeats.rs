@@ -82,7 +82,7 @@ impl<'a> View<'a> {
             sent: self.env.now,
             epoch: durable.epoch,
             stamp: durable.stamp,
-            obeyed: self.applied().map(|it| it.record.stamp).unwrap_or_default(),
+            applied: self.applied().map(|it| it.record.stamp).unwrap_or_default(),
             store: self.stored().store,
             writes: durable.writes,
             config: durable.config,

@@ -76,7 +76,8 @@ pub enum Command {
     },
     /// The owner of a group reports that another node's copy of its data lacks writes from now on
     /// (H24).
-    Ban {
+    #[serde(rename = "ban")]
+    MarkStale {
         group: GroupId,
         node: NodeId,
         by: NodeId,
@@ -84,11 +85,13 @@ pub enum Command {
     },
     /// A banned copy is up to date again. Lifts only the ban that the caller saw before it checked
     /// the copy: under a later ban the owner may be writing alone again (H24).
-    LiftBan {
+    #[serde(rename = "lift-ban")]
+    LiftStaleMark {
         group: GroupId,
         node: NodeId,
         /// The ban's whole text; it names the record that placed it.
-        ban: String,
+        #[serde(rename = "ban")]
+        mark: String,
     },
     /// The operator's command to serve a stale copy of a group's data, and to give up the newer
     /// writes on other copies (H24).
@@ -96,7 +99,8 @@ pub enum Command {
         group: GroupId,
         node: NodeId,
         /// The ban that the operator saw on this copy, if there was one.
-        ban: Option<String>,
+        #[serde(rename = "ban")]
+        mark: Option<String>,
     },
     /// Changes which data of a managed service count. Its group has the service's name.
     Service {

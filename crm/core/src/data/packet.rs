@@ -204,7 +204,8 @@ pub struct Heartbeat {
     /// All durable (H21).
     pub epoch: Epoch,
     pub stamp: Stamp,
-    pub obeyed: Stamp,
+    #[serde(rename = "obeyed")]
+    pub applied: Stamp,
     pub store: StoreId,
     pub writes: u64,
     pub config: Digest,
@@ -296,7 +297,8 @@ pub struct OtherCopy {
 pub struct Report {
     /// The committed record that the sender has applied. The report proves nothing for a newer one
     /// (H13).
-    pub obeyed: Stamp,
+    #[serde(rename = "obeyed")]
+    pub applied: Stamp,
     /// Number of this report in the sender's incarnation.
     pub number: u64,
     pub groups: SortedMap<GroupId, GroupReport>,
@@ -520,10 +522,10 @@ impl FailureKind {
 }
 
 hash_by!(Packet: to echo message; without number seen minor_lowest minor_highest lock refused);
-hash_by!(Heartbeat: sent heard epoch stamp obeyed store config coordinator leading hears taken
+hash_by!(Heartbeat: sent heard epoch stamp applied store config coordinator leading hears taken
     serving miswired receiving_you progress witness_store;
     without beat writes report report_seen keys duplicate config_differs counters config_outdated);
-hash_by!(Report: readiness obeyed refuses groups services needs armed leaving eligible failures
+hash_by!(Report: readiness applied refuses groups services needs armed leaving eligible failures
     copies devices_act reboot is_updating is_first_since_boot waits_for_copies;
     without number reprobed);
 

@@ -51,7 +51,8 @@ pub struct Record {
     /// The newest failure of each node that has been counted, so that none counts twice.
     pub failures_counted: SortedMap<NodeId, (Incarnation, u64)>,
     /// Nodes whose replica of a group's data lacks acknowledged writes (H24), with the reason.
-    pub bans: SortedMap<GroupId, SortedMap<NodeId, String>>,
+    #[serde(rename = "bans")]
+    pub stale_marks: SortedMap<GroupId, SortedMap<NodeId, String>>,
     pub grants: SortedMap<GroupId, Grant>,
     /// Always empty. The encoding of the first release has this field.
     pub roles: SortedMap<ServiceId, SortedMap<NodeId, RoleGrant>>,
@@ -512,7 +513,7 @@ impl Record {
     /// Whether that node's copy of the group's data is marked as stale.
     #[must_use]
     pub fn is_stale(&self, group: &GroupId, node: &NodeId) -> bool {
-        self.bans.get(group).is_some_and(|nodes| nodes.contains_key(node))
+        self.stale_marks.get(group).is_some_and(|nodes| nodes.contains_key(node))
     }
 
     /// Whether silence alone may move this group in a cluster with `fencing: none` (H36): the
@@ -558,7 +559,7 @@ impl Record {
 }
 
 hash_by!(ConfigText: digest; without text);
-hash_by!(Record: stamp voters old_voters config intents failures failures_counted bans grants roles
+hash_by!(Record: stamp voters old_voters config intents failures failures_counted stale_marks grants roles
     armed retired tie_wait ledgers rollouts handovers revisions probation moves reboot
     second_copies last_ran guards complete_copies;
     without history needs seal);

@@ -44,7 +44,7 @@ impl Record {
             intents,
             failures,
             failures_counted: _,
-            bans,
+            stale_marks,
             grants,
             roles,
             armed: _,
@@ -72,7 +72,7 @@ impl Record {
         all.tag(4).wide(config.digest.0);
         all.tag(5).intents(intents);
         all.tag(6).map(failures, |all, nodes| all.map(nodes, Fnv::failures));
-        all.tag(7).map(bans, |all, nodes| all.map(nodes, |all, reason| all.text(reason)));
+        all.tag(7).map(stale_marks, |all, nodes| all.map(nodes, |all, reason| all.text(reason)));
         all.tag(8).map(grants, Fnv::grant);
         all.tag(9).map(roles, |all, nodes| all.map(nodes, Fnv::role));
         if !ledgers.is_empty() {
@@ -261,7 +261,7 @@ mod tests {
         record.intents.restarts.insert(db.clone(), 2);
         let failures = Failures { count: 1, reason: "ü".into(), stop_failed: true };
         record.failures.insert(db.clone(), [(b.clone(), failures)].into());
-        record.bans.insert(db.clone(), [(b.clone(), "stale".into())].into());
+        record.stale_marks.insert(db.clone(), [(b.clone(), "stale".into())].into());
         let since = Stamp { epoch: Epoch(2), version: 9 };
         let mut grant = Grant::held(a.clone(), since);
         grant.deaths.insert(b, Incarnation(5));
@@ -298,7 +298,7 @@ mod tests {
             |r| r.intents.rolling = [("db".into(), Default::default())].into(),
             |r| r.intents.forget = SortedSet::from(["db".into()]),
             |r| r.failures.clear(),
-            |r| r.bans.clear(),
+            |r| r.stale_marks.clear(),
             |r| r.grants.values_mut().for_each(|grant| grant.state = GrantState::Ending),
             |r| r.grants.values_mut().for_each(|grant| grant.deaths.clear()),
             |r| r.roles.clear(),

@@ -3,7 +3,7 @@
 //! The record stores a mark as text. Its kind is a code at the start of that text, so that every
 //! release can store it: a snapshot often takes a node back to an earlier release too.
 
-use super::compat::status::{FULL_RESYNC_CODE, ban_text};
+use super::compat::status::{FULL_RESYNC_CODE, mark_text};
 use super::record::Record;
 use crate::types::id::{GroupId, NodeId};
 
@@ -28,24 +28,24 @@ impl MarkKind {
 impl Record {
     #[must_use]
     pub fn needs_full_resync(&self, group: &GroupId, node: &NodeId) -> bool {
-        let mark = self.bans.get(group).and_then(|marks| marks.get(node));
+        let mark = self.stale_marks.get(group).and_then(|marks| marks.get(node));
         mark.is_some_and(|mark| MarkKind::of(mark) == MarkKind::NeedsFullResync)
     }
 
     /// Replaces any earlier mark. The stamp distinguishes it from one with the same reason.
     pub(crate) fn mark(&mut self, group: &GroupId, node: &NodeId, kind: MarkKind, reason: &str) {
-        let text = ban_text(reason.trim_start_matches(FULL_RESYNC_CODE), self.stamp);
+        let text = mark_text(reason.trim_start_matches(FULL_RESYNC_CODE), self.stamp);
         let mark = match kind {
             MarkKind::Behind => text,
             MarkKind::NeedsFullResync => format!("{FULL_RESYNC_CODE}{text}"),
         };
-        self.bans.entry(group.clone()).or_default().insert(node.clone(), mark);
+        self.stale_marks.entry(group.clone()).or_default().insert(node.clone(), mark);
     }
 
     /// Returns whether there was a mark.
     pub(crate) fn unmark(&mut self, group: &GroupId, node: &NodeId) -> bool {
-        let removed = self.bans.get_mut(group).and_then(|marks| marks.remove(node));
-        self.bans.retain(|_, marks| !marks.is_empty());
+        let removed = self.stale_marks.get_mut(group).and_then(|marks| marks.remove(node));
+        self.stale_marks.retain(|_, marks| !marks.is_empty());
         removed.is_some()
     }
 }

@@ -23,43 +23,47 @@ impl GroupState {
         now: Time,
         counters: Option<&SortedMap<GroupId, u64>>,
         rules: &EditRules,
-        duties: &mut Outputs,
+        outputs: &mut Outputs,
     ) {
         self.review_validation(now, counters, rules);
-        self.count_restarts(counters, duties);
-        self.try_again(now, self.maintenance, duties);
-        self.review_planned_stop(now, rules, duties);
-        self.update_checks(now, self.maintenance, duties);
+        self.count_restarts(counters, outputs);
+        self.try_again(now, self.maintenance, outputs);
+        self.review_planned_stop(now, rules, outputs);
+        self.update_checks(now, self.maintenance, outputs);
 
         self.review_disks(now);
         // Each step starts, cancels or decides one thing, so the bound is never reached.
         for _ in 0..16 + 8 * self.resources.len() {
-            self.review_fallback(now, duties);
+            self.review_fallback(now, outputs);
             let may_start = !self.awaits_other_stops && !self.awaits_fallback();
             let step = next_step::act(self).filter(|step| may_start || !step.is_for_start());
             let allowed = self.allowed(now, step);
-            let allowed = allowed.filter(|step| !self.drains_before(now, *step, rules, duties));
+            let allowed = allowed.filter(|step| !self.drains_before(now, *step, rules, outputs));
             let Some(step) = allowed.or_else(|| next_step::check(self, now)) else { break };
-            self.take_step(now, step, duties);
+            self.take_step(now, step, outputs);
         }
-        self.update_checks(now, self.maintenance, duties);
+        self.update_checks(now, self.maintenance, outputs);
 
         // Only now, so that a start or a stop of the resource goes first.
         self.review_validation(now, counters, rules);
-        self.review_planned_stop(now, rules, duties);
-        self.begin_validation(now, rules, duties);
+        self.review_planned_stop(now, rules, outputs);
+        self.begin_validation(now, rules, outputs);
         self.looked |= self.resources.iter().all(|it| it.phase != ResourcePhase::Unknown);
         for event in self.overdue(now) {
-            duties.event(event);
+            outputs.event(event);
         }
         if let Some(event) = self.announce(now) {
-            duties.event(event);
+            outputs.event(event);
         }
     }
 
     /// Takes up a restart that the record asks for. Where the group is not wanted there is
     /// nothing to restart.
-    fn count_restarts(&mut self, counters: Option<&SortedMap<GroupId, u64>>, duties: &mut Outputs) {
+    fn count_restarts(
+        &mut self,
+        counters: Option<&SortedMap<GroupId, u64>>,
+        outputs: &mut Outputs,
+    ) {
         let Some(counters) = counters else { return };
         let asked = counters.get(&self.id).copied().unwrap_or(0);
         let known = self.restarts.known();
@@ -81,37 +85,37 @@ impl GroupState {
         self.gave_up = None;
         self.restarted.clear();
         self.crashes = 0;
-        duties.event(EventData::GroupRestarting { group: self.id.clone(), by_operator: true });
+        outputs.event(EventData::GroupRestarting { group: self.id.clone(), by_operator: true });
     }
 
-    fn take_step(&mut self, now: Time, step: Step, duties: &mut Outputs) {
+    fn take_step(&mut self, now: Time, step: Step, outputs: &mut Outputs) {
         match step {
             Step::Start(i) => {
                 self.resources[i].set(ResourcePhase::Starting, None);
-                self.open(now, i, Action::Start, duties);
+                self.open(now, i, Action::Start, outputs);
             }
             Step::Repeat(i) => {
                 self.resources[i].repeat_due = false;
-                self.open(now, i, Action::Start, duties);
+                self.open(now, i, Action::Start, outputs);
             }
             Step::Stop(i) => {
                 self.resources[i].phase = ResourcePhase::Stopping;
-                self.open(now, i, Action::Stop, duties);
+                self.open(now, i, Action::Stop, outputs);
             }
-            Step::Check(i) => self.open(now, i, Action::Status, duties),
+            Step::Check(i) => self.open(now, i, Action::Status, outputs),
             Step::Cancel(i) | Step::CancelForStart(i) => {
                 if let Some(open) = &mut self.resources[i].open {
                     open.cancelled = true;
-                    duties.outputs.push_back(ExecuteOutput::Cancel { op: open.op });
+                    outputs.queue.push_back(ExecuteOutput::Cancel { op: open.op });
                 }
             }
-            Step::Judge(i) => self.judge(now, i, duties),
-            Step::Landed => self.land(now, duties),
+            Step::Judge(i) => self.judge(now, i, outputs),
+            Step::Landed => self.land(now, outputs),
         }
     }
 
-    fn open(&mut self, now: Time, i: usize, action: Action, duties: &mut Outputs) {
-        self.call(now, i, action, Vec::new(), duties);
+    fn open(&mut self, now: Time, i: usize, action: Action, outputs: &mut Outputs) {
+        self.call(now, i, action, Vec::new(), outputs);
     }
 
     /// Opens an operation on a resource. See [`Operation::validates`].
@@ -121,9 +125,9 @@ impl GroupState {
         i: usize,
         action: Action,
         validates: Vec<ResourceOrder>,
-        duties: &mut Outputs,
+        outputs: &mut Outputs,
     ) {
-        let op = duties.next_op();
+        let op = outputs.next_op();
         let resource = &mut self.resources[i];
         let spec = resource.spec.clone();
         // Each resource has up to two checks, and a failed one is repeated.
@@ -153,6 +157,6 @@ impl GroupState {
         let word = DataFacts { stage, ..self.word.clone() };
         let operation =
             Operation { op, group, resource, action, timeout, spec, word, probe, validates };
-        duties.outputs.push_back(ExecuteOutput::Run(Box::new(operation)));
+        outputs.queue.push_back(ExecuteOutput::Run(Box::new(operation)));
     }
 }

@@ -27,14 +27,14 @@ impl ResourceState {
 
     /// Whether the later resources are left as they are, even if they have failed.
     pub(super) fn excuses_later_ones(&self) -> bool {
-        self.hindered().is_some()
+        self.external_fault().is_some()
             || matches!(self.outside.disk, DiskSuspicion::Open(_) | DiskSuspicion::Confirmed)
     }
 }
 
 impl GroupState {
     pub(super) fn awaits_disk(&self) -> bool {
-        self.resources.iter().any(|it| it.reads_disk() && it.hindered().is_some())
+        self.resources.iter().any(|it| it.reads_disk() && it.external_fault().is_some())
     }
 
     pub(super) fn review_disks(&mut self, now: Time) {
@@ -44,7 +44,9 @@ impl GroupState {
                 _ if disk.phase != ResourcePhase::Running => DiskSuspicion::None,
                 _ if !later.iter().any(ResourceState::is_unjudged) => DiskSuspicion::None,
                 _ if disk.has_stalled_disk() => DiskSuspicion::Confirmed,
-                _ if disk.reads_disk() && disk.hindered().is_some() => DiskSuspicion::Confirmed,
+                _ if disk.reads_disk() && disk.external_fault().is_some() => {
+                    DiskSuspicion::Confirmed
+                }
                 // The disk is back, so the servers may work again without a restart.
                 DiskSuspicion::Confirmed => {
                     let failed = later.iter_mut().filter(|it| it.is_unjudged());

@@ -26,7 +26,7 @@ impl GroupState {
             GroupPhase::Stopped | GroupPhase::Starting => {
                 self.goal() != Want::Stop
                     && !maintenance
-                    && self.hindered().is_none()
+                    && self.external_fault().is_none()
                     && self.resources.iter().all(|resource| resource.reason.is_none())
             }
             _ => false,
@@ -54,7 +54,7 @@ impl GroupState {
     }
 
     fn why(&self, phase: GroupPhase, before: Option<&NeedReport>) -> String {
-        let own = self.gave_up.clone().or_else(|| self.hindered().map(str::to_owned));
+        let own = self.gave_up.clone().or_else(|| self.external_fault().map(str::to_owned));
         let own = own.or_else(|| self.resources.iter().find_map(|it| it.reason.clone()));
         let check = || self.resources.iter().find_map(|it| it.remark());
         // During a restart the failure says more than the step that is under way.

@@ -77,7 +77,7 @@ pub(super) fn is_ineligible(result: &OpResult) -> bool {
 
 impl ResourceState {
     /// Why it cannot work here now.
-    pub(super) fn hindered(&self) -> Option<&str> {
+    pub(super) fn external_fault(&self) -> Option<&str> {
         self.outside.fault.as_ref().map(|fault| fault.why.as_str())
     }
 
@@ -162,14 +162,14 @@ impl GroupState {
         now: Time,
         i: usize,
         result: &OpResult,
-        duties: &mut Outputs,
+        outputs: &mut Outputs,
     ) -> bool {
         let goal = self.goal();
         let resource = &mut self.resources[i];
         let Some(why) = cause(resource, result) else { return false };
         let waits = match goal {
             Want::Run => is_ineligible(result),
-            Want::Hold | Want::Stop => resource.hindered().is_some(),
+            Want::Hold | Want::Stop => resource.external_fault().is_some(),
         };
         match (result.outcome, resource.phase) {
             _ if goal == Want::Stop => return false,
@@ -181,17 +181,17 @@ impl GroupState {
                 let said = resource.eligible.as_ref().map(|word| word.reason.clone());
                 let why =
                     said.filter(|said| is_ineligible(result) && !said.is_empty()).unwrap_or(why);
-                self.hinder(now, i, why, true, duties);
+                self.begin_external_fault(now, i, why, true, outputs);
             }
             (OpOutcome::NotRunning, ResourcePhase::Running) if goal == Want::Run => {
                 resource.set(ResourcePhase::Failed, None);
                 resource.verdict = FailureResponse::Recover;
-                self.taken_away(now, i, why, duties);
+                self.taken_away(now, i, why, outputs);
             }
             // It is still there, and may work again at any moment.
             (OpOutcome::Failed { .. }, ResourcePhase::Running | ResourcePhase::Unknown) => {
                 resource.set(ResourcePhase::Running, None);
-                self.hinder(now, i, why, true, duties);
+                self.begin_external_fault(now, i, why, true, outputs);
             }
             _ => return false,
         }
@@ -199,13 +199,13 @@ impl GroupState {
     }
 
     /// Notes an external fault of a resource. `seen` is true if its `status` reported it.
-    pub(super) fn hinder(
+    pub(super) fn begin_external_fault(
         &mut self,
         now: Time,
         i: usize,
         why: String,
         seen: bool,
-        duties: &mut Outputs,
+        outputs: &mut Outputs,
     ) {
         let resource = &mut self.resources[i];
         let again_at = if seen { resource.pause_while_waiting(now) } else { resource.pause(now) };
@@ -216,12 +216,12 @@ impl GroupState {
         resource.reason = Some(why.clone());
         resource.next_check = again_at;
         resource.outside.fault = Some(ExternalFault { why, seen, again_at });
-        self.report_cause(i, false, duties);
+        self.report_cause(i, false, outputs);
     }
 
     /// Something outside the cluster removed a running resource. The executor starts it again, with
     /// pauses if that keeps happening.
-    pub(super) fn taken_away(&mut self, now: Time, i: usize, why: String, duties: &mut Outputs) {
+    pub(super) fn taken_away(&mut self, now: Time, i: usize, why: String, outputs: &mut Outputs) {
         let resource = &mut self.resources[i];
         let again_at = resource.pause(now);
         resource.reason = Some(why.clone());
@@ -232,11 +232,11 @@ impl GroupState {
         let often = resource.outside.words > 1 && !resource.outside.in_place;
         resource.outside.fault =
             often.then(|| ExternalFault { why: why.clone(), seen: false, again_at });
-        self.report_cause(i, true, duties);
+        self.report_cause(i, true, outputs);
     }
 
     /// Reports each fault once, however often it occurs before the group runs again.
-    fn report_cause(&mut self, i: usize, taken_away: bool, duties: &mut Outputs) {
+    fn report_cause(&mut self, i: usize, taken_away: bool, outputs: &mut Outputs) {
         let resource = &mut self.resources[i];
         let why = resource.reason.clone().unwrap_or_default();
         let is_known =
@@ -246,14 +246,14 @@ impl GroupState {
         }
         resource.outside.last_reported = Some(why.clone());
         let (group, resource, agent) = self.event_subject(i);
-        duties.event(match taken_away {
+        outputs.event(match taken_away {
             true => EventData::TakenAway { group, resource, agent, reason: why },
             false => EventData::CannotRunNow { group, resource, agent, reason: why },
         });
     }
 
     /// The first resource that cannot work here now, as its agent describes it.
-    pub(super) fn hindered(&self) -> Option<&str> {
-        self.resources.iter().find_map(ResourceState::hindered)
+    pub(super) fn external_fault(&self) -> Option<&str> {
+        self.resources.iter().find_map(ResourceState::external_fault)
     }
 }

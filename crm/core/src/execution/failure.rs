@@ -18,7 +18,7 @@ const RESTARTS_MAX: usize = 1000;
 
 impl GroupState {
     /// `status` proved that a resource does not run though it should.
-    pub(super) fn fail(&mut self, now: Time, i: usize, result: &OpResult, duties: &mut Outputs) {
+    pub(super) fn fail(&mut self, now: Time, i: usize, result: &OpResult, outputs: &mut Outputs) {
         let goal = self.goal();
         let resource = &mut self.resources[i];
         let reason = describe(resource, Action::Status, result);
@@ -31,7 +31,7 @@ impl GroupState {
         }
         if self.maintenance && result.outcome == OpOutcome::NotRunning {
             let (group, resource, agent) = self.event_subject(i);
-            return duties.event(EventData::StoppedInMaintenance { group, resource, agent });
+            return outputs.event(EventData::StoppedInMaintenance { group, resource, agent });
         }
 
         let Resource { id, agent, .. } = &*resource.spec;
@@ -44,14 +44,14 @@ impl GroupState {
         let lasted =
             resource.failure_time.estimate().map(|at| Span::millis(now.since(at).as_millis()));
         let (group, resource) = (self.id.clone(), id.clone());
-        duties.event(Event {
+        outputs.event(Event {
             lasted,
             ..EventData::ResourceFailed { group, resource, reason }.into()
         });
     }
 
     /// Decides how to handle a failed resource of a group that is wanted here.
-    pub(super) fn judge(&mut self, now: Time, i: usize, duties: &mut Outputs) {
+    pub(super) fn judge(&mut self, now: Time, i: usize, outputs: &mut Outputs) {
         if self.is_untouched(&self.resources[i]) {
             // Nothing has failed here yet. A stop is harmless where nothing runs, and settles the
             // state that `status` left unknown.
@@ -88,7 +88,7 @@ impl GroupState {
                 let restart =
                     RestartCount { number: made, allowed: limit.count, window: limit.window };
                 let (group, resource) = (self.id.clone(), id);
-                duties.event(EventData::ResourceRestarting { group, resource, reason, restart });
+                outputs.event(EventData::ResourceRestarting { group, resource, reason, restart });
             }
             OnFail::Restart if limit.count > 0 => {
                 resource.verdict = FailureResponse::Recover;
@@ -96,18 +96,18 @@ impl GroupState {
                     "{reason}; {} restarts within {} are used up",
                     limit.count, limit.window
                 );
-                self.give_up(now, i, FailureKind::Run, text, duties);
+                self.give_up(now, i, FailureKind::Run, text, outputs);
             }
             OnFail::Restart | OnFail::Move => {
                 resource.verdict = FailureResponse::Recover;
-                self.give_up(now, i, FailureKind::Run, reason, duties);
+                self.give_up(now, i, FailureKind::Run, reason, outputs);
             }
             OnFail::Ignore => resource.verdict = FailureResponse::Ignore,
             OnFail::Block => {
                 resource.verdict = FailureResponse::Block;
                 // Put it in the record, so that `crm clear` has something to clear.
-                duties.failure(&self.id, &id, FailureKind::Block, &reason);
-                duties.event(EventData::GroupBlocked {
+                outputs.failure(&self.id, &id, FailureKind::Block, &reason);
+                outputs.event(EventData::GroupBlocked {
                     group: self.id.clone(),
                     resource: id,
                     reason,
@@ -131,20 +131,20 @@ impl GroupState {
         i: usize,
         kind: FailureKind,
         reason: String,
-        duties: &mut Outputs,
+        outputs: &mut Outputs,
     ) {
-        if self.gave_up.is_some() || self.withdraw(now, i, &reason, duties) {
+        if self.gave_up.is_some() || self.withdraw(now, i, &reason, outputs) {
             return;
         }
         let (group, resource) = (self.id.clone(), self.resources[i].spec.id.clone());
         if self.yield_to_edit(i) {
-            return duties.event(EventData::StartFailed { group, resource, reason });
+            return outputs.event(EventData::StartFailed { group, resource, reason });
         }
-        duties.failure(&group, &resource, kind, &reason);
+        outputs.failure(&group, &resource, kind, &reason);
         self.gave_up = Some(reason.clone());
         self.fatal_check =
             self.check_fault().filter(|it| it.resource == resource && it.health.is_failing());
-        duties.event(match kind {
+        outputs.event(match kind {
             FailureKind::Start => EventData::StartFailed { group, resource, reason },
             _ => EventData::GroupFailed { group, resource, reason },
         });
@@ -152,7 +152,7 @@ impl GroupState {
 
     /// Retries a group that was given up. A coordinator would move it within moments, but without
     /// one no other node will try.
-    pub(super) fn try_again(&mut self, now: Time, maintenance: bool, duties: &mut Outputs) {
+    pub(super) fn try_again(&mut self, now: Time, maintenance: bool, outputs: &mut Outputs) {
         if self.gave_up.is_none() || self.want != Want::Run || maintenance {
             self.retry.rests();
             if self.announced == GroupPhase::Running {
@@ -162,7 +162,7 @@ impl GroupState {
             let crashes = self.crashes;
             self.clear(now);
             self.crashes = crashes;
-            duties.event(EventData::RetryingHere {
+            outputs.event(EventData::RetryingHere {
                 group: self.id.clone(),
                 next_in: self.retry.pause(),
             });

@@ -45,7 +45,7 @@ impl GroupState {
             && self.want != Want::Stop
     }
 
-    pub(super) fn review_fallback(&mut self, now: Time, duties: &mut Outputs) {
+    pub(super) fn review_fallback(&mut self, now: Time, outputs: &mut Outputs) {
         let has_edit = self.edit.incoming().is_some();
         if self.want == Want::Stop || (self.goal() == Want::Stop && has_edit) {
             self.fallback.stage = Stage::Possible;
@@ -56,12 +56,12 @@ impl GroupState {
         }
 
         if self.awaits_fallback() && self.goal() == Want::Run && !self.maintenance && !has_edit {
-            self.fall_back(now, duties);
+            self.fall_back(now, outputs);
         }
     }
 
     /// Replaces the new resources with the earlier ones, once it is known that none of them runs.
-    fn fall_back(&mut self, now: Time, duties: &mut Outputs) {
+    fn fall_back(&mut self, now: Time, outputs: &mut Outputs) {
         let Some(earlier) = self.fallback.definition.clone() else { return };
         let from = earlier.keeps(self.definition());
         let is_unknown = self.resources[from..].iter().any(|it| it.phase == ResourcePhase::Unknown);
@@ -79,7 +79,7 @@ impl GroupState {
             |old: &Resource| new.iter().find(|it| it.is_same_thing(old)).unwrap_or(old).clone();
         let resources = Vec::from_iter(earlier.resources.iter().map(complete));
         self.edit.begin(from, self.resources.len(), &resources);
-        self.land(now, duties);
+        self.land(now, outputs);
 
         self.replace_from(from, &new);
         self.edit.decide(Clearance::Awaited);

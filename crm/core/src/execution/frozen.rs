@@ -30,12 +30,12 @@ pub(super) struct Frozen {
 
 impl GroupState {
     /// Called whenever a call or a probe of resource `ended` has returned.
-    pub(super) fn update_frozen(&mut self, now: Time, ended: usize, duties: &mut Outputs) {
+    pub(super) fn update_frozen(&mut self, now: Time, ended: usize, outputs: &mut Outputs) {
         // An external fault says more than the silence that it causes.
-        let is_hindered = self.hindered().is_some();
+        let has_external_fault = self.external_fault().is_some();
         let found = self.resources.iter().enumerate().find_map(|(i, it)| {
             let by_agent = it.frozen(now);
-            Some((i, by_agent.or_else(|| it.unanswered().filter(|_| !is_hindered))?))
+            Some((i, by_agent.or_else(|| it.unanswered().filter(|_| !has_external_fault))?))
         });
         let Some((i, (since, reason))) = found else {
             // After a failure or a stop, the outage goes on until the group runs again.
@@ -43,7 +43,7 @@ impl GroupState {
                 && self.phase() == GroupPhase::Running
             {
                 let (group, lasted) = (self.id.clone(), whole_millis(now.since(since)));
-                duties.event(EventData::GroupThawed { group, lasted });
+                outputs.event(EventData::GroupThawed { group, lasted });
             }
             return;
         };
@@ -64,7 +64,7 @@ impl GroupState {
             }
             let lasted = whole_millis(now.since(frozen.since));
             let (group, resource) = (self.id.clone(), resource.spec.id.clone());
-            duties.event(EventData::GroupFrozen { group, resource, reason, lasted });
+            outputs.event(EventData::GroupFrozen { group, resource, reason, lasted });
         }
     }
 
@@ -87,7 +87,7 @@ impl ResourceState {
 pub(super) fn freeze_followers(
     groups: &mut SortedMap<GroupId, GroupState>,
     now: Time,
-    duties: &mut Outputs,
+    outputs: &mut Outputs,
 ) {
     let frozen = groups.iter().filter_map(|(id, it)| Some((id.clone(), it.frozen.clone()?)));
     let outages = Vec::from_iter(frozen.filter(|(_, it)| it.reason.is_some()));
@@ -103,14 +103,14 @@ pub(super) fn freeze_followers(
 
         let lasted = |it: &Frozen| whole_millis(now.since(it.since));
         match (&state.frozen_by_primary, &cause, state.resources.first()) {
-            (None, Some(it), Some(first)) => duties.event(EventData::GroupFrozen {
+            (None, Some(it), Some(first)) => outputs.event(EventData::GroupFrozen {
                 group: state.id.clone(),
                 resource: first.spec.id.clone(),
                 reason: it.reason.clone().unwrap_or_default(),
                 lasted: lasted(it),
             }),
             (Some(it), None, _) if service.is_some() => {
-                duties
+                outputs
                     .event(EventData::GroupThawed { group: state.id.clone(), lasted: lasted(it) });
             }
             _ => {}

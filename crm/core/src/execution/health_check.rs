@@ -90,9 +90,9 @@ impl ResourceState {
 
     /// Discards the probes so far, and gives the server as long to come up as after a start. A
     /// series of quick restarts must not put the verdict off for ever, so only a wait `extends` that time.
-    pub(super) fn check_anew(&mut self, now: Time, extends: bool, duties: &mut Outputs) {
+    pub(super) fn check_anew(&mut self, now: Time, extends: bool, outputs: &mut Outputs) {
         if self.phase == ResourcePhase::Running && self.spec.check.is_some() {
-            self.check.stop(duties);
+            self.check.stop(outputs);
             self.check.grace_until.take_if(|_| extends);
             self.check.grace_until.get_or_insert(now + self.spec.timeouts.start);
         }
@@ -171,21 +171,21 @@ impl GroupState {
         stays
             && (!waits_for_other || resource.check.first_pass_by.is_some())
             && (maintenance || !goes_down)
-            && self.hindered().is_none()
+            && self.external_fault().is_none()
             && self.resources[..i].iter().all(ResourceState::is_up)
     }
 
     /// Starts and stops checks as the resources need them, and acts on their verdicts.
-    pub(super) fn update_checks(&mut self, now: Time, maintenance: bool, duties: &mut Outputs) {
+    pub(super) fn update_checks(&mut self, now: Time, maintenance: bool, outputs: &mut Outputs) {
         for i in 0..self.resources.len() {
             if self.resources[i].spec.check.is_some() || self.resources[i].check.is_in_use() {
-                self.run_check(now, i, maintenance, duties);
-                self.judge_check(now, i, maintenance, duties);
+                self.run_check(now, i, maintenance, outputs);
+                self.judge_check(now, i, maintenance, outputs);
             }
         }
     }
 
-    fn run_check(&mut self, now: Time, i: usize, maintenance: bool, duties: &mut Outputs) {
+    fn run_check(&mut self, now: Time, i: usize, maintenance: bool, outputs: &mut Outputs) {
         let is_checked = self.is_checked(i, maintenance);
         let resource = &mut self.resources[i];
         if resource.phase != ResourcePhase::Running || resource.spec.check.is_none() {
@@ -195,22 +195,22 @@ impl GroupState {
         if wanted.as_ref() == resource.check.running.as_ref().map(|(_, check)| check) {
             return;
         }
-        resource.check.stop(duties);
+        resource.check.stop(outputs);
         let Some(check) = wanted else { return };
         let starting = resource.check.first_pass_by.is_some();
         if starting {
             // Time without a running check does not count against the start.
             resource.await_check(now);
         }
-        let run = duties.next_check();
+        let run = outputs.next_check();
         resource.check.running = Some((run, check.clone()));
         let (group, resource) = (self.id.clone(), resource.spec.id.clone());
         let subject = CheckSubject::Resource { group, resource };
         let order = CheckOrder { run, subject, check, starting };
-        duties.outputs.push_back(ExecuteOutput::StartCheck(Box::new(order)));
+        outputs.queue.push_back(ExecuteOutput::StartCheck(Box::new(order)));
     }
 
-    fn judge_check(&mut self, now: Time, i: usize, maintenance: bool, duties: &mut Outputs) {
+    fn judge_check(&mut self, now: Time, i: usize, maintenance: bool, outputs: &mut Outputs) {
         let may_act = self.goal() == Want::Run && !maintenance;
         let may_be_busy = self.resources[..=i].iter().any(ResourceState::may_be_busy);
         let may_release = self.may_release_addresses(i);
@@ -245,9 +245,9 @@ impl GroupState {
             resource.check.tolerated = Some((now, self.alternative));
         } else if was_starting && moves && may_act {
             resource.verdict = FailureResponse::Recover;
-            return self.give_up(now, i, FailureKind::Start, reason, duties);
+            return self.give_up(now, i, FailureKind::Start, reason, outputs);
         }
-        duties.event(EventData::ResourceFailed { group: self.id.clone(), resource: id, reason });
+        outputs.event(EventData::ResourceFailed { group: self.id.clone(), resource: id, reason });
     }
 
     /// A server that still answers with an error after a restart or a move may serve all but its health
@@ -267,7 +267,7 @@ impl GroupState {
         now: Time,
         run: CheckRun,
         last: LastProbe,
-        duties: &mut Outputs,
+        outputs: &mut Outputs,
     ) {
         let is_it = |it: &ResourceState| it.check.running.as_ref().is_some_and(|it| it.0 == run);
         let Some(i) = self.resources.iter().position(is_it) else { return };
@@ -278,7 +278,7 @@ impl GroupState {
         check.wavering = last != LastProbe::Settled;
         check.silent_since = was_silent.or(began).filter(|_| last == LastProbe::TimedOut);
         if was_silent != check.silent_since {
-            self.update_frozen(now, i, duties);
+            self.update_frozen(now, i, outputs);
         }
     }
 
@@ -288,7 +288,7 @@ impl GroupState {
         now: Time,
         run: CheckRun,
         health: &Health,
-        duties: &mut Outputs,
+        outputs: &mut Outputs,
     ) {
         for resource in &mut self.resources {
             let Some((_, check)) = resource.check.running.as_ref().filter(|it| it.0 == run) else {
@@ -299,10 +299,10 @@ impl GroupState {
             };
             match (&resource.check.health, health) {
                 (_, Health::Unknown { reason }) => {
-                    duties.event(EventData::CheckUnknown { check: name(), reason: cut(reason) });
+                    outputs.event(EventData::CheckUnknown { check: name(), reason: cut(reason) });
                 }
                 (Health::Unknown { .. }, Health::Passing) => {
-                    duties.event(EventData::CheckPassed { check: name() });
+                    outputs.event(EventData::CheckPassed { check: name() });
                 }
                 _ => {}
             }
@@ -345,11 +345,11 @@ impl HealthCheck {
         self.running.is_some() || self.first_pass_by.is_some()
     }
 
-    pub(super) fn stop(&mut self, duties: &mut Outputs) {
+    pub(super) fn stop(&mut self, outputs: &mut Outputs) {
         (self.health, self.wavering, self.silent_since) = (Health::Pending, false, None);
         (self.has_failed_it, self.tolerated) = (false, None);
         if let Some((run, _)) = self.running.take() {
-            duties.outputs.push_back(ExecuteOutput::StopCheck { run });
+            outputs.queue.push_back(ExecuteOutput::StopCheck { run });
         }
     }
 }

@@ -106,7 +106,7 @@ fn raise(group: &GroupState, change: Change) -> Option<Step> {
 fn start(group: &GroupState, i: usize) -> Option<Step> {
     // I2: an earlier resource whose last check was unclear is checked again first.
     let doubted = |r: &ResourceState| r.is_doubted() || r.is_changing();
-    if group.resources[i].hindered().is_some() || group.resources[..i].iter().any(doubted) {
+    if group.resources[i].external_fault().is_some() || group.resources[..i].iter().any(doubted) {
         None
     } else if group.busy(i).is_none() {
         Some(Step::Start(i))

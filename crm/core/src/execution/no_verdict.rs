@@ -22,7 +22,7 @@ impl GroupState {
         now: Time,
         i: usize,
         result: &OpResult,
-        duties: &mut Outputs,
+        outputs: &mut Outputs,
     ) -> bool {
         let goal = self.goal();
         let resource = &mut self.resources[i];
@@ -40,7 +40,7 @@ impl GroupState {
         if is_busy || was_restarted || has_waited {
             // Probes that failed during the other program's work do not count, nor do those of the
             // resources that depend on this one.
-            self.resources[i..].iter_mut().for_each(|it| it.check_anew(now, has_waited, duties));
+            self.resources[i..].iter_mut().for_each(|it| it.check_anew(now, has_waited, outputs));
         }
         let resource = &mut self.resources[i];
 
@@ -55,7 +55,7 @@ impl GroupState {
                 resource.set(ResourcePhase::Failed, Some(reason.clone()));
                 resource.verdict = FailureResponse::Recover;
                 let (group, resource, agent) = self.event_subject(i);
-                duties.event(EventData::TakenAway { group, resource, agent, reason });
+                outputs.event(EventData::TakenAway { group, resource, agent, reason });
                 return true;
             }
             _ => return false,
@@ -76,7 +76,7 @@ impl GroupState {
         let may_create = |earlier: &ResourceState| earlier.spec.may_create_interface(name);
         let resource = &self.resources[i];
         let is_untried = matches!(resource.phase, ResourcePhase::Stopped | ResourcePhase::Unknown)
-            && (resource.hindered().is_none() || self.goal() == Want::Stop);
+            && (resource.external_fault().is_none() || self.goal() == Want::Stop);
         (is_untried && self.resources[..i].iter().any(may_create)).then(|| {
             let mut result = result.clone();
             result.attributes.remove(ELIGIBLE);

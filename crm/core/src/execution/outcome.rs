@@ -33,14 +33,14 @@ impl GroupState {
         i: usize,
         open: Open,
         result: &OpResult,
-        duties: &mut Outputs,
+        outputs: &mut Outputs,
     ) {
         self.excuse_silence(now);
         if open.validates {
             if open.hinted {
                 self.resources[i].check_soon(now);
             }
-            return self.validation_ended(now, (i, &open), result, duties);
+            return self.validation_ended(now, (i, &open), result, outputs);
         }
         let is_status = open.action == Action::Status && !open.cancelled;
         let is_good =
@@ -48,20 +48,20 @@ impl GroupState {
         if is_status && !is_good(result) {
             self.resources[i].failure_time.check_failed(open.since);
         }
-        if is_status && self.excuse_status(now, i, result, duties) {
+        if is_status && self.excuse_status(now, i, result, outputs) {
             return;
         }
         let excused = self.excuse_interface(i, result);
         let result = excused.as_ref().unwrap_or(result);
 
         match open.action {
-            _ if open.repeats => self.repeat_ended(now, i, &open, result, duties),
-            Action::Start | Action::Promote => self.start_ended(now, i, &open, result, duties),
-            Action::Stop | Action::Demote => self.stop_ended(now, i, result, duties),
-            Action::Status | Action::Sync => self.status_ended(now, i, &open, result, duties),
+            _ if open.repeats => self.repeat_ended(now, i, &open, result, outputs),
+            Action::Start | Action::Promote => self.start_ended(now, i, &open, result, outputs),
+            Action::Stop | Action::Demote => self.stop_ended(now, i, result, outputs),
+            Action::Status | Action::Sync => self.status_ended(now, i, &open, result, outputs),
         }
         let was_frozen = self.frozen.is_some();
-        self.update_frozen(now, i, duties);
+        self.update_frozen(now, i, outputs);
 
         let resource = &mut self.resources[i];
         // The time of a check that has waited for the end of an outage belongs to that outage.
@@ -89,7 +89,7 @@ impl GroupState {
         i: usize,
         open: &Open,
         result: &OpResult,
-        duties: &mut Outputs,
+        outputs: &mut Outputs,
     ) {
         let resource = &mut self.resources[i];
         resource.take_attributes(result);
@@ -112,7 +112,7 @@ impl GroupState {
                 && is_ineligible(result) =>
             {
                 resource.set(ResourcePhase::Running, None);
-                self.found_cause(now, i, result, duties);
+                self.found_cause(now, i, result, outputs);
                 return;
             }
             // The unit's timeout was raised since the last status check, and its job goes on.
@@ -143,20 +143,20 @@ impl GroupState {
                 self.resources[i].phase = ResourcePhase::Failed;
                 self.resources[i].verdict = FailureResponse::Ignore;
                 let (group, resource, _) = self.event_subject(i);
-                duties.event(EventData::ResourceFailed { group, resource, reason });
+                outputs.event(EventData::ResourceFailed { group, resource, reason });
             }
-            Some(_) if self.withdraw(now, i, &reason, duties) => {}
-            Some(why) => self.hinder(now, i, why, false, duties),
-            None => self.give_up(now, i, FailureKind::Start, reason, duties),
+            Some(_) if self.withdraw(now, i, &reason, outputs) => {}
+            Some(why) => self.begin_external_fault(now, i, why, false, outputs),
+            None => self.give_up(now, i, FailureKind::Start, reason, outputs),
         }
     }
 
-    fn stop_ended(&mut self, now: Time, i: usize, result: &OpResult, duties: &mut Outputs) {
+    fn stop_ended(&mut self, now: Time, i: usize, result: &OpResult, outputs: &mut Outputs) {
         let resource = &mut self.resources[i];
         resource.take_attributes(result);
         let id = resource.spec.id.clone();
         if matches!(result.outcome, OpOutcome::Done | OpOutcome::NotRunning) {
-            self.stopped(now, i, duties);
+            self.stopped(now, i, outputs);
             return;
         }
         let reason = describe(resource, Action::Stop, result);
@@ -179,22 +179,22 @@ impl GroupState {
         resource.set(ResourcePhase::StopFailed, Some(reason.clone()));
         resource.repeats_stop = result.attributes.contains_key(SHORTAGE);
         resource.next_check = now + resource.interval();
-        duties.failure(&self.id, &id, FailureKind::Stop, &reason);
-        duties.event(EventData::StopFailed { group: self.id.clone(), resource: id, reason });
+        outputs.failure(&self.id, &id, FailureKind::Stop, &reason);
+        outputs.event(EventData::StopFailed { group: self.id.clone(), resource: id, reason });
     }
 
     /// A resource is proved stopped.
-    fn stopped(&mut self, now: Time, i: usize, duties: &mut Outputs) {
+    fn stopped(&mut self, now: Time, i: usize, outputs: &mut Outputs) {
         let group = &self.id;
         let resource = &mut self.resources[i];
         // Keep the reason why the group was given up or is waiting.
-        let stays = self.gave_up.is_some() || resource.hindered().is_some();
+        let stays = self.gave_up.is_some() || resource.external_fault().is_some();
         let reason = resource.reason.take().filter(|_| stays);
         resource.set(ResourcePhase::Stopped, reason);
         if resource.spec.observe_everywhere {
             resource.next_check = now;
         } else {
-            duties.unwatch(group, &resource.spec.id);
+            outputs.unwatch(group, &resource.spec.id);
         }
     }
 
@@ -204,7 +204,7 @@ impl GroupState {
         i: usize,
         open: &Open,
         result: &OpResult,
-        duties: &mut Outputs,
+        outputs: &mut Outputs,
     ) {
         let goal = self.goal();
         let untouched = self.is_untouched(&self.resources[i]);
@@ -228,7 +228,8 @@ impl GroupState {
         let unseen = before == ResourcePhase::Unknown && !resource.touched;
         let lacks = unseen && lacks_something(&resource.spec, Action::Status, result.outcome);
         let answer = answer(result.outcome, lacks);
-        if self.waits_for_answer(now, i, open, result) || self.found_cause(now, i, result, duties) {
+        if self.waits_for_answer(now, i, open, result) || self.found_cause(now, i, result, outputs)
+        {
             return;
         }
         let resource = &mut self.resources[i];
@@ -245,7 +246,7 @@ impl GroupState {
             (Answer::Running, ResourcePhase::Stopped) => {
                 resource.set(ResourcePhase::Running, None);
                 let (group, resource, agent) = self.event_subject(i);
-                duties.event(EventData::FoundRunning { group, resource, agent });
+                outputs.event(EventData::FoundRunning { group, resource, agent });
             }
             (Answer::Running, ResourcePhase::Failed)
                 if resource.verdict != FailureResponse::Recover
@@ -253,21 +254,21 @@ impl GroupState {
             {
                 resource.set(ResourcePhase::Running, None);
                 let (group, resource, agent) = self.event_subject(i);
-                duties.event(EventData::ResourceRecovered { group, resource, agent });
+                outputs.event(EventData::ResourceRecovered { group, resource, agent });
             }
             (Answer::NotRunning, ResourcePhase::Unknown) => {
                 resource.set(ResourcePhase::Stopped, None);
             }
             (Answer::NotRunning, ResourcePhase::StopFailed) => {
-                self.stopped(now, i, duties);
+                self.stopped(now, i, outputs);
                 let (group, resource, agent) = self.event_subject(i);
-                duties.event(EventData::FoundStopped { group, resource, agent });
+                outputs.event(EventData::FoundStopped { group, resource, agent });
             }
             (Answer::NotRunning | Answer::Missing, ResourcePhase::Running) => {
-                self.fail(now, i, result, duties);
+                self.fail(now, i, result, outputs);
             }
             (Answer::NotRunning, ResourcePhase::Failed) if resource.is_tolerated() => {
-                self.fail(now, i, result, duties);
+                self.fail(now, i, result, outputs);
             }
             (_, ResourcePhase::StopFailed)
                 if resource.repeats_stop && !result.attributes.contains_key(SHORTAGE) =>
@@ -283,7 +284,7 @@ impl GroupState {
             {
                 resource.set(ResourcePhase::Stopped, Some(reason));
                 let (group, resource, agent) = self.event_subject(i);
-                duties.event(EventData::StatusUnclear { group, resource, agent });
+                outputs.event(EventData::StatusUnclear { group, resource, agent });
             }
             (Answer::Unclear | Answer::Missing, ResourcePhase::Unknown) => {
                 resource.doubts = resource.doubts.saturating_add(1);
@@ -298,7 +299,7 @@ impl GroupState {
                 resource.reason = Some(reason);
                 resource.next_check = now;
             }
-            (Answer::Unclear, ResourcePhase::Running) => self.fail(now, i, result, duties),
+            (Answer::Unclear, ResourcePhase::Running) => self.fail(now, i, result, outputs),
             _ => {}
         }
         let resource = &mut self.resources[i];
@@ -307,7 +308,7 @@ impl GroupState {
             resource.false_alarms = 0;
         }
         if answer == Answer::Running && resource.phase == ResourcePhase::Running {
-            self.note_repair(i, result, duties);
+            self.note_repair(i, result, outputs);
         }
     }
 

@@ -12,14 +12,14 @@ const FAILURES_MAX: usize = 64;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Outputs {
-    pub(super) outputs: VecDeque<ExecuteOutput>,
+    pub(super) queue: VecDeque<ExecuteOutput>,
     ops: u64,
     checks: u64,
     pub(super) failures: Vec<FailureReport>,
     failures_made: u64,
 }
 
-crate::types::hashing::hash_by!(Outputs: failures; without outputs ops checks failures_made);
+crate::types::hashing::hash_by!(Outputs: failures; without queue ops checks failures_made);
 
 impl Outputs {
     pub(super) fn next_op(&mut self) -> OpId {
@@ -33,12 +33,12 @@ impl Outputs {
     }
 
     pub(super) fn event(&mut self, event: impl Into<Event>) {
-        self.outputs.push_back(ExecuteOutput::Event(event.into()));
+        self.queue.push_back(ExecuteOutput::Event(event.into()));
     }
 
     pub(super) fn unwatch(&mut self, group: &GroupId, resource: &ResourceId) {
         let (group, resource) = (group.clone(), resource.clone());
-        self.outputs.push_back(ExecuteOutput::Unwatch { group, resource });
+        self.queue.push_back(ExecuteOutput::Unwatch { group, resource });
     }
 
     pub(super) fn failure(

@@ -52,7 +52,7 @@ impl GroupState {
         };
         !self.resources.iter().any(has_failed)
             && self.gave_up.is_none()
-            && self.hindered().is_none()
+            && self.external_fault().is_none()
             && self.frozen_reason().is_none()
     }
 
@@ -95,7 +95,7 @@ impl GroupState {
         &mut self,
         now: Time,
         rules: &EditRules,
-        duties: &mut Outputs,
+        outputs: &mut Outputs,
     ) {
         self.planned.is_orderly = self.is_sound() && (self.planned.is_orderly || self.is_serving());
         let Some(cluster) = rules.cluster.as_ref().filter(|_| rules.asks_agents) else { return };
@@ -114,7 +114,7 @@ impl GroupState {
                 MoveStep::Drain => stage == Some(MoveStage::Stopping) && !stays,
             };
             if !goes_on && !std::mem::replace(&mut open.is_cancelled, true) {
-                duties.outputs.push_back(ExecuteOutput::Cancel { op: open.op });
+                outputs.queue.push_back(ExecuteOutput::Cancel { op: open.op });
             }
             return;
         }
@@ -132,7 +132,7 @@ impl GroupState {
         let prepared = running.filter(|it| cluster.planned.prepares(&self.id, &it.spec));
         let calls = Vec::from_iter(prepared.map(|it| (self.id.clone(), it.spec.clone())));
         if self.goal() != Want::Stop && !calls.is_empty() {
-            self.begin_step(now, cluster, step, calls, duties);
+            self.begin_step(now, cluster, step, calls, outputs);
         }
     }
 
@@ -142,7 +142,7 @@ impl GroupState {
         now: Time,
         step: Step,
         rules: &EditRules,
-        duties: &mut Outputs,
+        outputs: &mut Outputs,
     ) -> bool {
         if !matches!(step, Step::Stop(i) | Step::Cancel(i) if !self.resources[i].spec.is_hook()) {
             return false;
@@ -161,7 +161,7 @@ impl GroupState {
                 cluster,
                 MoveStep::Drain,
                 servers_behind(cluster, &self.id),
-                duties,
+                outputs,
             );
         }
         self.planned.is_draining()
@@ -173,14 +173,14 @@ impl GroupState {
         cluster: &Cluster,
         step: MoveStep,
         calls: Vec<(GroupId, Arc<Resource>)>,
-        duties: &mut Outputs,
+        outputs: &mut Outputs,
     ) {
         let drain = cluster.planned.drains.get(&self.id).filter(|_| step == MoveStep::Drain);
         let limit = drain.map_or(cluster.planned.prepare_timeout(&self.id), |it| it.limit);
         let addresses = Vec::from_iter(
             self.resources.iter().flat_map(|it| it.spec.claimed(ClaimKind::Address)),
         );
-        let op = duties.next_op();
+        let op = outputs.next_op();
         let operation = |action, (group, spec): (GroupId, Arc<Resource>)| {
             let roles = cluster
                 .managed_by(&group)
@@ -204,7 +204,7 @@ impl GroupState {
         let hook = drain
             .and_then(|it| Some(operation(Action::Start, (self.id.clone(), it.hook.clone()?))));
         let order = MoveOrder { op, group: self.id.clone(), step, limit, calls, hook, addresses };
-        duties.outputs.push_back(ExecuteOutput::MoveStep(Box::new(order)));
+        outputs.queue.push_back(ExecuteOutput::MoveStep(Box::new(order)));
         self.planned.open = Some(OpenStep { op, step, since: now, is_cancelled: false });
     }
 
@@ -213,7 +213,7 @@ impl GroupState {
         now: Time,
         op: OpId,
         result: &OpResult,
-        duties: &mut Outputs,
+        outputs: &mut Outputs,
     ) {
         let Some(open) = self.planned.open.take_if(|it| it.op == op).filter(|it| !it.is_cancelled)
         else {
@@ -222,15 +222,15 @@ impl GroupState {
         let (group, took) = (self.id.clone(), Span::millis(now.since(open.since).as_millis()));
         if result.outcome != OpOutcome::Done {
             let reason = cut(result.reason.as_deref().unwrap_or_default());
-            duties.event(EventData::MoveStepFailed { group: group.clone(), reason });
+            outputs.event(EventData::MoveStepFailed { group: group.clone(), reason });
         } else if open.step == MoveStep::Prepare {
-            duties.event(EventData::Prepared { group: group.clone(), took });
+            outputs.event(EventData::Prepared { group: group.clone(), took });
         }
         if let Some(connections_cut) =
             result.attributes.get(CONNECTIONS_LEFT).and_then(|it| it.parse().ok())
         {
             self.planned.connections_cut = Some(connections_cut);
-            duties.event(EventData::Drained { group, took, connections_cut });
+            outputs.event(EventData::Drained { group, took, connections_cut });
         }
     }
 }

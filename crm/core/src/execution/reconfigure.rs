@@ -20,11 +20,11 @@ use std::sync::Arc;
 
 impl GroupState {
     /// Takes a new definition, now as far as possible, the rest when it may (see [`Self::land`]).
-    pub(super) fn define(&mut self, now: Time, group: &Group, duties: &mut Outputs) {
+    pub(super) fn define(&mut self, now: Time, group: &Group, outputs: &mut Outputs) {
         let is_changed = !self.definition().eq(&group.resources);
         if is_changed {
             // Failures end with the definition that had them.
-            duties.failures.retain(|it| it.group != self.id || !it.kind.ends_with_definition());
+            outputs.failures.retain(|it| it.group != self.id || !it.kind.ends_with_definition());
             (self.gave_up, self.retry) = (None, Backoff::default());
             self.restarted.clear();
             self.crashes = 0;
@@ -95,11 +95,11 @@ impl GroupState {
     }
 
     /// Continues under the name of `new`, which has the resources of the newest definition.
-    pub(super) fn rename(&mut self, now: Time, new: &Group, duties: &mut Outputs) {
+    pub(super) fn rename(&mut self, now: Time, new: &Group, outputs: &mut Outputs) {
         let old = std::mem::replace(&mut self.id, new.id.clone());
         for resource in &mut self.resources {
             // The next status check sets the watches up again.
-            duties.unwatch(&old, &resource.spec.id);
+            outputs.unwatch(&old, &resource.spec.id);
             resource.next_check = now;
         }
         let kept = self.edit.incoming().map_or(usize::MAX, |it| it.from);
@@ -107,19 +107,19 @@ impl GroupState {
             resource.spec = Arc::new(spec.clone());
         }
 
-        for failure in duties.failures.iter_mut().filter(|failure| failure.group == old) {
+        for failure in outputs.failures.iter_mut().filter(|failure| failure.group == old) {
             failure.group = new.id.clone();
         }
         if self.announced == GroupPhase::Running {
-            duties.event(EventData::GroupAdopted { group: new.id.clone() });
+            outputs.event(EventData::GroupAdopted { group: new.id.clone() });
         }
     }
 
     /// Installs the new definition, once everything that had to stop has stopped.
-    pub(super) fn land(&mut self, now: Time, duties: &mut Outputs) {
+    pub(super) fn land(&mut self, now: Time, outputs: &mut Outputs) {
         self.restarts.finish();
         if self.edit.clearance() == Some(Clearance::Withdrawing) {
-            return self.end_withdrawal(duties);
+            return self.end_withdrawal(outputs);
         }
 
         let Some(incoming) = self.edit.install() else { return };
@@ -139,9 +139,9 @@ impl GroupState {
             return;
         }
         for gone in &old {
-            duties.unwatch(&self.id, &gone.spec.id);
+            outputs.unwatch(&self.id, &gone.spec.id);
         }
-        self.doubt(now, incoming.from, &old, duties);
+        self.doubt(now, incoming.from, &old, outputs);
     }
 
     /// I2: a stopped resource may be the same thing as a kept one, under another definition or
@@ -149,12 +149,12 @@ impl GroupState {
     /// kept resource before it starts anything on it. Finding it stopped is no failure if the
     /// definitions show that it was stopped this way. A `status` call that is already open does not
     /// count.
-    fn doubt(&mut self, now: Time, kept: usize, gone: &[ResourceState], duties: &mut Outputs) {
+    fn doubt(&mut self, now: Time, kept: usize, gone: &[ResourceState], outputs: &mut Outputs) {
         for resource in self.resources.iter_mut().take(kept) {
             if let Some(open) = resource.open.as_mut().filter(|open| open.action == Action::Status)
                 && !std::mem::replace(&mut open.cancelled, true)
             {
-                duties.outputs.push_back(ExecuteOutput::Cancel { op: open.op });
+                outputs.queue.push_back(ExecuteOutput::Cancel { op: open.op });
             }
             let own = &resource.spec;
             let stopped_with_it =

@@ -22,7 +22,7 @@ const RETURNED: &str = "returned";
 /// The first resource that is due, once everything before it works.
 pub(super) fn next(group: &GroupState) -> Option<Step> {
     let resources = &group.resources;
-    let works = |r: &ResourceState| r.is_up() && r.hindered().is_none() && !r.is_doubted();
+    let works = |r: &ResourceState| r.is_up() && r.external_fault().is_none() && !r.is_doubted();
     let i = resources.iter().position(|resource| resource.repeat_due)?;
     let ready = resources[..=i].iter().all(|r| works(r) && !r.is_changing())
         && resources[i].phase == ResourcePhase::Running
@@ -48,13 +48,13 @@ impl GroupState {
     }
 
     /// After a `status` that found the resource running.
-    pub(super) fn note_repair(&mut self, i: usize, result: &OpResult, duties: &mut Outputs) {
+    pub(super) fn note_repair(&mut self, i: usize, result: &OpResult, outputs: &mut Outputs) {
         let resource = &mut self.resources[i];
         let Some(why) = result.attributes.get(REPAIR) else { return };
         if resource.spec.is_like_an_address() && !std::mem::replace(&mut resource.repeat_due, true)
         {
             let (group, resource, agent) = self.event_subject(i);
-            duties.event(EventData::Repairing { group, resource, agent, reason: cut(why) });
+            outputs.event(EventData::Repairing { group, resource, agent, reason: cut(why) });
         }
     }
 
@@ -64,7 +64,7 @@ impl GroupState {
         i: usize,
         open: &Open,
         result: &OpResult,
-        duties: &mut Outputs,
+        outputs: &mut Outputs,
     ) {
         let resource = &mut self.resources[i];
         if result.outcome == OpOutcome::Done {
@@ -79,7 +79,7 @@ impl GroupState {
         if !open.cancelled {
             let reason = describe(resource, Action::Start, result);
             let (group, resource) = (self.id.clone(), resource.spec.id.clone());
-            duties.event(EventData::RepairFailed { group, resource, reason });
+            outputs.event(EventData::RepairFailed { group, resource, reason });
         }
     }
 }

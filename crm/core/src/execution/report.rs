@@ -28,7 +28,7 @@ impl GroupState {
             return GroupPhase::Running;
         }
         // It waits here for an external fault to end.
-        let waits = goal == Want::Run && self.hindered().is_some();
+        let waits = goal == Want::Run && self.external_fault().is_some();
         if self.resources.iter().all(|resource| self.is_down(resource)) {
             if self.is_rechecking() {
                 return GroupPhase::Unknown;
@@ -45,7 +45,7 @@ impl GroupState {
         if unknown && !changing && !(self.looked && goal == Want::Run) {
             return GroupPhase::Unknown;
         }
-        let up = self.resources.iter().all(ResourceState::is_up) && self.hindered().is_none();
+        let up = self.resources.iter().all(ResourceState::is_up) && self.external_fault().is_none();
         let stopping = self.resources.iter().any(|r| r.phase == ResourcePhase::Stopping);
         let restarts = self.floor().is_some() && !self.maintenance;
         match goal {
@@ -170,7 +170,7 @@ impl GroupState {
     /// answer. The least favourable answer counts. For a resource with data, a missing answer
     /// counts too.
     pub(super) fn eligibility(&self) -> Option<Eligibility> {
-        if let Some(why) = self.hindered() {
+        if let Some(why) = self.external_fault() {
             return Some(Eligibility { eligible: Some(false), reason: why.to_owned() });
         }
         let observed = self.resources.iter().filter(|r| r.spec.observe_everywhere);

@@ -24,7 +24,7 @@ impl GroupState {
             if is_excused || resource.is_frozen() {
                 resource.silence_counts_from = now;
             }
-            is_excused |= resource.is_stalled() || resource.hindered().is_some();
+            is_excused |= resource.is_stalled() || resource.external_fault().is_some();
         }
     }
 
@@ -45,7 +45,7 @@ impl GroupState {
         let may_wait = may_run
             && self.goal() != Want::Stop
             && resource.spec.on_fail != OnFail::Ignore
-            && resource.hindered().is_none();
+            && resource.external_fault().is_none();
 
         let resource = &mut self.resources[i];
         let began = resource.observed_since.take().map_or(open.since, |it| it.min(open.since));

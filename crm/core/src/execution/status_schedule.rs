@@ -48,7 +48,7 @@ impl GroupState {
             // not checked again.
             ResourcePhase::Stopped => {
                 (resource.spec.observe_everywhere
-                    || resource.hindered().is_some()
+                    || resource.external_fault().is_some()
                     || (resource.recheck && self.is_rechecking()))
                     && !(self.retiring && self.all_stopped_from(0))
                     && !self.is_about_to_restart(i)
@@ -112,7 +112,7 @@ impl ResourceState {
 
     /// After a clean stop no decision waits for the check, unless the resource has replicated data.
     pub(super) fn delay_check_if_stopped(&mut self, now: Time) {
-        let is_clean = self.phase == ResourcePhase::Stopped && self.hindered().is_none();
+        let is_clean = self.phase == ResourcePhase::Stopped && self.external_fault().is_none();
         if is_clean && self.spec.observe_everywhere && !self.spec.has_copies() {
             self.next_check = self.next_check.max(now + STOP_SETTLES);
         }

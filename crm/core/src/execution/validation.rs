@@ -172,7 +172,7 @@ impl GroupState {
     }
 
     /// Makes the checks that are due, in the place of a status check of one resource.
-    pub(super) fn begin_validation(&mut self, now: Time, rules: &EditRules, duties: &mut Outputs) {
+    pub(super) fn begin_validation(&mut self, now: Time, rules: &EditRules, outputs: &mut Outputs) {
         // A result must be fresh when the restart begins. A service's standby has no goal here.
         let may_restart = self.goal() == Want::Run || self.restarts.of_service().is_some();
         let Validation { planned: Some((_, tested)), is_due: true, call: None, .. } =
@@ -188,7 +188,7 @@ impl GroupState {
         let place =
             self.resources.iter().position(is_tested).or(self.resources.len().checked_sub(1));
         if let Some(i) = place.filter(|i| self.busy(*i).is_none()) {
-            self.call(now, i, Action::Status, self.validation_orders(tested, rules), duties);
+            self.call(now, i, Action::Status, self.validation_orders(tested, rules), outputs);
             self.validation.call = self.resources[i].open.as_ref().map(|open| open.op);
         }
     }
@@ -216,7 +216,7 @@ impl GroupState {
         now: Time,
         (i, open): (usize, &Open),
         result: &OpResult,
-        duties: &mut Outputs,
+        outputs: &mut Outputs,
     ) {
         let validation = &mut self.validation;
         let is_cancelled = open.cancelled || result.outcome == OpOutcome::Cancelled;
@@ -236,7 +236,7 @@ impl GroupState {
             validation.repeat_at = Some(now + REPEAT_AFTER);
         }
         if validation.refusal.replace(reason.clone()).is_none() {
-            duties.event(EventData::RestartRefused { group: self.id.clone(), resource, reason });
+            outputs.event(EventData::RestartRefused { group: self.id.clone(), resource, reason });
         }
     }
 }

@@ -37,7 +37,7 @@ impl GroupState {
         now: Time,
         i: usize,
         reason: &str,
-        duties: &mut Outputs,
+        outputs: &mut Outputs,
     ) -> bool {
         let Some(until) = self.resources[i].new_until.filter(|until| now < *until) else {
             return false;
@@ -61,7 +61,7 @@ impl GroupState {
         self.restarted.clear();
 
         let (group, resource, _) = self.event_subject(i);
-        duties.event(EventData::EditWithdrawn { group, resource, reason: reason.to_owned() });
+        outputs.event(EventData::EditWithdrawn { group, resource, reason: reason.to_owned() });
         true
     }
 
@@ -73,9 +73,9 @@ impl GroupState {
     }
 
     /// The new resources have stopped.
-    pub(super) fn end_withdrawal(&mut self, duties: &mut Outputs) {
+    pub(super) fn end_withdrawal(&mut self, outputs: &mut Outputs) {
         for new in self.resources.extract_if(.., |it| it.new_until.is_some()) {
-            duties.unwatch(&self.id, &new.spec.id);
+            outputs.unwatch(&self.id, &new.spec.id);
         }
         self.edit.decide(Clearance::Withdrawn);
     }

@@ -34,7 +34,7 @@ impl LocalGroups {
             return Some(&self.report);
         }
         let epoch = view.coordinating()?.epoch;
-        view.peers().get(node)?.report.as_ref().filter(|report| report.obeyed.epoch == epoch)
+        view.peers().get(node)?.report.as_ref().filter(|report| report.applied.epoch == epoch)
     }
 
     pub(crate) fn data_of<'a>(

@@ -38,17 +38,15 @@ pub(super) fn history(view: View<'_>, group: &Group) -> DataHistory {
 /// grant are as old as the grant, so nothing that needs it was given to another node since. A node
 /// that is reachable again, with the same or a later instance, no longer counts as dead.
 fn recorded_facts(view: View<'_>, group: &Group, record: &Record) -> DataFacts {
-    let is_banned = |node: &NodeId| record.is_stale(&group.id, node);
+    let is_stale = |node: &NodeId| record.is_stale(&group.id, node);
     let nodes = view.env.config.iter().flat_map(|cluster| &cluster.nodes).map(|node| &node.id);
     let mut others =
         nodes.filter(|node| **node != view.env.id).filter(|node| group.may_run_on(node)).peekable();
     let guard = record.guards.get(&group.id);
     let is_doubtful =
-        guard.is_some_and(|guard| guard.copy == GuardedCopy::Doubtful && is_banned(&guard.standby));
-    let freshest = !is_banned(&view.env.id)
-        && !is_doubtful
-        && others.peek().is_some()
-        && others.all(is_banned);
+        guard.is_some_and(|guard| guard.copy == GuardedCopy::Doubtful && is_stale(&guard.standby));
+    let freshest =
+        !is_stale(&view.env.id) && !is_doubtful && others.peek().is_some() && others.all(is_stale);
     let held = record
         .grants
         .get(&group.id)

@@ -70,7 +70,7 @@ impl LocalGroups {
 
         // The last report may date from an earlier time at which this node coordinated.
         let is_current = peer.report.as_ref().is_some_and(|report| {
-            report.obeyed.epoch == coordinator.epoch
+            report.applied.epoch == coordinator.epoch
                 || beat.is_some_and(|beat| beat.report <= report.number)
         });
 
@@ -97,7 +97,7 @@ impl LocalGroups {
     /// Whether the peer has yet to check for copies that were started during a maintenance.
     fn predates_recheck(&self, env: &Env, peer: &Peer, group: &GroupId) -> bool {
         let awaited = |(stamp, at): (Stamp, Time)| {
-            let is_older = peer.report.as_ref().is_some_and(|report| report.obeyed < stamp);
+            let is_older = peer.report.as_ref().is_some_and(|report| report.applied < stamp);
             is_older && env.now.since(at) < env.timing.initdead
         };
         self.executor.is_in_maintenance(group) || self.maintenance_ended.is_some_and(awaited)
@@ -175,7 +175,7 @@ impl LocalGroups {
         let copies = owned.filter_map(|group| {
             let copies = reachable.clone().filter_map(|node| {
                 // A node reports as soon as it has applied a record of the coordinator's epoch.
-                let has_reported = node.obeyed.is_some_and(|stamp| stamp.epoch == status.epoch);
+                let has_reported = node.applied.is_some_and(|stamp| stamp.epoch == status.epoch);
                 let awaited = (is_early && !has_reported).then_some(GroupPhase::Unknown);
                 let phase = group.elsewhere.get(&node.id).copied().or(awaited)?;
                 Some(OtherCopy { node: node.id.clone(), phase })

@@ -66,7 +66,7 @@ impl LocalGroups {
         let id = &group.id;
         let allows = |record: &Record| {
             record.owner(id) == Some(&view.env.id)
-                && !is_banned(view, group, record)
+                && !is_stale(view, group, record)
                 && !operator_forbids(view.env, id, record)
         };
 
@@ -95,8 +95,8 @@ fn held_since(env: &Env, group: &GroupId, record: &Record) -> Option<Stamp> {
     (grant.owner == env.id && grant.state == GrantState::Held).then_some(grant.since)
 }
 
-pub(super) fn is_banned(view: View<'_>, group: &Group, record: &Record) -> bool {
-    Rule::BanIsHeeded.holds()
+pub(super) fn is_stale(view: View<'_>, group: &Group, record: &Record) -> bool {
+    Rule::StaleMarkIsHeeded.holds()
         && (record.is_stale(&group.id, &view.env.id)
             || history(view, group) == DataHistory::RolledBack)
 }
@@ -118,6 +118,6 @@ pub(super) fn operator_forbids(env: &Env, group: &GroupId, record: &Record) -> b
 fn knows_of_newer_record(view: View<'_>) -> bool {
     view.peers().values().any(|peer| {
         let Some(beat) = &peer.heartbeat else { return false };
-        beat.obeyed > view.stamp() || (peer.alive && beat.stamp > view.stamp())
+        beat.applied > view.stamp() || (peer.alive && beat.stamp > view.stamp())
     })
 }

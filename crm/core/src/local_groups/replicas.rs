@@ -216,7 +216,7 @@ impl LocalGroups {
             now: view.env.now,
             own,
             ledger,
-            obeyed: view.applied().map(|_| record.stamp),
+            applied: view.applied().map(|_| record.stamp),
             granted,
             leaves,
             resumes: intents.stops(group)

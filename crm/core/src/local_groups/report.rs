@@ -24,7 +24,7 @@ impl LocalGroups {
         // that has just started. It is given nothing new, and its reports prove no stop.
         let applied = view.applied().filter(|_| view.unreadable_config().is_none());
         let report = Report {
-            obeyed: applied.map(|o| o.record.stamp).unwrap_or_default(),
+            applied: applied.map(|o| o.record.stamp).unwrap_or_default(),
             number: self.report.number,
             groups: match &view.env.config {
                 Some(cluster) => self.executor.reports_with_data(cluster, &view.env.id),

@@ -2,7 +2,7 @@
 
 use super::data_facts::data_facts;
 use super::orders::{Permission, group_want};
-use super::repair_without_quorum::is_banned;
+use super::repair_without_quorum::is_stale;
 use super::shutdown::shutdown_wants_stop;
 use super::ties::ties;
 use super::{Effect, LocalGroups};
@@ -60,7 +60,7 @@ impl LocalGroups {
         for group in &applied.cluster.groups {
             let want = group_want(record, group, &view.env.id, |grant| {
                 let cleared = may_start
-                    && !is_banned(view, group, record)
+                    && !is_stale(view, group, record)
                     && !self.waits_for_other_copy(&group.id);
                 if cleared {
                     self.established.entry(group.id.clone()).or_insert(grant.since);

@@ -116,7 +116,7 @@ impl Instances {
         other.duplicate |= proven && packet.refused;
 
         if let Message::Heartbeat(beat) = &packet.message {
-            let in_service = beat.obeyed != Stamp::default();
+            let in_service = beat.applied != Stamp::default();
             let (stamp, store, sent) = (beat.stamp, beat.store, beat.sent);
             other.heartbeat = Some(Description { in_service, stamp, store, sent });
         }

@@ -14,7 +14,7 @@ impl Membership {
 
     pub(crate) fn assume_report(&mut self, env: &Env, node: &NodeId, report: Report) {
         let peer = self.peers.entry(node.clone()).or_insert_with(|| Peer::new(env.started, 0));
-        peer.heartbeat.get_or_insert_default().obeyed = report.obeyed;
+        peer.heartbeat.get_or_insert_default().applied = report.applied;
         (peer.alive, peer.heard, peer.report) = (true, Some(env.now), Some(report));
         self.versions.entry(node.clone()).or_insert(MINOR_HIGHEST);
     }

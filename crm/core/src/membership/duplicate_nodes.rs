@@ -244,7 +244,7 @@ const NAME_IN_USE_SINCE: u8 = 4;
 
 /// Whether this node or another has sent a committed record to the admitted instance.
 fn is_in_service(peer: &Peer) -> bool {
-    let applied = peer.heartbeat.as_ref().is_some_and(|beat| beat.obeyed != Stamp::default());
+    let applied = peer.heartbeat.as_ref().is_some_and(|beat| beat.applied != Stamp::default());
     applied || (peer.authority_to.is_some() && peer.authority_to == peer.session.live())
 }
 

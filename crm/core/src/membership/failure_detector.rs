@@ -110,7 +110,7 @@ impl Membership {
         out: &mut Outbox<Effect>,
     ) -> HeartbeatNews {
         let (now, deadtime) = (env.now, env.timing.deadtime);
-        let settled = has_applied && heartbeat.obeyed != Default::default();
+        let settled = has_applied && heartbeat.applied != Default::default();
         let went_back = self.went_back(env, from);
         let Some(peer) = self.peers.get_mut(from) else { return HeartbeatNews::default() };
 
@@ -128,7 +128,7 @@ impl Membership {
         let newer = peer.heartbeat.as_ref().is_none_or(|last| last.sent <= heartbeat.sent);
         let changed = peer.heartbeat.as_ref().is_none_or(|last| {
             last.stamp != heartbeat.stamp
-                || last.obeyed != heartbeat.obeyed
+                || last.applied != heartbeat.applied
                 || last.epoch != heartbeat.epoch
                 || last.taken != heartbeat.taken
                 || last.receiving_you != heartbeat.receiving_you

@@ -163,7 +163,8 @@ impl Membership {
             Message::Heartbeat(beat) => Some(beat),
             _ => None,
         };
-        if self.is_contested(env, from) && beat.is_none_or(|beat| beat.obeyed == Default::default())
+        if self.is_contested(env, from)
+            && beat.is_none_or(|beat| beat.applied == Default::default())
         {
             self.refused.duplicate += 1;
             return false;

@@ -298,6 +298,6 @@ fn advice(excluded: &[Exclusion]) -> Vec<Reason> {
         _ => None,
     });
     let has_stale_copy =
-        excluded.iter().any(|found| matches!(found.obstacle, Obstacle::Banned { .. }));
+        excluded.iter().any(|found| matches!(found.obstacle, Obstacle::Stale { .. }));
     retried.into_iter().chain(has_stale_copy.then_some(Reason::OnlyStaleCopies)).collect()
 }

@@ -1,7 +1,7 @@
 //! The situation, indexed by position, so that each rule reads it cheaply.
 
 use super::index::{GroupIndex, NodeIndex, PerGroup, PerNode};
-use super::situation::{Hindered, NodeSituation, Situation, Target};
+use super::situation::{FaultDuration, NodeSituation, Situation, Target};
 use crate::data::packet::{Eligibility, GroupPhase};
 use crate::data::record::{Failures, GrantState};
 use crate::data::status::{NeedState, UnmetNeed};
@@ -38,12 +38,12 @@ pub(super) struct GroupFacts<'a> {
     /// Nodes of `prefer`, best first.
     pub(super) prefer: Vec<NodeIndex>,
     pub(super) failures: Option<&'a SortedMap<NodeId, Failures>>,
-    pub(super) bans: Option<&'a SortedMap<NodeId, String>>,
+    pub(super) stale_marks: Option<&'a SortedMap<NodeId, String>>,
     pub(super) eligible: Option<&'a SortedMap<NodeId, Eligibility>>,
     /// Nodes have copies of its data. A node that does not report a good copy counts as having
     /// none.
     pub(super) observed: bool,
-    pub(super) hindered: Option<Hindered>,
+    pub(super) external_fault: Option<FaultDuration>,
     pub(super) target: Option<&'a Target>,
     /// The groups that it names in `runs_with`.
     pub(super) bases: Vec<GroupIndex>,
@@ -297,10 +297,10 @@ impl<'a> Facts<'a> {
             phase,
             prefer: spec.prefer.iter().filter_map(|node| self.node(node)).collect(),
             failures: situation.failures.get(&spec.id).filter(|nodes| !nodes.is_empty()),
-            bans: situation.bans.get(&spec.id).filter(|nodes| !nodes.is_empty()),
+            stale_marks: situation.stale_marks.get(&spec.id).filter(|nodes| !nodes.is_empty()),
             eligible: situation.eligible.get(&spec.id),
             observed: spec.has_copies() || situation.cluster.managed_by(&spec.id).is_some(),
-            hindered: situation.hindered.get(&spec.id).copied(),
+            external_fault: situation.external_faults.get(&spec.id).copied(),
             target: situation.steps.0.get(&spec.id),
             bases: self.positions(&spec.runs_with),
             starts_after: self.positions(&spec.starts_after),

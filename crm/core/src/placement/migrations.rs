@@ -71,7 +71,7 @@ fn follow_pin(
         if facts.is_running(group) && is_all_there && !(stays && would_fail_back) {
             return Pin::Arrived;
         }
-        if state.hindered.is_some() {
+        if state.external_fault.is_some() {
             return Pin::GivenUp("an external fault keeps it from starting there".into());
         }
     }

@@ -55,5 +55,5 @@ pub use answer::place;
 pub use choice::{Choice, Placement};
 pub use questions::{why_not_empty, why_not_move};
 pub use roles::is_exclusive;
-pub use situation::{Hindered, NeedsSituation, NodeSituation, Situation, StepCause, Steps};
+pub use situation::{FaultDuration, NeedsSituation, NodeSituation, Situation, StepCause, Steps};
 pub use stop_order::stop_order;

@@ -3,7 +3,7 @@
 use super::facts::{Facts, Hold};
 use super::index::{GroupIndex, NodeIndex};
 use super::situation::NodeSituation;
-use crate::data::compat::status::ban_reason;
+use crate::data::compat::status::mark_reason;
 use crate::data::readiness::ReadinessFault;
 use crate::data::status::{Exclusion, NeedState, Obstacle, UnmetNeed};
 
@@ -69,10 +69,10 @@ pub(super) fn lasting(facts: &Facts<'_>, group: GroupIndex, node: NodeIndex) -> 
     {
         return Some(Obstacle::NotEligible { reason: fault.clone() });
     }
-    if let Some(mark) = group.bans.and_then(|marks| marks.get(here.id)) {
+    if let Some(mark) = group.stale_marks.and_then(|marks| marks.get(here.id)) {
         // The operator must know whether the stale copy could be used at all.
         let state = refusal().map(|why| format!(" ({why})")).unwrap_or_default();
-        return Some(Obstacle::Banned { reason: format!("{}{state}", ban_reason(mark)) });
+        return Some(Obstacle::Stale { reason: format!("{}{state}", mark_reason(mark)) });
     }
     if let Some(failures) = group.failures.and_then(|failures| failures.get(here.id))
         && !failures.is_blocked()

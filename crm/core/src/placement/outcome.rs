@@ -206,7 +206,7 @@ impl Outcome {
             let unserved = usize::from(state.control != Control::Stopped);
             return Faults { unserved, ..Faults::default() };
         };
-        let has_fault = state.hindered.is_some() || facts.lost_copy(group).is_some();
+        let has_fault = state.external_fault.is_some() || facts.lost_copy(group).is_some();
         Faults {
             unserved: 0,
             impaired: usize::from(has_fault && state.owned_by() == Some(node)),

@@ -10,7 +10,7 @@ use super::outcome::{Outcome, Unserved};
 use super::preference::ReadinessRank;
 use super::rest::AtRest;
 use super::roles::followed_primary;
-use super::situation::{Hindered, StepCause};
+use super::situation::{FaultDuration, StepCause};
 use crate::data::status::NeedState;
 use crate::types::id::GroupId;
 
@@ -141,5 +141,6 @@ fn best_rescue(
 fn may_work_on(facts: &Facts<'_>, group: GroupIndex, node: NodeIndex) -> bool {
     let report = facts.eligibility(group, node).and_then(|report| report.eligible);
     !facts.has_failed_on(group, node)
-        && (facts.groups[group].hindered != Some(Hindered::Awhile) || report == Some(true))
+        && (facts.groups[group].external_fault != Some(FaultDuration::Awhile)
+            || report == Some(true))
 }

@@ -16,7 +16,7 @@ pub struct Situation<'a> {
     pub nodes: &'a SortedMap<NodeId, NodeSituation>,
     pub intents: &'a Intents,
     pub failures: &'a SortedMap<GroupId, SortedMap<NodeId, Failures>>,
-    pub bans: &'a SortedMap<GroupId, SortedMap<NodeId, String>>,
+    pub stale_marks: &'a SortedMap<GroupId, SortedMap<NodeId, String>>,
     pub grants: &'a SortedMap<GroupId, Grant>,
     /// The resources that a group's owner may still run of earlier definitions.
     pub retired: &'a SortedMap<GroupId, std::sync::Arc<Group>>,
@@ -30,7 +30,7 @@ pub struct Situation<'a> {
     /// no.
     pub eligible: &'a SortedMap<GroupId, SortedMap<NodeId, Eligibility>>,
     /// Groups that have waited long enough on their owner for an external fault to end.
-    pub hindered: &'a SortedMap<GroupId, Hindered>,
+    pub external_faults: &'a SortedMap<GroupId, FaultDuration>,
     /// The nodes on which a group had failed when it was left without one. They stay here after a
     /// retry and after `crm clear`, until the group has worked for a while.
     pub retried: &'a SortedMap<GroupId, SortedSet<NodeId>>,
@@ -70,7 +70,7 @@ pub enum NodeSituation {
 
 /// For how long a group's owner has been unable to run it, though nothing failed there.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Hindered {
+pub enum FaultDuration {
     /// Long enough to move to a node that reports that it could run it.
     Awhile,
     /// Long enough to try a node that has reported nothing.

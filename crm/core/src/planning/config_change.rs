@@ -133,13 +133,13 @@ fn carry_stops(next: &mut Record, before: &Cluster, after: &Cluster) {
 
 /// Data may pass to another group while its stale copy is on a node that may not run it (R33).
 fn carry_stale_marks(next: &mut Record, before: &Cluster, after: &Cluster) {
-    for (id, marks) in next.bans.clone() {
+    for (id, marks) in next.stale_marks.clone() {
         let Some(old) = before.group(&id) else { continue };
         for new in after.groups.iter().filter(|new| new.id != id && new.shares_data_with(old)) {
             // A mark that needs a full resync is not replaced by one that any resync removes.
             let mut carried = marks.clone();
             carried.retain(|node, _| !next.needs_full_resync(&new.id, node));
-            next.bans.entry(new.id.clone()).or_default().extend(carried);
+            next.stale_marks.entry(new.id.clone()).or_default().extend(carried);
         }
     }
 }

@@ -60,7 +60,7 @@ pub(crate) fn valid_guard<'a>(
     if record.intents.in_maintenance(group) {
         return Err(NotEarly::Maintenance);
     }
-    if record.bans.contains_key(group) {
+    if record.stale_marks.contains_key(group) {
         return Err(NotEarly::StaleCopy);
     }
     let armed =

@@ -12,7 +12,7 @@ use crate::consensus::View;
 use crate::data::packet::GroupPhase;
 use crate::data::record::{GrantState, Record};
 use crate::local_groups::LocalGroups;
-use crate::placement::Hindered;
+use crate::placement::FaultDuration;
 use crate::types::id::{GroupId, NodeId};
 use crate::types::time::{Span, Time};
 use crm_collections::SortedMap;
@@ -37,12 +37,12 @@ pub(super) struct ExternalFaultTimers {
 
 impl Planner {
     /// The groups that have waited for long enough to go elsewhere.
-    pub(super) fn hindered(
+    pub(super) fn external_faults(
         &mut self,
         view: View<'_>,
         local: &LocalGroups,
         next: &Record,
-    ) -> SortedMap<GroupId, Hindered> {
+    ) -> SortedMap<GroupId, FaultDuration> {
         let (now, deadtime) = (view.env.now, view.env.timing.deadtime);
         let reports = local.reports(view);
         let is_eligible =
@@ -94,11 +94,11 @@ impl Planner {
 
             // If two stages have been reached, the second one counts.
             let stages = if state.awaits_disk {
-                vec![(alternative_since.map(|since| since + DISK_WORKS_FOR), Hindered::Long)]
+                vec![(alternative_since.map(|since| since + DISK_WORKS_FOR), FaultDuration::Long)]
             } else {
                 vec![
-                    (alternative_since.map(|since| since + deadtime), Hindered::Awhile),
-                    (Some(since + ANY_NODE_AFTER), Hindered::Long),
+                    (alternative_since.map(|since| since + deadtime), FaultDuration::Awhile),
+                    (Some(since + ANY_NODE_AFTER), FaultDuration::Long),
                 ]
             };
             for (begins, stage) in stages {

@@ -126,7 +126,7 @@ pub(super) fn count_failures(
         for failure in report.failures.iter().filter(|failure| failure.number > counted) {
             // The node withdraws the failure when it learns that this definition is gone.
             let is_outdated =
-                redefined.get(&failure.group).is_some_and(|edited| report.obeyed < *edited);
+                redefined.get(&failure.group).is_some_and(|edited| report.applied < *edited);
             if is_outdated && failure.kind.ends_with_definition() {
                 break;
             }
@@ -191,10 +191,10 @@ pub(super) fn answer_cleared(view: View<'_>, next: &mut Record) {
             return view.applied().is_some_and(|applied| applied.record.stamp == current.stamp);
         }
         let heartbeat = view.peers().get(node).and_then(|peer| peer.heartbeat.as_ref());
-        heartbeat.is_some_and(|heartbeat| heartbeat.obeyed == current.stamp)
+        heartbeat.is_some_and(|heartbeat| heartbeat.applied == current.stamp)
     };
     let follows = |peer: &Peer| {
-        let applied = peer.heartbeat.as_ref().map(|heartbeat| heartbeat.obeyed.epoch);
+        let applied = peer.heartbeat.as_ref().map(|heartbeat| heartbeat.applied.epoch);
         peer.alive && applied == Some(current.stamp.epoch)
     };
     let all_have_applied = || {

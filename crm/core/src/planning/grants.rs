@@ -267,7 +267,7 @@ fn change_grant(
     }
 
     // R43: a move that is called off during its drain stops nothing. The owner stays the same.
-    let report = local.report_of(view, owner).filter(|report| report.obeyed >= grant.since);
+    let report = local.report_of(view, owner).filter(|report| report.applied >= grant.since);
     if grant.state == GrantState::Ending
         && wanted.as_ref() == Some(owner)
         && report.and_then(|report| report.groups.get(group)).is_some_and(|state| state.can_resume)
@@ -351,7 +351,7 @@ pub(super) fn reconcile_taken(
         let Some(heartbeat) = &peer.heartbeat else { continue };
         // A grant that is newer than the record that the taker had applied takes precedence.
         let open = heartbeat.taken.iter().filter(|group| {
-            next.grants.get(*group).is_some_and(|grant| grant.since <= heartbeat.obeyed)
+            next.grants.get(*group).is_some_and(|grant| grant.since <= heartbeat.applied)
         });
         taken.extend(open.map(|group| (group.clone(), name.clone())));
     }

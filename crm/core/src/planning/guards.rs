@@ -63,7 +63,7 @@ impl Planner {
                 }
             };
 
-            if next.bans.contains_key(id) {
+            if next.stale_marks.contains_key(id) {
                 guard.copy = GuardedCopy::Decided;
             }
             mark_changed_copy(view, local, next, id, &mut guard);
@@ -152,7 +152,7 @@ impl Planner {
 
 /// The entry with which a group would begin now. `None` if it is to have none.
 fn new_guard(next: &Record, cluster: &Cluster, group: &Group) -> Option<Guard> {
-    if !group.early_takeover || next.bans.contains_key(&group.id) {
+    if !group.early_takeover || next.stale_marks.contains_key(&group.id) {
         return None;
     }
     let owner = next.owner(&group.id)?;
@@ -237,7 +237,7 @@ fn note_stop_of_displaced_owner(
     guard: &mut Guard,
 ) {
     let GuardState::Displaced(since) = guard.state else { return };
-    let report = local.report_of(view, &guard.owner).filter(|report| report.obeyed >= since);
+    let report = local.report_of(view, &guard.owner).filter(|report| report.applied >= since);
     let state = report.and_then(|report| report.groups.get(group));
     if state.is_some_and(|state| state.phase.is_stopped()) {
         guard.state = GuardState::Stopped;
@@ -269,7 +269,7 @@ fn mark_changed_copy(
     let is_away = guard.is_of_former_owner() || !view.members.is_reachable(view.env, &guard.owner);
     let is_doubtful = is_away
         && has_changed(view, local, group, guard)
-        && !next.bans.contains_key(group)
+        && !next.stale_marks.contains_key(group)
         && !next.intents.in_maintenance(group)
         && Rule::GuardNamesGeneration.holds();
     if is_doubtful {

@@ -195,7 +195,7 @@ pub(super) fn skip_deferred_stops(
         from.retain(|id| {
             let Some(owner) = current.owner(id) else { return false };
             let report =
-                local.report_of(view, owner).filter(|report| report.obeyed == current.stamp);
+                local.report_of(view, owner).filter(|report| report.applied == current.stamp);
             let is_deferred = current.intents.maintained.contains_key(id)
                 || report.and_then(|report| report.groups.get(id)?.held_edit()).is_some()
                 || (waits(id) && !all_wait);

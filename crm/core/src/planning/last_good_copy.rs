@@ -172,7 +172,7 @@ fn last_writer<'a>(scene: Scene<'a>, next: &'a Record, group: &Group) -> Option<
     }
 
     // Only an owner makes such marks, and never for its own copy.
-    let marks = next.bans.get(&group.id)?;
+    let marks = next.stale_marks.get(&group.id)?;
     let (behind, _) = marks.iter().find(|(_, mark)| MarkKind::of(mark) == MarkKind::Behind)?;
     let is_unusable = |node: &NodeId| {
         let report = scene.local.last_report(scene.view, node);

@@ -158,7 +158,7 @@ pub(super) fn ledgers_differ(current: &Record, next: &Record) -> bool {
 fn drop_refused_restarts(view: View<'_>, local: &LocalGroups, next: &mut Record) {
     for (id, ledger) in &mut next.ledgers {
         ledger.restart.retain(|node, asked| {
-            let report = local.report_of(view, node).filter(|report| report.obeyed >= *asked);
+            let report = local.report_of(view, node).filter(|report| report.applied >= *asked);
             report.is_none_or(|report| report.refused_restart(&GroupId::new(id.as_str())).is_none())
         });
     }

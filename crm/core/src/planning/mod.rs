@@ -323,7 +323,7 @@ fn forget_what_ended(
     }
     let reports = local.reports(view);
     for (id, grant) in &current.grants {
-        let report = reports.get(&grant.owner).filter(|report| report.obeyed == current.stamp);
+        let report = reports.get(&grant.owner).filter(|report| report.applied == current.stamp);
         let Some(state) = report.and_then(|report| report.groups.get(id)) else { continue };
         if !state.redefining && !next.retired.contains_key(id) {
             continue;
@@ -352,7 +352,7 @@ fn differs(current: &Record, next: &Record) -> bool {
         intents,
         failures,
         failures_counted,
-        bans,
+        stale_marks,
         grants,
         roles,
         armed,
@@ -383,7 +383,7 @@ fn differs(current: &Record, next: &Record) -> bool {
         || current.intents != *intents
         || current.failures != *failures
         || current.failures_counted != *failures_counted
-        || current.bans != *bans
+        || current.stale_marks != *stale_marks
         || current.grants != *grants
         || current.roles != *roles
         || current.armed != *armed

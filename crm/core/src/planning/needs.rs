@@ -284,7 +284,7 @@ fn reports_on<'a>(
             let report = reports.get(node).and_then(|report| report.needs.get(need));
             let mut report = report.cloned().unwrap_or_else(NeedReport::missing);
             // The last edit or command may start the service, but this node does not know it yet.
-            let is_behind = reports.get(node).is_some_and(|report| report.obeyed < instructed);
+            let is_behind = reports.get(node).is_some_and(|report| report.applied < instructed);
             let may_start = is_behind && !next.intents.in_maintenance(&id);
             if may_start && report.phase == Some(GroupPhase::Stopped) {
                 report.state = NeedState::Pending;

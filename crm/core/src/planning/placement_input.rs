@@ -21,7 +21,7 @@ use crate::membership::peer::Peer;
 use crate::model::Cluster;
 use crate::outbox::Outbox;
 use crate::placement::{
-    Hindered, NeedsSituation, NodeSituation, Placement, Situation, Steps, is_exclusive, place,
+    FaultDuration, NeedsSituation, NodeSituation, Placement, Situation, Steps, is_exclusive, place,
 };
 use crate::readiness::schedule::ReadinessChecks;
 use crate::replication::primary_candidates::Election;
@@ -35,7 +35,7 @@ pub(crate) struct Survey {
     pub(super) nodes: SortedMap<NodeId, NodeSituation>,
     pub(super) may_run: MayRun,
     elections: SortedMap<GroupId, Election>,
-    hindered: SortedMap<GroupId, Hindered>,
+    external_faults: SortedMap<GroupId, FaultDuration>,
     needs: NeedsSituation,
     pub(super) to_reboot: SortedMap<NodeId, String>,
     questions: Vec<Question>,
@@ -50,7 +50,7 @@ pub(super) struct Inputs {
     held_up: SortedMap<GroupId, GroupId>,
     phases: SortedMap<GroupId, GroupPhase>,
     eligible: SortedMap<GroupId, SortedMap<NodeId, Eligibility>>,
-    hindered: SortedMap<GroupId, Hindered>,
+    external_faults: SortedMap<GroupId, FaultDuration>,
     retried: SortedMap<GroupId, SortedSet<NodeId>>,
     restarting: SortedSet<GroupId>,
     to_reboot: SortedMap<NodeId, String>,
@@ -72,7 +72,11 @@ impl Inputs {
             cluster,
             intents: &record.intents,
             failures: &record.failures,
-            bans: if Rule::BanIsHeeded.holds() { &record.bans } else { &NO_STALE_MARKS },
+            stale_marks: if Rule::StaleMarkIsHeeded.holds() {
+                &record.stale_marks
+            } else {
+                &NO_STALE_MARKS
+            },
             grants: &record.grants,
             retired: &record.retired,
             nodes: &self.nodes,
@@ -81,7 +85,7 @@ impl Inputs {
             held_up: &self.held_up,
             phases: &self.phases,
             eligible: &self.eligible,
-            hindered: &self.hindered,
+            external_faults: &self.external_faults,
             retried: &self.retried,
             restarting: &self.restarting,
             to_reboot: &self.to_reboot,
@@ -114,10 +118,10 @@ impl Planner {
         self.replica_lag.drop_lagging_replicas(view, local, next, cluster, out);
         self.plan_again_at(self.replica_lag.next_due());
         let elections = elect_primaries(view, local, next, cluster, &nodes, &to_reboot, out);
-        let hindered = self.hindered(view, local, next);
+        let external_faults = self.external_faults(view, local, next);
         let may_run = may_run(view, local, &nodes, cluster);
         let needs = self.needs_situation(view, local, next, cluster, &nodes, out);
-        Survey { nodes, may_run, elections, hindered, needs, to_reboot, questions }
+        Survey { nodes, may_run, elections, external_faults, needs, to_reboot, questions }
     }
 
     /// The situation of the last placement, with this record. `None` before the first one.
@@ -256,7 +260,7 @@ impl Planner {
 
         // A node that has not applied the last edit or command vouches for nothing yet.
         let mut unready = readiness.unready_nodes(view, local, cluster, next);
-        for (node, _) in reports.iter().filter(|(_, report)| report.obeyed < self.instructed) {
+        for (node, _) in reports.iter().filter(|(_, report)| report.applied < self.instructed) {
             for group in cluster.groups.iter().filter(|group| next.owner(&group.id) != Some(node)) {
                 let nodes = unready.entry(group.id.clone()).or_default();
                 nodes.entry((*node).clone()).or_insert(Readiness::Pending);
@@ -275,7 +279,7 @@ impl Planner {
             held_up: held_up(next, cluster),
             phases: phases(view, local, next, cluster, &self.redefined),
             eligible,
-            hindered: survey.hindered.clone(),
+            external_faults: survey.external_faults.clone(),
             retried: self.retried(view.env.now),
             to_reboot: survey.to_reboot.clone(),
             kept: SortedMap::new(),
@@ -365,7 +369,7 @@ fn situation_of(view: View<'_>, name: &NodeId, peer: &Peer, record: &Record) -> 
     if peer.alive {
         // A report names the record that it was made under, and comes at once.
         let has_applied = peer.report.as_ref().is_some_and(|report| {
-            report.obeyed.epoch == view.stored().epoch && report.obeyed != Stamp::default()
+            report.applied.epoch == view.stored().epoch && report.applied != Stamp::default()
         });
         if has_applied && !peer.forked {
             return NodeSituation::Online;
@@ -399,7 +403,7 @@ fn unchecked_copies<'a>(
             continue;
         }
         for (node, report) in reports {
-            let lacks_edit = redefined.get(id).is_some_and(|edited| report.obeyed < *edited);
+            let lacks_edit = redefined.get(id).is_some_and(|edited| report.applied < *edited);
             let state = report.groups.get(id);
             let is_unknown =
                 lacks_edit || state.is_none_or(|state| state.phase == GroupPhase::Unknown);
@@ -458,7 +462,7 @@ fn phases(
         let role = service.and_then(|service| report?.services.get(&service.id)?.role.as_ref());
         let lacks_role = service.is_some() && !role_is_unreported && role.is_none();
 
-        let is_older_than = |stamp: Stamp| report.is_some_and(|report| report.obeyed < stamp);
+        let is_older_than = |stamp: Stamp| report.is_some_and(|report| report.applied < stamp);
         let lacks_edit = redefined.get(group).is_some_and(|edited| is_older_than(*edited));
         let lacks_stop_order = grant.state == GrantState::Ending && is_older_than(grant.since);
         let has_bases = || cluster.group(group).is_some_and(|spec| !spec.starts_after.is_empty());

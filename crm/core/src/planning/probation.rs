@@ -176,7 +176,7 @@ impl Planner {
         };
 
         let report =
-            local.last_report(view, owner).filter(|report| report.obeyed >= self.revision.stamp);
+            local.last_report(view, owner).filter(|report| report.applied >= self.revision.stamp);
         let state = report.and_then(|report| report.groups.get(id));
         if let Some(why) = state.and_then(|state| state.held_edit()) {
             return Some(Shortfall::Final(format!("group {id} cannot start on {owner}: {why}")));

@@ -117,7 +117,7 @@ impl Planner {
         }
         let current = local
             .report_of(view, node)
-            .filter(|report| report.obeyed >= run.since && !report.leaving);
+            .filter(|report| report.applied >= run.since && !report.leaving);
         let Some(report) = current.and_then(|report| report.reboot.as_ref()) else {
             return Progress::Waits(None);
         };

@@ -96,7 +96,7 @@ pub(super) fn advance_restarts(
             }
             Some(NodeSituation::Online) if is_managed => {
                 let report = local.report_of(view, &node);
-                match report.filter(|report| report.obeyed >= restart.since) {
+                match report.filter(|report| report.applied >= restart.since) {
                     None => Next::Wait,
                     Some(report) if copy_state(next, &id, &node, report) == CopyState::Stopped => {
                         Next::Step(RestartStep::Start)
@@ -145,7 +145,7 @@ fn after_report(
     node: &NodeId,
     restart: &RollingRestart,
 ) -> Next {
-    let report = local.reports(view).remove(node).filter(|report| report.obeyed >= restart.since);
+    let report = local.reports(view).remove(node).filter(|report| report.applied >= restart.since);
     let Some(report) = report.and_then(|report| report.needs.get(service.id.as_str())) else {
         return Next::Wait;
     };

@@ -47,9 +47,9 @@ impl RolloutWait {
             return false;
         }
         let Some(report) = local.report_of(view, node) else { return false };
-        report.obeyed.epoch == next.stamp.epoch
+        report.applied.epoch == next.stamp.epoch
             && report.refused_restart(id).is_none()
-            && (report.obeyed < instructed
+            && (report.applied < instructed
                 || copy_state(next, id, node, report) != CopyState::Unknown)
     }
 }

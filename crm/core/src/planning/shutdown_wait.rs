@@ -161,7 +161,7 @@ fn may_catch_up(
         obstacle,
         Obstacle::Joining
             | Obstacle::Awaited
-            | Obstacle::Banned { .. }
+            | Obstacle::Stale { .. }
             | Obstacle::NotEligible { .. }
             | Obstacle::EligibilityUnknown { .. }
             | Obstacle::EligibilityNotReported

@@ -31,7 +31,7 @@ impl Planner {
         out: &mut Outbox<Effect>,
     ) -> Vec<Question> {
         let (mut questions, mut current) = (Vec::new(), SortedSet::new());
-        for (group, marks) in &next.bans {
+        for (group, marks) in &next.stale_marks {
             let may_confirm = |node: &&NodeId| {
                 !marks.contains_key(*node)
                     && !view.members.went_back(view.env, node)

@@ -39,7 +39,7 @@ pub(super) fn owner_is_proved_off(
     };
     // H13: only a report made under the version that ended the grant, or a later one.
     let reported = report.is_some_and(|report| {
-        let bound = report.obeyed >= grant.since || !Rule::ReportIsBound.holds();
+        let bound = report.applied >= grant.since || !Rule::ReportIsBound.holds();
         let stopped = match report.groups.get(group) {
             Some(state) => state.phase.is_stopped(),
             // A node that has applied this record knows the group. It omits the group from its

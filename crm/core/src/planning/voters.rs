@@ -99,7 +99,7 @@ impl Planner {
 
             let committed = view.coordinating().and_then(|term| term.committed);
             let follows = committed.is_some_and(|committed| {
-                heartbeat.obeyed == committed
+                heartbeat.applied == committed
                     && heartbeat.stamp == committed
                     && heartbeat.epoch == view.stored().epoch
             });

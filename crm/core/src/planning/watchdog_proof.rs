@@ -111,7 +111,7 @@ fn reports_unarmed(view: View<'_>, local: &LocalGroups, name: &NodeId) -> bool {
 fn reports_armed(view: View<'_>, local: &LocalGroups, name: &NodeId) -> Option<Armed> {
     let report = local.report_of(view, name)?;
     let committed = view.coordinating()?.committed;
-    if committed != Some(report.obeyed) {
+    if committed != Some(report.applied) {
         return None;
     }
     Some(Armed { run: view.live_instance(name)?, times: report.armed? })

@@ -108,7 +108,7 @@ impl IdealNode {
             self.report.needs.entry(check.id.to_string()).or_insert(healthy);
         }
         self.known = known;
-        self.report.obeyed = record.stamp;
+        self.report.applied = record.stamp;
         self.report.failures.clear();
     }
 
@@ -274,11 +274,11 @@ impl IdealNode {
             log.groups.extend((stops && !is_unchecked).then(|| self.step(id, true)));
             log.groups.extend(starts.then(|| self.step(id, false)));
 
-            let is_hindered =
+            let has_external_fault =
                 self.report.eligible.get(id).is_some_and(|it| it.eligible == Some(false));
             if !is_wanted || (stops && !starts) {
                 state.phase = GroupPhase::Stopped;
-            } else if starts || !(is_hindered || lacks_base) {
+            } else if starts || !(has_external_fault || lacks_base) {
                 state.phase = GroupPhase::Running;
             }
             state.restarts_done = restarts;

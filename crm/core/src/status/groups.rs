@@ -171,7 +171,7 @@ impl Snapshot<'_> {
                 .collect(),
             failure_details: failures,
             failed_last: self.planner.failed_last(id),
-            bans: record.bans.get(id).cloned().unwrap_or_default(),
+            stale_marks: record.stale_marks.get(id).cloned().unwrap_or_default(),
             elsewhere,
             resources: self.local.executor().resources(id),
             decisions: decisions.iter().map(compat::decision_text).collect(),
@@ -303,7 +303,7 @@ impl Snapshot<'_> {
         let silent = self.view.peers().get(&grant.owner).filter(|peer| !peer.alive);
         silent
             .and_then(|peer| peer.report.as_ref())
-            .is_some_and(|report| report.obeyed < grant.since)
+            .is_some_and(|report| report.applied < grant.since)
     }
 
     /// R21: the node is fenced or reset, if possible. Otherwise only the operator can help.
@@ -332,7 +332,7 @@ impl Snapshot<'_> {
         let older = peer
             .report
             .as_ref()
-            .is_some_and(|report| grant.is_some_and(|grant| report.obeyed < grant.since));
+            .is_some_and(|report| grant.is_some_and(|grant| report.applied < grant.since));
         peer.is_proved_dead() || (devices && !peer.alive && older)
     }
 }

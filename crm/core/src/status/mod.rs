@@ -62,7 +62,7 @@ impl Snapshot<'_> {
             },
             epoch: self.view.durable().epoch,
             stamp: self.view.durable().stamp,
-            obeyed: self.view.applied().map(|o| o.record.stamp).unwrap_or_default(),
+            applied: self.view.applied().map(|o| o.record.stamp).unwrap_or_default(),
             config: record.map(|r| r.config.digest).unwrap_or_default(),
             draft_differs: self.draft.differs(),
             protection: self.protection().map(compat::protection_text).unwrap_or_default(),
@@ -167,7 +167,7 @@ impl Snapshot<'_> {
 
         status.node = local.node;
         status.incarnation = local.incarnation;
-        status.obeyed = local.obeyed;
+        status.applied = local.applied;
         status.stamp = local.stamp;
         status
     }

@@ -52,7 +52,7 @@ impl Snapshot<'_> {
                     let has_applied = peer
                         .heartbeat
                         .as_ref()
-                        .is_some_and(|beat| beat.obeyed != Default::default());
+                        .is_some_and(|beat| beat.applied != Default::default());
                     if has_applied { NodeState::Online } else { NodeState::Joining }
                 }
                 Some(_) if intents.is_some_and(|i| i.leaving.contains(&spec.id)) => NodeState::Left,
@@ -110,10 +110,10 @@ impl Snapshot<'_> {
             } else {
                 peer.and_then(|p| p.session.live())
             },
-            obeyed: if spec.id == self.view.env.id {
+            applied: if spec.id == self.view.env.id {
                 self.view.applied().map(|o| o.record.stamp)
             } else {
-                peer.and_then(|p| p.heartbeat.as_ref()).map(|beat| beat.obeyed)
+                peer.and_then(|p| p.heartbeat.as_ref()).map(|beat| beat.applied)
             },
             fencing: self.fences.last_result(&spec.id).map(compat::fencing_text),
             fencing_result: self.fences.last_result(&spec.id).cloned(),

@@ -14,7 +14,7 @@ use crm_core::data::record::{Failures, Grant, GrantState, Intents, Maintenance};
 use crm_core::data::status::{NeedState, UnmetNeed};
 use crm_core::model::*;
 use crm_core::placement::{
-    Hindered, NeedsSituation, NodeSituation, Placement, Situation, Steps, place,
+    FaultDuration, NeedsSituation, NodeSituation, Placement, Situation, Steps, place,
 };
 use crm_core::types::id::{Epoch, GroupId, NodeId, ServiceId, Stamp};
 use crm_core::types::time::Span;
@@ -34,11 +34,11 @@ struct World {
     restarting: SortedSet<GroupId>,
     intents: Intents,
     failures: SortedMap<GroupId, SortedMap<NodeId, Failures>>,
-    bans: SortedMap<GroupId, SortedMap<NodeId, String>>,
+    stale_marks: SortedMap<GroupId, SortedMap<NodeId, String>>,
     grants: SortedMap<GroupId, Grant>,
     phases: SortedMap<GroupId, GroupPhase>,
     eligible: SortedMap<GroupId, SortedMap<NodeId, Eligibility>>,
-    hindered: SortedMap<GroupId, Hindered>,
+    external_faults: SortedMap<GroupId, FaultDuration>,
     unready: SortedMap<GroupId, SortedMap<NodeId, Readiness>>,
     retried: SortedMap<GroupId, SortedSet<NodeId>>,
     paused: SortedSet<NodeId>,
@@ -67,7 +67,11 @@ impl World {
                 }
                 "fail" => world.fail(words[1], words[2], words[3] == "stop", rest(4)),
                 "ban" => {
-                    world.bans.entry(words[1].into()).or_default().insert(words[2].into(), rest(3));
+                    world
+                        .stale_marks
+                        .entry(words[1].into())
+                        .or_default()
+                        .insert(words[2].into(), rest(3));
                 }
                 "eligible" => {
                     let eligible = match words[3] {
@@ -83,8 +87,12 @@ impl World {
                         .insert(words[2].into(), word);
                 }
                 "hindered" => {
-                    let lasts = if words[2] == "long" { Hindered::Long } else { Hindered::Awhile };
-                    world.hindered.insert(words[1].into(), lasts);
+                    let lasts = if words[2] == "long" {
+                        FaultDuration::Long
+                    } else {
+                        FaultDuration::Awhile
+                    };
+                    world.external_faults.insert(words[1].into(), lasts);
                 }
                 "unready" => {
                     let fault = ReadinessFault::Invalid { resource: "app".into(), reason: rest(3) };
@@ -266,12 +274,12 @@ impl World {
             nodes: &self.situations,
             intents: &self.intents,
             failures: &self.failures,
-            bans: &self.bans,
+            stale_marks: &self.stale_marks,
             grants: &self.grants,
             retired: &SortedMap::new(),
             phases: &self.phases,
             eligible: &self.eligible,
-            hindered: &self.hindered,
+            external_faults: &self.external_faults,
             unready: &self.unready,
             roles: &self.roles,
         })

@@ -120,7 +120,7 @@ impl PendingRequests {
 fn command_event(by: String, command: &Command) -> EventData {
     let text = crm_api::describe_command(command);
     match command {
-        Command::Ban { group, .. } | Command::LiftBan { group, .. } => {
+        Command::MarkStale { group, .. } | Command::LiftStaleMark { group, .. } => {
             EventData::HandlerRequest { group: group.clone(), request: text }
         }
         _ => EventData::Operator { by, command: text, action: OperatorAction::of(command) },

@@ -242,7 +242,7 @@ impl RoutineChecks {
             part: known.part,
             agent: known.device.agent.clone(),
             checkable: known.device.can_be_asked(),
-            looked_secs: age(known.checked_at),
+            checked_secs: age(known.checked_at),
             proved_secs: age(known.proved),
             on: known.on,
             problem: known.problem.clone(),

@@ -298,7 +298,7 @@ fn a_routine_check_runs_only_the_check_command() {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
         let report = fencing.report();
-        assert!(!report.devices[0].checkable && report.devices[0].looked_secs.is_none());
+        assert!(!report.devices[0].checkable && report.devices[0].checked_secs.is_none());
         assert_eq!(report.devices[1].on, Some(false));
         let (sender, done) = oneshot::channel();
         fencing.drill(NodeId::new("beta"), false, move || {

@@ -98,7 +98,7 @@ async fn follow(
             // Ignore errors: `status` uses the same tool and reports them.
             let _ = listen(to_loop, watched, &mut tracker, &program).await;
         }
-        let worked = tracker.picture().is_ok();
+        let worked = tracker.drbd_state().is_ok();
         pause = if worked { RETRY_FIRST } else { (pause * 2).min(RETRY_MAX) };
         tokio::time::sleep(pause).await;
     }

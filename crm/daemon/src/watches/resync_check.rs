@@ -51,7 +51,7 @@ impl ResyncCheck {
     }
 
     /// Calls the handler for each group that needs a check. It is reaped like any orphan.
-    pub(crate) fn poll(&mut self, now: Time, banned: impl FnOnce() -> Vec<GroupId>) {
+    pub(crate) fn poll(&mut self, now: Time, stale: impl FnOnce() -> Vec<GroupId>) {
         if now < self.next {
             return;
         }
@@ -64,7 +64,7 @@ impl ResyncCheck {
         if !self.open.is_empty() || !self.handler.exists() {
             return;
         }
-        for group in banned() {
+        for group in stale() {
             self.next = now + INTERVAL_WHILE_MARKED;
             match call(&self.handler, &self.socket, &group) {
                 Ok(child) => self.open.push((now, child)),
@@ -82,11 +82,11 @@ pub(crate) fn groups_to_check(node: &Node, own: &NodeId, now: Time) -> Vec<Group
     let needs_check = |group: &GroupStatus| {
         // The coordinator removes the mark if the agents report their peers (R33).
         let is_reported = node.all_understand(DATA_REPORT_MINOR) && !group.data.is_empty();
-        let may_confirm = match group.bans.contains_key(own) {
+        let may_confirm = match group.stale_marks.contains_key(own) {
             true => !node.all_understand(OWNER_CONFIRMS_MINOR),
             false => group.owner.as_ref().is_none_or(|owner| owner == own),
         };
-        !group.bans.is_empty() && may_confirm && !is_reported
+        !group.stale_marks.is_empty() && may_confirm && !is_reported
     };
     node.status(now).groups.into_iter().filter(needs_check).map(|it| it.id).collect()
 }

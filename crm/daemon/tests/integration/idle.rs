@@ -45,7 +45,7 @@ fn i10_an_idle_pair_neither_grows_nor_logs() {
         s.nodes.len() == 2
             && s.nodes
                 .iter()
-                .all(|n| n.voter && n.state == NodeState::Online && n.obeyed == Some(s.stamp))
+                .all(|n| n.voter && n.state == NodeState::Online && n.applied == Some(s.stamp))
             && s.groups[0].phase == GroupPhase::Running
     };
     alpha.wait_for("both vote", done);

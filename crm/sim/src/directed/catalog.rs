@@ -3,8 +3,8 @@
 use super::driver::Driver;
 use super::early_takeover::{self, Case};
 use super::{
-    authority, bans, clones, cuts, forks, holders, lease_chain, proofs, reports, sole_voter, stall,
-    watchdog_feeding,
+    authority, clones, cuts, forks, holders, lease_chain, proofs, reports, sole_voter, stale_marks,
+    stall, watchdog_feeding,
 };
 use super::{last_survivors, optional_moves, other_copies, survivor, two_sides, witness_store};
 use super::{ordinary_days, platform, promotions, restarts};
@@ -224,7 +224,7 @@ impl Course {
             Course::CopyAtBoot => other_copies::copy_at_boot(driver),
             Course::OwnerAlone => survivor::owner_alone(driver),
             Course::SurvivorReboots => survivor::survivor_reboots(driver),
-            Course::LateLift => bans::late_lift(driver),
+            Course::LateLift => stale_marks::late_lift(driver),
             Course::BesideARestart => sole_voter::beside_a_restart(driver),
             Course::OneEpochEach => sole_voter::one_epoch_each(driver),
             Course::CloneBoots => clones::clone_boots(driver),

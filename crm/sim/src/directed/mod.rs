@@ -7,7 +7,6 @@
 //! Its steps are written into the world's plan as ordinary faults, and printed with the trace.
 
 mod authority;
-mod bans;
 mod catalog;
 mod clones;
 mod cuts;
@@ -27,6 +26,7 @@ mod proofs;
 mod reports;
 mod restarts;
 mod sole_voter;
+mod stale_marks;
 mod stall;
 mod survivor;
 mod two_sides;

@@ -151,7 +151,7 @@ fn not_following(world: &World) -> Option<String> {
     let behind = world.machines.iter().find(|machine| {
         let daemon = machine.daemon.as_ref().filter(|daemon| !daemon.ending);
         let status = daemon.map(|daemon| daemon.node.status(machine.clock.read(world.now)));
-        status.is_none_or(|it| it.coordinator.is_none() || Some(it.obeyed) != newest)
+        status.is_none_or(|it| it.coordinator.is_none() || Some(it.applied) != newest)
     });
     behind.map(|machine| format!("{} follows no coordinator", machine.id))
 }

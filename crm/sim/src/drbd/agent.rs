@@ -96,7 +96,7 @@ impl World {
             _ => Progress::Done,
         };
         if progress == Progress::Failed {
-            self.machines[seat].agents.mark_hindered(number);
+            self.machines[seat].agents.mark_external_fault(number);
         }
         progress == Progress::Waits
     }
@@ -223,7 +223,7 @@ impl World {
                 (machine.id.clone(), self.machines[resource.seats[1 - own]].id.clone());
             let (group, reason) = (resource.key.0.clone(), "its connection is lost".to_owned());
             let run = machine.run;
-            let request = self.handler_says(seat, Command::Ban { group, node, by, reason });
+            let request = self.handler_says(seat, Command::MarkStale { group, node, by, reason });
             self.drbd.resources[at].agents[own].request = request.map(|request| (request, run));
         }
         Answer::Open

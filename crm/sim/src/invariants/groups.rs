@@ -16,7 +16,7 @@ pub(crate) const IN_ORDER: &str = "resources_start_in_order_and_stop_in_reverse"
 pub(crate) const GRANTED: &str = "nothing_starts_without_a_committed_grant_of_this_incarnation";
 pub(crate) const ROLE_KNOWN: &str = "an_address_starts_only_where_its_role_is";
 pub(crate) const NOT_STALE: &str = "a_copy_that_lacks_writes_is_never_started";
-const NOT_BANNED: &str = "a_banned_replica_is_never_started";
+const NOT_MARKED: &str = "a_banned_replica_is_never_started";
 const DEFINED: &str = "every_call_has_a_definition";
 
 pub(crate) const UNFENCED: &str = "the configuration allows a takeover without fencing";
@@ -73,7 +73,7 @@ pub(super) fn a_group_runs_on_at_most_one_node(world: &mut World) {
 pub(crate) fn judge_start(world: &mut World, seat: Seat, operation: &Operation) {
     let machine = &world.machines[seat];
     let Some(daemon) = &machine.daemon else { return };
-    let applied = daemon.node.status(machine.clock.read(world.now)).obeyed;
+    let applied = daemon.node.status(machine.clock.read(world.now)).applied;
     let record = world.ghost.records.get(&applied).filter(|_| applied != Stamp::default());
     let record = record.map(|seen| &*seen.record).or(machine.disk.durable().record.as_ref());
 
@@ -164,7 +164,7 @@ fn nothing_starts_without_a_committed_grant(
     let call = world.describe_call(seat, operation);
     let exempt = world.moves_on_silence(group);
     world.judges(GRANTED, exempt.then_some(UNFENCED));
-    world.judges(NOT_BANNED, None);
+    world.judges(NOT_MARKED, None);
 
     // R23, R24: a daemon that has applied no record goes by its disk. It starts what may move on
     // silence, and repairs what an earlier daemon has started since the boot.
@@ -182,15 +182,16 @@ fn nothing_starts_without_a_committed_grant(
 
     let grant = seen.record.grants.get(&group.id);
     let granted = grant.is_some_and(|it| it.owner == machine.id && it.state == GrantState::Held);
-    let banned = seen.record.bans.get(&group.id).is_some_and(|it| it.contains_key(&machine.id));
+    let is_marked =
+        seen.record.stale_marks.get(&group.id).is_some_and(|it| it.contains_key(&machine.id));
     let itself = machine.daemon.as_ref().map(|daemon| (seat, daemon.incarnation));
     let leads = world.ghost.coordinators.get(&stamp.epoch) == itself.as_ref();
     let told = world.ghost.told.get(&(seat, machine.run)).is_some_and(|it| it.contains(&stamp));
 
     if world.ghost.lacking.get(&group.id).is_some_and(|seats| seats.contains(&seat)) {
         world.blame(NOT_STALE, format!("{call}: its copy lacks what the owner wrote alone"));
-    } else if banned {
-        world.blame(NOT_BANNED, format!("{call}: banned in {stamp}"));
+    } else if is_marked {
+        world.blame(NOT_MARKED, format!("{call}: banned in {stamp}"));
     } else if exempt {
     } else if !granted {
         world.blame(GRANTED, format!("{call}: record {stamp} does not grant it"));

@@ -197,7 +197,7 @@ fn lacks_only_a_shutdown(world: &World, seat: Seat, newer: &Record) -> bool {
     ancestor.zip(stored.record.as_ref()).is_some_and(|(ancestor, own)| {
         let old = &ancestor.record;
         let intents = Intents { leaving: old.intents.leaving.clone(), ..own.intents.clone() };
-        (&intents, &own.bans, &own.voters) == (&old.intents, &old.bans, &old.voters)
+        (&intents, &own.stale_marks, &own.voters) == (&old.intents, &old.stale_marks, &old.voters)
             && own.config == old.config
             && own.grants.keys().all(|group| own.owner(group) == old.owner(group))
     })
@@ -337,7 +337,7 @@ pub(crate) fn no_replayed_packet_changes_state(
     world.judges("no_replayed_packet_changes_state", None);
     let same = before.epoch == after.epoch
         && before.stamp == after.stamp
-        && before.obeyed == after.obeyed
+        && before.applied == after.applied
         && before.coordinator == after.coordinator
         && before.quorum == after.quorum
         && before.groups == after.groups

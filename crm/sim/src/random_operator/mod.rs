@@ -99,7 +99,7 @@ pub fn is_at_rest(status: &Status) -> bool {
         && status
             .nodes
             .iter()
-            .all(|it| it.state == NodeState::Online && it.voter && it.obeyed == Some(status.stamp))
+            .all(|it| it.state == NodeState::Online && it.voter && it.applied == Some(status.stamp))
         && status.groups.iter().all(|it| !is_busy(it.phase) || status.in_maintenance(&it.id))
 }
 

@@ -119,7 +119,7 @@ impl Moment {
         let status = self.status.groups.iter().find(|it| it.id.as_str() == group.name);
         let has_disk = group.resources.iter().any(|it| it.agent == Agent::Disk);
         (!has_disk || self.bad_link.is_some())
-            && status.is_some_and(|it| it.bans.keys().any(|id| id.as_str() == node))
+            && status.is_some_and(|it| it.stale_marks.keys().any(|id| id.as_str() == node))
     }
 
     pub(super) fn can_run(&self, group: &Unit) -> bool {

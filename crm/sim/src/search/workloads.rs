@@ -23,9 +23,9 @@ pub enum Workload {
     /// The machine that runs the first group loses power.
     OwnerDies,
     /// The same, while the first group is banned from the second node (H24).
-    Banned,
+    Stale,
     /// The same, and every group is.
-    AllBanned,
+    AllStale,
     /// The daemon of the machine that runs the first group dies; what runs goes on (H15, H16).
     DaemonRestarts,
     /// The first two machines do not hear one another for a while.
@@ -51,8 +51,8 @@ pub const WORKLOADS: &[(&str, Workload)] = &[
     ("boots", Workload::Boots),
     ("joins", Workload::Joins),
     ("owner-dies", Workload::OwnerDies),
-    ("banned", Workload::Banned),
-    ("all-banned", Workload::AllBanned),
+    ("banned", Workload::Stale),
+    ("all-banned", Workload::AllStale),
     ("daemon-restarts", Workload::DaemonRestarts),
     ("cut", Workload::Cut),
     ("isolated", Workload::Isolated),
@@ -93,8 +93,8 @@ impl Workload {
     pub fn begin(self, layout: Layout, trace: Trace) -> Result<World, String> {
         let begin = match self {
             Workload::Joins => Begin::Joined,
-            Workload::Banned => Begin::Banned { node: 1 },
-            Workload::AllBanned => Begin::AllBanned { node: 1 },
+            Workload::Stale => Begin::Stale { node: 1 },
+            Workload::AllStale => Begin::AllStale { node: 1 },
             _ => Begin::Founded,
         };
         let act = |at, wish| Act { at, seat: 0, wish };
@@ -142,7 +142,7 @@ impl Workload {
             return Err(format!("{} does not come up by itself", layout.name));
         }
         match self {
-            Workload::OwnerDies | Workload::Banned | Workload::AllBanned => {
+            Workload::OwnerDies | Workload::Stale | Workload::AllStale => {
                 world.power_off(owner, "crash");
                 world.queue.push(START + 5 * SECOND, Happening::PowerOn { seat: owner });
             }

@@ -119,7 +119,7 @@ fn standby_cell(group: &GroupStatus, node: &NodeStatus) -> Badge {
     match (obstacle, group.readiness.get(&node.id)) {
         (Some(Obstacle::Standby), _) => Tone::Idle.badge("standby", ""),
         (Some(Obstacle::NotPreferred { .. }), _) => Tone::Idle.badge("not allowed", ""),
-        (Some(Obstacle::Banned { reason }), _) => {
+        (Some(Obstacle::Stale { reason }), _) => {
             let resyncs = group.data.get(&node.id).into_iter().flat_map(|it| it.resyncs.values());
             match resyncs.max_by_key(|it| it.left_seconds) {
                 Some(progress) => Tone::Warn.badge("resyncing", crm_api::resync_text(*progress)),

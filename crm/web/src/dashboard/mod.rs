@@ -71,7 +71,7 @@ struct EventLine<'a> {
 }
 
 pub(crate) fn of<'a>(cached: &'a CachedStatus, past: &'a Past) -> Dashboard<'a> {
-    let (snapshot, cluster) = (&cached.picture, cached.cluster.as_deref());
+    let (snapshot, cluster) = (&cached.snapshot, cached.cluster.as_deref());
     let (status, problems) = (&snapshot.status, snapshot.problems());
     let events = past.events.iter().rev().map(|entry| EventLine {
         at: millis(entry.at()),

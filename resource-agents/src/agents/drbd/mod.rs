@@ -137,9 +137,9 @@ fn name(parameters: &Parameters) -> Result<&str, Failure> {
 ///
 /// # Errors
 /// DRBD's tools are not installed, failed, or timed out.
-pub fn picture(timeout: Duration) -> Result<DrbdState, String> {
-    match Tools::new(Deadline::after(timeout)).picture() {
-        Ok(picture) => Ok(picture),
+pub fn drbd_state(timeout: Duration) -> Result<DrbdState, String> {
+    match Tools::new(Deadline::after(timeout)).drbd_state() {
+        Ok(drbd_state) => Ok(drbd_state),
         Err(StateError::NotLoaded) => Ok(DrbdState::new()),
         Err(StateError::Failed(failure)) => Err(failure.reason),
     }

@@ -25,7 +25,7 @@ pub fn disconnect_secondaries(state_dir: &Path) -> Vec<Result<String, String>> {
         return Vec::new();
     }
     let tools = || Tools::new(Deadline::after(TIMEOUT));
-    let resources = match tools().picture() {
+    let resources = match tools().drbd_state() {
         Ok(resources) => resources,
         Err(StateError::NotLoaded) => return Vec::new(),
         Err(StateError::Failed(failure)) => return vec![Err(failure.reason)],

@@ -42,7 +42,7 @@ impl Tools {
 
     /// The current state of all resources. DRBD does not list it atomically, so a listing that
     /// contradicts itself is read again.
-    pub(super) fn picture(&self) -> Result<DrbdState, StateError> {
+    pub(super) fn drbd_state(&self) -> Result<DrbdState, StateError> {
         let mut state = read_listing(&self.listing()?);
         for _ in 0..REREADS {
             if state.is_err() && !self.deadline.passed() {
@@ -73,8 +73,8 @@ impl Tools {
 
     /// One resource; `None` if it is not up here.
     pub(super) fn resource(&self, name: &str) -> Result<Option<Resource>, Failure> {
-        match self.picture() {
-            Ok(mut picture) => Ok(picture.remove(name)),
+        match self.drbd_state() {
+            Ok(mut drbd_state) => Ok(drbd_state.remove(name)),
             Err(StateError::NotLoaded) => Ok(None),
             Err(StateError::Failed(failure)) => Err(failure),
         }
@@ -246,7 +246,7 @@ fn read_listing(text: &str) -> Result<DrbdState, Failure> {
         tracker.line(line).map_err(|lost| Failure::generic(lost.to_string()))?;
     }
     let incomplete = "the output of `drbdsetup events2 --now` is incomplete";
-    tracker.picture().cloned().map_err(|_| Failure::generic(incomplete))
+    tracker.drbd_state().cloned().map_err(|_| Failure::generic(incomplete))
 }
 
 fn find(tool: &str) -> Result<std::path::PathBuf, Failure> {

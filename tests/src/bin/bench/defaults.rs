@@ -95,7 +95,7 @@ fn restarts(mut lab: Laboratory, rounds: usize) -> Vec<Duration> {
         let begun = Instant::now();
         lab.node_mut("beta").start_daemon(&[]);
         lab.wait("it is a member", Duration::from_secs(40), |lab| {
-            lab.node("beta").status().obeyed != Default::default()
+            lab.node("beta").status().applied != Default::default()
         });
         begun.elapsed()
     };

@@ -138,7 +138,7 @@ pub(crate) fn wait_until_well(lab: &Laboratory, group: &str) -> String {
         let Some(status) = lab.view() else { return false };
         // A group may run before its node votes again.
         let online = status.nodes.iter().all(|node| {
-            node.state == NodeState::Online && node.voter && node.obeyed == Some(status.stamp)
+            node.state == NodeState::Online && node.voter && node.applied == Some(status.stamp)
         });
         match lab.place(group) {
             Some((on, true)) if online => owner = on,

@@ -94,10 +94,10 @@ impl AlertJudge {
     pub(crate) fn unsettled(lab: &Laboratory) -> Option<String> {
         for (name, node) in &lab.nodes {
             let asked = Client::connect(node.disk.join("run/crm.sock"));
-            let Ok(picture) = asked.and_then(|mut client| Snapshot::ask(&mut client)) else {
+            let Ok(snapshot) = asked.and_then(|mut client| Snapshot::ask(&mut client)) else {
                 return Some(format!("{name} does not answer"));
             };
-            if let Some(problem) = picture.problems().iter().find(|it| it.gravity != Gravity::Note)
+            if let Some(problem) = snapshot.problems().iter().find(|it| it.gravity != Gravity::Note)
             {
                 if let ProblemKind::DeviceFailed { node: target, .. } = &problem.kind {
                     node.try_run("crm", &["fence-drill", target.as_str()]);

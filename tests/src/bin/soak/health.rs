@@ -14,7 +14,7 @@ pub(crate) fn lacking(status: &Status) -> Option<(String, Option<Vec<String>>)> 
         if node.standby {
             return Some((format!("{name} online"), words(&["online", name, "--no-wait"])));
         }
-        if node.state != NodeState::Online || !node.voter || node.obeyed != Some(status.stamp) {
+        if node.state != NodeState::Online || !node.voter || node.applied != Some(status.stamp) {
             return Some((format!("{name}: {:?}, voter {}", node.state, node.voter), None));
         }
     }
@@ -23,7 +23,8 @@ pub(crate) fn lacking(status: &Status) -> Option<(String, Option<Vec<String>>)> 
         if group.stopped_by_operator {
             return Some((format!("{name} started"), words(&["start", name, "--no-wait"])));
         }
-        if !group.failures.is_empty() || !group.bans.is_empty() || group.pinned_to.is_some() {
+        if !group.failures.is_empty() || !group.stale_marks.is_empty() || group.pinned_to.is_some()
+        {
             return Some((format!("{name} without failures"), words(&["clear", name])));
         }
         if group.phase != GroupPhase::Running || group.ending || group.owner.is_none() {

@@ -130,7 +130,7 @@ fn a_witness_decides_and_its_loss_stops_nothing() {
             lab.view().is_some_and(|status| {
                 // A witness that is gone keeps its vote and its last heartbeat.
                 let votes = status.witness.is_some_and(|it| {
-                    it.voter && it.state == NodeState::Online && it.obeyed == Some(status.stamp)
+                    it.voter && it.state == NodeState::Online && it.applied == Some(status.stamp)
                 });
                 votes && status.protection.starts_with("armed watchdogs")
             })

@@ -4,7 +4,7 @@ use crate::args::NodePaths;
 use crate::daemon_client::Session;
 use crate::setup_checks::drbd_host::promoted_by;
 use crm_collections::SortedMap;
-use crm_core::data::compat::status::ban_reason;
+use crm_core::data::compat::status::mark_reason;
 use crm_drbd::eligibility::eligibility;
 use crm_drbd::state::{Connection, Disk, Role};
 use crm_drbd::{Eligibility, RecordWord, Resource};
@@ -33,11 +33,13 @@ pub(super) fn recorded(place: &NodePaths) -> Option<SortedMap<String, Recorded>>
         let nodes = cluster.nodes.iter().map(|node| &node.id);
         let others = nodes.filter(|node| *node != own && spec.may_run_on(node));
         for name in spec.resources.iter().filter_map(promoted_by) {
-            let recorded = match group.bans.get(own) {
-                Some(mark) => Recorded::Stale { reason: ban_reason(mark).to_owned() },
+            let recorded = match group.stale_marks.get(own) {
+                Some(mark) => Recorded::Stale { reason: mark_reason(mark).to_owned() },
                 // Without a quorum, the cluster state here may be outdated itself.
                 None if !status.quorum => continue,
-                None if others.clone().all(|it| group.bans.contains_key(it)) => Recorded::Freshest,
+                None if others.clone().all(|it| group.stale_marks.contains_key(it)) => {
+                    Recorded::Freshest
+                }
                 None if group.owner.as_ref() == Some(own) => Recorded::Owner,
                 None => continue,
             };

@@ -32,8 +32,8 @@ pub(super) fn run(
             "pass the output of `drbdadm get-gi RESOURCE` from the other node",
         )
     })?;
-    let picture = crm_agents::agents::drbd::picture(TIME).map_err(Failure::failed)?;
-    let resource = picture.get(name).ok_or_else(|| {
+    let drbd_state = crm_agents::agents::drbd::drbd_state(TIME).map_err(Failure::failed)?;
+    let resource = drbd_state.get(name).ok_or_else(|| {
         Failure::refused(format!("{name} is not up on this node"), format!("`drbdadm up {name}`"))
     })?;
     check_may_discard(resource, &generations(resource)?, &other)?;

@@ -21,10 +21,10 @@ pub(super) fn run(
     json: bool,
     output: &mut Output,
 ) -> Result<Exit, Failure> {
-    let mut picture = crm_agents::agents::drbd::picture(TIME).map_err(Failure::failed)?;
+    let mut drbd_state = crm_agents::agents::drbd::drbd_state(TIME).map_err(Failure::failed)?;
     if let Some(name) = only {
-        picture.retain(|known, _| known == name);
-        if picture.is_empty() {
+        drbd_state.retain(|known, _| known == name);
+        if drbd_state.is_empty() {
             return Err(Failure::refused(
                 format!("{name} is not up on this node"),
                 format!("`drbdadm up {name}` brings it up"),
@@ -38,7 +38,7 @@ pub(super) fn run(
         )
     })?;
     let recorded = recorded(place).unwrap_or_default();
-    let all: Vec<ResourceReport> = picture
+    let all: Vec<ResourceReport> = drbd_state
         .values()
         .map(|resource| inspect(resource, recorded.get(&resource.name), other))
         .collect();

@@ -77,7 +77,7 @@ fn spawn(
 
 fn send_status(place: &NodePaths, sender: &Sender<Update>) -> Result<(), Failure> {
     let session = Session::open_with_timeout(place, DAEMON_TIMEOUT);
-    let status = session.and_then(|mut session| session.picture());
+    let status = session.and_then(|mut session| session.snapshot());
     let _ = sender.send(Update::Status(status.map_err(|failure| failure.reason)));
     Ok(())
 }

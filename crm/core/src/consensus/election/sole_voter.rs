@@ -263,7 +263,7 @@ impl View<'_> {
         for (name, known) in &self.stored().company {
             let Some(peer) = self.peers().get(name) else { continue };
             let ahead = *known > self.stamp();
-            let peer_stamp = peer.heartbeat.as_ref().map(|beat| beat.obeyed).unwrap_or_default();
+            let peer_stamp = peer.heartbeat.as_ref().map(|beat| beat.applied).unwrap_or_default();
             let elsewhere = peer_stamp != Stamp::default() && !record.may_descend_from(peer_stamp);
             let leads = peer.heartbeat.as_ref().is_some_and(|beat| beat.leading.is_some());
             let must_wait = ahead && !self.can_take_record_of(name, *known);

@@ -113,13 +113,14 @@ fn a_node_that_accepts_late_is_told_of_the_commit_unless_it_has_applied_the_reco
     let mut a = elected();
     let (stamp, old) = (a.view().stamp(), Stamp::default());
     accept(&mut a, "b", stamp, DISK);
-    for (accepted, obeyed, told) in [(stamp, old, true), (stamp, stamp, false), (old, stamp, false)]
+    for (accepted, applied, told) in
+        [(stamp, old, true), (stamp, stamp, false), (old, stamp, false)]
     {
-        a.peer("c").heartbeat = Some(Heartbeat { obeyed, ..Heartbeat::default() });
+        a.peer("c").heartbeat = Some(Heartbeat { applied, ..Heartbeat::default() });
         let mut out = Outbox::new();
         a.consensus.on_accepted(&a.env, &a.members, &"c".into(), EPOCH, accepted, DISK, &mut out);
         let repeats = matches!(out.into_items()[..], [Item::Effect(Effect::RepeatCommit(_))]);
-        assert_eq!(repeats, told, "it accepts {accepted:?} and has applied {obeyed:?}");
+        assert_eq!(repeats, told, "it accepts {accepted:?} and has applied {applied:?}");
     }
 }
 

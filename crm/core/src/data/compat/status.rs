@@ -78,19 +78,19 @@ pub(crate) fn decision_text(Decision { stamp, change, reasons, evidence }: &Deci
     format!("record {stamp}: {change}: {reasons} [{}]", evidence.join("; "))
 }
 
-/// Every release stores a ban as `REASON (record STAMP)`, so that two bans never compare equal.
-pub(crate) fn ban_text(reason: &str, stamp: Stamp) -> String {
+/// Every release stores a stale mark as `REASON (record STAMP)`, so that two marks never compare equal.
+pub(crate) fn mark_text(reason: &str, stamp: Stamp) -> String {
     format!("{reason} (record {stamp})")
 }
 
 /// Begins the text of a mark that only a full resync removes. This is a stored format.
 pub(crate) const FULL_RESYNC_CODE: &str = "[full-resync] ";
 
-/// The reason of a stored ban.
+/// The reason of a stored stale mark.
 #[must_use]
-pub fn ban_reason(ban: &str) -> &str {
-    let ban = ban.trim_start_matches(FULL_RESYNC_CODE);
-    ban.rsplit_once(" (record ").map_or(ban, |(reason, _)| reason)
+pub fn mark_reason(mark: &str) -> &str {
+    let mark = mark.trim_start_matches(FULL_RESYNC_CODE);
+    mark.rsplit_once(" (record ").map_or(mark, |(reason, _)| reason)
 }
 
 /// The resource that failed last, and why. Every release stores both as `RESOURCE: REASON`.

@@ -50,7 +50,8 @@ pub struct Status {
     /// Newest record on this node's disk.
     pub stamp: Stamp,
     /// The committed record that this node has applied.
-    pub obeyed: Stamp,
+    #[serde(rename = "obeyed")]
+    pub applied: Stamp,
     pub config: Digest,
     /// Digest of the file on disk, where it differs from the configuration in force.
     pub draft_differs: Option<Digest>,
@@ -234,7 +235,8 @@ pub struct NodeStatus {
     /// How long it has been silent.
     pub silent_for: Option<Span>,
     pub incarnation: Option<Incarnation>,
-    pub obeyed: Option<Stamp>,
+    #[serde(rename = "obeyed")]
+    pub applied: Option<Stamp>,
     /// Whether the record lists its current daemon instance as armed, if it has a watchdog
     /// configured (H16).
     #[serde(default)]
@@ -273,7 +275,7 @@ impl NodeStatus {
             leaving: false,
             silent_for: None,
             incarnation: None,
-            obeyed: None,
+            applied: None,
             armed: None,
             fencing: None,
             links: Vec::new(),
@@ -344,7 +346,8 @@ pub struct GroupStatus {
     pub pinned_to: Option<NodeId>,
     /// `failure_details` as text.
     pub failures: SortedMap<NodeId, String>,
-    pub bans: SortedMap<NodeId, String>,
+    #[serde(rename = "bans")]
+    pub stale_marks: SortedMap<NodeId, String>,
     /// Phases that contradict the grant: found running elsewhere, unknown, stop failed.
     pub elsewhere: SortedMap<NodeId, GroupPhase>,
     pub resources: Vec<ResourceStatus>,
@@ -545,7 +548,7 @@ pub struct RoleAnswer {
 }
 
 hash_by!(Status: epoch stamp;
-    without reboot cluster node incarnation complete quorum coordinator obeyed config draft_differs
+    without reboot cluster node incarnation complete quorum coordinator applied config draft_differs
     protection warnings maintenance cluster_stopped nodes witness groups services versions
     maintenance_left fencing_times config_risks miswired duplicates one_way_links protection_kind
     warning_details checks everywhere readiness maintained rollouts under_way interrupted

@@ -182,7 +182,8 @@ pub enum Obstacle {
     #[error("failed to stop it")]
     StopFailed,
     #[error("has a stale copy of the data: {reason}")]
-    Banned { reason: String },
+    #[serde(rename = "banned")]
+    Stale { reason: String },
     #[error("has no good copy any more: {reason}")]
     BadCopy { reason: String },
     #[error("{}", failed(.group, .failures))]

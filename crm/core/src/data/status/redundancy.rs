@@ -83,7 +83,7 @@ impl Redundancy<'_> {
         let incomplete = group.data.iter().filter(|(_, data)| data.incomplete).map(|it| it.0);
 
         // A node that may not run the group need not have a copy.
-        let node = group.bans.keys().chain(behind).chain(incomplete).find(|node| {
+        let node = group.stale_marks.keys().chain(behind).chain(incomplete).find(|node| {
             group.owner.as_ref() == Some(node)
                 || (group.readiness.contains_key(*node) && self.spared != Some(node))
         })?;

@@ -34,7 +34,7 @@ pub struct Executor {
     /// Those of them that stand for a service with `kind: everywhere`. They are left out of all
     /// that is about grants.
     services: SortedSet<GroupId>,
-    duties: Outputs,
+    outputs: Outputs,
     /// The whole cluster is in maintenance. A new group begins with this setting.
     maintenance: bool,
     /// This is the first daemon instance since the machine booted.
@@ -46,7 +46,7 @@ pub struct Executor {
     deadline: Option<Time>,
 }
 
-hash_by!(Executor: groups duties maintenance since_boot counters;
+hash_by!(Executor: groups outputs maintenance since_boot counters;
     without services edit_rules deadline);
 
 impl Executor {
@@ -58,7 +58,7 @@ impl Executor {
         Executor {
             groups: SortedMap::new(),
             services: SortedSet::new(),
-            duties: Outputs::default(),
+            outputs: Outputs::default(),
             maintenance: false,
             since_boot,
             counters: None,
@@ -80,7 +80,7 @@ impl Executor {
         self.services.extend(cluster.everywhere.iter().map(|service| service.id.clone()));
         for group in cluster.all_groups() {
             match self.groups.get_mut(&group.id) {
-                Some(state) => state.define(now, group, &mut self.duties),
+                Some(state) => state.define(now, group, &mut self.outputs),
                 None => {
                     let counters = self.counters.as_ref();
                     let done = counters.and_then(|c| c.get(&group.id)).copied().unwrap_or(0);
@@ -122,7 +122,7 @@ impl Executor {
                 let counter = counters.remove(&state.id);
                 counters.extend(counter.map(|counter| (new.id.clone(), counter)));
             }
-            state.rename(now, new, &mut self.duties);
+            state.rename(now, new, &mut self.outputs);
             self.groups.insert(new.id.clone(), state);
         }
     }
@@ -218,7 +218,7 @@ impl Executor {
             ExecuteInput::Finished { op, result } => self.finished(now, op, &result),
             ExecuteInput::Checked { run, health } => {
                 for group in self.groups.values_mut() {
-                    group.checked(now, run, &health, &mut self.duties);
+                    group.checked(now, run, &health, &mut self.outputs);
                 }
             }
             ExecuteInput::Changed { group, resource, what: _ } => {
@@ -277,7 +277,7 @@ impl Executor {
     #[must_use]
     pub fn poll_output(&mut self) -> Option<ExecuteOutput> {
         loop {
-            let output = self.duties.outputs.pop_front()?;
+            let output = self.outputs.queue.pop_front()?;
             let ExecuteOutput::Event(event) = output else { return Some(output) };
             let event = match event.group.as_ref().and_then(|id| self.services.get(id)) {
                 Some(service) => service_event(service, event),
@@ -292,21 +292,21 @@ impl Executor {
     /// Notes how the last probe of a check has ended. The check's verdict must follow.
     pub(crate) fn note_probe(&mut self, now: Time, run: CheckRun, last: LastProbe) {
         for group in self.groups.values_mut() {
-            group.probed(now, run, last, &mut self.duties);
+            group.probed(now, run, last, &mut self.outputs);
         }
     }
 
     /// The coordinator has counted all failures up to this number.
     pub fn failures_counted(&mut self, upto: u64) {
-        self.duties.failures_counted(upto);
+        self.outputs.failures_counted(upto);
     }
 
     fn finished(&mut self, now: Time, op: OpId, result: &OpResult) {
         for group in self.groups.values_mut() {
-            group.move_step_ended(now, op, result, &mut self.duties);
+            group.move_step_ended(now, op, result, &mut self.outputs);
             for i in 0..group.resources.len() {
                 if let Some(open) = group.resources[i].open.take_if(|open| open.op == op) {
-                    group.ended(now, i, open, result, &mut self.duties);
+                    group.ended(now, i, open, result, &mut self.outputs);
                     return;
                 }
             }
@@ -318,26 +318,26 @@ impl Executor {
         if review_order(&mut self.groups) {
             // The log says that a base runs before it says that its dependents start.
             let running = self.groups.values_mut().filter(|it| it.phase() == GroupPhase::Running);
-            running.filter_map(|it| it.announce(now)).for_each(|it| self.duties.event(it));
+            running.filter_map(|it| it.announce(now)).for_each(|it| self.outputs.event(it));
         }
 
         // Each round passes a change on to the next group of a chain.
         for _ in 0..=2 * self.groups.len() {
             for group in self.groups.values_mut() {
-                group.advance(now, self.counters.as_ref(), &self.edit_rules, &mut self.duties);
+                group.advance(now, self.counters.as_ref(), &self.edit_rules, &mut self.outputs);
             }
             if !review_order(&mut self.groups) {
                 break;
             }
         }
-        freeze_followers(&mut self.groups, now, &mut self.duties);
+        freeze_followers(&mut self.groups, now, &mut self.outputs);
 
-        let duties = &mut self.duties;
+        let outputs = &mut self.outputs;
         self.groups.retain(|id, group| {
             let gone = group.retiring && group.all_stopped_from(0) && group.all_idle_from(0);
             if gone {
                 for resource in &group.resources {
-                    duties.unwatch(id, &resource.spec.id);
+                    outputs.unwatch(id, &resource.spec.id);
                 }
             }
             !gone

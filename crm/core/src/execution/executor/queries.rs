@@ -96,7 +96,7 @@ impl Executor {
     #[must_use]
     pub(crate) fn cannot_run(&self, group: &GroupId) -> bool {
         let group = self.groups.get(group);
-        group.is_some_and(|group| group.gave_up.is_some() || group.hindered().is_some())
+        group.is_some_and(|group| group.gave_up.is_some() || group.external_fault().is_some())
     }
 
     /// In the group's order.
@@ -108,7 +108,7 @@ impl Executor {
     /// Failures that the coordinator has not counted yet, numbered from 1 in this incarnation.
     #[must_use]
     pub fn failures(&self) -> &[FailureReport] {
-        &self.duties.failures
+        &self.outputs.failures
     }
 
     /// Whether every group is proved stopped and no operation could change that (H15).

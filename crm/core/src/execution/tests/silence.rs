@@ -205,8 +205,10 @@ fn one_check_that_spans_a_pause_of_the_machine_fails_nothing() {
 
 #[test]
 fn a_server_gets_its_time_anew_when_its_volume_is_back() {
-    let hindered = "failed/outside=gone";
-    for (stall, seconds) in [(FROZEN, 600), (hindered, 600), (HUNG_DISK, 100), ("timeout", 100)] {
+    let external_fault = "failed/outside=gone";
+    for (stall, seconds) in
+        [(FROZEN, 600), (external_fault, 600), (HUNG_DISK, 100), ("timeout", 100)]
+    {
         let mut bench = running("a* b", |_| {});
         let mut events = answer(&mut bench, 20, ["done", SILENT]);
         bench.step("changed a");

@@ -5,7 +5,7 @@
 
 mod trial;
 
-use super::repair_without_quorum::{is_banned, operator_forbids};
+use super::repair_without_quorum::{is_stale, operator_forbids};
 use super::{Effect, LocalGroups};
 use crate::consensus::View;
 use crate::data::output::Output;
@@ -41,7 +41,7 @@ pub(crate) struct Silence {
     /// When the tie-break address was pinged during this silence, and whether it answered.
     pinged: Option<(Time, bool)>,
     /// The groups that could not run here during this silence, and since when they can again.
-    hindered: SortedMap<GroupId, Option<Time>>,
+    external_faults: SortedMap<GroupId, Option<Time>>,
 }
 
 #[derive(Clone, Debug, Hash)]
@@ -65,7 +65,7 @@ struct Doubt {
     until: Time,
 }
 
-hash_by!(Silence: taken yielded doubt catches_up_until pinged hindered);
+hash_by!(Silence: taken yielded doubt catches_up_until pinged external_faults);
 
 impl Silence {
     pub(crate) fn deadline(&self) -> Option<Time> {
@@ -150,13 +150,13 @@ impl LocalGroups {
         let Some((record, cluster)) = view.last_known_state().filter(|_| self.may_take_any(view))
         else {
             self.silence.pinged = None;
-            self.silence.hindered.clear();
+            self.silence.external_faults.clear();
             return;
         };
         for group in &cluster.groups {
-            if self.is_hindered(view, group) {
-                self.silence.hindered.insert(group.id.clone(), None);
-            } else if let Some(ended) = self.silence.hindered.get_mut(&group.id) {
+            if self.has_external_fault(view, group) {
+                self.silence.external_faults.insert(group.id.clone(), None);
+            } else if let Some(ended) = self.silence.external_faults.get_mut(&group.id) {
                 ended.get_or_insert(view.env.now);
             }
         }
@@ -221,7 +221,7 @@ impl LocalGroups {
 
         // The fault may also have caused the silence, as a pulled cable does. The owner gets a few
         // heartbeats to show that it still has the group.
-        let ended = self.silence.hindered.get(id).copied().flatten();
+        let ended = self.silence.external_faults.get(id).copied().flatten();
         let pause = (view.env.timing.keepalive * 3).min(view.env.timing.deadtime);
         let earliest = ended.map_or(view.env.now, |at| at + pause);
 
@@ -287,7 +287,7 @@ impl LocalGroups {
     }
 
     /// The fault that silenced its owner may also keep it from running here.
-    fn is_hindered(&self, view: View<'_>, group: &Group) -> bool {
+    fn has_external_fault(&self, view: View<'_>, group: &Group) -> bool {
         self.report.eligible.get(&group.id).is_some_and(|word| word.eligible == Some(false))
             || !self.needs_allow_takeover(view, group)
     }
@@ -298,8 +298,8 @@ impl LocalGroups {
         // I7: silence moves no address to a node without its role.
         liked
             && self.holds_followed_role(group)
-            && !self.is_hindered(view, group)
-            && !is_banned(view, group, record)
+            && !self.has_external_fault(view, group)
+            && !is_stale(view, group, record)
             && !operator_forbids(view.env, id, record)
             && !self.is_out_of_service(view)
             && !self.silence.has_taken(id)
@@ -423,7 +423,7 @@ impl LocalGroups {
 
         // A group stays yielded only while the other node still reports it as taken, or may have
         // applied a record that grants it the group and has not arrived here yet.
-        if beat.obeyed <= applied.record.stamp {
+        if beat.applied <= applied.record.stamp {
             let before = self.silence.yielded.len();
             self.silence.yielded.retain(|group, to| to != from || beat.taken.contains(group));
             if before != self.silence.yielded.len() {

@@ -66,7 +66,7 @@ impl Scene {
             if name != "a" {
                 scene.meet(name, RUN);
             }
-            scene.report(name).obeyed = COMMITTED;
+            scene.report(name).applied = COMMITTED;
             for group in &cluster.groups {
                 scene.says(name, group.id.as_str(), GroupPhase::Stopped);
             }
@@ -221,7 +221,7 @@ fn heartbeat(sent: Time) -> Heartbeat {
         heard: None,
         epoch: COMMITTED.epoch,
         stamp: COMMITTED,
-        obeyed: COMMITTED,
+        applied: COMMITTED,
         store: DISK,
         writes: 1,
         config: Default::default(),

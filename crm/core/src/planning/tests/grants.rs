@@ -43,7 +43,7 @@ fn during_maintenance_a_group_without_an_owner_goes_to_the_only_node_that_runs_i
         ("another node is joining", |it| it.peer("c").report = None),
         ("an operator has stopped it", |it| _ = it.next.intents.stopped.insert("g".into())),
         ("the node's data are stale", |it| {
-            it.next.bans.entry("g".into()).or_default().insert("b".into(), String::new());
+            it.next.stale_marks.entry("g".into()).or_default().insert("b".into(), String::new());
         }),
     ];
     for (obstacle, change) in obstacles {
@@ -138,7 +138,7 @@ fn h36_only_a_group_that_may_run_twice_is_granted_to_the_node_that_took_it() {
     assert!(is_granted("stateless a b | g", |_| {}));
     assert!(!is_granted("none a b | g", |_| {}));
     assert!(!is_granted("device a b | g:unsafe", |_| {}));
-    assert!(!is_granted("stateless a b | g", |scene| scene.beat("b").obeyed = EARLIER));
+    assert!(!is_granted("stateless a b | g", |scene| scene.beat("b").applied = EARLIER));
 }
 
 #[test]
@@ -172,7 +172,7 @@ fn h13_a_report_from_before_the_end_of_the_grant_proves_no_stop() {
     let mut scene = Scene::new("device a b | g");
     scene.grant("g", "b", Ending);
     assert!(has_stop_proof(&scene));
-    scene.report("b").obeyed = EARLIER;
+    scene.report("b").applied = EARLIER;
     assert!(!has_stop_proof(&scene));
 }
 

@@ -23,7 +23,7 @@ fn a_report_under_an_earlier_coordinator_makes_no_node_online() {
     let mut scene = Scene::new("device a b c | g");
     let later = START + Span::secs(60);
     assert_eq!(b_at(&mut scene, later), Online);
-    scene.report("b").obeyed = EARLIER;
+    scene.report("b").applied = EARLIER;
     assert_eq!(b_at(&mut scene, later), Joining);
 }
 

@@ -58,7 +58,7 @@ fn r18_only_a_configured_voter_that_lives_and_follows_is_given_a_vote() {
         ("it is not to vote", |s| s.cluster.nodes[2].voter = false),
         ("it is silent", |s| s.peer("c").alive = false),
         ("it was just fenced", |s| s.fence("c")),
-        ("it has applied an earlier record", |s| s.beat("c").obeyed = EARLIER),
+        ("it has applied an earlier record", |s| s.beat("c").applied = EARLIER),
         ("its disk has an earlier record", |s| s.beat("c").stamp = EARLIER),
         ("it is in a later epoch", |s| s.beat("c").epoch = Epoch(3)),
     ];

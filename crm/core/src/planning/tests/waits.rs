@@ -3,7 +3,7 @@
 use super::fixture::{START, Scene};
 use crate::data::packet::{Eligibility, GroupPhase, MINOR_HIGHEST};
 use crate::data::record::{GrantState, TieWait};
-use crate::placement::Hindered;
+use crate::placement::FaultDuration;
 use crate::planning::tie_wait::measure_tie_wait;
 use crate::types::time::Span;
 
@@ -27,7 +27,7 @@ fn the_end_of_initdead_wakes_the_coordinator_only_if_a_node_is_awaited() {
 #[test]
 fn group_is_blocked_only_while_starting_on_a_node_that_reports_an_external_fault() {
     for (phase, can, expected) in [
-        (GroupPhase::Starting, false, Some(Hindered::Long)),
+        (GroupPhase::Starting, false, Some(FaultDuration::Long)),
         (GroupPhase::Starting, true, None),
         (GroupPhase::Running, false, None),
     ] {
@@ -36,11 +36,13 @@ fn group_is_blocked_only_while_starting_on_a_node_that_reports_an_external_fault
         scene.says("b", "g", phase);
         let word = Eligibility { eligible: Some(can), reason: String::new() };
         scene.report("b").eligible.insert("g".into(), word);
-        assert!(scene.planner.hindered(scene.base.view(), &scene.local, &scene.next).is_empty());
+        assert!(
+            scene.planner.external_faults(scene.base.view(), &scene.local, &scene.next).is_empty()
+        );
         scene.base.env.now += Span::secs(30);
         let found = scene
             .planner
-            .hindered(scene.base.view(), &scene.local, &scene.next)
+            .external_faults(scene.base.view(), &scene.local, &scene.next)
             .remove(&"g".into());
         assert_eq!(found, expected, "{phase:?}, can: {can}");
     }

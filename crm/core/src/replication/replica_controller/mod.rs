@@ -44,7 +44,7 @@ pub(crate) struct Orders<'a> {
     /// From the record that the node has applied. Until it has applied one, from its disk.
     pub(crate) ledger: Option<&'a Ledger>,
     /// The committed record that the node has applied.
-    pub(crate) obeyed: Option<Stamp>,
+    pub(crate) applied: Option<Stamp>,
     /// The node owns the grant of the primary.
     pub(crate) granted: bool,
     /// No other node takes the role if it stops here, as in a restart or an operator's stop.
@@ -83,7 +83,7 @@ impl Orders<'_> {
     /// record.
     fn needs_check_after(&self, under: Stamp) -> bool {
         self.ledger
-            .is_some_and(|ledger| ledger.vacant > Some(under) && self.obeyed >= ledger.vacant)
+            .is_some_and(|ledger| ledger.vacant > Some(under) && self.applied >= ledger.vacant)
     }
 
     fn lead(&self) -> Option<Lead> {

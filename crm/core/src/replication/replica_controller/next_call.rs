@@ -35,7 +35,7 @@ impl ReplicaController {
             (self.starts, self.retry_at) = (0, self.retry_at.min(orders.now));
         }
         self.may_reopen |=
-            self.server() == Server::Primary || (orders.obeyed.is_some() && !orders.granted);
+            self.server() == Server::Primary || (orders.applied.is_some() && !orders.granted);
         let (restart, has_stopped) =
             (orders.restart(), matches!(self.server(), Server::Stopped | Server::Starting));
         self.restarted = restart.filter(|_| has_stopped || self.restarted == restart);
@@ -170,7 +170,7 @@ impl ReplicaController {
         if serves
             && copy.score.is_none()
             && may_try
-            && orders.obeyed.is_some()
+            && orders.applied.is_some()
             && !self.feed.is_applied(&self.awaited(orders))
         {
             return Some(Action::Sync);
@@ -319,7 +319,7 @@ impl ReplicaController {
             },
             probe: false,
         })));
-        let under = orders.obeyed.unwrap_or_default();
+        let under = orders.applied.unwrap_or_default();
         self.open = Some(OpenCall {
             op,
             action,

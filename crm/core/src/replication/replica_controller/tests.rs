@@ -13,7 +13,7 @@ use crate::types::time::{Span, Time};
 struct Standby {
     controller: ReplicaController,
     ledger: Ledger,
-    obeyed: Stamp,
+    applied: Stamp,
     now: Time,
     calls: u64,
 }
@@ -24,7 +24,7 @@ impl Standby {
         let mut standby = Standby {
             controller: ReplicaController::new(Time::default(), &service()),
             ledger: Ledger { opened: true, ..Ledger::new(NodeId::new("alpha"), "") },
-            obeyed: Stamp::default(),
+            applied: Stamp::default(),
             now: Time::default(),
             calls: 0,
         };
@@ -39,7 +39,7 @@ impl Standby {
             now: self.now,
             own: &NodeId::new("beta"),
             ledger: Some(&self.ledger),
-            obeyed: Some(self.obeyed),
+            applied: Some(self.applied),
             granted: false,
             leaves: false,
             resumes: false,
@@ -80,8 +80,8 @@ impl Standby {
     }
 
     fn vacate(&mut self) {
-        self.obeyed.version += 1;
-        self.ledger.vacant = Some(self.obeyed);
+        self.applied.version += 1;
+        self.ledger.vacant = Some(self.applied);
     }
 
     /// The record chooses it for the position 0/200, and the executor asks for the promotion.
@@ -91,9 +91,9 @@ impl Standby {
         let check = standby.next_check(true);
         standby.answer(&check, &[("timeline", "1"), ("end", "0/200")]);
 
-        standby.obeyed.version += 1;
+        standby.applied.version += 1;
         let end = LogPoint { timeline: 1, fork: None, position: Position(0x200) };
-        let progress = Some(Progress::new(standby.obeyed, end));
+        let progress = Some(Progress::new(standby.applied, end));
         standby.ledger = Ledger { progress, ..Ledger::new(NodeId::new("beta"), "") };
         standby.controller.ask(Operation { action: Action::Start, ..check });
         standby
@@ -158,7 +158,7 @@ fn one_check_is_urgent_and_the_report_about_the_settings_outlasts_it() {
     let check = standby.next_check(true);
     standby.answer(&check, &[]);
     let report = standby.controller.copy_report().expect("a report");
-    assert_eq!(report.under, standby.obeyed);
+    assert_eq!(report.under, standby.applied);
     assert!(report.settings.expect("the settings").pending_restart.contains("shared_buffers"));
 
     standby.pass_an_interval();
@@ -179,7 +179,7 @@ fn a_check_that_began_before_the_vacancy_is_cancelled_and_does_not_count() {
         "{output:?}"
     );
     standby.answer(&outdated, &[]);
-    assert!(standby.controller.copy_report().expect("a report").under < standby.obeyed);
+    assert!(standby.controller.copy_report().expect("a report").under < standby.applied);
     standby.next_check(true);
     assert!(standby.next_output().is_none());
 }
@@ -191,14 +191,14 @@ fn what_a_promotion_publishes_is_reported_before_the_next_status_check() {
     let check = standby.next_check(false);
     standby.answer(&check, &[("score", "1")]);
 
-    standby.obeyed.version += 1;
+    standby.applied.version += 1;
     standby.ledger = Ledger::new(NodeId::new("beta"), "");
     standby.controller.ask(Operation { action: Action::Start, ..check });
     let Some(ControllerOutput::Run(promotion)) = standby.next_output() else { panic!("no call") };
     assert_eq!(promotion.action, Action::Promote);
     standby.answer(&promotion, &[("published", "log 7")]);
     let report = standby.controller.copy_report().expect("a report");
-    assert_eq!((report.under, report.published.as_deref()), (standby.obeyed, Some("log 7")));
+    assert_eq!((report.under, report.published.as_deref()), (standby.applied, Some("log 7")));
 }
 
 #[test]
@@ -264,7 +264,7 @@ fn r29_a_standby_with_a_score_is_promoted_only_with_the_data_for_which_it_was_ch
         standby.vacate();
         let check = standby.next_check(true);
         standby.answer(&check, &[("score", "1"), ("data_position", "200")]);
-        standby.obeyed.version += 1;
+        standby.applied.version += 1;
         standby.ledger =
             Ledger { chosen_position: Some(200), ..Ledger::new(NodeId::new("beta"), "") };
         standby.controller.ask(Operation { action: Action::Start, ..check });

@@ -96,7 +96,7 @@ fn set_phase(state: &mut State, group: usize, phase: Phase) {
 }
 
 /// The state after all nodes have begun their calls.
-pub(super) fn obeyed(layout: &Layout, mut state: State) -> State {
+pub(super) fn applied(layout: &Layout, mut state: State) -> State {
     for group in layout.all() {
         if let Some(phase) = due_call(&state, group) {
             set_phase(&mut state, group, phase);

@@ -1,7 +1,7 @@
 //! Follows every run of one layout, and shows each to the oracle. Placement is asked once for each
 //! state, and runs that meet in a state with the same history are followed once from there.
 
-use super::cluster::{Progress, obeyed, planned, reports};
+use super::cluster::{Progress, applied, planned, reports};
 use super::events::{Event, events};
 use super::layout::Layout;
 use super::oracle::{Fault, Finding, Oracle, judge_rest};
@@ -112,7 +112,7 @@ impl Search<'_> {
     }
 
     fn vertex(&mut self, state: State) -> usize {
-        let state = if self.scope.lags { state } else { obeyed(self.layout, state) };
+        let state = if self.scope.lags { state } else { applied(self.layout, state) };
         *self.positions.entry(state).or_insert_with(|| {
             let (answer, outcomes) = (Answer::default(), Vec::new());
             self.vertices.push(Vertex { state, answer, next: None, outcomes, findings: None });

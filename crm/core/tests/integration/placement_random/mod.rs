@@ -146,7 +146,7 @@ fn heal(seed: u64) -> World {
     world.nodes.values_mut().for_each(|situation| *situation = NodeSituation::Online);
     world.intents = Intents { pins: world.intents.pins, ..Intents::default() };
     world.failures.clear();
-    world.bans.clear();
+    world.stale_marks.clear();
     let known = |node: &NodeId| world.cluster.node(node).is_some();
     world.grants.retain(|_, grant| known(&grant.owner));
     for group in &world.cluster.groups {

@@ -4,7 +4,9 @@ use crm_collections::SortedMap;
 use crm_core::data::packet::{Eligibility, GroupPhase};
 use crm_core::data::record::{Failures, Grant, GrantState, Intents, Maintenance};
 use crm_core::model::*;
-use crm_core::placement::{Choice, Hindered, NodeSituation, Placement, Situation, Steps, place};
+use crm_core::placement::{
+    Choice, FaultDuration, NodeSituation, Placement, Situation, Steps, place,
+};
 use crm_core::types::id::{Epoch, GroupId, NodeId, ServiceId, Stamp};
 use crm_core::types::time::Span;
 use fastrand::Rng;
@@ -37,11 +39,11 @@ pub(crate) struct World {
     pub(crate) nodes: SortedMap<NodeId, NodeSituation>,
     pub(crate) intents: Intents,
     pub(crate) failures: SortedMap<GroupId, SortedMap<NodeId, Failures>>,
-    pub(crate) bans: SortedMap<GroupId, SortedMap<NodeId, String>>,
+    pub(crate) stale_marks: SortedMap<GroupId, SortedMap<NodeId, String>>,
     pub(crate) grants: SortedMap<GroupId, Grant>,
     pub(crate) phases: SortedMap<GroupId, GroupPhase>,
     pub(crate) eligible: SortedMap<GroupId, SortedMap<NodeId, Eligibility>>,
-    patience: Hindered,
+    patience: FaultDuration,
     pub(crate) roles: SortedMap<ServiceId, SortedMap<NodeId, String>>,
     version: u64,
     steps: Steps,
@@ -101,11 +103,15 @@ impl World {
             nodes: SortedMap::new(),
             intents: Intents::default(),
             failures: SortedMap::new(),
-            bans: SortedMap::new(),
+            stale_marks: SortedMap::new(),
             grants: SortedMap::new(),
             phases: SortedMap::new(),
             eligible: SortedMap::new(),
-            patience: if seed.is_multiple_of(2) { Hindered::Awhile } else { Hindered::Long },
+            patience: if seed.is_multiple_of(2) {
+                FaultDuration::Awhile
+            } else {
+                FaultDuration::Long
+            },
             roles: SortedMap::new(),
             version: 100,
             steps: Steps::default(),
@@ -170,7 +176,11 @@ impl World {
                     world.failures.entry(id.clone()).or_default().insert(name.clone(), failures);
                 }
                 if dice.one_in(15) {
-                    world.bans.entry(id.clone()).or_default().insert(name.clone(), "y".into());
+                    world
+                        .stale_marks
+                        .entry(id.clone())
+                        .or_default()
+                        .insert(name.clone(), "y".into());
                 }
                 let word = Eligibility {
                     eligible: dice.pick(&[Some(true), Some(true), Some(false), None]),
@@ -199,12 +209,12 @@ impl World {
             nodes: &self.nodes,
             intents: &self.intents,
             failures: &self.failures,
-            bans: &self.bans,
+            stale_marks: &self.stale_marks,
             grants: &self.grants,
             retired: &SortedMap::new(),
             phases: &self.phases,
             eligible: &self.eligible,
-            hindered: &self.hindered(),
+            external_faults: &self.external_faults(),
             unready: &SortedMap::new(),
             roles: &self.roles,
         })
@@ -283,7 +293,7 @@ impl World {
     }
 
     /// Groups that start for long already, and whose owner says that it cannot run them.
-    fn hindered(&self) -> SortedMap<GroupId, Hindered> {
+    fn external_faults(&self) -> SortedMap<GroupId, FaultDuration> {
         let waits = |(group, grant): &(&GroupId, &Grant)| {
             grant.state == GrantState::Held
                 && self.phases.get(*group) == Some(&GroupPhase::Starting)
@@ -306,7 +316,7 @@ impl World {
             Some("in standby")
         } else if self.intents.leaving.contains(node) {
             Some("leaving")
-        } else if self.bans.get(&group.id).is_some_and(|nodes| nodes.contains_key(node)) {
+        } else if self.stale_marks.get(&group.id).is_some_and(|nodes| nodes.contains_key(node)) {
             Some("banned")
         } else if at(&self.failures) {
             Some("failed there")
@@ -402,7 +412,7 @@ pub(crate) fn crowd(groups: usize, nodes: usize) -> World {
         })
         .collect();
     world.intents = Intents::default();
-    (world.failures, world.bans) = (SortedMap::new(), SortedMap::new());
+    (world.failures, world.stale_marks) = (SortedMap::new(), SortedMap::new());
     (world.grants, world.phases) = (SortedMap::new(), SortedMap::new());
     world.nodes = names.iter().map(|id| (id.clone(), NodeSituation::Online)).collect();
     world.nodes.insert(names[5].clone(), NodeSituation::Gone);

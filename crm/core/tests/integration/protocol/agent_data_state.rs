@@ -74,8 +74,8 @@ fn i8_the_end_of_a_lease_and_a_clean_move_are_no_deaths() {
 fn i8_the_only_copy_that_is_not_recorded_as_stale_is_the_freshest() {
     let mut lab = Lab::new("device a b c | db@a,b:of=copy");
     lab.run(Span::secs(5));
-    let ban = |lab: &mut Lab, node: &str| {
-        let command = Command::Ban {
+    let mark = |lab: &mut Lab, node: &str| {
+        let command = Command::MarkStale {
             group: "db".into(),
             node: node.into(),
             by: "a".into(),
@@ -85,13 +85,13 @@ fn i8_the_only_copy_that_is_not_recorded_as_stale_is_the_freshest() {
         lab.handle(&"a".into(), Input::Operator { request, command });
         lab.run(Span::secs(25));
     };
-    ban(&mut lab, "b");
+    mark(&mut lab, "b");
     assert!(!told(&lab, "a").freshest, "c's copy may be as good");
-    ban(&mut lab, "c");
+    mark(&mut lab, "c");
     assert!(told(&lab, "a").freshest);
     assert!(!told(&lab, "b").freshest);
-    let seen = lab.status("a").groups[0].bans[&"b".into()].clone();
-    let command = Command::LiftBan { group: "db".into(), node: "b".into(), ban: seen };
+    let seen = lab.status("a").groups[0].stale_marks[&"b".into()].clone();
+    let command = Command::LiftStaleMark { group: "db".into(), node: "b".into(), mark: seen };
     lab.handle(&"a".into(), Input::Operator { request: RequestId(9), command });
     lab.run(Span::secs(25));
     assert!(!told(&lab, "a").freshest);

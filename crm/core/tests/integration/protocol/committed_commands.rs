@@ -82,13 +82,13 @@ fn i5_restart_requested_while_the_daemon_was_down_is_carried_out() {
 fn i8_a_renamed_group_keeps_its_bans() {
     let mut lab = Lab::new("device a b | db@a,b:of=copy0");
     lab.run(Span::secs(4));
-    let ban = Command::Ban {
+    let mark = Command::MarkStale {
         group: "db".into(),
         node: "b".into(),
         by: "a".into(),
         reason: "away".into(),
     };
-    ask(&mut lab, "a", 1, ban);
+    ask(&mut lab, "a", 1, mark);
     lab.run(Span::secs(1));
     assert!(matches!(lab.replies[0].2, Outcome::Done { .. }), "{:?}", lab.replies);
     apply(&mut lab, "a", 2, "device a b | sales@b,a:of=copy0");
@@ -101,13 +101,13 @@ fn i8_a_renamed_group_keeps_its_bans() {
 fn i8_ban_does_not_cover_data_added_to_its_group_later() {
     let mut lab = Lab::new("device a b | db@a,b:of=copy0");
     lab.run(Span::secs(4));
-    let ban = Command::Ban {
+    let mark = Command::MarkStale {
         group: "db".into(),
         node: "b".into(),
         by: "a".into(),
         reason: "away".into(),
     };
-    ask(&mut lab, "a", 1, ban);
+    ask(&mut lab, "a", 1, mark);
     lab.run(Span::secs(1));
     ask(&mut lab, "a", 2, Command::Stop { group: "db".into() });
     lab.run(Span::secs(2));
@@ -125,8 +125,8 @@ fn i8_ban_does_not_cover_data_added_to_its_group_later() {
     apply(&mut lab, "a", 6, "device a b | db@a,b:of=copy0,address");
     lab.run(Span::secs(1));
     assert!(matches!(lab.replies.last(), Some((_, 6, Outcome::Done { .. }))), "{:?}", lab.replies);
-    let ban = lab.status("a").groups[0].bans[&"b".into()].clone();
-    ask(&mut lab, "a", 7, Command::LiftBan { group: "db".into(), node: "b".into(), ban });
+    let mark = lab.status("a").groups[0].stale_marks[&"b".into()].clone();
+    ask(&mut lab, "a", 7, Command::LiftStaleMark { group: "db".into(), node: "b".into(), mark });
     apply(&mut lab, "a", 8, other);
     ask(&mut lab, "a", 9, Command::Start { group: "db".into() });
     lab.run(Span::secs(5));

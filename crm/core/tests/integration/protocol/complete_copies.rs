@@ -98,7 +98,7 @@ fn r48_a_copy_proves_nothing_after_a_power_cut_a_maintenance_an_edit_or_a_confir
 #[test]
 fn h24_an_owner_that_cannot_start_without_the_absent_copy_can_be_promoted() {
     let mut lab = serving("a", "b");
-    let promote = || Command::PromoteStale { group: "db".into(), node: "a".into(), ban: None };
+    let promote = || Command::PromoteStale { group: "db".into(), node: "a".into(), mark: None };
     lab.crash(&"b".into());
     ask(&mut lab, "c", 1, promote());
     lab.run(Span::secs(30));

@@ -144,7 +144,7 @@ fn r46_an_operator_can_end_the_doubt_in_favour_of_the_former_owner() {
         &mut lab,
         "a",
         2,
-        Command::PromoteStale { group: "db".into(), node: "a".into(), ban: None },
+        Command::PromoteStale { group: "db".into(), node: "a".into(), mark: None },
     );
     ask(&mut lab, "a", 3, Command::Start { group: "db".into() });
     until(&mut lab, |lab| lab.holders("copy") == ["a"]);

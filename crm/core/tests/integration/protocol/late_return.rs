@@ -282,7 +282,7 @@ fn h35_a_shutdown_hides_neither_a_command_nor_a_stale_mark() {
     lab.handle(&"a".into(), Input::Shutdown { how: Shutdown::Leave });
     lab.run(Span::millis(500));
     let (group, node, by) = ("mail".into(), "b".into(), "a".into());
-    tell(&mut lab, "a", Command::Ban { group, node, by, reason: "cut off".into() });
+    tell(&mut lab, "a", Command::MarkStale { group, node, by, reason: "cut off".into() });
     lab.run(Span::secs(10));
     assert!(lab.record().is_stale(&"mail".into(), &"b".into()), "{:?}", lab.replies);
     crash(&mut lab, &["a"]);

@@ -214,7 +214,7 @@ fn r41_an_owner_without_clients_is_fenced_instead_of_outdating_the_standby() {
                     &mut lab,
                     owner,
                     number,
-                    Command::Ban { group, node, by, reason: "cut".into() },
+                    Command::MarkStale { group, node, by, reason: "cut".into() },
                 );
             }
             assert_eq!(

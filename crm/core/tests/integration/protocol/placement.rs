@@ -281,8 +281,8 @@ fn a_node_taken_out_of_the_configuration_ends_its_groups_in_order() {
     assert!(lab.fenced.is_empty(), "{:#?}", lab.log);
 }
 
-fn ban(by: &str, node: &str) -> Command {
-    Command::Ban {
+fn mark(by: &str, node: &str) -> Command {
+    Command::MarkStale {
         group: "db".into(),
         node: node.into(),
         by: by.into(),
@@ -290,12 +290,12 @@ fn ban(by: &str, node: &str) -> Command {
     }
 }
 
-fn lift(ban: &str) -> Command {
-    Command::LiftBan { group: "db".into(), node: "b".into(), ban: ban.to_owned() }
+fn lift(mark: &str) -> Command {
+    Command::LiftStaleMark { group: "db".into(), node: "b".into(), mark: mark.to_owned() }
 }
 
 fn banned(lab: &Lab) -> String {
-    lab.status("b").groups[0].bans.get(&"b".into()).cloned().unwrap_or_default()
+    lab.status("b").groups[0].stale_marks.get(&"b".into()).cloned().unwrap_or_default()
 }
 
 fn last(lab: &Lab) -> &Outcome {
@@ -305,7 +305,7 @@ fn last(lab: &Lab) -> &Outcome {
 #[test]
 fn i8_copy_marked_stale_by_the_owner_is_not_used_until_it_is_in_sync() {
     let mut lab = steady("device a b | db@a,b");
-    ask(&mut lab, "a", ban("a", "b"));
+    ask(&mut lab, "a", mark("a", "b"));
     assert!(matches!(last(&lab), Outcome::Done { .. }), "{:?}", last(&lab));
     let first = banned(&lab);
     assert!(first.starts_with("cut off (record "), "{first}");
@@ -324,8 +324,8 @@ fn i8_copy_marked_stale_by_the_owner_is_not_used_until_it_is_in_sync() {
     assert_eq!(on(&lab, "db"), "b", "{:#?}", lab.log);
 }
 
-fn promote_stale(ban: Option<&str>) -> Command {
-    Command::PromoteStale { group: "db".into(), node: "b".into(), ban: ban.map(str::to_owned) }
+fn promote_stale(mark: Option<&str>) -> Command {
+    Command::PromoteStale { group: "db".into(), node: "b".into(), mark: mark.map(str::to_owned) }
 }
 
 fn refusal(lab: &Lab) -> &str {
@@ -340,7 +340,7 @@ fn refusal(lab: &Lab) -> &str {
 #[test]
 fn h24_promote_stale_serves_the_older_copy_and_bans_the_newer_one() {
     let mut lab = steady("device a b | db@a,b");
-    ask(&mut lab, "a", ban("a", "b"));
+    ask(&mut lab, "a", mark("a", "b"));
     let seen = banned(&lab);
     ask(&mut lab, "b", promote_stale(Some(&seen)));
     assert_eq!(refusal(&lab), "group db is granted to node a");
@@ -372,7 +372,7 @@ fn h24_promote_stale_serves_the_older_copy_and_bans_the_newer_one() {
 #[test]
 fn h24_an_older_copy_is_not_served_while_a_better_one_is_there() {
     let mut lab = steady("device a b | db@a,b");
-    ask(&mut lab, "a", ban("a", "b"));
+    ask(&mut lab, "a", mark("a", "b"));
     let seen = banned(&lab);
     ask(&mut lab, "a", Command::Stop { group: "db".into() });
     lab.run(Span::secs(2));
@@ -387,9 +387,9 @@ fn h24_an_older_copy_is_not_served_while_a_better_one_is_there() {
 #[test]
 fn h24_ban_lift_overtaken_by_a_newer_ban_has_no_effect() {
     let mut lab = steady("device a b | db@a,b");
-    ask(&mut lab, "a", ban("a", "b"));
+    ask(&mut lab, "a", mark("a", "b"));
     let seen = banned(&lab);
-    ask(&mut lab, "a", ban("a", "b"));
+    ask(&mut lab, "a", mark("a", "b"));
     let newer = banned(&lab);
     assert_ne!(seen, newer, "told apart");
     ask(&mut lab, "a", lift(&seen));
@@ -404,7 +404,7 @@ fn h24_ban_lift_overtaken_by_a_newer_ban_has_no_effect() {
 fn i8_only_the_owner_calls_another_copy_stale() {
     let mut lab = steady("device a b | db@a,b");
     for (by, node) in [("b", "a"), ("b", "b"), ("a", "a"), ("a", "nobody")] {
-        ask(&mut lab, "b", ban(by, node));
+        ask(&mut lab, "b", mark(by, node));
         assert!(
             matches!(last(&lab), Outcome::Refused { .. }),
             "{by} bans {node}: {:?}",
@@ -413,7 +413,7 @@ fn i8_only_the_owner_calls_another_copy_stale() {
     }
     ask(&mut lab, "a", Command::Stop { group: "db".into() });
     lab.run(Span::secs(3));
-    ask(&mut lab, "a", ban("a", "b"));
+    ask(&mut lab, "a", mark("a", "b"));
     assert!(matches!(last(&lab), Outcome::Refused { .. }), "nobody's: {:?}", last(&lab));
 }
 

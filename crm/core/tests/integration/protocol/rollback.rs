@@ -46,7 +46,7 @@ fn assert_marked(lab: &Lab, nodes: &[&str]) {
 }
 
 fn mark_of(lab: &Lab, node: &str) -> String {
-    lab.record().bans[&"db".into()][&node.into()].clone()
+    lab.record().stale_marks[&"db".into()][&node.into()].clone()
 }
 
 #[test]
@@ -62,10 +62,15 @@ fn r39_a_reverted_standby_stays_stale_until_its_copy_is_discarded() {
 
         // Neither the owner's report, nor DRBD's handlers, nor a restart removes the mark.
         let (group, node, by) = ("db".into(), standby.into(), owner.into());
-        ask(&mut lab, owner, 2, Command::Ban { group, node, by, reason: "lost".into() });
+        ask(&mut lab, owner, 2, Command::MarkStale { group, node, by, reason: "lost".into() });
         lab.run(Span::secs(1));
-        let ban = mark_of(&lab, standby);
-        ask(&mut lab, owner, 3, Command::LiftBan { group: "db".into(), node: standby.into(), ban });
+        let mark = mark_of(&lab, standby);
+        ask(
+            &mut lab,
+            owner,
+            3,
+            Command::LiftStaleMark { group: "db".into(), node: standby.into(), mark },
+        );
         migrate(&mut lab, standby);
         lab.run(Span::secs(1));
         lab.restart_daemon(&standby.into());
@@ -127,7 +132,7 @@ fn r39_a_reverted_owner_hands_over_and_harms_no_other_node() {
             // Its DRBD has lost the connection, and blames the peer.
             set(&mut lab, owner, "peers", "peer=behind");
             let (group, node, by) = ("db".into(), standby.into(), owner.into());
-            ask(&mut lab, owner, 2, Command::Ban { group, node, by, reason: "lost".into() });
+            ask(&mut lab, owner, 2, Command::MarkStale { group, node, by, reason: "lost".into() });
             run_attended(&mut lab, 44);
 
             let log = lab.log.join("\n");
@@ -168,8 +173,8 @@ fn r39_promoting_a_reverted_copy_makes_the_others_need_a_full_resync() {
     assert_marked(&lab, &["a"]);
     assert!(lab.holders("server").is_empty());
 
-    let ban = Some(mark_of(&lab, "a"));
-    ask(&mut lab, "a", 1, Command::PromoteStale { group: "db".into(), node: "a".into(), ban });
+    let mark = Some(mark_of(&lab, "a"));
+    ask(&mut lab, "a", 1, Command::PromoteStale { group: "db".into(), node: "a".into(), mark });
     until(&mut lab, |lab| lab.holders("server") == ["a"]);
     assert_marked(&lab, &["b"]);
 }

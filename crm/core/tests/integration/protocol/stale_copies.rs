@@ -157,7 +157,7 @@ fn r33_an_older_report_does_not_remove_the_mark_of_the_handler() {
             &mut lab,
             owner,
             1,
-            Command::Ban { group: "db".into(), node, by, reason: "lost".into() },
+            Command::MarkStale { group: "db".into(), node, by, reason: "lost".into() },
         );
         lab.run(Span::secs(15));
         assert!(is_stale(&lab, standby));
@@ -204,7 +204,12 @@ fn r33_an_owner_that_has_lost_a_disk_does_not_mark_the_only_complete_copy() {
     set(&mut lab, "a", "peers", "peer=behind");
     notice(&mut lab, "a");
     let (node, by) = ("b".into(), "a".into());
-    ask(&mut lab, "a", 1, Command::Ban { group: "db".into(), node, by, reason: "lost".into() });
+    ask(
+        &mut lab,
+        "a",
+        1,
+        Command::MarkStale { group: "db".into(), node, by, reason: "lost".into() },
+    );
     lab.run(Span::secs(1));
     assert!(!is_stale(&lab, "b"));
 }

@@ -158,7 +158,7 @@ fn witness_applies_records_and_leaves_whatever_its_version() {
     lab.old_versions.insert(WITNESS.into());
     apply(&mut lab, "a", 1, "device a b witness | g@a new-key");
     lab.run(Span::secs(3));
-    assert_eq!(lab.status(WITNESS).obeyed, lab.status("a").obeyed);
+    assert_eq!(lab.status(WITNESS).applied, lab.status("a").applied);
     lab.handle(&WITNESS.into(), Input::Shutdown { how: Shutdown::Leave });
     lab.run(Span::secs(20));
     assert!(lab.machines[&WITNESS.into()].node.is_none(), "{}", lab.log.join("\n"));

@@ -257,12 +257,12 @@ fn r13_renewal_does_not_move_the_start_of_a_lease_backwards() {
     cut_off(&mut lab, "c");
     lab.run(Span::secs(20));
     let newest = lab.status(&first).stamp;
-    assert!(lab.status("c").obeyed < newest && lab.holders("g") == ["c"]);
+    assert!(lab.status("c").applied < newest && lab.holders("g") == ["c"]);
     lab.cut.clear();
     lab.loses = Some(|from: &NodeId, packet: &Packet| {
         from.as_str() == "c" && matches!(packet.message, Message::Heartbeat(_))
     });
-    while lab.status("c").obeyed < newest {
+    while lab.status("c").applied < newest {
         lab.run(Span(200));
     }
     // Its report is under way, and everybody is busy until the next heartbeats are due.

@@ -68,7 +68,7 @@ const RUNS: &[Run] = &[
         seed: 3,
         seconds: 60,
         machines: 2,
-        begin: Begin::Banned { node: 1 },
+        begin: Begin::Stale { node: 1 },
     },
 ];
 
@@ -165,7 +165,7 @@ fn kinds(diaries: &[Vec<Entry>]) -> [(&'static str, usize); 7] {
         ("voters change", records(|record| record.voters != record.old_voters)),
         ("armed", records(|record| !record.armed.is_empty())),
         ("retired", records(|record| !record.retired.is_empty())),
-        ("bans", records(|record| !record.bans.is_empty())),
+        ("bans", records(|record| !record.stale_marks.is_empty())),
         ("intents", records(|record| record.intents != Default::default())),
     ]
 }

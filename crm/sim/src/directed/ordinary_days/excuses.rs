@@ -103,14 +103,16 @@ pub(super) fn find(world: &World, scene: &Scene, seat: Seat) -> Vec<Excuse> {
     {
         excuses.push(Excuse::MayHaveBeenPromoted);
     }
-    let has_marks = world.newest_committed().is_some_and(|(_, record)| !record.bans.is_empty());
+    let has_marks =
+        world.newest_committed().is_some_and(|(_, record)| !record.stale_marks.is_empty());
     let is_peer_absent = scene.nodes.iter().any(|node| node.copy.is_some() && !node.is_present);
     if world.drbd.is_unverified(seat) && is_peer_absent && !has_marks {
         excuses.push(Excuse::DrbdHasNotCompared);
     }
     let id = &world.machines[seat].id;
     let record = world.newest_committed().map(|(_, record)| record);
-    let is_marked = record.is_some_and(|it| it.bans.values().any(|marks| marks.contains_key(id)));
+    let is_marked =
+        record.is_some_and(|it| it.stale_marks.values().any(|marks| marks.contains_key(id)));
     if is_marked && is_peer_absent && own.in_sync_for < NOTICE {
         excuses.push(Excuse::ResyncEndedUnseen);
     }

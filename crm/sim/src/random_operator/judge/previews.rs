@@ -130,7 +130,11 @@ impl Step<'_> {
     /// A preview keeps the stale marks.
     fn ended_resync(&self, group: &Unit) -> Excuse {
         let marks = |status: &Status, unit: &Unit| {
-            status.groups.iter().find(|it| it.id.as_str() == unit.name).map(|it| it.bans.len())
+            status
+                .groups
+                .iter()
+                .find(|it| it.id.as_str() == unit.name)
+                .map(|it| it.stale_marks.len())
         };
         let has_ended = |unit: &Unit| {
             marks(&self.before.status, unit) > Some(0) && marks(&self.after.status, unit) == Some(0)

@@ -64,7 +64,7 @@ impl Step<'_> {
     fn forbids_revert(&self) -> bool {
         let (before, after) = (&self.before.draft, self.after);
         let has_new_node = after.draft.nodes().len() > before.nodes().len();
-        let mut marked = after.status.groups.iter().filter(|group| !group.bans.is_empty());
+        let mut marked = after.status.groups.iter().filter(|group| !group.stale_marks.is_empty());
         has_new_node
             || marked.any(|group| {
                 let find = |draft: &Draft| {

@@ -131,7 +131,7 @@ fn wait_for_copy(name: &str) -> Result<(), String> {
 fn connected(name: &str) -> Result<Resource, String> {
     let began = Instant::now();
     while began.elapsed() < CONNECT_TIMEOUT {
-        let found = crm_agents::agents::drbd::picture(CONNECT_TIMEOUT)?.remove(name);
+        let found = crm_agents::agents::drbd::drbd_state(CONNECT_TIMEOUT)?.remove(name);
         let knows_peer = |it: &Resource| it.peer_copies().any(|copy| copy.disk != Disk::DUnknown);
         if let Some(resource) = found.filter(|it| it.is_connected() && knows_peer(it)) {
             return Ok(resource);

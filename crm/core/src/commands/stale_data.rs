@@ -16,7 +16,7 @@ pub(super) fn stale_copy_at_stake(
     after: &Cluster,
     record: &Record,
 ) -> Option<(GroupId, ResourceId, NodeId)> {
-    record.bans.iter().find_map(|(id, nodes)| {
+    record.stale_marks.iter().find_map(|(id, nodes)| {
         let old = before.group(id)?;
         let mut users = Vec::from_iter(
             after.groups.iter().filter(|it| it.id != *id && it.shares_data_with(old)),

@@ -15,12 +15,12 @@ pub(super) fn late_lift(driver: &mut Driver) -> Option<()> {
     let owner = owner(&driver.world, 0)?;
     let other = *driver.others(&[owner]).first()?;
     let (group, node) = (driver.world.cluster.groups.first()?.id.clone(), driver.name(other));
-    let seen = driver.bans(owner, other)?;
+    let seen = driver.stale_marks(owner, other)?;
     driver.waits(300 * MILLI)?;
-    driver.bans(owner, other)?;
+    driver.stale_marks(owner, other)?;
     driver.world.ghost.lacking.entry(group.clone()).or_default().insert(other);
     driver.waits(300 * MILLI)?;
-    let late = Command::LiftBan { group, node, ban: seen };
+    let late = Command::LiftStaleMark { group, node, mark: seen };
     let request = driver.world.handler_says(owner, late)?;
     driver.until(10 * SECOND, |world| world.operator.answer(request).is_some())?;
     driver.waits(500 * MILLI)?;
@@ -31,16 +31,16 @@ pub(super) fn late_lift(driver: &mut Driver) -> Option<()> {
 
 impl Driver {
     /// The owner of the first group is told that another copy lacks its writes from now on: the ban's words.
-    fn bans(&mut self, owner: Seat, other: Seat) -> Option<String> {
+    fn stale_marks(&mut self, owner: Seat, other: Seat) -> Option<String> {
         let group = self.world.cluster.groups.first()?.id.clone();
         let (node, by) = (self.name(other), self.name(owner));
         let reason = "it is written to alone".to_owned();
-        let ban = Command::Ban { group: group.clone(), node: node.clone(), by, reason };
-        let request = self.world.handler_says(owner, ban)?;
+        let mark = Command::MarkStale { group: group.clone(), node: node.clone(), by, reason };
+        let request = self.world.handler_says(owner, mark)?;
         self.until(10 * SECOND, |world| world.operator.answer(request).is_some())?;
         let Some(Outcome::Done { .. }) = self.world.operator.answer(request) else { return None };
         let (_, record) = self.world.newest_committed()?;
-        record.bans.get(&group)?.get(&node).cloned()
+        record.stale_marks.get(&group)?.get(&node).cloned()
     }
 
     fn name(&self, seat: Seat) -> crm_core::types::id::NodeId {
