@@ -5,7 +5,7 @@ use crate::data::command::{Command, Outcome, refused};
 use crate::data::record::{Record, RestartStep, RollingRestart};
 use crate::local_groups::LocalGroups;
 use crate::model::{Cluster, Group};
-use crate::planning::rolling_restart::restart_order;
+use crate::planning::runs::rolling_restart::restart_order;
 
 /// `None` if the command is not about such a service.
 pub(super) fn command_for_service(

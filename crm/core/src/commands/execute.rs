@@ -19,7 +19,7 @@ use crate::model::{Cluster, WITNESS};
 use crate::outbox::Outbox;
 use crate::placement::{Refusal, why_not_move};
 use crate::planning::Planner;
-use crate::planning::rollout::update_node;
+use crate::planning::runs::rollout::update_node;
 use crate::types::id::{GroupId, NodeId};
 use crate::under_way::Progress;
 

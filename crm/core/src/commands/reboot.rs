@@ -9,8 +9,8 @@ use crate::data::record::Record;
 use crate::model::Cluster;
 use crate::outbox::Outbox;
 use crate::planning::Planner;
-use crate::planning::planned_moves::holder;
-use crate::planning::reboot::{begin_step, dismiss};
+use crate::planning::moves::planned_moves::holder;
+use crate::planning::runs::reboot::{begin_step, dismiss};
 use crate::types::id::NodeId;
 
 pub(super) fn begin(

@@ -10,7 +10,7 @@ use crate::local_groups::LocalGroups;
 use crate::model::{Cluster, Group, Resource, ResourceIndex};
 use crate::placement::is_exclusive;
 use crate::planning::Planner;
-use crate::planning::probation::{EditFailure, why_unserved};
+use crate::planning::edits::probation::{EditFailure, why_unserved};
 use crate::types::id::{Digest, GroupId};
 use crm_collections::SortedSet;
 use crm_metadata::ClaimKind;

@@ -5,7 +5,7 @@
 //! any more. The coordinator asks the nodes for a probe at once, and one that passes ends the wait
 //! after a failure.
 
-use super::failback_backoff::longer_delays;
+use super::moves::failback::longer_delays;
 use super::{Effect, Planner};
 use crate::consensus::View;
 use crate::data::packet::GroupPhase;
@@ -66,17 +66,17 @@ fn uplink_grace(cluster: &Cluster, group: &Group, need: &str) -> Span {
 
 /// What the coordinator remembers about needs from one plan to the next.
 #[derive(Clone, Debug, Default, Hash)]
-pub(super) struct NeedTimers {
+pub(crate) struct NeedTimers {
     /// The state of each need on each online node, and since when.
-    pub(super) since: SortedMap<(String, NodeId), (NeedState, Time)>,
+    pub(crate) since: SortedMap<(String, NodeId), (NeedState, Time)>,
     /// The present requests for probes: see [`crate::data::packet::Leading::reprobe`].
-    pub(super) reprobe: SortedMap<String, Time>,
+    pub(crate) reprobe: SortedMap<String, Time>,
     /// Since when a node has been fit for a group with a `failback_delay`.
-    pub(super) fit_since: SortedMap<(GroupId, NodeId), Time>,
+    pub(crate) fit_since: SortedMap<(GroupId, NodeId), Time>,
 }
 
 impl Planner {
-    pub(super) fn needs_situation(
+    pub(crate) fn needs_situation(
         &mut self,
         view: View<'_>,
         local: &LocalGroups,
@@ -198,7 +198,7 @@ impl Planner {
     }
 
     /// Notes since when each node has been fit for the groups that have a `failback_delay`.
-    pub(super) fn time_failbacks(
+    pub(crate) fn time_failbacks(
         &mut self,
         env: &Env,
         cluster: &Cluster,

@@ -6,7 +6,7 @@ use crate::data::record::Record;
 use crate::data::status::{NeedState, Reason};
 use crate::model::{Cluster, Group};
 use crate::planning::Planner;
-use crate::planning::renames::pair_up;
+use crate::planning::edits::renames::pair_up;
 use crate::types::id::{GroupId, NodeId};
 use crm_collections::{SortedMap, SortedSet};
 

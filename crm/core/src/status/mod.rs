@@ -16,7 +16,7 @@ use crate::fencing::Fences;
 use crate::local_groups::LocalGroups;
 use crate::maintenance::MaintenanceTimer;
 use crate::planning::Planner;
-use crate::planning::tie_wait::fencing_times;
+use crate::planning::voters::tie_wait::fencing_times;
 use crate::readiness::assess::node_findings;
 use crate::readiness::schedule::ReadinessChecks;
 use crate::types::id::GroupId;

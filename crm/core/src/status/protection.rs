@@ -5,7 +5,7 @@ use crate::data::guard::{NotEarly, TakeoverTime};
 use crate::data::record::Record;
 use crate::data::status::{NodeState, Protection, Status, Warning};
 use crate::model::{Fencing, Group};
-use crate::planning::early_takeover::valid_guard;
+use crate::planning::copies::early_takeover::valid_guard;
 use crate::types::time::{Span, whole};
 
 impl Snapshot<'_> {

@@ -6,8 +6,10 @@ use crate::data::replication::{
     CopyReport, Ledger, LogPoint, Position, Server, Standby, SyncState,
 };
 use crate::outbox::Outbox;
-use crate::planning::managed_services::{elect_primaries, note_chosen_positions, note_grants};
-use crate::planning::placement_input::situations;
+use crate::planning::databases::managed_services::{
+    elect_primaries, note_chosen_positions, note_grants,
+};
+use crate::planning::moves::placement_input::situations;
 use crate::types::time::Span;
 
 /// The primary `a` has started with position 100. It was at 200 when its standby `b` last counted.

@@ -9,8 +9,8 @@ use crate::data::replication::{
 };
 use crate::model::{Failback, WaitFor};
 use crate::outbox::Outbox;
-use crate::planning::managed_services::elect_primaries;
-use crate::planning::placement_input::situations;
+use crate::planning::databases::managed_services::elect_primaries;
+use crate::planning::moves::placement_input::situations;
 use crate::rules::{Rule, without};
 use crate::types::id::NodeId;
 use crate::types::time::Span;

@@ -3,7 +3,7 @@
 use super::fixture::{EARLIER, START, Scene, TICK};
 use crate::data::record::GrantState;
 use crate::placement::NodeSituation::{self, Awaited, Joining, Lost, Online};
-use crate::planning::placement_input::situations;
+use crate::planning::moves::placement_input::situations;
 use crate::types::time::{Span, Time};
 
 fn b_at(scene: &mut Scene, now: Time) -> NodeSituation {

@@ -4,7 +4,7 @@ use super::fixture::{START, Scene};
 use crate::data::packet::{Eligibility, GroupPhase, MINOR_HIGHEST};
 use crate::data::record::{GrantState, TieWait};
 use crate::placement::FaultDuration;
-use crate::planning::tie_wait::measure_tie_wait;
+use crate::planning::voters::tie_wait::measure_tie_wait;
 use crate::types::time::Span;
 
 #[test]

@@ -4,7 +4,7 @@ use super::fixture::{START, Scene, TICK};
 use crate::data::record::{Armed, GrantState};
 use crate::membership::peer::Peer;
 use crate::outbox::Outbox;
-use crate::planning::watchdog_proof::is_proved_reset;
+use crate::planning::voters::watchdog_proof::is_proved_reset;
 use crate::types::id::Incarnation;
 use crate::types::time::{Span, Time};
 

@@ -1,0 +1,160 @@
+//! R30 for services that rank by score: a primary that starts again opens only if no standby has
+//! newer data, because the standbys would otherwise copy its loss.
+//!
+//! Such a server may lose its last writes in any crash, and reports its data position only while it
+//! runs. So the copies are compared with each other, and the position in the ledger stands in only
+//! for a standby that cannot answer.
+
+use super::managed_services::{Copies, Situations, forget_failures};
+use crate::data::record::{GrantState, Record};
+use crate::data::replication::{CopyReport, Ledger, LogPoint, Position, Rollback, Server};
+use crate::data::status::event::EventData;
+use crate::model::Service;
+use crate::placement::NodeSituation;
+use crate::types::id::NodeId;
+
+/// Stands for the position of a copy that has not followed this primary yet, such as that of the
+/// former primary. Only an empty primary is known to have less.
+pub(crate) const SOME_DATA: u64 = 1;
+
+/// Takes in the data position of the primary. Returns an event if it went back in time.
+pub(crate) fn check_data_positions(
+    next: &mut Record,
+    service: &Service,
+    copies: &Copies<'_>,
+    nodes: &Situations,
+) -> Option<EventData> {
+    let ledger = next.ledgers.get_mut(&service.id).filter(|ledger| ledger.opened)?;
+    ledger.data_positions.retain(|node, _| service.nodes.contains(node));
+    if ledger.rollback.is_some() {
+        resolve_rollback(next, service, copies);
+        return None;
+    }
+
+    let primary = copies.get(&ledger.primary).copied().flatten();
+    // A verified position counts only while the primary still waits to open with exactly that one.
+    let starting = primary.filter(|copy| copy.server == Server::Standby);
+    if starting.and_then(|copy| copy.data_position) != ledger.verified {
+        ledger.verified = None;
+    }
+
+    let grant = next.grants.get(&service.group_id())?;
+    let primary = primary?;
+    if grant.state != GrantState::Held || primary.under < grant.since {
+        return None;
+    }
+    let found = primary.data_position?;
+    if primary.server == Server::Primary {
+        remember(ledger, service, found);
+    }
+    if primary.server != Server::Standby || ledger.verified.is_some() {
+        return None;
+    }
+
+    let will_answer = |node: &NodeId| match copies.get(node) {
+        Some(copy) => !next.intents.empties(node) && copy.is_none_or(is_about_to_run),
+        None => matches!(nodes.get(node), Some(NodeSituation::Joining | NodeSituation::Awaited)),
+    };
+    if ledger.data_positions.keys().any(will_answer) {
+        return None;
+    }
+
+    let (expected, _) = newest_standby(ledger, copies)?;
+    if found >= expected {
+        ledger.verified = Some(found);
+        return None;
+    }
+    Some(note_rollback(ledger, service, found, expected))
+}
+
+/// R29: returns an event if the chosen standby has lost data before its promotion.
+pub(crate) fn check_chosen_position(
+    next: &mut Record,
+    service: &Service,
+    copies: &Copies<'_>,
+) -> Option<EventData> {
+    let ledger = next.ledgers.get_mut(&service.id).filter(|ledger| ledger.rollback.is_none())?;
+    let expected = ledger.chosen_position?;
+    let grant = next.grants.get(&service.group_id())?;
+    let chosen = copies.get(&ledger.primary).copied().flatten()?;
+    let is_current = chosen.server == Server::Standby && chosen.under >= grant.since;
+    let found = chosen.data_position.filter(|found| is_current && *found < expected)?;
+    Some(note_rollback(ledger, service, found, expected))
+}
+
+fn note_rollback(ledger: &mut Ledger, service: &Service, found: u64, expected: u64) -> EventData {
+    let point = |at| LogPoint { position: Position(at), ..LogPoint::default() };
+    ledger.rollback =
+        Some(Rollback { found: point(found), expected: point(expected), diverged: false });
+    EventData::PrimaryRolledBack {
+        node: ledger.primary.clone(),
+        service: service.id.clone(),
+        found: found.to_string(),
+        expected: expected.to_string(),
+    }
+}
+
+/// Notes the position of a primary that serves for each standby that counts.
+fn remember(ledger: &mut Ledger, service: &Service, position: u64) {
+    // The primary may have opened with less, because no copy had more.
+    ledger.data_positions.values_mut().for_each(|known| *known = position.min(*known));
+    for node in service.nodes.iter().filter(|node| **node != ledger.primary) {
+        ledger.data_positions.entry(node.clone()).or_insert(position.min(SOME_DATA));
+    }
+    for node in ledger.standbys.keys() {
+        ledger.data_positions.insert(node.clone(), position);
+    }
+    ledger.final_position = None;
+}
+
+fn is_about_to_run(copy: &CopyReport) -> bool {
+    copy.data_position.is_none()
+        && copy.problem.is_none()
+        && matches!(copy.server, Server::Stopped | Server::Starting)
+}
+
+/// The standby with the newest data.
+fn newest_standby(ledger: &Ledger, copies: &Copies<'_>) -> Option<(u64, NodeId)> {
+    let position = |(node, known): (&NodeId, &u64)| {
+        let reported = copies.get(node).and_then(|copy| (*copy)?.data_position);
+        (reported.unwrap_or(*known), node.clone())
+    };
+    ledger.data_positions.iter().map(position).max()
+}
+
+/// Ends a rollback where no operator has to choose.
+fn resolve_rollback(next: &mut Record, service: &Service, copies: &Copies<'_>) -> Option<()> {
+    let group = service.group_id();
+    let ledger = next.ledgers.get(&service.id)?;
+    let (found, vacant) = (ledger.rollback?.found.position.0, ledger.vacant?);
+    let (newest, node) = newest_standby(ledger, copies)?;
+
+    let has_answered = copies.get(&node).copied().flatten().is_some_and(|copy| {
+        copy.data_position.is_some() && (copy.under >= vacant || copy.server == Server::Starting)
+    });
+    let can_take_over = has_answered
+        && ledger.standing(&node).is_some()
+        && !service.policy.never_promote.contains(&node)
+        && !next.intents.empties(&node)
+        && !next.needs_full_resync(&group, &node);
+    // A clean stop loses nothing, so an operator may have restored these older data.
+    let may_be_deliberate = found > 0 && ledger.final_position.is_some();
+
+    // The data of a stopped service may be replaced. Its next start compares them again.
+    let chosen = if newest <= found || next.intents.stops(&group) {
+        ledger.primary.clone()
+    } else if can_take_over && !may_be_deliberate {
+        node
+    } else {
+        return None;
+    };
+
+    let ledger = next.ledgers.get_mut(&service.id)?;
+    ledger.rollback = None;
+    if chosen != ledger.primary {
+        ledger.hand_to(&chosen, service, next.stamp);
+        ledger.chosen_position = Some(newest);
+    }
+    forget_failures(next, &group, &chosen);
+    Some(())
+}

@@ -1,0 +1,274 @@
+//! R34: an added resource or service starts only when the removed ones of its agent have stopped.
+//!
+//! Nothing shows whether they are the same thing, so a change counts as a removal and an addition.
+
+use super::similar_settings::{Replacement, possible_sources};
+use crate::consensus::View;
+use crate::data::config_change::Handover;
+use crate::data::record::Record;
+use crate::local_groups::LocalGroups;
+use crate::model::{Cluster, Group, Resource};
+use crate::placement::removed_resources::{Leftovers, left};
+use crate::types::id::GroupId;
+use crm_collections::{SortedMap, SortedSet};
+use std::sync::Arc;
+
+/// Call it once `next.retired` is up to date. `unfinished` is its value before this edit.
+pub(crate) fn begin_handovers(
+    next: &mut Record,
+    unfinished: &SortedMap<GroupId, Arc<Group>>,
+    (before, after): (&Cluster, &Cluster),
+    allows_mutual: bool,
+) {
+    release_needless_waits(next, after);
+
+    // Two copies of a stateless program may still compete for a port. An address has an identity.
+    let counts = |resource: &&Resource| !resource.is_like_an_address() && !resource.is_hook();
+    // The wait for a name that passes from one group to another is never skipped.
+    let kinds = |resource: &Resource| {
+        let name = format!("{} {}", resource.agent, resource.id);
+        Vec::from_iter(kinds_of(resource).chain([name]))
+    };
+    let mut losers: SortedMap<String, SortedSet<GroupId>> = SortedMap::new();
+    for (id, old) in &next.retired {
+        for kind in left(old, after.group(id)).filter(counts).flat_map(kinds) {
+            losers.entry(kind).or_default().insert(id.clone());
+        }
+    }
+
+    // For each kind, the groups that gain one, and whether they have to wait for that.
+    let mut gainers: SortedMap<String, SortedMap<&GroupId, bool>> = SortedMap::new();
+    for new in &after.groups {
+        for resource in left(new, before.group(&new.id)).filter(counts) {
+            // If the group gets back what it has not stopped yet, no other one has started that.
+            let mut kept = unfinished.get(&new.id).into_iter().flat_map(|old| &old.resources);
+            let waits = !kept.any(|old| old.is_same_thing(resource));
+            for kind in kinds(resource).into_iter().filter(|kind| losers.contains_key(kind)) {
+                *gainers.entry(kind).or_default().entry(&new.id).or_default() |= waits;
+            }
+        }
+    }
+
+    let deferred = next.retired.keys().filter(|id| is_edit_deferred(next, id));
+    let deferred = SortedSet::from_iter(deferred.cloned());
+    for (kind, losers) in losers {
+        let Some(gainers) = gainers.get(&kind) else { continue };
+        let is_of_kind = |resource: &&Resource| counts(resource) && kinds(resource).contains(&kind);
+        let replacement = |id: &GroupId| {
+            let (old, new) = (before.group(id), after.group(id));
+            let may_run = next.retired.get(id).map(Arc::as_ref).or(old);
+            let lost = may_run.into_iter().flat_map(|group| left(group, new));
+            let gained = new.into_iter().flat_map(|group| left(group, old));
+            Replacement::new(lost.filter(is_of_kind), gained.filter(is_of_kind))
+        };
+
+        // A resource without a successor in its group has probably moved, however it is written.
+        let count = |group: &Group| group.resources.iter().filter(is_of_kind).count();
+        let has_successors = |id: &&GroupId| {
+            let may_run = next.last_ran.get(*id).or(next.retired.get(*id));
+            after.group(id).map(count) >= may_run.map(|old| count(old))
+        };
+        let replace_later =
+            SortedSet::from_iter(losers.intersection(&deferred).filter(has_successors).cloned());
+
+        for handover in waits_for_kind(&losers, gainers, &replace_later, replacement) {
+            if allows_mutual || !handover.is_mutual {
+                add_handover(&mut next.handovers, &kind, handover);
+            }
+        }
+    }
+    end_handovers(next);
+}
+
+/// Two resources can be the same thing if they have the same agent, or if both mount a disk.
+fn kinds_of(resource: &Resource) -> impl Iterator<Item = String> + use<> {
+    let disk = resource.disk_mount().map(|_| "any mounted disk".to_owned());
+    std::iter::once(resource.agent.to_string()).chain(disk)
+}
+
+/// Whether the group may keep its old resources until an operator acts.
+fn is_edit_deferred(record: &Record, id: &GroupId) -> bool {
+    record.intents.maintained.contains_key(id)
+        || record.last_ran.contains_key(id)
+        || record.awaited_handover(id).is_some()
+}
+
+/// Who waits for whom, among the groups that lose or gain resources of one kind.
+fn waits_for_kind<'a>(
+    losers: &SortedSet<GroupId>,
+    gainers: &SortedMap<&GroupId, bool>,
+    replace_later: &SortedSet<GroupId>,
+    replacement: impl Fn(&GroupId) -> Replacement<'a>,
+) -> Vec<Handover> {
+    let waiting = gainers.iter().filter(|(_, waits)| **waits).map(|(id, _)| (*id).clone());
+    let (both, only_gain): (SortedSet<_>, SortedSet<_>) =
+        waiting.partition(|id| losers.contains(id));
+    let only_lose = losers.iter().filter(|id| !gainers.contains_key(id)).cloned();
+    let (lose_later, lose_now): (SortedSet<_>, SortedSet<_>) =
+        only_lose.partition(|id| replace_later.contains(id));
+
+    let one_way = |from, to| Handover { from, to, is_mutual: false };
+    let mut handovers = vec![
+        one_way(losers.difference(&lose_later).cloned().collect(), only_gain.clone()),
+        one_way(lose_now, both.clone()),
+    ];
+
+    // The other waits could last long, or form a cycle. They are for resources that may have moved.
+    let compared = lose_later.iter().chain(&both).chain(&only_gain);
+    let replacements = Vec::from_iter(compared.map(|id| (id, replacement(id))));
+    for (id, sources) in possible_sources(&replacements) {
+        let sources = sources.into_iter().filter(|source| losers.contains(*source));
+        handovers.push(one_way(sources.cloned().collect(), [id.clone()].into()));
+    }
+
+    if both.len() > 1 {
+        handovers.push(Handover { from: both.clone(), to: both, is_mutual: true });
+    }
+    handovers
+}
+
+/// A group stops waiting once it has no resource of any kind that the awaited groups lose.
+fn release_needless_waits(next: &mut Record, after: &Cluster) {
+    let Record { handovers, retired, .. } = next;
+    for Handover { from, to, .. } in handovers.values_mut() {
+        let awaited = from.iter().filter_map(|id| retired.get(id));
+        let lost = awaited.flat_map(|old| left(old, after.group(&old.id)));
+        let kinds = SortedSet::from_iter(lost.flat_map(kinds_of));
+        let has_such_kind = |group: &Group| {
+            group.resources.iter().flat_map(kinds_of).any(|kind| kinds.contains(&kind))
+        };
+        to.retain(|id| after.group(id).is_none_or(has_such_kind));
+    }
+}
+
+/// Makes an added service wait, on each node, for the removed services of its agent.
+pub(crate) fn await_removed_services(next: &mut Record, after: &Cluster, added: &Group) {
+    let is_awaited = |id: &GroupId, old: &Group| {
+        let is_renamed =
+            after.service_group(id).is_some_and(|new| new.consists_of(old.resources.iter()));
+        after.service_group(&old.id).is_none() && !is_renamed && have_same_agent(old, added)
+    };
+    let rollouts = next.rollouts.iter();
+    let awaited =
+        rollouts.filter(|(id, rollout)| rollout.earlier.values().any(|old| is_awaited(id, old)));
+    let from = SortedSet::from_iter(awaited.map(|(id, _)| id.clone()));
+
+    // Its own rollout already stops the service that it replaces.
+    if from.iter().any(|id| *id != added.id) {
+        let handover = Handover { from, to: [added.id.clone()].into(), is_mutual: false };
+        add_handover(&mut next.handovers, "services", handover);
+    }
+}
+
+pub(crate) fn have_same_agent(one: &Group, other: &Group) -> bool {
+    one.resources.iter().zip(&other.resources).all(|(a, b)| a.agent == b.agent)
+}
+
+/// The groups that still wait because of an earlier edit do not wait for those of this one too.
+fn add_handover(handovers: &mut SortedMap<String, Handover>, kind: &str, new: Handover) {
+    if new.from.is_empty() || new.to.is_empty() {
+        return;
+    }
+    let mut key = kind.to_owned();
+    let differs = |old: &Handover| old.from != new.from || old.is_mutual != new.is_mutual;
+    while handovers.get(&key).is_some_and(differs) {
+        key.push('+');
+    }
+    let handover = handovers.entry(key).or_default();
+    (handover.from, handover.is_mutual) = (new.from, new.is_mutual);
+    handover.to.extend(new.to);
+}
+
+/// The groups of a mutual handover are down while they wait. So they do not wait for a stop that an
+/// operator has put off. They do wait for a silent owner and a failed stop, which fencing ends.
+pub(crate) fn skip_deferred_stops(
+    view: View<'_>,
+    local: &LocalGroups,
+    current: &Record,
+    next: &mut Record,
+) {
+    let waits = |id: &GroupId| current.awaited_handover(id).is_some();
+    for Handover { from, to, .. } in
+        next.handovers.values_mut().filter(|handover| handover.is_mutual)
+    {
+        let all_wait = to.iter().all(waits);
+        from.retain(|id| {
+            let Some(owner) = current.owner(id) else { return false };
+            let report =
+                local.report_of(view, owner).filter(|report| report.applied == current.stamp);
+            let is_deferred = current.intents.maintained.contains_key(id)
+                || report.and_then(|report| report.groups.get(id)?.held_edit()).is_some()
+                || (waits(id) && !all_wait);
+            !is_deferred
+        });
+    }
+}
+
+fn has_failed_stop(record: &Record, id: &GroupId) -> bool {
+    let failures = record.owner(id).and_then(|owner| record.failures.get(id)?.get(owner));
+    failures.is_some_and(|failures| failures.stop_failed)
+}
+
+pub(crate) fn end_handovers(next: &mut Record) {
+    let Record { handovers, retired, rollouts, grants, .. } = next;
+    let is_service = |id: &GroupId| rollouts.contains_key(id) && !grants.contains_key(id);
+    handovers.retain(|_, handover| {
+        handover.from.retain(|id| retired.contains_key(id) || is_service(id));
+        !handover.from.is_empty() && !handover.to.is_empty()
+    });
+}
+
+/// The groups that wait for a stop that needs an operator, each with the group that it waits for.
+/// The cause is a maintenance, a failed stop, or an edit that has failed its checks.
+pub(crate) fn held_up(next: &Record, cluster: &Cluster) -> SortedMap<GroupId, GroupId> {
+    let is_stuck = |id: &&GroupId| {
+        let has_cause = next.intents.in_maintenance(id) || next.last_ran.contains_key(*id);
+        next.owner(id).is_some() && (has_cause || has_failed_stop(next, id))
+    };
+    let mut stuck = Vec::from_iter(next.retired.keys().filter(is_stuck));
+    let mut held_up = SortedMap::new();
+    if stuck.is_empty() {
+        return held_up;
+    }
+
+    let leftovers = Leftovers::default();
+    let mut waiting: SortedMap<&GroupId, Vec<&GroupId>> = SortedMap::new();
+    for group in &cluster.groups {
+        if let Some((from, _)) = leftovers.waits_for(cluster, group, next) {
+            waiting.entry(from).or_default().push(&group.id);
+        }
+    }
+
+    // Each handover is followed once, however many of its groups are stuck.
+    let mut handovers =
+        Vec::from_iter(next.handovers.values().filter(|handover| !handover.is_mutual));
+    while let Some(from) = stuck.pop() {
+        let reached = handovers
+            .extract_if(.., |handover| handover.from.contains(from))
+            .flat_map(|handover| &handover.to);
+        for id in reached.chain(waiting.remove(from).unwrap_or_default()) {
+            if id != from && !held_up.contains_key(id) && cluster.group(id).is_some() {
+                held_up.insert(id.clone(), from.clone());
+                if next.owner(id).is_some() {
+                    stuck.push(id);
+                }
+            }
+        }
+    }
+    held_up
+}
+
+/// Two groups that would wait for each other, directly or through others.
+pub(crate) fn mutual_wait<'a>(next: &Record, cluster: &'a Cluster) -> Option<[&'a GroupId; 2]> {
+    let waits_for = |one, other| next.awaited_handovers(one).any(|(from, _)| from == other);
+    let all = cluster.groups.iter().map(|group| &group.id);
+    let mut groups = Vec::from_iter(all.filter(|id| next.awaited_handover(id).is_some()));
+    // A group that waits for none of the others, or that none of them waits for, is in no cycle.
+    while let Some(at) = groups.iter().position(|id| {
+        !groups.iter().any(|other| waits_for(id, *other))
+            || !groups.iter().any(|other| waits_for(other, *id))
+    }) {
+        groups.remove(at);
+    }
+    Some([groups.first()?, groups.get(1)?])
+}

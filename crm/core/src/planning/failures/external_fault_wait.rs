@@ -1,0 +1,131 @@
+//! Tracks how long each group has waited on its owner for an external cause to end.
+//!
+//! A switch that restarts takes the carrier from one node a moment before it takes it from the
+//! next, and gives it back in some order. So a group leaves for such a cause only when another node
+//! has been without it for a while.
+//!
+//! The same holds for a shared disk. A standby does not watch that, so it is asked for prechecks.
+
+use crate::consensus::View;
+use crate::data::packet::GroupPhase;
+use crate::data::record::{GrantState, Record};
+use crate::local_groups::LocalGroups;
+use crate::placement::FaultDuration;
+use crate::planning::Planner;
+use crate::planning::requests::{Purpose, Question};
+use crate::types::id::{GroupId, NodeId};
+use crate::types::time::{Span, Time};
+use crm_collections::SortedMap;
+use std::hash::Hash;
+
+/// After this long, a node is tried even if it does not report whether it could run the group.
+const ANY_NODE_AFTER: Span = Span::secs(30);
+/// How long another node must have been able to read a disk that does not answer on the owner.
+/// After a fault of the storage, the nodes log in again at different times.
+const DISK_WORKS_FOR: Span = Span::secs(15);
+
+/// A group that waits on its owner.
+#[derive(Clone, Debug, Hash)]
+pub(crate) struct ExternalFaultTimers {
+    owner: NodeId,
+    since: Time,
+    /// Since when another node reports that it could run the group.
+    alternative_since: Option<Time>,
+    /// While the fault is in its disk: the other nodes, each with what it has found against a move.
+    prechecks: SortedMap<NodeId, Option<String>>,
+}
+
+impl Planner {
+    /// The groups that have waited for long enough to go elsewhere.
+    pub(crate) fn external_faults(
+        &mut self,
+        view: View<'_>,
+        local: &LocalGroups,
+        next: &Record,
+    ) -> SortedMap<GroupId, FaultDuration> {
+        let (now, deadtime) = (view.env.now, view.env.timing.deadtime);
+        let reports = local.reports(view);
+        let is_eligible =
+            |node: &NodeId, group: &GroupId| reports.get(node)?.eligible.get(group)?.eligible;
+        let is_reachable = |node: &NodeId| view.members.is_reachable(view.env, node);
+
+        let before = std::mem::take(&mut self.waiting);
+        // R36: the prechecks also choose the target, so they count until the owner has stopped.
+        for (group, known) in before.iter().filter(|(_, known)| !known.prechecks.is_empty()) {
+            let Some(grant) = next.grants.get(group) else { continue };
+            if grant.owner == known.owner && grant.state != GrantState::Held {
+                self.waiting.insert(group.clone(), known.clone());
+            }
+        }
+
+        let mut long_enough = SortedMap::new();
+        for (group, grant) in &next.grants {
+            let state = reports.get(&grant.owner).and_then(|report| report.groups.get(group));
+            let Some(state) = state else { continue };
+            if grant.state != GrantState::Held || state.phase != GroupPhase::Starting {
+                continue;
+            }
+            let known = before.get(group).filter(|known| known.owner == grant.owner);
+            if is_eligible(&grant.owner, group) != Some(false) {
+                // The owner tries again. If it meets the cause again, it has waited all along.
+                self.waiting.extend(known.map(|known| (group.clone(), known.clone())));
+                continue;
+            }
+
+            let mut reachable = reports.keys().copied().filter(|node| is_reachable(node));
+            let mut prechecks = SortedMap::new();
+            let has_alternative = if state.awaits_disk {
+                for node in reachable.filter(|node| **node != grant.owner) {
+                    let objection = self.obstacle(view, local, &precheck(group, node));
+                    prechecks.insert(node.clone(), objection);
+                }
+                prechecks.values().any(Option::is_none)
+            } else {
+                reachable.any(|node| is_eligible(node, group) == Some(true))
+            };
+            let since = known.map_or(now, |known| known.since);
+            let alternative_since = has_alternative
+                .then(|| known.and_then(|known| known.alternative_since).unwrap_or(now));
+
+            let cluster = view.env.config.as_ref();
+            let tolerated =
+                cluster.and_then(|cluster| Some(cluster.tolerated_outage(cluster.group(group)?)));
+            let earliest = since + deadtime + tolerated.unwrap_or_default();
+
+            // If two stages have been reached, the second one counts.
+            let stages = if state.awaits_disk {
+                vec![(alternative_since.map(|since| since + DISK_WORKS_FOR), FaultDuration::Long)]
+            } else {
+                vec![
+                    (alternative_since.map(|since| since + deadtime), FaultDuration::Awhile),
+                    (Some(since + ANY_NODE_AFTER), FaultDuration::Long),
+                ]
+            };
+            for (begins, stage) in stages {
+                let Some(begins) = begins.map(|at| at.max(earliest)) else { continue };
+                if begins <= now {
+                    long_enough.insert(group.clone(), stage);
+                } else {
+                    self.plan_again_at(Some(begins));
+                }
+            }
+
+            let owner = grant.owner.clone();
+            let timers = ExternalFaultTimers { owner, since, alternative_since, prechecks };
+            self.waiting.insert(group.clone(), timers);
+        }
+        long_enough
+    }
+
+    /// The prechecks for the groups whose disk does not answer, each with its objection.
+    pub(crate) fn disk_prechecks(&self) -> impl Iterator<Item = (Question, Option<&String>)> {
+        self.waiting.iter().flat_map(|(group, waits)| {
+            waits.prechecks.iter().map(|(node, found)| (precheck(group, node), found.as_ref()))
+        })
+    }
+}
+
+fn precheck(group: &GroupId, node: &NodeId) -> Question {
+    let purpose = Purpose::Move { to: node.clone() };
+    Question { asked: node.clone(), group: group.clone(), purpose }
+}
